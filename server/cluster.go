@@ -47,7 +47,7 @@ func (s *Server) connect(n *node) error {
 	})
 	type enter = func(context.Context, net.Conn, peer.Endpoint) (net.Conn, time.Time, error)
 	pool := func(enter enter, locate func(node int32) (peer.Endpoint, bool)) *peer.Pool {
-		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: s.network, Locate: locate, Enter: enter, Log: s.log})
+		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: s.network, Locate: locate, Enter: enter, Lend: n.budget.Lend, Log: s.log})
 		s.onClose("the connections to other nodes", func(context.Context) error {
 			p.Close()
 			return nil
@@ -82,12 +82,12 @@ func (n *node) reach(broker int32) error {
 // leaders is replica.Peers: each fetcher has two connections of its own to each leader.
 type leaders struct{ *peer.Pool }
 
-func (l leaders) Fetch(ctx context.Context, node int32, fetcher, lane int, request *wire.FetchRequest) (*wire.FetchResponse, error) {
-	response, err := l.Call(ctx, node, peer.Fetching+peer.Lane(2*fetcher+lane), request)
+func (l leaders) Fetch(ctx context.Context, node int32, fetcher, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	response, release, err := l.Borrow(ctx, node, peer.Fetching+peer.Lane(2*fetcher+lane), request)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return response.(*wire.FetchResponse), nil
+	return response.(*wire.FetchResponse), release, nil
 }
 
 // sendFrames sends Raft messages to another voter, or drops them.

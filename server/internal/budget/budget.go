@@ -304,6 +304,19 @@ func (b *Budget) TryGet(n int) (*Buffer, bool) {
 	return b.lend(buf, class, size, n), true
 }
 
+// Lend is TryGet for a caller that can also allocate the bytes itself. It lends only while memory is Ample, so that such callers leave
+// room for requests. Both results are nil otherwise.
+func (b *Budget) Lend(n int) (memory []byte, release func()) {
+	if !b.Ample() || int64(n) > b.Limit()/4 {
+		return nil, nil
+	}
+	buf, ok := b.TryGet(n)
+	if !ok {
+		return nil, nil
+	}
+	return buf.Bytes(), buf.Release
+}
+
 func (b *Budget) sizeOf(n int) (class, size int) {
 	if n <= maxClassBytes {
 		if class, size = classOf(n); int64(size) <= b.Limit() {

@@ -393,3 +393,23 @@ func TestLittleIsKept(t *testing.T) {
 		t.Errorf("%d bytes were lent for 64 KiB", buf.Cap())
 	}
 }
+
+func TestLendLeavesRoomForRequests(t *testing.T) {
+	b := New(16 << 20)
+	if memory, _ := b.Lend(5 << 20); memory != nil {
+		t.Error("one loan has more than a quarter of the budget")
+	}
+	var releases []func()
+	for memory, release := b.Lend(1 << 20); memory != nil; memory, release = b.Lend(1 << 20) {
+		releases = append(releases, release)
+	}
+	if used := b.InUse(); used != 9<<20 {
+		t.Errorf("loans take %d bytes, want half of the budget and one more loan", used)
+	}
+	for _, release := range releases {
+		release()
+	}
+	if s := b.Stats(); s.InUse != 0 || s.Refusals != 0 {
+		t.Errorf("after the loans: %+v", s)
+	}
+}

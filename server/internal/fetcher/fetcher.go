@@ -147,7 +147,15 @@ func signal(c chan struct{}) {
 // fetchResult is the answer to a request on a lane.
 type fetchResult struct {
 	response *wire.FetchResponse
+	release  func() // of the response's memory
 	err      error
+}
+
+// discard gives back the memory of an answer that is not stored.
+func (r fetchResult) discard() {
+	if r.err == nil {
+		r.release()
+	}
 }
 
 // run sends requests until no partition is left.
@@ -182,9 +190,10 @@ func (f *fetcher) run() {
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
-			response, err := f.pool.o.Peers.Fetch(ctx, f.leader, f.number, lane, request)
-			answered <- fetchResult{response, err}
+			response, release, err := f.pool.o.Peers.Fetch(ctx, f.leader, f.number, lane, request)
+			answered <- fetchResult{response, release, err}
 		}()
+		giveUp := func() { go func() { (<-answered).discard() }() }
 		select {
 		case r := <-answered:
 			f.take(r)
@@ -194,9 +203,11 @@ func (f *fetcher) run() {
 			case r := <-answered:
 				f.take(r)
 			case <-time.After(joinPatience):
+				giveUp()
 				f.abandon()
 			}
 		case <-ctx.Done():
+			giveUp()
 			return
 		}
 		f.awaitFlush(ctx)
@@ -307,6 +318,7 @@ func (f *fetcher) take(r fetchResult) {
 		err = r.response.ErrorCode
 	}
 	if err != nil {
+		r.discard()
 		f.sessionID, f.sessionEpoch = 0, 0
 		switch kafka.CodeOf(err) {
 		case kafka.FetchSessionIDNotFound, kafka.InvalidFetchSessionEpoch, kafka.FetchSessionTopicIDError:
@@ -337,11 +349,11 @@ func (f *fetcher) take(r fetchResult) {
 	}
 	f.mu.Unlock()
 	if !f.pool.o.Consumer {
-		f.storeAll(came)
+		f.storeAll(came, r.release)
 		return
 	}
 	now := f.pool.o.Now()
-	f.storeAll(came)
+	f.storeAll(came, r.release)
 	f.throttled = time.Duration(r.response.ThrottleTimeMs) * time.Millisecond
 	if f.throttled <= 0 { // else the response is empty, whatever there is
 		f.mu.Lock()

@@ -31,18 +31,18 @@ func (s *stub) Store(answers []Answer) {
 	answers[0].Later = s.later.Load()
 }
 
-func (s *stub) Fetch(ctx context.Context, _ int32, _, _ int, request *wire.FetchRequest) (*wire.FetchResponse, error) {
+func (s *stub) Fetch(ctx context.Context, _ int32, _, _ int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
 	s.requests.Add(1)
 	select {
 	case <-time.After(10 * time.Millisecond):
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
 	response := wire.NewFetchResponse()
 	for _, t := range request.Topics {
 		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: []wire.FetchResponsePartitions{{Records: make([]byte, 1000)}}})
 	}
-	return response, nil
+	return response, func() {}, nil
 }
 
 func newPool(peers Peers, throttle *quota.Throttle) *Pool {
@@ -116,26 +116,26 @@ type parking struct {
 	lanes [2]chan struct{}
 }
 
-func (l *parking) Fetch(ctx context.Context, _ int32, _, lane int, request *wire.FetchRequest) (*wire.FetchResponse, error) {
+func (l *parking) Fetch(ctx context.Context, _ int32, _, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
 	select {
 	case l.lanes[lane] <- struct{}{}:
 		defer func() { <-l.lanes[lane] }()
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
 	response := wire.NewFetchResponse()
 	response.SessionID = 1
 	for _, t := range request.Topics {
 		if slices.ContainsFunc(t.Partitions, func(p wire.FetchRequestPartitions) bool { return p.Partition == 0 }) {
 			response.Responses = []wire.FetchResponseResponses{{Partitions: []wire.FetchResponsePartitions{{Records: make([]byte, 1000)}}}}
-			return response, nil
+			return response, func() {}, nil
 		}
 	}
 	select {
 	case <-time.After(time.Duration(request.MaxWaitMs) * time.Millisecond):
-		return response, nil
+		return response, func() {}, nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
 }
 

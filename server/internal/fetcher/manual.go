@@ -35,8 +35,8 @@ func (p *Pool) first(leader int32) *fetcher {
 func (p *Pool) Next(leader int32) *wire.FetchRequest { return p.first(leader).request() }
 
 // Take handles the response to that request, or its failure.
-func (p *Pool) Take(leader int32, response *wire.FetchResponse, err error) {
-	p.first(leader).take(fetchResult{response, err})
+func (p *Pool) Take(leader int32, response *wire.FetchResponse, release func(), err error) {
+	p.first(leader).take(fetchResult{response, release, err})
 }
 
 // Abandon gives up that response: the next request is sent before it has come.

@@ -24,8 +24,9 @@ import (
 
 // Peers carries requests to the brokers that lead.
 type Peers interface {
-	// Fetch sends a request on one of the two connections that a fetcher has to a node, lane 0 or 1, and returns the response.
-	Fetch(ctx context.Context, node int32, fetcher, lane int, request *wire.FetchRequest) (*wire.FetchResponse, error)
+	// Fetch sends a request on one of the two connections that a fetcher has to a node, lane 0 or 1, and returns the response. Its records are valid
+	// until release is called.
+	Fetch(ctx context.Context, node int32, fetcher, lane int, request *wire.FetchRequest) (response *wire.FetchResponse, release func(), err error)
 }
 
 // Replica is a follower. Its methods read memory only.
@@ -47,7 +48,8 @@ type Position struct {
 
 // Directory is a log directory.
 type Directory interface {
-	// Store applies answers to their replicas, fills in the results, and starts the flush. It may hang with the disk.
+	// Store applies answers to their replicas, fills in the results, and starts the flush. It may hang with the disk. It keeps no record of
+	// an answer: their memory is used again.
 	Store([]Answer)
 }
 

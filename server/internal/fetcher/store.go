@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -40,17 +41,23 @@ func (all *deliveries) add(x *following, response *wire.FetchResponsePartitions)
 // storePatience is how long the fetcher waits for a directory before it continues without it.
 const storePatience = 500 * time.Millisecond
 
-// storeAll has every directory store its answers.
-func (f *fetcher) storeAll(all deliveries) {
-	if f.pool.o.Directories == 1 {
+// storeAll has every directory store its answers. The last one that finishes calls release.
+func (f *fetcher) storeAll(all deliveries, release func()) {
+	if f.pool.o.Directories == 1 || len(all) == 0 {
 		for _, d := range all {
 			f.store(d)
 			f.noteFlushing(d)
 		}
+		release()
 		return
 	}
+	var stored atomic.Int32
 	for _, d := range all {
-		f.pool.running.Go(func() { f.storeBeside(d) })
+		f.pool.running.Go(func() {
+			if f.storeBeside(d); int(stored.Add(1)) == len(all) {
+				release()
+			}
+		})
 	}
 	patience := time.NewTimer(storePatience)
 	defer patience.Stop()

@@ -39,7 +39,9 @@ type Options struct {
 	Confinement     Confinement
 	// Network reaches sources; nil is TCP.
 	Network peer.Network
-	Log     *slog.Logger
+	// Lend has the memory for fetched records. It may be nil.
+	Lend peer.Lender
+	Log  *slog.Logger
 }
 
 // Manager has this broker's connections to the sources of all links, and runs the links that it coordinates. It implements
@@ -194,6 +196,15 @@ func (m *Manager) Call(ctx context.Context, link string, node int32, lane int, r
 		return nil, err
 	}
 	return s.pool.Call(ctx, node, peer.Fetching+peer.Lane(lane), request)
+}
+
+// Borrow implements replica.Sources.
+func (m *Manager) Borrow(ctx context.Context, link string, node int32, lane int, request wire.Message) (wire.Message, func(), error) {
+	s, err := m.source(link)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.pool.Borrow(ctx, node, peer.Fetching+peer.Lane(lane), request)
 }
 
 // Reports returns the last reports of the links that this broker coordinates.

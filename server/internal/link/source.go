@@ -68,7 +68,7 @@ func newSource(o *Options, name string, connection map[string]string) (*source, 
 	}
 	// The pool logs nothing: the callers report what fails.
 	s.pool = peer.New(peer.Options{NodeID: o.NodeID, ClusterID: connection[kafka.LinkClusterID], ClientID: "millrace-link-" + name,
-		DialTimeout: dialTimeout, Network: o.Network, Locate: s.locate, Enter: s.enter})
+		DialTimeout: dialTimeout, Network: o.Network, Locate: s.locate, Enter: s.enter, Lend: o.Lend})
 	return s, nil
 }
 

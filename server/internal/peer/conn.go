@@ -53,7 +53,15 @@ type request struct {
 	version int16
 	id      int32
 	sent    time.Time
-	answer  func(wire.Message, error) // called once, from the reader; it must not block
+	lend    Lender       // for the response; may be nil
+	answer  func(result) // called once, from the reader; it must not block
+}
+
+// result is a response and the function that returns its memory, or the reason why there is none.
+type result struct {
+	response wire.Message
+	release  func()
+	err      error
 }
 
 func newConn(nc net.Conn, clientID string) *conn {
@@ -77,17 +85,17 @@ func (c *conn) version(m wire.Message) (int16, error) {
 }
 
 // send sends a request. Unless send returns an error, answer is called once, with the response or with the reason why it did not come.
-func (c *conn) send(m wire.Message, answer func(wire.Message, error)) error {
+func (c *conn) send(m wire.Message, lend Lender, answer func(result)) error {
 	version, err := c.version(m)
 	if err != nil {
 		return err
 	}
-	return c.sendIn(version, m, answer)
+	return c.sendIn(version, m, lend, answer)
 }
 
 // sendIn is send in a given version.
-func (c *conn) sendIn(version int16, m wire.Message, answer func(wire.Message, error)) error {
-	r := &request{key: wire.APIKey(m.Info().Type), version: version, answer: answer}
+func (c *conn) sendIn(version int16, m wire.Message, lend Lender, answer func(result)) error {
+	r := &request{key: wire.APIKey(m.Info().Type), version: version, lend: lend, answer: answer}
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	c.mu.Lock()
@@ -127,7 +135,7 @@ func (c *conn) read() {
 	c.waiting = nil
 	c.mu.Unlock()
 	for _, r := range left {
-		r.answer(nil, failure)
+		r.answer(result{err: failure})
 	}
 }
 
@@ -141,29 +149,42 @@ func (c *conn) responses() error {
 		if err != nil {
 			return err
 		}
-		frame := make([]byte, size) // the records of a response lie in it, so it is used once
-		if _, err := io.ReadFull(c.nc, frame); err != nil {
+		if err := c.response(size); err != nil {
 			return err
-		}
-		c.mu.Lock()
-		if len(c.waiting) == 0 {
-			c.mu.Unlock()
-			return errors.New("a response came without a request")
-		}
-		r := c.waiting[0]
-		c.waiting = c.waiting[1:]
-		c.heard = time.Now()
-		last := c.retired && len(c.waiting) == 0
-		c.mu.Unlock()
-		response, err := r.parse(frame)
-		r.answer(response, err)
-		if err != nil {
-			return err
-		}
-		if last {
-			return errRetired
 		}
 	}
+}
+
+// response reads a frame, and answers the oldest request with it.
+func (c *conn) response(size int) error {
+	c.mu.Lock()
+	if len(c.waiting) == 0 {
+		c.mu.Unlock()
+		return errors.New("a response came without a request")
+	}
+	r := c.waiting[0]
+	c.mu.Unlock()
+	frame, release := r.lend.frame(size) // the records of the response stay in it
+	if _, err := io.ReadFull(c.nc, frame); err != nil {
+		release()
+		return err
+	}
+	c.mu.Lock()
+	c.waiting = c.waiting[1:]
+	c.heard = time.Now()
+	last := c.retired && len(c.waiting) == 0
+	c.mu.Unlock()
+	response, err := r.parse(frame)
+	if err != nil {
+		release()
+		r.answer(result{err: err})
+		return err
+	}
+	r.answer(result{response: response, release: release})
+	if last {
+		return errRetired
+	}
+	return nil
 }
 
 func (r *request) parse(frame []byte) (wire.Message, error) {

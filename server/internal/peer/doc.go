@@ -5,7 +5,8 @@
 // other node (a Fetch) and what must not wait (a heartbeat) have lanes of their own.
 //
 //	Call           a request and its response
-//	CallExclusive  the same on a connection of its own, which is reset when the caller gives up
+//	Borrow         the same, with the response in lent memory
+//	CallExclusive  Call on a connection of its own, which is reset when the caller gives up
 //	Send           a message that may be lost: it never blocks, and is dropped while sixteen others wait
 //	Watch          whether the process of a node is there
 package peer

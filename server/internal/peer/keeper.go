@@ -166,7 +166,7 @@ func (k *keeper) serve(c *conn) {
 	for {
 		select {
 		case m := <-k.send:
-			err := c.send(m, func(wire.Message, error) {})
+			err := c.send(m, nil, func(result) {})
 			if err != nil && !errors.Is(err, errFull) {
 				c.close(err)
 				return

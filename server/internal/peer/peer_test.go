@@ -98,7 +98,7 @@ func (o *other) serve(c net.Conn) {
 		if h.Key == wire.KeyApiVersions && wire.DecodeRequest(asked, h.Version, body) == nil && asked.ClusterID != nil && asked.NodeID != o.node.Load() {
 			answer = &wire.ApiVersionsResponse{ErrorCode: kafka.RebootstrapRequired}
 		} else if h.Key == wire.KeyApiVersions {
-			answer = &wire.ApiVersionsResponse{ApiKeys: []wire.ApiVersionsResponseApiKeys{{ApiKey: int16(wire.KeyBrokerHeartbeat), MaxVersion: 1}, {ApiKey: int16(wire.KeyFetch), MinVersion: 90, MaxVersion: 99}}}
+			answer = &wire.ApiVersionsResponse{ApiKeys: []wire.ApiVersionsResponseApiKeys{{ApiKey: int16(wire.KeyBrokerHeartbeat), MaxVersion: 1}, {ApiKey: int16(wire.KeyFetch), MinVersion: 90, MaxVersion: 99}, {ApiKey: int16(wire.KeyFetchSnapshot)}}}
 		} else {
 			answer = o.handle(h, body)
 		}

@@ -42,7 +42,9 @@ type Options struct {
 	// ClientID is "node-N" unless set. DialTimeout bounds a connection attempt, the login and the agreement on versions included: 2 s unless set.
 	ClientID    string
 	DialTimeout time.Duration
-	Log         *slog.Logger
+	// Lend has the memory for Borrow. With nil each response gets memory of its own.
+	Lend Lender
+	Log  *slog.Logger
 }
 
 // Pool is this node's connections to the others. Its methods are safe for concurrent use.
@@ -105,35 +107,43 @@ var errClosed = kafka.NetworkException.Errorf("this node is stopping")
 // NETWORK_EXCEPTION says that there is no response; the other node may have done what was asked all the same. Errors in the
 // response are left to the caller.
 func (p *Pool) Call(ctx context.Context, to int32, lane Lane, request wire.Message) (wire.Message, error) {
-	type result struct {
-		response wire.Message
-		err      error
-	}
+	r := p.call(ctx, to, lane, request, nil)
+	return r.response, r.err
+}
+
+func (p *Pool) call(ctx context.Context, to int32, lane Lane, request wire.Message, lend Lender) result {
 	answered := make(chan result, 1)
 	begun := time.Now()
 	c, err := p.connection(ctx, address{to, lane})
 	for ; err == nil; c, err = p.connection(ctx, address{to, lane}) {
 		if ctx.Err() != nil {
-			return nil, kafka.NetworkException.Errorf("%s was given up before it was sent to node %d: %v", request.Info().Name, to, context.Cause(ctx))
+			return result{err: kafka.NetworkException.Errorf("%s was given up before it was sent to node %d: %v", request.Info().Name, to, context.Cause(ctx))}
 		}
-		if err = c.send(request, func(m wire.Message, err error) { answered <- result{m, err} }); err != errRetired { // between the two lines above
+		if err = c.send(request, lend, func(r result) { answered <- r }); err != errRetired { // between the two lines above
 			break
 		}
 	}
 	if err != nil {
-		return nil, err
+		return result{err: err}
 	}
 	select {
 	case r := <-answered:
-		return r.response, r.err
+		return r
 	case <-ctx.Done():
+		if lend != nil {
+			go func() { // ends with the connection at the latest
+				if late := <-answered; late.err == nil {
+					late.release()
+				}
+			}()
+		}
 		// A connection that brought nothing in all that time may lead nowhere, as after a cut of the network. The next
 		// request makes a new one.
 		why := context.Cause(ctx)
 		if lane.exclusive() || (errors.Is(why, context.DeadlineExceeded) || errors.Is(why, errElsewhere)) && c.deafSince(begun) {
 			c.reset(errors.New("it does not answer"))
 		}
-		return nil, kafka.NetworkException.Errorf("node %d did not answer %s in time: %v", to, request.Info().Name, context.Cause(ctx))
+		return result{err: kafka.NetworkException.Errorf("node %d did not answer %s in time: %v", to, request.Info().Name, context.Cause(ctx))}
 	}
 }
 
@@ -289,11 +299,11 @@ const complainEvery = 10 * time.Second
 // askVersions sends ApiVersions in a version, and takes over the answer.
 func (c *conn) askVersions(ctx context.Context, request *wire.ApiVersionsRequest, version int16) error {
 	answered := make(chan error, 1)
-	err := c.sendIn(version, request, func(m wire.Message, err error) {
-		if err == nil {
-			err = c.agree(m.(*wire.ApiVersionsResponse))
+	err := c.sendIn(version, request, nil, func(r result) {
+		if r.err == nil {
+			r.err = c.agree(r.response.(*wire.ApiVersionsResponse))
 		}
-		answered <- err
+		answered <- r.err
 	})
 	if err != nil {
 		return err

@@ -151,20 +151,31 @@ type cliquePeers struct {
 	from int32
 }
 
-func (p *cliquePeers) Fetch(ctx context.Context, to int32, _, _ int, r *wire.FetchRequest) (*wire.FetchResponse, error) {
+func (p *cliquePeers) Fetch(ctx context.Context, to int32, _, _ int, r *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
 	p.c.mu.Lock()
 	n, lost := p.c.nodes[to], p.c.cut[to] || p.c.cut[p.from]
 	p.c.mu.Unlock()
 	if n == nil || lost {
-		return nil, kafka.NetworkException
+		return nil, nil, kafka.NetworkException
 	}
 	response := n.serve(ctx, r)
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	if p.c.cut[to] || p.c.cut[p.from] { // while it was parked
-		return nil, kafka.NetworkException
+		return nil, nil, kafka.NetworkException
 	}
-	return response, ctx.Err()
+	return response, wipe(response), ctx.Err()
+}
+
+// wipe returns the release of a response. It clears the records, as the next user of their memory would.
+func wipe(response *wire.FetchResponse) func() {
+	return func() {
+		for _, t := range response.Responses {
+			for _, p := range t.Partitions {
+				clear(p.Records)
+			}
+		}
+	}
 }
 
 // serve answers the fetch of a follower, as api does.

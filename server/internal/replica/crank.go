@@ -73,7 +73,7 @@ func (m *Manager) NextFetch(leader int32) *wire.FetchRequest { return m.fetchers
 
 // TakeFetch handles the response to that request, or its failure.
 func (m *Manager) TakeFetch(leader int32, response *wire.FetchResponse, err error) {
-	m.fetchers.Take(leader, response, err)
+	m.fetchers.Take(leader, response, func() {}, err)
 }
 
 // AbandonFetch gives that answer up: the next request goes out before it has come.
@@ -86,8 +86,8 @@ func (m *Manager) FetchFromSources() (take func()) {
 	for _, name := range slices.Sorted(maps.Keys(m.links.all)) {
 		k := m.links.all[name]
 		for _, node := range k.fetchers.Leaders() {
-			response, err := k.Fetch(m.ctx, node, 0, 0, k.fetchers.Next(node))
-			takes = append(takes, func() { k.fetchers.Take(node, response, err) })
+			response, release, err := k.Fetch(m.ctx, node, 0, 0, k.fetchers.Next(node))
+			takes = append(takes, func() { k.fetchers.Take(node, response, release, err) })
 		}
 	}
 	return func() {

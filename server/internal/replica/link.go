@@ -19,6 +19,8 @@ type Sources interface {
 	Metadata(ctx context.Context, link string, topics []string) (*wire.MetadataResponse, error)
 	// Call sends a request to a broker of the source, in the highest version that both sides have. Each lane is a connection of its own.
 	Call(ctx context.Context, link string, node int32, lane int, request wire.Message) (wire.Message, error)
+	// Borrow is Call for a response whose records are valid until release is called.
+	Borrow(ctx context.Context, link string, node int32, lane int, request wire.Message) (response wire.Message, release func(), err error)
 }
 
 // ErrLinked refuses a write to a copy. Clients retry it, so they continue after the promotion.
@@ -130,8 +132,8 @@ func (all *links) close() {
 const askLane = 0
 
 // call sends a request to a broker of the source.
-func call[Response wire.Message](ctx context.Context, k *link, node int32, lane int, request wire.Message) (response Response, err error) {
-	m, err := k.manager.links.sources.Call(ctx, k.name, node, lane, request)
+func call[Response wire.Message](ctx context.Context, k *link, node int32, request wire.Message) (response Response, err error) {
+	m, err := k.manager.links.sources.Call(ctx, k.name, node, askLane, request)
 	if err != nil {
 		return response, err
 	}
@@ -139,14 +141,15 @@ func call[Response wire.Message](ctx context.Context, k *link, node int32, lane 
 }
 
 // Fetch implements fetcher.Peers. If the broker fails, its partitions look for their leaders again.
-func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request *wire.FetchRequest) (*wire.FetchResponse, error) {
-	response, err := call[*wire.FetchResponse](ctx, k, node, askLane+1+2*number+lane, request)
+func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	m, release, err := k.manager.links.sources.Borrow(ctx, k.name, node, askLane+1+2*number+lane, request)
 	if err != nil {
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			k.lose(node, err)
 		}
-		return nil, err
+		return nil, nil, err
 	}
+	response := m.(*wire.FetchResponse)
 	switch response.ErrorCode {
 	case kafka.None, kafka.FetchSessionIDNotFound, kafka.InvalidFetchSessionEpoch, kafka.FetchSessionTopicIDError:
 	default:
@@ -159,7 +162,7 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 			}
 		}
 	}
-	return response, nil
+	return response, release, nil
 }
 
 // lose detaches the partitions that fetch from a broker of the source.

@@ -177,7 +177,7 @@ func (k *link) listOffsets(ctx context.Context, node int32, all []*finding, time
 		}
 		request.Topics = append(request.Topics, t)
 	}
-	response, err := call[*wire.ListOffsetsResponse](ctx, k, node, askLane, request)
+	response, err := call[*wire.ListOffsetsResponse](ctx, k, node, request)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*finding) er
 		}
 		request.Topics = append(request.Topics, t)
 	}
-	response, err := call[*wire.OffsetForLeaderEpochResponse](ctx, k, node, askLane, request)
+	response, err := call[*wire.OffsetForLeaderEpochResponse](ctx, k, node, request)
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (a *attachment) findHole(offset int64) (end int64) {
 	request.Topics = []wire.FetchRequestTopics{{Topic: p.topic.name, TopicID: p.topic.id, Partitions: []wire.FetchRequestPartitions{asked}}}
 	ctx, cancel := context.WithTimeout(k.manager.ctx, askWait)
 	defer cancel()
-	response, err := call[*wire.FetchResponse](ctx, k, a.node, askLane, request)
+	response, err := call[*wire.FetchResponse](ctx, k, a.node, request)
 	if err != nil || response.ThrottleTimeMs > 0 || len(response.Responses) != 1 || len(response.Responses[0].Partitions) != 1 {
 		return 0
 	}

@@ -25,12 +25,20 @@ type feed struct {
 
 func (f *feed) Call(ctx context.Context, link string, node int32, lane int, request wire.Message) (wire.Message, error) {
 	if r, ok := request.(*wire.FetchRequest); ok {
-		return f.Fetch(ctx, node, 0, lane, r)
+		return f.answer(ctx, r), nil
 	}
 	return f.bridge.Call(ctx, link, node, lane, request)
 }
 
-func (f *feed) Fetch(ctx context.Context, _ int32, _, _ int, r *wire.FetchRequest) (*wire.FetchResponse, error) {
+func (f *feed) Borrow(ctx context.Context, _ string, _ int32, _ int, request wire.Message) (wire.Message, func(), error) {
+	return f.answer(ctx, request.(*wire.FetchRequest)), func() {}, nil
+}
+
+func (f *feed) Fetch(ctx context.Context, _ int32, _, _ int, r *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	return f.answer(ctx, r), func() {}, nil
+}
+
+func (f *feed) answer(ctx context.Context, r *wire.FetchRequest) *wire.FetchResponse {
 	response := wire.NewFetchResponse()
 	response.SessionID = 1
 	if len(r.Topics) == 0 || r.Topics[0].Partitions[0].FetchOffset >= f.end {
@@ -38,7 +46,7 @@ func (f *feed) Fetch(ctx context.Context, _ int32, _, _ int, r *wire.FetchReques
 		case <-ctx.Done():
 		case <-time.After(time.Duration(r.MaxWaitMs) * time.Millisecond):
 		}
-		return response, nil
+		return response
 	}
 	next := r.Topics[0].Partitions[0].FetchOffset
 	for rest := f.records; len(rest) > 0; {
@@ -50,7 +58,7 @@ func (f *feed) Fetch(ctx context.Context, _ int32, _, _ int, r *wire.FetchReques
 	a := wire.NewFetchResponsePartitions()
 	a.HighWatermark, a.LogStartOffset, a.Records = next, 0, f.records
 	response.Responses = []wire.FetchResponseResponses{{TopicID: idT, Partitions: []wire.FetchResponsePartitions{a}}}
-	return response, nil
+	return response
 }
 
 func cpuTime() time.Duration {

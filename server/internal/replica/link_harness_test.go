@@ -107,6 +107,14 @@ func (b *bridge) Call(ctx context.Context, _ string, _ int32, _ int, request wir
 	return b.fetch(ctx, n, old, request.(*wire.FetchRequest))
 }
 
+func (b *bridge) Borrow(ctx context.Context, link string, node int32, lane int, request wire.Message) (wire.Message, func(), error) {
+	response, err := b.Call(ctx, link, node, lane, request)
+	if err != nil {
+		return nil, nil, err
+	}
+	return response, wipe(response.(*wire.FetchResponse)), nil
+}
+
 func (b *bridge) fetch(ctx context.Context, n *node, old bool, r *wire.FetchRequest) (*wire.FetchResponse, error) {
 	if r.ReplicaID != -1 || r.ReplicaState.ReplicaID != -1 || r.IsolationLevel != 0 {
 		n.t.Errorf("a link fetches as replica %d, with isolation level %d", r.ReplicaID, r.IsolationLevel)

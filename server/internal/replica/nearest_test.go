@@ -66,8 +66,9 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 // peersFunc is Peers as a function.
 type peersFunc func(ctx context.Context, node int32, request *wire.FetchRequest) (*wire.FetchResponse, error)
 
-func (f peersFunc) Fetch(ctx context.Context, node int32, _, _ int, request *wire.FetchRequest) (*wire.FetchResponse, error) {
-	return f(ctx, node, request)
+func (f peersFunc) Fetch(ctx context.Context, node int32, _, _ int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	response, err := f(ctx, node, request)
+	return response, wipe(response), err
 }
 
 // TestALeaderThatDoesNotAnswerIsUnreachable, until it answers, or until nothing is fetched from it any more.

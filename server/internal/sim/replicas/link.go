@@ -281,6 +281,12 @@ func (k *link) Call(_ context.Context, _ string, id int32, _ int, request wire.M
 	return response, nil
 }
 
+// Borrow implements replica.Sources.
+func (k *link) Borrow(ctx context.Context, name string, id int32, lane int, request wire.Message) (wire.Message, func(), error) {
+	response, err := k.Call(ctx, name, id, lane, request)
+	return response, func() {}, err
+}
+
 func (n *node) listOffsets(r *wire.ListOffsetsRequest) *wire.ListOffsetsResponse {
 	response := wire.NewListOffsetsResponse()
 	for _, t := range r.Topics {

@@ -384,8 +384,8 @@ func (n *node) SyncResumed(replica.Dir, time.Duration) {}
 // unused says to a manager that it has peers. The simulator carries their requests.
 type unused struct{}
 
-func (unused) Fetch(context.Context, int32, int, int, *wire.FetchRequest) (*wire.FetchResponse, error) {
-	return nil, kafka.NetworkException
+func (unused) Fetch(context.Context, int32, int, int, *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	return nil, nil, kafka.NetworkException
 }
 
 // settings returns those of a topic, as server does.
