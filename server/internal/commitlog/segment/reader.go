@@ -104,6 +104,9 @@ const (
 	BatchWindow  = 256 << 10 // whole batches
 )
 
+// keptMost is the largest buffer that serves the next scanner. It holds a batch of the default max.message.bytes.
+const keptMost = 1<<20 + BatchWindow
+
 var scanBuffers = sync.Pool{New: func() any { b := make([]byte, 0, HeaderWindow); return &b }}
 
 // NewScanner walks from position pos to end. window is HeaderWindow or BatchWindow.
@@ -160,7 +163,7 @@ func (s *Scanner) Bytes() ([]byte, error) { return s.at(s.current.Position, s.cu
 
 // Close gives the buffer back.
 func (s *Scanner) Close() {
-	if s.pooled != nil && cap(s.buf) <= BatchWindow {
+	if s.pooled != nil && cap(s.buf) <= keptMost {
 		*s.pooled = s.buf[:0]
 		scanBuffers.Put(s.pooled)
 	}
@@ -177,7 +180,11 @@ func (s *Scanner) at(pos int64, n int) ([]byte, error) {
 		s.buf = *s.pooled
 	}
 	if cap(s.buf) < want {
-		s.buf = make([]byte, want)
+		room := want
+		if want > BatchWindow {
+			room = max(want, keptMost) // the next batch may be a little larger
+		}
+		s.buf = make([]byte, room)
 	}
 	s.buf, s.bufPos = s.buf[:want], pos
 	got, err := s.r.ReadAt(s.buf, pos)
