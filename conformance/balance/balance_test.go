@@ -44,10 +44,10 @@ func TestThreeToFiveToThree(t *testing.T) {
 	onNew := func(s *moves.Status) int { return broker(s, 4).Replicas + broker(s, 5).Replicas }
 
 	l.phase.Store(resting)
-	measured := l.measureIntake(4)
+	measured := l.measureIntake(4, 5)
 	c.add(4, 5)
 	during((kills+1)/2, func(s *moves.Status) int { return partitions*3*2/5 - onNew(s) })
-	// The last moves may all come from one leader, whose rate the two brokers then share.
+	// One of the two brokers is full before the other.
 	c.awaitStatus("the last moves have begun", within, func(s *moves.Status) bool { return onNew(s) > partitions })
 	c.judge(measured(), rate)
 	s := c.awaitStatus("five brokers are even", within, func(s *moves.Status) bool {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -140,85 +139,6 @@ func (l *load) check() {
 			}
 			next[r.Partition]++
 		}
-	}
-}
-
-// intake measures how fast the logs of a broker grow while it is filled, by its own DescribeLogDirs.
-type intake struct {
-	bytes int64
-	took  time.Duration
-}
-
-// measureIntake samples until the function that it returns is called. It counts the time in which the load's phase is moving, from the first
-// sample with copied bytes to the last one before the broker has all: the first pieces come at once, and the end lies between two samples.
-func (l *load) measureIntake(id int32) (stop func() intake) {
-	ctx, cancel := context.WithCancel(l.c.t.Context())
-	var sum intake
-	var running sync.WaitGroup
-	running.Go(func() {
-		var previous map[int32]int64
-		var previousAt time.Time
-		var held, idle intake // the newest interval with growth, and those without growth since
-		for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
-			sizes := l.c.sizesOn(ctx, id)
-			now := time.Now()
-			if len(sizes) == 0 || l.phase.Load() != moving {
-				previous, idle = nil, intake{}
-				continue
-			}
-			step := intake{took: now.Sub(previousAt)}
-			for p, size := range sizes {
-				step.bytes += max(size-previous[p], 0)
-			}
-			switch {
-			case previous == nil:
-			case step.bytes < 50_000: // what the load writes
-				idle = intake{idle.bytes + step.bytes, idle.took + step.took}
-			default:
-				sum = intake{sum.bytes + held.bytes + idle.bytes, sum.took + held.took + idle.took}
-				held, idle = step, intake{}
-			}
-			previous, previousAt = sizes, now
-		}
-	})
-	l.c.t.Cleanup(func() { cancel(); running.Wait() })
-	return func() intake {
-		cancel()
-		running.Wait()
-		return sum
-	}
-}
-
-// sizesOn returns the sizes of the logs of a broker that are not empty, by partition; none while a broker does not answer.
-func (c *cluster) sizesOn(ctx context.Context, id int32) map[int32]int64 {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	sizes := make(map[int32]int64)
-	dirs, _ := moves.Logs(ctx, c.client)
-	for _, d := range dirs {
-		for _, r := range d.Replicas {
-			if d.Broker == id && r.Size > 0 {
-				sizes[r.Partition] = r.Size
-			}
-		}
-	}
-	return sizes
-}
-
-// judge holds the intake against the rate. A busy machine may be slower. Each sender may be ahead by a piece, a tenth of a second.
-func (c *cluster) judge(in intake, rate int64) {
-	c.t.Helper()
-	if in.took == 0 && !quiet() {
-		return // all moves began at once
-	}
-	allowed := float64(rate) * in.took.Seconds()
-	c.t.Logf("the broker took in %.1f MB within %.1f s: %.0f %% of the rate", float64(in.bytes)/1e6, in.took.Seconds(), 100*float64(in.bytes)/allowed)
-	slack := float64(rate)
-	if quiet() {
-		slack = 0
-	}
-	if float64(in.bytes) > 1.1*allowed+slack || quiet() && (in.took == 0 || float64(in.bytes) < 0.9*allowed) {
-		c.t.Error("that is not within 10 % of the rate")
 	}
 }
 
