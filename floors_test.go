@@ -16,7 +16,7 @@ const module = "github.com/millrace-io/millrace"
 // floors is the table of ARCHITECTURE.md. A room may import rooms on lower floors; on its own floor only
 // its own parts (folders below it). A key ending in "/..." covers every folder below it.
 var floors = map[string]int{
-	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0,
+	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0, "internal/yield": 0,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/yield"
 )
 
 // memoryBuffer is how many bytes one direction of an in-memory connection holds before its writer waits,
@@ -65,10 +67,31 @@ func (l *memoryListener) Dial(ctx context.Context) (net.Conn, error) {
 type memoryConn struct {
 	in, out       *memoryPipe
 	local, remote net.Addr
+
+	writing sync.Mutex
+	giver   yield.Giver
+}
+
+// memoryPiece is how much of a large write is copied before the writer may give way.
+const memoryPiece = 64 << 10
+
+// Write gives way between the pieces of a large write. The writer and the reader wake each other, and would keep a processor meanwhile.
+func (c *memoryConn) Write(p []byte) (done int, err error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	for {
+		piece := p[done:min(done+memoryPiece, len(p))]
+		if len(piece) == memoryPiece {
+			c.giver.GiveWay()
+		}
+		n, err := c.out.write(piece)
+		if done += n; err != nil || done == len(p) {
+			return done, err
+		}
+	}
 }
 
 func (c *memoryConn) Read(p []byte) (int, error)         { return c.in.read(p) }
-func (c *memoryConn) Write(p []byte) (int, error)        { return c.out.write(p) }
 func (c *memoryConn) LocalAddr() net.Addr                { return c.local }
 func (c *memoryConn) RemoteAddr() net.Addr               { return c.remote }
 func (c *memoryConn) SetReadDeadline(t time.Time) error  { return c.in.readDeadline.set(c.in, t) }

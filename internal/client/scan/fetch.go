@@ -38,9 +38,14 @@ type Chunk struct {
 }
 
 // Fetch asks for each partition once, and again where its leader has moved. A broker that throttles the client leaves partitions out.
-func (t *Topic) Fetch(ctx context.Context, asks []Ask) (chunks []Chunk, err error) {
+func (t *Topic) Fetch(ctx context.Context, asks []Ask) ([]Chunk, error) {
+	return t.fetch(ctx, asks, fetchMost)
+}
+
+// fetch is Fetch with a limit on the bytes of each broker.
+func (t *Topic) fetch(ctx context.Context, asks []Ask, most int32) (chunks []Chunk, err error) {
 	err = t.retry(ctx, func() (err error) {
-		chunks, err = t.fetchOnce(ctx, asks)
+		chunks, err = t.fetchOnce(ctx, asks, most)
 		return err
 	})
 	if err != nil {
@@ -59,7 +64,7 @@ func (t *Topic) Fetch(ctx context.Context, asks []Ask) (chunks []Chunk, err erro
 	return chunks, nil
 }
 
-func (t *Topic) fetchOnce(ctx context.Context, asks []Ask) ([]Chunk, error) {
+func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, most int32) ([]Chunk, error) {
 	requests := make(map[int32]*kmsg.FetchRequest)
 	for _, a := range asks {
 		leader := t.Detail.Partitions[a.Partition].Leader
@@ -67,7 +72,7 @@ func (t *Topic) fetchOnce(ctx context.Context, asks []Ask) ([]Chunk, error) {
 			return nil, t.failed(a.Partition, faults.Explain(kerr.LeaderNotAvailable))
 		}
 		if requests[leader] == nil {
-			requests[leader] = t.fetchRequest()
+			requests[leader] = t.fetchRequest(most)
 		}
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = a.Partition, a.Offset, a.Bytes
@@ -92,9 +97,9 @@ func (t *Topic) fetchOnce(ctx context.Context, asks []Ask) ([]Chunk, error) {
 	return all, failure
 }
 
-func (t *Topic) fetchRequest() *kmsg.FetchRequest {
+func (t *Topic) fetchRequest(most int32) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
-	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = 0, 0, fetchMost
+	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = 0, 0, most
 	if t.Committed {
 		request.IsolationLevel = 1
 	}

@@ -92,3 +92,18 @@ func TestATopicThatIsMadeAgainIsAnother(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+func TestAScanKeepsToTheFetchSizeOfItsClient(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	topic, s := open(t, c)
+	topic.Client = c.Client(kgo.FetchMaxBytes(50_000))
+	rounds := 0
+	s.Fetched = func() error {
+		rounds++
+		return nil
+	}
+	if offsets, err := run(t, s, func() {}); err != nil || len(offsets) != records || rounds != records/2 {
+		t.Errorf("%v after %d records in %d fetches, want two in each", err, len(offsets), rounds)
+	}
+}

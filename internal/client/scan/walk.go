@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/yield"
 )
 
 const (
@@ -38,7 +39,7 @@ type Walker struct {
 	Problems []string // sentences about records that were not handed out
 
 	current Record
-	giver   giver
+	giver   yield.Giver
 }
 
 // walk is one call of Walk.
@@ -140,7 +141,7 @@ func (k *walk) hand(r *record.Record) error {
 		if k.ctx.Err() != nil {
 			return k.ctx.Err()
 		}
-		k.giver.giveWay(yieldProcessor)
+		k.giver.GiveWay()
 	}
 	k.Meter.Read++
 	k.current.Record, k.next = *r, r.Offset+1

@@ -13,12 +13,17 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
 	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/console/ui"
 	"github.com/millrace-io/millrace/internal/front"
 )
+
+// insideFetch is how many bytes a query in the console of `up` fetches at a time. A round trip costs next to nothing there, and producers
+// would wait while the process copies a large response.
+const insideFetch = 256 << 10
 
 // defaultConsole is where `up` has its web console.
 const defaultConsole = "127.0.0.1:8080"
@@ -152,7 +157,7 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log logger) error {
 // consoleGuest returns what starts the console of `up`. It is a client of the other guests as well.
 func consoleGuest(all *doors, d *door) func(context.Context) (guest, error) {
 	return func(context.Context) (guest, error) {
-		cfg := console.Config{Kafka: inside(all.node, all.by), Login: all.by != nil, Hosts: []string{d.host}, UI: ui.Files, Log: all.log}
+		cfg := console.Config{Kafka: append(inside(all.node, all.by), kgo.FetchMaxBytes(insideFetch)), Login: all.by != nil, Hosts: []string{d.host}, UI: ui.Files, Log: all.log}
 		if schemas := all.of["registry"]; schemas != nil {
 			cfg.Registry = all.by.service(schemas)
 		}

@@ -1,4 +1,4 @@
-package scan
+package yield
 
 import (
 	"testing"
@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-func TestAScanGivesWayAndKeepsHalfOfItsTime(t *testing.T) {
+func TestWorkGivesWayAndKeepsHalfOfItsTime(t *testing.T) {
 	const step, steps = 10 * time.Microsecond, 3000
 	for others, want := range map[time.Duration]int{0: 300, stretch / 2: 300, 3 * time.Millisecond: 10} {
 		synctest.Test(t, func(t *testing.T) {
-			var g giver
+			var g Giver
 			yields := 0
 			for range steps {
 				g.giveWay(func() {
