@@ -7,7 +7,10 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 	"time"
+
+	"github.com/millrace-io/millrace/server"
 )
 
 // leastBudget is the least that memory.budget.bytes may be.
@@ -86,6 +89,25 @@ func lookAtMemory() memory {
 // worth its time. kept is what the last one left over.
 func (m memory) worthGiving(before memory, kept int64) bool {
 	return m.allocated-before.allocated <= memoryQuiet && m.spare-kept >= memorySpare
+}
+
+// tendMemory steers the garbage collector of a process whose nodes serve, until stop is called. budget is that of all nodes together.
+func tendMemory(budget int64, nodes ...*server.Server) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var tending sync.WaitGroup
+	tending.Go(func() {
+		defer collectRarely()()
+		giveBackMemory(ctx, memoryLook, func(live int64) { keepMemory(budget, live) }, func() (freed int64) {
+			for _, s := range nodes {
+				freed += s.Rest()
+			}
+			return freed
+		})
+	})
+	return func() {
+		cancel()
+		tending.Wait()
+	}
 }
 
 // giveBackMemory limits the memory of the process, and returns to the machine what an idle node does not need. The Go runtime alone would

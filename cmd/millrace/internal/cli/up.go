@@ -314,16 +314,7 @@ func run(cmd *cobra.Command, cfg *server.Config, log logger, options []server.Op
 	}
 	supervisor.serves()
 	leave := ready(s)
-	resting, stopResting := context.WithCancel(ctx)
-	rested := make(chan struct{})
-	go func() {
-		defer close(rested)
-		giveBackMemory(resting, memoryLook, func(live int64) { keepMemory(cfg.MemoryBudget, live) }, s.Rest)
-	}()
-	defer func() {
-		stopResting()
-		<-rested
-	}()
+	defer tendMemory(cfg.MemoryBudget, s)()
 	select {
 	case <-ctx.Done():
 		log.Info("stopping")

@@ -70,7 +70,8 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	if cluster == "" {
 		cluster = kafka.NewUUID().String()
 	}
-	limitMemory(configs[0].MemoryBudget * int64(len(configs)))
+	budget := configs[0].MemoryBudget * int64(len(configs))
+	limitMemory(budget)
 	nodes := make([]*server.Server, len(configs))
 	for i, cfg := range configs {
 		cfg.Inert = nil
@@ -89,6 +90,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 		}
 		return err
 	}
+	defer tendMemory(budget, nodes...)()
 	o.started(cmd, &notes, dir)
 	guests.serve(nodes[0])
 	greetCluster(cmd, nodes, guests, dir)
