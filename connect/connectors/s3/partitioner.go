@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/javadate"
 )
 
 // partitioner selects the directory of a record below that of its topic. With neither fields nor a pattern it is that of the partition.
@@ -16,7 +17,7 @@ type partitioner struct {
 	delim  string
 	fields []string
 
-	pattern   pathPattern
+	pattern   *javadate.Joda
 	span      int64 // of a directory, in milliseconds
 	zone      *time.Location
 	extractor string
@@ -53,10 +54,13 @@ func newPartitioner(c connect.Config, class string) (*partitioner, error) {
 	default:
 		return p, nil
 	}
-	if p.pattern, err = parsePathPattern(pattern); err != nil {
-		return nil, fmt.Errorf("path.format: %w", err)
+	if p.pattern, err = javadate.NewJoda(pattern, javadate.English()); err != nil {
+		return nil, fmt.Errorf("path.format: %w; literal text goes between single quotes", err)
 	}
-	if language := strings.ToLower(strings.TrimSpace(locale.Get(c))); p.pattern.hasNames() && language != "" && language != "us" && !strings.HasPrefix(language, "en") {
+	if p.pattern.HasZone() {
+		return nil, errors.New("path.format: the letters z and Z are not supported; literal text goes between single quotes")
+	}
+	if language := strings.ToLower(strings.TrimSpace(locale.Get(c))); p.pattern.HasNames() && language != "" && language != "us" && !strings.HasPrefix(language, "en") {
 		return nil, errors.New("path.format has names of months or days, and only English ones are supported: set locale to en, or use numbers")
 	}
 	p.span = span.Milliseconds()
@@ -138,7 +142,7 @@ func (p *partitioner) appendDir(dst []byte, r *connect.SinkRecord, at time.Time)
 	_, offset := at.In(p.zone).Zone()
 	local := at.UnixMilli() + int64(offset)*1000
 	if start := local - (local%p.span+p.span)%p.span; start != p.lastStart || p.lastDir == nil {
-		p.lastStart, p.lastDir = start, p.pattern.append(p.lastDir[:0], time.UnixMilli(start).UTC())
+		p.lastStart, p.lastDir = start, p.pattern.Append(p.lastDir[:0], time.UnixMilli(start))
 	}
 	return append(dst, p.lastDir...), nil
 }

@@ -350,7 +350,8 @@ func TestReview(t *testing.T) {
 		"needs keys.format.class":        {"store.kafka.keys", "true"},
 		"needs store.kafka.keys":         {"behavior.on.null.values", "write"},
 		"needs partition.field.name":     {"partitioner.class", partitioners + "FieldPartitioner"},
-		"the letter r":                   {"partitioner.class", partitioners + "TimeBasedPartitioner", "partition.duration.ms", "1", "path.format", "year=YYYY"},
+		"z and Z":                        {"partitioner.class", partitioners + "TimeBasedPartitioner", "partition.duration.ms", "1", "path.format", "YYYY/Z"},
+		"character 'r'; literal text":    {"partitioner.class", partitioners + "TimeBasedPartitioner", "partition.duration.ms", "1", "path.format", "year=YYYY"},
 		"only English":                   {"partitioner.class", partitioners + "TimeBasedPartitioner", "partition.duration.ms", "1", "path.format", "MMM", "locale", "de"},
 		"use Record, RecordField":        {"timestamp.extractor", "com.example.Own"},
 		"AWS_WEB_IDENTITY_TOKEN_FILE":    {"s3.credentials.provider.sts.role.arn", "arn:aws:iam::1:role/r"},
@@ -364,19 +365,4 @@ func TestReview(t *testing.T) {
 	if _, err := definition.Parse(settings(&fake{}, "format.class", formats+"parquet.ParquetFormat")); err == nil || !strings.Contains(err.Error(), "use "+formats+"json.JsonFormat") {
 		t.Error(err)
 	}
-}
-
-func FuzzPathPattern(f *testing.F) {
-	f.Add("'year'=YYYY/''MMM'", int64(1700000000))
-	f.Fuzz(func(t *testing.T, pattern string, seconds int64) {
-		at := time.Unix(seconds, 0).UTC()
-		if p, err := parsePathPattern(pattern); err == nil {
-			p.append(nil, at)
-		}
-		literal := "x" + pattern
-		p, err := parsePathPattern("'" + strings.ReplaceAll(literal, "'", "''") + "'")
-		if got := string(p.append(nil, at)); err != nil || got != literal {
-			t.Errorf("the quoted text %q gives %q, %v", literal, got, err)
-		}
-	})
 }

@@ -1,6 +1,7 @@
 package javadate
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -16,6 +17,18 @@ type Joda struct {
 func NewJoda(pattern string, names *Names) (*Joda, error) {
 	items, err := split(pattern, "GCYxweEyDMdaKhHkmsSzZ")
 	return &Joda{items, names, strings.ContainsAny(pattern, "yY"), strings.Contains(pattern, "Z")}, err
+}
+
+// HasZone reports whether the pattern has a time zone.
+func (j *Joda) HasZone() bool {
+	return slices.ContainsFunc(j.items, func(i dateItem) bool { return i.letter == 'z' || i.letter == 'Z' })
+}
+
+// HasNames reports whether the pattern has a part that depends on the language.
+func (j *Joda) HasNames() bool {
+	return slices.ContainsFunc(j.items, func(i dateItem) bool {
+		return i.letter == 'G' || i.letter == 'E' || i.letter == 'a' || i.letter == 'M' && i.count >= 3
+	})
 }
 
 // Parse reads the whole text, to the millisecond. zone applies if the text names none.

@@ -1,6 +1,7 @@
 package javadate
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -54,6 +55,10 @@ func FuzzTimes(f *testing.F) {
 		if p, err := NewJoda(pattern, English()); err == nil {
 			p.Append(nil, at)
 			p.Parse(text, time.UTC, at)
+		}
+		literal := "x" + pattern
+		if p, err := NewJoda("'"+strings.ReplaceAll(literal, "'", "''")+"'", English()); err != nil || string(p.Append(nil, at)) != literal {
+			t.Fatalf("the quoted text %q gives %q, %v", literal, p.Append(nil, at), err)
 		}
 		if p, err := NewModern(pattern); err == nil {
 			p.Append(nil, at)
