@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -187,13 +188,31 @@ func showVersion(r *call, g *registry) (any, error) {
 	return s, nil
 }
 
+// place is a version of a subject that has a schema.
+type place struct {
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
+
+// requireUse checks that a user may write with a schema, whose fields an error would name. The schema must be in a subject that the user
+// may view, or in the topic's own.
+func (g *registry) requireUse(r *call, id int, own string) error {
+	if r.may(viewSubject, "") {
+		return nil
+	}
+	var places []place
+	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", strconv.Itoa(id), "versions"), nil, &places); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(places, func(p place) bool { return p.Subject == own || r.may(viewSubject, p.Subject) }) {
+		return nil
+	}
+	return r.require(viewSubject, "")
+}
+
 // showSchema answers with what an id means, which records have in front.
 func showSchema(r *call, g *registry) (any, error) {
 	var s schemaAsk
-	type place struct {
-		Subject string `json:"subject"`
-		Version int    `json:"version"`
-	}
 	places := []place{}
 	id := r.PathValue("id")
 	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id), nil, &s); err != nil {

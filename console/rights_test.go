@@ -230,3 +230,19 @@ func TestNoRouteNamesWhatTheUserMayNotSee(t *testing.T) {
 		s.by("ada", "POST /api/groups/shop-1/reset", `{"to": "latest", "dryRun": true, "topics": [{"topic": "`+topic+`"}]}`, 403)
 	}
 }
+
+func TestAWriterUsesOnlySchemasOfItsOwn(t *testing.T) {
+	c := kafkatest.Start(t)
+	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: startRegistry(t, c)}},
+		"role.a.users=ada\nrole.a.write=topic:shop\nrole.a.view=subject:common\n")
+	c.CreateTopic("shop", 1)
+	for i, subject := range []string{"shop-value", "common", "bank"} {
+		schema := `{"schema": "{\"type\":\"enum\",\"name\":\"e\",\"symbols\":[\"A\",\"` + subject[:4] + `\"]}"}`
+		s.by("admin", "POST /api/subjects/"+subject+"/versions", schema, 200, fmt.Sprint(`"id":`, i+1))
+	}
+	for id, status := range map[int]int{1: 200, 2: 200, 3: 403} {
+		body := fmt.Sprintf(`{"value": "\"A\"", "valueSchema": %d}`, id)
+		s.by("ada", "POST /api/topics/shop/records", body, status)
+		s.by("admin", "POST /api/topics/shop/records", body, 200)
+	}
+}

@@ -51,10 +51,10 @@ func (c *Console) writeRecord(r *call) (any, error) {
 		}
 		record.Partition = *ask.Partition
 	}
-	if record.Key, err = c.encode(r, "key", ask.Key, ask.KeyFormat, ask.KeySchema); err != nil {
+	if record.Key, err = c.encode(r, t.Topic, "key", ask.Key, ask.KeyFormat, ask.KeySchema); err != nil {
 		return nil, err
 	}
-	if record.Value, err = c.encode(r, "value", ask.Value, ask.ValueFormat, ask.ValueSchema); err != nil {
+	if record.Value, err = c.encode(r, t.Topic, "value", ask.Value, ask.ValueFormat, ask.ValueSchema); err != nil {
 		return nil, err
 	}
 	for _, h := range ask.Headers {
@@ -71,7 +71,7 @@ func (c *Console) writeRecord(r *call) (any, error) {
 }
 
 // encode makes the bytes of a key or a value.
-func (c *Console) encode(r *call, what string, text *string, as string, schema *int) ([]byte, error) {
+func (c *Console) encode(r *call, topic, what string, text *string, as string, schema *int) ([]byte, error) {
 	switch {
 	case text == nil:
 		return nil, nil
@@ -85,6 +85,9 @@ func (c *Console) encode(r *call, what string, text *string, as string, schema *
 		return nil, errInvalid.with("The %s has a schema, so its text is JSON, not %s.", what, as)
 	case c.registry == nil:
 		return nil, errInvalid.with("The %s has a schema, but this console has no schema registry.", what)
+	}
+	if err := c.registry.requireUse(r, *schema, topic+"-"+what); err != nil {
+		return nil, err
 	}
 	b, err := c.registry.schemas.EncodeJSON(r.ctx, *schema, []byte(*text))
 	if err != nil {
