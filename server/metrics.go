@@ -167,7 +167,11 @@ func (f *figures) Collect(out chan<- prometheus.Metric) {
 		f.collectRecent(out)
 	}
 	f.node.requests.collect(out)
-	f.collectInTime(out, f.collectCoordinators)
+	if f.collectInTime(out, f.collectCoordinators) {
+		gauge(coordinatorsLate, 0)
+	} else {
+		gauge(coordinatorsLate, 1)
+	}
 }
 
 // replicas returns those of a broker that serves, else nil.

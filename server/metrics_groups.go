@@ -16,6 +16,7 @@ var (
 	rebalanceSeconds  = desc("kafka_server_group_coordinator_metrics_group_completed_rebalance_seconds", "How long completed rebalances took, from their cause until every member had its partitions.", "protocol")
 	groupPartitions   = desc("kafka_server_group_coordinator_metrics_num_partitions", "Partitions of __consumer_offsets that this node coordinates.", "state")
 	groupLoadSeconds  = desc("kafka_server_group_coordinator_metrics_partition_load_time_seconds", "How long loads of partitions of __consumer_offsets took.")
+	coordinatorsLate  = desc("millrace_coordinator_metrics_incomplete", "1 if the coordinators did not answer within 5 s, so that this scrape lacks some of their metrics, such as the lag of groups; else 0.")
 	groupLoadMax      = desc("kafka_server_group_coordinator_metrics_partition_load_time_max_seconds", "How long the longest of these loads took.")
 
 	// These have the names of groups, and begin as namesGroups. Dashboards of kafka_exporter ask for the label consumergroup; group was there before.
@@ -37,13 +38,13 @@ const lagByPartition = 10_000
 const groupPatience = 5 * time.Second
 
 // collectInTime collects the figures that need the coordinator, which may wait for the disk of its log. Figures that do not come in
-// time are left out, and no new collection starts until they have come.
-func (f *figures) collectInTime(out chan<- prometheus.Metric, collect func(chan<- prometheus.Metric)) {
+// time are left out, and no new collection starts until they have come. It reports whether all have come.
+func (f *figures) collectInTime(out chan<- prometheus.Metric, collect func(chan<- prometheus.Metric)) (complete bool) {
 	late := time.After(groupPatience)
 	select {
 	case f.asking <- struct{}{}:
 	case <-late:
-		return
+		return false
 	}
 	found := make(chan prometheus.Metric)
 	go func() {
@@ -55,7 +56,7 @@ func (f *figures) collectInTime(out chan<- prometheus.Metric, collect func(chan<
 		select {
 		case m, more := <-found:
 			if !more {
-				return
+				return true
 			}
 			out <- m
 		case <-late:
@@ -63,7 +64,7 @@ func (f *figures) collectInTime(out chan<- prometheus.Metric, collect func(chan<
 				for range found { // so that it comes to its end
 				}
 			}()
-			return
+			return false
 		}
 	}
 }

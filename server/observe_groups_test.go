@@ -180,8 +180,7 @@ func TestLagByPartitionIsBounded(t *testing.T) {
 		shown := func() (byPartition, byTopic int) {
 			var body string
 			for range 5 { // on a busy machine, a page may end before the groups are whole
-				began := time.Now()
-				if _, body = ask(t, s, "/metrics"); time.Since(began) < groupPatience {
+				if _, body = ask(t, s, "/metrics"); strings.Contains(body, "\nmillrace_coordinator_metrics_incomplete 0") {
 					break
 				}
 			}

@@ -110,9 +110,12 @@ func TestFiguresComeWhileTheLogOfTheGroupsHangs(t *testing.T) {
 	if status != 200 || !strings.Contains(body, `messagesin_total{topic="t"} 1`) || strings.Contains(body, ofGroups) {
 		t.Errorf("%d %s", status, body)
 	}
+	if !strings.Contains(body, "\nmillrace_coordinator_metrics_incomplete 1") {
+		t.Error("the page does not say that it lacks the groups")
+	}
 	release()
 	<-committed // or refused, when it took too long
-	for !strings.Contains(body, ofGroups) {
+	for !strings.Contains(body, ofGroups) || !strings.Contains(body, "\nmillrace_coordinator_metrics_incomplete 0") {
 		_, body = ask(t, s, "/metrics")
 	}
 }
