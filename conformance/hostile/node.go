@@ -110,14 +110,14 @@ func (v *victim) over(what string) {
 	v.eventually("the connections gone and the memory given back after "+what, func() bool {
 		return v.metric("kafka_server_socketservermetrics_connection_count") == 0 && v.metric("millrace_memory_used_bytes") == 0
 	})
+	v.eventually("the files closed after "+what, func() bool { // the node may still be accepting connections that were dropped
+		return v.usage().files <= v.idle.files+64+v.logs
+	})
 	u := v.usage()
 	most := v.idle.rss + growth
 	v.t.Logf("%s: %d MiB at the most (idle %d MiB), allowed %d MiB; %d files open (%d before)", what, u.peak>>20, v.idle.rss>>20, most>>20, u.files, v.idle.files)
 	if u.peak > most {
 		v.t.Errorf("%s: the process came to %d MiB, more than the %d MiB that its budget of %d MiB allows", what, u.peak>>20, most>>20, int64(budget)>>20)
-	}
-	if u.files > v.idle.files+64+v.logs {
-		v.t.Errorf("%s: %d files are open, %d were before", what, u.files, v.idle.files)
 	}
 	if out := v.Output(); strings.Contains(out, "panic") {
 		v.t.Errorf("%s: something panicked:\n%s", what, out)
