@@ -188,23 +188,23 @@ func showVersion(r *call, g *registry) (any, error) {
 	return s, nil
 }
 
-// place is a version of a subject that has a schema.
-type place struct {
+// schemaPlace is a version of a subject that has a schema.
+type schemaPlace struct {
 	Subject string `json:"subject"`
 	Version int    `json:"version"`
 }
 
-// requireUse checks that a user may write with a schema, whose fields an error would name. The schema must be in a subject that the user
-// may view, or in the topic's own.
+// requireUse checks that the user may write with a schema. The schema must be in the topic's own subject, or in one that the user may view.
+// Otherwise an encoding error would reveal its fields.
 func (g *registry) requireUse(r *call, id int, own string) error {
 	if r.may(viewSubject, "") {
 		return nil
 	}
-	var places []place
+	var places []schemaPlace
 	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", strconv.Itoa(id), "versions"), nil, &places); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(places, func(p place) bool { return p.Subject == own || r.may(viewSubject, p.Subject) }) {
+	if slices.ContainsFunc(places, func(p schemaPlace) bool { return p.Subject == own || r.may(viewSubject, p.Subject) }) {
 		return nil
 	}
 	return r.require(viewSubject, "")
@@ -213,7 +213,7 @@ func (g *registry) requireUse(r *call, id int, own string) error {
 // showSchema answers with what an id means, which records have in front.
 func showSchema(r *call, g *registry) (any, error) {
 	var s schemaAsk
-	places := []place{}
+	places := []schemaPlace{}
 	id := r.PathValue("id")
 	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id), nil, &s); err != nil {
 		return nil, err
@@ -221,7 +221,7 @@ func showSchema(r *call, g *registry) (any, error) {
 	if err := g.call(r.ctx, "GET", pathOf("schemas", "ids", id, "versions"), nil, &places); err != nil {
 		return nil, err
 	}
-	if places = visible(r, viewSubject, places, func(p place) string { return p.Subject }); len(places) == 0 {
+	if places = visible(r, viewSubject, places, func(p schemaPlace) string { return p.Subject }); len(places) == 0 {
 		if err := r.require(viewSubject, ""); err != nil {
 			return nil, err
 		}
@@ -232,7 +232,7 @@ func showSchema(r *call, g *registry) (any, error) {
 	return struct {
 		ID string `json:"id"`
 		schemaAsk
-		Versions []place `json:"versions"`
+		Versions []schemaPlace `json:"versions"`
 	}{id, s, places}, nil
 }
 

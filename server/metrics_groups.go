@@ -16,8 +16,8 @@ var (
 	rebalanceSeconds  = desc("kafka_server_group_coordinator_metrics_group_completed_rebalance_seconds", "How long completed rebalances took, from their cause until every member had its partitions.", "protocol")
 	groupPartitions   = desc("kafka_server_group_coordinator_metrics_num_partitions", "Partitions of __consumer_offsets that this node coordinates.", "state")
 	groupLoadSeconds  = desc("kafka_server_group_coordinator_metrics_partition_load_time_seconds", "How long loads of partitions of __consumer_offsets took.")
-	coordinatorsLate  = desc("millrace_coordinator_metrics_incomplete", "1 if the coordinators did not answer within 5 s, so that this scrape lacks some of their metrics, such as the lag of groups; else 0.")
 	groupLoadMax      = desc("kafka_server_group_coordinator_metrics_partition_load_time_max_seconds", "How long the longest of these loads took.")
+	coordinatorsLate  = desc("millrace_coordinator_metrics_incomplete", "1 if the coordinators did not answer within 5 s, so that this scrape lacks some of their metrics, such as the lag of groups; else 0.")
 
 	// These have the names of groups, and begin as namesGroups. Dashboards of kafka_exporter ask for the label consumergroup; group was there before.
 	lagSum        = desc("kafka_consumergroup_lag_sum", "Records of a topic that a group has not committed yet.", "consumergroup", "group", "topic")

@@ -48,8 +48,8 @@ type Position struct {
 
 // Directory is a log directory.
 type Directory interface {
-	// Store applies answers to their replicas, fills in the results, and starts the flush. It may hang with the disk. It keeps no record of
-	// an answer: their memory is used again.
+	// Store applies answers to their replicas, fills in the results, and starts the flush. It may hang with the disk. It must not keep
+	// the records, because the fetcher releases their memory.
 	Store([]Answer)
 }
 

@@ -39,7 +39,7 @@ type Options struct {
 	Confinement     Confinement
 	// Network reaches sources; nil is TCP.
 	Network peer.Network
-	// Lend has the memory for fetched records. It may be nil.
+	// Lend provides the memory for fetched records. It may be nil.
 	Lend peer.Lender
 	Log  *slog.Logger
 }

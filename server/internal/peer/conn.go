@@ -57,10 +57,10 @@ type request struct {
 	answer  func(result) // called once, from the reader; it must not block
 }
 
-// result is a response and the function that returns its memory, or the reason why there is none.
+// result is the outcome of a request.
 type result struct {
 	response wire.Message
-	release  func()
+	release  func() // returns the memory of the response; nil if err is set
 	err      error
 }
 

@@ -42,7 +42,7 @@ type Options struct {
 	// ClientID is "node-N" unless set. DialTimeout bounds a connection attempt, the login and the agreement on versions included: 2 s unless set.
 	ClientID    string
 	DialTimeout time.Duration
-	// Lend has the memory for Borrow. With nil each response gets memory of its own.
+	// Lend provides the memory for Borrow. If it is nil, the pool allocates each response.
 	Lend Lender
 	Log  *slog.Logger
 }

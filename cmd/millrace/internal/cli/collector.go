@@ -36,6 +36,7 @@ func collectRarely() (stop func()) {
 	return c.stop
 }
 
+// collector remembers the last collection, to compute how fast the process allocates.
 type collector struct {
 	mu      sync.Mutex
 	last    memory
@@ -44,7 +45,7 @@ type collector struct {
 	stopped bool
 }
 
-// watch has collected called after the next collection.
+// watch asks the runtime to call collected after the next collection.
 func (c *collector) watch() { runtime.AddCleanup(new(*int), (*collector).collected, c) }
 
 func (c *collector) collected() {

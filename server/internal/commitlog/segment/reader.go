@@ -104,7 +104,7 @@ const (
 	BatchWindow  = 256 << 10 // whole batches
 )
 
-// keptMost is the largest buffer that serves the next scanner. It holds a batch of the default max.message.bytes.
+// keptMost is the size of the largest buffer that scanBuffers keeps. It holds a batch of the default max.message.bytes.
 const keptMost = 1<<20 + BatchWindow
 
 var scanBuffers = sync.Pool{New: func() any { b := make([]byte, 0, HeaderWindow); return &b }}
