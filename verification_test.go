@@ -19,7 +19,7 @@ var (
 // Every command of the pages names packages that exist, and each alternative of its -run matches a test of theirs.
 func TestCommandsOfTheDocs(t *testing.T) {
 	for _, name := range []string{"verification.md", "performance.md"} {
-		page, err := os.ReadFile(filepath.Join("docs", name))
+		page, err := os.ReadFile(filepath.Join("docs", "reference", name))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// titles are what docs/performance.md calls the contenders.
+// titles are what docs/reference/performance.md calls the contenders.
 var titles = map[string]string{"disk": "Millrace, `disk`", "cache": "Millrace, `cache`", "kafka": "Apache Kafka"}
 
-// document renders a table for docs/performance.md: a line for each row and contender that ran. The first two columns name them, and cells
+// document renders a table for docs/reference/performance.md: a line for each row and contender that ran. The first two columns name them, and cells
 // makes the others.
 func (r results) document(columns string, rows []row, who []string, cells func(row, who string) string) string {
 	var b strings.Builder

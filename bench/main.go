@@ -1,4 +1,4 @@
-// Bench measures Millrace beside Apache Kafka and beside the least that a broker can cost: docs/performance.md.
+// Bench measures Millrace beside Apache Kafka and beside the least that a broker can cost: docs/reference/performance.md.
 //
 //	go run . load -h       put a load on any broker that speaks Kafka's protocol
 //	go run . floor -h      a server that does only what every broker must do

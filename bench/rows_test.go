@@ -45,7 +45,7 @@ func (f figures) recordCPU() float64 { return f.CPU * f.MBps / f.RecordMBps }
 // perRequest is CPU microseconds per request.
 func (f figures) perRequest() float64 { return f.Cores * 1e6 / f.OpsPerS }
 
-// goal is a figure of docs/performance.md, and how good it must be.
+// goal is a figure of docs/reference/performance.md, and how good it must be.
 type goal struct {
 	number, what    string
 	rows            []string // it is judged when all of them ran

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
 
-// The topic may be a linked copy of another cluster's (docs/linking.md). The registry of that cluster writes it then, and this one only
+// The topic may be a linked copy of another cluster's (docs/move/linking.md). The registry of that cluster writes it then, and this one only
 // reads until the topic is promoted.
 
 const (

@@ -65,7 +65,7 @@ func decodeManifests(t *testing.T, text []byte) map[string]*manifest {
 	}
 }
 
-// kustomizeAsUser renders directories as docs/kubernetes.md says, and takes the hashes out of the names of the ConfigMaps.
+// kustomizeAsUser renders directories as docs/operate/kubernetes.md says, and takes the hashes out of the names of the ConfigMaps.
 func kustomizeAsUser(t *testing.T, resources, components string) map[string]*manifest {
 	t.Helper()
 	tree, err := copyManifests(os.DirFS(".."))

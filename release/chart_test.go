@@ -93,7 +93,7 @@ func TestEachChartValueHasAPlaceAndIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../docs/kubernetes.md")
+	page, err := os.ReadFile("../docs/operate/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestEachChartValueHasAPlaceAndIsDocumented(t *testing.T) {
 			t.Errorf("%s is missing from values.yaml: %v", v.name, missing)
 		}
 		if _, key, _ := strings.Cut(v.name, "."); !bytes.Contains(page, []byte("`"+v.name+"`")) && !bytes.Contains(page, []byte("`."+key+"`")) {
-			t.Errorf("docs/kubernetes.md lacks %s", v.name)
+			t.Errorf("docs/operate/kubernetes.md lacks %s", v.name)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // Managed says that a process manager starts and stops the node. The node then logs each breach of the contract in
-// docs/process-managers.md that it notices, with the number of the point in the attribute "contract".
+// docs/operate/process-managers.md that it notices, with the number of the point in the attribute "contract".
 func Managed() Option { return func(s *Server) { s.contract = &contract{s: s} } }
 
 // contract notices the breaches. It only logs. Its methods do nothing on nil.

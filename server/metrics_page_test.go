@@ -19,9 +19,9 @@ import (
 //go:generate go test . -run ^TestMetricsPage$ -update
 
 const metricsHead = "# Metrics\n\n" +
-	"A node serves these metrics for Prometheus at `/metrics` on its [HTTP port](operations.md#what-to-watch); that page also says which ones to alert on. Names that begin\n" +
+	"A node serves these metrics for Prometheus at `/metrics` on its [HTTP port](../operate/operations.md#what-to-watch); that page also says which ones to alert on. Names that begin\n" +
 	"with `kafka_` follow the usual exporters of Apache Kafka, so existing dashboards find them. The standard `go_*` and `process_*` metrics are there as well.\n" +
-	"[Connect](connect.md) and the [mirror](mirroring.md) serve their own.\n\n" +
+	"[Connect](../connect/connect.md) and the [mirror](../move/mirroring.md) serve their own.\n\n" +
 	"- Metrics with the label `partition` need `metrics.partitions=true`, except `millrace_log_uncleanable` and the lag of groups up to 10,000 committed offsets.\n" +
 	"  Without it, those of share partitions are sums by group and topic.\n" +
 	"- The labels `consumergroup` and `group` have the same value. The dashboards of kafka_exporter use the first.\n" +
@@ -48,7 +48,7 @@ var metricSections = [][2]string{
 }
 
 func TestMetricsPage(t *testing.T) {
-	const file = "../docs/metrics.md"
+	const file = "../docs/reference/metrics.md"
 	text := metricsPage(declaredMetrics(t))
 	if *update {
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {

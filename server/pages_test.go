@@ -25,8 +25,8 @@ var update = flag.Bool("update", false, "write the pages of docs that are made f
 // The pages of docs that list what the code declares say what it does today.
 func TestPages(t *testing.T) {
 	for file, text := range map[string]string{
-		"../docs/configuration.md": configurationPage(),
-		"../docs/compatibility.md": compatibilityPage(t),
+		"../docs/reference/configuration.md": configurationPage(),
+		"../docs/reference/compatibility.md": compatibilityPage(t),
 	} {
 		if *update {
 			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
@@ -59,7 +59,7 @@ func configurationPage() string {
 	keyTable(&b, "Topics", "Set for a topic, or for all of them by the broker's key of the same meaning, the last column.", topicTable(), true)
 	keyTable(&b, "Brokers", "", brokerTable(), false)
 	keyTable(&b, "Groups", "Set for a group; brokers have a default for most.", config.NewTable(controller.GroupKeys()...), true)
-	keyTable(&b, "Links", "Set for a [link](linking.md) to another cluster.", linkTable(), true)
+	keyTable(&b, "Links", "Set for a [link](../move/linking.md) to another cluster.", linkTable(), true)
 
 	b.WriteString("\n## Accepted, without an effect\n\n| keys | why |\n|---:|---|\n")
 	counts := make(map[string]int)
@@ -118,7 +118,7 @@ const compatibilityHead = `# Compatibility with Apache Kafka
 
 Every API below answers as an Apache Kafka 4.4.0 broker does, version by version, and leaves the same files; the two are compared
 request by request in ` + "`conformance/kafka/differential`" + `. Kafka's data directories move in and out: ` + "`millrace storage import`" + ` and ` + "`export`" + `.
-While both clusters run, [a link](linking.md) copies topics with the same offsets.
+While both clusters run, [a link](../move/linking.md) copies topics with the same offsets.
 
 ` + "`go generate ./server`" + ` writes this page from the code.
 

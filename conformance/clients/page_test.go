@@ -32,9 +32,9 @@ const dotnetProject = `<Project Sdk="Microsoft.NET.Sdk">
   <ItemGroup><Reference Include="$(CONFLUENT_KAFKA_DLL)" /></ItemGroup>
 </Project>`
 
-// pageBlocks returns the code blocks of docs/clients.md that name a language, by the title of their section.
+// pageBlocks returns the code blocks of docs/start/clients.md that name a language, by the title of their section.
 func pageBlocks(t *testing.T) map[string][]string {
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../docs/start/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func pageBlocks(t *testing.T) map[string][]string {
 	return blocks
 }
 
-// TestThePageOnClients runs the examples of docs/clients.md against `millrace up`, and with their secure settings against
+// TestThePageOnClients runs the examples of docs/start/clients.md against `millrace up`, and with their secure settings against
 // `millrace up --secure`. It changes only the node's port and the name of the topic.
 func TestThePageOnClients(t *testing.T) {
 	installed := func(d *driver) string {

@@ -53,7 +53,7 @@ func certificate(t testing.TB) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// A worker with a connector of its own, in a module of its own as docs/connect.md shows it, reaches a broker by TLS and a login.
+// A worker with a connector of its own, in a module of its own as docs/connect/connect.md shows it, reaches a broker by TLS and a login.
 func TestWorkerOfOtherModule(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -68,8 +68,8 @@ func TestWorkerOfOtherModule(t *testing.T) {
 		return string(text)
 	}
 	program := read("testdata/outside/main.go")
-	if !strings.Contains(read(filepath.Join(root, "docs/connect.md")), program) {
-		t.Error("docs/connect.md shows another program than the one that is tested")
+	if !strings.Contains(read(filepath.Join(root, "docs/connect/connect.md")), program) {
+		t.Error("docs/connect/connect.md shows another program than the one that is tested")
 	}
 	dir := t.TempDir()
 	place(t, dir, "main.go", strings.Replace(program, `"example.com/tail"`, `"example.com/worker/tail"`, 1))

@@ -25,7 +25,7 @@ import (
 func TestSearch(t *testing.T) {
 	s := startSearch(t)
 	t.Run("README", func(t *testing.T) { s.walkThrough(t, "README.md", "Connectors bring data in and out.") })
-	t.Run("Page", func(t *testing.T) { s.walkThrough(t, "docs/elasticsearch.md", "These commands send") })
+	t.Run("Page", func(t *testing.T) { s.walkThrough(t, "docs/connect/elasticsearch.md", "These commands send") })
 	t.Run("Kills", func(t *testing.T) { s.kills(t) })
 	t.Run("Storm", func(t *testing.T) { s.storm(t) })
 	t.Run("Logs", func(t *testing.T) { s.logs(t) }) // the last: the node that it starts again ends with it

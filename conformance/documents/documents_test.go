@@ -101,7 +101,7 @@ func TestPages(t *testing.T) {
 	}
 	makeHome(t)
 	top, _ := filepath.Glob("../../*.md")
-	docs, _ := filepath.Glob("../../docs/*.md")
+	docs, _ := filepath.Glob("../../docs/*/*.md")
 	if len(top) == 0 || len(docs) == 0 {
 		t.Fatal("there are no pages")
 	}

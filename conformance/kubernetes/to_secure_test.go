@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestFromPlaintextToTLS takes running nodes through the five updates of docs/kubernetes.md while clients write with acks=all. No write fails,
+// TestFromPlaintextToTLS takes running nodes through the five updates of docs/operate/kubernetes.md while clients write with acks=all. No write fails,
 // none is lost, and no partition falls below min.insync.replicas.
 func TestFromPlaintextToTLS(t *testing.T) {
 	if os.Getenv("KUBERNETES_LONG") == "" {

@@ -1,4 +1,4 @@
-// Package managers tests the contract of docs/process-managers.md, and the files in deploy that keep it. All tests need root: they run in
+// Package managers tests the contract of docs/operate/process-managers.md, and the files in deploy that keep it. All tests need root: they run in
 // namespaces without a route out.
 //
 // TestContract has a small process manager of its own. It keeps the contract, and then breaks each point once, under load.

@@ -19,7 +19,7 @@ const (
 	alertsFile    = "../../deploy/monitoring/alerts.yml"
 	dashboardFile = "../../deploy/monitoring/dashboard.json"
 	ruleFile      = "../../deploy/kubernetes/monitoring/rules.yaml"
-	pageFile      = "../../docs/operations.md"
+	pageFile      = "../../docs/operate/operations.md"
 )
 
 func read(t *testing.T, file string) []byte {

@@ -133,7 +133,7 @@ func TestYarnfiles(t *testing.T) {
 	}
 }
 
-// TestContract holds the nodes' file against the points of docs/process-managers.md that a Yarnfile can keep.
+// TestContract holds the nodes' file against the points of docs/operate/process-managers.md that a Yarnfile can keep.
 func TestContract(t *testing.T) {
 	s := read(t, "millrace.json")
 	for _, c := range s.Components {

@@ -1,7 +1,7 @@
 // Package pipeline runs the filters and outputs of a Logstash pipeline over records.
 //
 // [Parse] makes a tree of the text, and [Compile] makes a closure of each filter and condition. A filter has one file, with a table of its
-// options; validation and docs/pipelines.md are made from these tables.
+// options; validation and docs/connect/pipelines.md are made from these tables.
 //
 // A pipeline has one event, and reuses its memory. Texts in it point into the record or into the event's buffer, so a filter that keeps a
 // text beyond one event must clone it.

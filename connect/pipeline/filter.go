@@ -28,7 +28,7 @@ var refusedFilters = []struct{ names, instead string }{
 	{"ruby", "Millrace runs no Ruby. Remove the filter, or compute the field with the script processor of an ingest pipeline."},
 	{"dns elasticsearch http memcached jdbc_streaming jdbc_static",
 		"The filter would wait for the network at each event. Use translate with a file, or the enrich processor of an ingest pipeline."},
-	{"aggregate elapsed metrics throttle collate", "The filter needs several events. Compute this with a stream application; see docs/streams.md."},
+	{"aggregate elapsed metrics throttle collate", "The filter needs several events. Compute this with a stream application; see docs/use/streams.md."},
 	{"multiline", "The source joins lines. Remove the filter, and set multiline.pattern in the source."},
 	{"split clone", "One record gives one document. Send a record for each event, or run a second sink on the same topic."},
 	{"xml", "The filter is not built. Take single values with grok or dissect."},

@@ -60,7 +60,7 @@ func (a *arguments) refuseUnknown() {
 		if slices.Contains(names, given.Name) {
 			continue
 		}
-		hint := "docs/pipelines.md lists the options."
+		hint := "docs/connect/pipelines.md lists the options."
 		if nearest := config.Nearest(given.Name, slices.Values(names)); nearest != "" {
 			hint = "The nearest known option is " + nearest + "."
 		}

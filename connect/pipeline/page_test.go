@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-var update = flag.Bool("update", false, "write the tables of docs/pipelines.md, instead of comparing them")
+var update = flag.Bool("update", false, "write the tables of docs/connect/pipelines.md, instead of comparing them")
 
 const tablesBegin = "<!-- The rest is made from the tables in connect/pipeline: go test ./connect/pipeline -run Page -update -->\n"
 
@@ -30,7 +30,7 @@ func writeOptions(page *strings.Builder, title, doc string, options []OptionDoc)
 }
 
 func TestPageHasTheTables(t *testing.T) {
-	const path = "../../docs/pipelines.md"
+	const path = "../../docs/connect/pipelines.md"
 	old, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestPageHasTheTables(t *testing.T) {
 	if *update {
 		err = os.WriteFile(path, []byte(page.String()), 0o644)
 	} else if page.String() != string(old) {
-		t.Error("docs/pipelines.md is out of date: run this test with -update")
+		t.Error("docs/connect/pipelines.md is out of date: run this test with -update")
 	}
 	if err != nil {
 		t.Fatal(err)

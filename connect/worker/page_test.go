@@ -19,7 +19,7 @@ import (
 var update = flag.Bool("update", false, "write the page of settings instead of comparing it")
 
 func TestSettingsPage(t *testing.T) {
-	const file = "../../docs/connector-settings.md"
+	const file = "../../docs/reference/connector-settings.md"
 	text := settingsPage(allPlugins(t))
 	if *update {
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
@@ -64,7 +64,7 @@ Each class has up to three tables. Together they list its settings, and those of
 | **refused** | is refused, unless the value is empty or is one that passes | runs, with a warning |
 | **without meaning** | is accepted | runs |
 
-Any other key gives a warning that names the nearest known key. [Connectors](connectors.md) has examples, and says where warnings appear.
+Any other key gives a warning that names the nearest known key. [Connectors](../connect/connectors.md) has examples, and says where warnings appear.
 Durations are in milliseconds unless the name has another unit.
 
 ` + "`go generate ./connect/worker`" + ` writes this page from the code.

@@ -1,4 +1,4 @@
-# Installs, changes and upgrades a cluster on Debian or Ubuntu (docs/process-managers.md):
+# Installs, changes and upgrades a cluster on Debian or Ubuntu (docs/operate/process-managers.md):
 #   ansible-playbook -i inventory.ini site.yml -e millrace_cluster_id=ID -e millrace_deb=URL
 # millrace_settings is a dictionary of further keys for server.properties.
 

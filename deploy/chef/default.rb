@@ -1,4 +1,4 @@
-# A node of Millrace (docs/process-managers.md). Save this file as recipes/default.rb of a cookbook `millrace`.
+# A node of Millrace (docs/operate/process-managers.md). Save this file as recipes/default.rb of a cookbook `millrace`.
 # Tested by `ruby -c` alone: Chef has not run it. It follows deploy/puppet/millrace.pp, which is tested with Puppet.
 #
 # The recipe never restarts the node, because clients run when they like. After all have applied a change:

@@ -1,4 +1,4 @@
-# Alerts for Prometheus: name this file under rule_files. docs/operations.md has the same as tables.
+# Alerts for Prometheus: name this file under rule_files. docs/operate/operations.md has the same as tables.
 # A cluster is the nodes of one job and namespace.
 groups:
   - name: millrace-cluster

@@ -1,4 +1,4 @@
-# @summary A node of Millrace (docs/process-managers.md). Save this file as manifests/init.pp of a module `millrace`.
+# @summary A node of Millrace (docs/operate/process-managers.md). Save this file as manifests/init.pp of a module `millrace`.
 #
 # The class never restarts the node, because agents run when they like. After all have applied a change:
 #   millrace cluster roll --since now -- ssh {host} sudo systemctl restart millrace

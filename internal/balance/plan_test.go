@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// full makes the tests run at the sizes that docs/balancing.md names.
+// full makes the tests run at the sizes that docs/operate/balancing.md names.
 func full() bool { return os.Getenv("MILLRACE_BALANCE_FULL") != "" }
 
 const (

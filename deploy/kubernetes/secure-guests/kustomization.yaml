@@ -1,5 +1,5 @@
 # The schema registry, the workers and the console as clients of the nodes in ../secure. The Secret millrace-guests-tls has their certificate:
-# docs/kubernetes.md says what is in it, and what it has to be allowed.
+# docs/operate/kubernetes.md says what is in it, and what it has to be allowed.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

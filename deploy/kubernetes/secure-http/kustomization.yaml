@@ -1,5 +1,5 @@
 # The guests of ../secure-guests, and the REST proxy, with TLS and logins on their HTTP ports. The Secret millrace-guests-users has the users:
-# docs/kubernetes.md says what is in it, and which names the certificate in millrace-guests-tls needs.
+# docs/operate/kubernetes.md says what is in it, and which names the certificate in millrace-guests-tls needs.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
 # The three nodes with TLS. Clients and nodes show certificates, and access control lists say what clients may do. The Secret millrace-tls has
-# the certificate of the nodes: docs/kubernetes.md says what is in it.
+# the certificate of the nodes: docs/operate/kubernetes.md says what is in it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

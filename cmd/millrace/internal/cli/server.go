@@ -38,7 +38,7 @@ With --cluster-id the node formats directories that are not formatted itself, an
 preparation under a process manager. The controllers that controller.quorum.bootstrap.servers names begin the cluster when all of them
 have started. A node whose disk was replaced gets what it lacks from the others.
 
-docs/process-managers.md has the six points that a process manager must keep. The log names a broken one as contract=N.
+docs/operate/process-managers.md has the six points that a process manager must keep. The log names a broken one as contract=N.
 
 With --drain-when-scaled-down a node in a pod of Kubernetes reads its StatefulSet when it is told to stop. If the set no longer has the
 pod, the node serves until its replicas have moved to other brokers, and then leaves the cluster for good.`,

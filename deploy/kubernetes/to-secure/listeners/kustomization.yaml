@@ -1,4 +1,4 @@
-# A second listener for clients and a second one for controllers, both with TLS, for the way from ../../nodes to ../../secure: see docs/kubernetes.md.
+# A second listener for clients and a second one for controllers, both with TLS, for the way from ../../nodes to ../../secure: see docs/operate/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
