@@ -16,6 +16,8 @@ const module = "github.com/millrace-io/millrace"
 // floors is the table of ARCHITECTURE.md. A room may import rooms on lower floors; on its own floor only
 // its own parts (folders below it). A key ending in "/..." covers every folder below it.
 var floors = map[string]int{
+	"internal/testrun": -1, // any test may import it
+
 	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0, "internal/yield": 0,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
