@@ -107,7 +107,7 @@ func (f *Fetch) decode(r *Reader, version int16) {
 
 func (f *Fetch) topics(r *Reader, version int16, flex bool) {
 	topics := r.arrayLen(flex, never, minFetchTopic(version))
-	for i := range topics {
+	for range topics {
 		var t FetchTopic
 		if version >= 13 {
 			t.TopicID = r.UUID()
@@ -116,8 +116,8 @@ func (f *Fetch) topics(r *Reader, version int16, flex bool) {
 		}
 		first := len(f.partitions)
 		n := r.arrayLen(flex, never, 16)
-		for j := range n {
-			f.partitions = more(r, f.partitions, FetchPartition{}, n-j)
+		for range n {
+			f.partitions = more(r, f.partitions, FetchPartition{})
 			if f.partitions[len(f.partitions)-1].decode(r, version, flex); r.err != nil {
 				return
 			}
@@ -129,7 +129,7 @@ func (f *Fetch) topics(r *Reader, version int16, flex bool) {
 		if r.err != nil {
 			return
 		}
-		f.Topics = more(r, f.Topics, t, topics-i)
+		f.Topics = append(room(r, f.Topics, topics), t)
 	}
 }
 
@@ -168,7 +168,7 @@ func (p *FetchPartition) decode(r *Reader, version int16, flex bool) {
 
 func (f *Fetch) forgets(r *Reader, version int16, flex bool) {
 	topics := r.arrayLen(flex, never, minFetchTopic(version))
-	for i := range topics {
+	for range topics {
 		var t FetchForgotten
 		if version >= 13 {
 			t.TopicID = r.UUID()
@@ -177,8 +177,8 @@ func (f *Fetch) forgets(r *Reader, version int16, flex bool) {
 		}
 		first := len(f.forgotten)
 		n := r.arrayLen(flex, never, 4)
-		for j := range n {
-			f.forgotten = more(r, f.forgotten, r.Int32(), n-j)
+		for range n {
+			f.forgotten = more(r, f.forgotten, r.Int32())
 		}
 		t.Partitions = f.forgotten[first:len(f.forgotten):len(f.forgotten)]
 		if flex {
@@ -187,7 +187,7 @@ func (f *Fetch) forgets(r *Reader, version int16, flex bool) {
 		if r.err != nil {
 			return
 		}
-		f.Forgotten = more(r, f.Forgotten, t, topics-i)
+		f.Forgotten = append(room(r, f.Forgotten, topics), t)
 	}
 }
 

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -19,9 +20,10 @@ func reuse[T any](s []T) []T {
 	return s[:0]
 }
 
-// more appends an element and charges the room that this made.
-func more[T any](r *Reader, s []T, v T, count int) []T {
-	return append(room(r, s, len(s)+count), v)
+// more appends an element to a slice that the arrays of several topics share, and charges the room that this made. The room
+// always doubles: the count of one topic says nothing about the topics that follow it.
+func more[T any](r *Reader, s []T, v T) []T {
+	return append(room(r, s, math.MaxInt), v)
 }
 
 // Produce is a ProduceRequest for the hot path: it is decoded again and again into the same memory, and all bytes in
@@ -79,7 +81,7 @@ func (p *Produce) decode(r *Reader, version int16) {
 	p.Acks = r.Int16()
 	p.TimeoutMs = r.Int32()
 	topics := r.arrayLen(flex, never, minProduceTopic(version))
-	for i := range topics {
+	for range topics {
 		var t ProduceTopic
 		if version >= 13 {
 			t.TopicID = r.UUID()
@@ -92,7 +94,7 @@ func (p *Produce) decode(r *Reader, version int16) {
 			r.Fail(fmt.Sprintf("more than %d partitions, which is all that it can have records for", most))
 			return
 		}
-		for j := range n {
+		for range n {
 			part := ProducePartition{Index: r.Int32(), Records: r.records(flex, allowed)}
 			if flex {
 				r.SkipTags()
@@ -100,7 +102,7 @@ func (p *Produce) decode(r *Reader, version int16) {
 			if r.err != nil {
 				return
 			}
-			p.partitions = more(r, p.partitions, part, n-j)
+			p.partitions = more(r, p.partitions, part)
 		}
 		t.Partitions = p.partitions[first:len(p.partitions):len(p.partitions)]
 		if flex {
@@ -109,7 +111,7 @@ func (p *Produce) decode(r *Reader, version int16) {
 		if r.err != nil {
 			return
 		}
-		p.Topics = more(r, p.Topics, t, topics-i)
+		p.Topics = append(room(r, p.Topics, topics), t)
 	}
 	if flex {
 		r.SkipTags()

@@ -4782,11 +4782,15 @@ type EnvelopeRequest struct {
 	TicketEpoch       int32
 	TicketIssuedMs    int64
 	TicketTopics      []EnvelopeRequestTicketTopics
+	TicketSinceOffset int64
+	TicketWaitedMs    int64
 }
 
 func NewEnvelopeRequest() *EnvelopeRequest { m := new(EnvelopeRequest); m.SetDefaults(); return m }
 
-func (m *EnvelopeRequest) SetDefaults() { *m = EnvelopeRequest{BrokerID: -1, TicketEpoch: -1} }
+func (m *EnvelopeRequest) SetDefaults() {
+	*m = EnvelopeRequest{BrokerID: -1, TicketEpoch: -1, TicketSinceOffset: -1}
+}
 
 func (*EnvelopeRequest) Info() MessageInfo { return MessageInfo{"EnvelopeRequest", 58, 0, 0, 0, 0} }
 
@@ -4808,6 +4812,10 @@ func (m *EnvelopeRequest) Decode(r *Reader, version int16) {
 			m.TicketIssuedMs = r.Int64()
 		case tag == 20004:
 			m.TicketTopics = decodeArray[EnvelopeRequestTicketTopics](r, version, true, never, 18)
+		case tag == 20005:
+			m.TicketSinceOffset = r.Int64()
+		case tag == 20006:
+			m.TicketWaitedMs = r.Int64()
 		default:
 			r.skipTag()
 		}
@@ -4840,6 +4848,14 @@ func (m *EnvelopeRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasTicketTopics {
 		tags++
 	}
+	hasTicketSinceOffset := m.TicketSinceOffset != -1
+	if hasTicketSinceOffset {
+		tags++
+	}
+	hasTicketWaitedMs := m.TicketWaitedMs != 0
+	if hasTicketWaitedMs {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasBrokerID {
 		dst = openTag(dst, 20000)
@@ -4869,6 +4885,18 @@ func (m *EnvelopeRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20004)
 		at := len(dst)
 		dst = appendArray(dst, m.TicketTopics, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasTicketSinceOffset {
+		dst = openTag(dst, 20005)
+		at := len(dst)
+		dst = appendInt64(dst, m.TicketSinceOffset)
+		dst = closeTag(dst, at)
+	}
+	if hasTicketWaitedMs {
+		dst = openTag(dst, 20006)
+		at := len(dst)
+		dst = appendInt64(dst, m.TicketWaitedMs)
 		dst = closeTag(dst, at)
 	}
 	return dst
