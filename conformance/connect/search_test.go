@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestSearch has a real OpenSearch node at the end of the pipeline.
@@ -117,6 +118,7 @@ func (s *search) kills(t *testing.T) {
 	const keys = 500
 	last := map[string]int{}
 	stop, stopped := make(chan struct{}), make(chan error, 1)
+	random := rand.New(rand.NewPCG(testrun.Seed(t), 0))
 	go func() { // a thousand records a second, more or less
 		tick := time.NewTicker(10 * time.Millisecond)
 		defer tick.Stop()
@@ -128,7 +130,7 @@ func (s *search) kills(t *testing.T) {
 			case <-tick.C:
 			}
 			for range 10 {
-				key := fmt.Sprint("k", rand.IntN(keys))
+				key := fmt.Sprint("k", random.IntN(keys))
 				last[key] = n
 				client.Produce(t.Context(), &kgo.Record{Key: []byte(key), Value: fmt.Appendf(nil, `{"n":%d}`, n)}, nil)
 				n++

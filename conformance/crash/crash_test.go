@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/conformance/socket"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -52,22 +53,19 @@ type world struct {
 	power   *power // what is cut with each kill, nil when it is the process alone
 }
 
-func kills() (n int, seed uint64) {
-	n, seed = 10, uint64(time.Now().UnixNano())
+func kills(t *testing.T) (n int, seed uint64) {
+	n = 10
 	if v, err := strconv.Atoi(os.Getenv("KILLS")); err == nil {
 		n = v
 	}
-	if v, err := strconv.ParseUint(os.Getenv("SEED"), 10, 64); err == nil {
-		seed = v
-	}
-	return n, seed
+	return n, testrun.Seed(t)
 }
 
 // TestKill kills the node KILLS times (10 unless told otherwise): under load at a random moment, and every third time once
 // more while it recovers.
 func TestKill(t *testing.T) {
-	n, seed := kills()
-	t.Logf("KILLS=%d SEED=%d", n, seed)
+	n, seed := kills(t)
+	t.Logf("KILLS=%d", n)
 	newWorld(t, seed, t.TempDir()).run(t, n, seed)
 }
 

@@ -134,14 +134,14 @@ func TestPowerCut(t *testing.T) {
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		t.Skipf("this kernel makes no disk of a file: %v", err)
 	}
-	_, seed := kills()
+	_, seed := kills(t)
 	n, err := strconv.Atoi(os.Getenv("POWER_CUTS"))
 	if err != nil {
 		n = 6
 	}
 	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {
-			t.Logf("POWER_CUTS=%d SEED=%d", n, seed)
+			t.Logf("POWER_CUTS=%d", n)
 			p := newPower(t, kind)
 			w := newWorld(t, seed, p.upper.dir)
 			w.power = p

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // storm is a broker, groups of both protocols that read one topic through it, and what goes wrong with all of them.
@@ -36,14 +38,11 @@ const (
 // TestChaos kills and stops members, and the broker, while they read and commit: for CHAOS_SECONDS, 25 unless told
 // otherwise, from the seed SEED. Every record is read, no acknowledged commit is ever gone, and no partition has two owners.
 func TestChaos(t *testing.T) {
-	seconds, seed := 25, uint64(time.Now().UnixNano())
+	seconds, seed := 25, testrun.Seed(t)
 	if n, err := strconv.Atoi(os.Getenv("CHAOS_SECONDS")); err == nil {
 		seconds = n
 	}
-	if n, err := strconv.ParseUint(os.Getenv("SEED"), 10, 64); err == nil {
-		seed = n
-	}
-	t.Logf("CHAOS_SECONDS=%d SEED=%d", seconds, seed)
+	t.Logf("CHAOS_SECONDS=%d", seconds)
 	s := newStorm(t, seed)
 	// Everything comes up in turn, in an order of its own each time: a short run has all of it as well.
 	deck := []func(*testing.T){s.kill, s.kill, s.hang, s.hang, s.killBroker, s.killBroker, s.hangBroker, s.leave, s.write, s.write}

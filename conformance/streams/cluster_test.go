@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/streams"
 )
 
@@ -61,8 +62,8 @@ func load(t *testing.T, client *kgo.Client, from string, records []input, dice *
 // One topology is left to TestJudge: without a cache, Kafka Streams takes from a group the zero that a new window began with. So is one
 // output, whose two inputs meet in an order that no cluster promises.
 func TestCluster(t *testing.T) {
-	n, seed := number(t, "CLUSTER_RECORDS", 1000), number(t, "SEED", int(time.Now().UnixNano()>>20))
-	t.Logf("CLUSTER_RECORDS=%d SEED=%d", n, seed)
+	n, seed := number(t, "CLUSTER_RECORDS", 1000), int(testrun.Seed(t))
+	t.Logf("CLUSTER_RECORDS=%d", n)
 	dice := rand.New(rand.NewPCG(uint64(seed), 4))
 	// The records are of 1970.
 	broker := node.Start(t, map[string]string{"transaction.state.log.num.partitions": "4", "offsets.topic.num.partitions": "4", "log.retention.ms": "-1"})

@@ -15,9 +15,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/streams"
 )
 
@@ -141,8 +141,8 @@ func comparable(topic string, all []streams.Output) []streams.Output {
 // TestJudge gives the same records to Kafka Streams' TopologyTestDriver and to ours. After each record both must have
 // written the same to every topic: outputs, changelogs and repartition topics.
 func TestJudge(t *testing.T) {
-	n, seed := number(t, "JUDGE_RECORDS", 1500), number(t, "SEED", int(time.Now().UnixNano()>>20))
-	t.Logf("JUDGE_RECORDS=%d SEED=%d", n, seed)
+	n, seed := number(t, "JUDGE_RECORDS", 1500), int(testrun.Seed(t))
+	t.Logf("JUDGE_RECORDS=%d", n)
 	dir := t.TempDir()
 	program, file := filepath.Join(dir, "Judge.java"), filepath.Join(dir, "records")
 	records := inputs(rand.New(rand.NewPCG(uint64(seed), 1)), n)

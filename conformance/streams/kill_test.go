@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/streams"
 )
 
@@ -125,8 +126,8 @@ func (c *tally) await(total int64, within time.Duration, meanwhile func()) {
 // TestKills kills instances and the broker while words are counted through a repartition topic: every count is written once,
 // and the stores that come back, from the disk and from the changelog, are exact. STREAMS_KILLS says how often.
 func TestKills(t *testing.T) {
-	kills, seed := number(t, "STREAMS_KILLS", 6), number(t, "SEED", int(time.Now().UnixNano()>>20))
-	t.Logf("STREAMS_KILLS=%d SEED=%d", kills, seed)
+	kills, seed := number(t, "STREAMS_KILLS", 6), int(testrun.Seed(t))
+	t.Logf("STREAMS_KILLS=%d", kills)
 	dice := rand.New(rand.NewPCG(uint64(seed), 3))
 	n, client := startNode(t)
 	results := follow(t, n.Addr)

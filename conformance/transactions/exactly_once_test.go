@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/clients"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestMain(m *testing.M) {
@@ -64,8 +65,8 @@ func (w *worker) start(t *testing.T) {
 // copy them to a topic of its own, in transactions of which a part is aborted, and the clients and the node are killed, or hang
 // and go on when another has their place. SEED decides what happens when, and TXN_CLIENTS names the libraries.
 func TestExactlyOnce(t *testing.T) {
-	records, seconds, seed := number(t, "TXN_RECORDS", 2000), number(t, "TXN_SECONDS", 20), number(t, "SEED", int(time.Now().UnixNano()>>20))
-	t.Logf("TXN_RECORDS=%d TXN_SECONDS=%d SEED=%d", records, seconds, seed)
+	records, seconds, seed := number(t, "TXN_RECORDS", 2000), number(t, "TXN_SECONDS", 20), int(testrun.Seed(t))
+	t.Logf("TXN_RECORDS=%d TXN_SECONDS=%d", records, seconds)
 	dice := rand.New(rand.NewPCG(uint64(seed), 4))
 	n := node.StartNodes(t, map[string]string{"transaction.state.log.num.partitions": "4", "offsets.topic.num.partitions": "4",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000"})

@@ -17,13 +17,14 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestStreamsWordCount runs the word count of Kafka Streams with exactly_once_v2, and kills it and the node meanwhile: of
 // each word every count is written once, in order.
 func TestStreamsWordCount(t *testing.T) {
-	lines, seed := number(t, "TXN_LINES", 300), number(t, "SEED", int(time.Now().UnixNano()>>20))
-	t.Logf("TXN_LINES=%d SEED=%d", lines, seed)
+	lines, seed := number(t, "TXN_LINES", 300), int(testrun.Seed(t))
+	t.Logf("TXN_LINES=%d", lines)
 	dice := rand.New(rand.NewPCG(uint64(seed), 5))
 	n := node.StartNodes(t, map[string]string{"transaction.state.log.num.partitions": "4", "offsets.topic.num.partitions": "4",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000"})

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"sort"
@@ -15,13 +14,14 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
 
 var (
 	per      = flag.Int("per", sequences(), "valid and bad sequences of each API and version; the full run takes 20")
-	seed     = flag.Uint64("seed", firstSeed(), "seed of the first sequence; 0 draws one")
+	seed     = flag.Uint64("seed", 0, "seed of the first sequence; 0 takes $SEED, or draws one")
 	only     = flag.String("api", "", "run these APIs alone, with commas between them")
 	version  = flag.Int("version", -1, "run this version alone")
 	kind     = flag.String("kind", "", "run the valid or the bad sequences alone")
@@ -45,16 +45,10 @@ func sequences() int {
 	return 2
 }
 
-// firstSeed is the seed where no flag gives one: DIFFERENTIAL_SEED in the environment, or one that is drawn.
-func firstSeed() uint64 {
-	n, _ := strconv.ParseUint(os.Getenv("DIFFERENTIAL_SEED"), 10, 64)
-	return n
-}
-
 // TestDifferential is the whole comparison. It fails on a difference that known.txt does not name, and on an
 // entry of known.txt that the run did not meet.
 func TestDifferential(t *testing.T) {
-	first := drawn()
+	first := drawn(t)
 	t.Logf("seed %d: go test ./kafka/differential -run TestDifferential -seed %d -per %d", first, first, *per)
 	r, k := begin(t, settings)
 	next, start := first, time.Now()
@@ -155,7 +149,7 @@ func TestMigrations(t *testing.T) {
 	if *only != "" || *version >= 0 || *kind != "" {
 		t.Skip("a part of TestDifferential was asked for")
 	}
-	first := drawn()
+	first := drawn(t)
 	for _, policy := range []string{"disabled", "upgrade", "downgrade"} {
 		t.Run(policy, func(t *testing.T) {
 			again := fmt.Sprintf("-run TestMigrations/%s -seed %d", policy, first)
@@ -181,9 +175,9 @@ func TestMigrations(t *testing.T) {
 }
 
 // drawn is the seed to begin with.
-func drawn() uint64 {
+func drawn(t *testing.T) uint64 {
 	if *seed == 0 {
-		return rand.Uint64N(1 << 30)
+		return testrun.Seed(t)
 	}
 	return *seed
 }

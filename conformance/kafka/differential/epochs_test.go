@@ -30,7 +30,7 @@ func TestEpochs(t *testing.T) {
 		awaitReady(t, side)
 	}
 	const again = "-run TestEpochs"
-	first := drawn()
+	first := drawn(t)
 	before := &Sequence{API: wire.KeyFetch, Version: 12, Seed: first, Again: again}
 	w := newWorld(first, before)
 	aged := w.makeNamed("aged", 1, nil)

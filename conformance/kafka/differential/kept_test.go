@@ -14,7 +14,7 @@ func TestNoTopicIsDeleted(t *testing.T) {
 	own["delete.topic.enable"] = "false"
 	r, _ := begin(t, own)
 	const again = "-run TestNoTopicIsDeleted"
-	first := drawn()
+	first := drawn(t)
 	before := &Sequence{API: wire.KeyDeleteTopics, Seed: first, Again: again}
 	kept := newWorld(first, before).makeNamed("kept", 1, nil)
 	run(t, r, before)

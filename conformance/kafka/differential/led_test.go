@@ -20,7 +20,7 @@ import (
 func TestNobodyLeads(t *testing.T) {
 	t.Setenv("NODES", "1")
 	r, _ := begin(t, settings)
-	seed, epochs := drawn(), make(map[*Side]int64)
+	seed, epochs := drawn(t), make(map[*Side]int64)
 	for version := range int16(3) {
 		for name, ask := range leaderlessRequests {
 			for try := 0; ; try++ {

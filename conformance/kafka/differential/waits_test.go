@@ -19,7 +19,7 @@ func TestWaits(t *testing.T) {
 	if !chosen(wire.KeyFetch) {
 		t.Skip("other APIs were asked for")
 	}
-	first := drawn()
+	first := drawn(t)
 	t.Logf("seed %d: go test ./kafka/differential -run TestWaits -seed %d", first, first)
 	const partitions, fetches, wait = 3, 100, 500 * time.Millisecond
 	r, _ := begin(t, settings)
