@@ -74,7 +74,7 @@ func (w *worker) await(what string, f func() bool) {
 	w.t.Helper()
 	for deadline := time.Now().Add(patience); !f(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) || w.Exited() {
-			w.t.Fatalf("%s: %s did not come\n%s", w.name, what, w.Output())
+			w.GiveUp(w.t, "%s: %s did not come\n%s", w.name, what, w.Output())
 		}
 	}
 }

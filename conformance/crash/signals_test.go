@@ -105,7 +105,7 @@ func said(t *testing.T, p *process.Process, what string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(p.Output(), what); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) || p.Exited() {
-			t.Fatalf("%s does not say %q:\n%s", p.Name, what, p.Output())
+			p.GiveUp(t, "%s does not say %q:\n%s", p.Name, what, p.Output())
 		}
 	}
 }

@@ -123,7 +123,7 @@ func TestMirrorsTakeOverFromEachOther(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				fetches := reader.PollFetches(ctx)
 				if ctx.Err() != nil || mirror.Exited() {
-					t.Fatalf("%s: record %d of %s did not come\n%s", name, i, topic, mirror.Output())
+					mirror.GiveUp(t, "%s: record %d of %s did not come\n%s", name, i, topic, mirror.Output())
 				}
 				cancel()
 				fetches.EachRecord(func(r *kgo.Record) {

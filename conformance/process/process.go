@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Process is one started server. Its output is kept, and shown when the test fails.
@@ -97,6 +99,15 @@ func (p *Process) Exited() bool {
 	default:
 		return false
 	}
+}
+
+// GiveUp ends a test that has waited for this process in vain. It is a time-out only if the process still runs.
+func (p *Process) GiveUp(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if p.Exited() {
+		t.Fatalf("%s has ended (%v): %s", p.Name, p.err, fmt.Sprintf(format, args...))
+	}
+	testrun.TimedOut(t, format, args...)
 }
 
 // AwaitPort waits until the process accepts connections on the address.

@@ -64,7 +64,7 @@ func Start(t testing.TB, more map[string]string) (url string, _ *process.Process
 			}
 		}
 		if time.Now().After(deadline) || p.Exited() {
-			t.Fatalf("OpenSearch does not start: %v\n%s", err, p.Output())
+			p.GiveUp(t, "OpenSearch does not start: %v\n%s", err, p.Output())
 		}
 	}
 }

@@ -75,7 +75,7 @@ func postgres(t *testing.T) *pgx.Conn {
 			return db
 		}
 		if server.Exited() || time.Now().After(deadline) {
-			t.Fatalf("PostgreSQL does not start: %v\n%s", err, server.Output())
+			server.GiveUp(t, "PostgreSQL does not start: %v\n%s", err, server.Output())
 		}
 	}
 }

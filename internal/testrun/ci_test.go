@@ -22,8 +22,12 @@ var failures = map[string]struct {
 }{
 	"a time-out":              {fail: timeOut, passes: true},
 	"a time-out of a subtest": {fail: func(t *testing.T) { t.Run("a/b", timeOut) }, passes: true},
-	"two time-outs":           {fail: timeOut, always: true},
-	"a lost record":           {fail: loseRecord},
+	"a time-out with -v": {passes: true, fail: func(t *testing.T) {
+		fmt.Printf("=== RUN   %s\n    a_test.go:1: %sno leader\n--- FAIL: %[1]s (1.00s)\n", t.Name(), marker)
+		t.Fatal("in namespaces: exit status 1")
+	}},
+	"two time-outs": {fail: timeOut, always: true},
+	"a lost record": {fail: loseRecord},
 	"a lost record, then a time-out": {fail: func(t *testing.T) {
 		loseRecord(t)
 		timeOut(t)
