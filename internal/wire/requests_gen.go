@@ -4549,6 +4549,7 @@ type AlterPartitionRequest struct {
 	BrokerID    int32
 	BrokerEpoch int64
 	Topics      []AlterPartitionRequestTopics
+	HandsOver   bool
 }
 
 func NewAlterPartitionRequest() *AlterPartitionRequest {
@@ -4568,14 +4569,34 @@ func (m *AlterPartitionRequest) Decode(r *Reader, version int16) {
 	m.BrokerID = r.Int32()
 	m.BrokerEpoch = r.Int64()
 	m.Topics = decodeArray[AlterPartitionRequestTopics](r, version, true, never, 18)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.HandsOver = r.Bool()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *AlterPartitionRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendInt64(dst, m.BrokerEpoch)
 	dst = appendArray(dst, m.Topics, version, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasHandsOver := m.HandsOver
+	if hasHandsOver {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasHandsOver {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendBool(dst, m.HandsOver)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -4608,6 +4629,8 @@ type AlterPartitionRequestPartitions struct {
 	PartitionEpoch      int32
 	LinkRaise           int32
 	LinkOpen            bool
+	HandedOver          bool
+	Successor           int32
 }
 
 func (m *AlterPartitionRequestPartitions) decode(r *Reader, version int16) {
@@ -4628,6 +4651,10 @@ func (m *AlterPartitionRequestPartitions) decode(r *Reader, version int16) {
 			m.LinkRaise = r.Int32()
 		case tag == 20001:
 			m.LinkOpen = r.Bool()
+		case tag == 20002:
+			m.HandedOver = r.Bool()
+		case tag == 20003:
+			m.Successor = r.Int32()
 		default:
 			r.skipTag()
 		}
@@ -4655,6 +4682,14 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 	if hasLinkOpen {
 		tags++
 	}
+	hasHandedOver := m.HandedOver
+	if hasHandedOver {
+		tags++
+	}
+	hasSuccessor := m.Successor != 0
+	if hasSuccessor {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLinkRaise {
 		dst = openTag(dst, 20000)
@@ -4666,6 +4701,18 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 		dst = openTag(dst, 20001)
 		at := len(dst)
 		dst = appendBool(dst, m.LinkOpen)
+		dst = closeTag(dst, at)
+	}
+	if hasHandedOver {
+		dst = openTag(dst, 20002)
+		at := len(dst)
+		dst = appendBool(dst, m.HandedOver)
+		dst = closeTag(dst, at)
+	}
+	if hasSuccessor {
+		dst = openTag(dst, 20003)
+		at := len(dst)
+		dst = appendInt32(dst, m.Successor)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -5338,6 +5385,7 @@ type BrokerHeartbeatRequest struct {
 	WantShutDown          bool
 	OfflineLogDirs        []kafka.UUID
 	CordonedLogDirs       []kafka.UUID
+	HandsOver             bool
 }
 
 func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
@@ -5366,6 +5414,8 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.OfflineLogDirs = r.uuids(true, never)
 		case tag == 1 && version == 2:
 			m.CordonedLogDirs = r.uuids(true, allowed)
+		case tag == 20010:
+			m.HandsOver = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -5388,6 +5438,10 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasCordonedLogDirs {
 		tags++
 	}
+	hasHandsOver := m.HandsOver
+	if hasHandsOver {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasOfflineLogDirs {
 		dst = openTag(dst, 0)
@@ -5399,6 +5453,12 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 1)
 		at := len(dst)
 		dst = appendUUIDs(dst, m.CordonedLogDirs, true, true)
+		dst = closeTag(dst, at)
+	}
+	if hasHandsOver {
+		dst = openTag(dst, 20010)
+		at := len(dst)
+		dst = appendBool(dst, m.HandsOver)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -7864,6 +7924,7 @@ type ReportLoadRequest struct {
 	BytesPerSecond int64
 	Directories    []ReportLoadRequestDirectories
 	InternalTopics []ReportLoadRequestInternalTopics
+	Settings       []ReportLoadRequestSettings
 }
 
 func NewReportLoadRequest() *ReportLoadRequest {
@@ -7885,7 +7946,16 @@ func (m *ReportLoadRequest) Decode(r *Reader, version int16) {
 	m.BytesPerSecond = r.Int64()
 	m.Directories = decodeArray[ReportLoadRequestDirectories](r, version, true, never, 34)
 	m.InternalTopics = decodeArray[ReportLoadRequestInternalTopics](r, version, true, never, 4)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Settings = decodeArray[ReportLoadRequestSettings](r, version, true, never, 3)
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ReportLoadRequest) AppendTo(dst []byte, version int16) []byte {
@@ -7894,7 +7964,18 @@ func (m *ReportLoadRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt64(dst, m.BytesPerSecond)
 	dst = appendArray(dst, m.Directories, version, true, false)
 	dst = appendArray(dst, m.InternalTopics, version, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasSettings := len(m.Settings) > 0
+	if hasSettings {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasSettings {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendArray(dst, m.Settings, version, true, false)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -7985,6 +8066,25 @@ func (m *ReportLoadRequestInternalTopics) decode(r *Reader, version int16) {
 func (m *ReportLoadRequestInternalTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt16(dst, m.ReplicationFactor)
+	dst = append(dst, 0)
+	return dst
+}
+
+// ReportLoadRequestSettings is settings of ReportLoadRequest.
+type ReportLoadRequestSettings struct {
+	Name  string
+	Value string
+}
+
+func (m *ReportLoadRequestSettings) decode(r *Reader, version int16) {
+	m.Name = r.String(true)
+	m.Value = r.String(true)
+	r.SkipTags()
+}
+
+func (m *ReportLoadRequestSettings) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.Name, true)
+	dst = appendString(dst, m.Value, true)
 	dst = append(dst, 0)
 	return dst
 }

@@ -6858,6 +6858,7 @@ type BrokerHeartbeatResponse struct {
 	Leases         bool
 	LeaseMs        int32
 	WantsLoad      bool
+	HandOvers      []BrokerHeartbeatResponseHandOvers
 }
 
 func NewBrokerHeartbeatResponse() *BrokerHeartbeatResponse {
@@ -6888,6 +6889,8 @@ func (m *BrokerHeartbeatResponse) Decode(r *Reader, version int16) {
 			m.LeaseMs = r.Int32()
 		case tag == 20002:
 			m.WantsLoad = r.Bool()
+		case tag == 20010:
+			m.HandOvers = decodeArray[BrokerHeartbeatResponseHandOvers](r, version, true, never, 29)
 		default:
 			r.skipTag()
 		}
@@ -6914,6 +6917,10 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasWantsLoad {
 		tags++
 	}
+	hasHandOvers := len(m.HandOvers) > 0
+	if hasHandOvers {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLeases {
 		dst = openTag(dst, 20000)
@@ -6933,6 +6940,37 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = appendBool(dst, m.WantsLoad)
 		dst = closeTag(dst, at)
 	}
+	if hasHandOvers {
+		dst = openTag(dst, 20010)
+		at := len(dst)
+		dst = appendArray(dst, m.HandOvers, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	return dst
+}
+
+// BrokerHeartbeatResponseHandOvers is hand_overs of BrokerHeartbeatResponse.
+type BrokerHeartbeatResponseHandOvers struct {
+	TopicID        kafka.UUID
+	PartitionIndex int32
+	LeaderEpoch    int32
+	Successor      int32
+}
+
+func (m *BrokerHeartbeatResponseHandOvers) decode(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.PartitionIndex = r.Int32()
+	m.LeaderEpoch = r.Int32()
+	m.Successor = r.Int32()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatResponseHandOvers) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt32(dst, m.PartitionIndex)
+	dst = appendInt32(dst, m.LeaderEpoch)
+	dst = appendInt32(dst, m.Successor)
+	dst = append(dst, 0)
 	return dst
 }
 
