@@ -26,6 +26,11 @@ var reasons = map[string]string{
 	"removed":   "was removed from Kafka itself",
 	unknown:     "is no key of a broker; it may be a plug-in's",
 	refused:     "names Java code, and a node that ignored it would let through what it is there to stop",
+
+	"several nodes":              "tunes Apache Kafka's connections between nodes, and has no effect here",
+	"quotas":                     "sets the sampling window of Apache Kafka's replication throttles",
+	"client telemetry":           "belongs to client telemetry (KIP-714), which is not supported",
+	"two-phase commit (KIP-939)": "belongs to two-phase commit (KIP-939), which is not supported",
 }
 
 // refused is the owner of keys that are an error when set, since a node that ignored them would let through what they are
