@@ -25,7 +25,7 @@ import (
 // TestSearch has a real OpenSearch node at the end of the pipeline.
 func TestSearch(t *testing.T) {
 	s := startSearch(t)
-	t.Run("README", func(t *testing.T) { s.walkThrough(t, "README.md", "Connectors bring data in and out.") })
+	t.Run("Recipe", func(t *testing.T) { s.walkThrough(t, "docs/connect/logs.md", "## Start with a recipe") })
 	t.Run("Page", func(t *testing.T) { s.walkThrough(t, "docs/connect/elasticsearch.md", "These commands send") })
 	t.Run("Kills", func(t *testing.T) { s.kills(t) })
 	t.Run("Storm", func(t *testing.T) { s.storm(t) })

@@ -47,29 +47,59 @@ func TestPictures(t *testing.T) {
 	}
 }
 
-func (p *tab) pictures(dir, name string) {
-	until[bool](p, "load "+name, "document.querySelector('#main h1') && !document.querySelector('.loading') && !text().includes('Searching')")
-	for _, look := range []struct {
-		name, scheme  string
-		width, height int64
-	}{{"light", "light", 1280, 700}, {"dark", "dark", 1280, 700}, {"phone", "light", 390, 800}} {
-		_, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: look.scheme}}})
-		if err == nil {
-			err = chromedp.Do(p.ctx, chromedp.EmulateViewport(look.width, look.height))
-		}
-		if err == nil { // as high as the page, so that the side is as well
-			err = chromedp.Do(p.ctx, chromedp.EmulateViewport(look.width, min(1500, until[int64](p, "the height", "document.documentElement.scrollHeight"))))
-		}
-		var picture []byte
-		if err == nil {
-			picture, err = chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
-		}
-		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, name+"-"+look.name+".png"), picture, 0o644)
-		}
-		if err != nil {
-			p.Fatal(err)
-		}
+// TestReadmePicture saves the picture of the README as console.png in the directory PICTURES. In the root of the repository:
+//
+//	PICTURES=$PWD/docs go test -C conformance ./console -run TestReadmePicture
+func TestReadmePicture(t *testing.T) {
+	dir := os.Getenv("PICTURES")
+	if dir == "" {
+		t.Skip("PICTURES names no directory")
+	}
+	p := open(t, scene(t))
+	p.patience = 5 * time.Minute
+	p.visit("/groups")
+	p.see("falling behind")
+	time.Sleep(2 * time.Minute) // the graphs get a point every 10 s
+	p.visit(pictured["group"])
+	p.picture(filepath.Join(dir, "console.png"), look{"light", 1280, 640, 640})
+}
+
+// look is a colour scheme and a window, which grows with the page from minHeight to maxHeight.
+type look struct {
+	scheme                      string
+	width, minHeight, maxHeight int64
+}
+
+var looks = map[string]look{"light": {"light", 1280, 700, 1500}, "dark": {"dark", 1280, 700, 1500}, "phone": {"light", 390, 800, 1500}}
+
+func (p *tab) pictures(dir, page string) {
+	for name, l := range looks {
+		p.picture(filepath.Join(dir, page+"-"+name+".png"), l)
+	}
+}
+
+// picture waits until the page has loaded, and saves it as a PNG file.
+func (p *tab) picture(file string, l look) {
+	until[bool](p, "load the page for "+file,
+		"document.querySelector('#main h1') && !document.querySelector('.loading') && !text().includes('Searching')")
+	scheme := []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: l.scheme}}
+	_, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: scheme})
+	if err == nil {
+		err = chromedp.Do(p.ctx, chromedp.EmulateViewport(l.width, l.minHeight))
+	}
+	if err == nil { // as high as the page, so that the side is as well
+		height := until[int64](p, "the height", "document.documentElement.scrollHeight")
+		err = chromedp.Do(p.ctx, chromedp.EmulateViewport(l.width, min(l.maxHeight, height)))
+	}
+	var picture []byte
+	if err == nil {
+		picture, err = chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
+	}
+	if err == nil {
+		err = os.WriteFile(file, picture, 0o644)
+	}
+	if err != nil {
+		p.Fatal(err)
 	}
 }
 
