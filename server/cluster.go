@@ -111,6 +111,7 @@ func (s *Server) active(n *node) *broker.Active {
 			}
 			return n.quorum.Leader()
 		},
-		Local: func() broker.Controller { return deciding{n.controller, n.quorum} },
+		NewestEpoch: func() int32 { return n.quorum.NewestEpoch() },
+		Local:       func() broker.Controller { return deciding{n.controller, n.quorum} },
 	}
 }

@@ -1,22 +1,196 @@
 package api
 
 import (
+	"errors"
+
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
+	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
+	"github.com/millrace-io/millrace/server/internal/listener"
+	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
-// checkCoordinator returns NOT_COORDINATOR if this broker takes itself for the coordinator of a group while another may have taken over
-// (replica.Lease). Requests that report offsets, or that a group does not exist, ask first: their answers write nothing, so no failed
-// replication would reveal that the state is stale. Commits and heartbeats do not ask, and work without a controller.
-func (c *call) checkCoordinator(groupID string) error {
-	t := c.image.Topic(group.Topic)
+// A broker may take itself for a leader or a coordinator while another has taken over (package replica, "A leader in doubt"). A request
+// that writes finds that out, since the write is never committed. One that only reads would report a stale state. So a broker without a
+// lease holds such a request until its leaderships are confirmed, and refuses it if they are still in doubt after replica.HoldMax.
+//
+// The codes are those that all clients retry. librdkafka gives up an OffsetFetch after NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE, and
+// its consumer then never reads. It returns OFFSET_NOT_AVAILABLE and NOT_LEADER_OR_FOLLOWER of a ListOffsets to the program.
+const (
+	coordinatorInDoubt = kafka.CoordinatorLoadInProgress
+	offsetsInDoubt     = kafka.LeaderNotAvailable
+)
+
+// held makes a handler of a function that reports the state of partitions, which about lists. With a lease, the handler that wrap makes
+// of the function runs at once.
+func held[M any, P interface {
+	*M
+	wire.Message
+}](wrap func(func(*call, P) wire.Message) handler, f func(*call, P) wire.Message, about func(*call, P) []kafka.TopicPartition) handler {
+	return hold(f, about, func(confirmed replica.Confirmed) handler {
+		return wrap(func(c *call, request P) wire.Message {
+			c.confirmed = confirmed
+			return f(c, request)
+		})
+	})
+}
+
+// heldDeferred is held for a function that answers when it can.
+func heldDeferred[M any, P interface {
+	*M
+	wire.Message
+}](f func(*call, P, func(wire.Message)), about func(*call, P) []kafka.TopicPartition) handler {
+	wait := func(c *call, request P) wire.Message {
+		answered := make(chan wire.Message, 1)
+		f(c, request, func(response wire.Message) { answered <- response })
+		return <-answered
+	}
+	return hold(wait, about, func(confirmed replica.Confirmed) handler {
+		return deferred(func(c *call, request P, respond func(wire.Message)) {
+			c.confirmed = confirmed
+			f(c, request, respond)
+		})
+	})
+}
+
+// hold returns a handler that runs leased if the broker has a lease, and else f, after the confirmation of the partitions.
+func hold[M any, P interface {
+	*M
+	wire.Message
+}](f func(*call, P) wire.Message, about func(*call, P) []kafka.TopicPartition, leased func(replica.Confirmed) handler) handler {
+	later := blocking(func(c *call, request P) wire.Message {
+		c.confirmed = c.t.o.Replicas.Confirm(c, about(c, request))
+		c.image = c.t.o.Image()
+		return f(c, request)
+	})
+	return func(t *Table, r *listener.Request) {
+		if t.o.Replicas == nil {
+			leased(replica.Confirmed{})(t, r)
+		} else if confirmed, ok := t.o.Replicas.Leased(); ok {
+			leased(confirmed)(t, r)
+		} else {
+			later(t, r)
+		}
+	}
+}
+
+// offsets answers with what was confirmed for the request.
+func (c *call) offsets() replica.Offsets { return c.t.o.Replicas.Given(c.confirmed) }
+
+// checkCoordinator returns an error if this broker takes itself for the coordinator of a group while another may have taken over.
+func (c *call) checkCoordinator(groupID string) error { return c.checkState(group.Topic, groupID) }
+
+// checkState is checkCoordinator for a key in the topic of any coordinator.
+func (c *call) checkState(topic, key string) error {
+	t := c.image.Topic(topic)
 	if t.NumPartitions() == 0 || c.t.o.Replicas == nil {
 		return nil
 	}
-	partition := coordinator.PartitionOf(groupID, len(t.Partitions))
-	if t.Partitions[partition].Leader != c.t.o.NodeID || c.t.o.Replicas.HasAllCommitted(group.Topic, partition) {
+	partition := coordinator.PartitionOf(key, len(t.Partitions))
+	if t.Partitions[partition].Leader != c.t.o.NodeID {
+		return nil // the coordinator refuses
+	}
+	switch err := c.offsets().CheckLeader(topic, partition); {
+	case err == nil:
 		return nil
+	case errors.Is(err, replica.ErrInDoubt):
+		return coordinatorInDoubt
 	}
 	return kafka.NotCoordinator
+}
+
+// storing returns the partitions of a coordinator's topic that store the state of some keys.
+func (c *call) storing(topic string, keys ...string) (all []kafka.TopicPartition) {
+	if n := c.image.Topic(topic).NumPartitions(); n > 0 {
+		for _, key := range keys {
+			all = append(all, kafka.TopicPartition{Topic: topic, Partition: coordinator.PartitionOf(key, int(n))})
+		}
+	}
+	return all
+}
+
+// What follows lists the partitions that each held request is about.
+
+func aboutListOffsets(_ *call, r *wire.ListOffsetsRequest) (all []kafka.TopicPartition) {
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			if p.Timestamp >= 0 || p.Timestamp == kafka.TimestampLatest || p.Timestamp == kafka.TimestampMax {
+				all = append(all, kafka.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex})
+			}
+		}
+	}
+	return all
+}
+
+func aboutOffsetForLeaderEpoch(_ *call, r *wire.OffsetForLeaderEpochRequest) (all []kafka.TopicPartition) {
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			all = append(all, kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition})
+		}
+	}
+	return all
+}
+
+func aboutDeleteRecords(_ *call, r *wire.DeleteRecordsRequest) (all []kafka.TopicPartition) {
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			all = append(all, kafka.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex})
+		}
+	}
+	return all
+}
+
+func aboutOffsetFetch(c *call, r *wire.OffsetFetchRequest) (all []kafka.TopicPartition) {
+	if c.version() < 8 {
+		return c.storing(group.Topic, r.GroupID)
+	}
+	for _, g := range r.Groups {
+		all = append(all, c.storing(group.Topic, g.GroupID)...)
+	}
+	return all
+}
+
+func aboutDescribeShareGroupOffsets(c *call, r *wire.DescribeShareGroupOffsetsRequest) (all []kafka.TopicPartition) {
+	for _, g := range r.Groups {
+		all = append(all, c.storing(group.Topic, g.GroupID)...)
+	}
+	return all
+}
+
+func aboutOffsetDelete(c *call, r *wire.OffsetDeleteRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupID)
+}
+
+func aboutDeleteGroups(c *call, r *wire.DeleteGroupsRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupsNames...)
+}
+
+func aboutDescribeGroups(c *call, r *wire.DescribeGroupsRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.Groups...)
+}
+
+func aboutConsumerGroupDescribe(c *call, r *wire.ConsumerGroupDescribeRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupIDs...)
+}
+
+func aboutShareGroupDescribe(c *call, r *wire.ShareGroupDescribeRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupIDs...)
+}
+
+func aboutStreamsGroupDescribe(c *call, r *wire.StreamsGroupDescribeRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupIDs...)
+}
+
+func aboutAlterShareGroupOffsets(c *call, r *wire.AlterShareGroupOffsetsRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupID)
+}
+
+func aboutDeleteShareGroupOffsets(c *call, r *wire.DeleteShareGroupOffsetsRequest) []kafka.TopicPartition {
+	return c.storing(group.Topic, r.GroupID)
+}
+
+func aboutDescribeTransactions(c *call, r *wire.DescribeTransactionsRequest) []kafka.TopicPartition {
+	return c.storing(txn.Topic, r.TransactionalIDs...)
 }

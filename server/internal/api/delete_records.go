@@ -30,7 +30,7 @@ func deleteRecords(c *call, request *wire.DeleteRecordsRequest) wire.Message {
 				continue
 			}
 			waiting.Add(1)
-			c.t.o.Replicas.DeleteRecords(t.Name, p.PartitionIndex, p.Offset, timeout, func(low int64, err error) {
+			c.offsets().DeleteRecords(t.Name, p.PartitionIndex, p.Offset, timeout, func(low int64, err error) {
 				defer waiting.Done()
 				one.LowWatermark, one.ErrorCode = low, c.t.code(err, "delete records", t.Name, p.PartitionIndex)
 			})

@@ -33,6 +33,7 @@ type gate struct {
 	log     bytes.Buffer
 	client  string          // what clients on a socket call themselves
 	cluster replica.Cluster // of the replicas
+	peers   replica.Peers
 }
 
 var (
@@ -214,6 +215,7 @@ func (g *gate) replicas(records ...wire.Message) {
 	broker.ReserveBytes, broker.ScrubBytesPerSecond = 0, 0
 	m := replica.New(replica.Options{
 		NodeID: 1, FS: fs, Dirs: []replica.Dir{{Path: "/data", ID: kafka.DirectoryID{15: 9}}}, Cluster: g.cluster, Broker: broker, Log: slog.New(slog.DiscardHandler),
+		Peers: g.peers,
 		TopicConfig: func(*metadata.Image, string) (commitlog.Config, replica.TopicConfig) {
 			get := func(key string) string {
 				if key == "cleanup.policy" {

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"errors"
+
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/replica"
@@ -78,10 +80,12 @@ func (c *call) listOffset(request *wire.ListOffsetsRequest, topic string, p *wir
 	case p.Timestamp < 0 && (!known || c.version() < since):
 		one.ErrorCode = kafka.UnsupportedVersion
 	default:
-		found, err := c.t.o.Replicas.ListOffsets(replica.OffsetQuery{Topic: topic, Partition: p.PartitionIndex, CurrentLeaderEpoch: p.CurrentLeaderEpoch,
+		found, err := c.offsets().ListOffsets(replica.OffsetQuery{Topic: topic, Partition: p.PartitionIndex, CurrentLeaderEpoch: p.CurrentLeaderEpoch,
 			Timestamp: p.Timestamp, ReplicaID: request.ReplicaID, Isolation: kafka.IsolationLevel(request.IsolationLevel), Context: c.Context})
 		one.ErrorCode = c.t.code(err, "list offsets", topic, p.PartitionIndex)
-		if one.ErrorCode == kafka.OffsetNotAvailable && c.version() < 5 {
+		if errors.Is(err, replica.ErrInDoubt) {
+			one.ErrorCode = offsetsInDoubt
+		} else if one.ErrorCode == kafka.OffsetNotAvailable && c.version() < 5 {
 			one.ErrorCode = kafka.LeaderNotAvailable
 		}
 		one.Offset, one.Timestamp, one.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
 )
 
 // ListTransactions, versions 0 to 2, and DescribeTransactions, version 0 (KIP-664): the transactions that this broker
@@ -29,6 +30,10 @@ func describeTransactions(c *call, request *wire.DescribeTransactionsRequest, re
 		case id == "" || asked.check(id) != nil:
 			one.ErrorCode = kafka.InvalidRequest
 		default:
+			if err := c.checkState(txn.Topic, id); err != nil {
+				one.ErrorCode = kafka.CodeOf(err)
+				break
+			}
 			c.t.o.Txns.DescribeTransaction(id, func(one wire.DescribeTransactionsResponseTransactionStates) {
 				one.Topics = slices.DeleteFunc(one.Topics, func(t wire.DescribeTransactionsResponseTopics) bool { return !c.allowed(OpDescribe, ResTopic, t.Topic) })
 				answer(one)

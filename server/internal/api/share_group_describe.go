@@ -44,6 +44,10 @@ func (c *call) describeShareGroup(id string, operations bool, done func(wire.Sha
 		refuse(kafka.InvalidGroupID)
 		return
 	}
+	if err := c.checkCoordinator(id); err != nil {
+		refuse(err)
+		return
+	}
 	c.t.o.Groups.ShareGroupDescribe(id, func(one wire.ShareGroupDescribeResponseGroups, err error) {
 		if err != nil {
 			refuse(err)

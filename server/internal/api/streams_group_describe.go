@@ -49,6 +49,10 @@ func (c *call) describeStreamsGroup(id string, request *wire.StreamsGroupDescrib
 		refuse(kafka.InvalidGroupID)
 		return
 	}
+	if err := c.checkCoordinator(id); err != nil {
+		refuse(err)
+		return
+	}
 	c.t.o.Groups.StreamsGroupDescribe(id, func(one wire.StreamsGroupDescribeResponseGroups, err error) {
 		if err != nil {
 			refuse(err)

@@ -16,11 +16,16 @@ type Active struct {
 	NodeID int32
 	// Leader returns the leader of the metadata quorum, NoNode when it is not known.
 	Leader func() (node, epoch int32)
+	// NewestEpoch returns the highest epoch of the quorum that this node has heard of.
+	NewestEpoch func() int32
 	// Local is the controller of this node; nil where it has none.
 	Local func() Controller
 	// Controllers has the connections to the others.
 	Controllers *peer.Pool
 }
+
+// quorumEpoch implements elected.
+func (a *Active) quorumEpoch() int32 { return a.NewestEpoch() }
 
 // Decide implements Controller. A request to another node travels in an Envelope, with the identity of its caller (KIP-590).
 func (a *Active) Decide(ctx context.Context, caller controller.Caller, request wire.Message, version int16) (wire.Message, int64, error) {

@@ -162,9 +162,7 @@ func (b *Broker) live(ctx context.Context) {
 				return
 			}
 			if isHeartbeat {
-				b.mu.Lock()
 				b.afterHeartbeat(heartbeat, now, response, offset, err)
-				b.mu.Unlock()
 			}
 			if r, ok := response.(*wire.BrokerHeartbeatResponse); ok && err == nil {
 				b.reportIfDue(r.WantsLoad)

@@ -13,7 +13,7 @@ const (
 	// assumedSession is the term of a lease under a controller of a release that grants none: the default of broker.session.timeout.ms.
 	assumedSession = 2 * time.Second
 	// suspectTerm is what is left of a lease after a heartbeat has failed: a controller fences a broker that soon when the connection to it
-	// has closed.
+	// has closed. An election explains a failed heartbeat better, and then the lease keeps its term.
 	suspectTerm = 500 * time.Millisecond
 )
 
@@ -24,11 +24,37 @@ type leased struct {
 	ends atomic.Int64 // Until, in nanoseconds since made
 
 	lastSent time.Time // when the last heartbeat was sent that the controller accepted
+	epoch    int32     // of the quorum at that time
+	// suspectAt is when the lease ends because heartbeats have failed since; zero if none has.
+	suspectAt time.Time
 	// tickets says that the controller grants leases, and so issues tickets.
 	tickets bool
 	// confirmed is the newest image that the broker got while the controller heard it.
 	confirmed *metadata.Image
 }
+
+// elected is a Controller that the metadata quorum elects.
+type elected interface {
+	// quorumEpoch returns the highest epoch of the quorum that this node has heard of.
+	quorumEpoch() int32
+}
+
+var _ elected = (*Active)(nil)
+
+func (b *Broker) quorumEpoch() int32 {
+	if c, ok := b.o.Controller.(elected); ok {
+		return c.quorumEpoch()
+	}
+	return kafka.NoEpoch
+}
+
+// suspected reports whether the controller may have fenced this broker by now for a closed connection.
+func (l *leased) suspected(now time.Time) bool {
+	return !l.suspectAt.IsZero() && !now.Before(l.suspectAt)
+}
+
+// Granted is Lease.Granted, with failed heartbeats taken into account.
+func (l *leased) Granted(now time.Time) bool { return !l.suspected(now) && l.Lease.Granted(now) }
 
 // Current implements replica.Lease.
 func (b *Broker) Current() bool { return int64(time.Since(b.lease.made)) < b.lease.ends.Load() }
@@ -43,15 +69,23 @@ func (b *Broker) beforeHeartbeat(request *wire.BrokerHeartbeatRequest, now time.
 
 // afterHeartbeat renews or shortens the lease. offset is that of the controller's metadata.
 func (b *Broker) afterHeartbeat(request *wire.BrokerHeartbeatRequest, sent time.Time, response wire.Message, offset int64, err error) {
-	l, interval := &b.lease, b.o.Config.HeartbeatInterval
+	epoch := b.quorumEpoch() // before mu: the quorum has a lock of its own
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	l, interval, now := &b.lease, b.o.Config.HeartbeatInterval, time.Now()
+	if l.suspected(now) { // for good: only a new grant, with its metadata, says what has happened since
+		l.EndBy(l.suspectAt)
+	}
 	r, _ := response.(*wire.BrokerHeartbeatResponse)
 	switch {
+	case (err != nil || r == nil) && epoch > l.epoch && !l.suspected(now):
+		l.suspectAt = time.Time{} // the controller of the lease is out of office, and the next one begins every session anew
 	case err != nil || r == nil:
-		l.EndBy(l.lastSent.Add(max(suspectTerm, 2*interval)))
+		l.suspectAt = l.lastSent.Add(max(suspectTerm, 2*interval))
 	case r.ErrorCode != kafka.None:
 		l.EndBy(sent)
 	default:
-		l.lastSent, l.tickets = sent, r.Leases
+		l.lastSent, l.epoch, l.suspectAt, l.tickets = sent, epoch, time.Time{}, r.Leases
 		switch {
 		case r.IsFenced || request.WantShutDown:
 			l.EndBy(sent)
@@ -61,13 +95,17 @@ func (b *Broker) afterHeartbeat(request *wire.BrokerHeartbeatRequest, sent time.
 			l.Grant(sent, max(assumedSession, 4*interval), offset)
 		}
 	}
-	b.publishLease(time.Now())
+	b.publishLease(now)
 }
 
 // publishLease makes a change of the lease, or of the image, visible to requests.
 func (b *Broker) publishLease(now time.Time) {
 	l := &b.lease
-	l.ends.Store(int64(l.Until().Sub(l.made)))
+	until := l.Until()
+	if l.suspected(until) {
+		until = l.suspectAt
+	}
+	l.ends.Store(int64(until.Sub(l.made)))
 	if l.Granted(now) {
 		l.confirmed = b.Image()
 	}

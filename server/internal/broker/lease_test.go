@@ -48,7 +48,7 @@ func TestALeaseEndsWithTheSession(t *testing.T) {
 		l.disturb(nil)
 		l.currentAfter(2*time.Second, true, "heard again")
 
-		l.disturb(func(context.Context, wire.Message, func()) error { return kafka.NotController })
+		l.disturb(notController)
 		l.currentAfter(suspectTerm, false, "when heartbeats fail, as they do when the controller sees a connection close")
 		l.disturb(nil)
 		l.currentAfter(2*time.Second, true, "heard again")
@@ -56,6 +56,51 @@ func TestALeaseEndsWithTheSession(t *testing.T) {
 		l.disturb(silence)
 		go l.b.Leave(t.Context())
 		l.currentAfter(0, false, "when the broker asks to hand over")
+	})
+}
+
+func notController(context.Context, wire.Message, func()) error { return kafka.NotController }
+
+func TestAnElectionCostsNoLease(t *testing.T) {
+	underBoth(t, func(t *testing.T, l *link) {
+		for range 3 {
+			l.disturb(notController)
+			l.currentAfter(260*time.Millisecond-time.Since(l.lastSent()), true, "a heartbeat has failed")
+			l.epoch.Add(1)
+			for range 140 {
+				l.currentAfter(10*time.Millisecond, true, "during the election")
+			}
+			l.disturb(nil)
+			for range 100 {
+				l.currentAfter(10*time.Millisecond, true, "after the election")
+			}
+		}
+		l.disturb(notController)
+		l.epoch.Add(1)
+		l.currentAfter(2*time.Second, false, "an election that takes longer than a session")
+	})
+}
+
+func (l *link) lastSent() time.Time {
+	synctest.Wait()
+	l.b.mu.Lock()
+	defer l.b.mu.Unlock()
+	return l.b.lease.lastSent
+}
+
+// The controller may have fenced the broker for its closed connection before the election began.
+func TestALateElectionRevivesNoLease(t *testing.T) {
+	underBoth(t, func(t *testing.T, l *link) {
+		l.disturb(notController)
+		l.currentAfter(suspectTerm, false, "heartbeats fail")
+		l.epoch.Add(1)
+		l.currentAfter(300*time.Millisecond, false, "the broker hears of an election")
+		l.deafen(true)
+		l.recreate()
+		l.disturb(nil)
+		l.currentAfter(300*time.Millisecond, false, "a heartbeat is answered, and its metadata has not come")
+		l.deafen(false)
+		l.currentAfter(0, true, "the metadata is there")
 	})
 }
 
@@ -76,9 +121,7 @@ func TestALeaseCountsFromTheRequest(t *testing.T) {
 		l.disturb(silence)
 		sent := time.Now()
 		time.Sleep(5 * time.Second)
-		l.b.mu.Lock()
 		l.b.afterHeartbeat(&wire.BrokerHeartbeatRequest{}, sent, &wire.BrokerHeartbeatResponse{Leases: true, LeaseMs: 2000}, 0, nil)
-		l.b.mu.Unlock()
 		l.currentAfter(0, false, "after an old response")
 	})
 }

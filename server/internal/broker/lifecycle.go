@@ -183,6 +183,9 @@ func (l *lifecycle) registrationFailed(err error, now time.Time) {
 
 func (l *lifecycle) retry(now time.Time) {
 	l.backoff = min(max(2*l.backoff, backoffMin), backoffMax)
+	if l.state == Running { // the next controller counts down a session, and the lease runs out
+		l.backoff = min(l.backoff, l.interval)
+	}
 	l.due = now.Add(l.backoff)
 }
 

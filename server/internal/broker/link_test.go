@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,8 @@ type link struct {
 	loader *metadata.Loader
 	// old makes the controller one of a release without leases and tickets.
 	old bool
+	// epoch is the highest epoch of the quorum that the broker has heard of.
+	epoch atomic.Int32
 
 	mu        sync.Mutex
 	end       int64
@@ -103,6 +106,8 @@ func (l *link) disturb(trouble func(ctx context.Context, request wire.Message, d
 	defer l.mu.Unlock()
 	l.trouble = trouble
 }
+
+func (l *link) quorumEpoch() int32 { return l.epoch.Load() }
 
 func (l *link) Decide(ctx context.Context, caller controller.Caller, request wire.Message, version int16) (wire.Message, int64, error) {
 	arrived := wire.NewEnvelopeRequest()

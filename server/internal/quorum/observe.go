@@ -27,6 +27,8 @@ const (
 	fetchPatience = 500 * time.Millisecond
 	fetchBytes    = 4 << 20
 	fetchPause    = 50 * time.Millisecond
+	// electionWithin is for how long after the last answer of a leader an observer expects the next leader, and does not back off.
+	electionWithin = 3 * time.Second
 )
 
 // fetched is what a leader answers to a Fetch of the metadata.
@@ -100,6 +102,8 @@ type guide struct {
 	contacts func() []int32
 	leader   int32
 	next     int
+	// silent is the contact that did not answer the last request, or nil. It may hang, so another is asked first.
+	silent *int32
 }
 
 func (g *guide) ask() (int32, bool) {
@@ -110,13 +114,17 @@ func (g *guide) ask() (int32, bool) {
 	if len(all) == 0 {
 		return kafka.NoNode, false
 	}
-	g.next++
+	if g.next++; g.silent != nil && all[g.next%len(all)] == *g.silent {
+		g.next++
+	}
 	return all[g.next%len(all)], true
 }
 
 // failed takes the error of the controller that was asked; true when another should be asked at once.
 func (g *guide) failed(asked int32, err error) bool {
+	g.silent = &asked
 	if other := (*notLeading)(nil); errors.As(err, &other) && other.leader.Node != asked {
+		g.silent = nil
 		g.leader = other.leader.Node
 		return g.leader != kafka.NoNode
 	}
@@ -199,7 +207,7 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 func (n *Node) observe() {
 	g := guide{contacts: n.o.Contacts, leader: kafka.NoNode}
 	said := ""
-	pause := fetchPause
+	pause, led := fetchPause, time.Now()
 	for n.waitFetches() {
 		to, ok := g.ask()
 		err := errors.New("no controller is known")
@@ -207,11 +215,16 @@ func (n *Node) observe() {
 			err = n.fetch(to)
 		}
 		if err == nil {
-			g.leader, said, pause = to, "", fetchPause
+			g.leader, said, pause, led = to, "", fetchPause, time.Now()
 			continue
 		}
 		if n.ctx.Err() != nil {
 			return
+		}
+		if other := (*notLeading)(nil); errors.As(err, &other) {
+			n.mu.Lock()
+			n.toldEpoch = max(n.toldEpoch, other.leader.Epoch)
+			n.mu.Unlock()
 		}
 		if ok {
 			n.Suspect(to)
@@ -227,8 +240,17 @@ func (n *Node) observe() {
 		case <-time.After(pause):
 		case <-n.ctx.Done():
 		}
-		pause = min(2*pause, fetchWait)
+		if time.Since(led) > electionWithin {
+			pause = min(2*pause, fetchWait)
+		}
 	}
+}
+
+// NewestEpoch returns the highest epoch of the quorum that this node has heard of. It may have no leader yet.
+func (n *Node) NewestEpoch() int32 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return max(n.leader.Epoch, n.toldEpoch)
 }
 
 // waitFetches returns when this node has to fetch; false when it stops.

@@ -77,6 +77,7 @@ type Node struct {
 	failure  error
 	// leaderLost is when this node last lost its leader; zero until then.
 	leaderLost time.Time
+	toldEpoch  int32 // the highest epoch that a controller has named when it refused a fetch
 	// inFlight are proposals that Raft has and that are not applied, in order.
 	inFlight []*proposal
 	totals   Totals

@@ -209,6 +209,9 @@ func (n *node) serve(ctx context.Context, r *wire.FetchRequest) *wire.FetchRespo
 		a := wire.NewFetchResponsePartitions()
 		a.PartitionIndex, a.ErrorCode, a.HighWatermark, a.LogStartOffset = x.Partition, kafka.CodeOf(x.Err), x.HighWatermark, x.LogStartOffset
 		a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset = x.Diverging.Epoch, x.Diverging.Offset
+		if x.Leader.Known {
+			a.CurrentLeader.LeaderID, a.CurrentLeader.LeaderEpoch = x.Leader.Leader, x.Leader.Epoch
+		}
 		if x.Slice.Range != nil {
 			a.Records = make([]byte, x.Slice.Range.Len())
 			if _, err := x.Slice.Range.ReadAt(a.Records, 0); err != nil {

@@ -49,6 +49,8 @@ type TopicConfig struct {
 	Durability Durability
 	// MinISR is min.insync.replicas. What counts is at most the number of replicas (KIP-966).
 	MinISR int32
+	// Unclean is unclean.leader.election.enable: the controller may elect a replica that is not in sync.
+	Unclean bool
 	// LeaderThrottled and FollowerThrottled name the replicas whose replication is throttled.
 	LeaderThrottled, FollowerThrottled throttledText
 	// Tier says what of the topic goes to object storage.
@@ -72,6 +74,7 @@ func ParseTopicConfig(get func(topicKey string) string) (TopicConfig, error) {
 		}
 		c.MinISR = n
 	}
+	c.Unclean, _ = config.ParseBool(get("unclean.leader.election.enable")) // as the controller reads it
 	c.LeaderThrottled = throttledText(get("leader.replication.throttled.replicas"))
 	c.FollowerThrottled = throttledText(get("follower.replication.throttled.replicas"))
 	var err error

@@ -22,6 +22,8 @@ type fetchState struct {
 	parked atomic.Pointer[parkedFetch]
 	// coming says that records are on their way from object storage.
 	coming bool
+	// confirmed is what a consumer's fetch may rely on (lease.go).
+	confirmed Confirmed
 }
 
 // view says how far the reader sees.
@@ -58,9 +60,22 @@ func (m *Manager) Fetch(req *FetchRequest) {
 		req.Done(req)
 		return
 	}
+	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
+	if bytes, answer := m.readFirst(req); !m.holdFetch(req) {
+		m.answerOrPark(req, bytes, answer)
+	}
+}
+
+// readFirst is readAll for a fetch that has not been parked.
+func (m *Manager) readFirst(req *FetchRequest) (bytes int64, answer bool) {
 	wake := newWakes()
-	bytes, answer := m.readAll(req, false, wake)
+	bytes, answer = m.readAll(req, false, wake)
 	wake.run()
+	return bytes, answer
+}
+
+// answerOrPark continues with the result of readFirst.
+func (m *Manager) answerOrPark(req *FetchRequest, bytes int64, answer bool) {
 	enough := req.MaxWait <= 0 || bytes >= int64(m.minBytes(req))
 	if answer || len(req.items) == 0 || enough && (bytes > 0 || !req.coming) {
 		m.endFetch(req)
@@ -302,14 +317,14 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 			}
 		}
 		if r.Err != nil {
-			if p != nil {
+			if p != nil && (req.ReplicaID < 0 || it.FetchOffset != probeOffset) { // a probe is meant to be refused
 				p.topic.failedFetch.Add(1)
 			}
 			r.HighWatermark, r.LastStableOffset, r.LogStartOffset = -1, -1, -1
 			if p != nil && req.ReplicaID >= 0 && kafka.CodeOf(r.Err) == kafka.OffsetOutOfRange {
 				r.LogStartOffset = p.log.StartOffset() // where the follower restarts (replication.Follow)
 			}
-			if r.Err != errInDoubt { // else this broker's metadata may be the stale one
+			if r.Err != errMayBeBehind { // else this broker's metadata may be the stale one
 				r.Leader = m.hint(r.Topic, r.Partition, r.Err)
 			}
 			answer = true

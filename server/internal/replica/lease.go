@@ -1,20 +1,14 @@
 package replica
 
 import (
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A broker that was paused or cut off still takes itself for the leader of partitions that another broker leads by now. What it has
-// is true, so it serves that. What it lacks may exist on the new leader, so it reports that something does not exist only while it
-// has a lease. A consumer that gets OFFSET_OUT_OF_RANGE, or an end that is too low, reads records a second time or skips them.
-//
-//	the client asks for                   without a lease it gets
-//	an offset beyond the end              NOT_LEADER_OR_FOLLOWER
-//	the end of the last or a later epoch  NOT_LEADER_OR_FOLLOWER
-//	the end, or a timestamp not found     OFFSET_NOT_AVAILABLE
-//	records, and there are none           an empty response with -1 for the high watermark
+// What a leader answers while it may have been replaced. doc.go has the rule and the argument, under "A leader in doubt".
 
 // Lease is the part of a Cluster that knows whether the roles of this broker are still valid. With a Cluster that lacks it they always are.
 type Lease interface {
@@ -23,29 +17,46 @@ type Lease interface {
 	Current() bool
 }
 
-// errInDoubt takes the place of an answer that only the partition's actual leader can give.
-var errInDoubt = kafka.NotLeaderOrFollower.Errorf("this broker cannot tell whether it has the newest records of the partition")
+// ErrInDoubt takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell whether it
+// is that leader. Each API has its own code for it: the one that all clients retry there.
+var ErrInDoubt = kafka.OffsetNotAvailable.Errorf("neither the controller nor the other replicas confirm that this broker still leads")
+
+// errMayBeBehind is what a Fetch, OffsetForLeaderEpoch or DeleteRecords gets from a replica that may lack records.
+var errMayBeBehind = kafka.NotLeaderOrFollower.Errorf("this broker cannot tell whether it has the newest records of the partition")
 
 func (m *Manager) hasLease() bool {
 	lease, ok := m.cluster.(Lease)
 	return !ok || lease.Current()
 }
 
-// stillLeads reports whether no other replica can have committed records since this one began to lead in a role. Call it after
-// reading from the log: the process may be paused at any moment.
-func (p *Partition) stillLeads(r *role) bool {
-	if !r.leading || !r.alone() && !p.dir.manager.hasLease() {
-		return false
+// checkLeader returns nil if no other replica had committed records when the request arrived that this one, which leads in a role, lacks.
+// Otherwise it returns ErrInDoubt or NOT_LEADER_OR_FOLLOWER. Call it after reading from the log, since the role may change at any moment.
+func (p *Partition) checkLeader(r *role, c Confirmed) error {
+	if !r.leading {
+		return errMayBeBehind
 	}
-	now := p.currentRole() // after the lease, which is renewed after the roles have changed
-	return now.leading && now.since <= r.epoch
+	if !r.alone() && !c.leased && !p.dir.manager.hasLease() {
+		switch v, asked := c.verdicts[p.key()]; {
+		case !asked || v.epoch != r.epoch:
+			return ErrInDoubt
+		case v.replaced:
+			return errMayBeBehind
+		}
+	}
+	if now := p.currentRole(); !now.leading || now.since > r.epoch { // after the lease, which is renewed after the roles have changed
+		return errMayBeBehind
+	}
+	return nil
 }
 
-// HasAllCommitted reports whether this broker leads a partition and no other broker can have taken over unnoticed. A coordinator
-// may then report that something is not in its state.
-func (m *Manager) HasAllCommitted(topic string, partition int32) bool {
-	p, err := m.find(topic, kafka.TopicID{}, partition)
-	return err == nil && p.stillLeads(p.currentRole())
+// CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. A coordinator may then
+// report that something is not in its state. The error is ErrInDoubt if that is not known.
+func (o Offsets) CheckLeader(topic string, partition int32) error {
+	p, err := o.m.find(topic, kafka.TopicID{}, partition)
+	if err != nil {
+		return err
+	}
+	return p.checkLeader(p.currentRole(), o.confirmed)
 }
 
 // readAsConsumer is read, without the statements about missing records that this replica is in no position to make.
@@ -53,15 +64,20 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 	role := p.currentRole()
 	knew := role.alone() || role.leading && p.knowsHigh() // before the watermark is read, which may only rise
 	err := p.readLog(req, it, r, maxBytes, first, wake)
+	leads := func() bool {
+		err := p.checkLeader(role, req.confirmed)
+		r.inDoubt = errors.Is(err, ErrInDoubt)
+		return err == nil
+	}
 	switch {
 	case r.Slice.Range != nil:
 	case r.Diverging.Epoch >= 0, err != nil && kafka.CodeOf(err) == kafka.OffsetOutOfRange && it.FetchOffset >= p.log.StartOffset():
-		if !p.stillLeads(role) {
+		if !leads() {
 			r.Diverging = EpochEnd{-1, -1}
-			return errInDoubt
+			return errMayBeBehind
 		}
 	case err != nil:
-	case role.leading && !(knew && p.stillLeads(role)), !role.leading && !p.followsClosely(role, it.FetchOffset):
+	case role.leading && !(knew && leads()), !role.leading && !p.followsClosely(role, it.FetchOffset):
 		r.HighWatermark, r.LastStableOffset = -1, -1 // clients take the watermark of an empty response for the end
 	}
 	return err
@@ -71,4 +87,58 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 func (p *Partition) followsClosely(r *role, offset int64) bool {
 	m := p.dir.manager
 	return offset <= p.high.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
+}
+
+// holdRecords is how long a partition in doubt may delay what a fetch has found in others.
+const holdRecords = 100 * time.Millisecond
+
+// holdFetch takes over a fetch whose responses need a confirmation, and continues with it when that has come. It returns false if the
+// fetch is to go on as it is. That includes a doubt that has lasted for HoldMax: consumers fetch all the time, and would be slowed down
+// for as long as it lasts.
+func (m *Manager) holdFetch(req *FetchRequest) bool {
+	if req.confirmed.leased || req.ReplicaID != consumerReplica || !m.canHold() {
+		return false
+	}
+	var q *inquiry
+	for i := range req.Responses {
+		if r := &req.Responses[i]; r.inDoubt {
+			if q == nil {
+				q = m.newInquiry()
+			}
+			q.add(r.counts)
+		}
+	}
+	if q == nil {
+		return false
+	}
+	if q.ask(); q.stalled() {
+		return false
+	}
+	m.workMu.Lock()
+	defer m.workMu.Unlock()
+	if m.closed {
+		return false
+	}
+	m.work.Go(func() {
+		for begun := time.Now(); ; {
+			req.releaseResponses()
+			decided := q.wait(m.ctx, holdRecords)
+			req.confirmed = q.Confirmed
+			bytes, answer := m.readFirst(req)
+			held := time.Since(begun)
+			if decided || held >= HoldMax || m.ctx.Err() != nil || req.parked.Load() == cancelled || hasNews(req.Responses) {
+				req.MaxWait -= held
+				m.answerOrPark(req, bytes, answer)
+				return
+			}
+		}
+	})
+	return true
+}
+
+// hasNews reports whether a response that is not in doubt has something that the consumer must act on.
+func hasNews(responses []FetchedPartition) bool {
+	return slices.ContainsFunc(responses, func(r FetchedPartition) bool {
+		return !r.inDoubt && (r.Slice.Range != nil || r.Err != nil && !r.Unread || r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode)
+	})
 }

@@ -66,7 +66,7 @@ func absences(n *node, topic string, epoch int32) map[string]any {
 		"end of the epoch":      endOf(epoch),
 		"end of a later epoch":  endOf(epoch + 1),
 		"delete beyond the end": kafka.CodeOf(<-deleted),
-		"has all":               n.m.HasAllCommitted(topic, 0),
+		"has all":               n.m.CheckLeader(topic, 0) == nil,
 	}
 }
 

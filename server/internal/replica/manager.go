@@ -29,6 +29,9 @@ type Manager struct {
 	broker  BrokerConfig
 	config  func(image *metadata.Image, topic string) (commitlog.Config, TopicConfig)
 
+	// Offsets answers callers that cannot wait for Confirm.
+	Offsets
+
 	dirs     []*logDir
 	disks    logdir.Set // the same directories, in the same order
 	topics   *directory
@@ -63,13 +66,14 @@ type Manager struct {
 
 	// The goroutines that watch and change ISRs (leading.go, alter.go) and that move replicas (move.go). workMu guards memory only, and is
 	// taken after a partition's mu.
-	workMu  sync.Mutex
-	led     map[*Partition]struct{} // those with a Lead
-	lagging bool                    // watchLags runs
-	closed  bool
-	ctx     context.Context // ends with Close
-	stop    context.CancelFunc
-	work    sync.WaitGroup
+	workMu    sync.Mutex
+	led       map[*Partition]struct{} // those with a Lead
+	witnesses map[int32]*witness      // by node (confirm.go)
+	lagging   bool                    // watchLags runs
+	closed    bool
+	ctx       context.Context // ends with Close
+	stop      context.CancelFunc
+	work      sync.WaitGroup
 
 	alter batcher[isrChange]
 	links links
@@ -97,6 +101,7 @@ func New(o Options) *Manager {
 		topics: newDirectory(), sessions: fetchsession.New(o.Broker.SessionSlots, o.Broker.SessionPartitions), making: map[kafka.TopicIDPartition]bool{},
 		peers: o.Peers, begun: time.Now(), led: map[*Partition]struct{}{}, arrivalRate: o.ArrivalRate,
 	}
+	m.Offsets, m.witnesses = m.Given(Confirmed{}), map[int32]*witness{}
 	m.cleanerConfig = m.cachedCleanerConfig(o.Cleaner)
 	m.cleaner = cleaner.New(cleaner.Options{Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now})
 	m.expiration.of = o.ProducerExpiration

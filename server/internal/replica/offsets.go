@@ -7,14 +7,23 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
+// Offsets answers the requests that may have to report an offset as missing, given what was confirmed for one of them.
+type Offsets struct {
+	m         *Manager
+	confirmed Confirmed
+}
+
+// Given returns the Offsets for a request.
+func (m *Manager) Given(c Confirmed) Offsets { return Offsets{m, c} }
+
 // ListOffsets finds an offset by timestamp. Consumers see what is committed, with read_committed what is stable;
 // followers and debugging consumers see all. A timestamp that no record has or passes is answered with -1.
 //
 // A new leader does not know at once what was committed before it. Until then a consumer gets OFFSET_NOT_AVAILABLE, unless the answer
-// lies within what is known to be committed. So does every client of a leader without a lease (lease.go).
-func (m *Manager) ListOffsets(q OffsetQuery) (OffsetResult, error) {
+// lies within what is known to be committed. In the same cases a leader that is not confirmed returns ErrInDoubt.
+func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	none := OffsetResult{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
-	p, err := m.find(q.Topic, q.TopicID, q.Partition)
+	p, err := o.m.find(q.Topic, q.TopicID, q.Partition)
 	if err != nil {
 		return none, err
 	}
@@ -41,8 +50,8 @@ func (m *Manager) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 			limit = p.lastStable(limit)
 		}
 	}
-	if unknown == nil && q.ReplicaID != debuggingReplica && !p.stillLeads(role) {
-		unknown = kafka.OffsetNotAvailable.Errorf("another broker may lead %s by now: the controller has not confirmed this one for a session", p.tp())
+	if unknown == nil && q.ReplicaID != debuggingReplica {
+		unknown = p.checkLeader(role, o.confirmed)
 	}
 	switch q.Timestamp {
 	case kafka.TimestampLatest:
@@ -93,8 +102,8 @@ func (p *Partition) readError(err error) error {
 // OffsetForLeaderEpoch says where an epoch ended (KIP-320). It returns the largest known epoch that is not above the one asked for, and the
 // first offset after it; both are -1 if that is unknown. currentEpoch is -1 if not given. Only the leader answers, to clients and followers
 // alike.
-func (m *Manager) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epoch int32) (EpochEnd, error) {
-	p, err := m.find(topic, kafka.TopicID{}, partition)
+func (o Offsets) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epoch int32) (EpochEnd, error) {
+	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
 		return EpochEnd{-1, -1}, err
 	}
@@ -106,8 +115,9 @@ func (m *Manager) OffsetForLeaderEpoch(topic string, partition, currentEpoch, ep
 		return EpochEnd{-1, -1}, err
 	}
 	end, err := p.epochEndFor(role, epoch)
-	if err == nil && (epoch >= role.epoch || role.copies()) && !p.stillLeads(role) { // the ends of earlier epochs of our own are final
-		return EpochEnd{-1, -1}, errInDoubt
+	final := epoch < role.epoch && !role.copies() // an earlier epoch of this cluster
+	if err == nil && !final && p.checkLeader(role, o.confirmed) != nil {
+		return EpochEnd{-1, -1}, errMayBeBehind
 	}
 	return end, err
 }
@@ -115,14 +125,22 @@ func (m *Manager) OffsetForLeaderEpoch(topic string, partition, currentEpoch, ep
 // DeleteRecords moves a log's start to the offset, or to the high watermark for -1. Earlier records become unreadable, and segments that
 // have only such records are deleted. done gets the new start once it is saved, so that no crash brings the records back. It may be called
 // before DeleteRecords returns.
-func (m *Manager) DeleteRecords(topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error)) {
+func (o Offsets) DeleteRecords(topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error)) {
 	if kafka.IsInternalTopic(topic) {
 		done(-1, kafka.InvalidTopicException.Errorf("Cannot delete records of internal topic %s", topic))
 		return
 	}
-	p, err := m.find(topic, kafka.TopicID{}, partition)
+	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
 		done(-1, err)
+		return
+	}
+	knew := p.knowsHigh() // before the watermark is read, which may only rise
+	if (offset == -1 || offset > p.high.Load()) && !(knew && p.checkLeader(p.currentRole(), o.confirmed) == nil) {
+		if err = p.mayDelete(&offset); err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange {
+			err = errMayBeBehind
+		}
+		done(-1, p.readFailed(err))
 		return
 	}
 	if t := p.tiering.Load(); t != nil {
@@ -155,11 +173,7 @@ func (p *Partition) mayDelete(offset *int64) error {
 	if err := p.awaitTier(p.currentRole()); err != nil {
 		return err
 	}
-	knew := p.knowsHigh()
 	high := p.high.Load()
-	if (*offset == -1 || *offset > high) && !(knew && p.stillLeads(p.currentRole())) {
-		return errInDoubt
-	}
 	if *offset == -1 {
 		*offset = high
 	}

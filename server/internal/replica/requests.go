@@ -143,11 +143,12 @@ type FetchedPartition struct {
 	// Nearest is the follower that the reader should go to instead, -1 for none (KIP-392).
 	Nearest int32
 
-	held   time.Duration // for how long a throttle of the leader holds the records back
-	coming bool          // the records are on their way from object storage
-	tiered bool          // the records are from there
-	item   int           // its place among what is read
-	counts *Partition    // has the figures of what is sent; nil when nothing was read
+	held    time.Duration // for how long a throttle of the leader holds the records back
+	coming  bool          // the records are on their way from object storage
+	tiered  bool          // the records are from there
+	inDoubt bool          // something was withheld because the leadership is not confirmed
+	item    int           // its place among what is read
+	counts  *Partition    // has the figures of what is sent; nil when nothing was read
 }
 
 // EpochEnd says where a leader epoch ended: Offset is the first offset after it. Both are -1 if that is unknown.

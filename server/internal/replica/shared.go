@@ -133,13 +133,19 @@ func (l *Led) LogStart() int64 {
 	return p.log.StartOffset()
 }
 
-// OffsetOf returns the offset for a timestamp, as ListOffsets does; -1 if there is none.
+// OffsetOf returns the offset for a timestamp, as ListOffsets does; -1 if there is none. It may wait for HoldMax.
 func (l *Led) OffsetOf(timestamp int64) (int64, error) {
 	p, err := l.leader()
 	if err != nil {
 		return -1, err
 	}
-	found, err := l.manager.ListOffsets(OffsetQuery{Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: timestamp, ReplicaID: consumerReplica})
+	m, confirmed := l.manager, Confirmed{}
+	if timestamp != kafka.TimestampEarliest {
+		confirmed = m.Confirm(m.ctx, []kafka.TopicPartition{p.tp()})
+	}
+	found, err := m.Given(confirmed).ListOffsets(OffsetQuery{
+		Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: timestamp, ReplicaID: consumerReplica,
+	})
 	return found.Offset, err
 }
 

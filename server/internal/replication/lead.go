@@ -151,7 +151,7 @@ func (l *Lead) Cut(end int64) {
 // them has records that the leader lacks then.
 func (l *Lead) Agreed(end int64) bool {
 	return !slices.ContainsFunc(l.others, func(p followerState) bool {
-		return l.mayBeInSync(p.node) && (p.position.Appended < 0 || p.position.Appended > end)
+		return l.MayBeInSync(p.node) && (p.position.Appended < 0 || p.position.Appended > end)
 	})
 }
 
@@ -218,15 +218,15 @@ func (l *Lead) raise() {
 	}
 	reached := l.own
 	for i := range l.others {
-		if p := &l.others[i]; l.mayBeInSync(p.node) {
+		if p := &l.others[i]; l.MayBeInSync(p.node) {
 			reached = min(reached, l.position(p))
 		}
 	}
 	l.high = max(l.high, reached)
 }
 
-// mayBeInSync reports whether a replica is in the maximal ISR.
-func (l *Lead) mayBeInSync(node int32) bool {
+// MayBeInSync reports whether a replica is in the maximal ISR.
+func (l *Lead) MayBeInSync(node int32) bool {
 	if l.committedOnly {
 		return slices.Contains(l.isr, node)
 	}

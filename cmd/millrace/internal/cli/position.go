@@ -110,12 +110,14 @@ func (c *cluster) spans(ctx context.Context, topic string, partitions []int32, c
 	return spans, nil
 }
 
-// settledOffsets lists again, for up to 15 s, while a new leader does not know yet where the committed records end.
+// settledOffsets lists again, for up to 15 s, while a leader does not know yet where the committed records end.
 func settledOffsets(ctx context.Context, list func() (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
 	for begun := time.Now(); ; {
 		listed, err := list()
 		unsettled := false
-		listed.Each(func(o kadm.ListedOffset) { unsettled = unsettled || errors.Is(o.Err, kerr.OffsetNotAvailable) })
+		listed.Each(func(o kadm.ListedOffset) {
+			unsettled = unsettled || errors.Is(o.Err, kerr.OffsetNotAvailable) || errors.Is(o.Err, kerr.LeaderNotAvailable)
+		})
 		if err != nil || !unsettled || time.Since(begun) > 15*time.Second || pause(ctx, 100*time.Millisecond) != nil {
 			return listed, err
 		}
