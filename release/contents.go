@@ -18,9 +18,12 @@ import (
 // Names below the prefix, such as /usr, into which a tarball or a package installs.
 const (
 	documents     = "share/doc/millrace"
-	exampleUnit   = "share/millrace/millrace.service"
+	examples      = "share/millrace"
 	zshCompletion = "share/zsh/site-functions/_millrace"
 )
+
+// services run beside a node. Each has a unit, millrace-NAME.service, and settings, NAME.properties. packaging/functions.sh lists them too.
+var services = []string{"console", "registry", "connect", "rest-proxy"}
 
 // contents returns what a tarball and a package have in common.
 func (r *release) contents(ctx context.Context, b *binary) ([]entry, error) {
@@ -41,14 +44,22 @@ func (r *release) contents(ctx context.Context, b *binary) ([]entry, error) {
 
 // copiedFiles returns the files that come from the commit unchanged.
 func (r *release) copiedFiles() (entries []entry, err error) {
-	for _, file := range []struct {
+	type copied struct {
 		from, to string
-		optional bool
-	}{
-		{"docs/examples/millrace.service", exampleUnit, false},
-		{"docs/examples/server.properties", "share/millrace/server.properties", false},
-		{"CHANGELOG.md", documents + "/CHANGELOG.md", true}, // older commits have none
-	} {
+		optional bool // older commits lack it
+	}
+	example := func(name string, optional bool) copied {
+		return copied{"docs/examples/" + name, examples + "/" + name, optional}
+	}
+	files := []copied{
+		example("millrace.service", false),
+		example("server.properties", false),
+		{"CHANGELOG.md", documents + "/CHANGELOG.md", true},
+	}
+	for _, name := range services {
+		files = append(files, example("millrace-"+name+".service", true), example(name+".properties", true))
+	}
+	for _, file := range files {
 		data, err := r.read(file.from)
 		if file.optional && errors.Is(err, fs.ErrNotExist) {
 			continue

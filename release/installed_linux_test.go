@@ -74,6 +74,10 @@ func testPackage(t *testing.T, c chroot, m packageManager) {
 	c.want("cat /systemctl.log", "daemon-reload\n")
 	c.want("systemctl is-enabled millrace; "+m.verify, "enabled\n")
 	c.want(settingsSum, settings)
+	for _, name := range services {
+		c.want("systemd-analyze verify millrace-"+name+".service; systemctl is-enabled millrace-"+name+" || true", "disabled\n")
+		c.want("stat -c '%U:%G %a' /etc/millrace/"+name+".properties", "root:millrace 640\n")
+	}
 	wantText(t, "the version", c.run("millrace version"), "v1.4.0")
 	wantText(t, "the manual", c.run("zcat /usr/share/man/man1/millrace-cluster-roll.1.gz"), `\-\-allow\-offline`)
 	c.want(`bash -c '. /usr/share/bash-completion/completions/millrace; complete -p millrace' | grep -c __start_millrace`, "1\n")

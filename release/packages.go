@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,14 +90,14 @@ func (f packageFormat) files(contents []entry) ([]entry, error) {
 		if other, ok := f.renamed[e.name]; ok {
 			entries[i].name = other
 		}
-		if e.name != exampleUnit {
+		if path.Ext(e.name) != ".service" {
 			continue
 		}
 		const local, packaged = "\nExecStart=/usr/local/bin/millrace ", "\nExecStart=/usr/bin/millrace "
 		if !bytes.Contains(e.data, []byte(local)) {
-			return nil, fmt.Errorf("the unit has no line that begins with %s", strings.TrimSpace(local))
+			return nil, fmt.Errorf("%s has no line that begins with %s", e.name, strings.TrimSpace(local))
 		}
-		entries[i] = entry{name: "lib/systemd/system/millrace.service", data: bytes.Replace(e.data, []byte(local), []byte(packaged), 1)}
+		entries[i] = entry{name: "lib/systemd/system/" + path.Base(e.name), data: bytes.Replace(e.data, []byte(local), []byte(packaged), 1)}
 	}
 	return append(under("usr", entries), entry{name: "etc/needrestart/conf.d/millrace.conf", data: packagingFile("needrestart.conf")}), nil
 }
@@ -114,7 +115,7 @@ func (f packageFormat) describe(r *release, arch, stage string, entries []entry)
 		Name: "millrace", Version: r.version, Arch: arch, MTime: r.time,
 		Section: "net", Priority: "optional", Maintainer: "Millrace <" + homepage + ">", Homepage: homepage, License: spdxLicense,
 		Description: summary + "\nA partitioned, replicated commit log in one static binary, with its tools,\n" +
-			"a schema registry, connectors and a web console.",
+			"and optional services: a web console, a schema registry, Kafka Connect and a REST proxy.",
 		DisableGlobbing: true,
 	}
 	info.Depends, info.Recommends = f.depends, []string{"ca-certificates"}
@@ -133,7 +134,7 @@ func (f packageFormat) describe(r *release, arch, stage string, entries []entry)
 		info.Contents = append(info.Contents, c)
 	}
 	// rpm removes only the directories that a package names.
-	for _, dir := range []string{"/usr/" + documents, "/usr/share/millrace"} {
+	for _, dir := range []string{"/usr/" + documents, "/usr/" + examples} {
 		info.Contents = append(info.Contents, &files.Content{Destination: dir, Type: files.TypeDir})
 	}
 	return nfpm.WithDefaults(info)

@@ -85,7 +85,10 @@ func wantProgram(t *testing.T, file unpacked, arch string) {
 func checkTarballs(t *testing.T, dist string) {
 	want := strings.Fields(`bin/millrace share/bash-completion/completions/millrace share/doc/millrace/CHANGELOG.md share/doc/millrace/LICENSE
 		share/doc/millrace/THIRD-PARTY-LICENSES share/fish/vendor_completions.d/millrace.fish share/man/man1/millrace.1.gz
-		share/millrace/millrace.service share/millrace/server.properties share/zsh/site-functions/_millrace`)
+		share/millrace/connect.properties share/millrace/console.properties share/millrace/millrace-connect.service
+		share/millrace/millrace-console.service share/millrace/millrace-registry.service share/millrace/millrace-rest-proxy.service
+		share/millrace/millrace.service share/millrace/registry.properties share/millrace/rest-proxy.properties
+		share/millrace/server.properties share/zsh/site-functions/_millrace`)
 	for i := range want {
 		want[i] = "millrace-1.4.0/" + want[i]
 	}
@@ -116,6 +119,12 @@ func checkDeb(t *testing.T, dist string) {
 	wantText(t, "control", control["control"].data, "Package: millrace\n", "Version: 1.4.0\n", "Architecture: arm64\n")
 	wantProgram(t, files["usr/bin/millrace"], "arm64")
 	wantText(t, "the unit", files["usr/lib/systemd/system/millrace.service"].data, "\nExecStart=/usr/bin/millrace server ")
+	for _, name := range services {
+		unit := files["usr/lib/systemd/system/millrace-"+name+".service"].data
+		wantText(t, "the unit of "+name, unit, "\nExecStart=/usr/bin/millrace "+name, " /etc/millrace/"+name+".properties\n")
+		wantText(t, "the settings of "+name, files["usr/share/millrace/"+name+".properties"].data, "\nlisteners=http://127.0.0.1:")
+	}
+	wantText(t, "the install script", control["postinst"].data, `services="`+strings.Join(services, " ")+`"`)
 	wantText(t, "the completions", files["usr/share/zsh/vendor-completions/_millrace"].data, "for zsh")
 	if got := control["conffiles"].data; got != "/etc/needrestart/conf.d/millrace.conf\n" {
 		t.Errorf("the conffiles are %q", got)

@@ -31,7 +31,7 @@ func must[T any](value T, err error) T {
 // commitTime is the time of the stand-in's commits.
 const commitTime = "2026-03-04T23:30:00Z"
 
-// standInClone returns a repository with two commits of testdata/standin. The first has neither `man` nor a changelog.
+// standInClone returns a repository with two commits of testdata/standin. The first has no `man`, changelog or services.
 func standInClone(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -41,8 +41,15 @@ func standInClone(t *testing.T) string {
 		data := bytes.Replace(must(os.ReadFile(name)), []byte("millrace/release\n"), []byte("millrace\n"), 1)
 		first = append(first, entry{name: strings.TrimPrefix(name, "../"), data: data})
 	}
+	second := []entry{{name: "cmd/millrace/main.go", data: source}, {name: "CHANGELOG.md", data: []byte("# Changelog\n")}}
+	for _, service := range services {
+		for _, name := range []string{"millrace-" + service + ".service", service + ".properties"} {
+			name = "docs/examples/" + name
+			second = append(second, entry{name: name, data: must(os.ReadFile("../" + name))})
+		}
+	}
 	gitIn(t, dir, "init")
-	for _, entries := range [][]entry{first, {{name: "cmd/millrace/main.go", data: source}, {name: "CHANGELOG.md", data: []byte("# Changelog\n")}}} {
+	for _, entries := range [][]entry{first, second} {
 		if err := writeFiles(dir, entries); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,43 @@
+//go:build unix
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Each service of the packages starts by the command of its unit and its example settings, beside a node like the packaged one.
+func TestPackagedServicesStart(t *testing.T) {
+	const examples = "../../../../docs/examples"
+	node, ended, stopNode := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off",
+		"--registry", "off", "--connect", "off", "--console", "off")
+	node.await(t, "Ctrl-C stops it.", ended)
+	defer stopNode()
+	units, _ := filepath.Glob(examples + "/millrace-*.service")
+	if len(units) != 4 {
+		t.Fatalf("the units are %v", units)
+	}
+	for _, file := range units {
+		unit, _ := os.ReadFile(file)
+		command := regexp.MustCompile(`\nExecStart=\S+ (.*) /etc/millrace/(\S+)\n`).FindStringSubmatch(string(unit))
+		example, err := os.ReadFile(filepath.Join(examples, command[2]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := strings.ReplaceAll(string(example), "127.0.0.1:9092", after(node, "Kafka clients  "))
+		text = regexp.MustCompile(`\nlisteners=http://127.0.0.1:\d+`).ReplaceAllString(text, "\nlisteners=http://127.0.0.1:0")
+		settings := filepath.Join(t.TempDir(), command[2])
+		if err := os.WriteFile(settings, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out, ended, stop := start(t, append(strings.Fields(command[1]), settings)...)
+		out.await(t, "The ", ended)
+		if err := stop(); err != nil || !strings.Contains(out.String(), "127.0.0.1:") || strings.Contains(out.String(), "no effect") {
+			t.Errorf("%s: %v\n%s", file, err, out)
+		}
+	}
+}
