@@ -1,3 +1,7 @@
+// Old private authorities have issued certificates with negative serial numbers, which Java accepts. go.mod has the same setting
+// for tests, but `go install MODULE@VERSION` ignores it there.
+//go:debug x509negativeserial=1
+
 // Command millrace is the whole platform in one binary: a node, the tools for people, and Kafka's own
 // scripts under their own names.
 package main
