@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -46,8 +47,5 @@ func (c *content) fields(m wire.Message) {
 
 // isInternal reports whether a topic belongs to the brokers, or by its usual name to the schema registry, Connect or a mirror.
 func isInternal(topic string) bool {
-	if strings.HasPrefix(topic, "connect-") { // connect-test of Kafka's quickstart has a user's records
-		return strings.HasSuffix(topic, "-configs") || strings.HasSuffix(topic, "-offsets") || strings.HasSuffix(topic, "-status")
-	}
-	return kafka.IsInternalTopic(topic) || topic == "_schemas" || strings.HasPrefix(topic, "mm2-") || strings.HasSuffix(topic, ".checkpoints.internal")
+	return kafka.IsInternalTopic(topic) || client.IsServiceTopic(topic)
 }

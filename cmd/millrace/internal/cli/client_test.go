@@ -263,7 +263,7 @@ func TestProduceLosesNothingInSilence(t *testing.T) {
 	long := strings.Repeat("x", 2000)
 
 	s.fails(1, "line 2 of stdin was not written to t: it is too large: max.message.bytes of the topic bounds it there", "a\n"+long+"\n", "produce", "t", "-X", "linger.ms=0")
-	s.fails(1, "reading ended after line 3 of stdin; of 3 records up to there 2 are written", "b\n"+long+"\nc\n", "produce", "t", "--keep-going")
+	s.fails(1, "stopped after line 3 of stdin: 3 records read, 2 written", "b\n"+long+"\nc\n", "produce", "t", "--keep-going")
 	s.fails(1, "line 2 of stdin: it is too long: a record has at most 600 bytes here", "d\n"+long+"\n", "produce", "t", "-X", "max.request.size=600")
 	s.fails(1, `line 2 of stdin: it has no key: the separator ":" is not in it`, "k:e\nf\n", "produce", "t", "-K", ":")
 	s.fails(1, "line 1 of stdin: it is not a record in JSON", "{\"valeu\":\"x\"}\n", "produce", "t", "-i", "json")
@@ -481,7 +481,7 @@ func TestConfigs(t *testing.T) {
 	s.is(s.run("", "config", "set", "topic", "t", "--file", file), "Altered topic t: flush.ms=7, segment.ms=60000.\n")
 
 	s.fails(1, "did you mean retention.ms?", "", "config", "set", "topic", "t", "retension.ms=1")
-	s.fails(1, "topic t is as it was: ", "", "config", "set", "topic", "t", "retention.ms=soon")
+	s.fails(1, "topic t was not changed: ", "", "config", "set", "topic", "t", "retention.ms=soon")
 	s.fails(1, `topic t has no config "retenton.ms"; did you mean retention.ms?`, "", "config", "get", "topic", "t", "retenton.ms")
 	s.fails(1, `there is no topic "tt"; did you mean t?`, "", "config", "describe", "topic", "tt")
 	s.fails(2, `"topics" has no configs: it is topic NAME, group NAME, broker ID or cluster`, "", "config", "describe", "topics", "t")

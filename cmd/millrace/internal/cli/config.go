@@ -252,8 +252,10 @@ func configSetCommand() *cobra.Command {
 		Short: "Set configs",
 		Long: `Set sets configs, all of them or none. KEY+=VALUE adds to a list, and KEY-=VALUE removes from it.
 
-What was set goes to the data of the cluster and outlives restarts; a broker's properties file stays as it is.`,
-		Example: `  millrace config set topic orders retention.ms=3600000
+What was set goes to the data of the cluster and outlives restarts; a broker's properties file stays as it is.
+
+A key that ends in .ms also takes a time in s, min, h, d, w or y, and one that ends in .bytes a size such as 500MB or 8GiB.`,
+		Example: `  millrace config set topic orders retention.ms=7d
   millrace config set topic orders cleanup.policy+=compact
   millrace config set group workers share.auto.offset.reset=earliest
   millrace config set broker 1 log.cleaner.threads=2`,
@@ -287,6 +289,9 @@ What was set goes to the data of the cluster and outlives restarts; a broker's p
 		}
 		if len(values) == 0 {
 			return usagef("%s needs KEY=VALUE", cmd.CommandPath())
+		}
+		if err := resolveUnits(cmd, values); err != nil {
+			return err
 		}
 		return alterEntity(cmd, &c, e, values, nil, dryRun)
 	}
@@ -390,7 +395,7 @@ func (c *cluster) alterConfigs(ctx context.Context, e configEntity, values map[s
 	for _, response := range responses {
 		for _, r := range response.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 			if err := dial.Code(r.ErrorCode, r.ErrorMessage); err != nil {
-				return fmt.Errorf("%s is as it was: %w", e, c.nearestConfig(ctx, err, e.kind, e.name, keys))
+				return fmt.Errorf("%s was not changed: %w", e, c.nearestConfig(ctx, err, e.kind, e.name, keys))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -76,6 +77,9 @@ func (workerClient) call(cmd *cobra.Command, method, path string, body any) ([]b
 		return nil, fmt.Errorf("no worker answers on %s; `millrace up` has one, and --url names another", failed.URL)
 	}
 	if refused, ok := errors.AsType[*service.Refusal](err); ok {
+		if err := withoutTLS(besideWorker.what, refused.Message); err != nil {
+			return nil, err
+		}
 		return nil, &workerError{refused.Status, refused.Message}
 	}
 	return out, err
@@ -107,6 +111,8 @@ type connectState struct {
 func (c workerClient) list() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the connectors", Args: arguments(0, 0, "no argument"),
+		Long: `List prints each connector with its state. The state is failed if the connector or any of its tasks has failed;
+"millrace connect explain NAME" says why.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out, err := c.call(cmd, "GET", "/connectors?expand=status", nil)
 			if err != nil {
@@ -119,13 +125,16 @@ func (c workerClient) list() *cobra.Command {
 			t := newTable("CONNECTOR", "TYPE", "STATE", "TASKS")
 			for _, name := range sortedKeys(all) {
 				s := all[name].Status
-				running := 0
+				running, state := 0, s.Connector.State
 				for _, task := range s.Tasks {
 					if task.State == "RUNNING" {
 						running++
 					}
+					if task.State == "FAILED" { // the connector's own state stays RUNNING
+						state = task.State
+					}
 				}
-				t.add(name, s.Type, strings.ToLower(s.Connector.State), fmt.Sprintf("%d of %d run", running, len(s.Tasks)))
+				t.add(name, s.Type, strings.ToLower(state), fmt.Sprintf("%d of %d run", running, len(s.Tasks)))
 			}
 			t.print(cmd.OutOrStdout())
 			return nil
@@ -158,14 +167,16 @@ func (c workerClient) plugins() *cobra.Command {
 func (c workerClient) create() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use:   "create NAME KEY=VALUE…",
+		Use:   "create NAME [FILE] [KEY=VALUE…]",
 		Short: "Create a connector, or give one another configuration",
-		Long: `Create sends a configuration to the worker. For a key that ends in .pipeline, the value @FILE stands for the text of that file;
-in --file, a relative path begins beside that file.`,
+		Long: `Create sends a configuration to the worker: that of a file (properties or JSON), with each KEY=VALUE over it. NAME may be
+left out if the file has one. For a key that ends in .pipeline, the value @FILE stands for the text of that file; in a file, a relative path begins beside that file.`,
 		Example: `  millrace connect create lines connector.class=FileStreamSource file=/var/log/syslog topic=lines
+  millrace connect create archive sink.json
   millrace connect create --file sink.json`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			name, file, args := createArguments(args, file)
 			config := map[string]string{}
 			if file != "" {
 				var err error
@@ -173,10 +184,10 @@ in --file, a relative path begins beside that file.`,
 					return err
 				}
 			}
-			if len(args) > 0 && !strings.Contains(args[0], "=") {
-				config["name"], args = args[0], args[1:]
+			if name != "" {
+				config["name"] = name
 			}
-			more, err := keyValues("create", args)
+			more, err := keyValues("a setting", args)
 			if err != nil {
 				return err
 			}
@@ -198,6 +209,23 @@ in --file, a relative path begins beside that file.`,
 	}
 	cmd.Flags().StringVar(&file, "file", "", "a `FILE` with the configuration: properties, or JSON")
 	return cmd
+}
+
+// createArguments splits the arguments of `connect create`. A single word is the file if it has the extension of one.
+func createArguments(args []string, fileFlag string) (name, file string, settings []string) {
+	word := func() (first string) {
+		if len(args) > 0 && !strings.Contains(args[0], "=") {
+			first, args = args[0], args[1:]
+		}
+		return first
+	}
+	if name, file = word(), fileFlag; file == "" {
+		file = word()
+	}
+	if extension := filepath.Ext(name); file == "" && len(args) == 0 && (extension == ".json" || extension == ".properties") {
+		return "", name, nil
+	}
+	return name, file, args
 }
 
 func (c workerClient) delete() *cobra.Command {

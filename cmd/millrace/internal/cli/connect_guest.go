@@ -18,7 +18,6 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/mirror"
-	"github.com/millrace-io/millrace/server"
 )
 
 // upConfigTopic has the connectors of `up`.
@@ -50,8 +49,13 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(all.brokers) > 1 { // the worker must survive the stop of a node
+			for _, topic := range []string{"config", "offset", "status"} {
+				properties[topic+".storage.replication.factor"] = "3"
+			}
+		}
 		mirrors := &mirror.Connectors{Client: connectClient, Log: all.log}
-		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Kafka: inside(all.node, all.by), Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics})
+		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Kafka: all.inside(), Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics})
 		if err != nil {
 			return nil, err
 		}
@@ -97,8 +101,8 @@ func openConnect(at net.Addr, by *safe, w *worker.Worker) string {
 }
 
 // wakeConnect lets the worker in without a request if there are connectors to run.
-func (d *door) wakeConnect(s *server.Server, by *safe, log logger) {
-	client, err := kgo.NewClient(inside(s, by)...)
+func (d *door) wakeConnect(kafka []kgo.Opt, log logger) {
+	client, err := kgo.NewClient(kafka...)
 	if err != nil {
 		return
 	}

@@ -196,6 +196,12 @@ func (c *connection) open(cmd *cobra.Command, options func(dial.Properties) ([]k
 		if _, away := errors.AsType[*dial.Unreachable](err); away && c.source != "" {
 			err = fmt.Errorf("%w; the address is that of %s", err, c.source)
 		}
+		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed && p["security.protocol"] == "" {
+			servers, _ := p.Bootstrap() // Open has checked them
+			if hint := secureHint(servers); hint != "" {
+				err = fmt.Errorf("%w\n%s", err, hint)
+			}
+		}
 		return nil, err
 	}
 	return &cluster{admin: kadm.NewClient(client), client: client, from: c}, nil

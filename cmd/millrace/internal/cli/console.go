@@ -157,7 +157,7 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log logger) error {
 // consoleGuest returns what starts the console of `up`. It is a client of the other guests as well.
 func consoleGuest(all *doors, d *door) func(context.Context) (guest, error) {
 	return func(context.Context) (guest, error) {
-		cfg := console.Config{Kafka: append(inside(all.node, all.by), kgo.FetchMaxBytes(insideFetch)), Login: all.by != nil, Hosts: []string{d.host}, UI: ui.Files, Log: all.log}
+		cfg := console.Config{Kafka: append(all.inside(), kgo.FetchMaxBytes(insideFetch)), Login: all.by != nil, Hosts: []string{d.host}, UI: ui.Files, Log: all.log}
 		if schemas := all.of["registry"]; schemas != nil {
 			cfg.Registry = all.by.service(schemas)
 		}
@@ -166,9 +166,8 @@ func consoleGuest(all *doors, d *door) func(context.Context) (guest, error) {
 			worker.Name = "connect"
 			cfg.Connect = append(cfg.Connect, *worker)
 		}
-		if address := all.node.HTTPAddr(); address != nil {
-			local, _ := reachable(address.String())
-			cfg.Nodes = &console.Service{URL: "http://" + local}
+		if all.observers != nil {
+			cfg.Nodes = &console.Service{URL: strings.Join(all.observers, ",")}
 			if all.by != nil {
 				cfg.Nodes.User, cfg.Nodes.Password = nodeUser, all.by.own
 			}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -328,10 +329,20 @@ func newJSONRecord(r *kgo.Record) jsonRecord {
 func parseJSONRecord(line []byte) (*kgo.Record, error) {
 	d := json.NewDecoder(strings.NewReader(string(line)))
 	d.DisallowUnknownFields()
-	var j jsonRecord
-	if err := d.Decode(&j); err != nil {
-		return nil, fmt.Errorf("it is not a record in JSON: %w", err)
+	var j struct {
+		jsonRecord
+		AnyKey   json.RawMessage `json:"key"` // people write objects and numbers here as well as strings
+		AnyValue json.RawMessage `json:"value"`
 	}
+	if err := d.Decode(&j); err != nil {
+		hint := "for a file with one JSON value in each line, leave --input out"
+		if bytes.HasPrefix(bytes.TrimSpace(line), []byte("[")) {
+			hint = "for a JSON array, use --input json-array"
+		}
+		return nil, fmt.Errorf(`it is not a record in JSON, such as {"key":"k","value":"v"} (%s); %s`,
+			strings.TrimPrefix(err.Error(), "json: "), hint)
+	}
+	j.Key, j.Value = jsonText(j.AnyKey), jsonText(j.AnyValue)
 	if _, err := d.Token(); err != io.EOF {
 		return nil, fmt.Errorf("something follows the JSON object")
 	}

@@ -50,12 +50,14 @@ var upGuests = []upGuest{
 
 // doors are those of the guests of `up`, by flag. One that is off is not there.
 type doors struct {
-	of     map[string]*door
-	node   *server.Server
-	by     *safe
-	memory *front.Memory
-	files  []string // where connectors may open files; see file.connectors.directories
-	log    logger
+	of        map[string]*door
+	nodes     func() []*server.Server // those that run now
+	brokers   []string                // where the nodes take clients, whether they run or not
+	observers []string                // the URLs of their HTTP ports
+	by        *safe
+	memory    *front.Memory
+	files     []string // where connectors may open files; see file.connectors.directories
+	log       logger
 }
 
 // listenDoors binds the ports of all guests.
@@ -74,9 +76,16 @@ func listenDoors(warn io.Writer, log logger, o upOptions) (*doors, error) {
 	return all, nil
 }
 
-// serve lets requests in. The guests are clients of a node, and take the memory of their requests out of its budget.
-func (all *doors) serve(s *server.Server) {
-	all.node, all.memory = s, s.GuestMemory()
+// serve lets requests in. The guests are clients of the nodes, which all run at this time.
+func (all *doors) serve(nodes func() []*server.Server, memory *front.Memory) {
+	all.nodes, all.memory = nodes, memory
+	for _, s := range nodes() {
+		all.brokers = append(all.brokers, clientAddress(s, all.by))
+		if address := s.HTTPAddr(); address != nil {
+			local, _ := reachable(address.String())
+			all.observers = append(all.observers, "http://"+local)
+		}
+	}
 	for _, g := range upGuests {
 		if d := all.of[g.flag]; d != nil {
 			d.memory, d.guarded = all.memory, g.guarded
@@ -84,7 +93,7 @@ func (all *doors) serve(s *server.Server) {
 		}
 	}
 	if d := all.of["connect"]; d != nil {
-		go d.wakeConnect(s, all.by, all.log)
+		go d.wakeConnect(all.inside(), all.log)
 	}
 }
 
@@ -162,8 +171,8 @@ func (d *door) serve(log logger, open func(context.Context) (guest, error)) {
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			handler, err := d.enter(r.Context())
 			if err != nil {
-				log.Error("a guest does not start", "guest", d.what, "err", err)
-				front.WriteError(w, http.StatusServiceUnavailable, http.StatusServiceUnavailable, fmt.Sprintf("the %s does not start: %v", d.what, err))
+				log.Error("a service failed to start", "service", d.what, "err", err)
+				front.WriteError(w, http.StatusServiceUnavailable, http.StatusServiceUnavailable, fmt.Sprintf("the %s failed to start: %v", d.what, err))
 				return
 			}
 			defer d.exit(log)
@@ -222,7 +231,7 @@ func (d *door) leave(log logger) {
 		return
 	}
 	if err := d.inside.Close(); err != nil {
-		log.Warn("a guest did not end cleanly", "guest", d.what, "err", err)
+		log.Warn("a service did not stop cleanly", "service", d.what, "err", err)
 	}
 	d.inside = nil
 }
@@ -268,21 +277,23 @@ func (d *door) address() string {
 	return address
 }
 
-// inside returns what a guest reaches the node with: its own address without a socket, others as usual. To a secure node it is a
+// inside returns what a guest reaches the nodes with: their addresses without a socket, others as usual. To a secure node it is a
 // client as all others, with TLS and a login.
-func inside(s *server.Server, by *safe) []kgo.Opt {
-	own, _ := reachable(s.Addr(by.listener()).String())
+func (all *doors) inside() []kgo.Opt {
+	by := all.by
 	var outside net.Dialer
 	connect := func(ctx context.Context, network, address string) (net.Conn, error) {
-		if address == own {
-			return s.Dial(ctx, by.listener())
+		for _, s := range all.nodes() {
+			if address == clientAddress(s, by) {
+				return s.Dial(ctx, by.listener())
+			}
 		}
 		return outside.DialContext(ctx, network, address)
 	}
 	if by == nil {
-		return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(own), kgo.Dialer(connect)}
+		return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
 	}
-	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(own), kgo.SASL(by.login()), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.SASL(by.login()), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, _, err := net.SplitHostPort(address)
 		if err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
@@ -41,8 +42,22 @@ func wrapHelp(root *cobra.Command) {
 		cmd.SetOut(&text)
 		plain(cmd, args)
 		cmd.SetOut(out)
-		io.WriteString(out, fitHelp(text.String()))
+		io.WriteString(out, fitHelp(alignCommands(cmd, text.String())))
 	})
+}
+
+// alignCommands lays out the list of subcommands again, with a column as wide as each group needs. Cobra pads all groups alike, and
+// leaves a single space after the longest name, which fitHelp would not take for a column.
+func alignCommands(parent *cobra.Command, text string) string {
+	widths := map[string]int{}
+	for _, c := range parent.Commands() {
+		widths[c.GroupID] = max(widths[c.GroupID], len(c.Name()))
+	}
+	for _, c := range parent.Commands() {
+		row := func(width int) string { return fmt.Sprintf("\n  %-*s %s\n", width, c.Name(), c.Short) }
+		text = strings.Replace(text, row(c.NamePadding()), row(widths[c.GroupID]+1), 1)
+	}
+	return text
 }
 
 // helpRow matches an indented line. The first group is its indent and, in a list of flags or commands, the first column.

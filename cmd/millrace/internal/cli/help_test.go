@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -43,5 +45,17 @@ func TestHelpWithoutArgumentsIsShort(t *testing.T) {
 	code, out, _ := millrace(t)
 	if code != 0 || strings.Count(out, "\n") > 23 || !strings.Contains(out, "millrace up ") || !strings.Contains(out, "doctor") || !strings.Contains(out, "`millrace --help`") {
 		t.Errorf("code %d, printed\n%s", code, out)
+	}
+}
+
+func TestHelpKeepsDescriptionsOutOfTheColumnOfCommands(t *testing.T) {
+	_, out, _ := millrace(t, "--help")
+	_, list, _ := strings.Cut(out, "Run a node:")
+	list, _, _ = strings.Cut(list, "Additional Commands:")
+	root := Root()
+	for _, row := range regexp.MustCompile(`(?m)^  (\S+)(.?.?)`).FindAllStringSubmatch(list, -1) {
+		if !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == row[1] }) || row[2] != "  " {
+			t.Errorf("a line begins with %q", row[0])
+		}
 	}
 }

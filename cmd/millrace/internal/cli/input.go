@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial/plaintext"
 )
 
-// input makes records from the input of `millrace produce`: the lines of files, or whole files.
+// input makes records from the input of `millrace produce`: the lines of files, the values of documents, or whole files.
 type input struct {
 	files     []string // "-" is stdin
 	stdin     io.Reader
@@ -22,8 +22,12 @@ type input struct {
 	whole     bool // each file is one record
 	most      int  // bytes of a line or file; more cannot be a record
 
-	parse func(text []byte) (*kgo.Record, error)
+	parse  func(text []byte) (*kgo.Record, error)
+	opener opener       // nil unless the files are documents
+	hint   bool         // say so when the lines look like another format
+	note   func(string) // tells the user of a guess
 
+	values document // of the open file, in place of in
 	open   io.ReadCloser
 	in     *bufio.Reader
 	name   string // of the open file
@@ -46,7 +50,7 @@ func (p place) String() string {
 // next returns the next record and its place in the input, or io.EOF after the last file.
 func (i *input) next() (*kgo.Record, place, error) {
 	for {
-		if i.in == nil {
+		if i.open == nil {
 			if len(i.files) == 0 {
 				return nil, place{}, io.EOF
 			}
@@ -66,6 +70,9 @@ func (i *input) next() (*kgo.Record, place, error) {
 			return nil, at, fmt.Errorf("%s: %w", at, err)
 		}
 		record, err := i.parse(text)
+		if err != nil && !i.whole && plaintext.Blank(text) { // a blank line is a record only where it can be one
+			continue
+		}
 		if err != nil {
 			return nil, at, fmt.Errorf("%s: %w", at, err)
 		}
@@ -76,10 +83,11 @@ func (i *input) next() (*kgo.Record, place, error) {
 // ready reports whether the next record can be had without waiting for more input.
 func (i *input) ready() bool {
 	if i.in == nil || i.whole {
-		return false
+		return i.values != nil && len(i.files) == 0 // the next file may be a pipe
 	}
 	buffered, err := i.in.Peek(i.in.Buffered())
-	return err == nil && bytes.IndexByte(buffered, i.delimiter) >= 0
+	end := bytes.IndexByte(buffered, i.delimiter)
+	return err == nil && end >= 0 && !plaintext.Blank(buffered[:end]) // next may skip a blank line, and then wait
 }
 
 func (i *input) openNext() error {
@@ -94,12 +102,35 @@ func (i *input) openNext() error {
 		}
 		i.name, i.open = name, f
 	}
+	if i.opener != nil {
+		return i.openDocument()
+	}
 	i.in = bufio.NewReaderSize(i.open, 1<<16)
 	if i.whole || i.exact {
 		return nil
 	}
 	if err := plaintext.Begin(i.in); err != nil {
 		return fmt.Errorf("cannot read %s: %w", i.name, err)
+	}
+	if hint := formatHint(i.name, i.in); i.hint && hint != "" {
+		i.note(hint)
+	}
+	return nil
+}
+
+func (i *input) openDocument() error {
+	file, err := seekable(i.open)
+	if err != nil {
+		return fmt.Errorf("cannot read %s: %w", i.name, err)
+	}
+	i.open = file
+	values, notes, err := i.opener(file, i.most)
+	if err != nil {
+		return fmt.Errorf("nothing of %s was written: %w", i.name, err)
+	}
+	i.values = values
+	for _, note := range notes {
+		i.note(i.name + ": " + note)
 	}
 	return nil
 }
@@ -109,7 +140,7 @@ func (i *input) Close() {
 	if i.open != nil {
 		i.open.Close()
 	}
-	i.open, i.in = nil, nil
+	i.open, i.in, i.values = nil, nil, nil
 }
 
 // errTooLong is the error of a line that no record can hold. It is found before the whole of it is in memory.
@@ -121,6 +152,11 @@ func (i *input) tooLong() error {
 
 // text returns the next line without its delimiter, or the whole file. The slice is the caller's.
 func (i *input) text() ([]byte, error) {
+	if i.values != nil {
+		value, line, err := i.values.Next()
+		i.number = line
+		return value, err
+	}
 	if i.whole {
 		text, err := io.ReadAll(io.LimitReader(i.in, int64(i.most)+1))
 		if err == nil && len(text) > i.most {

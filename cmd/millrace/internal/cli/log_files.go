@@ -19,8 +19,10 @@ import (
 
 func logCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "log",
-		Short:   "Look into the files of logs",
+		Use:   "log",
+		Short: "Check and dump the segment files of partitions",
+		Long: `Log checks and dumps the segment files in which a node stores its partitions. To collect the logs of applications, see
+"millrace logs". A node writes its own messages to stderr.`,
 		GroupID: nodeGroup,
 		Args:    cobra.ArbitraryArgs,
 		RunE:    group,

@@ -23,9 +23,10 @@ import (
 
 func logsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "logs", GroupID: clientGroup, Short: "Parse logs and send them to Elasticsearch or OpenSearch",
+		Use: "logs", GroupID: clientGroup, Short: "Ship application logs to Elasticsearch or OpenSearch",
 		Long: `Logs sets up connectors for common formats of logs: a source writes the raw lines to a topic, and a sink parses and indexes them.
-"millrace connect" manages these connectors, and "millrace connect from-logstash" moves a pipeline of your own.`,
+"millrace connect" manages these connectors, and "millrace connect from-logstash" moves a pipeline of your own.
+For the segment files of partitions, see "millrace log".`,
 		Example: `  millrace logs recipes
   millrace logs add nginx /var/log/nginx/access.log --to http://localhost:9200`,
 		Args: cobra.ArbitraryArgs, RunE: group,

@@ -9,8 +9,6 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
-
-	"github.com/millrace-io/millrace/server"
 )
 
 // leastBudget is the least that memory.budget.bytes may be.
@@ -91,18 +89,14 @@ func (m memory) worthGiving(before memory, kept int64) bool {
 	return m.allocated-before.allocated <= memoryQuiet && m.spare-kept >= memorySpare
 }
 
-// tendMemory steers the garbage collector of a process whose nodes serve, until stop is called. budget is that of all nodes together.
-func tendMemory(budget int64, nodes ...*server.Server) (stop func()) {
+// tendMemory steers the garbage collector of a process whose nodes serve, until stop is called. budget is that of all nodes together,
+// and rest is their Server.Rest.
+func tendMemory(budget int64, rest func() int64) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tending sync.WaitGroup
 	tending.Go(func() {
 		defer collectRarely()()
-		giveBackMemory(ctx, memoryLook, func(live int64) { keepMemory(budget, live) }, func() (freed int64) {
-			for _, s := range nodes {
-				freed += s.Rest()
-			}
-			return freed
-		})
+		giveBackMemory(ctx, memoryLook, func(live int64) { keepMemory(budget, live) }, rest)
 	})
 	return func() {
 		cancel()

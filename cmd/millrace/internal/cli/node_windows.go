@@ -15,7 +15,7 @@ var (
 	restProxyCommand = onlyUnix("rest-proxy", "Start a REST proxy for any Kafka", nodeGroup)
 	consoleCommand   = onlyUnix("console", "Start a web console for any Kafka", nodeGroup)
 	storageCommand   = onlyUnix("storage", "Work on the log directories of a node that is not running", nodeGroup)
-	logCommand       = onlyUnix("log", "Look into the log directories of a node", nodeGroup)
+	logCommand       = onlyUnix("log", "Check and dump the segment files of partitions", nodeGroup)
 	kafkaServerStart = onlyUnix("kafka-server-start", "Kafka's script that starts a node", kafkaGroup)
 	kafkaServerStop  = onlyUnix("kafka-server-stop", "Kafka's script that stops the nodes of this machine", kafkaGroup)
 )

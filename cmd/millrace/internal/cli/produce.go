@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,6 +30,8 @@ type produceOptions struct {
 	schemas                                      recordSchemas
 	out                                          outputFlag
 	input, separator, delimiter                  string
+	keyField, decimal                            string
+	stringColumns                                []string
 	key, null                                    string
 	hasKey, hasSeparator, hasNull, hasDelimiter  bool
 	noCreate                                     bool
@@ -50,11 +53,18 @@ The command ends when every record that was read is acknowledged. At the first r
 cannot be written it stops, says which line that was, and exits with 1; with --keep-going it writes the rest first.
 Ctrl-C stops reading and waits for what was read already; a second one ends at once.
 
+With --input csv each row of a table becomes a JSON object, with the names of the header row. The separator (comma, semicolon,
+tab or bar) and the type of each column (number, boolean or string) are detected and printed; an empty cell is null.
+With --input json-array each element of a JSON array becomes a record. Both check the syntax of a whole file before they write
+any of it. A file with one JSON value in each line needs no --input.
+
 With --input json each line is an object as "consume --output json" prints it, of which key, value, headers and
 timestamp are written: {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}. Fields keyBase64 and valueBase64
 hold bytes. Topic, partition and offset say where a record came from, and are ignored.`,
 		Example: `  echo hello | millrace produce greetings
   millrace produce prices --key-separator : < prices.txt
+  millrace produce orders orders.csv --input csv --key-field id
+  millrace produce orders orders.json --input json-array
   millrace produce pictures --input files --key holiday *.jpg
   millrace produce events events.log --compression zstd --rate 1000
   millrace produce orders --value-schema order.avsc < orders.json
@@ -78,12 +88,15 @@ hold bytes. Topic, partition and offset say where a record came from, and are ig
 	o.schemas.flags(cmd)
 	o.out.flag(cmd, "text")
 	f := cmd.Flags()
-	f.StringVarP(&o.input, "input", "i", "lines", "what a record is: one of lines, json (an object in each line) or files (the whole of each)")
+	f.StringVarP(&o.input, "input", "i", "lines", "the `FORMAT` of the input: lines, csv, json-array, json (records as consume prints them) or files (one record each)")
+	f.StringVar(&o.keyField, "key-field", "", "the `FIELD` of each JSON object, or the column of each row, that is the key of its record")
+	f.StringVar(&o.decimal, "decimal", "", "the decimal `MARK` of numbers in CSV: point or comma (default: detected)")
+	f.StringSliceVar(&o.stringColumns, "string-columns", nil, "the `COLUMNS` of CSV that stay strings even if they hold only numbers")
 	f.StringVarP(&o.key, "key", "k", "", "the key of every record")
 	f.StringVarP(&o.separator, "key-separator", "K", "", "the separator between key and value in each line, such as : or \\t")
 	f.StringVarP(&o.delimiter, "delimiter", "d", "", "the character that ends a line, such as \\0; without it lines end with \\n or, as on Windows, \\r\\n")
 	f.StringArrayVarP(&o.headers, "header", "H", nil, "a header of every record, as `NAME=VALUE`; may be repeated")
-	f.StringVar(&o.null, "null", "", "a key or value equal to this text is null; --null '' makes empty ones null")
+	f.StringVar(&o.null, "null", "", "a key or value equal to this string is null; --null '' makes empty ones null")
 	f.Int32VarP(&o.partition, "partition", "p", -1, "the partition to write to (default: chosen by the key; records without one are spread)")
 	f.Lookup("partition").DefValue = "0" // not shown: the help says it in words
 	f.Float64VarP(&o.rate, "rate", "r", 0, "the maximum number of records per second (default no limit)")
@@ -93,7 +106,7 @@ hold bytes. Topic, partition and offset say where a record came from, and are ig
 	f.BoolVar(&o.noCreate, "no-create", false, "fail if the topic does not exist, instead of letting the cluster create it")
 	f.BoolVar(&o.keepGoing, "keep-going", false, "continue after a record that cannot be written")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "show no progress and no summary")
-	cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{"lines", "json", "files"}, cobra.ShellCompDirectiveNoFileComp))
+	cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions(inputFormats, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions([]string{"none", "gzip", "snappy", "lz4", "zstd"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("acks", cobra.FixedCompletions([]string{"all", "1", "0"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
@@ -149,21 +162,29 @@ func (o *produceOptions) source(stdin io.Reader, files []string) (*input, error)
 	}
 	parse := f.parse
 	switch {
+	case !slices.Contains(inputFormats, o.input):
+		return nil, usagef("--input is %q; it is one of %s", o.input, strings.Join(inputFormats, ", "))
+	case o.keyField != "" && (o.hasKey || o.hasSeparator):
+		return nil, usagef("--key-field, --key and --key-separator each set the key; use one of them")
 	case o.input == "json" && (o.hasSeparator || o.hasNull):
 		return nil, usagef("--key-separator and --null are for lines; with --input json the objects say what they mean")
 	case o.input == "json":
 		parse = parseJSONRecord
 	case o.input == "files" && o.hasSeparator:
 		return nil, usagef("--key-separator is for lines; with --input files the key is that of --key")
-	case o.input != "lines" && o.input != "files":
-		return nil, usagef("--input is %q; it is one of lines, json, files", o.input)
 	case o.hasSeparator && len(f.separator) == 0:
 		return nil, usagef("--key-separator is empty; leave it out where lines have no key")
 	case o.hasKey && o.hasSeparator:
 		return nil, usagef("--key gives every record the same key, --key-separator each its own: take one of them")
 	}
+	if in.opener, err = o.opener(); err != nil {
+		return nil, err
+	}
 	in.parse = func(text []byte) (*kgo.Record, error) {
 		r, err := parse(text)
+		if err == nil && o.keyField != "" {
+			r.Key, err = keyField(r.Value, o.keyField, o.schemas.key != "")
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -199,6 +220,8 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	if err != nil {
 		return err
 	}
+	in.hint = !cmd.Flags().Changed("input") && !o.hasSeparator
+	in.note = func(text string) { cmd.PrintErrln("millrace:", text) }
 	if in.parse, err = o.schemas.encoding(cmd.Context(), topic, in.parse); err != nil {
 		return err
 	}
@@ -365,7 +388,7 @@ const lossesListed = 5
 // was sent.
 func (w *writer) run(cmd *cobra.Command, in *input) error {
 	ctx := cmd.Context()
-	if scripts.Terminal(in.stdin) && len(in.files) == 1 && in.files[0] == "-" {
+	if scripts.Terminal(in.stdin) && in.opener == nil && len(in.files) == 1 && in.files[0] == "-" {
 		cmd.PrintErrln("Each line is a record; Ctrl-D ends.")
 	}
 	say := sync.OnceFunc(func() {
@@ -569,18 +592,11 @@ func (w *writer) finish(cmd *cobra.Command, err error, o produceOptions) error {
 	}
 	if len(failures) > 0 {
 		if w.read > 0 {
-			failures.add("reading ended after %s; of %s up to there %s written", w.last, plural(w.read, "record"), wasWritten(w.written))
+			failures.add("stopped after %s: %s read, %s written", w.last, plural(w.read, "record"), grouped(w.written))
 		}
 		return failures.error()
 	}
 	return cmd.Context().Err()
-}
-
-func wasWritten(n int64) string {
-	if n == 1 {
-		return "1 is"
-	}
-	return grouped(n) + " are"
 }
 
 // reason says why a record was not written, and what can be done about it.

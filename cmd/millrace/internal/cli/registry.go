@@ -229,7 +229,7 @@ func serveRegistry(cmd *cobra.Command, file string, log logger) error {
 // registryGuest returns what starts the registry of `up`.
 func registryGuest(all *doors, d *door) func(context.Context) (guest, error) {
 	return func(context.Context) (guest, error) {
-		r, err := registry.New(registry.Config{Kafka: inside(all.node, all.by), URL: d.URL(), Version: server.Version(), Log: all.log})
+		r, err := registry.New(registry.Config{Kafka: all.inside(), URL: d.URL(), Version: server.Version(), Log: all.log})
 		if err != nil {
 			return nil, err
 		}

@@ -260,7 +260,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log logger) error {
 // restProxyGuest returns what starts the REST proxy of `up`.
 func restProxyGuest(all *doors, _ *door) func(context.Context) (guest, error) {
 	return func(context.Context) (guest, error) {
-		cfg := restproxy.Config{Kafka: inside(all.node, all.by), Log: all.log}
+		cfg := restproxy.Config{Kafka: all.inside(), Log: all.log}
 		if schemas := all.of["registry"]; schemas != nil {
 			options := []sr.ClientOpt{sr.URLs(schemas.URL())}
 			if reached := all.by.service(schemas); reached.Client != nil {

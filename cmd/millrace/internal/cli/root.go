@@ -71,7 +71,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.SetArgs(args[1:])
+	root.SetArgs(keepSQLComments(root, args[1:]))
 	root.Annotations = map[string]string{calledKey: args[0]}
 	switch script := strings.TrimSuffix(filepath.Base(args[0]), ".sh"); {
 	case isCommand(root, script):
@@ -139,6 +139,11 @@ func Root() *cobra.Command {
 				return usagef("%s", advice)
 			}
 		}
+		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+			if hint := flagHint(cmd, unknown.GetSpecifiedName()); hint != "" {
+				return usagef("%w; %s", err, hint)
+			}
+		}
 		if near := nearestFlag(cmd, err); near != "" {
 			return usagef("%w; did you mean --%s?", err, near)
 		}
@@ -199,6 +204,11 @@ func isCommand(root *cobra.Command, script string) bool {
 
 // unknownCommand says so, with the nearest names.
 func unknownCommand(cmd *cobra.Command, name string) error {
+	if twin := map[string]string{"log": "logs", "logs": "log"}[cmd.Name()]; twin != "" { // two commands that differ in one letter
+		if meant, _, err := cmd.Root().Find([]string{twin, name}); err == nil && meant.Name() == name {
+			return usagef("%s has no command %q; did you mean `%s`?", cmd.CommandPath(), name, meant.CommandPath())
+		}
+	}
 	cmd.SuggestionsMinimumDistance = 2
 	if near := cmd.SuggestionsFor(name); len(near) > 0 {
 		return usagef("%s has no command %q; did you mean %s?", cmd.CommandPath(), name, strings.Join(near, " or "))

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,12 +11,14 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
@@ -65,7 +69,15 @@ func (f *registryFlag) client() (*sr.Client, error) {
 }
 
 // The commands send many requests to the registry.
-var ask, explainRegistry = subjects.Ask, subjects.Explain
+var ask = subjects.Ask
+
+// explainRegistry turns an error of the registry into what people read.
+func explainRegistry(err error) error {
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
+		err = cmp.Or(withoutTLS(besideRegistry.what, string(refusal.Raw)), err)
+	}
+	return subjects.Explain(err)
+}
 
 // storedSchema is a schema as the registry lists it, and as export writes it.
 type storedSchema struct {
@@ -212,7 +224,7 @@ func schemaShowCommand() *cobra.Command {
 				path = versionPath(args[0])
 			}
 			if err := ask(cmd.Context(), client, http.MethodGet, path, nil, &s); err != nil {
-				return explainRegistry(err)
+				return explainSubject(cmd.Context(), client, strings.Join(args, ""), err)
 			}
 			s.fill()
 			if s.ID == 0 {
@@ -263,7 +275,13 @@ func schemaRegisterCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			made, err := subjects.Draft{Subject: args[0], Schema: s, Normalize: f.normalize}.Register(cmd.Context(), client)
+			draft := subjects.Draft{Subject: args[0], Schema: s, Normalize: f.normalize}
+			made, err := draft.Register(cmd.Context(), client)
+			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusConflict {
+				if compatible, reasons, err := draft.Check(cmd.Context(), client); err == nil && !compatible {
+					return incompatible(args[1], args[0], reasons)
+				}
+			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[1], explainRegistry(err))
 			}
@@ -280,8 +298,8 @@ func schemaCheckCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check SUBJECT FILE",
 		Short: "Say whether a schema could be the next version of a subject",
-		Long: `Check asks the registry whether a schema gets along with the versions that there are, as the subject's compatibility
-level wants it. It registers nothing. It ends with 1 when the schema does not.`,
+		Long: `Check asks the registry whether a schema is compatible with the existing versions, under the subject's compatibility
+level. It registers nothing, and exits with 1 if the schema is incompatible.`,
 		Example: "  millrace schema check orders-value order.avsc",
 		Args:    arguments(2, 2, "a subject and a schema file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -301,16 +319,34 @@ level wants it. It registers nothing. It ends with 1 when the schema does not.`,
 				cmd.Printf("%s can be the next version of %s.\n", args[1], args[0])
 				return nil
 			}
-			var failures failures
-			failures.add("%s cannot be the next version of %s:", args[1], args[0])
-			for _, reason := range reasons {
-				failures.add("%s", reason)
-			}
-			return failures.error()
+			return incompatible(args[1], args[0], reasons)
 		},
 	}
 	f.flags(cmd)
 	return cmd
+}
+
+// incompatible is the error of a schema that the subject's compatibility level refuses.
+func incompatible(file, subject string, reasons []string) error {
+	return errors.New(strings.Join(append([]string{file + " cannot be the next version of " + subject + ":"}, reasons...), "\n"))
+}
+
+// explainSubject explains an error about SUBJECT[:VERSION]. For an unknown subject it suggests those that the user may have meant.
+func explainSubject(ctx context.Context, client *sr.Client, arg string, err error) error {
+	const subjectNotFound = 40401
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); !ok || refusal.ErrorCode != subjectNotFound {
+		return explainRegistry(err)
+	}
+	subject, _, _ := cutVersion(arg)
+	all, _ := client.Subjects(ctx) // without the list there is no suggestion
+	near := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s != subject+"-value" && s != subject+"-key" })
+	if similar := config.Nearest(subject, slices.Values(all)); len(near) == 0 && similar != "" {
+		near = []string{similar}
+	}
+	if len(near) == 0 {
+		return fmt.Errorf("there is no subject %q; `millrace schema list` lists the subjects", subject)
+	}
+	return fmt.Errorf("there is no subject %q; did you mean %s?", subject, strings.Join(near, " or "))
 }
 
 func schemaDiffCommand() *cobra.Command {
@@ -340,7 +376,7 @@ it has found something.`,
 				} else {
 					var stored storedSchema
 					if err := ask(cmd.Context(), registry.Client(), http.MethodGet, versionPath(arg), nil, &stored); err != nil {
-						return fmt.Errorf("%s: %w", arg, explainRegistry(err))
+						return fmt.Errorf("%s: %w", arg, explainSubject(cmd.Context(), registry.Client(), arg, err))
 					}
 					stored.fill()
 					s = stored.Schema
@@ -421,7 +457,7 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 				err = ask(cmd.Context(), client, http.MethodDelete, path+"?permanent=true", nil, nil)
 			}
 			if err != nil {
-				return explainRegistry(err)
+				return explainSubject(cmd.Context(), client, args[0], err)
 			}
 			if found && version > 0 {
 				cmd.Printf("Deleted version %d of %s.\n", version, subject)

@@ -49,6 +49,13 @@ func TestSchemas(t *testing.T) {
 
 	has(run("", 0, "schema", "register", "orders-value", v1, "--registry", registry), "is version 1 of orders-value, with the id 1.")
 	has(run("", 1, "schema", "check", "orders-value", v2, "--registry", registry), "cannot be the next version", "'count'", "has no default value")
+	if said := run("", 1, "schema", "register", "orders-value", v2, "--registry", registry); strings.Contains(said, "oldSchema") {
+		t.Errorf("register prints the registry's raw error: %s", said)
+	} else {
+		has(said, "cannot be the next version", "has no default value")
+	}
+	has(run("", 1, "schema", "show", "orders", "--registry", registry), `no subject "orders"; did you mean orders-value?`)
+	has(run("", 1, "schema", "delete", "ordres-value:1", "--registry", registry), "did you mean orders-value?")
 	has(run("", 0, "schema", "check", "orders-value", v3, "--registry", registry), "can be the next version")
 	has(run("", 1, "schema", "diff", "orders-value", v2, "--registry", registry), "backward: new readers, old records:\n  The field 'count'", "forward: old readers, new records: all can be read")
 	has(run("", 1, "schema", "register", "orders-value", bad, "--registry", registry), `line 2: there is no type "text"`)
@@ -56,7 +63,7 @@ func TestSchemas(t *testing.T) {
 	has(run("", 0, "schema", "list", "--registry", registry), "SUBJECT       TYPE  VERSION  ID\norders-value  AVRO        2   2\n")
 	has(run("", 0, "schema", "show", "orders-value:1", "--registry", registry), "{\n  \"type\": \"record\"")
 
-	run("{\"item\":\"tea\"}\n{\"item\":\"bread\",\"count\":2}\n", 0, "produce", "orders", "-b", kafka, "--registry", registry, "--value-schema", v3)
+	run("{\"item\":\"tea\"}\n{\"item\":\"bread\",\"count\":2}\n\n", 0, "produce", "orders", "-b", kafka, "--registry", registry, "--value-schema", v3)
 	has(run("{\"thing\":\"tea\"}\n", 1, "produce", "orders", "-b", kafka, "--registry", registry, "--value-schema", v3), "line 1 of stdin: the value: ", `no field "thing"`)
 	if got := run("", 0, "consume", "orders", "-b", kafka, "--registry", registry); got != "{\"item\":\"tea\",\"count\":1}\n{\"item\":\"bread\",\"count\":2}\n" {
 		t.Errorf("printed\n%s", got)

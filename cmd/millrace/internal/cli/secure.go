@@ -31,19 +31,16 @@ import (
 	"github.com/millrace-io/millrace/internal/front"
 )
 
-// What `up --secure` keeps in the data directory. An existing file is never overwritten, so users can replace it with their own.
+// What `up --secure` keeps in the data directory, beside clientFile. An existing file is never overwritten, so users can
+// replace it with their own.
 const (
-	authorityFile = "authority.pem"     // the key that signs certificates, and its own certificate
-	trustFile     = "ca.pem"            // only that certificate, which clients use to trust the node
-	nodeFile      = "node.pem"          // the key of the nodes and their certificate
-	clientFile    = "client.properties" // how clients connect, with the first user and the password
+	authorityFile = "authority.pem" // the key that signs certificates, and its own certificate
+	trustFile     = "ca.pem"        // only that certificate, which clients use to trust the node
+	nodeFile      = "node.pem"      // the key of the nodes and their certificate
 )
 
-// Files that `up` writes again.
-const (
-	librdkafkaFile = "librdkafka.properties" // clientFile in the keys of librdkafka, written at each start
-	insecureFile   = "secure.off"            // exists after --secure=false, until the next --secure
-)
+// librdkafkaFile is clientFile in the keys of librdkafka. It is written at each start.
+const librdkafkaFile = "librdkafka.properties"
 
 // nodeUser is the user that the nodes and their guests log in as. Its password changes at each start.
 const nodeUser = "millrace"
@@ -116,13 +113,13 @@ func openSafe(dir, listen, registry, connect string) (*safe, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path(clientFile), err)
 	}
-	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+clientFile+".\n"+s.librdkafka("", s.password))
+	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+clientFile+".\n"+s.librdkafka())
 }
 
 // librdkafka returns the properties with which kcat and the clients built on librdkafka connect. They do not read Java's keys.
-func (s *safe) librdkafka(indent, password string) string {
-	lines := []string{"security.protocol=SASL_SSL", "sasl.mechanisms=PLAIN", "sasl.username=" + s.user, "sasl.password=" + password, "ssl.ca.location=" + s.path(trustFile)}
-	return indent + strings.Join(lines, "\n"+indent) + "\n"
+func (s *safe) librdkafka() string {
+	lines := []string{"security.protocol=SASL_SSL", "sasl.mechanisms=PLAIN", "sasl.username=" + s.user, "sasl.password=" + s.password, "ssl.ca.location=" + s.path(trustFile)}
+	return strings.Join(lines, "\n") + "\n"
 }
 
 func (s *safe) path(name string) string { return filepath.Join(s.dir, name) }
@@ -347,24 +344,28 @@ func (s *safe) flag() string {
 	return " --command-config " + quoted(s.path(clientFile))
 }
 
+// try begins the commands of the banner, and returns the flag with which they log in. A variable keeps the path out of each line.
+func (s *safe) try(w io.Writer) (flag string) {
+	fmt.Fprintf(w, "Try, in another terminal:\n\n")
+	if s == nil {
+		return ""
+	}
+	fmt.Fprintf(w, "  C=%s\n", quoted(s.path(clientFile)))
+	return ` --command-config "$C"`
+}
+
 // greet prints how others connect.
-func (s *safe) greet(w io.Writer, self, bootstrap string, guests *doors) {
+func (s *safe) greet(w io.Writer, self string) {
 	if s == nil {
 		return
 	}
-	fmt.Fprintf(w, "Clients connect by TLS and log in. %s has all that they need, for Kafka's tools as well:\n\n", s.path(clientFile))
-	fmt.Fprintf(w, "  %s kafka-topics --bootstrap-server %s%s --list\n", self, bootstrap, s.flag())
-	if d := guests.of["registry"]; d != nil {
-		fmt.Fprintf(w, "  %s schema list --registry %s%s\n", self, d.URL(), s.flag())
+	fmt.Fprintf(w, "Clients use TLS and log in, at first as %s. The data directory has their files:\n", s.user)
+	fmt.Fprintf(w, "  %-22s for millrace, Kafka's tools and Java; it has the password\n", clientFile)
+	fmt.Fprintf(w, "  %-22s for kcat -F, Python and other librdkafka clients\n", librdkafkaFile)
+	fmt.Fprintf(w, "  %-22s the certificate that browsers and curl must trust\n", trustFile)
+	if dir := profileDir(); dir != "" {
+		fmt.Fprintf(w, "As the default profile, %s needs no --command-config:\n", clientFile)
+		fmt.Fprintf(w, "  mkdir -p %s && cp -i \"$C\" \"$_\"/%s.properties\n", quoted(dir), defaultProfile)
 	}
-	if d := guests.of["connect"]; d != nil {
-		fmt.Fprintf(w, "  %s connect list --url %s%s\n", self, d.URL(), s.flag())
-	}
-	fmt.Fprintf(w, "\nkcat, Python and other clients built on librdkafka need these settings instead:\n\n%s", s.librdkafka("  ", "(in the file below)"))
-	fmt.Fprintf(w, "\n  kcat -b %s -F %s -L\n", bootstrap, quoted(s.path(librdkafkaFile)))
-	if guests.of["console"] != nil {
-		fmt.Fprintf(w, "\nBrowsers log in to the console as %s, with the password in that file, and trust %s.\n", s.user, s.path(trustFile))
-	}
-	fmt.Fprintf(w, "\nThe user %s may do everything. `%s user add NAME` creates other users, and `%s acl allow` gives them permissions.\n", s.user, self, self)
-	fmt.Fprintf(w, "Later starts are secure without the flag; `%s up --secure=false` turns that off.\n\n", self)
+	fmt.Fprintf(w, "Later starts stay secure; `%s up --secure=false` turns that off.\n\n", self)
 }

@@ -65,7 +65,9 @@ func TestUpSecure(t *testing.T) {
 	succeeds(`{"item":"tea"}`, "consume", "checked", "--count", "1", "-b", kafka, "--command-config", client)
 	succeeds("", "connect", "create", "lines", "connector.class=FileStreamSource", "file="+schema, "topic=orders", "--url", connectors, "--command-config", client)
 	succeeds("item", "consume", "orders", "--count", "1", "--follow", "--registry", "off", "-b", kafka, "--command-config", client)
-	fails("", "topic", "list", "-b", kafka, "-X", "default.api.timeout.ms=1000")
+	fails(clientFile, "topic", "list", "-b", kafka, "-X", "default.api.timeout.ms=1000")
+	fails(clientFile, "schema", "list", "--registry", strings.Replace(schemas, "https:", "http:", 1))
+	fails(clientFile, "connect", "list", "--url", strings.Replace(connectors, "https:", "http:", 1))
 	fails("certificate", "schema", "list", "--registry", schemas)
 	fails("certificate", "connect", "list", "--url", connectors)
 
@@ -119,7 +121,10 @@ func TestUpRemembersWhetherItIsSecure(t *testing.T) {
 		list, want := []string{"topic", "list", "-b", after(out, "Kafka clients  ")}, []string{"--secure turns them on again"}
 		if step.secure {
 			list = append(list, "--command-config", filepath.Join(dir, clientFile))
-			want = []string{" up --secure=false` turns that off", invocation() + " kafka-topics --bootstrap-server", "  sasl.mechanisms=PLAIN\n  sasl.username=admin\n", "ssl.ca.location=" + filepath.Join(dir, trustFile)}
+			want = []string{" up --secure=false` turns that off", "  C=" + quoted(filepath.Join(dir, clientFile)) + "\n", "default.properties", librdkafkaFile}
+			if strings.Count(out.String(), dir) > 2 || strings.Count(out.String(), "\n") > 25 {
+				t.Errorf("the banner is long:\n%s", out)
+			}
 			if code, _, _ := millrace(t, append(slices.Clone(up), "--secure=false")...); code != 1 {
 				t.Errorf("start %d: a second node on the directory ended with %d", i, code) // and it must not open the next start
 			}

@@ -25,18 +25,19 @@ const exitIncomplete = 3
 // sqlOptions are the flags of `millrace sql`.
 type sqlOptions struct {
 	connection
-	registry registryFlag
-	output   string
-	budget   []string
-	follow   bool
+	registry      registryFlag
+	output        string
+	budget        []string
+	follow        bool
+	statementFile string
 }
 
 func sqlCommand() *cobra.Command {
 	var o sqlOptions
 	cmd := &cobra.Command{
-		Use:   "sql STATEMENT",
-		Short: "Answer a select over topics",
-		Long: `Sql answers one select. Topics are the tables, and the fields of their JSON, Avro or Protobuf values are the columns, with
+		Use:   "sql [STATEMENT]",
+		Short: "Run a SQL query over topics",
+		Long: `Sql runs one select statement: its argument, the one in --file, or the one on stdin. Topics are the tables, and the fields of their JSON, Avro or Protobuf values are the columns, with
 key, value, headers, rowtime, rowpartition and rowoffset. Expressions are PostgreSQL's, and times are in UTC. It reads committed
 records up to the ends that the topics have when it starts. table(TOPIC) has the last record of each key, and "explain select"
 says what would be read.
@@ -46,15 +47,23 @@ says in its last line, and if it can in its first, that the answer is incomplete
 		Example: `  millrace sql "select * from orders limit 10"
   millrace sql "select region, count(*) from orders group by 1" -o csv
   millrace sql "select * from orders where amount > 100" --follow
-  millrace sql "select count(distinct key) from orders" --budget time=10m`,
+  millrace sql "select count(distinct key) from orders" --budget time=10m
+  millrace sql --file report.sql`,
 		GroupID:           clientGroup,
-		Args:              arguments(1, 1, "a statement in quotes"),
+		Args:              arguments(0, 1, "a statement in quotes"),
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			statement, err := o.statement(cmd, args)
+			if err != nil {
+				return err
+			}
+			return o.run(cmd, statement)
+		},
 	}
 	o.flags(cmd)
 	o.registry.flag(cmd)
 	f := cmd.Flags()
+	f.StringVar(&o.statementFile, "file", "", "a `FILE` with the statement; - is stdin")
 	f.StringVarP(&o.output, "output", "o", "table", "the `FORMAT` to print: table, csv, or json, one object in each line")
 	f.StringSliceVar(&o.budget, "budget", nil, "other `LIMITS` than time=30s,bytes=2GiB,memory=256MiB; none lifts one, or all")
 	f.BoolVarP(&o.follow, "follow", "f", false, "do not stop at the end; print new records as they arrive, without a limit of time or bytes")

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -84,7 +85,7 @@ func topicCreateCommand() *cobra.Command {
 		Use:   "create TOPIC...",
 		Short: "Create topics",
 		Example: `  millrace topic create orders --partitions 6
-  millrace topic create prices --config cleanup.policy=compact --config retention.ms=86400000`,
+  millrace topic create prices --config cleanup.policy=compact --config retention.ms=7d`,
 		Args:              arguments(1, -1, "the name of a topic"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -105,6 +106,9 @@ func topicCreateCommand() *cobra.Command {
 		request := kmsg.NewPtrCreateTopicsRequest()
 		request.TimeoutMillis, request.ValidateOnly = requestTimeoutMs, dryRun
 		configs, err := keyValues("--config", shape.configs)
+		if err == nil {
+			err = resolveUnits(cmd, configs)
+		}
 		if err != nil {
 			return err
 		}
@@ -183,6 +187,8 @@ func topicListCommand() *cobra.Command {
 		Use:     "list [REGEXP]",
 		Aliases: []string{"ls"},
 		Short:   "List topics",
+		Long: `List prints the topics, without the brokers' internal ones. On a terminal it also hides the topics in which the schema
+registry, Connect and mirrors keep their state, as the console does. A pipe, --output json and a REGEXP include these.`,
 		Example: `  millrace topic list
   millrace topic list '^orders-'`,
 		Args:              arguments(0, 1, "at most one regular expression"),
@@ -190,7 +196,7 @@ func topicListCommand() *cobra.Command {
 	}
 	c.flags(cmd)
 	out.flag(cmd, "table")
-	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "list internal topics too")
+	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "also list the brokers' internal topics and, on a terminal, those of services")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		matches, err := nameFilter(args)
 		if err != nil {
@@ -208,7 +214,12 @@ func topicListCommand() *cobra.Command {
 		sizes := cl.topicSizes(cmd.Context())
 		copies, _ := links.Of(cmd.Context(), cl.client, all.Names()) // it takes a permission of its own
 		t := newTable("TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
+		hideServices, hidden := !internal && !out.json && len(args) == 0 && scripts.Terminal(cmd.OutOrStdout()), int64(0)
 		for _, d := range all.Sorted() {
+			if hideServices && client.IsServiceTopic(d.Topic) {
+				hidden++
+				continue
+			}
 			found, err := matches(d.Topic)
 			if err != nil {
 				return err
@@ -243,6 +254,9 @@ func topicListCommand() *cobra.Command {
 			cmd.PrintErrf("No topic matches %s.\n", args[0])
 		default:
 			cmd.PrintErrln("There are no topics yet; " + c.suggest("topic", "create", "NAME") + " creates one.")
+		}
+		if hidden > 0 {
+			cmd.PrintErrf("Not shown: %s of the schema registry, Connect or mirrors. --internal lists all.\n", plural(hidden, "topic"))
 		}
 		return nil
 	}
@@ -521,6 +535,9 @@ one key are then in two partitions, and no longer in one order.`,
 	f.BoolVar(&dryRun, "dry-run", false, "have the cluster check everything, and alter nothing")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		configs, err := keyValues("--config", shape.configs)
+		if err == nil {
+			err = resolveUnits(cmd, configs)
+		}
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -46,6 +45,9 @@ It listens on loopback only, without encryption or authentication. With --secure
 control lists: the first start creates the certificates and a first user in the data directory. The data directory remembers the
 choice: later starts are secure without the flag, until --secure=false turns that off.
 
+With --nodes 3 it runs a cluster that replicates its data. "millrace up stop-node 2" in another terminal stops one node, and
+"millrace up start-node 2" starts it again.
+
 A node with settings of its own is started with "millrace server FILE.properties".`,
 		Example: `  millrace up
   millrace up --listen 127.0.0.1:19092 --data-dir /tmp/scratch
@@ -54,15 +56,16 @@ A node with settings of its own is started with "millrace server FILE.properties
 		Args: arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return up(cmd, o) },
 	}
+	cmd.AddCommand(upNodeCommand(false), upNodeCommand(true))
 	f := cmd.Flags()
-	f.IntVar(&o.nodes, "nodes", 1, "how many nodes to start: 1, or 3 or 5 that replicate each other's data, at ports from those of the first on")
+	f.IntVar(&o.nodes, "nodes", 1, "how many nodes to start: 1, 3 or 5; their ports count up from --listen and --http")
 	f.BoolVar(&o.secure, "secure", false, "speak TLS, ask for a login and check access control lists (default: as the data directory was used before)")
 	f.StringVar(&o.dataDir, "data-dir", "", "where the data is kept (default "+filepath.Join("$XDG_DATA_HOME", "millrace")+")")
 	f.StringVar(&o.listen, "listen", defaultListen, "where Kafka clients connect, as HOST:PORT; port 0 takes a free one")
-	f.StringVar(&o.http, "http", defaultHTTP, "where /metrics, /healthz, /readyz and /groups are, as HOST:PORT; \"off\" for nowhere")
+	f.StringVar(&o.http, "http", defaultHTTP, "where /metrics, /healthz, /readyz and /groups are, as HOST:PORT; \"off\" disables them")
 	o.guests = map[string]*string{}
 	for _, g := range upGuests {
-		o.guests[g.flag] = f.String(g.flag, g.usual, "where the "+g.what+" is, as HOST:PORT; \"off\" for nowhere")
+		o.guests[g.flag] = f.String(g.flag, g.usual, "where the "+g.what+" listens, as HOST:PORT; \"off\" disables it")
 	}
 	f.StringSliceVar(&o.files, "connect-files", nil, "the `DIRECTORIES` in which connectors may read and write files; \"none\" turns file connectors off (default: every file that the process may open)")
 	f.StringVar(&o.memory, "memory", "", "memory for the process, such as 512MiB or 2GiB; half of it is for requests and responses (default for these: a quarter of the machine's, at most 1 GiB)")
@@ -112,7 +115,7 @@ func up(cmd *cobra.Command, o upOptions) error {
 	options := []server.Option{server.AutoFormat(), server.SpareDescriptors(len(guests.of) * guestPlaces())}
 	err = run(cmd, cfg, log, options, func(s *server.Server) (leave func()) {
 		o.started(cmd, &notes, dir)
-		guests.serve(s)
+		guests.serve(func() []*server.Server { return []*server.Server{s} }, s.GuestMemory())
 		greet(cmd.OutOrStdout(), s, guests, dir)
 		return guests.Close
 	})
@@ -224,35 +227,12 @@ func upProperties(o upOptions, dir string) (config.Properties, error) {
 	return p, nil
 }
 
-// dataDir returns where `up` keeps its data: in the user's data home, as the XDG base directories say.
-func dataDir(flag string) (string, error) {
-	if flag != "" {
-		return filepath.Abs(flag)
-	}
-	home := os.Getenv("XDG_DATA_HOME")
-	if !filepath.IsAbs(home) { // also when it is not set; the specification wants relative ones ignored
-		user, err := os.UserHomeDir()
-		if err != nil {
-			return "", usagef("no home directory is known to keep data in; say where with --data-dir DIR")
-		}
-		home = filepath.Join(user, ".local", "share")
-		if runtime.GOOS == "darwin" {
-			home = filepath.Join(user, "Library", "Application Support")
-		}
-	}
-	return filepath.Join(home, "millrace"), nil
-}
-
 // greet prints what listens where and what to try first.
 func greet(w io.Writer, s *server.Server, guests *doors, dir string) {
 	by := guests.by
 	listening := s.Addr(by.listener()).String()
 	address, open := reachable(listening)
-	bootstrap := ""
-	if address != defaultListen {
-		bootstrap = " --bootstrap-server " + address
-	}
-	bootstrap += by.flag()
+	bootstrap := bootstrapFlag(address)
 	if open {
 		listening += ", every address of this machine"
 	}
@@ -272,11 +252,11 @@ func greet(w io.Writer, s *server.Server, guests *doors, dir string) {
 	if open {
 		explainLoopback(w, guests)
 	}
-	fmt.Fprintf(w, "Try, in another terminal:\n\n")
+	bootstrap += by.try(w)
 	fmt.Fprintf(w, "  %s topic create greetings%s\n", self, bootstrap)
 	fmt.Fprintf(w, "  echo hello | %s produce greetings%s\n", self, bootstrap)
 	fmt.Fprintf(w, "  %s consume greetings --follow%s\n\n", self, bootstrap)
-	by.greet(w, self, address, guests)
+	by.greet(w, self)
 	fmt.Fprintf(w, "Ctrl-C stops it.\n")
 }
 
@@ -314,7 +294,7 @@ func run(cmd *cobra.Command, cfg *server.Config, log logger, options []server.Op
 	}
 	supervisor.serves()
 	leave := ready(s)
-	defer tendMemory(cfg.MemoryBudget, s)()
+	defer tendMemory(cfg.MemoryBudget, s.Rest)()
 	select {
 	case <-ctx.Done():
 		log.Info("stopping")

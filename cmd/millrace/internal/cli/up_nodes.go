@@ -4,6 +4,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server"
 	"github.com/millrace-io/millrace/server/offline"
@@ -28,18 +30,15 @@ import (
 //	DIR/2  clients two ports above  …
 func upNodes(cmd *cobra.Command, o upOptions) error {
 	if o.nodes != 3 && o.nodes != 5 {
-		return usagef("--nodes is %d; a cluster has 3 nodes, or 5: of an even number as many may be lost as of one less", o.nodes)
+		return usagef("--nodes is %d; it is 1, 3 or 5: an even number of nodes survives no more failures than one node fewer", o.nodes)
 	}
 	level, err := parseLevel(o.logLevel)
 	if err != nil {
 		return err
 	}
-	dir, err := dataDir(o.dataDir)
+	dir, err := clusterDir(o.dataDir)
 	if err != nil {
 		return err
-	}
-	if o.dataDir == "" {
-		dir += "-cluster"
 	}
 	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err == nil {
 		return fmt.Errorf("%s has the data of a single node; --data-dir DIR keeps that of a cluster elsewhere", dir)
@@ -72,15 +71,13 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	}
 	budget := configs[0].MemoryBudget * int64(len(configs))
 	limitMemory(budget)
-	nodes := make([]*server.Server, len(configs))
-	for i, cfg := range configs {
-		cfg.Inert = nil
-		if nodes[i], err = server.New(cfg, server.AutoFormat(), server.ForCluster(cluster), server.SpareDescriptors(len(guests.of)*guestPlaces()), server.WithLogger(log.With("node", cfg.NodeID))); err != nil {
-			return err
-		}
-	}
+	spare := len(guests.of) * guestPlaces()
+	local := newLocalCluster(configs, func(cfg *server.Config) []server.Option {
+		return []server.Option{server.AutoFormat(), server.ForCluster(cluster), server.SpareDescriptors(spare),
+			server.WithLogger(log.With("node", cfg.NodeID))}
+	})
 	ctx := cmd.Context()
-	err = whileStarting(func() error { return startNodes(ctx, nodes) })
+	err = whileStarting(func() error { return local.startAll(ctx) })
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -90,65 +87,67 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 		}
 		return err
 	}
-	defer tendMemory(budget, nodes...)()
+	defer tendMemory(budget, func() (kept int64) {
+		for _, s := range local.nodes() {
+			kept += s.Rest()
+		}
+		return kept
+	})()
+	socket, err := listenControl(dir)
+	if err != nil {
+		fmt.Fprintf(&notes, "millrace: `up stop-node` will not work, because its socket cannot be created: %v\n", err)
+	}
 	o.started(cmd, &notes, dir)
-	guests.serve(nodes[0])
-	greetCluster(cmd, nodes, guests, dir)
+	// The services outlive any node, so their memory is not part of a node's budget.
+	guests.serve(local.nodes, front.NewMemory(configs[0].MemoryBudget/4, nil))
+	greetCluster(cmd, o, local.nodes(), guests, dir)
 
-	failed := make(chan error, len(nodes))
-	watching, stop := context.WithCancel(ctx)
-	defer stop()
-	for i, s := range nodes {
-		go func() {
-			select {
-			case <-s.Failed():
-				failed <- fmt.Errorf("node %d: %w", i+1, s.Err())
-			case <-watching.Done():
-			}
-		}()
+	serving, stop := context.WithCancel(ctx)
+	var controlled sync.WaitGroup
+	if socket != nil {
+		controlled.Go(func() {
+			socket.serve(serving, func(r nodeRequest) nodeReply {
+				text, err := local.obey(serving, r)
+				if err != nil {
+					return nodeReply{Error: err.Error()}
+				}
+				fmt.Fprintln(cmd.OutOrStdout(), text)
+				return nodeReply{Text: text, Flags: bootstrapFlag(clientAddress(local.nodes()[0], guests.by)) + guests.by.flag()}
+			})
+		})
 	}
 	var failure error
 	select {
 	case <-ctx.Done():
-	case failure = <-failed:
+	case failure = <-local.failed:
 	}
+	stop()
+	controlled.Wait()
 	guests.Close()
-	if err := closeNodes(context.WithoutCancel(ctx), nodes); failure == nil {
-		return err
-	}
-	return failure
+	return cmp.Or(failure, local.stopAll(ctx))
 }
 
-// startNodes starts all at once, since none is up before a majority is. If one fails, it stops the others.
-func startNodes(ctx context.Context, nodes []*server.Server) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var starting sync.WaitGroup
-	for i, s := range nodes {
-		starting.Go(func() {
-			if err := s.Start(ctx); err != nil {
-				cancel(fmt.Errorf("node %d: %w", i+1, err)) // the first counts: the others wait for it
-			}
-		})
+// clusterDir returns where `up --nodes` keeps its data.
+func clusterDir(flag string) (string, error) {
+	dir, err := dataDir(flag)
+	if flag == "" {
+		dir += clusterSuffix
 	}
-	starting.Wait()
-	if ctx.Err() == nil {
-		return nil
-	}
-	closeNodes(context.WithoutCancel(ctx), nodes)
-	return context.Cause(ctx)
+	return dir, err
 }
 
-func closeNodes(ctx context.Context, nodes []*server.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	errs := make([]error, len(nodes))
-	var closing sync.WaitGroup
-	for i, s := range nodes {
-		closing.Go(func() { errs[i] = s.Close(ctx) })
+// clientAddress is where clients on this machine reach a node.
+func clientAddress(s *server.Server, by *safe) string {
+	address, _ := reachable(s.Addr(by.listener()).String())
+	return address
+}
+
+// bootstrapFlag is what a command needs to find a node.
+func bootstrapFlag(address string) string {
+	if address == defaultListen {
+		return ""
 	}
-	closing.Wait()
-	return errors.Join(errs...)
+	return " --bootstrap-server " + address
 }
 
 // nodeConfigs returns the configuration of each node.
@@ -186,6 +185,7 @@ func nodeConfigs(o upOptions, dir string, by *safe) (configs []*server.Config, e
 			{"default.replication.factor", "3"}, {"min.insync.replicas", "2"},
 			{"offsets.topic.replication.factor", "3"},
 			{"transaction.state.log.replication.factor", "3"}, {"transaction.state.log.min.isr", "2"},
+			{"share.coordinator.state.topic.replication.factor", "3"}, {"share.coordinator.state.topic.min.isr", "2"},
 		} {
 			p.Set(set[0], set[1])
 		}
@@ -197,6 +197,7 @@ func nodeConfigs(o upOptions, dir string, by *safe) (configs []*server.Config, e
 		if o.memory == "" {
 			cfg.MemoryBudget /= int64(o.nodes)
 		}
+		cfg.Inert = nil // the user wrote none of the keys
 		configs = append(configs, cfg)
 	}
 	return configs, nil
@@ -229,13 +230,12 @@ func ports(flag, first string, n int) ([]string, error) {
 }
 
 // greetCluster prints what listens where and what to try first.
-func greetCluster(cmd *cobra.Command, nodes []*server.Server, guests *doors, dir string) {
+func greetCluster(cmd *cobra.Command, o upOptions, nodes []*server.Server, guests *doors, dir string) {
 	by := guests.by
 	w := cmd.OutOrStdout()
 	var clients []string
 	for _, s := range nodes {
-		at, _ := reachable(s.Addr(by.listener()).String())
-		clients = append(clients, at)
+		clients = append(clients, clientAddress(s, by))
 	}
 	fmt.Fprintf(w, "Millrace %s is up, with %d nodes.\n\n", server.Version(), len(nodes))
 	fmt.Fprintf(w, "  Kafka clients  %s\n", strings.Join(clients, ","))
@@ -248,15 +248,16 @@ func greetCluster(cmd *cobra.Command, nodes []*server.Server, guests *doors, dir
 	guests.print(w)
 	fmt.Fprintf(w, "  Data           %s\n", dir)
 	fmt.Fprintf(w, "  Cluster        %s\n\n", nodes[0].ClusterID())
-	bootstrap := ""
-	if clients[0] != defaultListen {
-		bootstrap = " --bootstrap-server " + clients[0]
+	self, where := invocation(), ""
+	if o.dataDir != "" {
+		where = " --data-dir " + quoted(dir)
 	}
-	bootstrap += by.flag()
-	self := invocation()
-	fmt.Fprintf(w, "Try, in another terminal:\n\n")
+	bootstrap := bootstrapFlag(clients[0]) + by.try(w)
 	fmt.Fprintf(w, "  %s topic create greetings%s\n", self, bootstrap)
-	fmt.Fprintf(w, "  %s cluster status%s\n\n", self, bootstrap)
-	by.greet(w, self, clients[0], guests)
+	fmt.Fprintf(w, "  %s up stop-node 2%s\n", self, where)
+	fmt.Fprintf(w, "  echo hello | %s produce greetings%s\n", self, bootstrap)
+	fmt.Fprintf(w, "  %s cluster status%s\n", self, bootstrap)
+	fmt.Fprintf(w, "  %s up start-node 2%s\n\n", self, where)
+	by.greet(w, self)
 	fmt.Fprintf(w, "Ctrl-C stops them.\n")
 }
