@@ -41,6 +41,9 @@ func (s *Service) Call(ctx context.Context, method, path string, body any) (out 
 	var said struct{ Message string }
 	if json.Unmarshal(out, &said) != nil || said.Message == "" {
 		said.Message = answer.Status
+		if plain := "Client sent an HTTP request to an HTTPS server."; strings.HasPrefix(string(out), plain) { // from net/http
+			said.Message += ": " + plain
+		}
 	}
 	return nil, warnings, &Refusal{answer.StatusCode, said.Message}
 }
