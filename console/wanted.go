@@ -107,7 +107,7 @@ func (w *wanted) isCondition(text string) bool {
 		return e.Kind > syntax.Constant && !(e.Kind == syntax.Operator && strings.HasPrefix(e.Text, "is "))
 	})
 	if !constant && plan.Condition(e) && strings.Contains(text, "=") {
-		w.notes = append(w.notes, "This was searched as text. In a condition a text stands in single quotes: region = 'eu'.")
+		w.notes = append(w.notes, "This was searched as text. In a condition, write a string in single quotes: region = 'eu'.")
 	}
 	return constant && (plan.Condition(e) || e.Kind == syntax.Call)
 }

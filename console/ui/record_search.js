@@ -41,7 +41,7 @@ export function controls(page) {
   return h('form', { class: 'search', role: 'search', 'aria-label': 'Which records', onsubmit: event => { event.preventDefault(); submit(page, event.target) } },
     h('div', { class: 'tools' },
       h('div', { class: 'joined' },
-        input('words', words, { type: 'search', spellcheck: 'false', autocomplete: 'off', placeholder: 'A text, or a condition such as orderId = 4711 and total > 100', 'aria-label': 'Search' }),
+        input('words', words, { type: 'search', spellcheck: 'false', autocomplete: 'off', placeholder: 'Text, or a condition such as orderId = 4711 and total > 100', 'aria-label': 'Search' }),
         h('button', { class: 'main' }, 'Search')),
       choice('way', way === guess(words) ? '' : way, [['', 'Text or condition'], ...Object.entries(ways)], { key: 'way', 'aria-label': 'How to search' }),
       !live && start(page),

@@ -91,7 +91,7 @@ func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
 		s.groupSlots[text], s.Aggregates = at, append(s.Aggregates, s.aggregate(e, kind))
 	}
 	if _, column := s.reference(e); column && !known {
-		s.fail(e, "%s must stand in group by, or within an aggregate", e.Text)
+		s.fail(e, "%s must appear in group by, or be used in an aggregate", e.Text)
 	}
 	return slot(at, usesRecords), known
 }

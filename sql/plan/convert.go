@@ -20,10 +20,10 @@ func asNumber(v Value) (Value, error) {
 		}
 	default:
 		if _, ok := numberOf(v.s); ok {
-			return Value{}, fmt.Errorf("%s is no number; ::numeric makes it one", v.describe())
+			return Value{}, fmt.Errorf("%s is not a number; ::numeric makes it one", v.describe())
 		}
 	}
-	return Value{}, fmt.Errorf("%s is no number", v.describe())
+	return Value{}, fmt.Errorf("%s is not a number", v.describe())
 }
 
 func asInt(v Value) (Value, error) {
@@ -55,7 +55,7 @@ func asText(v Value) (Value, error) {
 	case Text, JSON:
 		return TextOf(v.s), nil
 	case Bytes:
-		return Value{}, fmt.Errorf("%s are no text", v.describe())
+		return Value{}, fmt.Errorf("%s are not valid UTF-8", v.describe())
 	}
 	return TextOf(v.String()), nil
 }
@@ -72,7 +72,7 @@ func asTime(v Value) (Value, error) {
 	}
 	ms, err := asNumber(v)
 	if err != nil {
-		return Value{}, fmt.Errorf("%s is no time; write one as 2026-12-24 18:00:00+01", v.describe())
+		return Value{}, fmt.Errorf("%s is not a timestamp; write one as 2026-12-24 18:00:00+01", v.describe())
 	}
 	return timeSince1970(ms, 1000)
 }
@@ -96,7 +96,7 @@ func asInterval(v Value) (Value, error) {
 			return d, nil
 		}
 	}
-	return Value{}, fmt.Errorf("%s is no interval; write one as interval '90 minutes'", v.describe())
+	return Value{}, fmt.Errorf("%s is not an interval; write one as interval '90 minutes'", v.describe())
 }
 
 func asAny(v Value) (Value, error) { return v, nil }
@@ -198,5 +198,5 @@ func castJSON(v Value) (Value, error) {
 	if text, valid := document(v.s); valid {
 		return fromJSON(text), nil
 	}
-	return Value{}, errors.New(v.describe() + " is no JSON")
+	return Value{}, errors.New(v.describe() + " is not valid JSON")
 }

@@ -78,7 +78,7 @@ func (s scope) call(e *syntax.Expr) node {
 	f, known := functions()[e.Text]
 	switch {
 	case aggregateOf(e) != nil:
-		s.fail(e, "an aggregate cannot stand in %s", s.clause)
+		s.fail(e, "an aggregate is not allowed in %s", s.clause)
 	case !known:
 		names := slices.AppendSeq(slices.Collect(maps.Keys(functions())), maps.Keys(aggregates()))
 		slices.Sort(names)
@@ -87,7 +87,7 @@ func (s scope) call(e *syntax.Expr) node {
 		}
 		s.fail(e, "there is no function %s", e.Text)
 	case e.Distinct || e.Filter != nil:
-		s.fail(e, "%s is no aggregate, so it takes neither distinct nor filter", e.Text)
+		s.fail(e, "%s is not an aggregate, so it takes neither distinct nor filter", e.Text)
 	}
 	s.count(e, f.least, f.most)
 	args := s.all(e.Args)
@@ -217,7 +217,7 @@ func arrayLength(v []Value) (Value, error) {
 	if n := v[0].elements(nil); n >= 0 {
 		return integer(n), nil
 	}
-	return Value{}, fmt.Errorf("%s is no array", v[0].describe())
+	return Value{}, fmt.Errorf("%s is not an array", v[0].describe())
 }
 
 func arrayContains(v []Value) (Value, error) {

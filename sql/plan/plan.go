@@ -200,7 +200,7 @@ func (r *resolver) isField(e *syntax.Expr) bool {
 // position returns the index of the item that a number stands for, -1 if the expression is no number.
 func (r *resolver) position(e *syntax.Expr, items []syntax.Item) int {
 	if e.Kind == syntax.String {
-		r.fail(e, `a text in single quotes is the same for all rows; write a name as "name"`)
+		r.fail(e, `a string in single quotes is the same for all rows; write a name as "name"`)
 	}
 	if e.Kind != syntax.Number {
 		return -1
@@ -277,7 +277,7 @@ func (p *Plan) Notes() []string {
 			}
 		}
 		if s.texts > 0 {
-			notes = append(notes, fmt.Sprintf("Values of %s that are no JSON objects (%d) have no fields; the column value has their text.", s.Topic, s.texts))
+			notes = append(notes, fmt.Sprintf("Values of %s that are not JSON objects (%d) have no fields; the column value has their text.", s.Topic, s.texts))
 		}
 		if s.extra != "" {
 			notes = append(notes, fmt.Sprintf("* stands for the fields of the newest records. Others of %s have more, such as %.40q.", s.Topic, s.extra))
@@ -289,7 +289,7 @@ func (p *Plan) Notes() []string {
 func missing(s *Source, n name) string {
 	text := fmt.Sprintf("No record that was read of %s has a field %.40q.", s.Topic, n.text)
 	if n.quoted {
-		text += " A text stands in single quotes."
+		text += " Write a string in single quotes."
 	}
 	return text
 }

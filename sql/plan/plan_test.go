@@ -68,10 +68,10 @@ func TestExpressionsOfARecord(t *testing.T) {
 
 func TestErrorsNameTheirCause(t *testing.T) {
 	for expr, want := range map[string]string{
-		"digits = 7":                           `digits = 7: the text "7" cannot be compared with the number 7`,
+		"digits = 7":                           `digits = 7: the string "7" cannot be compared with the number 7`,
 		"digits + 1":                           "::numeric makes it one",
 		"name < now()":                         "cannot be compared with the time",
-		"rowtime - 1000":                       "the number 1000 is no interval",
+		"rowtime - 1000":                       "the number 1000 is not an interval",
 		"lowr(name)":                           "column 8: there is no function lowr; did you mean lower?",
 		"name::varchar(3)":                     "only numeric takes a precision",
 		"x.*":                                  "x.* names no topic",

@@ -91,7 +91,7 @@ type Source struct {
 }
 
 var (
-	errBroken = errors.New("its value begins like JSON, but is none")
+	errBroken = errors.New("its value is not valid JSON")
 	errBinary = errors.New("its value is binary and has no schema, so it has no fields")
 )
 

@@ -204,7 +204,7 @@ func truncate(unit string, t time.Time) (Value, error) {
 	case us == 7*day:
 		d -= (int(t.Weekday()) + 6) % 7
 	case us == 0:
-		return Value{}, fmt.Errorf("%q is no unit of time; they are microsecond, millisecond, second, minute, hour, day, week, month, quarter and year", unit)
+		return Value{}, fmt.Errorf("%q is not a unit of time; they are microsecond, millisecond, second, minute, hour, day, week, month, quarter and year", unit)
 	case us < day:
 		_, offset := t.Zone()
 		return instant(floorTo(t.UnixMicro()+int64(offset)*second, us) - int64(offset)*second), nil
@@ -235,7 +235,7 @@ func extract(part string, v Value) (Value, error) {
 	case v.Kind == Interval && us == day:
 		n = v.n / day
 	case v.Kind == Interval:
-		return Value{}, fmt.Errorf("%q is no part of an interval; they are epoch, day, hour, minute and second", part)
+		return Value{}, fmt.Errorf("%q is not a field of an interval; they are epoch, day, hour, minute and second", part)
 	case us == day:
 		n = int64(t.Day())
 	case us == 7*day:
@@ -252,7 +252,7 @@ func extract(part string, v Value) (Value, error) {
 	case part == "doy":
 		n = int64(t.YearDay())
 	default:
-		return Value{}, fmt.Errorf("%q is no part of a time; they are epoch, year, quarter, month, week, day, dow, isodow, doy, hour, minute and second", part)
+		return Value{}, fmt.Errorf("%q is not a field of a time; they are epoch, year, quarter, month, week, day, dow, isodow, doy, hour, minute and second", part)
 	}
 	return Value{Kind: Decimal, n: n}, nil
 }

@@ -163,7 +163,7 @@ func AppendQuoted(b []byte, s string) []byte {
 // describe names a value in an error.
 func (v Value) describe() string {
 	if v.Kind == Text {
-		return fmt.Sprintf("the text %.40q", v.s)
+		return fmt.Sprintf("the string %.40q", v.s)
 	}
 	return fmt.Sprintf("the %s %.40s", v.Kind, v)
 }

@@ -191,7 +191,7 @@ func TestRecordsThatCannotBeDecoded(t *testing.T) {
 	m := start(t)
 	m.Schemas = func(context.Context, int) (format.Parsed, error) { return nil, errors.New("connection refused") }
 	m.write("broken", `{"n": 1}`, `{"n": 2, "cut`, "\x01\x02\x03", `{"n": 4}`)
-	m.is("select sum(n) from broken", "[[5]]", "2 records could not be decoded; the first is at offset 1 of partition 0 of broken: its value begins like JSON")
+	m.is("select sum(n) from broken", "[[5]]", "2 records could not be decoded; the first is at offset 1 of partition 0 of broken: its value is not valid JSON")
 	m.is("select count(value) from broken", "[[4]]", "")
 	m.write("avro", "\x00\x00\x00\x00\x07\x02")
 	m.is("select * from avro", "[]", "the schema registry cannot be asked: connection refused")
@@ -215,9 +215,9 @@ func TestColumnsAndNotes(t *testing.T) {
 	m.write("t", old...)
 	for statement, want := range map[string]string{
 		"select * from t":                 `* stands for the fields of the newest records. Others of t have more, such as "old".`,
-		"select n from t":                 "Values of t that are no JSON objects (1) have no fields",
+		"select n from t":                 "Values of t that are not JSON objects (1) have no fields",
 		"select 1 from t where nn = 1":    `No record that was read of t has a field "nn".`,
-		`select 1 from t where key = "a"`: "A text stands in single quotes.",
+		`select 1 from t where key = "a"`: "Write a string in single quotes.",
 		"select max(ts) from t":           "ts stands for rowtime",
 		"select count(*) from table(t)":   "table(t) leaves out the records without a key (110).",
 	} {

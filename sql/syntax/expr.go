@@ -207,7 +207,7 @@ func (p *parser) primary() *Expr {
 	switch {
 	case t.kind == tokenNumber:
 		if p.next(); p.token.kind == tokenWord && p.token.at == t.end {
-			p.fail(t.at, "%.40s is no number; write a text in single quotes", p.source[t.at:p.token.end])
+			p.fail(t.at, "%.40s is not a number; write a string in single quotes", p.source[t.at:p.token.end])
 		}
 		return p.node(Number, t.text, t.at)
 	case t.kind == tokenString:

@@ -66,7 +66,7 @@ func (p *parser) scan(from int) token {
 		text := rest[:len(rest)-len(strings.TrimLeftFunc(rest, inWord))]
 		return token{tokenWord, text, strings.ToLower(text), at, at + len(text)}
 	case strings.ContainsRune("‘’“”", c):
-		p.fail(at, `%c is a typographic quote; write a text as 'text' and a name as "name"`, c)
+		p.fail(at, `%c is a typographic quote; write a string as 'text' and a name as "name"`, c)
 	}
 	for symbol := range strings.SplitSeq(symbols, " ") {
 		if strings.HasPrefix(rest, symbol) {
@@ -163,7 +163,7 @@ func (p *parser) expected(what string) {
 		p.fail(p.token.at, "%s", reason)
 	}
 	if p.token.kind == tokenEnd {
-		p.fail(p.token.at, "expected %s, but the text ends", what)
+		p.fail(p.token.at, "expected %s, but the statement ends", what)
 	}
 	p.fail(p.token.at, "expected %s, but found %.40s", what, p.source[p.token.at:p.token.end])
 }

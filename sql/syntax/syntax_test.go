@@ -26,13 +26,13 @@ func TestStatementsPrintBack(t *testing.T) {
 
 func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                     "line 1, column 1: expected select, but the text ends",
+		"":                                     "line 1, column 1: expected select, but the statement ends",
 		"select ä,\n  from t":                  "line 2, column 3: expected an expression, but found from",
 		"select 'ä' 'b'":                       "line 1, column 12: expected the end of the statement",
 		"select 'a":                            "column 8: the quote ' is not closed",
 		"select 1 /* a":                        "the comment has no end",
 		"select ‘eu’":                          "typographic quote",
-		"select 1 from t where id = 7abc":      "7abc is no number",
+		"select 1 from t where id = 7abc":      "7abc is not a number",
 		"select 1 from t where group = 1":      `write the field as "group" or value.group`,
 		"select 1; select 2":                   "only one statement",
 		"select 1 limit 1.5":                   "expected a whole number",

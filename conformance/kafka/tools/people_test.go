@@ -37,7 +37,7 @@ func TestCommandsForPeopleOnKafka(t *testing.T) {
 		}
 	}
 	fails("or want TLS or SASL (security.protocol in --command-config)", "topic", "list")
-	fails("turned the client away", "topic", "list", "--command-config", wrong)
+	fails("refused the client", "topic", "list", "--command-config", wrong)
 
 	is := func(want, stdin string, args ...string) {
 		t.Helper()

@@ -72,7 +72,7 @@ func (h *held) began(bytes int) {
 }
 
 // errNoMemory is why a connection ends that got no memory in time.
-var errNoMemory = errors.New("the memory budget had no room for the request in time")
+var errNoMemory = errors.New("the request waited too long for memory (memory.budget.bytes)")
 
 // await makes the reader wait for memory, until StallTimeout is over or the connection ends.
 func (c *Conn) await(get func(context.Context) error) error {

@@ -102,7 +102,7 @@ func (r *room) admit(bytes int) error {
 		}
 		if !r.full {
 			r.full = true
-			r.log.Error("disk full: changes of the metadata are refused until there is room", "dir", r.dir, "free", usage.Free)
+			r.log.Error("disk full: changes of the metadata are refused until space is free", "dir", r.dir, "free", usage.Free)
 		}
 		return r.refusal(usage.Free)
 	}
@@ -123,7 +123,7 @@ func (r *room) restore(free int64) {
 		return
 	}
 	r.full = false
-	r.log.Info("there is room on the disk of the metadata log again; its reserve is made anew", "dir", r.dir, "free", free)
+	r.log.Info("the disk of the metadata log has free space again; its reserve is restored", "dir", r.dir, "free", free)
 }
 
 // grow checks that there is space for new topics and partitions. The error carries KAFKA_STORAGE_ERROR.
@@ -145,7 +145,7 @@ func (r *room) grow() error {
 }
 
 func (r *room) refusal(free int64) error {
-	return kafka.KafkaStorageError.Errorf("the disk of the metadata log in %s is full, with %d bytes free: free some room or delete a topic", r.dir, free)
+	return kafka.KafkaStorageError.Errorf("the disk of the metadata log in %s is full, with %d bytes free: free some space or delete a topic", r.dir, free)
 }
 
 // insistOnRoom gives the reserve up for a write that found no room; false when that was done before.
@@ -155,7 +155,7 @@ func (r *room) insistOnRoom(err error) bool {
 	given := r.give()
 	if !given && !r.full {
 		r.full = true
-		r.log.Error("disk full: a change of the metadata waits for room", "dir", r.dir, "err", err)
+		r.log.Error("disk full: a change of the metadata waits for free space", "dir", r.dir, "err", err)
 	}
 	return given
 }

@@ -306,7 +306,7 @@ func configDeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "delete " + entityUse + " KEY...",
 		Aliases:           []string{"unset"},
-		Short:             "Put configs back to where they come from otherwise",
+		Short:             "Reset configs to their inherited or default values",
 		Example:           `  millrace config delete topic orders retention.ms`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeEntity(&c, ""),

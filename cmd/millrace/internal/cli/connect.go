@@ -168,7 +168,7 @@ func (c workerClient) create() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "create NAME [FILE] [KEY=VALUE…]",
-		Short: "Create a connector, or give one another configuration",
+		Short: "Create a connector, or update its configuration",
 		Long: `Create sends a configuration to the worker: that of a file (properties or JSON), with each KEY=VALUE over it. NAME may be
 left out if the file has one. For a key that ends in .pipeline, the value @FILE stands for the text of that file; in a file, a relative path begins beside that file.`,
 		Example: `  millrace connect create lines connector.class=FileStreamSource file=/var/log/syslog topic=lines
@@ -255,7 +255,7 @@ func (c workerClient) delete() *cobra.Command {
 
 func (c workerClient) status() *cobra.Command {
 	return &cobra.Command{
-		Use: "status NAME", Example: "  millrace connect status lines", Short: "Show the state of a connector and its tasks", Args: arguments(1, 1, "the name of a connector"),
+		Use: "status NAME", Example: "  millrace connect status lines", Short: "Show the status of a connector and its tasks", Args: arguments(1, 1, "the name of a connector"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out, err := c.call(cmd, "GET", "/connectors/"+url.PathEscape(args[0])+"/status", nil)
 			if err != nil {

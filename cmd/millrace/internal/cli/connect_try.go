@@ -30,7 +30,7 @@ func (p *pipelineFlags) flags(cmd *cobra.Command, ecsDefault, zoneDefault string
 	f.StringVar(&p.ECS, "ecs", "", "the `NAMES` of fields, as Logstash's ecs_compatibility: v8 or disabled (default "+ecsDefault+")")
 	f.StringVar(&p.Zone, "timezone", "", "the `ZONE` of times that name none (default "+zoneDefault+")")
 	f.StringVar(&p.GeoIP, "geoip-database", "", "the `FILE` for geoip filters that name no database")
-	f.BoolVar(&p.Escapes, "support-escapes", false, `read \n, \t and \" in texts as escapes, as Logstash's config.support_escapes`)
+	f.BoolVar(&p.Escapes, "support-escapes", false, `read \n, \t and \" in strings as escapes, as Logstash's config.support_escapes`)
 }
 
 func (p *pipelineFlags) check() (err error) {

@@ -56,7 +56,7 @@ func connectScript(name string, alone bool) *cobra.Command {
 				cmd.Println(usage)
 				return exitCode(1)
 			case args[0] == "-daemon":
-				return fmt.Errorf("-daemon is not there: have a service manager run it, or `nohup %s %s &`", name, strings.Join(args[1:], " "))
+				return fmt.Errorf("-daemon is not supported: use a service manager, or `nohup %s %s &`", name, strings.Join(args[1:], " "))
 			}
 			return serveConnect(cmd, args[0], args[1:], newLogger(cmd.ErrOrStderr(), 0))
 		},

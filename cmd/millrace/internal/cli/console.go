@@ -129,7 +129,7 @@ func (o *consoleFlags) file(cmd *cobra.Command) (*consoleFile, error) {
 // serveConsole runs a console until the command ends.
 func serveConsole(cmd *cobra.Command, f *consoleFile, log logger) error {
 	if len(f.inert) > 0 {
-		log.Warn("passed over, as they have no meaning here: " + strings.Join(f.inert, ", "))
+		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.UI = log, ui.Files
 	c, err := console.New(f.Config)

@@ -96,7 +96,7 @@ func keysByCluster(p dial.Properties, ids []string) (map[string]dial.Properties,
 		case ofOnly:
 			clusters[""][rest] = p[key]
 		case ofCluster && named && !slices.Contains(ids, id):
-			return nil, fmt.Errorf("%q is no key of a console, since the key clusters does not list %s", key, id)
+			return nil, fmt.Errorf("%q is not a setting of a console, since the key clusters does not list %s", key, id)
 		case ofCluster && named:
 			if _, _, isClient := cutService(own); !isClient && !slices.Contains(clusterKeys, own) {
 				return nil, unknownConsoleKey(key, "cluster."+id+".", clusterKeys)
@@ -111,9 +111,9 @@ func keysByCluster(p dial.Properties, ids []string) (map[string]dial.Properties,
 
 func unknownConsoleKey(key, prefix string, known []string) error {
 	if near := config.Nearest(strings.TrimPrefix(key, prefix), slices.Values(known)); near != "" {
-		return fmt.Errorf("%q is no key of a console; did you mean %s%s?", key, prefix, near)
+		return fmt.Errorf("%q is not a setting of a console; did you mean %s%s?", key, prefix, near)
 	}
-	return fmt.Errorf("%q is no key of a console; keys of the cluster's client have the prefix kafka, as in %skafka.bootstrap.servers", key, prefix)
+	return fmt.Errorf("%q is not a setting of a console; keys of the cluster's client have the prefix kafka, as in %skafka.bootstrap.servers", key, prefix)
 }
 
 // readCluster reads the keys of one cluster.

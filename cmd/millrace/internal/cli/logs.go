@@ -77,7 +77,7 @@ func logsAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add RECIPE PLACE… --to URL", Short: "Follow files or listen on a port, and index the parsed lines",
 		Long: `Add creates a source for the places and a sink with the pipeline of the recipe. A place is a file, a pattern of files, a directory with
-files *.log, or tcp:PORT, udp:PORT, http:PORT or beats:PORT. A port is open on 127.0.0.1 alone, unless a host stands before it.
+files *.log, or tcp:PORT, udp:PORT, http:PORT or beats:PORT. A port is open on 127.0.0.1 alone, unless it has a host before it.
 
 If the cluster has no template for the data stream, add puts one. Run again with the same name, it adds places and keeps the pipeline.`,
 		Example: `  millrace logs add nginx /var/log/nginx/access.log --to http://localhost:9200

@@ -28,7 +28,7 @@ func quotaCommand() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "quota",
-		Short: "Say how fast clients may be",
+		Short: "Limit the throughput and request rate of clients",
 		Long: `Quota lists and changes the quotas of clients:
 
 ` + help.String() + `

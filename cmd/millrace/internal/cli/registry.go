@@ -88,7 +88,7 @@ func loadRegistryFile(file string) (*registryFile, error) {
 			store[name] = p[key]
 		default:
 			if near := config.Nearest(key, slices.Values(registryKeys)); near != "" && !strings.Contains(key, "_") {
-				return nil, fmt.Errorf("%s: %q is no key of a schema registry; did you mean %s?", file, key, near)
+				return nil, fmt.Errorf("%s: %q is not a setting of a schema registry; did you mean %s?", file, key, near)
 			}
 			f.inert = append(f.inert, key)
 		}
@@ -199,7 +199,7 @@ func serveRegistry(cmd *cobra.Command, file string, log logger) error {
 		return err
 	}
 	if len(f.inert) > 0 {
-		log.Warn("passed over, as they have no meaning here: " + strings.Join(f.inert, ", "))
+		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.Version = log, server.Version()
 	r, err := registry.New(f.Config)

@@ -104,7 +104,7 @@ func (f *restProxyFile) read(p dial.Properties) error {
 			of[prefix][rest] = p[key]
 		default:
 			if near := config.Nearest(key, slices.Values(restProxyKeys)); near != "" && !strings.Contains(key, "_") {
-				return fmt.Errorf("%q is no key of a REST proxy; did you mean %s?", key, near)
+				return fmt.Errorf("%q is not a setting of a REST proxy; did you mean %s?", key, near)
 			}
 			f.inert = append(f.inert, key)
 		}
@@ -236,7 +236,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log logger) error {
 		return err
 	}
 	if len(f.inert) > 0 {
-		log.Warn("passed over, as they have no meaning here: " + strings.Join(f.inert, ", "))
+		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	if err := front.Bind(f.listeners); err != nil {
 		return err

@@ -297,7 +297,7 @@ func schemaCheckCommand() *cobra.Command {
 	var f schemaFileFlags
 	cmd := &cobra.Command{
 		Use:   "check SUBJECT FILE",
-		Short: "Say whether a schema could be the next version of a subject",
+		Short: "Check whether a schema is compatible with a subject",
 		Long: `Check asks the registry whether a schema is compatible with the existing versions, under the subject's compatibility
 level. It registers nothing, and exits with 1 if the schema is incompatible.`,
 		Example: "  millrace schema check orders-value order.avsc",
@@ -353,7 +353,7 @@ func schemaDiffCommand() *cobra.Command {
 	var f schemaFileFlags
 	cmd := &cobra.Command{
 		Use:   "diff OLD NEW",
-		Short: "Say what keeps two schemas from reading each other's records",
+		Short: "Show the incompatibilities between two schemas",
 		Long: `Diff compares two schemas, each a file or SUBJECT[:VERSION], in both directions: what readers with the new one cannot
 read of old records (backward), and what readers with the old one cannot read of new records (forward). It ends with 1 when
 it has found something.`,
@@ -440,7 +440,7 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 				return err
 			}
 			if permanent {
-				if err := yes.ask(cmd, "Delete %s for good? Records with its schemas can no longer be read.", args[0]); err != nil {
+				if err := yes.ask(cmd, "Delete %s permanently? Records with its schemas can no longer be read.", args[0]); err != nil {
 					return err
 				}
 			}
@@ -469,6 +469,6 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 	}
 	r.flag(cmd)
 	yes.flag(cmd)
-	cmd.Flags().BoolVar(&permanent, "permanent", false, "for good: records with these ids cannot be read any more")
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "delete permanently: records with these ids cannot be read any more")
 	return cmd
 }

@@ -48,7 +48,7 @@ const (
 )
 
 // ErrHeld is wrapped by the error for a file whose buffer could not be written because the disk is full. The bytes stay in memory.
-var ErrHeld = errors.New("the disk has no room for bytes that are held in memory")
+var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
 
 // holder is the part of Handles that manages the buffers.
 type holder struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // RoomAdvice is what to do about a disk with little room.
-const RoomAdvice = "make room, or have topics keep less: retention.ms, retention.bytes"
+const RoomAdvice = "free some space, or lower the retention of topics: retention.ms, retention.bytes"
 
 // RoomLevel judges the free space of a disk: below 10 % it is a risk, and below 1 % the disk is as good as full.
 func RoomLevel(free, total int64) string {

@@ -121,7 +121,7 @@ func controllerID(p dial.Properties) (int32, error) {
 	node, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
 	switch {
 	case err != nil:
-		return 0, terse("node.id is %q in the configuration file, which is no number", text)
+		return 0, terse("node.id is %q in the configuration file, which is not a number", text)
 	case node < 0:
 		return 0, terse("node.id was negative in configuration file. Is this a valid controller configuration file?")
 	case !strings.Contains(p["process.roles"], "controller"):

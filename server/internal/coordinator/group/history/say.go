@@ -37,7 +37,7 @@ func (m *Member) String() string {
 func (e *Event) Sentence() string {
 	switch e.Kind {
 	case Began:
-		return fmt.Sprintf("A rebalance towards %d began: %s.", e.Epoch, e.cause())
+		return fmt.Sprintf("A rebalance to epoch %d began: %s.", e.Epoch, e.cause())
 	case AllIn:
 		return e.allIn()
 	case Assigned:
@@ -47,11 +47,11 @@ func (e *Event) Sentence() string {
 	case Reconciled:
 		return fmt.Sprintf("Epoch %d is stable with %s, %s after the rebalance began; the last to get there was %s.", e.Epoch, members(e.Members), round(e.Whole), e.Member)
 	case Emptied:
-		return fmt.Sprintf("The last member is gone; the group is empty in %d.", e.Epoch)
+		return fmt.Sprintf("The last member is gone; the group is empty at epoch %d.", e.Epoch)
 	case Upgraded:
 		return fmt.Sprintf("The group was upgraded to the consumer protocol, since %s speaks it; its %s of the classic protocol stay.", e.Member, members(e.Members))
 	case Downgraded:
-		return fmt.Sprintf("The group was downgraded to the classic protocol in %d: no member uses the consumer protocol any more, and %s of the classic protocol stayed.", e.Epoch, members(e.Members))
+		return fmt.Sprintf("The group was downgraded to the classic protocol at epoch %d: no member uses the consumer protocol any more, and %s of the classic protocol stayed.", e.Epoch, members(e.Members))
 	case TopicsChanged:
 		return "The topics that the members read, their partitions or racks have changed."
 	case Initialized:
@@ -85,19 +85,19 @@ func (e *Event) deed() string {
 	case Returned:
 		return "has come back"
 	case LeftForNow:
-		return "went for now, and keeps its partitions until its session ends"
+		return "left temporarily, and keeps its partitions until its session ends"
 	case Left:
 		return "left"
 	case Silent:
-		return fmt.Sprintf("was silent for its session timeout of %s, and is taken for dead", round(e.Took))
+		return fmt.Sprintf("sent no heartbeat within its session timeout of %s, and was removed", round(e.Took))
 	case NeverCame:
 		return "was given a member id, and did not join with it in time"
 	case LateToJoin:
-		return fmt.Sprintf("did not join within %s, and was let go", round(e.Took))
+		return fmt.Sprintf("did not join within %s, and was removed", round(e.Took))
 	case LateToSync:
-		return fmt.Sprintf("did not ask for its assignment within %s, and was let go", round(e.Took))
+		return fmt.Sprintf("did not ask for its assignment within %s, and was removed", round(e.Took))
 	case LateToRevoke:
-		return fmt.Sprintf("did not give up the partitions it had to within its rebalance timeout of %s, and was let go", round(e.Took))
+		return fmt.Sprintf("did not give up the partitions it had to within its rebalance timeout of %s, and was removed", round(e.Took))
 	}
 	return e.Kind.String()
 }

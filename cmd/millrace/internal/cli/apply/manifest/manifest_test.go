@@ -170,7 +170,7 @@ func TestRefusals(t *testing.T) {
 		{connector("alterOffsets: {}"), "spec.alterOffsets is not supported"},
 		{connector("version: 1.10, config: {connector.plugin.version: 1.1}"), "differs from spec.version"},
 		{document(KindSchema, "{}"), "must have either schema or file"},
-		{document(KindSchema, "{schema: {type: string}}"), "spec.schema must be a text"},
+		{document(KindSchema, "{schema: {type: string}}"), "spec.schema must be a string"},
 		{document(KindSchema, "{file: testdata/none.avsc}"), "spec.file is not usable: cannot read"},
 		{document(KindSchema, "{schema: x, references: [{name: A, subject: a}]}"), "refers to itself"},
 		{strings.Repeat("---\na: b\n", 50), "there are more problems"},

@@ -58,7 +58,7 @@ func (r *reader) schemaText(spec mapping) (s format.Schema) {
 	case text.null() == file.null():
 		spec.refuse("must have either schema or file")
 	case text.is(yaml.MappingNode) || text.is(yaml.SequenceNode):
-		text.refuse("must be a text; write schema: | and the schema on the lines below")
+		text.refuse("must be a string; write schema: | and the schema on the lines below")
 	case name != "":
 		s.Text = r.schemaFile(file, name)
 	default:

@@ -64,7 +64,7 @@ func (v value) scalar() (text string, ok bool) {
 	case !v.is(yaml.ScalarNode):
 		v.refuse("is a list or a mapping; it must be a single value")
 	case !slices.Contains([]string{"!!str", "!!int", "!!float", "!!bool", "!!timestamp"}, v.node.ShortTag()):
-		v.refuse("has a YAML tag, which is not supported; put a text that begins with ! in quotes")
+		v.refuse("has a YAML tag, which is not supported; put a string that begins with ! in quotes")
 	default:
 		return v.node.Value, true
 	}

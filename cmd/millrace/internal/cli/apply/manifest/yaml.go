@@ -74,7 +74,7 @@ func (r *reader) syntax(data []byte, err error) {
 	}
 	switch {
 	case strings.HasPrefix(reason, "unknown anchor"): // its name may be a password that begins with *
-		reason = "an alias names no anchor; put a text that begins with * in quotes"
+		reason = "an alias names no anchor; put a string that begins with * in quotes"
 	case bytes.Contains(data, []byte("\n\t")) || bytes.Contains(data, []byte("  \t")):
 		reason += "; indent with spaces, not with tabs"
 	}

@@ -136,7 +136,7 @@ func unreachable(p Properties, err error) error {
 	where := strings.Join(servers, ", ")
 	var refused *kerr.Error
 	if errors.As(err, &refused) { // a broker did answer, and said no
-		return fmt.Errorf("the broker at %s turned the client away: %w", where, Explain(err))
+		return fmt.Errorf("the broker at %s refused the client: %w", where, Explain(err))
 	}
 	if nothing, ok := errors.AsType[*client.NoCredentials](err); ok {
 		return nothing
