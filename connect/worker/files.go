@@ -2,14 +2,15 @@ package worker
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/registry/format"
 )
 
 // ReadFile reads the configuration of a worker or a connector: properties, or JSON with or without "name" beside "config".
@@ -47,13 +48,16 @@ func ReadValues(props map[string]string, directory string) error {
 	return nil
 }
 
+// startsAsJSON matches a file in which an object, or an array of objects, follows any comments.
+var startsAsJSON = regexp.MustCompile(`^(\s|(//|#).*\n|/\*([^*]|\*+[^*/])*\*+/)*(\[\s*)?\{`)
+
 func readProperties(name string) (map[string]string, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
-	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+	if !startsAsJSON.Match(text) {
 		p, err := config.ParseProperties(bytes.NewReader(text))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -64,26 +68,35 @@ func readProperties(name string) (map[string]string, error) {
 		}
 		return out, nil
 	}
-	var all map[string]any
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	if err := d.Decode(&all); err != nil {
+	out, err := readJSON(string(text))
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+	return out, nil
+}
+
+// readJSON reads a configuration as people save it: with comments, and with numbers and booleans outside quotes.
+func readJSON(text string) (map[string]string, error) {
+	all, err := format.ParseJSON(text)
+	if err != nil {
+		return nil, err
+	}
+	if all.Kind != format.Object {
+		return nil, all.Errorf("the file has an array; it must have one configuration, as an object")
+	}
 	out := map[string]string{}
-	if inner, ok := all["config"].(map[string]any); ok {
-		if n, ok := all["name"].(string); ok {
-			out["name"] = n
+	if inner := all.Get("config"); inner != nil && inner.Kind == format.Object {
+		if name := all.Get("name"); name != nil && name.Kind == format.String {
+			out["name"] = name.Text
 		}
 		all = inner
 	}
-	for key, value := range all {
-		switch value.(type) {
-		case string, json.Number, bool:
-			out[key] = fmt.Sprint(value)
-		default:
-			return nil, fmt.Errorf("%s: the value of %q is no text", name, key)
+	for i, key := range all.Keys {
+		value := all.Items[i]
+		if value.Kind != format.String && value.Kind != format.Number && value.Kind != format.Bool {
+			return nil, value.Errorf("the value of %q must be a string; write a list as \"a,b\"", key)
 		}
+		out[key] = value.Text
 	}
 	return out, nil
 }

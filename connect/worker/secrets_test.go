@@ -84,7 +84,7 @@ func TestValuesOfReferencesAreNotShown(t *testing.T) {
 	code, answer = n.call("PUT", "/connectors/leaky/config", with("size", ref("wrong")))
 	check("a configuration that is refused", code, answer, `"error_code":400`, "configuration size")
 	code, answer = n.call("PUT", "/connectors/leaky/config", with("connector.class", ref("class")))
-	check("an unknown class", code, answer, "Failed to find any class")
+	check("an unknown class", code, answer, "Failed to find any class", "A Connect worker of Apache Kafka can run")
 	code, answer = n.call("PUT", "/connectors/leaky/config", `{"address":"`+ref("address")+`"}`)
 	check("no class", code, answer, "contains no connector type", ref("address"))
 

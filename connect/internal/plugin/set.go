@@ -152,9 +152,10 @@ func (e *UnknownError) Error() string {
 	if e.Kind == "connector" { // Kafka's words
 		text := fmt.Sprintf("Failed to find any class that implements Connector and which name matches %s, available connectors are: %s", e.Name, strings.Join(e.Have, ", "))
 		if e.Why != "" {
-			text += ". This worker does not run that class: " + e.Why
+			return text + ". This worker does not run that class: " + e.Why
 		}
-		return text
+		return text + ". This worker loads no Java plugins. A Connect worker of Apache Kafka can run the connector against this cluster, " +
+			"with a group.id and storage topics of its own; see docs/connect/connect.md"
 	}
 	if instead := substitutes[e.Name]; instead != "" {
 		return fmt.Sprintf("Class %s could not be found. %s", e.Name, instead)

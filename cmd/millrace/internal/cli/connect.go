@@ -197,6 +197,9 @@ left out if the file has one. For a key that ends in .pipeline, the value @FILE 
 			for key, value := range more {
 				config[key] = value
 			}
+			if config["name"] == "" && file != "" {
+				return usagef("%s does not name its connector; use `millrace connect create NAME %s`", file, quoted(file))
+			}
 			if config["name"] == "" {
 				return usagef("millrace connect create needs a name; `millrace connect create --help` shows how")
 			}

@@ -29,7 +29,7 @@ func serverCommand() *cobra.Command {
 		GroupID: nodeGroup,
 		Short:   "Start a node from Kafka's own properties",
 		Long: `Server starts a node from a properties file of Apache Kafka: node.id, process.roles, listeners, controller.quorum.voters,
-log.dirs and all the others. Keys that have no meaning here are accepted with one warning; one that is nearly the name of another is an error.
+log.dirs and all the others. Keys that have no effect here are accepted with one warning; one that is nearly the name of another is an error.
 
 The log directories must have been formatted: "millrace storage format --standalone --config FILE.properties", without
 --standalone where the file has controller.quorum.voters.
