@@ -85,7 +85,7 @@ func (f format) encode(data json.RawMessage) ([]byte, error) {
 // rawJSON returns JSON as it is written in a record.
 func rawJSON(data []byte) (any, error) {
 	if !utf8.Valid(data) || !json.Valid(data) {
-		return nil, errors.New("it is no JSON")
+		return nil, errors.New("it is not valid JSON")
 	}
 	return json.RawMessage(data), nil
 }

@@ -61,7 +61,7 @@ func (t *instant) UnmarshalJSON(b []byte) error {
 	}
 	seconds, err := strconv.ParseFloat(string(b), 64)
 	if err != nil || seconds < -1e12 || seconds > 1e12 {
-		return errBadRequest.with("%s is no timestamp.", beginning(b))
+		return errBadRequest.with("%s is not a timestamp.", beginning(b))
 	}
 	t.Time = time.UnixMilli(int64(seconds * 1000))
 	return nil

@@ -342,7 +342,7 @@ func decodeJSON(text []byte, into any) error {
 		return errUnprocessable.with("Unrecognized field: %s", strings.Trim(field, `"`))
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return errBadRequest.with("The request is no JSON: %v, at byte %d.", syntax, syntax.Offset)
+		return errBadRequest.with("The request is not valid JSON: %v, at byte %d.", syntax, syntax.Offset)
 	}
 	return errBadRequest.with("The request cannot be read: %s.", strings.TrimPrefix(err.Error(), "json: "))
 }
