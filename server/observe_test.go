@@ -182,7 +182,7 @@ func TestAFullDiskIsSaidAndPasses(t *testing.T) {
 	if err := b.try(topic, &kgo.Record{Value: make([]byte, 500_000)}); !errors.Is(err, kerr.KafkaStorageError) {
 		t.Fatalf("a write to a full disk: %v", err)
 	}
-	wants(t, s, "/readyz", 503, "the disk of the log directory /a is full: writes are refused until there is room")
+	wants(t, s, "/readyz", 503, "the disk of the log directory /a is full: writes are refused until space is free")
 	wants(t, s, "/metrics", 200, `millrace_log_directory_full{log_directory="/a"} 1`)
 	disk.SetCapacity(1 << 30)
 	b.until("there is room again", topic, func(int64) bool { return len(s.Unready()) == 0 })

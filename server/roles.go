@@ -639,7 +639,7 @@ func (n *node) unready() []string {
 			case d.Offline:
 				why = append(why, fmt.Sprintf("the log directory %s has failed and is offline", d.Path))
 			case d.Full:
-				why = append(why, fmt.Sprintf("the disk of the log directory %s is full: writes are refused until there is room", d.Path))
+				why = append(why, fmt.Sprintf("the disk of the log directory %s is full: writes are refused until space is free", d.Path))
 			}
 		}
 	}

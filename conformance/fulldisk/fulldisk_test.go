@@ -239,7 +239,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return false
 	})
-	eventually(t, "the log says so", func() bool { return strings.Contains(n.Output(), "there is room on the disk again; writing resumes") })
+	eventually(t, "the log says so", func() bool { return strings.Contains(n.Output(), "the disk has free space again; writing resumes") })
 	eventually(t, "topics can be created", func() bool { return c.create("created") == kafka.None })
 	if got := c.count("kept"); got != written {
 		t.Errorf("%d records can be read at the end, %d were written", got, written)

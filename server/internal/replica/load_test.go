@@ -324,7 +324,7 @@ func TestDeletionAtOnce(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			synctest.Wait()
 			check(t, "append soon after "+remedy+" went", n.append("u", 0, -1, "y").Err, nil)
-			check(t, "the end of the shortage is logged", strings.Contains(n.logs.String(), "there is room on the disk again"), true)
+			check(t, "the end of the shortage is logged", strings.Contains(n.logs.String(), "the disk has free space again"), true)
 		})
 	}
 }

@@ -26,7 +26,7 @@ func clusterDrainCommand() *cobra.Command {
 		Long: `Drain sets balance.broker=drain for a broker, which may be down, and returns when the broker is empty. The broker gives up its
 leaders at once and gets no new replicas. The cluster does the work, in any balance.mode, so Ctrl-C does not stop it.
 
-Drain refuses if the other brokers are too few for the replicas, or have too little room.`,
+Drain refuses if the other brokers are too few for the replicas, or have too little free space.`,
 		Example: `  millrace cluster drain 4
   millrace cluster drain 4 --cancel`,
 		Args: arguments(1, 1, "the id of a broker"),

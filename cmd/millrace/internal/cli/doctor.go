@@ -28,7 +28,7 @@ func doctorCommand() *cobra.Command {
   brokers      is each one up, and does it answer at the address that it advertises to clients (advertised.listeners)?
   controllers  are all up, or at least a majority? Do nodes that have left still vote?
   partitions   does each have a leader, all its replicas in sync, and enough of them for acks=all?
-  disks        are all log directories online, with room on them?
+  disks        are all log directories online, with free space?
   balance      is balancing on, and is no move blocked?
   access       do brokers require a login, and do their certificates expire soon?
   settings     are there enough brokers for the replicas of new topics and of the groups' offsets?
@@ -37,7 +37,7 @@ It watches a fault for up to 3 s before it names it, so an election is not repor
 
 With --host it checks the Linux machine that it runs on, for the node of --config or for some directories, and prints the worst first:
 
-  disk         how long does a sync take? Is the file system ext4 or XFS, with room, on a device of its own?
+  disk         how long does a sync take? Is the file system ext4 or XFS, with free space, on a device of its own?
   memory       does memory.budget.bytes fit the limit? Can the node be swapped out?
   descriptors  may the node open 100,000 files?
   kernel       is it 4.18 or newer?

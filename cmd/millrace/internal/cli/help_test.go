@@ -48,6 +48,22 @@ func TestHelpWithoutArgumentsIsShort(t *testing.T) {
 	}
 }
 
+// The code has names for its own parts that mean nothing to a user.
+func TestHelpUsesTheUsualWords(t *testing.T) {
+	private := regexp.MustCompile(`(?i)\b(guest|room|floor|gate|seat|seam)s?\b`)
+	var check func(*cobra.Command)
+	check = func(c *cobra.Command) {
+		for _, sub := range c.Commands() {
+			check(sub)
+		}
+		_, out, said := millrace(t, append(strings.Fields(c.CommandPath())[1:], "--help")...)
+		if word := private.FindString(c.Short + "\n" + out + said); word != "" {
+			t.Errorf("the help of %s has the word %q", c.CommandPath(), word)
+		}
+	}
+	check(Root())
+}
+
 func TestHelpKeepsDescriptionsOutOfTheColumnOfCommands(t *testing.T) {
 	_, out, _ := millrace(t, "--help")
 	_, list, _ := strings.Cut(out, "Run a node:")

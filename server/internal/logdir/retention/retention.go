@@ -60,7 +60,7 @@ func (j *Janitor) Pass() {
 	}
 	if moved {
 		if freed, _ := d.SaveStarts(); freed > 0 { // SaveStarts handles its errors
-			d.Logger().Info("retention freed room", "dir", d.Path, "bytes", freed)
+			d.Logger().Info("retention freed space", "dir", d.Path, "bytes", freed)
 		}
 	}
 }
