@@ -1,6 +1,10 @@
 package logdir
 
-import "time"
+import (
+	"time"
+
+	"github.com/millrace-io/millrace/internal/planted"
+)
 
 // Simulation changes how a directory works, for the simulator and for crash tests. A zero field changes nothing.
 type Simulation struct {
@@ -25,7 +29,7 @@ func (d *Dir) Simulate(s Simulation) {
 	if s.AlwaysUnderLoad {
 		d.sync.heavy.needed = 0
 	}
-	if s.SkipSyncs {
+	if planted.Enabled && s.SkipSyncs {
 		d.sync.syncs = func([]syncItem) error { return nil }
 	}
 }

@@ -331,7 +331,7 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 
 // hangs reports whether the disk has finished no write for too long.
 func (s *Step) hangs() bool {
-	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hung && s.o.Broken&LeadsHung == 0
+	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hung && !s.o.Broken.has(LeadsHung)
 }
 
 // handOver transfers the leadership while this leader's disk hangs, since entries that the others have committed wait here, and so do
@@ -711,7 +711,7 @@ func (s *Step) write(m Message) {
 		s.stored(m)
 		return
 	}
-	if s.o.Broken&AnswersUnsynced != 0 {
+	if s.o.Broken.has(AnswersUnsynced) {
 		for _, r := range m.GetResponses() {
 			if r.GetTo() != raftID(s.o.NodeID) {
 				s.out.Send = append(s.out.Send, r)

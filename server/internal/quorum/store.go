@@ -149,7 +149,7 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 			s.state.offset, s.state.index = content.id.end, content.index+1
 		}
 	}
-	if s.state.committed = max(s.state.committed, content.id.end); s.o.Broken&TrustsItsTail != 0 {
+	if s.state.committed = max(s.state.committed, content.id.end); s.o.Broken.has(TrustsItsTail) {
 		s.state.committed = s.stored.EndOffset()
 	}
 	return nil
@@ -256,7 +256,7 @@ func (s *Store) Write(writes ...Write) error {
 	}
 	if flush, any := s.stored.BeginFlush(); any {
 		var err error
-		if s.o.Broken&SyncsNothing == 0 {
+		if !s.o.Broken.has(SyncsNothing) {
 			err = s.handles.Patiently(flush.Sync)
 		}
 		s.stored.EndFlush(flush, err)
@@ -277,7 +277,7 @@ func (s *Store) writeState() error {
 }
 
 func (s *Store) vote(v Vote) error {
-	if s.o.Broken&ForgetsVotes != 0 {
+	if s.o.Broken.has(ForgetsVotes) {
 		return nil
 	}
 	e := election{LeaderID: kafka.NoNode, LeaderEpoch: v.Epoch, VotedID: v.For, VotedDirectoryID: kafka.UUID{}.String(), DataVersion: 1}
@@ -297,7 +297,7 @@ func (s *Store) truncate(to int64) error {
 	if to < s.state.committed {
 		return fmt.Errorf("the log was to be cut at offset %d, and is committed up to %d", to, s.state.committed)
 	}
-	if s.o.Broken&KeepsFloors == 0 {
+	if !s.o.Broken.has(KeepsFloors) {
 		s.state.floor = min(s.state.floor, to)
 	}
 	if err := s.insist(s.writeState); err != nil {

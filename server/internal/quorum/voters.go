@@ -232,7 +232,7 @@ func (s *Step) ChangeVoters(epoch int32, kraft int16, next Voters) (last int64, 
 	if !s.leads(epoch) {
 		return -1, errNotLeader
 	}
-	if s.o.Broken&HurriesVoters == 0 && !s.settled() {
+	if !s.o.Broken.has(HurriesVoters) && !s.settled() {
 		return -1, errVotersPending
 	}
 	now, then := s.confState(s.latest().voters).Voters, s.confState(next).Voters

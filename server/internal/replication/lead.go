@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -227,7 +228,7 @@ func (l *Lead) raise() {
 
 // MayBeInSync reports whether a replica is in the maximal ISR.
 func (l *Lead) MayBeInSync(node int32) bool {
-	if l.committedOnly {
+	if planted.Enabled && l.committedOnly {
 		return slices.Contains(l.isr, node)
 	}
 	return slices.Contains(l.isr, node) || slices.Contains(l.doubted, node) ||

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
@@ -58,6 +59,9 @@ func TestASeedRepeatsItself(t *testing.T) {
 // Each rule that is broken on purpose is found out within 1,000 seeds. To be quick the search for the rarest begins shortly before the
 // seed that finds it now.
 func TestPlantedBugsAreFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
 	for _, bug := range []struct {
 		name   string
 		broken quorum.Broken
