@@ -274,7 +274,7 @@ func (s *Server) newBroker(n *node) *broker.Broker {
 		NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Incarnation: kafka.NewUUID(), Rack: v.text("broker.rack"),
 		Endpoints: s.endpoints(false), Features: metadata.BrokerFeatures(),
 		Controller: active, Led: func() bool { leader, _ := active.Leader(); return leader != kafka.NoNode }, Log: s.log, Failed: s.fail,
-		MetadataDir: n.dirs.metadata, InternalTopics: api.InternalFactors(v.int),
+		MetadataDir: n.dirs.metadata, InternalTopics: api.InternalFactors(v.int), Settings: s.fitSettings(n),
 		Config: broker.Config{
 			HeartbeatInterval:   v.millis("broker.heartbeat.interval.ms"),
 			RegistrationTimeout: v.millis("initial.broker.registration.timeout.ms"),

@@ -13,6 +13,8 @@ type Cluster struct {
 	Brokers     []Broker
 	Partitions  []Partition
 	KeepLeaders bool // auto.leader.rebalance.enable=false: leaders do not move for load
+	// Misfit returns why the settings of a broker keep it from serving a partition, as a sentence; "" if they do not. nil: all fit.
+	Misfit func(p *Partition, broker int32) string
 
 	// What users cancelled, and reassigned, since the previous decision.
 	Cancelled, ByHand []kafka.TopicIDPartition
@@ -75,8 +77,9 @@ type Broker struct {
 	Rack     string
 	State    State
 	Presence Presence
-	Dirs     []Dir // nil if unknown
-	Rate     int64 // bytes a second that it sends to arriving replicas, and takes in for them; 0 is no limit
+	Dirs     []Dir  // nil if unknown
+	Rate     int64  // bytes a second that it sends to arriving replicas, and takes in for them; 0 is no limit
+	Unfit    string // a sentence that says why its settings keep it from taking anything, or ""
 }
 
 // Dir is a log directory, as its broker last reported it.

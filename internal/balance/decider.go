@@ -91,7 +91,7 @@ func (d *Decider) remember(m *model, now time.Time) {
 		delete(d.own, at)
 	}
 	for _, at := range m.Cancelled {
-		if d.bug != forgetsCancelled {
+		if !d.bug.is(forgetsCancelled) {
 			d.cancelled[at] = now
 		}
 		delete(d.own, at)
@@ -163,7 +163,7 @@ func (d *Decider) underway(m *model, i int, now time.Time) Move {
 	return move
 }
 
-// watch takes back a move of the decider's own whose target fills up or is lost. Other such moves are only named.
+// watch takes back a move of the decider's own whose target fills up, is lost, or returns with other settings. Other such moves are only named.
 func (d *Decider) watch(m *model, move Move) {
 	p := &m.Partitions[move.Index]
 	for _, r := range p.Replicas {
@@ -175,7 +175,7 @@ func (d *Decider) watch(m *model, move Move) {
 			why = Why{Reason: TargetLost, Broker: to.ID}
 		} else if level > drainLimit && r.Behind {
 			why = Why{Reason: TargetFull, Broker: to.ID, Has: percent(level)}
-		} else {
+		} else if why = m.misfit(int32(move.Index), to); why.Reason == 0 {
 			continue
 		}
 		back := Move{Index: move.Index, At: move.At, Kind: Cancel, Adding: move.Removing, Removing: move.Adding, Why: why}
@@ -241,6 +241,8 @@ func (d *Decider) fill(m *model, decision *Decision) {
 		}
 		switch {
 		case b.State != Fill || b.Presence != Up || slices.Contains(blocked, b):
+		case b.Unfit != "":
+			m.wait(-1, b, Why{Reason: Misfit, Broker: b.ID, Text: b.Unfit})
 		case !b.takes():
 			m.wait(-1, b, Why{Reason: Cordoned, Broker: b.ID})
 		case !slices.ContainsFunc(m.moves, arrives) && !slices.ContainsFunc(decision.Underway, arrives):

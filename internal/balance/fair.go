@@ -124,7 +124,7 @@ func (m *model) divideResource(r int, racks []rack, once []load, weights []float
 			even := noise * weights[b.at] / weight
 			b.has[r] += even
 			b.fair[r] = max(brokers[j].at(inRack)+even, 1e-9)
-			if m.bug == plainMean {
+			if m.bug.is(plainMean) {
 				b.fair[r] = 1 / float64(len(m.brokers))
 			}
 			b.u[r] = b.has[r] / b.fair[r]

@@ -17,7 +17,7 @@ const (
 func (m *model) servedBy(i int32) float64 { return m.Partitions[i].Served + idleLoad }
 
 // leads reports whether the broker gives and takes leaders for load.
-func (b *broker) leads() bool { return b.Presence == Up && b.State <= Fill }
+func (b *broker) leads() bool { return b.Presence == Up && b.State <= Fill && b.Unfit == "" }
 
 // countServed computes what each broker serves as a leader, and returns the mean.
 func (m *model) countServed() float64 {
@@ -83,7 +83,7 @@ func (m *model) evict() {
 		for position, on := range p.places {
 			b := &m.brokers[on.broker]
 			if !on.behind && b.leads() && m.level(on) <= drainLimit && (why.Reason == Draining || m.level(on) <= fullLevel) &&
-				(best < 0 || b.served < m.brokers[p.places[best].broker].served) {
+				(best < 0 || b.served < m.brokers[p.places[best].broker].served) && m.misfit(int32(i), b).Reason == 0 {
 				best = position
 			}
 		}
@@ -144,7 +144,7 @@ func (m *model) evenLeader(b *broker, mean float64) bool {
 				to := &m.brokers[on.broker]
 				margin := from.served - to.served - q
 				if (from == b || to == b) && margin > tolerance/5*mean && q*margin > most &&
-					!on.behind && from.leads() && to.leads() && m.level(on) <= fullLevel {
+					!on.behind && from.leads() && to.leads() && m.level(on) <= fullLevel && m.misfit(i, to).Reason == 0 {
 					best, bestPosition, most = i, position, q*margin
 				}
 			}
@@ -155,6 +155,8 @@ func (m *model) evenLeader(b *broker, mean float64) bool {
 	}
 	p := &m.parts[best]
 	from, to := &m.brokers[p.leader], &m.brokers[p.places[bestPosition].broker]
-	m.lead(best, bestPosition, Why{HotLeader, from.ID, to.ID, percent(from.served / mean), percent(to.served / mean)})
+	m.lead(best, bestPosition, Why{
+		Reason: HotLeader, Broker: from.ID, Other: to.ID, Has: percent(from.served / mean), OtherHas: percent(to.served / mean),
+	})
 	return true
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/millrace-io/millrace/internal/planted"
 )
 
 // The resources.
@@ -51,6 +53,9 @@ const (
 	ignoresArriving
 )
 
+// is reports whether a bug is planted. Without the build tag "planted" none is.
+func (b bug) is(which bug) bool { return planted.Enabled && b == which }
+
 type broker struct {
 	Broker
 	at, rack  int32
@@ -92,10 +97,12 @@ func (p *partition) find(b *broker) int {
 func (b *broker) takes() bool { return b.Presence == Up && b.shares() }
 
 // shares reports whether the broker has a fair share. The others keep what they have, or lose all of it.
-func (b *broker) shares() bool { return b.State <= Fill && b.Presence != Gone && b.roomiest() != NoDir }
+func (b *broker) shares() bool {
+	return b.State <= Fill && b.Presence != Gone && b.Unfit == "" && b.roomiest() != NoDir
+}
 
-func newModel(c *Cluster, planted bug) *model {
-	m := &model{Cluster: c, index: make(map[int32]int32, len(c.Brokers)), parts: make([]partition, len(c.Partitions)), bug: planted}
+func newModel(c *Cluster, mistake bug) *model {
+	m := &model{Cluster: c, index: make(map[int32]int32, len(c.Brokers)), parts: make([]partition, len(c.Partitions)), bug: mistake}
 	for _, b := range c.Brokers {
 		m.addBroker(b)
 	}
@@ -137,7 +144,7 @@ func (m *model) placeReplicas() {
 			if r.Adding || r.Removing {
 				p.fixed = Moving
 			}
-			if m.bug == countsWhenDone && r.Adding || m.bug != countsWhenDone && r.Removing {
+			if m.bug.is(countsWhenDone) && r.Adding || !m.bug.is(countsWhenDone) && r.Removing {
 				continue
 			}
 			if r.Broker == given.Leader {

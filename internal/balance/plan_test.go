@@ -183,7 +183,7 @@ func TestCheckDrain(t *testing.T) {
 		t.Error(err)
 	}
 	c.fillDisk(2, 80)
-	want = "broker 1 cannot be drained: 200.0 GB would have to move, and the other brokers have room for 100.0 GB below 90 %"
+	want = "broker 1 cannot be drained: 200.0 GB would have to move, and the other brokers have space for 100.0 GB below 90 %"
 	if err := CheckDrain(*c, 1); err == nil || err.Error() != want || c.Brokers[0].State != Open {
 		t.Errorf("got %v", err)
 	}

@@ -65,7 +65,7 @@ func (m *model) store(b *broker, r Replica, size int64) int16 {
 	in := b.dirOf(r)
 	if !r.Removing {
 		b.dirs[in].leaving -= r.Size
-		if m.bug != ignoresArriving {
+		if !m.bug.is(ignoresArriving) {
 			b.dirs[in].arriving += max(size-r.Size, 0)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/planted"
 )
 
 // check returns the invariant that a move breaks. honest is a model of what the decider was told, without a planted bug.
@@ -232,7 +234,10 @@ func TestALargeSimulatedClusterKeepsTheInvariants(t *testing.T) {
 }
 
 func TestPlantedBugsAreFound(t *testing.T) {
-	for _, planted := range []struct {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
+	for _, c := range []struct {
 		name string
 		bug  bug
 		says string
@@ -242,11 +247,11 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		{"a cancelled move comes back at once", forgetsCancelled, "cancelled move"},
 		{"room without what is on its way", ignoresArriving, "fills a directory"},
 	} {
-		t.Run(planted.name, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			for seed := range uint64(200) {
 				w := smallWorld(seed)
-				w.bug = planted.bug
-				if err := simulate(w); err != nil && strings.Contains(err.Error(), planted.says) {
+				w.bug = c.bug
+				if err := simulate(w); err != nil && strings.Contains(err.Error(), c.says) {
 					t.Logf("found by seed %d", seed)
 					return
 				}

@@ -75,9 +75,24 @@ func (m *model) stuck(p *partition, leaves func(*broker) bool) Why {
 	return Why{}
 }
 
+// misfit returns why the settings of a broker keep it from serving a partition.
+func (m *model) misfit(i int32, b *broker) Why {
+	text := b.Unfit
+	if text == "" && m.Misfit != nil {
+		text = m.Misfit(&m.Partitions[i], b.ID)
+	}
+	if text == "" {
+		return Why{}
+	}
+	return Why{Reason: Misfit, Broker: b.ID, Text: text}
+}
+
 // unfit returns why a broker that lacks the partition cannot take a replica of it now.
 func (m *model) unfit(i int32, to *broker, limit float64) Why {
 	given := &m.Partitions[i]
+	if why := m.misfit(i, to); why.Reason != 0 {
+		return why
+	}
 	if !to.fits(given.Size, limit) {
 		return Why{Reason: NoRoom, Has: percent(limit)}
 	}
@@ -100,7 +115,13 @@ func (m *model) target(i int32, places []place, position int, limit float64) (*b
 	)
 	for j := range m.brokers {
 		to := &m.brokers[j]
-		if !to.takes() || slices.ContainsFunc(places, func(on place) bool { return on.broker == to.at }) {
+		if slices.ContainsFunc(places, func(on place) bool { return on.broker == to.at }) {
+			continue
+		}
+		if !to.takes() {
+			if to.Unfit != "" && why.Reason == NoBroker {
+				why = m.misfit(i, to)
+			}
 			continue
 		}
 		s := step{position, to}

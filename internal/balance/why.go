@@ -37,6 +37,7 @@ const (
 	BrokerAway
 	Budget
 	Coarse
+	Misfit // also a reason to take a move back
 )
 
 var reasonLabels = [...]string{
@@ -44,7 +45,7 @@ var reasonLabels = [...]string{
 	HotLeader: "hot_leader", ByHand: "by_hand", TargetFull: "target_full", TargetLost: "target_lost",
 	Behind: "behind", NoLeader: "no_leader", Moving: "moving", Cancelled: "cancelled", Reassigned: "reassigned", TooFast: "too_fast",
 	NoBroker: "no_broker", NoRack: "no_rack", NoRoom: "no_room", Cordoned: "cordoned", Held: "held", OtherData: "other_data",
-	BrokerAway: "broker_away", Budget: "budget", Coarse: "coarse",
+	BrokerAway: "broker_away", Budget: "budget", Coarse: "coarse", Misfit: "misfit",
 }
 
 // String returns a label for metrics and logs.
@@ -54,7 +55,8 @@ func (r Reason) String() string { return reasonLabels[r] }
 type Why struct {
 	Reason        Reason
 	Broker, Other int32
-	Has, OtherHas int // percent; for TooFewReplicas a number of replicas
+	Has, OtherHas int    // percent; for TooFewReplicas a number of replicas
+	Text          string // the sentence of Misfit
 }
 
 // String returns the reason as a sentence.
@@ -115,6 +117,8 @@ func (w Why) waiting() string {
 		return fmt.Sprintf("a disk of broker %d is %d %% full, but not with replicas that are worth moving", w.Broker, w.Has)
 	case BrokerAway:
 		return fmt.Sprintf("broker %d is stopping, or went away less than %.0f min ago", w.Broker, GoneAfter.Minutes())
+	case Misfit:
+		return w.Text
 	case Budget:
 		return fmt.Sprintf("mode even moves at most %.0f %% of all bytes a day", 100*dailyPart)
 	case Coarse:

@@ -39,6 +39,8 @@ type Options struct {
 	Log         *slog.Logger
 	// InternalTopics are the replication factors that this broker's settings ask for, for the balancer.
 	InternalTopics []wire.ReportLoadRequestInternalTopics
+	// Settings returns the settings that the balancer compares between brokers; nil for none.
+	Settings func(*metadata.Image) []wire.ReportLoadRequestSettings
 	// Failed is called once, with the reason, when the node must stop.
 	Failed func(error)
 }
@@ -153,6 +155,7 @@ func (b *Broker) live(ctx context.Context) {
 		request, wake := b.life.next(now)
 		heartbeat, isHeartbeat := request.(*wire.BrokerHeartbeatRequest)
 		if isHeartbeat {
+			_, heartbeat.HandsOver = b.replicas.(Leaders)
 			b.beforeHeartbeat(heartbeat, now)
 		}
 		b.mu.Unlock()
@@ -165,7 +168,7 @@ func (b *Broker) live(ctx context.Context) {
 				b.afterHeartbeat(heartbeat, now, response, offset, err)
 			}
 			if r, ok := response.(*wire.BrokerHeartbeatResponse); ok && err == nil {
-				b.reportIfDue(r.WantsLoad)
+				b.obey(r)
 			}
 			b.answered(response, err)
 			continue
@@ -298,6 +301,7 @@ func (b *Broker) Leave(ctx context.Context) error {
 	if !b.o.Config.ControlledShutdown {
 		return nil
 	}
+	b.awaitFollowers(ctx)
 	b.mu.Lock()
 	b.life.leave(time.Now())
 	if b.life.state == Gone && !b.isGone {

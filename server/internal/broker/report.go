@@ -58,6 +58,9 @@ func (b *Broker) report(ctx context.Context) {
 	defer cancel()
 	request := b.reporter.load.Report(ctx)
 	request.BrokerEpoch, request.InternalTopics = b.Epoch(), b.o.InternalTopics
+	if b.o.Settings != nil {
+		request.Settings = b.o.Settings(b.Image())
+	}
 	if _, _, err := b.o.Controller.Decide(ctx, b.self(), request, request.Info().MaxVersion); err != nil {
 		b.log.Debug("the controller did not take the load report", "err", err)
 	}

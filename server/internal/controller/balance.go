@@ -17,12 +17,15 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 		return
 	}
 	l.balanceAt = now.Add(c.balanceInterval)
-	records := c.view(now).preferredLeaders(electionsAtOnce)
+	records, asked := c.view(now).preferredLeaders(electionsAtOnce)
+	if len(records)+asked == electionsAtOnce {
+		l.balanceAt = now.Add(time.Second)
+	}
+	if asked > 0 {
+		c.log.Info("asked leaders to hand their partitions over to the first replicas", "partitions", asked)
+	}
 	if len(records) == 0 {
 		return
-	}
-	if len(records) == electionsAtOnce {
-		l.balanceAt = now.Add(time.Second)
 	}
 	if err := c.propose(records, nil); err != nil {
 		c.log.Warn("leaders could not be moved to the first replicas of their partitions; retrying later", "err", err)
@@ -31,10 +34,10 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 	c.log.Info("moved leaders to the first replicas of their partitions", "partitions", len(records))
 }
 
-// preferredLeaders makes the records for partitions whose first replica does not lead them and could.
-func (v *view) preferredLeaders(most int) []record {
-	var records []record
-	elr, version := v.elr(), v.partitionVersion()
+// preferredLeaders finds partitions whose first replica does not lead them and could. It asks their leaders to hand over, and makes the
+// records for those that cannot.
+func (v *view) preferredLeaders(most int) (records []record, asked int) {
+	elr, version, fit := v.elr(), v.partitionVersion(), v.fitting()
 	for t := range v.image.Topics() {
 		for i, p := range t.Partitions {
 			first := preferred(p)
@@ -43,16 +46,18 @@ func (v *view) preferredLeaders(most int) []record {
 			}
 			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.rules(t.Name).minISR, elr: elr, version: version,
 				recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
-			if !c.mayLead(first) {
+			if !c.mayLead(first) || fit.misfit(t.ID, p.Leader, first) != "" {
 				continue
 			}
-			if r, changed := c.record(); changed {
+			if v.askLeader(kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}, p, first) {
+				asked++
+			} else if r, changed := c.record(); changed {
 				records = append(records, r)
 			}
-			if len(records) == most {
-				return records
+			if len(records)+asked == most {
+				return records, asked
 			}
 		}
 	}
-	return records
+	return records, asked
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -311,7 +312,7 @@ func (v *view) partitionsOf(broker int32, want func(c *partitionChange, rules to
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
 			minISR: rules.minISR, elr: elr, version: version, recovery: -1}
 		if rules.unclean {
-			c.election = electUnclean
+			c.election, c.arriving = electUnclean, planted.Enabled && v.electsArriving
 		}
 		if !want(&c, rules) {
 			continue

@@ -330,11 +330,31 @@ func (v *view) alter(caller Caller, who resource, wanted map[string]string, name
 		switch {
 		case who.kind == kafka.ResourceTopic && v.hasELR(who.name):
 			records = append(records, record{&wire.ClearElrRecord{TopicName: who.name}, 0})
+			records = append(records, v.keepEligible(v.image.Topic(who.name))...)
 		case who.kind == kafka.ResourceBroker && who.name == "":
 			records = append(records, record{&wire.ClearElrRecord{}, 0})
+			for t := range v.image.Topics() {
+				records = append(records, v.keepEligible(t)...)
+			}
 		}
 	}
 	return records, nil
+}
+
+// keepEligible makes the records that undo a ClearElrRecord for the partitions of a topic that have no leader. Nothing is committed there,
+// so their eligible replicas miss nothing under any minimum. Without them only an unclean election could give the partition a leader again.
+func (v *view) keepEligible(t *metadata.Topic) (records []record) {
+	for i, p := range t.Partitions {
+		if p.Leader != kafka.NoNode || len(p.ELR)+len(p.LastKnownELR) == 0 {
+			continue
+		}
+		change := &wire.PartitionChangeRecord{}
+		change.SetDefaults()
+		change.TopicID, change.PartitionID = t.ID, int32(i)
+		change.EligibleLeaderReplicas, change.LastKnownElr = notNil(p.ELR), notNil(p.LastKnownELR)
+		records = append(records, record{change, v.partitionVersion()})
+	}
+	return records
 }
 
 func (v *view) hasELR(topic string) bool {

@@ -64,6 +64,8 @@ type Options struct {
 	BalanceNewCluster bool
 	// Reach sends a broker a request at its advertised address, and returns within seconds. Nil: every broker counts as reachable.
 	Reach func(broker int32) error
+	// ElectsArriving plants a bug in a build with the tag "planted": unclean elections take replicas that are being added.
+	ElectsArriving bool
 	// MaxBatchRecords bounds the records of one proposed batch; 0 means 10,000. Longer changes are cut into several batches, each of which leaves
 	// the cluster in a state from which the next controller can continue.
 	MaxBatchRecords int
@@ -92,6 +94,7 @@ type settings struct {
 	balances        bool
 	balanceInterval time.Duration
 	balancesNew     bool // Options.BalanceNewCluster
+	electsArriving  bool
 	reach           func(broker int32) error
 	log             *slog.Logger
 }

@@ -73,7 +73,7 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.rules(name).minISR, elr: v.elr(),
 		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
 	if kind == electionUnclean {
-		c.election = electUnclean
+		c.election, c.arriving = electUnclean, true // the operator has given up on the replicas that are down
 	}
 	changed, ok := c.record()
 	switch {

@@ -29,7 +29,7 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (cha
 		for j := range asked.Partitions {
 			p := &asked.Partitions[j]
 			answer := wire.AlterPartitionResponsePartitions{PartitionIndex: p.PartitionIndex}
-			changed, err := v.alterISR(r.BrokerID, topic, rules, p, version, &answer)
+			changed, err := v.alterISR(r, topic, rules, p, version, &answer)
 			if err != nil {
 				answer.ErrorCode = kafka.CodeOf(err)
 			}
@@ -41,7 +41,7 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (cha
 	return change{records: v.endPromotions(records), response: response}, nil
 }
 
-func (v *view) alterISR(broker int32, topic *metadata.Topic, rules topicRules, r *wire.AlterPartitionRequestPartitions, version int16, answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
+func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules, r *wire.AlterPartitionRequestPartitions, version int16, answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	if topic == nil {
 		return nil, kafka.UnknownTopicID
 	}
@@ -64,7 +64,7 @@ func (v *view) alterISR(broker int32, topic *metadata.Topic, rules topicRules, r
 		return nil, kafka.NotController
 	case r.LeaderEpoch < p.LeaderEpoch:
 		return nil, kafka.FencedLeaderEpoch
-	case broker != p.Leader:
+	case from.BrokerID != p.Leader:
 		return nil, kafka.InvalidRequest
 	case r.PartitionEpoch < p.PartitionEpoch:
 		return nil, kafka.InvalidUpdateVersion
@@ -92,7 +92,10 @@ func (v *view) alterISR(broker int32, topic *metadata.Topic, rules topicRules, r
 		}
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, place: v.directory}
+		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, place: v.directory, handsOver: from.HandsOver}
+	if r.HandedOver {
+		c.election, c.successor = electSuccessor, r.Successor
+	}
 	change, changed := c.record()
 	answer.LeaderID, answer.LeaderEpoch, answer.Isr = p.Leader, p.LeaderEpoch, isr
 	answer.LeaderRecoveryState, answer.PartitionEpoch = r.LeaderRecoveryState, p.PartitionEpoch

@@ -24,6 +24,7 @@ const (
 	electOnline    election = iota // keep the leader while it can lead; else the first replica that is in sync or eligible
 	electPreferred                 // the first replica, when it is in sync; else as electOnline
 	electUnclean                   // as electOnline; if no replica is in sync, any live one: data may be lost
+	electSuccessor                 // the leader has handed over: the successor, when it is in sync; else as electOnline
 )
 
 // partitionChange makes the record that brings a partition from its state to a wanted one: it chooses the
@@ -31,13 +32,19 @@ const (
 //
 // The leader is, in this order: the current one, while it is in the wanted ISR and may lead; the first replica in the ISR; the first eligible
 // one (ELR), which then is the only member of the ISR. If ISR and ELR are empty it is the last known leader, or with electUnclean any live
-// replica: these two begin an unclean recovery.
+// replica: these two begin an unclean recovery. A replica that a reassignment adds may have copied next to nothing, and its election would
+// delete the records of the others, so it is elected uncleanly only with arriving.
 type partitionChange struct {
 	*metadata.Partition
 	topic     kafka.TopicID
 	partition int32
 
-	election election
+	election  election
+	successor int32 // of electSuccessor
+	// arriving lets electUnclean take a replica that is being added, if no other is alive.
+	arriving bool
+	// handsOver says that the leader will hand over by itself if a reassignment removes it.
+	handsOver bool
 	// mayLead judges a replica: its broker is active, and its directory is online.
 	mayLead func(broker int32) bool
 	minISR  int
@@ -71,7 +78,7 @@ func (c *partitionChange) record() (record, bool) {
 	if to == nil {
 		to = assignmentOf(c.Partition)
 	}
-	if to.isComplete(isr) {
+	if to.isComplete(isr) && !c.awaitsLeader(to, isr) {
 		isr = without(isr, to.removing...)
 		to = &assignment{replicas: to.target()}
 	}
@@ -87,7 +94,7 @@ func (c *partitionChange) record() (record, bool) {
 		}
 	}
 
-	leader, fromISR, unclean := c.elect(to.replicas, isr, elr)
+	leader, fromISR, unclean := c.elect(to, isr, elr)
 	change := &wire.PartitionChangeRecord{}
 	change.SetDefaults()
 	change.PartitionID, change.TopicID = c.partition, c.topic
@@ -159,10 +166,14 @@ func (c *partitionChange) record() (record, bool) {
 }
 
 // elect chooses the leader.
-func (c *partitionChange) elect(replicas, isr, elr []int32) (leader int32, fromISR, unclean bool) {
+func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32, fromISR, unclean bool) {
+	replicas := to.replicas
 	good := func(r int32) bool { return slices.Contains(isr, r) && c.mayLead(r) }
 	if c.election == electPreferred && len(replicas) > 0 && good(replicas[0]) {
 		return replicas[0], true, false
+	}
+	if c.election == electSuccessor && good(c.successor) {
+		return c.successor, true, false
 	}
 	if c.Leader != kafka.NoNode && good(c.Leader) {
 		return c.Leader, true, false
@@ -183,7 +194,11 @@ func (c *partitionChange) elect(replicas, isr, elr []int32) (leader int32, fromI
 		}
 	}
 	if c.election == electUnclean {
-		for _, r := range replicas {
+		candidates := to.original()
+		if c.arriving {
+			candidates = append(candidates, to.adding...)
+		}
+		for _, r := range candidates {
 			if c.mayLead(r) {
 				return r, false, true
 			}

@@ -12,7 +12,7 @@ import (
 //
 //   - racks are taken in turn, each partition one rack further than the one before, so that leaders and
 //     replicas are even over racks;
-//   - inside a rack brokers are taken in turn; fenced ones come last;
+//   - inside a rack brokers are taken in turn; fenced ones come last, as do those that are held for their settings;
 //   - a partition never has two replicas on one broker, nor two in one rack while another rack is free.
 //
 // It begins at a random place. Brokers whose directories are all cordoned take nothing (KIP-1066), nor do those that drain.
@@ -52,7 +52,7 @@ func (v *view) newPlacer() *placer {
 			r = &rack{}
 			byRack[name] = r
 		}
-		if b.Fenced {
+		if b.Fenced || v.held(b.ID) {
 			r.fenced.brokers = append(r.fenced.brokers, b.ID)
 		} else {
 			r.live.brokers = append(r.live.brokers, b.ID)

@@ -90,7 +90,7 @@ func New(o Options) *Controller {
 		settings: settings{
 			nodeID: o.NodeID, clusterID: o.ClusterID, topic: o.TopicConfigs, broker: o.BrokerConfigs,
 			group: o.GroupConfigs, telemetry: o.ClientMetricsConfigs, link: o.LinkConfigs, static: o.Static, features: o.Features, log: o.Log,
-			balancesNew: o.BalanceNewCluster, reach: o.Reach,
+			balancesNew: o.BalanceNewCluster, reach: o.Reach, electsArriving: o.ElectsArriving,
 		},
 		quorum: o.Quorum, rand: o.Rand, clock: o.Now, maxBatch: o.MaxBatchRecords,
 		committed: metadata.Empty(), refused: make(map[int32]bool), leader: kafka.NoNode, former: kafka.NoNode, epoch: kafka.NoEpoch,

@@ -16,10 +16,11 @@ import (
 
 // spreading is the balancer's state in one leader epoch. The lock guards all but decider and reached, which only Spread uses.
 type spreading struct {
-	decider balance.Decider
-	reached map[int32]int64 // the epochs of the new brokers that have answered
-	reports reports
-	begun   time.Time
+	decider   balance.Decider
+	reached   map[int32]int64 // the epochs of the new brokers that have answered
+	reports   reports
+	handovers handovers
+	begun     time.Time
 	// away says since when a broker has been fenced.
 	away map[int32]time.Time
 	// cancelled and byHand are what clients have done since the last decision.
@@ -143,6 +144,7 @@ func (s *spreading) ask(now time.Time) {
 func (r *round) decide() {
 	model := r.cluster()
 	model.Cancelled, model.ByHand = r.cancelled, r.byHand
+	newFitting(r.image, r.reports).apply(&model)
 	r.decision = r.lead.spread.decider.Decide(model, r.begun)
 	r.outcome = newOutcome(r, &model)
 }

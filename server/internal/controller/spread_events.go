@@ -53,7 +53,10 @@ const cancelledFor = 24 * time.Hour
 func (c *Controller) beginSpreading(now time.Time) spreading {
 	signal(c.wakeSpread)
 	c.forgetCancelled(now)
-	return spreading{begun: now, away: make(map[int32]time.Time), cancelled: slices.Collect(maps.Keys(c.cancelled))}
+	return spreading{
+		begun: now, away: make(map[int32]time.Time), cancelled: slices.Collect(maps.Keys(c.cancelled)),
+		handovers: handovers{unable: make(map[int32]bool), asked: make(map[int32]map[kafka.TopicIDPartition]handover)},
+	}
 }
 
 func (c *Controller) forgetCancelled(now time.Time) {

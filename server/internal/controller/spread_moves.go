@@ -16,8 +16,8 @@ func (c *Controller) carryOut(r *round, now time.Time) *balance.Decision {
 	made := &balance.Decision{Filled: r.decision.Filled}
 	for i := range r.decision.Moves {
 		move := &r.decision.Moves[i]
-		if changed, ok := v.moveRecord(r, move, arriving); ok {
-			records, made.Moves = append(records, changed), append(made.Moves, *move)
+		if changes, ok := v.beginMove(r, move, arriving); ok {
+			records, made.Moves = append(records, changes...), append(made.Moves, *move)
 		} else {
 			c.spreadSoon(v.spread)
 			v.spread.rest = later(v.spread.rest, now.Add(retryMove))
@@ -27,7 +27,7 @@ func (c *Controller) carryOut(r *round, now time.Time) *balance.Decision {
 		records = append(records, stateRecord(id, balance.Open))
 	}
 	if len(records) == 0 {
-		return nil
+		return made
 	}
 	if err := c.propose(records, nil); err != nil {
 		c.log.Warn("the balancer could not begin its moves; retrying later", "err", err)
@@ -46,20 +46,22 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// moveRecord makes the record of a move; false if the partition has changed since the decision, or nothing is to change.
-func (v *view) moveRecord(r *round, move *balance.Move, arriving map[kafka.DirectoryID]int64) (record, bool) {
+// beginMove returns the record of a move, unless the move only asks a leader to hand over. It returns false if the partition has changed
+// since the decision, or the move cannot begin yet.
+func (v *view) beginMove(r *round, move *balance.Move, arriving map[kafka.DirectoryID]int64) ([]record, bool) {
 	t := v.image.TopicByID(move.At.TopicID)
 	p := t.Partition(move.At.Partition)
 	if p == nil || p.PartitionEpoch != r.image.Partition(move.At.TopicID, move.At.Partition).PartitionEpoch {
-		return record{}, false
+		return nil, false
 	}
 	now, mayLead := assignmentOf(p), v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)
 	c := partitionChange{Partition: p, topic: t.ID, partition: move.At.Partition, minISR: v.rules(t.Name).minISR, elr: v.elr(),
 		version: v.partitionVersion(), recovery: -1, mayLead: mayLead}
+	asked := false
 	switch move.Kind {
 	case balance.Reassign:
 		if v.checkTarget(now, move.Replicas, true) != nil {
-			return record{}, false
+			return nil, false
 		}
 		c.assignment = now.towards(move.Replicas)
 		c.place = func(id int32) kafka.DirectoryID {
@@ -70,18 +72,27 @@ func (v *view) moveRecord(r *round, move *balance.Move, arriving map[kafka.Direc
 	case balance.Lead:
 		leader := move.Replicas[0]
 		if !slices.Contains(p.ISR, leader) || !mayLead(leader) {
-			return record{}, false
+			return nil, false
 		}
-		c.mayLead = func(id int32) bool { return id == leader }
+		if asked = v.askLeader(move.At, p, leader); !asked {
+			c.election, c.successor = electSuccessor, leader
+		}
 		if !now.moving() {
 			c.assignment = now.towards(move.Replicas)
 		}
 	case balance.Cancel:
+		inSync := (&assignment{replicas: now.original()}).keep(p.ISR)
+		if slices.Contains(p.Adding, p.Leader) && len(inSync) > 0 && v.askLeader(move.At, p, inSync[0]) {
+			return nil, false
+		}
 		if v.cancelReassignment(&c, now, topicRules{unclean: false}) != nil {
-			return record{}, false
+			return nil, false
 		}
 	}
-	return c.record()
+	if r, changed := c.record(); changed {
+		return []record{r}, true
+	}
+	return nil, asked
 }
 
 // arriving returns how many bytes are still on their way to each directory.

@@ -38,6 +38,8 @@ type outcome struct {
 	left             time.Duration
 	// bytes is what the replicas of each broker take.
 	bytes map[int32]int64
+	// held are the new brokers whose settings do not fit.
+	held []int32
 }
 
 // busy reports whether something moves.
@@ -62,6 +64,9 @@ func newOutcome(r *round, model *balance.Cluster) *outcome {
 	}
 	o.waiting = o.waiting[:min(len(o.waiting), mostWaiting)]
 	for _, b := range model.Brokers {
+		if b.Unfit != "" {
+			o.held = append(o.held, b.ID)
+		}
 		for _, dir := range b.Dirs {
 			o.bytes[b.ID] += dir.Logs
 		}

@@ -49,7 +49,7 @@ func (v *view) decide(caller Caller, request wire.Message, version int16) (chang
 	case *wire.BrokerRegistrationRequest:
 		return v.registerBroker(r, version)
 	case *wire.BrokerHeartbeatRequest:
-		return v.heartbeat(r)
+		return v.heartbeatWithHandovers(r)
 	case *wire.UnregisterBrokerRequest:
 		return v.unregisterBroker(r)
 	case *wire.AllocateProducerIdsRequest:

@@ -17,6 +17,8 @@ type isrChange struct {
 	// A linked leader asks for a leader epoch of at least raise, or reports with open that it has opened or emptied its log.
 	raise int32
 	open  bool
+	// handover is set if the leader gives the partition away.
+	handover *handover
 }
 
 // alterWait is the timeout of one request. After it, the outcome is unknown.
@@ -25,7 +27,7 @@ const alterWait = 5 * time.Second
 // propose asks for a change of the ISR if one is due. The caller holds the partition's mu.
 func (p *Partition) propose(now time.Duration) {
 	m := p.dir.manager
-	if m.cluster == nil {
+	if m.cluster == nil || p.handOver(now) {
 		return
 	}
 	isr, ok := p.lead.Propose(now, m.lags(), p.mayJoin)
@@ -40,6 +42,10 @@ func (m *Manager) changeISRs(changes []isrChange) {
 	wake := newWakes()
 	for i, err := range m.alterPartitions(changes) {
 		c := changes[i]
+		if c.handover != nil {
+			c.partition.handedOver(c.handover, err)
+			continue
+		}
 		if err != nil {
 			m.log.Debug("the ISR was not changed as asked for", "partition", c.partition.tp(), "err", err)
 		}
@@ -89,7 +95,7 @@ func (r *role) members() []replication.Member {
 
 func (m *Manager) alterRequest(changes []isrChange) *wire.AlterPartitionRequest {
 	r := wire.NewAlterPartitionRequest()
-	r.BrokerID, r.BrokerEpoch = m.nodeID, m.brokerEpoch.Load()
+	r.BrokerID, r.BrokerEpoch, r.HandsOver = m.nodeID, m.brokerEpoch.Load(), true
 	topics := map[kafka.TopicID]int{}
 	for _, c := range changes {
 		id := c.partition.topic.id
@@ -101,6 +107,9 @@ func (m *Manager) alterRequest(changes []isrChange) *wire.AlterPartitionRequest 
 		}
 		asked := wire.AlterPartitionRequestPartitions{PartitionIndex: c.partition.index, LeaderEpoch: c.role.epoch, PartitionEpoch: c.role.partitionEpoch}
 		asked.LinkRaise, asked.LinkOpen = c.raise, c.open
+		if c.handover != nil {
+			asked.HandedOver, asked.Successor = true, c.handover.successor
+		}
 		for _, member := range c.isr {
 			epoch := member.BrokerEpoch
 			if member.Node == m.nodeID {

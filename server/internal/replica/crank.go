@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/logdir"
@@ -19,7 +20,7 @@ type Crank struct {
 	Now func() time.Duration
 	// After runs f after a delay, which is 0 for what would begin at once beside the caller. f is not called before After returns.
 	After func(delay time.Duration, f func())
-	// Broken plants bugs, to show that the simulator finds them.
+	// Broken plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
 	Broken Broken
 }
 
@@ -28,25 +29,32 @@ type Broken uint
 
 // The rules.
 const (
-	AcksUnsynced        Broken = 1 << iota // what was appended counts as flushed without a sync
-	CountsAppended                         // the watermark counts what followers have appended, not what they have flushed
-	CountsCommittedISR                     // it counts the members of the committed ISR alone (KIP-497)
-	CutsAtHighWatermark                    // a follower cuts its log at its own watermark (KIP-101)
-	KeepsJournal                           // a truncation leaves what the journal has of the log
-	HidesWatermark                         // a follower does not say which watermark it knows
-	OpensAtOnce                            // a promoted leader reports "open" before the opened record is committed
+	AcksUnsynced         Broken = 1 << iota // what was appended counts as flushed without a sync
+	CountsAppended                          // the watermark counts what followers have appended, not what they have flushed
+	CountsCommittedISR                      // it counts the members of the committed ISR alone (KIP-497)
+	CutsAtHighWatermark                     // a follower cuts its log at its own watermark (KIP-101)
+	KeepsJournal                            // a truncation leaves what the journal has of the log
+	HidesWatermark                          // a follower does not say which watermark it knows
+	OpensAtOnce                             // a promoted leader reports "open" before the opened record is committed
+	HidesTieredRecords                      // a leader without object storage serves its local log as the whole partition
+	AcksEarlyWhileMoving                    // acks=1 does not wait for the watermark while the only replica of a partition moves
 )
 
 // Turn hands the manager to the simulator. Call it before Load.
 func (m *Manager) Turn(c *Crank) {
 	m.crank = c
 	m.fetchers.Manual()
+	if m.tiers != nil {
+		m.tiers.Simulate(c.After)
+	}
 	for _, d := range m.dirs {
-		d.Simulate(logdir.Simulation{After: c.After, SkipSyncs: c.Broken&AcksUnsynced != 0})
+		d.Simulate(logdir.Simulation{After: c.After, SkipSyncs: m.broken(AcksUnsynced)})
 	}
 }
 
-func (m *Manager) broken(rule Broken) bool { return m.crank != nil && m.crank.Broken&rule != 0 }
+func (m *Manager) broken(rule Broken) bool {
+	return planted.Enabled && m.crank != nil && m.crank.Broken&rule != 0
+}
 
 // beside runs f on a goroutine, and after runs it after a delay.
 func (m *Manager) beside(f func()) {

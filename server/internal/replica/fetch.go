@@ -386,6 +386,9 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 	if err := p.checkReader(role, max(it.CurrentLeaderEpoch, -1), req.leaderOnly()); err != nil {
 		return err
 	}
+	if err := p.checkHistory(role, req.ReplicaID, it.FetchOffset); err != nil {
+		return err
+	}
 	if it.FetchOffset > 0 {
 		if err := p.awaitTier(role); err != nil {
 			return err

@@ -48,6 +48,8 @@ type Manager struct {
 
 	// stopping is set when no more replicas are to be created.
 	stopping atomic.Bool
+	// leaving is set when the broker begins its controlled shutdown (handover.go).
+	leaving atomic.Bool
 
 	image       atomic.Pointer[metadata.Image]
 	brokerEpoch atomic.Int64

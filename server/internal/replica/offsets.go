@@ -34,6 +34,11 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	if err := p.awaitTier(role); err != nil {
 		return none, err
 	}
+	if q.Timestamp != kafka.TimestampLatest && q.Timestamp != kafka.TimestampEarliestLocal {
+		if err := p.checkHistory(role, q.ReplicaID, 0); err != nil {
+			return none, err
+		}
+	}
 	p.disk.Touch()
 	if t := p.tieringFor(q.ReplicaID); t != nil {
 		if found, known, err := t.ListOffset(q.Context, q.Timestamp); known || err != nil {
@@ -171,6 +176,9 @@ func (p *Partition) mayDelete(offset *int64) error {
 		return kafka.PolicyViolation.Errorf("records of partition %s can not be deleted due to the configured policy", p.tp())
 	}
 	if err := p.awaitTier(p.currentRole()); err != nil {
+		return err
+	}
+	if err := p.checkHistory(p.currentRole(), consumerReplica, 0); err != nil {
 		return err
 	}
 	high := p.high.Load()

@@ -35,6 +35,8 @@ type Partition struct {
 	// lead is what this replica knows of others while it leads them, else nil. Guarded by mu.
 	lead      *replication.Lead
 	following fetcher.Slot
+	// handover is set while this replica prepares to give its leadership away (handover.go). It changes under mu.
+	handover atomic.Pointer[handover]
 	// linked is set while this replica leads a linked partition (link_lead.go).
 	linked atomic.Pointer[linkLead]
 	// tiering is set while this replica leads a tiered partition. It changes under mu.

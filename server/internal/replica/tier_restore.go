@@ -15,7 +15,13 @@ import (
 
 // awaitTier returns an error while it is not known where an empty log begins.
 func (p *Partition) awaitTier(r *role) error {
-	if p.dir.manager.tiers == nil || !r.leading || r.epoch == 0 {
+	if !r.leading || r.epoch == 0 {
+		return nil
+	}
+	if p.dir.manager.tiers == nil {
+		if p.lacksTier() && p.log.EndOffset() == 0 {
+			return p.errNoTier()
+		}
 		return nil
 	}
 	begun := p.log.EndOffset() > 0 // read first: restoring is set before the log moves
@@ -24,6 +30,25 @@ func (p *Partition) awaitTier(r *role) error {
 		return nil
 	}
 	return kafka.KafkaStorageError.Errorf("the log of %s is empty, and it is not known yet whether object storage has records of it", p.tp())
+}
+
+// lacksTier reports whether the topic is tiered, and this broker has no object storage.
+func (p *Partition) lacksTier() bool {
+	m := p.dir.manager
+	return m.tiers == nil && p.topic.settings.Load().Tier.Enabled && !m.broken(HidesTieredRecords)
+}
+
+func (p *Partition) errNoTier() error {
+	return kafka.KafkaStorageError.Errorf("%s is tiered, and its leader, broker %d, lacks remote.log.storage.system.enable=true", p.tp(), p.dir.manager.nodeID)
+}
+
+// checkHistory returns an error if a client asks the leader about the records from an offset on, and object storage that this broker cannot
+// read may have some of them. The client would otherwise take the start of the local log for that of the partition.
+func (p *Partition) checkHistory(r *role, replica int32, from int64) error {
+	if replica < 0 && r.leading && p.lacksTier() && from < p.log.StartOffset() {
+		return p.errNoTier()
+	}
+	return nil
 }
 
 // Restore makes an empty log and its leader epoch begin at an offset. It does nothing if the log has records by now, which can happen

@@ -90,10 +90,10 @@ func (p *Partition) collect(w *wakes) {
 		return
 	}
 	high, flushed := p.high.Load(), p.log.Flushed()
-	alone := r.alone() // then the watermark follows at once, and an acknowledged record must be readable
+	early := p.acksEarly()
 	for e := p.waiting.acks.head; e != nil; {
 		next := e.waiter.next
-		if high >= e.waiter.position || !e.waiter.committed && !alone && p.kept(e.waiter.position, flushed) {
+		if high >= e.waiter.position || !e.waiter.committed && early && p.kept(e.waiter.position, flushed) {
 			p.waiting.acks.remove(e)
 			if e.waiter.committed && short {
 				e.Err = kafka.NotEnoughReplicasAfterAppend

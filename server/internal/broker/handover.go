@@ -1,0 +1,54 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/replica"
+)
+
+// Leaders is the part of replica.Manager that makes sure that the successor of a leader has all acknowledged records.
+type Leaders interface {
+	// HandOver begins the handovers that the controller asks for. It does not wait.
+	HandOver(asked []wire.BrokerHeartbeatResponseHandOvers)
+	// HandOverAll prepares a stop, and returns a function that reports whether the followers have all that was acknowledged.
+	HandOverAll() (reached func() bool)
+}
+
+var _ Leaders = (*replica.Manager)(nil)
+
+// followersPatience is how long a broker that stops waits for its followers, and followersLook how often it checks.
+const (
+	followersPatience = time.Second
+	followersLook     = 2 * time.Millisecond
+)
+
+// obey does what the response to a heartbeat asks for.
+func (b *Broker) obey(r *wire.BrokerHeartbeatResponse) {
+	b.reportIfDue(r.WantsLoad)
+	if leaders, ok := b.replicas.(Leaders); ok && b.Image() != nil {
+		leaders.HandOver(r.HandOvers)
+	}
+}
+
+// awaitFollowers waits until a controlled shutdown loses no record that was acknowledged with acks=1.
+func (b *Broker) awaitFollowers(ctx context.Context) {
+	if b.Image() == nil { // the logs are not loaded yet
+		return
+	}
+	leaders, ok := b.replicas.(Leaders)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, followersPatience)
+	defer cancel()
+	for reached := leaders.HandOverAll(); !reached(); {
+		select {
+		case <-ctx.Done():
+			b.log.Warn("some followers are behind while this broker stops; records that were acknowledged with acks=1 may be lost")
+			return
+		case <-time.After(followersLook):
+		}
+	}
+}

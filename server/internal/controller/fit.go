@@ -1,0 +1,159 @@
+package controller
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Much of how a partition is served comes from the file of its leader, and the files of brokers can differ. Brokers report the settings of
+// fitRules with their load. The balancer gives a broker a replica or a leader only if it would serve the partition as its leader does.
+
+// fitRule is a setting in which a broker must agree with the leader of a partition.
+type fitRule struct {
+	// key is a broker's setting, or a topic's for which the broker gives the default. A topic that sets it is the same on all brokers.
+	key string
+	// fits compares the leader's value with the broker's. It is called for values that differ; nil means that they must not.
+	fits func(leader, broker string) bool
+	// matters says for which topics; nil means all.
+	matters func(topicTraits) bool
+}
+
+// topicTraits are what the rules ask about a topic.
+type topicTraits struct {
+	name              string
+	own               map[string]string
+	tiered, compacted bool
+}
+
+// Two rules are about several keys at once. FitSettings computes their values.
+const (
+	objectStorage = "object storage"
+	listenerNames = "listener names"
+)
+
+var fitRules = []fitRule{
+	{key: objectStorage, fits: leaderHasNone, matters: func(t topicTraits) bool { return t.tiered }},
+
+	// What is deleted.
+	{key: "cleanup.policy"},
+	{key: "retention.ms", fits: atLeast, matters: notInternal},
+	{key: "retention.bytes", fits: atLeast, matters: notInternal},
+	{key: "delete.retention.ms", fits: atLeast, matters: compacted},
+	{key: "min.compaction.lag.ms", fits: atLeast, matters: compacted},
+	{key: "max.compaction.lag.ms", fits: atMost, matters: compacted},
+	{key: "log.cleaner.enable", fits: is("true"), matters: compacted},
+	{key: "log.cleaner.threads", fits: func(_, broker string) bool { return broker != "0" }, matters: compacted},
+	{key: "offsets.retention.minutes", fits: atLeast, matters: named("__consumer_offsets")},
+	{key: "transactional.id.expiration.ms", fits: atLeast, matters: named("__transaction_state")},
+
+	// What an acknowledgement promises.
+	{key: "durability", fits: is("disk")},
+	{key: "min.insync.replicas"},
+	{key: "flush.messages", fits: atMost},
+	{key: "flush.ms", fits: atMost},
+	{key: "producer.id.expiration.ms", fits: atLeast},
+	{key: "transaction.partition.verification.enable", fits: is("true")},
+
+	// What is accepted, and how it is stored.
+	{key: "max.message.bytes", fits: atLeast},
+	{key: "max.decompressed.message.bytes", fits: atLeast},
+	{key: "socket.request.max.bytes", fits: atLeast},
+	{key: "message.timestamp.type"},
+	{key: "message.timestamp.before.max.ms", fits: atLeast},
+	{key: "message.timestamp.after.max.ms", fits: atLeast},
+	{key: "compression.type"},
+	{key: "transaction.max.timeout.ms", fits: atLeast, matters: named("__transaction_state")},
+	{key: "group.coordinator.rebalance.protocols", fits: includes, matters: named("__consumer_offsets")},
+
+	// Which clients are served.
+	{key: listenerNames, fits: includes},
+	{key: "authorizer.class.name"},
+	{key: "authorizer.learning"},
+	{key: "allow.everyone.if.no.acl.found"},
+}
+
+func notInternal(t topicTraits) bool { return !kafka.IsInternalTopic(t.name) }
+func compacted(t topicTraits) bool   { return t.compacted }
+
+func named(topic string) func(topicTraits) bool {
+	return func(t topicTraits) bool { return t.name == topic }
+}
+
+// limit reads a limit. A negative one is none.
+func limit(value string) int64 {
+	if n, err := config.ParseInt64(value); err == nil && n >= 0 {
+		return n
+	}
+	return math.MaxInt64
+}
+
+func atLeast(leader, broker string) bool  { return limit(broker) >= limit(leader) }
+func atMost(leader, broker string) bool   { return limit(broker) <= limit(leader) }
+func leaderHasNone(leader, _ string) bool { return leader == "" }
+
+func is(safe string) func(leader, broker string) bool {
+	return func(_, broker string) bool { return broker == safe }
+}
+
+func includes(leader, broker string) bool {
+	has := config.ParseList(broker)
+	return !slices.ContainsFunc(config.ParseList(leader), func(item string) bool { return !slices.Contains(has, item) })
+}
+
+// FitSettings returns the settings for the load report of a broker that has these layers of settings and these listeners. store names its
+// object storage, and is "" if it has none.
+func FitSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, store string, listeners []string) []wire.ReportLoadRequestSettings {
+	settings := []wire.ReportLoadRequestSettings{
+		{Name: objectStorage, Value: store},
+		{Name: listenerNames, Value: strings.Join(slices.Sorted(slices.Values(listeners)), ",")},
+	}
+	for _, rule := range fitRules {
+		for _, keys := range []*config.Table{topicKeys, brokerKeys} {
+			if k, known := keys.Lookup(rule.key); known {
+				value, _ := keys.Effective(rule.key, layers...)
+				settings = append(settings, wire.ReportLoadRequestSettings{Name: rule.key, Value: canonical(k, value)})
+				break
+			}
+		}
+	}
+	return settings
+}
+
+// canonical returns one spelling for all values that mean the same.
+func canonical(k *config.Key, value string) string {
+	switch value = strings.TrimSpace(value); k.Type {
+	case config.Bool:
+		return strings.ToLower(value)
+	case config.List:
+		return strings.Join(slices.Sorted(slices.Values(config.ParseList(value))), ",")
+	}
+	return value
+}
+
+// setup is the reported settings of a broker. It lacks those that the broker's release does not report, and these fit.
+type setup map[string]string
+
+// misfit returns why a broker would not serve a topic as a leader does, as the end of a sentence; "" if it would.
+func (broker setup) misfit(leader setup, leaderID int32, t topicTraits) string {
+	if store, known := broker[objectStorage]; known && store == "" && t.tiered {
+		return "the topic is tiered, and the broker lacks remote.log.storage.system.enable=true"
+	}
+	for _, rule := range fitRules {
+		want, wanted := leader[rule.key]
+		has, known := broker[rule.key]
+		if !wanted || !known || has == want {
+			continue
+		}
+		if _, own := t.own[rule.key]; own || rule.matters != nil && !rule.matters(t) || rule.fits != nil && rule.fits(want, has) {
+			continue
+		}
+		return fmt.Sprintf("its settings give %s %q, those of broker %d give %q", rule.key, has, leaderID, want)
+	}
+	return ""
+}

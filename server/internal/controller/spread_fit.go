@@ -1,0 +1,145 @@
+package controller
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// fitting applies the rules of fit.go to the brokers of one image. Brokers with the same settings share a class, and most clusters have one.
+type fitting struct {
+	image   *metadata.Image
+	classes []setup // the first is that of the brokers that have reported nothing
+	classOf map[int32]int
+	found   map[fitQuestion]string
+}
+
+type fitQuestion struct {
+	topic  kafka.TopicID
+	leader int32
+	class  int
+}
+
+// newFitting returns nil if every broker fits every partition.
+func newFitting(image *metadata.Image, reports []*report) *fitting {
+	f := &fitting{image: image, classes: []setup{nil}, classOf: make(map[int32]int), found: make(map[fitQuestion]string)}
+	for _, r := range reports {
+		if r == nil || len(r.Settings) == 0 {
+			continue
+		}
+		reported := make(setup, len(r.Settings))
+		for _, s := range r.Settings {
+			reported[s.Name] = s.Value
+		}
+		class := slices.IndexFunc(f.classes, func(known setup) bool { return maps.Equal(known, reported) })
+		if class < 0 {
+			class, f.classes = len(f.classes), append(f.classes, reported)
+		}
+		f.classOf[r.BrokerID] = class
+	}
+	if len(f.classes) == 1 || len(f.classes) == 2 && (f.classes[1][objectStorage] != "" || !anyTiered(image)) {
+		return nil
+	}
+	return f
+}
+
+func isTiered(own map[string]string) bool {
+	tiered, _ := config.ParseBool(own["remote.storage.enable"])
+	return tiered
+}
+
+func anyTiered(image *metadata.Image) bool {
+	for name := range image.ConfigResources(kafka.ResourceTopic) {
+		if isTiered(image.Config(kafka.ResourceTopic, name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// misfit returns why a broker would not serve a topic as a leader does; "" if it would.
+func (f *fitting) misfit(topic kafka.TopicID, leader, broker int32) string {
+	if f == nil {
+		return ""
+	}
+	q := fitQuestion{topic, leader, f.classOf[broker]}
+	why, known := f.found[q]
+	if !known {
+		name, of := f.image.TopicByID(topic).Name, f.classes[f.classOf[leader]]
+		t := topicTraits{name: name, own: f.image.Config(kafka.ResourceTopic, name)}
+		policy, set := t.own["cleanup.policy"]
+		if !set {
+			policy = of["cleanup.policy"]
+		}
+		t.tiered, t.compacted = isTiered(t.own), slices.Contains(config.ParseList(policy), "compact")
+		if why = f.classes[q.class].misfit(of, leader, t); why != "" {
+			why = fmt.Sprintf("broker %d cannot serve topic %s: %s", broker, name, why)
+		}
+		f.found[q] = why
+	}
+	return why
+}
+
+// apply gives the decider the rules, and holds each new broker that would serve some topic unlike all the older brokers. Its file is
+// probably wrong, so it gets no other topic either.
+func (f *fitting) apply(c *balance.Cluster) {
+	if f == nil {
+		return
+	}
+	c.Misfit = func(p *balance.Partition, broker int32) string { return f.misfit(p.At.TopicID, p.Leader, broker) }
+	var older []int32 // one of each class
+	for _, b := range c.Brokers {
+		sameClass := func(id int32) bool { return f.classOf[id] == f.classOf[b.ID] }
+		if b.State != balance.Fill && f.classOf[b.ID] != 0 && !slices.ContainsFunc(older, sameClass) {
+			older = append(older, b.ID)
+		}
+	}
+	fitting := make(map[int]bool) // classes
+	for i := range c.Brokers {
+		if b := &c.Brokers[i]; b.State == balance.Fill && !fitting[f.classOf[b.ID]] {
+			if why := f.unlikeAll(older, b.ID); why != "" {
+				b.Unfit = "held, because " + why
+			}
+			fitting[f.classOf[b.ID]] = b.Unfit == ""
+		}
+	}
+}
+
+// unlikeAll returns why a broker would serve some topic as none of some others does; "" if there is no such topic. Others that cannot serve
+// the topic themselves do not count.
+func (f *fitting) unlikeAll(others []int32, broker int32) string {
+	for t := range f.image.Topics() {
+		why := f.misfit(t.ID, kafka.NoNode, broker)
+		for _, other := range others {
+			if f.misfit(t.ID, kafka.NoNode, other) != "" {
+				continue
+			}
+			if why = f.misfit(t.ID, other, broker); why == "" {
+				break
+			}
+		}
+		if why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// fitting returns the fitting of the brokers that have reported.
+func (v *view) fitting() *fitting {
+	var reports []*report
+	for b := range v.image.Brokers() {
+		reports = append(reports, v.spread.reports.of(b))
+	}
+	return newFitting(v.image, reports)
+}
+
+// held reports whether the last round of the balancer has held a new broker for its settings.
+func (v *view) held(id int32) bool {
+	return v.spread != nil && v.spread.last != nil && slices.Contains(v.spread.last.held, id)
+}

@@ -1,0 +1,179 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// With acks=1 a leader acknowledges records that no other replica has yet. A new leader would lack them, so a planned change of the leader
+// has three steps:
+//
+//  1. acks=1 begins to wait for the high watermark, as acks=all does. The leader notes where its log ends.
+//  2. The followers in the ISR reach that offset.
+//  3. The leader tells the controller so (AlterPartition with handed_over), and the controller elects the successor.
+//
+// A handover begins when the controller asks for it in the response to a heartbeat, or when a reassignment waits only for the removal of
+// the leader. It belongs to one partition epoch: the controller refuses step 3 in any other.
+
+// handover is the state of these steps. The partition's mu guards the fields that change, except for holds.
+type handover struct {
+	partitionEpoch int32
+	successor      int32 // NoNode: any replica that stays
+	// end is where the log ended in step 1, and flushed how much of it was on the disk.
+	end, flushed int64
+	// holds is true while acks=1 waits for the high watermark.
+	holds atomic.Bool
+	// offered is true once step 3 has begun, and asking while its request is under way. The controller may accept a request whose response
+	// was lost, so only a response or a new partition epoch ends an offered handover.
+	offered, asking bool
+	// until is when the leader stops waiting in step 2, repeats step 3, or may begin again after it has given up.
+	until time.Duration
+}
+
+const (
+	// handoverPatience is how long step 2 may take, and how long acks=1 is left alone after it took longer.
+	handoverPatience = 5 * time.Second
+	// handoverRetry is the pause before step 3 is repeated.
+	handoverRetry = 500 * time.Millisecond
+)
+
+// acksEarly reports whether acks=1 may be answered before the high watermark has passed the records. A partition with one replica never does
+// that, also while it moves: its records must be readable when they are acknowledged, and outlast a crash of the leader. The caller holds
+// waitMu, so every waiting entry was appended before the end that a later handover notes.
+func (p *Partition) acksEarly() bool {
+	h := p.handover.Load() // before the role, which is then at least as new
+	r := p.role.Load()
+	m := p.dir.manager
+	single := r.alone() || r.factor() == 1 && !m.broken(AcksEarlyWhileMoving)
+	return r.leading && !single && !m.leaving.Load() && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.holds.Load())
+}
+
+// onlyLeaderLeft reports whether a reassignment removes the leader, and every replica that stays is in sync.
+func (r *role) onlyLeaderLeft() bool {
+	if r.moving == nil || !slices.Contains(r.moving.Removing, r.leader) {
+		return false
+	}
+	return !slices.ContainsFunc(r.replicas, func(id int32) bool {
+		return !slices.Contains(r.moving.Removing, id) && !slices.Contains(r.isr, id)
+	})
+}
+
+// currentHandover returns the handover of a role's partition epoch, or nil. One that was given up counts until its pause is over.
+func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
+	h := p.handover.Load()
+	if h != nil && (h.partitionEpoch < r.partitionEpoch || !h.holds.Load() && now >= h.until) {
+		p.handover.Store(nil)
+		return nil
+	}
+	return h
+}
+
+// beginHandover is step 1. The caller holds mu.
+func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Duration) *handover {
+	h := &handover{partitionEpoch: partitionEpoch, successor: successor, until: now + handoverPatience}
+	h.holds.Store(true)
+	p.handover.Store(h)
+	h.end, h.flushed = p.log.EndOffset(), p.log.Flushed()
+	return h
+}
+
+// followersReached reports whether step 2 is done. A replica that takes the leader's place must also have on its disk what the leader has
+// on its own, which is not implied in class cache. The caller holds mu.
+func (p *Partition) followersReached(h *handover, r *role) bool {
+	if r.onlyLeaderLeft() && !p.lead.FlushedBy(r.moving.Adding, min(h.flushed, p.log.EndOffset())) {
+		return false
+	}
+	return p.isrHas(h.end)
+}
+
+// isrHas reports whether the ISR has the records before an offset. The high watermark does not say so while the ISR is too small. A linked
+// leader may have cut its log since it noted the offset. The caller holds mu.
+func (p *Partition) isrHas(offset int64) bool {
+	return p.high.Load() >= offset || p.lead.Reached(min(offset, p.log.EndOffset()))
+}
+
+// handOver takes the next step of a handover, and begins one if a reassignment waits for it. It returns true while the request of step 3 is
+// under way, which no other change of the ISR may accompany. The caller holds mu, and the partition has a Lead.
+func (p *Partition) handOver(now time.Duration) (asking bool) {
+	m, r := p.dir.manager, p.role.Load()
+	h := p.currentHandover(r, now)
+	if h == nil && r.onlyLeaderLeft() {
+		h = p.beginHandover(r.partitionEpoch, kafka.NoNode, now)
+	}
+	switch {
+	case h == nil || !h.holds.Load():
+		return false
+	case h.asking, h.offered && now < h.until:
+	case !p.lead.Proposing() && (h.offered || p.followersReached(h, r)):
+		h.offered, h.asking = true, true
+		m.alter.add(isrChange{partition: p, role: r, isr: r.members(), handover: h})
+	case !h.offered && now >= h.until:
+		p.giveUpHandover(h, now)
+	}
+	return h.asking
+}
+
+// giveUpHandover lets acks=1 be answered early again. The caller holds mu.
+func (p *Partition) giveUpHandover(h *handover, now time.Duration) {
+	h.holds.Store(false)
+	h.until = now + handoverPatience
+	p.dir.manager.spawn(func() {
+		wake := newWakes()
+		p.collect(wake)
+		wake.run()
+	})
+}
+
+// handedOver takes the controller's answer to step 3. The election of the successor arrives as an error, NEW_LEADER_ELECTED. No error means
+// that the leader stays: a controller of an earlier release does not know the request.
+func (p *Partition) handedOver(h *handover, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.dir.manager.now()
+	h.asking, h.until = false, now+handoverRetry
+	if err == nil {
+		p.giveUpHandover(h, now)
+	}
+}
+
+// HandOver begins the handovers that the controller asks for. It does not wait. The controller repeats its request until the leader changes.
+func (m *Manager) HandOver(asked []wire.BrokerHeartbeatResponseHandOvers) {
+	for _, a := range asked {
+		p, err := m.find("", a.TopicID, a.PartitionIndex)
+		if err != nil {
+			continue
+		}
+		p.mu.Lock()
+		r, now := p.role.Load(), m.now()
+		if p.lead != nil && r.epoch == a.LeaderEpoch && slices.Contains(r.isr, a.Successor) && p.currentHandover(r, now) == nil {
+			p.beginHandover(r.partitionEpoch, a.Successor, now)
+			p.propose(now)
+		}
+		p.mu.Unlock()
+	}
+}
+
+// HandOverAll takes step 1 for all partitions of a broker that is about to stop, whose controlled shutdown is step 3. The function that it
+// returns reports whether step 2 is done.
+func (m *Manager) HandOverAll() (reached func() bool) {
+	m.leaving.Store(true)
+	ends := make(map[*Partition]int64)
+	for p := range m.topics.replicas() {
+		if r := p.currentRole(); r.leading && !r.alone() && p.log != nil {
+			ends[p] = p.log.EndOffset()
+		}
+	}
+	return func() bool {
+		maps.DeleteFunc(ends, func(p *Partition, end int64) bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return p.lead == nil || p.isrHas(end)
+		})
+		return len(ends) == 0
+	}
+}
