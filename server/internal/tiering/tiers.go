@@ -1,8 +1,10 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +45,7 @@ type Tiers struct {
 	ctx      context.Context // ends with Close
 	stop     context.CancelFunc
 	work     sync.WaitGroup
+	crank    func(time.Duration, func()) // see Simulate
 
 	// mu guards memory only. Callers may hold their own locks.
 	mu     sync.Mutex
@@ -63,6 +66,17 @@ func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 		loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
+}
+
+// Simulate has after take the place of timers and goroutines. It runs f after a delay, never before it has returned. Call Simulate first.
+func (s *Tiers) Simulate(after func(delay time.Duration, f func())) { s.crank = after }
+
+func (s *Tiers) after(delay time.Duration, f func()) {
+	if s.crank != nil {
+		s.crank(delay, f)
+		return
+	}
+	time.AfterFunc(delay, f)
 }
 
 // lane runs jobs, a bounded number at a time.
@@ -103,6 +117,10 @@ func (s *Tiers) do(l *lane, job func()) {
 	if s.closed {
 		return
 	}
+	if s.crank != nil {
+		s.crank(0, job)
+		return
+	}
 	l.waiting = append(l.waiting, job)
 	if l.running < l.most {
 		l.running++
@@ -128,7 +146,7 @@ func (s *Tiers) run(l *lane) {
 
 // later has a lane run a job after a pause.
 func (s *Tiers) later(pause time.Duration, l *lane, job func()) {
-	time.AfterFunc(pause, func() { s.do(l, job) })
+	s.after(pause, func() { s.do(l, job) })
 }
 
 // arm sets the timer of the next round over all partitions, while this node leads any.
@@ -139,7 +157,7 @@ func (s *Tiers) arm() {
 		return
 	}
 	s.armed = true
-	time.AfterFunc(s.settings.Interval, func() {
+	s.after(s.settings.Interval, func() {
 		s.mu.Lock()
 		s.armed = false
 		led := make([]*Partition, 0, len(s.led))
@@ -147,6 +165,9 @@ func (s *Tiers) arm() {
 			led = append(led, t)
 		}
 		s.mu.Unlock()
+		slices.SortFunc(led, func(a, b *Partition) int {
+			return cmp.Or(cmp.Compare(a.name.Topic, b.name.Topic), cmp.Compare(a.name.Partition, b.name.Partition))
+		})
 		for _, t := range led {
 			t.Round()
 		}

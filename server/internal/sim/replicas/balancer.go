@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/controller"
@@ -16,6 +15,9 @@ const balancedReplicas = 3
 
 // factor is how many replicas a partition has while none moves.
 func (w *world) factor() int {
+	if w.mix != nil {
+		return w.mix.factor
+	}
 	if w.Balances {
 		return balancedReplicas
 	}
@@ -44,15 +46,7 @@ func (w *world) drainAnother() {
 }
 
 func (w *world) setState(id int32, state string) (accepted bool) {
-	response, err := w.head.ask(&wire.IncrementalAlterConfigsRequest{Resources: []wire.IncrementalAlterConfigsRequestResources{{
-		ResourceType: int8(kafka.ResourceBroker), ResourceName: strconv.Itoa(int(id)),
-		Configs: []wire.IncrementalAlterConfigsRequestConfigs{{Name: controller.BalanceBrokerKey, Value: config.Value(state)}},
-	}}})
-	if err != nil || response.(*wire.IncrementalAlterConfigsResponse).Responses[0].ErrorCode != kafka.None {
-		return false
-	}
-	w.note("a client sets %s=%s for broker %d", controller.BalanceBrokerKey, state, id)
-	return true
+	return w.set(kafka.ResourceBroker, strconv.Itoa(int(id)), controller.BalanceBrokerKey, state)
 }
 
 // report sends the sizes of the broker's logs. The report may be lost, or come late.
@@ -66,6 +60,9 @@ func (n *node) report() {
 		}
 	}
 	request := &wire.ReportLoadRequest{BrokerID: n.id, BrokerEpoch: n.epoch, Directories: []wire.ReportLoadRequestDirectories{dir}}
+	if w.mix != nil && w.Bug != ReportsNoSettings {
+		request.Settings = controller.FitSettings(topicKeys, brokerKeys, n.layers(), n.file.location(), nil)
+	}
 	if !w.lost(n.id, 0) {
 		w.after(w.sideBetween(100*time.Microsecond, 300*time.Millisecond), func() { w.head.ask(request) })
 	}
@@ -83,9 +80,12 @@ func (w *world) checkFactor() {
 // spreadOut reports what the balancer still has to do.
 func (w *world) spreadOut() error {
 	for p := range int32(partitions) {
-		if part := w.head.partition(p); len(part.Adding)+len(part.Removing) > 0 || part.HasReplica(w.draining) {
+		if part := w.head.partition(p); len(part.Adding)+len(part.Removing) > 0 || part.HasReplica(w.draining) && !w.operator.overruled {
 			return fmt.Errorf("partition %d is on %v, adding %v, and broker %d drains", p, part.Replicas, part.Adding, w.draining)
 		}
+	}
+	if w.mix != nil { // the operator may have turned the balancer off, or placed the partitions
+		return nil
 	}
 	for _, n := range w.nodes {
 		if w.head.image.Config(kafka.ResourceBroker, strconv.Itoa(int(n.id)))[controller.BalanceBrokerKey] == "fill" {

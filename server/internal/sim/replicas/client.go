@@ -24,6 +24,7 @@ type ledger struct {
 	read    [partitions]int64 // how far the consumer is
 	epoch   [partitions]int32 // of the last leader that it knew
 	flipped int32             // the node that has a damaged log, until all are whole again
+	promises
 
 	mu      sync.Mutex // answers come beside the simulator's goroutine, while that waits for them
 	answers []answer
@@ -37,6 +38,7 @@ type answer struct {
 	offset    int64
 	err       error
 	acks      int16
+	epoch     int32 // in which the record was appended
 }
 
 // leader returns the leader of a partition and its epoch, according to a random broker.
@@ -68,24 +70,52 @@ func (w *world) produce(p int32) {
 		return
 	}
 	w.ledger.sent++
-	number, life, acks := w.ledger.sent, n.life, int16(-1)
-	if w.one(5) {
+	number, acks := w.ledger.sent, int16(-1)
+	if w.mix == nil && w.one(5) || w.mix != nil && w.dice.IntN(4) < w.mix.acksOne {
 		acks = 1
 	}
-	o, timestamp := record.NewBuilderOptions(), 1_700_000_000_000+int64(number)
-	if len(w.worlds) > 1 { // both clusters count their producer ids from 1; some of the source's transactions never end
-		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = int64(number), 0, 0, w.link == nil && w.one(20)
-		timestamp = time.Now().UnixMilli() // or a restart would forget the producer for its age
+	o, r := record.NewBuilderOptions(), record.Record{Timestamp: 1_700_000_000_000 + int64(number), Value: []byte(value(number))}
+	transactional := w.mix != nil && w.mix.transactional && w.one(3)
+	if linked := len(w.worlds) > 1; linked || transactional {
+		// Linked clusters both count their producer ids from 1, and some of the source's transactions never end.
+		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = int64(number), 0, 0, !linked || w.link == nil && w.one(20)
+		r.Timestamp = time.Now().UnixMilli() // or a restart would forget the producer for its age
+	}
+	if transactional {
+		acks = -1
+	}
+	a := &answer{number: number, partition: p, node: n, life: n.life, acks: acks}
+	if part := n.image.Topic(topic).Partition(p); w.mix != nil && part != nil {
+		r.Key, a.epoch = keyOf(number), part.LeaderEpoch
 	}
 	b := record.NewBuilder(o)
-	b.Append(record.Record{Timestamp: timestamp, Value: []byte(value(number))})
-	request := &replica.AppendRequest{Acks: acks, Timeout: math.MaxInt64, Version: 12, Entries: []replica.AppendEntry{{Topic: topic, Partition: p, Records: b.Build(nil)}}}
+	b.Append(r)
+	entry := replica.AppendEntry{Topic: topic, Partition: p, Records: b.Build(nil)}
+	acknowledged := n.send(&replica.AppendRequest{Acks: acks, Version: 12, Entries: []replica.AppendEntry{entry}}, a)
+	if transactional {
+		w.endTransaction(p, number, acknowledged)
+	}
+}
+
+// send appends to a broker, and returns a function that reports whether the broker has acknowledged that. An answer that is not nil is
+// completed and given to the ledger.
+func (n *node) send(request *replica.AppendRequest, a *answer) (acknowledged func() bool) {
+	l, stored := &n.w.ledger, false
+	request.Timeout = math.MaxInt64
 	request.Done = func(r *replica.AppendRequest) {
-		w.ledger.mu.Lock()
-		defer w.ledger.mu.Unlock()
-		w.ledger.answers = append(w.ledger.answers, answer{number, p, n, life, r.Entries[0].BaseOffset, r.Entries[0].Err, acks})
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if stored = r.Entries[0].Err == nil; a != nil {
+			a.offset, a.err = r.Entries[0].BaseOffset, r.Entries[0].Err
+			l.answers = append(l.answers, *a)
+		}
 	}
 	n.m.Append(request)
+	return func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return stored
+	}
 }
 
 // answered records the acknowledgements that producers got during an event.
@@ -97,7 +127,11 @@ func (w *world) answered() {
 	l.mu.Unlock()
 	slices.SortFunc(answers, func(a, b answer) int { return a.number - b.number })
 	for _, a := range answers {
-		if a.err == nil && a.acks == -1 && a.node.life == a.life {
+		switch {
+		case a.err != nil || a.node.life != a.life:
+		case w.mix != nil:
+			w.acknowledged(a)
+		case a.acks == -1:
 			w.transcript.Routine(w.now, "broker %d acknowledges record %d at offset %d of partition %d", a.node.id, a.number, a.offset, a.partition)
 			w.report.Acked++
 			w.know(a.partition, a.offset, value(a.number), "was acknowledged")
@@ -126,6 +160,9 @@ func (w *world) consume(p int32) {
 		return
 	}
 	w.ledger.epoch[p] = epoch
+	if w.mix != nil { // reads from object storage take real time, so only the last check makes them
+		w.ledger.read[p] = max(w.ledger.read[p], n.localStart(p))
+	}
 	x, err := n.read(p, w.ledger.read[p], consumer, epoch)
 	if err != nil {
 		if kafka.CodeOf(err) == kafka.OffsetOutOfRange {
@@ -150,13 +187,22 @@ func (n *node) read(p int32, offset int64, who, epoch int32) ([]byte, error) {
 
 // fetchOne returns the response of a broker to a fetch from one partition.
 func (n *node) fetchOne(p int32, offset int64, who, epoch int32) *replica.FetchedPartition {
-	f := &replica.FetchRequest{Version: 12, ReplicaID: who, MinBytes: 0, MaxBytes: 1 << 20, SessionEpoch: -1, Done: func(*replica.FetchRequest) {},
-		Partitions: []replica.FetchPartition{{Topic: topic, Partition: p, FetchOffset: offset, CurrentLeaderEpoch: epoch, LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: 1 << 20, HighWatermark: math.MaxInt64, FlushedOffset: -1}}}
+	f := fetchRequest(p, offset, who, epoch)
 	n.m.Fetch(f)
 	if f.Err != nil {
 		return &replica.FetchedPartition{Err: f.Err}
 	}
 	return &f.Responses[0]
+}
+
+func fetchRequest(p int32, offset int64, who, epoch int32) *replica.FetchRequest {
+	return &replica.FetchRequest{
+		Version: 12, ReplicaID: who, MaxBytes: 1 << 20, SessionEpoch: -1, Done: func(*replica.FetchRequest) {},
+		Partitions: []replica.FetchPartition{{
+			Topic: topic, Partition: p, FetchOffset: offset, CurrentLeaderEpoch: epoch, LastFetchedEpoch: -1, LogStartOffset: -1,
+			MaxBytes: 1 << 20, HighWatermark: math.MaxInt64, FlushedOffset: -1,
+		}},
+	}
 }
 
 // each yields the records of batches, and returns the offset behind them.
@@ -187,7 +233,7 @@ func (w *world) each(b []byte, do func(offset int64, value string), next int64) 
 // converged reports what is not as it must be some time after everything was healed.
 func (w *world) converged() error {
 	for _, n := range w.nodes {
-		if n.m == nil || n.image == nil {
+		if n.m == nil || n.image == nil || n.stopping {
 			return fmt.Errorf("node %d is not up", n.id)
 		}
 	}
@@ -245,7 +291,11 @@ func (w *world) check() {
 
 // whole reads all that a replica shows to a reader.
 func (n *node) whole(p, who int32) (all []byte, err error) {
-	for next := int64(0); ; {
+	next := int64(0)
+	if n.w.mix != nil {
+		next = n.localStart(p)
+	}
+	for {
 		b, err := n.read(p, next, who, -1)
 		if err != nil || len(b) == 0 {
 			return all, err

@@ -8,10 +8,8 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
 // head is the controller with its log. It implements controller.Proposer.
@@ -33,13 +31,20 @@ type proposal struct {
 const (
 	clusterID = "cluster"
 	topic     = "t"
+
+	topicResource = kafka.ResourceTopic
 )
 
 func newHead(w *world) *head {
 	h := &head{w: w, image: metadata.Empty(), proposed: make(chan struct{}, 1)}
-	keys := config.NewTable(append(controller.TopicKeys(), append(replica.TopicKeys(), commitlog.TopicKeys()...)...)...)
-	h.c = controller.New(controller.Options{NodeID: 100, ClusterID: clusterID, Quorum: h, TopicConfigs: keys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Now: h.clock,
-		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances})
+	o := controller.Options{
+		NodeID: 100, ClusterID: clusterID, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Now: h.clock,
+		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
+	}
+	if w.mix != nil {
+		o.BrokerConfigs, o.Static = brokerKeys, controllerFile
+	}
+	h.c = controller.New(o)
 	var features [][]byte
 	for _, name := range []string{"metadata.version", "eligible.leader.replicas.version"} {
 		features = append(features, wire.AppendMetadataRecord(nil, &wire.FeatureLevelRecord{Name: name, FeatureLevel: metadata.ServedFeatures()[name].Max}, 0))
@@ -80,6 +85,8 @@ func (h *head) commit() {
 		p := h.waiting[0]
 		h.waiting = h.waiting[1:]
 		d := metadata.NewDelta(h.image)
+		var changes []*wire.PartitionChangeRecord
+		failure := false
 		for _, value := range p.records {
 			m, _, err := wire.DecodeMetadataRecord(value)
 			if err == nil {
@@ -90,6 +97,17 @@ func (h *head) commit() {
 				return
 			}
 			h.noteRecord(m)
+			switch r := m.(type) {
+			case *wire.PartitionChangeRecord:
+				changes = append(changes, r)
+			case *wire.FenceBrokerRecord, *wire.RegisterBrokerRecord:
+				failure = true
+			}
+		}
+		for _, r := range changes {
+			if h.w.mix != nil {
+				h.w.elected(h.partition(r.PartitionID), r, failure)
+			}
 		}
 		h.image = d.Apply(p.last, 1, h.clock().UnixMilli())
 		h.c.Publish(h.image, d)
@@ -164,6 +182,9 @@ func (h *head) createTopic() {
 	r := &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: topic, NumPartitions: partitions, ReplicationFactor: int16(h.w.factor())}}}
 	two := "2"
 	r.Topics[0].Configs = []wire.CreateTopicsRequestConfigs{{Name: "min.insync.replicas", Value: &two}}
+	if h.w.mix != nil {
+		r.Topics[0].Configs = h.w.mix.topicConfigs()
+	}
 	response, err := h.ask(r)
 	if err != nil || response.(*wire.CreateTopicsResponse).Topics[0].ErrorCode != kafka.None {
 		h.w.fail("the topic is not created: %+v, %v", response, err)

@@ -8,6 +8,9 @@
 //	absent.go      no broker reports an acknowledged offset as missing
 //	admin.go       a topic stays until a client deletes it, also when requests arrive late
 //	balancer.go    brokers drain and are filled, by the real balancer, during all of this
+//	mix.go         the seed draws the kind of the topic, the acks, and the files of brokers
+//	operator.go    an operator adds, drains, restarts, reassigns and changes settings, also with mistakes
+//	promises.go    what clients may rely on in each of these combinations
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both
 //
 // At the end everything heals. Within a bounded time every partition has a full ISR. When nothing is written any more the replicas have the

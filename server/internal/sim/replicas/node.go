@@ -8,9 +8,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -35,6 +35,13 @@ type node struct {
 	assigning   bool
 	fetching    map[int32]bool
 
+	// file is the one that the broker was started with, nextFile the one for its next start.
+	file, nextFile file
+	tier           *tier.Tier
+	// stopping is true from the start of a controlled shutdown, and leaving once the heartbeats ask for it. abrupt says that the followers may
+	// lack records then.
+	stopping, leaving, abrupt bool
+
 	// after is the disk as a power cut in the middle of an event left it.
 	after *vfs.Mem
 }
@@ -57,13 +64,17 @@ func (n *node) start() {
 	n.life++
 	n.epoch, n.image, n.told, n.offline, n.assigns, n.assigning, n.fetching = -1, nil, false, nil, nil, false, map[int32]bool{}
 	n.lease = metadata.Lease{}
+	n.file, n.stopping, n.leaving, n.abrupt = n.nextFile, false, false, false
 	n.incarnation = kafka.UUID{0: byte(n.id), 1: byte(n.life), 2: byte(n.life >> 8), 15: 9}
-	o := replica.Options{NodeID: n.id, Peers: unused{}, FS: n.disk, Dirs: []replica.Dir{n.dir()}, Cluster: n, TopicConfig: settings, Broker: replica.DefaultBrokerConfig()}
+	o := replica.Options{NodeID: n.id, Peers: unused{}, FS: n.disk, Dirs: []replica.Dir{n.dir()}, Cluster: n, TopicConfig: n.settings, Broker: replica.DefaultBrokerConfig()}
 	o.Broker.ReserveBytes, o.Broker.ScrubBytesPerSecond, o.Broker.RecoveryThreads = 0, 0, 1
 	o.Broker.OffsetCheckpointInterval, o.Broker.HighWatermarkCheckpointInterval = 700*time.Millisecond, 300*time.Millisecond
 	if w.link != nil {
 		o.Sources = w.link
 		n.later(time.Millisecond, n.copy)
+	}
+	if w.mix != nil {
+		n.equip(&o)
 	}
 	n.m = replica.New(o)
 	n.m.Turn(&replica.Crank{Now: func() time.Duration { return w.now }, Broken: w.Broken, After: func(d time.Duration, f func()) {
@@ -100,6 +111,10 @@ func (n *node) end() {
 		n.m.Rest()
 		n.m, n.life = nil, n.life+1
 	}
+	if n.tier != nil {
+		n.tier.Close()
+		n.tier = nil
+	}
 }
 
 // losePower cuts the power behind one of the next syncs; at once for 0.
@@ -134,7 +149,11 @@ func (n *node) later(d time.Duration, do func()) {
 func (n *node) beat() {
 	w := n.w
 	next := 200 * time.Millisecond
-	defer func() { n.later(next, n.beat) }()
+	defer func() {
+		if n.m != nil {
+			n.later(next, n.beat)
+		}
+	}()
 	if w.lost(n.id, 0) {
 		return
 	}
@@ -156,6 +175,7 @@ func (n *node) beat() {
 		return
 	}
 	r := &wire.BrokerHeartbeatRequest{BrokerID: n.id, BrokerEpoch: n.epoch, CurrentMetadataOffset: -1, OfflineLogDirs: n.offline}
+	r.HandsOver, r.WantShutDown = n.handsOver(), n.leaving
 	if n.image != nil {
 		r.CurrentMetadataOffset = n.image.Offset()
 	}
@@ -167,8 +187,15 @@ func (n *node) beat() {
 	if answer.ErrorCode == kafka.StaleBrokerEpoch {
 		n.epoch = -1
 	}
+	if answer.ShouldShutDown {
+		n.kill()
+		return
+	}
 	if answer.WantsLoad && n.image != nil {
 		n.report()
+	}
+	if n.image != nil && !w.cut[[2]int32{0, n.id}] {
+		n.m.HandOver(answer.HandOvers)
 	}
 	if w.Bug == LeasesWithoutMetadata {
 		offset = -1
@@ -220,6 +247,9 @@ func (n *node) publish() {
 	n.m.Apply(newest, metadata.Between(before, newest))
 	n.m.Rest()
 	n.lease.Applied(newest.Offset())
+	if n.w.mix != nil {
+		n.learned()
+	}
 	n.follow()
 }
 
@@ -358,6 +388,7 @@ func (n *node) AlterPartition(_ context.Context, r *wire.AlterPartitionRequest) 
 	if n.w.lost(n.id, 0) {
 		return nil, kafka.NetworkException
 	}
+	r.HandsOver = n.handsOver()
 	if n.w.link != nil {
 		n.w.link.asked(n, r)
 	}
@@ -388,21 +419,7 @@ func (unused) Fetch(context.Context, int32, int, int, *wire.FetchRequest) (*wire
 	return nil, nil, kafka.NetworkException
 }
 
-// settings returns those of a topic, as server does.
-func settings(image *metadata.Image, name string) (commitlog.Config, replica.TopicConfig) {
-	get := func(key string) string {
-		if value, set := image.Config(kafka.ResourceTopic, name)[key]; set || key != "cleanup.policy" {
-			return value
-		}
-		return "delete"
-	}
-	log, err := commitlog.ParseConfig(get)
-	if err != nil {
-		panic(err)
-	}
-	own, err := replica.ParseTopicConfig(get)
-	if err != nil {
-		panic(err)
-	}
-	return log, own
+// handsOver reports whether the broker takes part in planned changes of leaders.
+func (n *node) handsOver() bool {
+	return n.w.Bug != HandsNothingOver && (n.w.mix == nil || n.w.mix.old != n.id)
 }

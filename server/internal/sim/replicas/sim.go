@@ -38,15 +38,26 @@ const (
 	LeasesWithoutMetadata
 	// ForwardsWithoutTicket forwards a client's request unchanged.
 	ForwardsWithoutTicket
+	// HandsNothingOver has the controller replace leaders without asking them.
+	HandsNothingOver
+	// ReportsNoSettings leaves the settings out of load reports.
+	ReportsNoSettings
+	// ElectsArriving lets unclean elections take replicas that are being added. It needs the build tag "planted".
+	ElectsArriving
 )
 
 // Report says what a run did. Refused counts the questions about missing records that a leader would not answer, Late the forwarded
 // requests that arrived after their client had given up, Moves the reassignments that began. Copied counts the batches
 // of a copy, Raises the leader epochs that it asked for, and Reopened the partitions that a later leader opened again.
+// Mix names the combination of a drawn run, Actions counts what its operator did, Compacted the records that compaction has removed, and
+// Tiered those that local logs no longer have.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
 	Copied, Raises, Reopened                                                      int
+	Mix                                                                           string
+	Actions                                                                       [actionKinds]int
+	Compacted, Tiered                                                             int
 	Hash                                                                          uint64
 }
 
@@ -85,6 +96,9 @@ type world struct {
 	admin  admin
 	// draining is the broker that drains, 0 for none.
 	draining int32
+	// mix is nil unless the run is drawn (mix.go).
+	mix      *mix
+	operator operator
 
 	report Report
 }
@@ -92,20 +106,30 @@ type world struct {
 func newWorld(t *timeline, seed uint64, o Options) *world {
 	w := &world{Options: o, timeline: t, dice: rand.New(rand.NewPCG(seed, 11)), side: rand.New(rand.NewPCG(seed, 12)), cut: map[[2]int32]bool{}}
 	t.worlds = append(t.worlds, w)
+	w.ledger.aborted = map[int]bool{}
+	for p := range partitions {
+		w.ledger.terms[p] = []*term{{began: -1}}
+	}
 	return w
 }
 
 // boot starts the controller and the brokers.
 func (w *world) boot() {
 	w.head = newHead(w)
-	for id := range int32(w.Brokers) {
-		n := &node{w: w, id: id + 1, disk: vfs.NewMem()}
-		if err := errors.Join(n.disk.MkdirAll(logDir, 0o755), n.disk.SyncDir("/")); err != nil {
-			panic(err)
-		}
-		w.nodes = append(w.nodes, n)
-		n.start()
+	for range w.Brokers {
+		w.addNode(file{})
 	}
+}
+
+// addNode starts a broker with the next id, on an empty disk.
+func (w *world) addNode(f file) *node {
+	n := &node{w: w, id: int32(len(w.nodes) + 1), disk: vfs.NewMem(), nextFile: f}
+	if err := errors.Join(n.disk.MkdirAll(logDir, 0o755), n.disk.SyncDir("/")); err != nil {
+		panic(err)
+	}
+	w.nodes = append(w.nodes, n)
+	n.start()
+	return n
 }
 
 // outcome runs a story, and returns the report of this world and the first violation.
@@ -291,12 +315,15 @@ func (w *world) harm() {
 	if len(w.worlds) > 1 { // records are copied only while both clusters work
 		pause *= 4
 	}
+	if w.mix != nil {
+		pause *= w.mix.calm
+	}
 	w.after(pause, w.harm)
 }
 
 // flip kills a node and turns a bit of one of its logs over, where others have what it had, and their logs are whole.
 func (w *world) flip(n *node) {
-	if n.m == nil || w.ledger.flipped != 0 && w.ledger.flipped != n.id {
+	if n.m == nil || w.mix != nil || w.ledger.flipped != 0 && w.ledger.flipped != n.id {
 		return
 	}
 	p := int32(w.dice.IntN(partitions))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
@@ -94,7 +95,10 @@ func TestSeedsWithALink(t *testing.T) {
 	}
 }
 
-func TestAPromotionThatDoesNotWaitIsFound(t *testing.T) {
+func TestAPlantedPromotionThatDoesNotWaitIsFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
 	for seed := uint64(1); seed <= 200; seed++ {
 		if _, err := RunLinked(seed, replica.OpensAtOnce); err != nil {
 			t.Logf("found by %v", err)
@@ -117,6 +121,9 @@ func TestASeedRepeatsItself(t *testing.T) {
 // Each rule that is broken on purpose is found out within 1,000 seeds. To be quick the search begins shortly before the seed that finds it
 // now.
 func TestPlantedBugsAreFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
 	for _, bug := range []struct {
 		name   string
 		broken replica.Broken

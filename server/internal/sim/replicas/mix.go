@@ -1,0 +1,192 @@
+package replicas
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/controller"
+	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/tier"
+)
+
+// mix is the combination that a seed draws.
+type mix struct {
+	factor, minISR                                   int
+	compacted, tiered, transactional, unclean, cache bool
+	// acksOne is how many of four records are written with acks=1.
+	acksOne int
+	// calm stretches the pauses between faults, so that some runs are mostly about the operator.
+	calm time.Duration
+	// old is a broker that hands no partition over, as those of earlier releases; 0 for none.
+	old int32
+	// stores are the object storages by their names.
+	stores map[string]*tier.Memory
+}
+
+// RunDrawn runs one seed, which also draws the kind of the topic, the acks of the producers, and what an operator does beside the faults.
+// Of the options only the planted bugs count.
+func RunDrawn(seed uint64, o Options) (Report, error) {
+	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug})
+	w.drawMix()
+	return w.outcome(seed, w.drawnStory)
+}
+
+func (w *world) drawMix() {
+	m := &mix{factor: 1 + w.dice.IntN(3), acksOne: 2 * w.dice.IntN(3), calm: 1 << (2 * w.dice.IntN(3)), stores: map[string]*tier.Memory{}}
+	m.minISR = 1 + w.dice.IntN(min(m.factor, 2))
+	m.tiered = w.one(3)
+	m.compacted = !m.tiered && w.one(2) // as in Kafka, a topic cannot be both
+	m.transactional, m.unclean, m.cache = w.one(3), w.one(3), w.one(4)
+	if w.one(6) {
+		m.old = 1
+	}
+	w.mix, w.Brokers = m, m.factor+w.dice.IntN(2)
+	w.report.Mix = m.String()
+	w.note("the seed draws: %s", w.report.Mix)
+}
+
+func (m *mix) String() string {
+	words := []string{fmt.Sprintf("replicas=%d", m.factor), fmt.Sprintf("min.insync.replicas=%d", m.minISR), fmt.Sprintf("acks1=%d/4", m.acksOne)}
+	for word, drawn := range map[string]bool{
+		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache, "mixed": m.old != 0,
+	} {
+		if drawn {
+			words = append(words, word)
+		}
+	}
+	slices.Sort(words[3:])
+	return strings.Join(words, " ")
+}
+
+func (w *world) drawnStory() {
+	w.boot()
+	w.run(time.Second)
+	w.head.createTopic()
+	w.chaos = true
+	for p := range int32(partitions) {
+		w.produce(p)
+		w.consume(p)
+	}
+	w.probeStart()
+	w.head.spread()
+	w.after(w.between(100*time.Millisecond, 2*time.Second), w.operate)
+	w.after(w.between(0, w.mix.calm*300*time.Millisecond), w.harm)
+	w.run(chaosFor)
+	w.endFaults()
+	w.correctFile()
+	w.await(w.converged)
+	w.rest = true
+	w.run(w.now + restFor)
+	w.await(w.settled)
+	for p := range int32(partitions) {
+		if w.failure == nil {
+			w.checkDrawn(p)
+		}
+	}
+}
+
+// topicConfigs returns the settings of the topic. Segments are small, and nothing depends on the wall clock.
+func (m *mix) topicConfigs() (configs []wire.CreateTopicsRequestConfigs) {
+	const year = "31536000000"
+	set := map[string]string{
+		"min.insync.replicas": strconv.Itoa(m.minISR), "unclean.leader.election.enable": strconv.FormatBool(m.unclean),
+		"internal.segment.bytes": "3000", "segment.ms": year + "00", "retention.ms": "-1", "file.delete.delay.ms": year,
+	}
+	if m.compacted {
+		set["cleanup.policy"], set["min.cleanable.dirty.ratio"] = "compact", "0.1"
+	}
+	if m.tiered {
+		set["remote.storage.enable"], set["local.retention.bytes"] = "true", "1"
+	}
+	if m.cache {
+		set["durability"] = "cache"
+	}
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		configs = append(configs, wire.CreateTopicsRequestConfigs{Name: name, Value: config.Value(set[name])})
+	}
+	return configs
+}
+
+// file is the properties file of a broker, as far as it differs from that of the others.
+type file struct {
+	what   string // for the transcript; "" for the right file
+	values map[string]string
+	// noStore turns object storage off. store names another one.
+	noStore bool
+	store   string
+}
+
+// wrongFiles are the mistakes of an operator.
+var wrongFiles = []file{
+	{what: "no object storage", noStore: true},
+	{what: "another bucket", store: "other"},
+	{what: "a short retention", values: map[string]string{"log.retention.bytes": "1"}},
+	{what: "compaction as its default", values: map[string]string{"log.cleanup.policy": "compact"}},
+}
+
+// location names the object storage; "" if there is none.
+func (f *file) location() string {
+	if f.noStore {
+		return ""
+	}
+	return "s3://bucket" + f.store
+}
+
+var (
+	topicKeys  = config.NewTable(slices.Concat(controller.TopicKeys(), replica.TopicKeys(), commitlog.TopicKeys())...)
+	brokerKeys = config.NewTable(slices.Concat(controller.BrokerKeys(), replica.BrokerKeys(), commitlog.BrokerKeys(), tier.BrokerKeys())...)
+)
+
+// controllerFile lets the controller accept tiered topics, and elect preferred leaders within a run.
+var controllerFile = map[string]string{"remote.log.storage.system.enable": "true", "leader.imbalance.check.interval.seconds": "1"}
+
+func (n *node) layers() []config.Layer {
+	return []config.Layer{{Source: config.SourceStaticBroker, Values: n.file.values}}
+}
+
+// settings returns those of a topic on this broker, as server does.
+func (n *node) settings(image *metadata.Image, name string) (commitlog.Config, replica.TopicConfig) {
+	layers := append([]config.Layer{{Source: config.SourceTopic, Values: image.Config(topicResource, name)}}, n.layers()...)
+	get := func(key string) string {
+		value, _ := topicKeys.Effective(key, layers...)
+		return value
+	}
+	log, err := commitlog.ParseConfig(get)
+	if err != nil {
+		panic(err)
+	}
+	own, err := replica.ParseTopicConfig(get)
+	if err != nil {
+		panic(err)
+	}
+	return log, own
+}
+
+// equip gives a broker its object storage, and has retention, compaction and tiering run often.
+func (n *node) equip(o *replica.Options) {
+	const often = 300 * time.Millisecond
+	o.Broker.RetentionCheckInterval, o.Broker.Tier.Interval = often, often
+	o.Cleaner = func(*metadata.Image) cleaner.Config {
+		c := cleaner.DefaultConfig()
+		c.Backoff = often
+		return c
+	}
+	at, stores := n.file.location(), n.w.mix.stores
+	if at == "" {
+		return
+	}
+	if stores[at] == nil {
+		stores[at] = tier.NewMemory()
+	}
+	n.tier = tier.New(tier.Options{Store: stores[at], ClusterID: clusterID})
+	o.Tier = n.tier
+}

@@ -1,0 +1,97 @@
+package replicas
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/sim/events"
+)
+
+// TestDrawnSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
+func TestDrawnSeeds(t *testing.T) {
+	const enough = 30
+	first, seeds, begun := number("SIM_SEED", 1), number("SIM_SEEDS", enough), time.Now()
+	var sum Report
+	drawn := map[string]int{}
+	for seed := first; seed < first+seeds; seed++ {
+		r, err := RunDrawn(seed, Options{})
+		if err != nil {
+			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestDrawnSeeds ./server/internal/sim/replicas", r.Mix, err, seed)
+			if v, ok := errors.AsType[*events.Violation](err); ok && seeds == 1 {
+				t.Log(strings.Join(v.Last, "\n"))
+			}
+		}
+		for word := range strings.FieldsSeq(r.Mix) {
+			drawn[word]++
+		}
+		for i, n := range r.Actions {
+			drawn[actions[i].name] += n
+		}
+		sum.Acked, sum.Moves, sum.Compacted, sum.Tiered = sum.Acked+r.Acked, sum.Moves+r.Moves, sum.Compacted+r.Compacted, sum.Tiered+r.Tiered
+		if seed < first+6 && seeds > 1 {
+			if again, _ := RunDrawn(seed, Options{}); again != r {
+				t.Errorf("seed %d does not repeat itself: %+v, then %+v", seed, r, again)
+			}
+		}
+	}
+	t.Logf("%d seeds in %v: %d records acknowledged, %d compacted, %d tiered; %d moves; %v",
+		seeds, time.Since(begun).Round(time.Millisecond), sum.Acked, sum.Compacted, sum.Tiered, sum.Moves, drawn)
+	if seeds < enough {
+		return
+	}
+	wanted := strings.Fields("replicas=1 replicas=3 acks1=0/4 acks1=4/4 compacted tiered transactional unclean cache mixed")
+	for _, a := range actions {
+		wanted = append(wanted, a.name)
+	}
+	for _, word := range wanted {
+		if drawn[word] == 0 {
+			t.Errorf("no seed has drawn %q", word)
+		}
+	}
+	if sum.Compacted == 0 || sum.Tiered == 0 || sum.Moves < int(seeds) {
+		t.Error("the runs did not do enough")
+	}
+}
+
+// Each of these bugs is found within 500 seeds, by the invariant that is meant for it.
+func TestPlantedBugsOfMovesAreFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
+	for _, c := range []struct {
+		name      string
+		bugs      Options
+		mix, says string
+	}{
+		{"elects a half-copied replica", Options{Bug: ElectsArriving}, "replicas=1", ""},
+		{"fills a broker with other settings", Options{Bug: ReportsNoSettings}, "tiered", "although no record was deleted"},
+		{"serves a tiered partition without object storage", Options{Broken: replica.HidesTieredRecords}, "tiered", "although no record was deleted"},
+		{"moves the only replica under acks=1", Options{Bug: HandsNothingOver, Broken: replica.AcksEarlyWhileMoving}, "replicas=1", ""},
+		{"replaces a leader without asking it", Options{Bug: HandsNothingOver}, "", "although nothing had failed"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			for seed := number("SIM_SEED", 1); seed <= 500; seed++ {
+				if !strings.Contains(mixOf(seed), c.mix) {
+					continue
+				}
+				if r, err := RunDrawn(seed, c.bugs); err != nil {
+					if t.Logf("%s: found by %v", r.Mix, err); !strings.Contains(err.Error(), c.says) {
+						t.Errorf("want a violation that says %q", c.says)
+					}
+					return
+				}
+			}
+			t.Error("not found within 500 seeds")
+		})
+	}
+}
+
+func mixOf(seed uint64) string {
+	w := newWorld(new(timeline), seed, Options{})
+	w.drawMix()
+	return w.report.Mix
+}
