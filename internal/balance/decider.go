@@ -163,7 +163,8 @@ func (d *Decider) underway(m *model, i int, now time.Time) Move {
 	return move
 }
 
-// watch takes back a move of the decider's own whose target fills up, is lost, or returns with other settings. Other such moves are only named.
+// watch takes back a move of the decider's own whose target fills up, is lost, or returns with other settings. Other such moves
+// are only named.
 func (d *Decider) watch(m *model, move Move) {
 	p := &m.Partitions[move.Index]
 	for _, r := range p.Replicas {

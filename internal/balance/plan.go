@@ -184,7 +184,8 @@ func CheckDrain(c Cluster, id int32) error {
 		return fmt.Errorf("broker %d cannot be drained: %d of its partitions have up to %d replicas, and the brokers that would remain are %d",
 			id, partitions, factor, remain)
 	case bytes > room && len(m.broker(id).parts) > 0:
-		return fmt.Errorf("broker %d cannot be drained: %.1f GB would have to move, and the other brokers have space for %.1f GB below %d %%",
+		return fmt.Errorf("broker %d cannot be drained: %.1f GB would have to move, "+
+			"and the other brokers have space for %.1f GB below %d %%",
 			id, bytes/1e9, room/1e9, percent(drainLimit))
 	}
 	return nil

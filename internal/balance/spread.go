@@ -233,7 +233,8 @@ func (s *series) why(n need, c choice) Why {
 	if s.reason == Filling && c.to.State == Fill {
 		first, second = second, first
 	}
-	return Why{Reason: s.reason, Broker: first.ID, Other: second.ID, Has: percent(first.u[n.resource]), OtherHas: percent(second.u[n.resource])}
+	return Why{Reason: s.reason, Broker: first.ID, Other: second.ID, Has: percent(first.u[n.resource]),
+		OtherHas: percent(second.u[n.resource])}
 }
 
 // explain names the brokers that the series could not bring to their shares. It returns those that may get there later.

@@ -34,8 +34,8 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 	c.log.Info("moved leaders to the first replicas of their partitions", "partitions", len(records))
 }
 
-// preferredLeaders finds partitions whose first replica does not lead them and could. It asks their leaders to hand over, and makes the
-// records for those that cannot.
+// preferredLeaders finds partitions whose first replica does not lead them and could. It asks their leaders to hand over, and
+// makes the records for those that cannot.
 func (v *view) preferredLeaders(most int) (records []record, asked int) {
 	elr, version, fit := v.elr(), v.partitionVersion(), v.fitting()
 	for t := range v.image.Topics() {

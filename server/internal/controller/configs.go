@@ -341,8 +341,9 @@ func (v *view) alter(caller Caller, who resource, wanted map[string]string, name
 	return records, nil
 }
 
-// keepEligible makes the records that undo a ClearElrRecord for the partitions of a topic that have no leader. Nothing is committed there,
-// so their eligible replicas miss nothing under any minimum. Without them only an unclean election could give the partition a leader again.
+// keepEligible makes the records that undo a ClearElrRecord for the partitions of a topic that have no leader. Nothing is
+// committed there, so their eligible replicas miss nothing under any minimum. Without them only an unclean election could give
+// the partition a leader again.
 func (v *view) keepEligible(t *metadata.Topic) (records []record) {
 	for i, p := range t.Partitions {
 		if p.Leader != kafka.NoNode || len(p.ELR)+len(p.LastKnownELR) == 0 {

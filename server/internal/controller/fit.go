@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
@@ -11,12 +12,14 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Much of how a partition is served comes from the file of its leader, and the files of brokers can differ. Brokers report the settings of
-// fitRules with their load. The balancer gives a broker a replica or a leader only if it would serve the partition as its leader does.
+// Much of how a partition is served comes from the file of its leader, and the files of brokers can differ. Brokers report the
+// settings of fitRules with their load. The balancer gives a broker a replica or a leader only if it would serve the partition as
+// its leader does.
 
 // fitRule is a setting in which a broker must agree with the leader of a partition.
 type fitRule struct {
-	// key is a broker's setting, or a topic's for which the broker gives the default. A topic that sets it is the same on all brokers.
+	// key is a broker's setting, or a topic's for which the broker gives the default. A topic that sets it is the same on all
+	// brokers.
 	key string
 	// fits compares the leader's value with the broker's. It is called for values that differ; nil means that they must not.
 	fits func(leader, broker string) bool
@@ -31,10 +34,11 @@ type topicTraits struct {
 	tiered, compacted bool
 }
 
-// Two rules are about several keys at once. FitSettings computes their values.
+// FitSettings computes the values of these rules. Two are about several keys at once, and no table declares the third.
 const (
 	objectStorage = "object storage"
 	listenerNames = "listener names"
+	openToAll     = "allow.everyone.if.no.acl.found"
 )
 
 var fitRules = []fitRule{
@@ -75,7 +79,7 @@ var fitRules = []fitRule{
 	{key: listenerNames, fits: includes},
 	{key: "authorizer.class.name"},
 	{key: "authorizer.learning"},
-	{key: "allow.everyone.if.no.acl.found"},
+	{key: openToAll},
 }
 
 func notInternal(t topicTraits) bool { return !kafka.IsInternalTopic(t.name) }
@@ -106,10 +110,13 @@ func includes(leader, broker string) bool {
 	return !slices.ContainsFunc(config.ParseList(leader), func(item string) bool { return !slices.Contains(has, item) })
 }
 
-// FitSettings returns the settings for the load report of a broker that has these layers of settings and these listeners. store names its
-// object storage, and is "" if it has none.
-func FitSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, store string, listeners []string) []wire.ReportLoadRequestSettings {
+// FitSettings returns the settings for the load report of a broker that has these layers of settings, its file last, and these
+// listeners. store names its object storage, and is "" if it has none.
+func FitSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, store string,
+	listeners []string) []wire.ReportLoadRequestSettings {
+	open, _ := config.ParseBool(layers[len(layers)-1].Values[openToAll])
 	settings := []wire.ReportLoadRequestSettings{
+		{Name: openToAll, Value: strconv.FormatBool(open)},
 		{Name: objectStorage, Value: store},
 		{Name: listenerNames, Value: strings.Join(slices.Sorted(slices.Values(listeners)), ",")},
 	}
@@ -124,6 +131,9 @@ func FitSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, sto
 	}
 	return settings
 }
+
+// NumFitSettings is how many settings FitSettings returns if the tables have all keys.
+func NumFitSettings() int { return len(fitRules) }
 
 // canonical returns one spelling for all values that mean the same.
 func canonical(k *config.Key, value string) string {

@@ -11,9 +11,10 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A leader may have acknowledged records (acks=1) that its followers lack. So the controller does not take a partition from a leader that
-// works. It asks the leader in the responses to its heartbeats, and elects the successor when the leader says in AlterPartition that the ISR
-// has all those records (replica/handover.go). A broker of an earlier release cannot say that, and loses its partitions at once.
+// A leader may have acknowledged records (acks=1) that its followers lack. So the controller does not take a partition from a
+// leader that works. It asks the leader in the responses to its heartbeats, and elects the successor when the leader says in
+// AlterPartition that the ISR has all those records (replica/handover.go). A broker of an earlier release cannot say that, and
+// loses its partitions at once.
 
 // handovers are the requests to leaders. A new controller starts without any; the balancer and the preferred election ask again.
 type handovers struct {
@@ -73,8 +74,9 @@ func (v *view) openHandovers(leader int32) (open []wire.BrokerHeartbeatResponseH
 	return open
 }
 
-// awaitsLeader reports whether a reassignment that the ISR completes has to wait, because it removes a leader that works and will hand over
-// by itself. The metadata shows that state, so it outlasts the controller. A client that names the replicas or the leader does not wait.
+// awaitsLeader reports whether a reassignment that the ISR completes has to wait, because it removes a leader that works and will
+// hand over by itself. The metadata shows that state, so it outlasts the controller. A client that names the replicas or the
+// leader does not wait.
 func (c *partitionChange) awaitsLeader(to *assignment, isr []int32) bool {
 	if c.assignment != nil || c.election == electPreferred || c.election == electSuccessor {
 		return false

@@ -41,7 +41,8 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (cha
 	return change{records: v.endPromotions(records), response: response}, nil
 }
 
-func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules, r *wire.AlterPartitionRequestPartitions, version int16, answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
+func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules,
+	r *wire.AlterPartitionRequestPartitions, version int16, answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	if topic == nil {
 		return nil, kafka.UnknownTopicID
 	}
@@ -92,7 +93,8 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 		}
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, place: v.directory, handsOver: from.HandsOver}
+		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, place: v.directory,
+		handsOver: from.HandsOver}
 	if r.HandedOver {
 		c.election, c.successor = electSuccessor, r.Successor
 	}

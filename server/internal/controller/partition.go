@@ -32,8 +32,8 @@ const (
 //
 // The leader is, in this order: the current one, while it is in the wanted ISR and may lead; the first replica in the ISR; the first eligible
 // one (ELR), which then is the only member of the ISR. If ISR and ELR are empty it is the last known leader, or with electUnclean any live
-// replica: these two begin an unclean recovery. A replica that a reassignment adds may have copied next to nothing, and its election would
-// delete the records of the others, so it is elected uncleanly only with arriving.
+// replica: these two begin an unclean recovery. A replica that a reassignment adds may have copied next to nothing, and its
+// election would delete the records of the others, so it is elected uncleanly only with arriving.
 type partitionChange struct {
 	*metadata.Partition
 	topic     kafka.TopicID

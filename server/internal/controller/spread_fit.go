@@ -11,7 +11,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// fitting applies the rules of fit.go to the brokers of one image. Brokers with the same settings share a class, and most clusters have one.
+// fitting applies the rules of fit.go to the brokers of one image. Brokers with the same settings share a class, and most
+// clusters have one.
 type fitting struct {
 	image   *metadata.Image
 	classes []setup // the first is that of the brokers that have reported nothing
@@ -42,7 +43,7 @@ func newFitting(image *metadata.Image, reports []*report) *fitting {
 		}
 		f.classOf[r.BrokerID] = class
 	}
-	if len(f.classes) == 1 || len(f.classes) == 2 && (f.classes[1][objectStorage] != "" || !anyTiered(image)) {
+	if len(f.classes) == 1 || len(f.classes) == 2 && (f.classes[1][objectStorage] != "" || !AnyTiered(image)) {
 		return nil
 	}
 	return f
@@ -53,7 +54,8 @@ func isTiered(own map[string]string) bool {
 	return tiered
 }
 
-func anyTiered(image *metadata.Image) bool {
+// AnyTiered reports whether some topic has remote.storage.enable=true.
+func AnyTiered(image *metadata.Image) bool {
 	for name := range image.ConfigResources(kafka.ResourceTopic) {
 		if isTiered(image.Config(kafka.ResourceTopic, name)) {
 			return true
@@ -85,8 +87,8 @@ func (f *fitting) misfit(topic kafka.TopicID, leader, broker int32) string {
 	return why
 }
 
-// apply gives the decider the rules, and holds each new broker that would serve some topic unlike all the older brokers. Its file is
-// probably wrong, so it gets no other topic either.
+// apply gives the decider the rules, and holds each new broker that would serve some topic unlike all the older brokers. Its file
+// is probably wrong, so it gets no other topic either.
 func (f *fitting) apply(c *balance.Cluster) {
 	if f == nil {
 		return
@@ -110,8 +112,8 @@ func (f *fitting) apply(c *balance.Cluster) {
 	}
 }
 
-// unlikeAll returns why a broker would serve some topic as none of some others does; "" if there is no such topic. Others that cannot serve
-// the topic themselves do not count.
+// unlikeAll returns why a broker would serve some topic as none of some others does; "" if there is no such topic. Others that
+// cannot serve the topic themselves do not count.
 func (f *fitting) unlikeAll(others []int32, broker int32) string {
 	for t := range f.image.Topics() {
 		why := f.misfit(t.ID, kafka.NoNode, broker)

@@ -46,8 +46,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// beginMove returns the record of a move, unless the move only asks a leader to hand over. It returns false if the partition has changed
-// since the decision, or the move cannot begin yet.
+// beginMove returns the record of a move, unless the move only asks a leader to hand over. It returns false if the partition has
+// changed since the decision, or the move cannot begin yet.
 func (v *view) beginMove(r *round, move *balance.Move, arriving map[kafka.DirectoryID]int64) ([]record, bool) {
 	t := v.image.TopicByID(move.At.TopicID)
 	p := t.Partition(move.At.Partition)

@@ -95,7 +95,8 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 		s.log.Linked, s.log.RetentionMs, s.log.RetentionBytes, s.Tier = true, -1, -1, tiering.Config{}
 	}
 	if m.tiers == nil && s.Tier.Enabled {
-		m.log.Error("this broker has no object storage, so the clients of a tiered topic that it leads get an error for the records that are only there: set remote.log.storage.system.enable=true as on the other brokers", "topic", name)
+		m.log.Error("this broker has no object storage, so the clients of a tiered topic that it leads get an error for the "+
+			"records that are only there: set remote.log.storage.system.enable=true as on the other brokers", "topic", name)
 	}
 	if m.tiers != nil && s.Tier.Enabled { // retention.* are for the whole partition
 		s.log.RetentionMs, s.log.RetentionBytes = s.Tier.LocalMs, s.Tier.LocalBytes

@@ -116,8 +116,8 @@ func (p *Partition) beforeCopied(bytes int) error {
 
 // syncCopied follows it, and schedules the flush that the topic's class asks for. It reports whether the watermark waits for that.
 func (p *Partition) syncCopied() (flushing bool) {
-	// Durable is read again: a change of the class flushes only what was appended before it. The leader waits for the flush of a replica
-	// that takes its place.
+	// Durable is read again: a change of the class flushes only what was appended before it. The leader waits for the flush of a
+	// replica that takes its place.
 	r := p.currentRole()
 	durable := p.Durable() || r.moving != nil && slices.Contains(r.moving.Adding, p.dir.manager.nodeID)
 	unflushed := p.log.EndOffset() - p.log.Flushed()

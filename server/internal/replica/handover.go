@@ -10,15 +10,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// With acks=1 a leader acknowledges records that no other replica has yet. A new leader would lack them, so a planned change of the leader
-// has three steps:
+// With acks=1 a leader acknowledges records that no other replica has yet. A new leader would lack them, so a planned change of
+// the leader has three steps:
 //
 //  1. acks=1 begins to wait for the high watermark, as acks=all does. The leader notes where its log ends.
 //  2. The followers in the ISR reach that offset.
 //  3. The leader tells the controller so (AlterPartition with handed_over), and the controller elects the successor.
 //
-// A handover begins when the controller asks for it in the response to a heartbeat, or when a reassignment waits only for the removal of
-// the leader. It belongs to one partition epoch: the controller refuses step 3 in any other.
+// A handover begins when the controller asks for it in the response to a heartbeat, or when a reassignment waits only for the
+// removal of the leader. It belongs to one partition epoch: the controller refuses step 3 in any other.
 
 // handover is the state of these steps. The partition's mu guards the fields that change, except for holds.
 type handover struct {
@@ -28,8 +28,8 @@ type handover struct {
 	end, flushed int64
 	// holds is true while acks=1 waits for the high watermark.
 	holds atomic.Bool
-	// offered is true once step 3 has begun, and asking while its request is under way. The controller may accept a request whose response
-	// was lost, so only a response or a new partition epoch ends an offered handover.
+	// offered is true once step 3 has begun, and asking while its request is under way. The controller may accept a request whose
+	// response was lost, so only a response or a new partition epoch ends an offered handover.
 	offered, asking bool
 	// until is when the leader stops waiting in step 2, repeats step 3, or may begin again after it has given up.
 	until time.Duration
@@ -42,9 +42,9 @@ const (
 	handoverRetry = 500 * time.Millisecond
 )
 
-// acksEarly reports whether acks=1 may be answered before the high watermark has passed the records. A partition with one replica never does
-// that, also while it moves: its records must be readable when they are acknowledged, and outlast a crash of the leader. The caller holds
-// waitMu, so every waiting entry was appended before the end that a later handover notes.
+// acksEarly reports whether acks=1 may be answered before the high watermark has passed the records. A partition with one replica
+// never does that, also while it moves: its records must be readable when they are acknowledged, and outlast a crash of the
+// leader. The caller holds waitMu, so every waiting entry was appended before the end that a later handover notes.
 func (p *Partition) acksEarly() bool {
 	h := p.handover.Load() // before the role, which is then at least as new
 	r := p.role.Load()
@@ -82,8 +82,8 @@ func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Dura
 	return h
 }
 
-// followersReached reports whether step 2 is done. A replica that takes the leader's place must also have on its disk what the leader has
-// on its own, which is not implied in class cache. The caller holds mu.
+// followersReached reports whether step 2 is done. A replica that takes the leader's place must also have on its disk what the
+// leader has on its own, which is not implied in class cache. The caller holds mu.
 func (p *Partition) followersReached(h *handover, r *role) bool {
 	if r.onlyLeaderLeft() && !p.lead.FlushedBy(r.moving.Adding, min(h.flushed, p.log.EndOffset())) {
 		return false
@@ -91,14 +91,14 @@ func (p *Partition) followersReached(h *handover, r *role) bool {
 	return p.isrHas(h.end)
 }
 
-// isrHas reports whether the ISR has the records before an offset. The high watermark does not say so while the ISR is too small. A linked
-// leader may have cut its log since it noted the offset. The caller holds mu.
+// isrHas reports whether the ISR has the records before an offset. The high watermark does not say so while the ISR is too small.
+// A linked leader may have cut its log since it noted the offset. The caller holds mu.
 func (p *Partition) isrHas(offset int64) bool {
 	return p.high.Load() >= offset || p.lead.Reached(min(offset, p.log.EndOffset()))
 }
 
-// handOver takes the next step of a handover, and begins one if a reassignment waits for it. It returns true while the request of step 3 is
-// under way, which no other change of the ISR may accompany. The caller holds mu, and the partition has a Lead.
+// handOver takes the next step of a handover, and begins one if a reassignment waits for it. It returns true while the request of
+// step 3 is under way, which no other change of the ISR may accompany. The caller holds mu, and the partition has a Lead.
 func (p *Partition) handOver(now time.Duration) (asking bool) {
 	m, r := p.dir.manager, p.role.Load()
 	h := p.currentHandover(r, now)
@@ -129,8 +129,8 @@ func (p *Partition) giveUpHandover(h *handover, now time.Duration) {
 	})
 }
 
-// handedOver takes the controller's answer to step 3. The election of the successor arrives as an error, NEW_LEADER_ELECTED. No error means
-// that the leader stays: a controller of an earlier release does not know the request.
+// handedOver takes the controller's answer to step 3. The election of the successor arrives as an error, NEW_LEADER_ELECTED. No
+// error means that the leader stays: a controller of an earlier release does not know the request.
 func (p *Partition) handedOver(h *handover, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,7 +141,8 @@ func (p *Partition) handedOver(h *handover, err error) {
 	}
 }
 
-// HandOver begins the handovers that the controller asks for. It does not wait. The controller repeats its request until the leader changes.
+// HandOver begins the handovers that the controller asks for. It does not wait. The controller repeats its request until the
+// leader changes.
 func (m *Manager) HandOver(asked []wire.BrokerHeartbeatResponseHandOvers) {
 	for _, a := range asked {
 		p, err := m.find("", a.TopicID, a.PartitionIndex)
@@ -158,8 +159,8 @@ func (m *Manager) HandOver(asked []wire.BrokerHeartbeatResponseHandOvers) {
 	}
 }
 
-// HandOverAll takes step 1 for all partitions of a broker that is about to stop, whose controlled shutdown is step 3. The function that it
-// returns reports whether step 2 is done.
+// HandOverAll takes step 1 for all partitions of a broker that is about to stop, whose controlled shutdown is step 3. The
+// function that it returns reports whether step 2 is done.
 func (m *Manager) HandOverAll() (reached func() bool) {
 	m.leaving.Store(true)
 	ends := make(map[*Partition]int64)

@@ -39,11 +39,12 @@ func (p *Partition) lacksTier() bool {
 }
 
 func (p *Partition) errNoTier() error {
-	return kafka.KafkaStorageError.Errorf("%s is tiered, and its leader, broker %d, lacks remote.log.storage.system.enable=true", p.tp(), p.dir.manager.nodeID)
+	return kafka.KafkaStorageError.Errorf("%s is tiered, and its leader, broker %d, lacks remote.log.storage.system.enable=true",
+		p.tp(), p.dir.manager.nodeID)
 }
 
-// checkHistory returns an error if a client asks the leader about the records from an offset on, and object storage that this broker cannot
-// read may have some of them. The client would otherwise take the start of the local log for that of the partition.
+// checkHistory returns an error if a client asks the leader about the records from an offset on, and object storage that this
+// broker cannot read may have some of them. The client would otherwise take the start of the local log for that of the partition.
 func (p *Partition) checkHistory(r *role, replica int32, from int64) error {
 	if replica < 0 && r.leading && p.lacksTier() && from < p.log.StartOffset() {
 		return p.errNoTier()

@@ -68,7 +68,8 @@ func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 	return s
 }
 
-// Simulate has after take the place of timers and goroutines. It runs f after a delay, never before it has returned. Call Simulate first.
+// Simulate has after take the place of timers and goroutines. It runs f after a delay, never before it has returned. Call
+// Simulate first.
 func (s *Tiers) Simulate(after func(delay time.Duration, f func())) { s.crank = after }
 
 func (s *Tiers) after(delay time.Duration, f func()) {

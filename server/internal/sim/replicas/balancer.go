@@ -80,7 +80,8 @@ func (w *world) checkFactor() {
 // spreadOut reports what the balancer still has to do.
 func (w *world) spreadOut() error {
 	for p := range int32(partitions) {
-		if part := w.head.partition(p); len(part.Adding)+len(part.Removing) > 0 || part.HasReplica(w.draining) && !w.operator.overruled {
+		if part := w.head.partition(p); len(part.Adding)+len(part.Removing) > 0 || part.HasReplica(w.draining) &&
+			!w.operator.overruled {
 			return fmt.Errorf("partition %d is on %v, adding %v, and broker %d drains", p, part.Replicas, part.Adding, w.draining)
 		}
 	}

@@ -97,8 +97,8 @@ func (w *world) produce(p int32) {
 	}
 }
 
-// send appends to a broker, and returns a function that reports whether the broker has acknowledged that. An answer that is not nil is
-// completed and given to the ledger.
+// send appends to a broker, and returns a function that reports whether the broker has acknowledged that. An answer that is not
+// nil is completed and given to the ledger.
 func (n *node) send(request *replica.AppendRequest, a *answer) (acknowledged func() bool) {
 	l, stored := &n.w.ledger, false
 	request.Timeout = math.MaxInt64

@@ -38,7 +38,8 @@ const (
 func newHead(w *world) *head {
 	h := &head{w: w, image: metadata.Empty(), proposed: make(chan struct{}, 1)}
 	o := controller.Options{
-		NodeID: 100, ClusterID: clusterID, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Now: h.clock,
+		NodeID: 100, ClusterID: clusterID, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)),
+		Now:         h.clock,
 		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
 	}
 	if w.mix != nil {

@@ -32,8 +32,8 @@ type mix struct {
 	stores map[string]*tier.Memory
 }
 
-// RunDrawn runs one seed, which also draws the kind of the topic, the acks of the producers, and what an operator does beside the faults.
-// Of the options only the planted bugs count.
+// RunDrawn runs one seed, which also draws the kind of the topic, the acks of the producers, and what an operator does beside the
+// faults. Of the options only the planted bugs count.
 func RunDrawn(seed uint64, o Options) (Report, error) {
 	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug})
 	w.drawMix()
@@ -41,7 +41,8 @@ func RunDrawn(seed uint64, o Options) (Report, error) {
 }
 
 func (w *world) drawMix() {
-	m := &mix{factor: 1 + w.dice.IntN(3), acksOne: 2 * w.dice.IntN(3), calm: 1 << (2 * w.dice.IntN(3)), stores: map[string]*tier.Memory{}}
+	m := &mix{factor: 1 + w.dice.IntN(3), acksOne: 2 * w.dice.IntN(3), calm: 1 << (2 * w.dice.IntN(3)),
+		stores: map[string]*tier.Memory{}}
 	m.minISR = 1 + w.dice.IntN(min(m.factor, 2))
 	m.tiered = w.one(3)
 	m.compacted = !m.tiered && w.one(2) // as in Kafka, a topic cannot be both
@@ -55,9 +56,11 @@ func (w *world) drawMix() {
 }
 
 func (m *mix) String() string {
-	words := []string{fmt.Sprintf("replicas=%d", m.factor), fmt.Sprintf("min.insync.replicas=%d", m.minISR), fmt.Sprintf("acks1=%d/4", m.acksOne)}
+	words := []string{fmt.Sprintf("replicas=%d", m.factor), fmt.Sprintf("min.insync.replicas=%d", m.minISR),
+		fmt.Sprintf("acks1=%d/4", m.acksOne)}
 	for word, drawn := range map[string]bool{
-		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache, "mixed": m.old != 0,
+		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache,
+		"mixed": m.old != 0,
 	} {
 		if drawn {
 			words = append(words, word)
@@ -133,6 +136,14 @@ var wrongFiles = []file{
 	{what: "compaction as its default", values: map[string]string{"log.cleanup.policy": "compact"}},
 }
 
+// drawWrongFile draws a mistake; for a tiered topic one of the first two, which concern object storage.
+func (w *world) drawWrongFile() file {
+	if w.mix.tiered {
+		return wrongFiles[w.dice.IntN(2)]
+	}
+	return wrongFiles[w.dice.IntN(len(wrongFiles))]
+}
+
 // location names the object storage; "" if there is none.
 func (f *file) location() string {
 	if f.noStore {
@@ -143,7 +154,8 @@ func (f *file) location() string {
 
 var (
 	topicKeys  = config.NewTable(slices.Concat(controller.TopicKeys(), replica.TopicKeys(), commitlog.TopicKeys())...)
-	brokerKeys = config.NewTable(slices.Concat(controller.BrokerKeys(), replica.BrokerKeys(), commitlog.BrokerKeys(), tier.BrokerKeys())...)
+	brokerKeys = config.NewTable(slices.Concat(controller.BrokerKeys(), replica.BrokerKeys(), commitlog.BrokerKeys(),
+		tier.BrokerKeys())...)
 )
 
 // controllerFile lets the controller accept tiered topics, and elect preferred leaders within a run.

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,8 @@ func TestDrawnSeeds(t *testing.T) {
 	for seed := first; seed < first+seeds; seed++ {
 		r, err := RunDrawn(seed, Options{})
 		if err != nil {
-			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestDrawnSeeds ./server/internal/sim/replicas", r.Mix, err, seed)
+			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestDrawnSeeds ./server/internal/sim/replicas",
+				r.Mix, err, seed)
 			if v, ok := errors.AsType[*events.Violation](err); ok && seeds == 1 {
 				t.Log(strings.Join(v.Last, "\n"))
 			}
@@ -31,7 +33,10 @@ func TestDrawnSeeds(t *testing.T) {
 		for i, n := range r.Actions {
 			drawn[actions[i].name] += n
 		}
-		sum.Acked, sum.Moves, sum.Compacted, sum.Tiered = sum.Acked+r.Acked, sum.Moves+r.Moves, sum.Compacted+r.Compacted, sum.Tiered+r.Tiered
+		sum.Acked += r.Acked
+		sum.Moves += r.Moves
+		sum.Compacted += r.Compacted
+		sum.Tiered += r.Tiered
 		if seed < first+6 && seeds > 1 {
 			if again, _ := RunDrawn(seed, Options{}); again != r {
 				t.Errorf("seed %d does not repeat itself: %+v, then %+v", seed, r, again)
@@ -68,14 +73,16 @@ func TestPlantedBugsOfMovesAreFound(t *testing.T) {
 		mix, says string
 	}{
 		{"elects a half-copied replica", Options{Bug: ElectsArriving}, "replicas=1", ""},
-		{"fills a broker with other settings", Options{Bug: ReportsNoSettings}, "tiered", "although no record was deleted"},
-		{"serves a tiered partition without object storage", Options{Broken: replica.HidesTieredRecords}, "tiered", "although no record was deleted"},
+		{"fills a broker with another bucket", Options{Bug: ReportsNoSettings}, "tiered", "although no record was deleted"},
+		{"fills a broker with other defaults", Options{Bug: ReportsNoSettings}, "replicas=1", ""},
+		{"serves a tiered partition without object storage", Options{Broken: replica.HidesTieredRecords}, "tiered",
+			"although no record was deleted"},
 		{"moves the only replica under acks=1", Options{Bug: HandsNothingOver, Broken: replica.AcksEarlyWhileMoving}, "replicas=1", ""},
 		{"replaces a leader without asking it", Options{Bug: HandsNothingOver}, "", "although nothing had failed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := number("SIM_SEED", 1); seed <= 500; seed++ {
-				if !strings.Contains(mixOf(seed), c.mix) {
+				if c.mix != "" && !slices.Contains(strings.Fields(mixOf(seed)), c.mix) {
 					continue
 				}
 				if r, err := RunDrawn(seed, c.bugs); err != nil {

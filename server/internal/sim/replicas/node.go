@@ -38,8 +38,8 @@ type node struct {
 	// file is the one that the broker was started with, nextFile the one for its next start.
 	file, nextFile file
 	tier           *tier.Tier
-	// stopping is true from the start of a controlled shutdown, and leaving once the heartbeats ask for it. abrupt says that the followers may
-	// lack records then.
+	// stopping is true from the start of a controlled shutdown, and leaving once the heartbeats ask for it. abrupt says that the
+	// followers may lack records then.
 	stopping, leaving, abrupt bool
 
 	// after is the disk as a power cut in the middle of an event left it.
@@ -66,7 +66,8 @@ func (n *node) start() {
 	n.lease = metadata.Lease{}
 	n.file, n.stopping, n.leaving, n.abrupt = n.nextFile, false, false, false
 	n.incarnation = kafka.UUID{0: byte(n.id), 1: byte(n.life), 2: byte(n.life >> 8), 15: 9}
-	o := replica.Options{NodeID: n.id, Peers: unused{}, FS: n.disk, Dirs: []replica.Dir{n.dir()}, Cluster: n, TopicConfig: n.settings, Broker: replica.DefaultBrokerConfig()}
+	o := replica.Options{NodeID: n.id, Peers: unused{}, FS: n.disk, Dirs: []replica.Dir{n.dir()}, Cluster: n,
+		TopicConfig: n.settings, Broker: replica.DefaultBrokerConfig()}
 	o.Broker.ReserveBytes, o.Broker.ScrubBytesPerSecond, o.Broker.RecoveryThreads = 0, 0, 1
 	o.Broker.OffsetCheckpointInterval, o.Broker.HighWatermarkCheckpointInterval = 700*time.Millisecond, 300*time.Millisecond
 	if w.link != nil {

@@ -16,7 +16,8 @@ import (
 type operator struct {
 	// wrong is the broker that has a wrong file, or nil. There is one at a time.
 	wrong *node
-	// reassigns is true while the controller decides a reassignment by hand. overruled says that there was one, which may block a drain.
+	// reassigns is true while the controller decides a reassignment by hand. overruled says that there was one, which may block a
+	// drain.
 	reassigns, overruled bool
 }
 
@@ -32,7 +33,7 @@ var actions = [actionKinds]struct {
 }{
 	{"add", func(w *world, _ *node) bool { return w.add(file{}) }},
 	{"add with another file", func(w *world, _ *node) bool {
-		return w.operator.wrong == nil && w.add(wrongFiles[w.dice.IntN(len(wrongFiles))])
+		return w.operator.wrong == nil && w.add(w.drawWrongFile())
 	}},
 	{"restart with another file", (*world).forgetStore},
 	{"drain", (*world).drain},
@@ -42,7 +43,8 @@ var actions = [actionKinds]struct {
 	{"change a setting", (*world).changeSetting},
 }
 
-// operate has the operator do something, again and again until the faults end. Half of the actions follow the previous one at once.
+// operate has the operator do something, again and again until the faults end. Half of the actions follow the previous one at
+// once.
 func (w *world) operate() {
 	if !w.chaos {
 		return
@@ -152,7 +154,8 @@ func (w *world) reassign(*node) bool {
 // reassignTo begins a reassignment, or with nil cancels one.
 func (w *world) reassignTo(p int32, replicas []int32) bool {
 	part := w.head.partition(p)
-	if replicas == nil && w.mix.unclean && !slices.ContainsFunc(part.ISR, func(id int32) bool { return !slices.Contains(part.Adding, id) }) {
+	if replicas == nil && w.mix.unclean &&
+		!slices.ContainsFunc(part.ISR, func(id int32) bool { return !slices.Contains(part.Adding, id) }) {
 		return false // that would ask for an unclean election
 	}
 	w.operator.reassigns = true

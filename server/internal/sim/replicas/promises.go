@@ -17,9 +17,10 @@ import (
 
 // What the clients of a drawn run may rely on:
 //
-//   - A record that was acknowledged with acks=all, or read, stays, until an unclean election. In a compacted topic a later record with its
-//     key may take its place.
-//   - With one replica in class disk that holds for acks=1, too, and no election excuses a loss: without moves there would be none.
+//   - A record that was acknowledged with acks=all, or read, stays, until an unclean election. In a compacted topic a later
+//     record with its key may take its place.
+//   - With one replica in class disk that holds for acks=1, too, and no election excuses a loss: without moves there would be
+//     none.
 //   - With more replicas, acks=1 loses nothing when the leader changes without a failure or a reassignment by hand.
 //   - No broker says that the partition begins after its first record.
 //   - A read_committed consumer sees no record of an aborted transaction.
@@ -39,8 +40,8 @@ type term struct {
 	first int32 // leader epoch
 	// planned says that the previous leader worked, and was replaced by the cluster's own decision.
 	planned bool
-	// began is where the log ended when the leader learned of the term, -1 until then. early is the offset after the last record that it has
-	// acknowledged with acks=1.
+	// began is where the log ended when the leader learned of the term, -1 until then. early is the offset after the last record
+	// that it has acknowledged with acks=1.
 	began, early int64
 }
 
@@ -132,8 +133,8 @@ func (w *world) checkHandover(p int32, i int) {
 		return
 	}
 	if t, early := terms[i], terms[i-1].early; t.planned && t.began >= 0 && t.began < early {
-		w.fail("offset %d of partition %d was acknowledged with acks=1, and the leader of epoch %d began at offset %d, although nothing had failed",
-			early-1, p, t.first, t.began)
+		w.fail("offset %d of partition %d was acknowledged with acks=1, and the leader of epoch %d began at offset %d, "+
+			"although nothing had failed", early-1, p, t.first, t.began)
 	}
 }
 
@@ -161,7 +162,8 @@ func (w *world) probeStart() {
 	p := int32(w.dice.IntN(partitions))
 	if n, epoch := w.leader(p); n != nil && w.ledger.since[p] == 0 {
 		if start, err := n.offsetAt(p, kafka.TimestampEarliest, consumer); err == nil && start > 0 {
-			w.fail("broker %d says in epoch %d that partition %d begins at offset %d, although no record was deleted", n.id, epoch, p, start)
+			w.fail("broker %d says in epoch %d that partition %d begins at offset %d, although no record was deleted", n.id, epoch, p,
+				start)
 		}
 	}
 }
@@ -181,7 +183,8 @@ func (w *world) writeMarker(p int32, marker record.Marker) {
 	stored := func() bool { return false }
 	if n, _ := w.leader(p); n != nil {
 		entry := replica.AppendEntry{Topic: topic, Partition: p, Records: record.AppendMarker(nil, 0, 0, marker)}
-		stored = n.send(&replica.AppendRequest{Acks: -1, Internal: true, Origin: commitlog.Coordinator, Entries: []replica.AppendEntry{entry}}, nil)
+		stored = n.send(&replica.AppendRequest{Acks: -1, Internal: true, Origin: commitlog.Coordinator,
+			Entries: []replica.AppendEntry{entry}}, nil)
 	}
 	w.after(400*time.Millisecond, func() {
 		if stored() {
@@ -213,8 +216,8 @@ func (w *world) settled() error {
 	return nil
 }
 
-// history reads a partition from its leader as a consumer, also from object storage. It returns the values by offset, and the producers that
-// the leader names as aborted to a read_committed consumer.
+// history reads a partition from its leader as a consumer, also from object storage. It returns the values by offset, and the
+// producers that the leader names as aborted to a read_committed consumer.
 func (n *node) history(p int32) (stored map[int64]string, aborted map[int]bool) {
 	w := n.w
 	stored, aborted = map[int64]string{}, map[int]bool{}
