@@ -33,10 +33,18 @@ func (s *Server) startTier(n *node) (*tier.Tier, error) {
 	if settings.CacheBytes == 0 {
 		settings.CacheBytes = s.cfg.MemoryBudget / cacheShare
 	}
-	t := tier.New(tier.Options{Store: store, Prefix: settings.Prefix, ClusterID: s.clusterID, CacheBytes: settings.CacheBytes, Limits: settings.Limits, Log: s.log})
+	location := s.newTierLocation(n, settings)
+	t := tier.New(tier.Options{
+		Store: store, Prefix: settings.Prefix, ClusterID: s.clusterID, CacheBytes: settings.CacheBytes, Limits: settings.Limits,
+		Log:    s.log,
+		Stored: location.note,
+	})
 	n.limitTier(t) // what was set while it ran holds from the start on
 	s.onClose("object storage", func(context.Context) error { return t.Close() })
-	s.tend(n, t)
+	if err := location.check(t, n.loader.Image()); err != nil {
+		return nil, err
+	}
+	s.tend(n, t, location)
 	return t, nil
 }
 
@@ -60,7 +68,7 @@ const (
 )
 
 // tend keeps the limits as they are set, and deletes what object storage has of deleted topics.
-func (s *Server) tend(n *node, t *tier.Tier) {
+func (s *Server) tend(n *node, t *tier.Tier, location *tierLocation) {
 	ctx, stop := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() {
@@ -72,13 +80,15 @@ func (s *Server) tend(n *node, t *tier.Tier) {
 				return
 			case now := <-ticker.C:
 				n.limitTier(t)
+				location.look(ctx, t, n.loader.Image())
 				sweep = n.sweepTier(ctx, t, now, sweep)
 			}
 		}
 	})
-	s.onClose("the sweep of object storage", func(context.Context) error {
+	s.onClose("the sweep of object storage", func(ctx context.Context) error {
 		stop()
 		done.Wait()
+		location.look(ctx, t, n.loader.Image())
 		return nil
 	})
 }

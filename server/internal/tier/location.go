@@ -1,6 +1,8 @@
 package tier
 
 import (
+	"context"
+	"errors"
 	"net/url"
 	"path"
 	"path/filepath"
@@ -24,4 +26,16 @@ func (s Settings) Location() string {
 		location += " at " + strings.ToLower(u.Host)
 	}
 	return location
+}
+
+// errFound ends a listing at its first object.
+var errFound = errors.New("found an object")
+
+// Used reports whether the store has an object of this cluster.
+func (t *Tier) Used(ctx context.Context) (bool, error) {
+	err := t.options.Store.List(ctx, t.root, func(Object) error { return errFound })
+	if errors.Is(err, errFound) {
+		return true, nil
+	}
+	return false, err
 }

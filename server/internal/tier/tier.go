@@ -24,6 +24,8 @@ type Options struct {
 	Limits
 
 	Log *slog.Logger // nil: none
+	// Stored is called after each object that was written; nil for none.
+	Stored func()
 }
 
 const (
@@ -99,6 +101,9 @@ func (t *Tier) put(ctx context.Context, key string, body io.ReaderAt, size int64
 	err := t.options.Store.Put(ctx, key, &paced{ctx, body, &t.copies}, size)
 	if err == nil {
 		t.copied.Add(size)
+		if t.options.Stored != nil {
+			t.options.Stored()
+		}
 	}
 	return err
 }

@@ -1,0 +1,47 @@
+package server
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/tier"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+func TestABrokerDoesNotStartWithoutItsTieredRecords(t *testing.T) {
+	disk, stores := vfs.NewMem(), map[string]*tier.Memory{"s3://a": tier.NewMemory(), "s3://b": tier.NewMemory()}
+	start := func(location string) (*tierLocation, error) {
+		l := &tierLocation{fs: disk, file: "/" + locationFile, location: location, log: slog.New(slog.DiscardHandler)}
+		of := tier.New(tier.Options{Store: stores[location], ClusterID: "c"})
+		defer of.Close()
+		return l, l.check(of, metadata.Empty())
+	}
+	put := func(location, key string) {
+		if err := stores[location].Put(t.Context(), key, strings.NewReader(""), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := start("s3://b"); err != nil {
+		t.Fatal(err)
+	}
+	l, err := start("s3://a")
+	if err != nil {
+		t.Fatalf("another bucket before anything was copied: %v", err)
+	}
+	put("s3://a", "c/t/0/x")
+	l.note()
+	put("s3://b", "other-cluster/t/0/x")
+	if _, err := start("s3://b"); err == nil ||
+		!strings.Contains(err.Error(), "in s3://a, and its settings now name s3://b, which has no object") {
+		t.Errorf("a bucket without the objects: %v", err)
+	}
+	put("s3://b", "c/t/0/x")
+	if _, err := start("s3://b"); err != nil {
+		t.Errorf("a bucket that the objects were copied to: %v", err)
+	}
+	if text, _ := vfs.ReadFile(disk, "/"+locationFile); string(text) != "s3://b\n" {
+		t.Errorf("the file has %q", text)
+	}
+}
