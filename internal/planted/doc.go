@@ -2,5 +2,5 @@
 //
 // Code guards each such bug with Enabled. That is a constant, so the compiler removes the bugs from a build without the tag "planted":
 //
-//	go test -tags planted -run Planted ./internal/balance ./server/internal/sim/...
+//	go test -tags planted -run Planted ./internal/balance ./server/internal/replica ./server/internal/sim/...
 package planted

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -262,9 +263,11 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 	}
 }
 
-// TestCrashFindsAcknowledgementsBeforeTheSync shows that the test above can fail: a node whose rounds do not sync must be
-// found out.
-func TestCrashFindsAcknowledgementsBeforeTheSync(t *testing.T) {
+// The test above can fail: a node whose rounds do not sync must be found out.
+func TestCrashFindsPlantedAcknowledgementsBeforeTheSync(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
 	r := &crashRun{t: t}
 	r.run(7, func(m *Manager) {
 		for _, d := range m.dirs {
