@@ -23,6 +23,14 @@
 //
 // Bytes are written as x and their hexadecimal digits, or null.
 //
+// The drivers of confluent-kafka and Java start many short-lived consumers side by side, for package faults:
+//
+//	DRIVER starts BOOTSTRAP TOPIC END    starts a consumer for each line "GROUP PROTOCOL" of its standard input
+//
+// Such a consumer looks up its group's offset and the end of partition 0, joins, reads up to the offset END, commits and leaves. It
+// prints "GROUP committed OFFSET" and "GROUP end OFFSET" for what it has looked up, "GROUP read OFFSET" for each record,
+// "GROUP error MESSAGE" for each error that a program would see, and "GROUP done".
+//
 // The drivers are members of groups as well, as the package groups describes it.
 //
 // A client that cannot be installed is a failure, not a skip. CLIENT_RECORDS sets how many packages the matrix takes

@@ -3,6 +3,7 @@
 import pathlib
 import random
 import sys
+import threading
 import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent))
@@ -129,6 +130,44 @@ def member(bootstrap, s):
     consumer.close()
 
 
+def starts(bootstrap, topic, end):
+    printing = threading.Lock()
+
+    def say(*words):
+        with printing:
+            answer(*words)
+
+    def consume(group, consumer):
+        say(group, "committed", consumer.committed([TopicPartition(topic, 0)], 60)[0].offset)
+        say(group, "end", consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1])
+        consumer.subscribe([topic])
+        while True:
+            m = consumer.poll(0.5)
+            if m is None:
+                continue
+            if not m.error():
+                say(group, "read", m.offset())
+            elif m.error().code() == KafkaError._PARTITION_EOF:
+                break
+            else:
+                say(group, "error", m.error())
+        if error := consumer.commit(offsets=[TopicPartition(topic, 0, end)], asynchronous=False)[0].error:
+            raise KafkaException(error)
+
+    def run(group, protocol):
+        consumer = Consumer(reach(bootstrap) | {"group.id": group, "group.protocol": protocol, "enable.auto.commit": False,
+                                                "auto.offset.reset": "earliest", "enable.partition.eof": True, "fetch.wait.max.ms": 100})
+        try:
+            consume(group, consumer)
+        except KafkaException as e:
+            say(group, "error", e)
+        consumer.close()
+        say(group, "done")
+
+    for line in sys.stdin:
+        threading.Thread(target=run, args=line.split(), daemon=True).start()
+
+
 def transform(bootstrap, s):
     # When the only node has died librdkafka forgets it and begins anew, and then it may send a TxnOffsetCommit to nobody and wait for ever.
     producer = Producer(reach(bootstrap) | {"transactional.id": s["id"], "transaction.timeout.ms": 10_000, "linger.ms": 0, "metadata.recovery.strategy": "none"})
@@ -163,6 +202,8 @@ if verb == "session":
     session(bootstrap)
 elif verb == "member":
     member(bootstrap, settings(rest))
+elif verb == "starts":
+    starts(bootstrap, rest[0], int(rest[1]))
 elif verb == "transform":
     transform(bootstrap, settings(rest))
 elif verb == "write":

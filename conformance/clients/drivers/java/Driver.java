@@ -19,6 +19,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
@@ -41,6 +42,10 @@ public class Driver {
     public static void main(String[] args) throws Exception {
         if (args[0].equals("session")) {
             session(args[1]);
+            return;
+        }
+        if (args[0].equals("starts")) {
+            starts(args[1], new TopicPartition(args[2], 0), Long.parseLong(args[3]));
             return;
         }
         if (args[0].equals("member") || args[0].equals("transform")) {
@@ -290,6 +295,45 @@ public class Driver {
             owed.clear();
         } catch (KafkaException e) {
             tell("refused", e.toString().replace('\n', ' '));
+        }
+    }
+
+    static void starts(String bootstrap, TopicPartition partition, long end) throws IOException {
+        BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
+        for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+            String[] words = line.split(" ");
+            Thread consumer = new Thread(() -> {
+                try {
+                    consumeOnce(bootstrap, words[0], words[1], partition, end);
+                } catch (RuntimeException e) {
+                    System.out.println(words[0] + " error " + e.toString().replace('\n', ' '));
+                }
+                System.out.println(words[0] + " done");
+            });
+            consumer.setDaemon(true);
+            consumer.start();
+        }
+    }
+
+    static void consumeOnce(String bootstrap, String group, String protocol, TopicPartition partition, long end) {
+        Properties config = reach(bootstrap);
+        config.put("group.id", group);
+        config.put("group.protocol", protocol);
+        config.put("enable.auto.commit", "false");
+        config.put("auto.offset.reset", "earliest");
+        config.put("fetch.max.wait.ms", "100");
+        try (KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            OffsetAndMetadata committed = consumer.committed(Set.of(partition)).get(partition);
+            System.out.println(group + " committed " + (committed == null ? -1 : committed.offset()));
+            System.out.println(group + " end " + consumer.endOffsets(List.of(partition)).get(partition));
+            consumer.subscribe(List.of(partition.topic()));
+            for (long next = 0; next < end;) {
+                for (ConsumerRecord<byte[], byte[]> r : consumer.poll(Duration.ofMillis(500))) {
+                    System.out.println(group + " read " + r.offset());
+                    next = r.offset() + 1;
+                }
+            }
+            consumer.commitSync();
         }
     }
 
