@@ -27,8 +27,8 @@
 //
 //	DRIVER starts BOOTSTRAP TOPIC END    starts a consumer for each line "GROUP PROTOCOL" of its standard input
 //
-// Such a consumer looks up its group's offset and the end of partition 0, joins, reads up to the offset END, commits and leaves. It
-// prints "GROUP committed OFFSET" and "GROUP end OFFSET" for what it has looked up, "GROUP read OFFSET" for each record,
+// Such a consumer looks up its group's offset and the end of partition 0, joins, reads up to the offset END, commits and leaves.
+// It prints "GROUP committed OFFSET" and "GROUP end OFFSET" for what it has looked up, "GROUP read OFFSET" for each record,
 // "GROUP error MESSAGE" for each error that a program would see, and "GROUP done".
 //
 // The drivers are members of groups as well, as the package groups describes it.

@@ -9,8 +9,8 @@
 // TestRandomFaults has such disks, and a network of its own, under a cluster of three processes. TestNoConsumerIsSentBack and
 // TestNoLateRequestHarmsANewTopic take each node away once; ABSENCE_ROUNDS=50 repeats that.
 //
-// TestClientsDoNotNoticeTheControllers starts consumers of four libraries while the controllers change and are away. ELECTIONS=30 and
-// NO_QUORUM_SECONDS=20 give it its full size, as LONG does.
+// TestClientsDoNotNoticeTheControllers starts consumers of four libraries while the controllers change and are away. ELECTIONS=30
+// and NO_QUORUM_SECONDS=20 give it its full size, as LONG does.
 //
 // On the same ground stand measurements that run where they are asked for:
 //

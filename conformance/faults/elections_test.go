@@ -24,11 +24,12 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-// TestClientsDoNotNoticeTheControllers starts a consumer every 70 ms, in turn of librdkafka, Java, franz-go and kafka-go under both group
-// protocols, while the active controller is stopped, killed and paused, and while there is no quorum. Each must read from its group's
-// offset to the end and commit, and none may see an error.
+// TestClientsDoNotNoticeTheControllers starts a consumer every 70 ms, in turn of librdkafka, Java, franz-go and kafka-go under
+// both group protocols, while the active controller is stopped, killed and paused, and while there is no quorum. Each must read
+// from its group's offset to the end and commit, and none may see an error.
 //
-// The leader and coordinator is a broker that stays up. Its followers are another such broker or, at full size, also the nodes that vote.
+// The leader and coordinator is a broker that stays up. Its followers are another such broker or, at full size, also the nodes
+// that vote.
 func TestClientsDoNotNoticeTheControllers(t *testing.T) {
 	elections, away := 3, 3
 	if testrun.Long() {
@@ -59,7 +60,9 @@ func TestClientsDoNotNoticeTheControllers(t *testing.T) {
 		})
 	})
 	if elections > 3 {
-		t.Run("controllers follow", func(t *testing.T) { newElectorate(t, "broker,controller", leaderNode, 1, 2, 3).elect(elections) })
+		t.Run("controllers follow", func(t *testing.T) {
+			newElectorate(t, "broker,controller", leaderNode, 1, 2, 3).elect(elections)
+		})
 	}
 }
 
@@ -105,7 +108,8 @@ func newElectorate(t *testing.T, voterRoles string, replicas ...int32) *electora
 		if err := os.WriteFile(c.properties(id), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if out, errOut, err := node.Run(t, "", "storage", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", c.properties(id)); err != nil {
+		out, errOut, err := node.Run(t, "", "storage", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", c.properties(id))
+		if err != nil {
 			t.Fatalf("format: %v\n%s%s", err, out, errOut)
 		}
 	}
@@ -113,10 +117,11 @@ func newElectorate(t *testing.T, voterRoles string, replicas ...int32) *electora
 	for id := 1; id <= max(nodes, int(slices.Max(replicas))); id++ {
 		c.start(id)
 	}
-	var err error
-	if c.admin, err = kgo.NewClient(kgo.SeedBrokers(clientAddr[leaderNode]), kgo.MetadataMinAge(100*time.Millisecond)); err != nil {
+	admin, err := kgo.NewClient(kgo.SeedBrokers(clientAddr[leaderNode]), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
 		t.Fatal(err)
 	}
+	c.admin = admin
 	t.Cleanup(c.admin.Close)
 	c.fill()
 	c.settle()
@@ -178,7 +183,9 @@ func (c *electorate) fill() {
 // quorum returns the state of the quorum; false while it has no leader.
 func (c *electorate) quorum() (kmsg.DescribeQuorumResponseTopicPartition, bool) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
-	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	request.Topics = []kmsg.DescribeQuorumRequestTopic{
+		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}},
+	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 	defer cancel()
 	r, err := request.RequestWith(ctx, c.leader())
@@ -318,7 +325,7 @@ func (c *electorate) consume(event string, do func()) {
 		s.mu.Unlock()
 	}
 	if slices.ContainsFunc(c.partitions(), func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != leaderNode }) {
-		testrun.TimedOut(t, "%s: the session of broker %d has ended, so clients have seen a failover\n%s", event, leaderNode, c.proc[leaderNode].Output())
+		testrun.TimedOut(t, "%s: the session of broker %d has ended, so clients have seen a failover", event, leaderNode)
 	}
 	if seen != nil {
 		t.Errorf("%s: clients have seen errors:\n%v", event, seen)

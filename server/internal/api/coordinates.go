@@ -12,23 +12,28 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
-// A broker may take itself for a leader or a coordinator while another has taken over (package replica, "A leader in doubt"). A request
-// that writes finds that out, since the write is never committed. One that only reads would report a stale state. So a broker without a
-// lease holds such a request until its leaderships are confirmed, and refuses it if they are still in doubt after replica.HoldMax.
+// A broker may take itself for a leader or a coordinator while another has taken over (package replica, "A leader in doubt"). A
+// request that writes finds that out, since the write is never committed. One that only reads would report a stale state. So a
+// broker without a lease holds such a request until its leaderships are confirmed, and refuses it if they are still in doubt
+// after replica.HoldMax.
 //
-// The codes are those that all clients retry. librdkafka gives up an OffsetFetch after NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE, and
-// its consumer then never reads. It returns OFFSET_NOT_AVAILABLE and NOT_LEADER_OR_FOLLOWER of a ListOffsets to the program.
+// The codes are those that all clients retry. librdkafka gives up an OffsetFetch after NOT_COORDINATOR or
+// COORDINATOR_NOT_AVAILABLE, and its consumer then never reads. It returns OFFSET_NOT_AVAILABLE and NOT_LEADER_OR_FOLLOWER of a
+// ListOffsets to the program.
 const (
 	coordinatorInDoubt = kafka.CoordinatorLoadInProgress
 	offsetsInDoubt     = kafka.LeaderNotAvailable
 )
 
-// held makes a handler of a function that reports the state of partitions, which about lists. With a lease, the handler that wrap makes
-// of the function runs at once.
+// subject lists the partitions whose state a request asks for.
+type subject[P wire.Message] = func(*call, P) []kafka.TopicPartition
+
+// held makes a handler of a function that reports the state of partitions, which about lists. With a lease, the handler that wrap
+// makes of the function runs at once.
 func held[M any, P interface {
 	*M
 	wire.Message
-}](wrap func(func(*call, P) wire.Message) handler, f func(*call, P) wire.Message, about func(*call, P) []kafka.TopicPartition) handler {
+}](wrap func(func(*call, P) wire.Message) handler, f func(*call, P) wire.Message, about subject[P]) handler {
 	return hold(f, about, func(confirmed replica.Confirmed) handler {
 		return wrap(func(c *call, request P) wire.Message {
 			c.confirmed = confirmed
@@ -41,7 +46,7 @@ func held[M any, P interface {
 func heldDeferred[M any, P interface {
 	*M
 	wire.Message
-}](f func(*call, P, func(wire.Message)), about func(*call, P) []kafka.TopicPartition) handler {
+}](f func(*call, P, func(wire.Message)), about subject[P]) handler {
 	wait := func(c *call, request P) wire.Message {
 		answered := make(chan wire.Message, 1)
 		f(c, request, func(response wire.Message) { answered <- response })
@@ -59,7 +64,7 @@ func heldDeferred[M any, P interface {
 func hold[M any, P interface {
 	*M
 	wire.Message
-}](f func(*call, P) wire.Message, about func(*call, P) []kafka.TopicPartition, leased func(replica.Confirmed) handler) handler {
+}](f func(*call, P) wire.Message, about subject[P], leased func(replica.Confirmed) handler) handler {
 	later := blocking(func(c *call, request P) wire.Message {
 		c.confirmed = c.t.o.Replicas.Confirm(c, about(c, request))
 		c.image = c.t.o.Image()

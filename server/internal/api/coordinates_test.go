@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -35,13 +34,16 @@ func (o *otherReplica) Fetch(_ context.Context, _ int32, _, _ int, r *wire.Fetch
 	}
 	for _, t := range r.Topics {
 		one := wire.NewFetchResponsePartitions()
-		one.ErrorCode, one.CurrentLeader.LeaderID, one.CurrentLeader.LeaderEpoch = kafka.NotLeaderOrFollower, leader.Leader, leader.Epoch
-		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: []wire.FetchResponsePartitions{one}})
+		one.ErrorCode = kafka.NotLeaderOrFollower
+		one.CurrentLeader.LeaderID, one.CurrentLeader.LeaderEpoch = leader.Leader, leader.Epoch
+		response.Responses = append(response.Responses,
+			wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: []wire.FetchResponsePartitions{one}})
 	}
 	return response, func() {}, nil
 }
 
-// heldRequest is a request that a broker in doubt holds, with the code that it gets after the hold and from a broker that was replaced.
+// heldRequest is a request that a broker in doubt holds, with the code that it gets after the hold and from a broker that was
+// replaced.
 type heldRequest struct {
 	version           int16
 	request           wire.Message
@@ -63,10 +65,12 @@ func heldRequests() []heldRequest {
 			kafka.LeaderNotAvailable, behind},
 		{4, &wire.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []wire.OffsetForLeaderEpochRequestTopics{{Topic: "t",
 			Partitions: []wire.OffsetForLeaderEpochRequestPartitions{{}}}}},
-			codeOf(func(r *wire.OffsetForLeaderEpochResponse) kafka.ErrorCode { return r.Topics[0].Partitions[0].ErrorCode }), behind, behind},
+			codeOf(func(r *wire.OffsetForLeaderEpochResponse) kafka.ErrorCode { return r.Topics[0].Partitions[0].ErrorCode }),
+			behind, behind},
 		{2, &wire.DeleteRecordsRequest{Topics: []wire.DeleteRecordsRequestTopics{{Name: "t",
 			Partitions: []wire.DeleteRecordsRequestPartitions{{Offset: -1}}}}},
-			codeOf(func(r *wire.DeleteRecordsResponse) kafka.ErrorCode { return r.Topics[0].Partitions[0].ErrorCode }), behind, behind},
+			codeOf(func(r *wire.DeleteRecordsResponse) kafka.ErrorCode { return r.Topics[0].Partitions[0].ErrorCode }),
+			behind, behind},
 		{7, &wire.OffsetFetchRequest{GroupID: "g"},
 			codeOf(func(r *wire.OffsetFetchResponse) kafka.ErrorCode { return r.ErrorCode }), loading, moved},
 		{9, &wire.OffsetFetchRequest{Groups: []wire.OffsetFetchRequestGroups{{GroupID: "g"}}},
@@ -84,27 +88,29 @@ func heldRequests() []heldRequest {
 		{0, &wire.StreamsGroupDescribeRequest{GroupIDs: g},
 			codeOf(func(r *wire.StreamsGroupDescribeResponse) kafka.ErrorCode { return r.Groups[0].ErrorCode }), loading, moved},
 		{0, &wire.DescribeShareGroupOffsetsRequest{Groups: []wire.DescribeShareGroupOffsetsRequestGroups{{GroupID: "g"}}},
-			codeOf(func(r *wire.DescribeShareGroupOffsetsResponse) kafka.ErrorCode { return r.Groups[0].ErrorCode }), loading, moved},
+			codeOf(func(r *wire.DescribeShareGroupOffsetsResponse) kafka.ErrorCode { return r.Groups[0].ErrorCode }),
+			loading, moved},
 		{0, &wire.AlterShareGroupOffsetsRequest{GroupID: "g"},
 			codeOf(func(r *wire.AlterShareGroupOffsetsResponse) kafka.ErrorCode { return r.ErrorCode }), loading, moved},
 		{0, &wire.DeleteShareGroupOffsetsRequest{GroupID: "g"},
 			codeOf(func(r *wire.DeleteShareGroupOffsetsResponse) kafka.ErrorCode { return r.ErrorCode }), loading, moved},
 		{0, &wire.DescribeTransactionsRequest{TransactionalIDs: g},
-			codeOf(func(r *wire.DescribeTransactionsResponse) kafka.ErrorCode { return r.TransactionStates[0].ErrorCode }), loading, moved},
+			codeOf(func(r *wire.DescribeTransactionsResponse) kafka.ErrorCode { return r.TransactionStates[0].ErrorCode }),
+			loading, moved},
 	}
 }
 
 // notHeld says why a broker in doubt answers the other requests at once. Those that controllers answer too are about metadata.
 var notHeld = map[string]string{
 	"package replica holds it": "Fetch ShareFetch",
-	"its answer waits for a write, which a replaced leader cannot commit": `Produce InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn
-		WriteTxnMarkers OffsetCommit TxnOffsetCommit ShareAcknowledge InitializeShareGroupState WriteShareGroupState DeleteShareGroupState
-		ReadShareGroupState`,
+	"its answer waits for a write, which a replaced leader cannot commit": `Produce InitProducerId AddPartitionsToTxn
+		AddOffsetsToTxn EndTxn WriteTxnMarkers OffsetCommit TxnOffsetCommit ShareAcknowledge InitializeShareGroupState
+		WriteShareGroupState DeleteShareGroupState ReadShareGroupState`,
 	"a stale answer makes a member join again, which writes": `JoinGroup SyncGroup Heartbeat LeaveGroup ConsumerGroupHeartbeat
 		ShareGroupHeartbeat StreamsGroupHeartbeat StreamsGroupTopologyDescriptionUpdate`,
-	"it reports what this broker has":        "ListGroups ListTransactions DescribeProducers DescribeLogDirs AlterReplicaLogDirs",
-	"it is only shown to operators, as lag":  "ReadShareGroupStateSummary",
-	"it is about metadata, which may be old": "Metadata FindCoordinator DescribeTopicPartitions DescribeClientQuotas ListConfigResources",
+	"it reports what this broker has": "ListGroups ListTransactions DescribeProducers DescribeLogDirs AlterReplicaLogDirs",
+	"it only serves a display of lag": "ReadShareGroupStateSummary",
+	"it is about metadata":            "Metadata FindCoordinator DescribeTopicPartitions DescribeClientQuotas ListConfigResources",
 }
 
 func TestEveryRequestIsHeldOrNeedNotBe(t *testing.T) {
@@ -135,7 +141,8 @@ func TestALeaderInDoubtHoldsRequestsAndReportsNoState(t *testing.T) {
 		}
 		for i, topic := range []string{"t", group.Topic, txn.Topic} {
 			id, partition := kafka.TopicID{6: 0x40, 15: byte(i + 1)}, wire.NewPartitionRecord()
-			partition.TopicID, partition.PartitionID, partition.Leader, partition.Replicas, partition.Isr = id, 0, 1, []int32{1, 2}, []int32{1, 2}
+			partition.TopicID, partition.PartitionID, partition.Leader = id, 0, 1
+			partition.Replicas, partition.Isr = []int32{1, 2}, []int32{1, 2}
 			partition.LeaderEpoch, partition.PartitionEpoch = 0, 0
 			partition.Directories = []kafka.DirectoryID{kafka.UnassignedDirectory, kafka.UnassignedDirectory}
 			records = append(records, &wire.TopicRecord{Name: topic, TopicID: id}, partition)
@@ -149,8 +156,9 @@ func TestALeaderInDoubtHoldsRequestsAndReportsNoState(t *testing.T) {
 			if err := ask(x.request, response, x.version); err != nil {
 				t.Fatalf("%s: %v\n%s", x.request.Info().Name, err, &g.log)
 			}
-			if got, took := x.code(response), time.Since(begun); got != code || took > within || took < within-100*time.Millisecond {
-				t.Errorf("%s: %s after %v, want %s after %v", fmt.Sprint(x.request.Info().Name, " ", x.version), got, took, code, within)
+			got, took := x.code(response), time.Since(begun)
+			if got != code || took > within || took < within-100*time.Millisecond {
+				t.Errorf("%s %d: %s after %v, want %s after %v", x.request.Info().Name, x.version, got, took, code, within)
 			}
 		}
 		for _, x := range heldRequests() {

@@ -27,7 +27,8 @@ const (
 	fetchPatience = 500 * time.Millisecond
 	fetchBytes    = 4 << 20
 	fetchPause    = 50 * time.Millisecond
-	// electionWithin is for how long after the last answer of a leader an observer expects the next leader, and does not back off.
+	// electionWithin is for how long after the last answer of a leader an observer expects the next leader, and does not back
+	// off.
 	electionWithin = 3 * time.Second
 )
 

@@ -23,8 +23,8 @@ const (
 	probeOffset = -1
 )
 
-// Confirmed is what this broker has found out about its leaderships since a request arrived. It is valid for that request only. The
-// zero value confirms nothing.
+// Confirmed is what this broker has found out about its leaderships since a request arrived. It is valid for that request only.
+// The zero value confirms nothing.
 type Confirmed struct {
 	// leased is true if the broker had a lease at some moment. That confirms all of its leaderships.
 	leased   bool
@@ -43,8 +43,8 @@ func (m *Manager) Leased() (c Confirmed, ok bool) {
 	return Confirmed{leased: ok}, ok
 }
 
-// Confirm finds out whether this broker still leads those of the partitions that it takes itself for the leader of. It returns when that
-// is known, after HoldMax, or when ctx ends.
+// Confirm finds out whether this broker still leads those of the partitions that it takes itself for the leader of. It returns
+// when that is known, after HoldMax, or when ctx ends.
 func (m *Manager) Confirm(ctx context.Context, partitions []kafka.TopicPartition) Confirmed {
 	if c, ok := m.Leased(); ok || !m.canHold() {
 		return c
@@ -120,14 +120,14 @@ func (x *question) renew() bool {
 	if !r.leading || p.lead == nil || part == nil {
 		return false
 	}
-	unclean := p.topic.settings.Load().Unclean
+	all := p.topic.settings.Load().Unclean || part.LeaderEpoch != r.epoch // the ELR of another epoch says nothing
 	x.epoch, x.others, x.electable = r.epoch, x.others[:0], x.electable[:0]
 	for _, node := range r.replicas {
 		if node == m.nodeID {
 			continue
 		}
 		x.others = append(x.others, node)
-		if unclean || p.lead.MayBeInSync(node) || slices.Contains(part.ELR, node) {
+		if all || p.lead.MayBeInSync(node) || slices.Contains(part.ELR, node) {
 			x.electable = append(x.electable, node)
 		}
 	}
@@ -168,7 +168,8 @@ func (q *inquiry) wait(ctx context.Context, limit time.Duration) bool {
 	}
 }
 
-// progress returns the channel of a probe that is under way, or nil, and a number that changes when there is something new to judge.
+// progress returns the channel of a probe that is under way, or nil, and a number that changes when there is something new to
+// judge.
 func (q *inquiry) progress() (pending <-chan struct{}, progress int) {
 	for _, p := range q.probes {
 		switch {
@@ -228,8 +229,8 @@ func (q *inquiry) stalled() bool {
 	return len(q.open) > 0
 }
 
-// witness is another broker that is asked who leads. It gets one probe at a time, which carries the questions of all requests that have
-// come since the last one was sent. It has a goroutine while there are questions.
+// witness is another broker that is asked who leads. It gets one probe at a time, which carries the questions of all requests
+// that have come since the last one was sent. It has a goroutine while there are questions.
 type witness struct {
 	m    *Manager
 	node int32
@@ -268,8 +269,8 @@ func (m *Manager) witness(node int32) *witness {
 	return m.witnesses[node]
 }
 
-// ask adds questions to the next probe, and returns it. A probe that is under way cannot serve: its answer may be older than the request
-// that asks.
+// ask adds questions to the next probe, and returns it. A probe that is under way cannot serve: its answer may be older than the
+// request that asks.
 func (w *witness) ask(epochs map[kafka.TopicIDPartition]int32) *probe {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -330,16 +331,18 @@ func (w *witness) run() {
 	}
 }
 
-// send asks by a Fetch, as if the witness led. Brokers of every release refuse that, and name the leader and the leader epoch that their
-// metadata has (KIP-951).
+// send asks by a Fetch, as if the witness led. Brokers of every release refuse that, and name the leader and the leader epoch
+// that their metadata has (KIP-951).
 func (w *witness) send(p *probe) error {
 	m := w.m
 	request := wire.NewFetchRequest()
-	request.ReplicaID, request.ReplicaState.ReplicaID, request.ReplicaState.ReplicaEpoch = m.nodeID, m.nodeID, m.brokerEpoch.Load()
+	request.ReplicaID, request.ReplicaState.ReplicaID = m.nodeID, m.nodeID
+	request.ReplicaState.ReplicaEpoch = m.brokerEpoch.Load()
 	request.SessionEpoch, request.MaxBytes = -1, 0
 	for _, key := range sortedKeys(p.epochs) {
 		if n := len(request.Topics); n == 0 || request.Topics[n-1].TopicID != key.TopicID {
-			request.Topics = append(request.Topics, wire.FetchRequestTopics{TopicID: key.TopicID, Topic: m.TopicNameByID(key.TopicID)})
+			name := m.TopicNameByID(key.TopicID)
+			request.Topics = append(request.Topics, wire.FetchRequestTopics{TopicID: key.TopicID, Topic: name})
 		}
 		asked, topic := wire.NewFetchRequestPartitions(), &request.Topics[len(request.Topics)-1]
 		asked.Partition, asked.CurrentLeaderEpoch, asked.FetchOffset = key.Partition, p.epochs[key], probeOffset
@@ -360,8 +363,8 @@ func (w *witness) send(p *probe) error {
 	for _, t := range response.Responses {
 		for _, a := range t.Partitions {
 			if a.ErrorCode == kafka.NotLeaderOrFollower || a.ErrorCode == kafka.FencedLeaderEpoch {
-				key := kafka.TopicIDPartition{TopicID: t.TopicID, Partition: a.PartitionIndex}
-				p.leaders[key] = LeaderHint{Known: a.CurrentLeader.LeaderEpoch >= 0, Leader: a.CurrentLeader.LeaderID, Epoch: a.CurrentLeader.LeaderEpoch}
+				key, leader := kafka.TopicIDPartition{TopicID: t.TopicID, Partition: a.PartitionIndex}, a.CurrentLeader
+				p.leaders[key] = LeaderHint{Known: leader.LeaderEpoch >= 0, Leader: leader.LeaderID, Epoch: leader.LeaderEpoch}
 			}
 		}
 	}

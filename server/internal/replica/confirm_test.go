@@ -13,7 +13,8 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// orphans are three nodes without a controller. Node 1 leads t-0 in epoch 0, with three committed records, and is the only replica of u-0.
+// orphans are three nodes without a controller. Node 1 leads t-0 in epoch 0, with three committed records, and is the only
+// replica of u-0.
 type orphans struct {
 	*clique
 	lease *leasedCluster // of node 1
@@ -52,7 +53,9 @@ type probedPeers struct {
 	c *orphans
 }
 
-func (p probedPeers) Fetch(ctx context.Context, to int32, number, lane int, r *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+func (p probedPeers) Fetch(ctx context.Context, to int32, number, lane int, r *wire.FetchRequest) (
+	*wire.FetchResponse, func(), error,
+) {
 	p.c.probes.Add(1)
 	if to == 3 && p.c.hung.Load() {
 		<-ctx.Done()
@@ -142,7 +145,9 @@ func TestALeaderWithoutALeaseAsksTheOtherReplicas(t *testing.T) {
 			c.hung.Store(true)
 			c.late.Store(int64(time.Millisecond))
 		}, "replaced", holdLook},
-		{"a reassignment has removed the leader", nil, func(c *orphans) { c.tell(2, partitionRecord(idT, 0, 1, 2, 3)) }, "replaced", 0},
+		{"a reassignment has removed the leader", nil, func(c *orphans) {
+			c.tell(2, partitionRecord(idT, 0, 1, 2, 3))
+		}, "replaced", 0},
 		{"it leads in a later epoch, and does not know", nil, func(c *orphans) {
 			c.tell(2, partitionRecord(idT, 0, 1, 1, 2, 3))
 		}, "in doubt", HoldMax},
@@ -169,7 +174,8 @@ func TestALeaderWithoutALeaseAsksTheOtherReplicas(t *testing.T) {
 	}
 }
 
-// Node 2 has answered a probe, and is elected while the answer is on its way. A request that arrives after that must not rely on it.
+// Node 2 has answered a probe, and is elected while the answer is on its way. A request that arrives after that must not rely on
+// it.
 func TestAnAnswerConfirmsNoLaterRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newOrphans(t)

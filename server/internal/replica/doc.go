@@ -59,34 +59,38 @@
 //
 // # A leader in doubt
 //
-// A broker that was paused or cut off still takes itself for the leader of partitions that another broker leads by now. What it has is
-// true, so it serves that. What it lacks may exist on the new leader. A consumer that gets OFFSET_OUT_OF_RANGE, an end that is too low or
-// an old committed offset reads records a second time or skips them. So a leader reports something as missing only if it knows that, at
-// some moment after the request arrived, no other replica had acted as a later leader. It knows that in three ways:
+// A broker that was paused or cut off still takes itself for the leader of partitions that another broker leads by now. What it
+// has is true, so it serves that. What it lacks may exist on the new leader. A consumer that gets OFFSET_OUT_OF_RANGE, an end
+// that is too low or an old committed offset reads records a second time or skips them. So a leader reports something as missing
+// only if it knows that, at some moment after the request arrived, no other replica had acted as a later leader. It knows that in
+// three ways:
 //
 //   - The partition has no other replica.
 //   - The broker has a lease from the controller (metadata.Lease). That is the normal case, and costs nothing.
 //   - The other replicas confirm it (confirm.go). That costs a round trip, and needs no controller.
 //
-// For a confirmation the leader sends a probe to each other replica, which answers with the leader epoch in its metadata. The electable
-// replicas must all name this leader's epoch. They are the maximal ISR (replication.Lead) and the ELR, or all replicas if the topic allows
-// unclean elections. The rest are asked too, and may object, but need not be reachable. The argument:
+// For a confirmation the leader sends a probe to each other replica, which answers with the leader epoch in its metadata. The
+// electable replicas must all name this leader's epoch. They are the maximal ISR (replication.Lead) and the ELR, or all replicas
+// if the topic allows unclean elections. The rest are asked too, and may object, but need not be reachable. The argument:
 //
-//  1. The controller elects from its ISR and ELR. A replica enters the ISR only by the proposal of a leader, and the ELR only from the
-//     ISR. So until a later leader has acted, the controller has no candidate beyond the electable replicas. That also holds if this
-//     leader's metadata is stale, if a successor is replaced before it learns of its election, and for a replica that a reassignment adds.
-//  2. So the first later leader that acts is an electable replica, and its metadata has a later epoch from then on. The metadata of a
-//     broker never goes back: after a restart it serves nothing before it has caught up with its own registration.
+//  1. The controller elects from its ISR and ELR. A replica enters the ISR only by the proposal of a leader, and the ELR only
+//     from the ISR. So until a later leader has acted, the controller has no candidate beyond the electable replicas. That also
+//     holds if this leader's metadata is stale, if a successor is replaced before it learns of its election, and for a replica
+//     that a reassignment adds.
+//  2. So the first later leader that acts is an electable replica, and its metadata has a later epoch from then on. The metadata
+//     of a broker never goes back: after a restart it serves nothing before it has caught up with its own registration.
 //  3. A probe is sent after the request has arrived. If no electable replica knows a later epoch, none had acted by then.
 //
-// The argument uses no clock, so a pause of either process does not affect it. The fetches of the followers would not do in place of
-// probes: a fetch may have waited in a socket for any time, and a follower that has just fetched may be elected the next moment. With an
-// ISR of one and no ELR there is no electable replica, and the leader is confirmed unless another replica objects. A probe names the topic
-// by its id, so a replica that knows of its deletion does not confirm, even if the name exists again.
+// The argument uses no clock, so a pause of either process does not affect it. The fetches of the followers would not do in place
+// of probes: a fetch may have waited in a socket for any time, and a follower that has just fetched may be elected the next
+// moment. With an ISR of one and no ELR there is no electable replica, and the leader is confirmed unless another replica
+// objects. A probe names the topic by its id, so a replica that knows of its deletion does not confirm, even if the name exists
+// again.
 //
-// Two cases are not covered. Both need a leader that is cut off, with all replicas that it can reach, from a working controller. One is
-// an unclean election that this leader cannot expect: an operator's, or one by a setting or of a replica that its metadata lacks. The other
-// is a topic that is deleted and created again elsewhere. Such a leader also acknowledges writes that will be lost, as in Kafka.
+// Two cases are not covered. Both need a leader that is cut off, with all replicas that it can reach, from a working controller.
+// One is an unclean election that this leader cannot expect: an operator's, or one by a setting or of a replica that its metadata
+// lacks. The other is a topic that is deleted and created again elsewhere. Such a leader also acknowledges writes that will be
+// lost, as in Kafka.
 //
 // A request waits up to HoldMax for a lease or a confirmation. After that:
 //

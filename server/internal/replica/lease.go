@@ -17,20 +17,21 @@ type Lease interface {
 	Current() bool
 }
 
-// ErrInDoubt takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell whether it
-// is that leader. Each API has its own code for it: the one that all clients retry there.
-var ErrInDoubt = kafka.OffsetNotAvailable.Errorf("neither the controller nor the other replicas confirm that this broker still leads")
+// ErrInDoubt takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell
+// whether it is that leader. Each API has its own code for it: the one that all clients retry there.
+var ErrInDoubt = kafka.OffsetNotAvailable.Errorf("neither the controller nor the other replicas confirm that this broker leads")
 
 // errMayBeBehind is what a Fetch, OffsetForLeaderEpoch or DeleteRecords gets from a replica that may lack records.
-var errMayBeBehind = kafka.NotLeaderOrFollower.Errorf("this broker cannot tell whether it has the newest records of the partition")
+var errMayBeBehind = kafka.NotLeaderOrFollower.Errorf("this broker cannot tell whether it has the partition's newest records")
 
 func (m *Manager) hasLease() bool {
 	lease, ok := m.cluster.(Lease)
 	return !ok || lease.Current()
 }
 
-// checkLeader returns nil if no other replica had committed records when the request arrived that this one, which leads in a role, lacks.
-// Otherwise it returns ErrInDoubt or NOT_LEADER_OR_FOLLOWER. Call it after reading from the log, since the role may change at any moment.
+// checkLeader returns nil if no other replica had committed records when the request arrived that this one, which leads in a
+// role, lacks. Otherwise it returns ErrInDoubt or NOT_LEADER_OR_FOLLOWER. Call it after reading from the log, since the role may
+// change at any moment.
 func (p *Partition) checkLeader(r *role, c Confirmed) error {
 	if !r.leading {
 		return errMayBeBehind
@@ -43,14 +44,15 @@ func (p *Partition) checkLeader(r *role, c Confirmed) error {
 			return errMayBeBehind
 		}
 	}
-	if now := p.currentRole(); !now.leading || now.since > r.epoch { // after the lease, which is renewed after the roles have changed
+	now := p.currentRole() // after the lease, which is renewed after the roles have changed
+	if !now.leading || now.since > r.epoch {
 		return errMayBeBehind
 	}
 	return nil
 }
 
-// CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. A coordinator may then
-// report that something is not in its state. The error is ErrInDoubt if that is not known.
+// CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. A coordinator may
+// then report that something is not in its state. The error is ErrInDoubt if that is not known.
 func (o Offsets) CheckLeader(topic string, partition int32) error {
 	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
@@ -92,9 +94,9 @@ func (p *Partition) followsClosely(r *role, offset int64) bool {
 // holdRecords is how long a partition in doubt may delay what a fetch has found in others.
 const holdRecords = 100 * time.Millisecond
 
-// holdFetch takes over a fetch whose responses need a confirmation, and continues with it when that has come. It returns false if the
-// fetch is to go on as it is. That includes a doubt that has lasted for HoldMax: consumers fetch all the time, and would be slowed down
-// for as long as it lasts.
+// holdFetch takes over a fetch whose responses need a confirmation, and continues with it when that has come. It returns false if
+// the fetch is to go on as it is. That includes a doubt that has lasted for HoldMax: consumers fetch all the time, and would be
+// slowed down for as long as it lasts.
 func (m *Manager) holdFetch(req *FetchRequest) bool {
 	if req.confirmed.leased || req.ReplicaID != consumerReplica || !m.canHold() {
 		return false
@@ -139,6 +141,7 @@ func (m *Manager) holdFetch(req *FetchRequest) bool {
 // hasNews reports whether a response that is not in doubt has something that the consumer must act on.
 func hasNews(responses []FetchedPartition) bool {
 	return slices.ContainsFunc(responses, func(r FetchedPartition) bool {
-		return !r.inDoubt && (r.Slice.Range != nil || r.Err != nil && !r.Unread || r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode)
+		redirected := r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode
+		return !r.inDoubt && (r.Slice.Range != nil || r.Err != nil && !r.Unread || redirected)
 	})
 }

@@ -18,6 +18,9 @@ func (p *Partition) nearest(req *FetchRequest, r *role, offset int64) int32 {
 	if !m.broker.FromFollowers || req.Rack == "" || req.ReplicaID != consumerReplica || req.Version < 11 || !r.leading || r.alone() {
 		return kafka.NoNode
 	}
+	if !m.hasLease() { // then the followers probably have none either, and report no watermark at the end
+		return kafka.NoNode
+	}
 	image := m.image.Load()
 	inRack := func(node int32) bool {
 		b := image.Broker(node)

@@ -13,7 +13,10 @@ import (
 
 // TestConsumersReadInTheirRack: the leader sends a consumer to a replica in sync that stands in its rack and has the offset.
 func TestConsumersReadInTheirRack(t *testing.T) {
-	n := newNode(t, vfs.NewMem(), func(o *Options) { o.Broker.FromFollowers = true }, dir1).load()
+	lease := new(leasedCluster)
+	n := newNode(t, vfs.NewMem(), func(o *Options) {
+		o.Broker.FromFollowers, lease.Cluster, o.Cluster = true, o.Cluster, lease
+	}, dir1).load()
 	racks := map[int32]string{1: "a", 2: "b", 3: "b", 4: "c"}
 	var records []wire.Message
 	for id, rack := range racks {
@@ -48,6 +51,7 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 		{"an unknown rack", "d", 0, nil, -1},
 		{"no rack", "", 0, nil, -1},
 		{"an old client", "b", 0, func(r *FetchRequest) { r.Version = 10 }, -1},
+		{"no lease", "b", 0, func(*FetchRequest) { lease.expired.Store(true) }, -1},
 	} {
 		r := fetchOf("t", test.offset)
 		r.Rack = test.rack

@@ -130,7 +130,9 @@ func (o Offsets) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epo
 // DeleteRecords moves a log's start to the offset, or to the high watermark for -1. Earlier records become unreadable, and segments that
 // have only such records are deleted. done gets the new start once it is saved, so that no crash brings the records back. It may be called
 // before DeleteRecords returns.
-func (o Offsets) DeleteRecords(topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error)) {
+func (o Offsets) DeleteRecords(
+	topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error),
+) {
 	if kafka.IsInternalTopic(topic) {
 		done(-1, kafka.InvalidTopicException.Errorf("Cannot delete records of internal topic %s", topic))
 		return

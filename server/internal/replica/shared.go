@@ -144,7 +144,8 @@ func (l *Led) OffsetOf(timestamp int64) (int64, error) {
 		confirmed = m.Confirm(m.ctx, []kafka.TopicPartition{p.tp()})
 	}
 	found, err := m.Given(confirmed).ListOffsets(OffsetQuery{
-		Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: timestamp, ReplicaID: consumerReplica,
+		Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, CurrentLeaderEpoch: -1,
+		Timestamp: timestamp, ReplicaID: consumerReplica,
 	})
 	return found.Offset, err
 }
