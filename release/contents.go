@@ -22,7 +22,8 @@ const (
 	zshCompletion = "share/zsh/site-functions/_millrace"
 )
 
-// services run beside a node. Each has a unit, millrace-NAME.service, and settings, NAME.properties. packaging/functions.sh lists them too.
+// services run beside a node. Each has a unit, millrace-NAME.service, and settings, NAME.properties.
+// packaging/functions.sh lists them too.
 var services = []string{"console", "registry", "connect", "rest-proxy"}
 
 // contents returns what a tarball and a package have in common.

@@ -97,7 +97,8 @@ func (f packageFormat) files(contents []entry) ([]entry, error) {
 		if !bytes.Contains(e.data, []byte(local)) {
 			return nil, fmt.Errorf("%s has no line that begins with %s", e.name, strings.TrimSpace(local))
 		}
-		entries[i] = entry{name: "lib/systemd/system/" + path.Base(e.name), data: bytes.Replace(e.data, []byte(local), []byte(packaged), 1)}
+		unit := bytes.Replace(e.data, []byte(local), []byte(packaged), 1)
+		entries[i] = entry{name: "lib/systemd/system/" + path.Base(e.name), data: unit}
 	}
 	return append(under("usr", entries), entry{name: "etc/needrestart/conf.d/millrace.conf", data: packagingFile("needrestart.conf")}), nil
 }

@@ -154,8 +154,8 @@ func (e *UnknownError) Error() string {
 		if e.Why != "" {
 			return text + ". This worker does not run that class: " + e.Why
 		}
-		return text + ". This worker loads no Java plugins. A Connect worker of Apache Kafka can run the connector against this cluster, " +
-			"with a group.id and storage topics of its own; see docs/connect/connect.md"
+		return text + ". This worker loads no Java plugins. A Connect worker of Apache Kafka can run the connector " +
+			"against this cluster, with a group.id and storage topics of its own; see docs/connect/connect.md"
 	}
 	if instead := substitutes[e.Name]; instead != "" {
 		return fmt.Sprintf("Class %s could not be found. %s", e.Name, instead)

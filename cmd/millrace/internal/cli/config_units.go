@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/sizing"
 )
 
-// resolveUnits replaces values such as retention.ms=7d and retention.bytes=10GiB by the numbers that brokers take, and prints each.
+// resolveUnits replaces values such as retention.ms=7d and retention.bytes=10GiB by plain numbers, and prints each.
 func resolveUnits(cmd *cobra.Command, configs map[string]string) error {
 	for _, key := range sortedKeys(configs) {
 		value := strings.TrimSpace(configs[key])

@@ -170,7 +170,8 @@ func (c workerClient) create() *cobra.Command {
 		Use:   "create NAME [FILE] [KEY=VALUE…]",
 		Short: "Create a connector, or update its configuration",
 		Long: `Create sends a configuration to the worker: that of a file (properties or JSON), with each KEY=VALUE over it. NAME may be
-left out if the file has one. For a key that ends in .pipeline, the value @FILE stands for the text of that file; in a file, a relative path begins beside that file.`,
+left out if the file has one. For a key that ends in .pipeline, the value @FILE stands for the text of that file;
+in a file, a relative path begins beside that file.`,
 		Example: `  millrace connect create lines connector.class=FileStreamSource file=/var/log/syslog topic=lines
   millrace connect create archive sink.json
   millrace connect create --file sink.json`,

@@ -46,7 +46,7 @@ func wrapHelp(root *cobra.Command) {
 	})
 }
 
-// alignCommands lays out the list of subcommands again, with a column as wide as each group needs. Cobra pads all groups alike, and
+// alignCommands lays out the subcommands again, with a column as wide as each group needs. Cobra pads all groups alike, and
 // leaves a single space after the longest name, which fitHelp would not take for a column.
 func alignCommands(parent *cobra.Command, text string) string {
 	widths := map[string]int{}

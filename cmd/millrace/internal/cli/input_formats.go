@@ -49,7 +49,7 @@ func (o *produceOptions) opener() (opener, error) {
 	return func(file io.ReadSeeker, most int) (document, []string, error) {
 		array, err := plaintext.OpenArray(file, most)
 		if errors.Is(err, plaintext.ErrNoArray) {
-			err = fmt.Errorf("%w; for one value in each line leave --input out, and for one record of the whole file use --input files", err)
+			err = fmt.Errorf("%w; for one value in each line leave --input out, and for a single record use --input files", err)
 		}
 		return array, nil, err
 	}, nil
@@ -87,7 +87,8 @@ func (t temporary) Close() error {
 // It looks only at what has been read, so it does not wait for a pipe.
 func formatHint(name string, in *bufio.Reader) string {
 	start, _ := in.Peek(in.Buffered())
-	const hint = "%s looks like %s, but each line is written as it is; --input %s writes a record for each %s, --input lines silences this hint"
+	const hint = "%s looks like %s, but each line is written as it is; " +
+		"--input %s writes a record for each %s, --input lines silences this hint"
 	switch extension := strings.ToLower(filepath.Ext(name)); {
 	case plaintext.LooksLikeArray(start):
 		return fmt.Sprintf(hint, name, "a JSON array", "json-array", "element")

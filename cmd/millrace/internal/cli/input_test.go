@@ -144,7 +144,8 @@ func TestTopicListHidesTheTopicsOfServicesOnATerminalOnly(t *testing.T) {
 	s.cluster.CreateTopic("_schemas", 1)
 	s.cluster.CreateTopic("connect-test", 1)
 	_, shown := s.typing("", "topic", "list")
-	if strings.Contains(shown, "_schemas") || !strings.Contains(shown, "connect-test") || !strings.Contains(shown, "Not shown: 1 topic") {
+	if strings.Contains(shown, "_schemas") || !strings.Contains(shown, "connect-test") ||
+		!strings.Contains(shown, "Not shown: 1 topic") {
 		t.Errorf("on a terminal:\n%s", shown)
 	}
 	_, all := s.typing("", "topic", "list", "--internal")

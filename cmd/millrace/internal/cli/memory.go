@@ -89,7 +89,7 @@ func (m memory) worthGiving(before memory, kept int64) bool {
 	return m.allocated-before.allocated <= memoryQuiet && m.spare-kept >= memorySpare
 }
 
-// tendMemory steers the garbage collector of a process whose nodes serve, until stop is called. budget is that of all nodes together,
+// tendMemory steers the garbage collector of a process whose nodes serve, until stop is called. budget is that of all nodes,
 // and rest is their Server.Rest.
 func tendMemory(budget int64, rest func() int64) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

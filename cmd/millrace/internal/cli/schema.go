@@ -331,7 +331,7 @@ func incompatible(file, subject string, reasons []string) error {
 	return errors.New(strings.Join(append([]string{file + " cannot be the next version of " + subject + ":"}, reasons...), "\n"))
 }
 
-// explainSubject explains an error about SUBJECT[:VERSION]. For an unknown subject it suggests those that the user may have meant.
+// explainSubject explains an error about SUBJECT[:VERSION]. For an unknown subject it suggests similar ones.
 func explainSubject(ctx context.Context, client *sr.Client, arg string, err error) error {
 	const subjectNotFound = 40401
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); !ok || refusal.ErrorCode != subjectNotFound {

@@ -37,7 +37,8 @@ func sqlCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sql [STATEMENT]",
 		Short: "Run a SQL query over topics",
-		Long: `Sql runs one select statement: its argument, the one in --file, or the one on stdin. Topics are the tables, and the fields of their JSON, Avro or Protobuf values are the columns, with
+		Long: `Sql runs one select statement: its argument, the one in --file, or the one on stdin.
+Topics are the tables, and the fields of their JSON, Avro or Protobuf values are the columns, with
 key, value, headers, rowtime, rowpartition and rowoffset. Expressions are PostgreSQL's, and times are in UTC. It reads committed
 records up to the ends that the topics have when it starts. table(TOPIC) has the last record of each key, and "explain select"
 says what would be read.

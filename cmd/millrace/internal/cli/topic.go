@@ -196,7 +196,8 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 	}
 	c.flags(cmd)
 	out.flag(cmd, "table")
-	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "also list the brokers' internal topics and, on a terminal, those of services")
+	cmd.Flags().BoolVarP(&internal, "internal", "i", false,
+		"also list the brokers' internal topics and, on a terminal, those of services")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		matches, err := nameFilter(args)
 		if err != nil {

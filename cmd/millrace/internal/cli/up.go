@@ -62,7 +62,7 @@ A node with settings of its own is started with "millrace server FILE.properties
 	f.BoolVar(&o.secure, "secure", false, "speak TLS, ask for a login and check access control lists (default: as the data directory was used before)")
 	f.StringVar(&o.dataDir, "data-dir", "", "where the data is kept (default "+filepath.Join("$XDG_DATA_HOME", "millrace")+")")
 	f.StringVar(&o.listen, "listen", defaultListen, "where Kafka clients connect, as HOST:PORT; port 0 takes a free one")
-	f.StringVar(&o.http, "http", defaultHTTP, "where /metrics, /healthz, /readyz and /groups are, as HOST:PORT; \"off\" disables them")
+	f.StringVar(&o.http, "http", defaultHTTP, "where /metrics, /healthz, /readyz and /groups are, as HOST:PORT; \"off\" for none")
 	o.guests = map[string]*string{}
 	for _, g := range upGuests {
 		o.guests[g.flag] = f.String(g.flag, g.usual, "where the "+g.what+" listens, as HOST:PORT; \"off\" disables it")

@@ -122,7 +122,7 @@ func (c *localCluster) obey(ctx context.Context, r nodeRequest) (string, error) 
 	case !runs:
 		state = "is already stopped"
 	case len(c.nodes()) < majority: // a start returns once there is a majority, so one start must be enough for that
-		err = fmt.Errorf("node %d keeps running, because the cluster has no majority; start a node first, or stop all with Ctrl-C", r.Node)
+		err = fmt.Errorf("node %d keeps running, as the cluster has no majority; start a node first, or stop all with Ctrl-C", r.Node)
 	default:
 		state, err = "is stopped", c.stop(ctx, i)
 	}

@@ -38,8 +38,8 @@ func upNodeCommand(start bool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop-node ID",
 		Short: `Stop one node of "millrace up --nodes"`,
-		Long: `Stop-node shuts down one node of a running "millrace up --nodes 3" cleanly. The other nodes take over its partitions, and the
-console, the schema registry and the connectors keep working. "millrace up start-node" starts it again.
+		Long: `Stop-node shuts down one node of a running "millrace up --nodes 3" cleanly. The other nodes take over its partitions,
+and the console, the schema registry and the connectors keep working. "millrace up start-node" starts it again.
 
 It works on the same machine and for the same user only, through a socket in the data directory.`,
 		Example: "  millrace up stop-node 2",
@@ -58,7 +58,8 @@ It works on the same machine and for the same user only, through a socket in the
 	}
 	if start {
 		cmd.Use, cmd.Short, cmd.Example = "start-node ID", "Start a node again after stop-node", "  millrace up start-node 2"
-		cmd.Long = `Start-node starts a node that "millrace up stop-node" has stopped. The node copies what it has missed from the others.`
+		cmd.Long = `Start-node starts a node that "millrace up stop-node" has stopped.
+The node copies what it has missed from the others.`
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", `the --data-dir of "millrace up", if it has one`)
 	return cmd
@@ -122,7 +123,7 @@ type control struct {
 	dir      string
 }
 
-// listenControl opens the socket. The nodes have locked their directories, so a socket that exists is that of a process that died.
+// listenControl opens the socket. The nodes have locked their directories, so an existing socket is left from a crash.
 func listenControl(dir string) (*control, error) {
 	private := filepath.Join(dir, controlDir)
 	os.Remove(filepath.Join(private, controlSocket))

@@ -48,7 +48,7 @@ func secureHint(servers []string) string {
 	return secureAdvice()
 }
 
-// withoutTLS returns the error for a service that answered a plain HTTP request as Go's HTTPS servers do, and nil for other answers.
+// withoutTLS returns the error for a service that answered a plain HTTP request as Go's HTTPS servers do, else nil.
 func withoutTLS(service, answer string) error {
 	if !strings.Contains(answer, "HTTP request to an HTTPS server") {
 		return nil

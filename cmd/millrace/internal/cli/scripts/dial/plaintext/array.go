@@ -19,7 +19,7 @@ type Array struct {
 	closed bool
 }
 
-// OpenArray checks a whole array and returns a reader at its first element, so a caller acts on no element of a file that has an error.
+// OpenArray checks a whole array and returns a reader at its first element, so a caller acts on no part of a broken file.
 func OpenArray(file io.ReadSeeker, maxElement int) (*Array, error) {
 	a, err := startArray(file, maxElement)
 	if err != nil {

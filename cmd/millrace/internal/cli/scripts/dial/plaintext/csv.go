@@ -145,7 +145,7 @@ func isTitle(cells []string) bool {
 // titlesMost is how many rows may stand above the header. A file with more such rows is a table of one column.
 const titlesMost = 20
 
-// start goes to the row after the header, and returns how many titles stand above that. It returns io.EOF for a file without rows.
+// start goes to the row after the header, and returns how many titles stand above that. A file without rows gives io.EOF.
 func (c *CSV) start() (titles int, err error) {
 	for _, several := range []bool{true, false} {
 		in, err := rewind(c.file)
@@ -315,7 +315,8 @@ func (c *CSV) survey(titles int) error {
 			described = append(described, fmt.Sprintf("%s (%s)", col.name, col.kind))
 		}
 	}
-	c.note("line %d names the columns, with %s between: %s", c.header.Line, separatorNames[c.separator], strings.Join(described, ", "))
+	c.note("line %d names the columns, with %s between: %s",
+		c.header.Line, separatorNames[c.separator], strings.Join(described, ", "))
 	c.Notes = append(c.Notes, notes...)
 	if titles > 0 {
 		c.note("skipped %s above the header", amount.Of(int64(titles), "line"))

@@ -42,9 +42,11 @@ var tables = []struct {
 	{text: "zip,phone,ip,id\n01067,+4930,192.168.100.200,12E3\n10115,+4940,10.100.100.100,13E3\n",
 		want: `{"zip":"01067","phone":"+4930","ip":"192.168.100.200","id":"12E3"} ` +
 			`{"zip":"10115","phone":"+4940","ip":"10.100.100.100","id":"13E3"}`},
-	{text: "n,ok\n1,TRUE\nn/a,\n", want: `{"n":"1","ok":true} {"n":"n/a","ok":null}`, says: `n is a string, because line 3 has "n/a"`},
+	{text: "n,ok\n1,TRUE\nn/a,\n", want: `{"n":"1","ok":true} {"n":"n/a","ok":null}`,
+		says: `n is a string, because line 3 has "n/a"`},
 	{text: "a,b\n\"x\n\"\"y\"\" & z\",9007199254740993\n", want: `{"a":"x\n\"y\" & z","b":9007199254740993}`},
-	{text: ",a,b\n0,x,y\n1,x\n", want: `{"column1":0,"a":"x","b":"y"} {"column1":1,"a":"x","b":null}`, says: "missing in 1 row, first in line 3"},
+	{text: ",a,b\n0,x,y\n1,x\n", want: `{"column1":0,"a":"x","b":"y"} {"column1":1,"a":"x","b":null}`,
+		says: "missing in 1 row, first in line 3"},
 	{text: "a;b\n−1\u00a0234,5;1'000.5\n", want: `{"a":-1234.5,"b":1000.5}`},
 	{text: "a,b\nx,1\nTotal,1\n", want: `{"a":"x","b":1} {"a":"Total","b":1}`, says: "line 3 looks like a row of totals"},
 	{text: "name\nAda\nBo\n", want: `{"name":"Ada"} {"name":"Bo"}`},
