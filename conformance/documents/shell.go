@@ -30,6 +30,9 @@ stop() { kill $(cat /proc/$LAST/task/*/children) $LAST; wait $LAST || true; }
 // lasting matches the commands that run until the reader stops them.
 var lasting = regexp.MustCompile(`millrace (up|server|console|registry|rest-proxy|mirror run)( |$)|--follow|/tail\b|go run |&\s*$`)
 
+// nodeOfUp matches the subcommands of up, which end by themselves.
+var nodeOfUp = regexp.MustCompile(`millrace up (stop|start)-node `)
+
 // shell is the reader's terminal.
 type shell struct {
 	bash     *exec.Cmd
@@ -88,7 +91,7 @@ func (s *shell) run(c step) error {
 	script := filepath.Join(s.dir, strconv.Itoa(c.line))
 	output := script + ".out"
 	command := c.command
-	lasts := !c.hidden && lasting.MatchString(command)
+	lasts := !c.hidden && lasting.MatchString(command) && !nodeOfUp.MatchString(command)
 	if lasts {
 		command = strings.TrimSuffix(strings.TrimSpace(command), "&")
 	}
