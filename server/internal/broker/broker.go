@@ -359,10 +359,6 @@ func (b *Broker) Close() {
 	b.wg.Wait()
 }
 
-// ProducerID returns an id that no producer of the cluster was ever given. The error carries
-// COORDINATOR_LOAD_IN_PROGRESS when the client should try again.
-func (b *Broker) ProducerID(ctx context.Context) (int64, error) { return b.ids.next(ctx) }
-
 // fetchBlock asks the controller for a block of producer ids.
 func (b *Broker) fetchBlock(ctx context.Context) (idBlock, error) {
 	request := &wire.AllocateProducerIdsRequest{BrokerID: b.o.NodeID, BrokerEpoch: b.Epoch()}
