@@ -178,7 +178,11 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 			return nil, err
 		}
 	}
-	return quorum.Open(o)
+	opened, err := quorum.Open(o)
+	if err == nil {
+		s.protectMetadata()
+	}
+	return opened, err
 }
 
 // announce tells the leader where this node listens as a controller, when the metadata log says something else, and asks for a vote when

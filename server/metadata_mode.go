@@ -1,0 +1,26 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// protectMetadata closes the directory of the metadata log to other local users, also one that an earlier release or Apache Kafka made.
+// The log and its snapshots have the passwords of links and listeners. The group keeps its rights, for backups.
+func (s *Server) protectMetadata() {
+	if s.fs != vfs.OS {
+		return
+	}
+	const others = 0o007
+	dir := filepath.Join(s.cfg.MetadataLogDir, kafka.MetadataTopic+"-0")
+	info, err := os.Stat(dir)
+	if err == nil && info.Mode()&others != 0 {
+		err = os.Chmod(dir, info.Mode()&^others)
+	}
+	if err != nil {
+		s.log.Warn("other local users may be able to read the secrets in the metadata log", "dir", dir, "err", err)
+	}
+}
