@@ -22,6 +22,8 @@ var floors = map[string]int{
 
 	"internal/planted": 0,
 
+	"internal/linkproto": 1,
+
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
 

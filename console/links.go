@@ -169,12 +169,13 @@ func promoteCopies(r *call, l *links.Link) (any, error) {
 		linkTopics
 		Force         bool `json:"force"`
 		IgnoreMembers bool `json:"ignoreMembers"`
+		IgnoreGroups  bool `json:"ignoreGroups"`
 		DryRun        bool `json:"dryRun"`
 	}
 	if err := r.decodeTopics(&ask, &ask.linkTopics, manageTopic); err != nil {
 		return nil, err
 	}
-	choice := links.Choice{Topics: ask.Topics, Force: ask.Force, IgnoreMembers: ask.IgnoreMembers}
+	choice := links.Choice{Topics: ask.Topics, Force: ask.Force, IgnoreMembers: ask.IgnoreMembers, IgnoreGroups: ask.IgnoreGroups}
 	if ask.DryRun {
 		return l.Plan(r.ctx, choice)
 	}
@@ -235,11 +236,12 @@ func verifyCopies(r *call, l *links.Link) (any, error) {
 		return nil, err
 	}
 	results := []links.Verified{}
-	err := l.Verify(r.ctx, ask.Topics, func(v links.Verified) { results = append(results, v) }, nil)
+	findings, err := l.Verify(r.ctx, ask.Topics, func(v links.Verified) { results = append(results, v) }, nil)
 	if errors.Is(r.ctx.Err(), context.DeadlineExceeded) {
 		return nil, errTimeout.with("The comparison takes longer than the console waits. `millrace link verify %s` has no limit.", l.Name)
 	}
-	return map[string]any{"topics": results}, err
+	findings = slices.DeleteFunc(findings, func(f links.Finding) bool { return !f.Blocks }) // notes name groups that the user may not view
+	return map[string]any{"topics": results, "findings": append([]links.Finding{}, findings...)}, err
 }
 
 // requireForLinkKeys checks the right to manage the cluster where settings of a topic would link it, promote it, or cut it.

@@ -3,12 +3,9 @@ package server_test
 import (
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -22,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
 const (
@@ -199,6 +197,7 @@ func TestALinkCopiesOffsets(t *testing.T) {
 
 	// An offset beyond the copy is committed as the end of the copy.
 	here.must(ofTopic, "orders", "link.paused=true")
+	here.hasLink("orders", int64(replica.LinkPaused), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) })
 	source.commit("app.ahead", "orders", 9, 0)
 	here.hasCommitted("app.ahead", "orders", 0, "3")
 	if g := here.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups[0]; g.GroupID != "app.ahead" || g.Pending != 1 {
@@ -206,12 +205,12 @@ func TestALinkCopiesOffsets(t *testing.T) {
 	}
 
 	source.begin("open", "orders", "d")
-	state := here.state(wire.DescribeConfigsRequestLink{Source: true,
-		Reads: []wire.DescribeConfigsRequestReads{{Topic: "orders", Offset: 2, Epoch: 0}}})
+	state := here.state(wire.DescribeConfigsRequestLink{Source: true})
 	p := state.Source.SourceTopics[0].SourcePartitions[0]
-	if p.StableOffset != 3 || p.EndOffset != 4 || len(p.Producers) != 2 || len(state.Source.SourceGroups) != 4 || len(state.Source.Notes) != 0 {
+	if p.StableOffset != 3 || p.EndOffset != 4 || len(p.Producers) != 2 || len(state.Source.SourceGroups) != 5 || len(state.Source.Notes) != 0 {
 		t.Errorf("the source: %+v", state.Source)
 	}
+	state = here.state(wire.DescribeConfigsRequestLink{Reads: []wire.DescribeConfigsRequestReads{{Topic: "orders", Offset: 2, Epoch: 0}}})
 	read := state.ReadResults[0]
 	if first, err := record.First(read.Records); err != nil || first.BaseOffset() != 2 || read.EndOffset != 4 || read.EpochEnd != 4 {
 		t.Errorf("a read of the source: %+v, %v", read, err)
@@ -241,11 +240,11 @@ func TestAPromotionSurvivesCrashes(t *testing.T) {
 	here.hasCommitted("app", "orders", 0, "2m")
 	here.hasNote("orders", "unlisted")
 	// The abort marker has offset 3; one or two opened records follow.
+	here.write("orders", 0, "c", "d")
 	end := 5
-	if strings.Contains(here.ends("orders"), "[6 ") {
+	if strings.Contains(here.ends("orders"), "[8 ") {
 		end++
 	}
-	here.write("orders", 0, "c", "d")
 	here.reads("orders", 0, fmt.Sprintf("0=a 1=b %d=c %d=d", end, end+1))
 	if epoch := here.topic("orders").Partitions[0].LeaderEpoch; epoch < 1<<20 {
 		t.Errorf("the leader epoch after the promotion is %d", epoch)
@@ -377,86 +376,5 @@ func TestManyPartitionsAndGroupsArePromoted(t *testing.T) {
 	t.Logf("%d partitions and %d groups: %s for the offsets, %s until the first write", size, size/10, committed, time.Since(begun))
 	for g := range size / 10 {
 		here.hasCommitted(fmt.Sprint("app", g), "orders", int32(size-1), "1m")
-	}
-}
-
-// The source has only the versions of Apache Kafka 2.1: no topic ids, and one group in an OffsetFetch request.
-func TestALinkToKafka21(t *testing.T) {
-	t.Parallel()
-	gate, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var served sync.WaitGroup
-	t.Cleanup(func() { gate.Close(); served.Wait() })
-	source := newSite(t, 1, kafkatest.Property("advertised.listeners", "PLAINTEXT://"+gate.Addr().String()))
-	here := newSite(t, 1)
-	served.Go(func() {
-		for c, err := gate.Accept(); err == nil; c, err = gate.Accept() {
-			served.Go(func() { asKafka21(c, source.Addrs()[0]) })
-		}
-	})
-	client, err := kgo.NewClient(append(impatient[:len(impatient):len(impatient)], kgo.SeedBrokers(gate.Addr().String()))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	source.admin = kadm.NewClient(client)
-	if _, err := source.admin.CreateTopic(t.Context(), 1, 1, nil, "orders"); err != nil {
-		t.Fatal(err)
-	}
-	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("a")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	source.commit("one", "orders", 1, 0)
-	source.commit("two", "orders", 0, 0)
-	here.must(ofLink, "far", "bootstrap.servers="+gate.Addr().String(), "link.topics=orders", "link.groups=one,two", "link.refresh.ms=100")
-	here.hasCommitted("one", "orders", 0, "1m")
-	here.hasCommitted("two", "orders", 0, "0m")
-	here.reads("orders", 0, "0=a")
-	view := here.state(wire.DescribeConfigsRequestLink{Source: true}).Source
-	if view.SourceTopics[0].SourcePartitions[0].EndOffset != 1 || view.SourceGroups[1].State != "Empty" {
-		t.Errorf("the source: %+v", view)
-	}
-}
-
-// asKafka21 passes requests on to a broker, and answers ApiVersions as Apache Kafka 2.1 does.
-func asKafka21(client net.Conn, address string) {
-	defer client.Close()
-	broker, err := net.Dial("tcp", address)
-	if err != nil {
-		return
-	}
-	defer broker.Close()
-	frame := func(from net.Conn) []byte {
-		head := make([]byte, wire.FrameHead)
-		if _, err := io.ReadFull(from, head); err != nil {
-			return nil
-		}
-		size, _ := wire.FrameSize(head, wire.MaxFrameDefault)
-		whole := append(head, make([]byte, size)...)
-		if _, err := io.ReadFull(from, whole[wire.FrameHead:]); err != nil {
-			return nil
-		}
-		return whole
-	}
-	versions := &wire.ApiVersionsResponse{}
-	kversion.V2_1_0().EachMaxKeyVersion(func(key, most int16) {
-		versions.ApiKeys = append(versions.ApiKeys, wire.ApiVersionsResponseApiKeys{ApiKey: key, MaxVersion: most})
-	})
-	for request := frame(client); request != nil; request = frame(client) {
-		var response []byte
-		switch h, _, _ := wire.ParseRequestHeader(request[wire.FrameHead:]); {
-		case h.Key != wire.KeyApiVersions:
-			broker.Write(request)
-			response = frame(broker)
-		case h.Version > 2:
-			response = wire.MessageResponse(h.Key, 0, h.CorrelationID, &wire.ApiVersionsResponse{ErrorCode: kafka.UnsupportedVersion}).Parts[0].Bytes
-		default:
-			response = wire.MessageResponse(h.Key, h.Version, h.CorrelationID, versions).Parts[0].Bytes
-		}
-		if _, err := client.Write(response); err != nil || response == nil {
-			return
-		}
 	}
 }

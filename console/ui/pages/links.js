@@ -96,10 +96,12 @@ async function promote(page, l, topics) {
       h('p', 'The copying ends, and this cluster takes writes. Stop the producers and consumers at the source first.'),
       h('div', { class: 'fields', key: 'plan' }, plan(values, redraw)),
       tick('members', 'Do not wait for groups that have members at the source', false),
+      tick('groups', 'Leave the offsets of groups behind that the link does not copy', false),
       tick('force', 'The source is lost: wait for nothing, and go without the records that are not copied', false),
     ],
     button: 'Promote',
-    act: ({ members, force }) => send(l, 'promote', { topics, ignoreMembers: Boolean(members), force: Boolean(force) }),
+    act: ({ members, groups, force }) =>
+      send(l, 'promote', { topics, ignoreMembers: Boolean(members), ignoreGroups: Boolean(groups), force: Boolean(force) }),
   })
   page.load()
   if (!done) return
@@ -110,9 +112,9 @@ async function promote(page, l, topics) {
 const verify = (l, topics) => dialog({
   wide: true,
   title: ['Compare with ', named(l.link)],
-  fields: later(() => send(l, 'check', { topics }), answer => answer.topics.map(v => v.differences.length === 0
+  fields: later(() => send(l, 'check', { topics }), answer => [findings(answer.findings), answer.topics.map(v => v.differences.length === 0
     ? notice('good', h('strong', named(v.topic)), `: ${plural(v.records, 'record')} in ${plural(v.partitions, 'partition')} are the same.`)
-    : v.differences.map(d => notice('bad', h('strong', named(v.topic)), `, partition ${d.partition}, offsets ${d.first} to ${d.last}: ${d.what}.`)))),
+    : v.differences.map(d => notice('bad', h('strong', named(v.topic)), `, partition ${d.partition}, offsets ${d.first} to ${d.last}: ${d.what}.`)))]),
 })
 
 async function cut(page, l, t) {

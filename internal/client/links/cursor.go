@@ -153,7 +153,7 @@ type sourceLog struct {
 
 func (s sourceLog) ranges(ctx context.Context) (all []scan.Range, err error) {
 	err = patiently(ctx, func() error {
-		view, err := s.link.lookAtSource(ctx, []string{s.topic})
+		view, err := s.link.lookAtOffsets(ctx, s.topic)
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -165,6 +166,9 @@ func (l *Link) Resume(ctx context.Context, topics []string, cut int64) error {
 	case l.Settings[kafka.LinkPaused] == "true":
 		return refusef("the whole link is paused; `millrace link resume %s` resumes it", l.Name)
 	case cut > 0:
+		if err := l.refuseInSwap(ctx, topics); err != nil {
+			return err
+		}
 		return l.alterCopies(ctx, topics, map[string]string{kafka.TopicLinkCut: fmt.Sprint(cut)}, kafka.LinkPaused)
 	}
 	return l.alterCopies(ctx, topics, nil, kafka.LinkPaused)
@@ -183,7 +187,28 @@ func (l *Link) resumeAll(ctx context.Context) error {
 
 // Restart deletes what copies have, and copies them anew.
 func (l *Link) Restart(ctx context.Context, topics []string) error {
+	if err := l.refuseInSwap(ctx, topics); err != nil {
+		return err
+	}
 	return l.alterCopies(ctx, topics, map[string]string{kafka.TopicLinkRestart: "true"})
+}
+
+// refuseInSwap returns an error if one of the topics has records that the other side of a planned swap has yet to copy. The brokers
+// would not delete them now, but they would remember the request.
+func (l *Link) refuseInSwap(ctx context.Context, names []string) error {
+	topics, err := l.chosen(ctx, names)
+	if err != nil {
+		return err
+	}
+	copies, err := l.progress(ctx, topics)
+	for _, t := range copies {
+		for _, p := range t.Partitions {
+			if strings.HasPrefix(p.Note, linkproto.Ahead) {
+				return refusef("partition %d of %s: %s", p.Partition, t.Topic, p.Note)
+			}
+		}
+	}
+	return err
 }
 
 func (l *Link) alterCopies(ctx context.Context, topics []string, set map[string]string, unset ...string) error {

@@ -3,6 +3,7 @@ package links
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +25,7 @@ type Promotion struct {
 	Partitions int       `json:"partitions"`
 	Groups     int       `json:"groups"` // whose offsets were copied once more
 	TookMs     int64     `json:"tookMs"`
-	Findings   []Finding `json:"findings"` // what was left behind
+	Findings   []Finding `json:"findings"` // what was left behind or has changed
 }
 
 // NotReady is the error of a promotion that has waited in vain. Nothing was promoted.
@@ -51,7 +52,7 @@ func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, wa
 	if err != nil {
 		return nil, err
 	}
-	p := promoting{Link: l, Choice: c, copies: topics.where(l.copies),
+	p := promoting{Link: l, Choice: c, chosen: topics, copies: topics.where(l.copies),
 		done: &Promotion{Link: l.Name, Topics: topics.names(), Partitions: topics.partitions(), Findings: []Finding{}}}
 	switch {
 	case len(p.copies) == 0:
@@ -79,9 +80,9 @@ func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, wa
 type promoting struct {
 	*Link
 	Choice
-	copies localTopics
-	last   *sourceView // at the time of the decision; nil if it was forced
-	done   *Promotion
+	chosen, copies localTopics
+	last           *sourceView // at the time of the decision; nil if it was forced
+	done           *Promotion
 }
 
 func (p *promoting) await(ctx context.Context, until time.Time, waiting func([]Finding)) error {
@@ -94,7 +95,7 @@ func (p *promoting) await(ctx context.Context, until time.Time, waiting func([]F
 		case len(obstacles) == 0:
 			p.done.Findings = append(p.done.Findings, findings...)
 			return nil
-		case time.Now().After(until) || slices.ContainsFunc(obstacles, func(f Finding) bool { return f.lasts }):
+		case time.Now().After(until) || slices.ContainsFunc(obstacles, func(f Finding) bool { return f.Lasts }):
 			return &NotReady{obstacles}
 		case waiting != nil:
 			waiting(obstacles)
@@ -107,63 +108,41 @@ func (p *promoting) await(ctx context.Context, until time.Time, waiting func([]F
 
 // try copies the offsets between two looks. If nothing blocks, the source has not changed from before that until now.
 func (p *promoting) try(ctx context.Context) ([]Finding, error) {
-	before, err := p.look(ctx, p.copies)
+	e, err := p.gather(ctx, p.chosen, p.Choice)
 	if err != nil {
 		return nil, err
 	}
-	if findings := p.judge(p.copies, before, before, p.Choice); len(blocking(findings)) > 0 {
+	if findings := p.judge(e); len(blocking(findings)) > 0 {
 		return findings, nil
 	}
-	findings := p.commit(ctx)
-	now, err := p.lookAgain(ctx, p.copies, before)
-	if err != nil {
+	if err := p.lookAgain(ctx, e); err != nil {
 		return nil, err
 	}
-	p.last = now.source
-	return append(p.judge(p.copies, before, now, p.Choice), findings...), nil
-}
-
-// commit has the offsets of the groups copied, and returns those that are not.
-func (p *promoting) commit(ctx context.Context) (all []Finding) {
-	r, err := p.round(ctx, p.copies.names())
-	if err != nil {
-		text := fmt.Sprintf("the offsets of the groups were not copied once more: %v", faults.Explain(err))
-		return []Finding{{Text: text, Blocks: true, lasts: !faults.Starting(err)}}
-	}
-	if r.Trouble != "" {
-		return []Finding{{Text: "the offsets of the groups were not copied once more: " + r.Trouble, Blocks: true}}
-	}
-	p.done.Groups = 0
-	for _, g := range r.CopiedGroups {
-		switch {
-		case g.Pending > 0:
-			text := fmt.Sprintf("the group %s lacks the source's offset in %s", g.GroupID, amount.Of(int64(g.Pending), "partition"))
-			all = append(all, Finding{Text: strings.TrimSuffix(text+": "+g.Note, ": "), Blocks: true})
-		case g.Note != "":
-			all = append(all, Finding{Text: fmt.Sprintf("the group %s: %s", g.GroupID, g.Note)})
-		default:
-			p.done.Groups++
-		}
-	}
-	return all
+	p.last, p.done.Groups = e.now.source, e.groups()
+	return p.judge(e), nil
 }
 
 // takeStock notes what a forced promotion leaves behind. A source that still answers gives its offsets once more.
-func (p *promoting) takeStock(ctx context.Context) error {
+func (p *promoting) takeStock(ctx context.Context) (err error) {
+	e := &evidence{Choice: p.Choice, chosen: p.chosen, copies: p.copies}
+	e.IgnoreGroups = true
 	brief, cancel := context.WithTimeout(ctx, sourcePatience)
 	defer cancel()
-	for _, f := range p.commit(brief) {
-		p.done.Findings = append(p.done.Findings, Finding{Text: f.Text})
+	if e.round, e.noRound = p.round(brief, p.Choice.Topics); e.noRound == nil && e.round.Trouble == "" {
+		p.done.Groups = e.groups()
+	} else {
+		e.round, _ = p.lastRound(ctx) // it knows the topics that were never copied
+		e.noRound = cmp.Or(e.noRound, errors.New("the source did not answer"))
 	}
-	copies, err := p.progress(ctx, p.copies)
-	if err != nil {
+	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
+	if e.now.copies, err = p.progress(ctx, p.copies); err != nil {
 		return err
 	}
-	for _, t := range copies {
-		if t.Behind != nil && *t.Behind > 0 {
-			text := fmt.Sprintf("at least %s of the source did not arrive", amount.Of(*t.Behind, "record"))
-			p.done.Findings = append(p.done.Findings, Finding{Topic: t.Topic, Text: text})
-		}
+	e.now.at = time.Now()
+	e.before = e.now
+	for _, f := range p.judge(e) {
+		text, _, _ := strings.Cut(f.Text, "; `") // the advice comes too late
+		p.done.Findings = append(p.done.Findings, Finding{Topic: f.Topic, Text: text})
 	}
 	p.done.Findings = append(p.done.Findings, p.openTransactions(ctx)...)
 	return nil

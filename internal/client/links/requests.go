@@ -240,7 +240,17 @@ type sourceView struct {
 type sourceTopic = wire.DescribeConfigsResponseSourceTopics
 
 func (l *Link) lookAtSource(ctx context.Context, topics []string) (*sourceView, error) {
-	r, err := l.ask(ctx, l.client, wire.DescribeConfigsRequestLink{Source: true, Topics: topics})
+	return l.view(ctx, wire.DescribeConfigsRequestLink{Source: true, Topics: topics})
+}
+
+// lookAtOffsets is lookAtSource for a topic that is being read. Together with a read, here of nothing, the view has no groups and notes.
+func (l *Link) lookAtOffsets(ctx context.Context, topic string) (*sourceView, error) {
+	nothing := []wire.DescribeConfigsRequestReads{{Topic: topic, Offset: -1, Epoch: -1}}
+	return l.view(ctx, wire.DescribeConfigsRequestLink{Source: true, Topics: []string{topic}, Reads: nothing})
+}
+
+func (l *Link) view(ctx context.Context, question wire.DescribeConfigsRequestLink) (*sourceView, error) {
+	r, err := l.ask(ctx, l.client, question)
 	if err != nil {
 		return nil, err
 	}

@@ -93,9 +93,7 @@ type Writer struct {
 
 // Status asks all brokers of this cluster. It does not wait for the source. With names it is limited to those topics.
 func (l *Link) Status(ctx context.Context, topics ...string) (*Status, error) {
-	reports, err := askAll(ctx, l.client, func(ctx context.Context, broker *kgo.Broker) (*report, error) {
-		return l.ask(ctx, broker, wire.DescribeConfigsRequestLink{})
-	})
+	reports, err := l.reports(ctx)
 	if len(reports) == 0 {
 		return nil, err
 	}
@@ -285,9 +283,9 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 	}
 	switch {
 	case restart:
-		t.Note += fmt.Sprintf("; `millrace link restart %s %s` copies it anew", l.Name, t.Topic)
+		t.Note += fmt.Sprintf("; `millrace link restart %s %s` deletes the records here and copies it anew", l.Name, t.Topic)
 	case t.State == Stopped && t.Cut > 0:
-		t.Note += fmt.Sprintf("; `millrace link resume %s %s --cut %d` deletes them", l.Name, t.Topic, t.Cut)
+		t.Note += fmt.Sprintf("; `millrace link resume %s %s --cut %d` deletes them, and a forced promotion keeps them", l.Name, t.Topic, t.Cut)
 	case t.Note == "" && t.Missed > 0:
 		t.Note = fmt.Sprintf("the source deleted %s before they were copied", amount.Of(t.Missed, "record"))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -20,6 +21,7 @@ type localTopic struct {
 	name       string
 	id         kafka.UUID
 	partitions int
+	epoch      int32             // the highest leader epoch
 	settings   map[string]string // those that say how it is linked
 }
 
@@ -58,7 +60,11 @@ func (l *Link) topics(ctx context.Context) (localTopics, error) {
 	byName := make(map[string]localTopic)
 	for _, t := range response.Topics {
 		if t.Topic != nil && !t.IsInternal {
-			byName[*t.Topic] = localTopic{name: *t.Topic, id: t.TopicID, partitions: len(t.Partitions)}
+			one := localTopic{name: *t.Topic, id: t.TopicID, partitions: len(t.Partitions)}
+			for _, p := range t.Partitions {
+				one.epoch = max(one.epoch, p.LeaderEpoch)
+			}
+			byName[one.name] = one
 		}
 	}
 	names := slices.Sorted(maps.Keys(byName))
@@ -98,6 +104,11 @@ func (l *Link) copiesOrOpens(t localTopic) error {
 		return nil
 	}
 	return l.copies(t)
+}
+
+// promoted reports whether a topic was a copy of this link, and takes writes now.
+func (l *Link) promoted(t localTopic) bool {
+	return t.settings[kafka.TopicLink] == "" && l.Settings[kafka.LinkLeft+t.name] != "" && t.epoch >= linkproto.PromotedEpoch
 }
 
 func (all localTopics) where(fits func(localTopic) error) localTopics {

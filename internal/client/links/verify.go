@@ -10,7 +10,11 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -47,51 +51,81 @@ const (
 	verifiedAtOnce = 8
 )
 
-// Verify compares copies or promoted topics with the source, and calls each with the result of each topic. Without names it takes all copies.
+// Verify compares copies or promoted topics with the source, and calls each with the result of each topic. Without names it takes all
+// copies, and the promoted topics that the source still has. It returns what else stays behind or changes; a finding that blocks is a loss.
 //
 // It reads from the later of the two log starts to the end of what was copied. Batches must be the same byte for byte, with their offsets
 // and leader epochs. Each side compacts by itself, so of a compacted topic the records are compared. progress, if not nil, gets the number
 // of a topic's partitions that are done.
-func (l *Link) Verify(ctx context.Context, names []string, each func(Verified), progress func(topic string, done, all int)) error {
-	topics, err := l.topics(ctx)
+func (l *Link) Verify(ctx context.Context, names []string, each func(Verified),
+	progress func(topic string, done, all int)) ([]Finding, error) {
+	topics, err := l.verifiable(ctx, names)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if len(names) > 0 {
-		topics, err = topics.choose(names, func(t localTopic) error {
-			if t.settings[kafka.TopicLink] == "" {
-				return nil
-			}
-			return l.copies(t)
-		})
-	} else if topics = topics.where(l.copies); len(topics) == 0 {
-		err = refusef("the link %s has no copies; a promoted topic is verified by its name", l.Name)
-	}
+	stored, err := kgo.NewClient(append(slices.Clone(l.client.Opts()), kgo.ClientID(linkproto.ClientID(l.Name)))...)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	defer stored.Close()
 	var failures []error
 	for _, t := range topics {
-		v, err := l.verify(ctx, t, progress)
+		v, err := l.verify(ctx, stored, t, progress)
 		switch {
 		case ctx.Err() != nil:
-			return ctx.Err()
+			return nil, ctx.Err()
 		case err != nil:
 			failures = append(failures, fmt.Errorf("%s was not verified: %w", t.name, err))
 		default:
 			each(v)
 		}
 	}
-	return errors.Join(failures...)
+	findings, err := l.lasting(ctx, topics, Choice{Topics: names, IgnoreGroups: true})
+	if err != nil && len(failures) == 0 {
+		failures = append(failures, fmt.Errorf("the topics, groups and settings were not compared: %w", err))
+	}
+	return findings, errors.Join(failures...)
 }
 
-func (l *Link) verify(ctx context.Context, t localTopic, progress func(topic string, done, all int)) (Verified, error) {
+// verifiable returns the topics of Verify.
+func (l *Link) verifiable(ctx context.Context, names []string) (localTopics, error) {
+	topics, err := l.topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) > 0 {
+		return topics.choose(names, func(t localTopic) error {
+			if t.settings[kafka.TopicLink] == "" {
+				return nil
+			}
+			return l.copies(t)
+		})
+	}
+	topics = slices.DeleteFunc(topics, func(t localTopic) bool { return l.copies(t) != nil && !l.promoted(t) })
+	if slices.ContainsFunc(topics, l.promoted) {
+		source, err := l.lookAtSource(ctx, topics.names())
+		if err != nil {
+			return nil, err
+		}
+		topics = slices.DeleteFunc(topics, func(t localTopic) bool {
+			theirs := source.topics[t.name]
+			return l.promoted(t) && (theirs == nil || theirs.ErrorCode == kafka.UnknownTopicOrPartition)
+		})
+	}
+	if len(topics) == 0 {
+		return nil, refusef("the link %s has no copies, and its source has none of the promoted topics", l.Name)
+	}
+	return topics, nil
+}
+
+// verify reads the topic here with a client that sees the opened records, as the link does at the source.
+func (l *Link) verify(ctx context.Context, stored *kgo.Client, t localTopic, progress func(topic string, done, all int)) (Verified, error) {
 	v := Verified{Topic: t.name, Differences: []Difference{}}
-	detail, err := scan.Describe(ctx, l.client, t.name)
+	detail, err := scan.Describe(ctx, stored, t.name)
 	if err != nil {
 		return v, err
 	}
-	all, err := comparisons(ctx, t, [2]log{localLog{scan.Topic{Client: l.client, Detail: detail, Patience: readPatience}}, sourceLog{l, t.name}})
+	all, err := comparisons(ctx, t, [2]log{localLog{scan.Topic{Client: stored, Detail: detail, Patience: readPatience}}, sourceLog{l, t.name}})
 	if err != nil {
 		return v, err
 	}
@@ -131,6 +165,8 @@ type comparison struct {
 	logs                [2]log // by side
 	ranges              [2]scan.Range
 	compacted, promoted bool
+	// parted is true if the source's log has not followed this one beyond the promotion.
+	parted bool
 
 	cursors                    [2]*cursor
 	batches, records, uncopied int64
@@ -149,10 +185,15 @@ func comparisons(ctx context.Context, t localTopic, logs [2]log) (_ []*compariso
 	if len(ranges[here]) != len(ranges[there]) && !promoted {
 		return nil, fmt.Errorf("it has %d partitions here and %d at the source", len(ranges[here]), len(ranges[there]))
 	}
-	all := make([]*comparison, min(len(ranges[here]), len(ranges[there])))
-	for i := range all {
-		all[i] = &comparison{partition: int32(i), logs: logs, ranges: [2]scan.Range{ranges[here][i], ranges[there][i]},
+	all := make([]*comparison, len(ranges[there]))
+	for i, theirs := range ranges[there] {
+		all[i] = &comparison{partition: int32(i), logs: logs, ranges: [2]scan.Range{there: theirs},
 			compacted: strings.Contains(t.settings[keyCleanup], "compact"), promoted: promoted}
+		if i < len(ranges[here]) {
+			all[i].ranges[here] = ranges[here][i]
+		} else { // the source has added the partition since the promotion
+			all[i].parted = true
+		}
 	}
 	return all, nil
 }
@@ -174,6 +215,10 @@ func (c *comparison) run(ctx context.Context) (err error) {
 		c.differ(theirs, ours-1, only(here))
 	}
 	c.uncopied = c.ranges[there].To - c.end()
+	if from, to := max(c.end(), c.ranges[there].From), c.ranges[there].To; c.parted && from < to {
+		what := amount.Of(to-from, "record") + " reached the source after the promotion, or a forced one did not wait"
+		c.differences, c.uncopied = append(c.differences, Difference{c.partition, from, to - 1, what}), 0
+	}
 	c.cursors = [2]*cursor{} // with their responses
 	return err
 }
@@ -204,8 +249,7 @@ func (c *comparison) differ(first, last int64, what string) {
 	}
 }
 
-// promotedEpoch is the least leader epoch of a promoted partition.
-const promotedEpoch = 1 << 20
+const promotedEpoch = linkproto.PromotedEpoch
 
 // opens reports whether a batch here that the source lacks is the first of a promotion: an abort marker, or the opened record.
 func (c *comparison) opens(b record.Batch) bool {
@@ -231,6 +275,7 @@ func (c *comparison) compareBatches(ctx context.Context) (err error) {
 			at[there] = nil
 		case !bytes.Equal(ours, theirs) && c.opens(ours):
 			c.endAt(ours.BaseOffset())
+			c.parted = true
 			return nil
 		case theirs == nil || ours.LastOffset() < theirs.BaseOffset():
 			c.alone(here, ours)

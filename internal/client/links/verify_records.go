@@ -139,6 +139,7 @@ func (c *comparison) compareRecords(ctx context.Context) (err error) {
 		both := at[here] != nil && at[there] != nil && at[here].offset == at[there].offset
 		if first != nil && first.side == here && c.promoted && first.epoch >= promotedEpoch && epochIsOurs(first, at[there]) {
 			c.endAt(first.offset)
+			c.parted = true
 		}
 		if first == nil || first.offset >= c.end() {
 			return c.explain(ctx, sides, u)

@@ -130,6 +130,7 @@ func compared(t *testing.T, ours, theirs *memoryLog, kind string) string {
 
 func TestVerify(t *testing.T) {
 	const noLater = ", and no later ones have their keys"
+	const late = "1 record reached the source after the promotion, or a forced one did not wait"
 	for _, c := range []struct{ name, kind, ours, theirs, want string }{
 		{"equal", "delete", "a=1 b=2+ commit @3 c=3 d=4", "a=1 b=2+ commit @3 c=3 d=4", "4+0"},
 		{"empty", "delete", "", "", "0+0"},
@@ -141,7 +142,7 @@ func TestVerify(t *testing.T) {
 		{"another marker", "delete", "a=1+ abort", "a=1+ commit", "1+0; offset 1: the source has other records"},
 		{"a hole here", "delete", "a=1 _ _ a=4", "a=1 a=2 a=3 a=4", "2+0; offsets 1 to 2: the records are only at the source"},
 		{"a hole there", "delete", "a=1 a=2 a=3", "a=1 _ a=3", "2+0; offset 1: the records are only here"},
-		{"promoted", "promoted", "a=1+ @1048600 abort opened x=1", "a=1+ b=2", "1+1"},
+		{"promoted", "promoted", "a=1+ @1048600 abort opened x=1", "a=1+ b=2", "1+0; offset 1: " + late},
 		{"promoted, and different", "promoted", "a=1 @1048600 opened", "a=2", "0+0; offset 0: the source has other records"},
 		{"old format", "delete", "a=1 b=2 c=3", "old:a=1 old:b=2 c=3", "3+0"},
 		{"old format, another value", "delete", "a=1 b=2", "old:a=1 old:b=3", "1+0; offset 1: the source has other records"},
@@ -156,7 +157,7 @@ func TestVerify(t *testing.T) {
 		{"an aborted record that is gone", "compact", "a=1+ abort b=2", "_ _ b=2", "1+0"},
 		{"a committed one", "compact", "a=1+ commit c=1+ abort b=2", "_ _ _ _ b=2", "1+0; offset 0: the records are only here" + noLater},
 		{"compacted, another value", "compact", "a=1 a=2", "a=9 a=2", "1+0; offset 0: the source has other records"},
-		{"compacted and promoted", "compact promoted", "_ b=2 @1048600 opened a=5", "a=1 b=2 c=3", "1+1"},
+		{"compacted and promoted", "compact promoted", "_ b=2 @1048600 opened a=5", "a=1 b=2 c=3", "1+0; offset 2: " + late},
 	} {
 		if got := compared(t, logOf(c.ours), logOf(c.theirs), c.kind); got != c.want {
 			t.Errorf("%s: %s\nwant %s", c.name, got, c.want)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/controller"
@@ -158,7 +159,9 @@ func (c *call) describeLink(name string, asked *wire.DescribeConfigsRequestLink,
 		}
 	}
 	if asked.Source {
-		if state.Source, err = links.View(c.Context, name, asked.Topics); err != nil {
+		// A caller that reads records needs only the offsets. The rest has the source's ACLs and users, which need DESCRIBE here, too.
+		offsetsOnly := len(asked.Reads) > 0 || !c.allowed(OpDescribe, ResCluster, clusterName)
+		if state.Source, err = links.View(c.Context, name, asked.Topics, offsetsOnly); err != nil {
 			return err
 		}
 	}
@@ -175,4 +178,12 @@ func (c *call) describeLink(name string, asked *wire.DescribeConfigsRequestLink,
 	}
 	state.ReadResults, err = links.Read(c.Context, name, asked.Reads)
 	return err
+}
+
+// visibleEnd returns the end of a partition as the caller sees it. Only replicas and links see an opened record.
+func (c *call) visibleEnd(replicaID int32, topic string, partition int32, end int64) int64 {
+	if replicaID != kafka.NoNode || linkproto.IsLink(c.Header.ClientID) {
+		return end
+	}
+	return c.t.o.Replicas.ClientEnd(topic, partition, end)
 }

@@ -89,6 +89,9 @@ func (c *call) listOffset(request *wire.ListOffsetsRequest, topic string, p *wir
 			one.ErrorCode = kafka.LeaderNotAvailable
 		}
 		one.Offset, one.Timestamp, one.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
+		if err == nil && p.Timestamp == kafka.TimestampLatest {
+			one.Offset = c.visibleEnd(request.ReplicaID, topic, p.PartitionIndex, found.Offset)
+		}
 	}
 	return one
 }

@@ -61,21 +61,7 @@ func (l *Log) LastBatch() (last record.Header, ok bool, err error) {
 	if end <= l.start.Load() {
 		return last, false, nil
 	}
-	s, err := l.Read(end-1, 0, end, true)
-	if err != nil || s.Range == nil {
-		return last, false, err
-	}
-	defer s.Range.Release()
-	head := make([]byte, min(s.Range.Len(), record.HeaderLen))
-	if n, err := s.Range.ReadAt(head, 0); n < len(head) {
-		return last, false, ioError(fmt.Errorf("%s: read the last batch: %w", l.tp, err))
-	}
-	if record.IsOld(head) {
-		last, err = record.ParseMessageHeader(head)
-	} else {
-		last, err = record.ParseHeader(head)
-	}
-	return last, err == nil, err
+	return l.headerAt(end-1, end)
 }
 
 // LastWritten returns when the log was last appended to, by the wall clock.

@@ -106,6 +106,8 @@ type Log struct {
 	writer atomic.Int64
 	// damages are the findings of the last scrub, in order; nil without findings.
 	damages atomic.Pointer[[]Damage]
+	// opened is the result of the last search for opened records; nil before the first.
+	opened atomic.Pointer[openedSearch]
 
 	// Guarded by view.
 	dir        string

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -16,7 +17,7 @@ const (
 	raiseStep = 64
 	// promotionStep is the range of epochs that a promotion jumps into. The place in it comes from the cluster id, so that neither the
 	// source nor another promoted copy uses the same epoch for other records.
-	promotionStep = 1 << 20
+	promotionStep = linkproto.PromotedEpoch
 	// epochMost leaves room for elections below the largest epoch.
 	epochMost = math.MaxInt32 - promotionStep
 )

@@ -41,7 +41,7 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 	}
 	switch {
 	case was && is:
-		return nil, nil, checkCopy(t.Name, from, old, wanted)
+		return nil, nil, v.checkCopy(t.Name, from, old, wanted)
 	case was:
 		before, err = v.promote(t, from, wanted)
 		return append([]record{leave(from, t.Name)}, before...), nil, err
@@ -60,8 +60,9 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 	return nil, nil, nil
 }
 
-// checkCopy checks a change of the settings of a topic that stays linked.
-func checkCopy(topic, link string, old, wanted map[string]string) error {
+// checkCopy checks a change of the settings of a topic that stays linked. A setting that follows the source may be set to the value that
+// it has anyway, as tools do that apply a manifest. That changes nothing, so checkCopy removes it from wanted.
+func (v *view) checkCopy(topic, link string, old, wanted map[string]string) error {
 	if wanted[kafka.TopicLink] != link {
 		return kafka.InvalidConfig.Errorf("%s is copied by the link %s; promote it before another link takes it", topic, link)
 	}
@@ -69,6 +70,9 @@ func checkCopy(topic, link string, old, wanted map[string]string) error {
 		return kafka.InvalidConfig.Errorf("%s is linked, and cannot be tiered before its promotion", topic)
 	}
 	for _, key := range metadata.SourceKeys() {
+		if _, own := old[key]; !own && wanted[key] == v.topicValue(topic, key) {
+			delete(wanted, key)
+		}
 		if old[key] != wanted[key] {
 			return kafka.PolicyViolation.Errorf("%s of %s follows the source of the link %s; change it there, or promote the topic", key, topic, link)
 		}
@@ -168,11 +172,11 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 		}
 	}
 	if t == nil {
-		factor, err := config.ParseInt32(v.image.Link(link)[linkFactor])
-		if err != nil {
-			factor = -1
+		factor := v.copyFactor(source)
+		if least := v.copyMinInSync(source, factor); least != "" {
+			wanted[minInSyncKey] = least
 		}
-		return v.createCopy(source, int16(factor), wanted)
+		return v.createCopy(source, factor, wanted)
 	}
 	restart := source.Link.Restart && isTrue(old[kafka.TopicLinkRestart])
 	if restart {
@@ -187,6 +191,38 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 		return append([]record{removeTopic(t)}, records...), err
 	}
 	return v.updateCopy(t, source, restart, wanted)
+}
+
+// copyFactor returns the replication factor of a new copy. Unless the link sets it, it is the source's as far as there are brokers, and
+// at least this cluster's default.
+func (v *view) copyFactor(source *wire.CreateTopicsRequestTopics) int16 {
+	if factor, err := config.ParseInt32(v.image.Link(source.Link.Name)[linkFactor]); err == nil {
+		return int16(factor)
+	}
+	least := v.staticInt("default.replication.factor", 1)
+	for factor := min(int(source.ReplicationFactor), v.image.NumBrokers()); factor > int(least); factor-- {
+		if _, err := v.newPlacer().place(factor); err == nil {
+			return int16(factor)
+		}
+	}
+	return int16(least)
+}
+
+const minInSyncKey = "min.insync.replicas"
+
+// copyMinInSync returns the source's min.insync.replicas if it is above this cluster's, and the new copy has the source's replicas.
+// Otherwise it returns "". The setting is this cluster's own from then on.
+func (v *view) copyMinInSync(source *wire.CreateTopicsRequestTopics, factor int16) string {
+	ours, _ := config.ParseInt32(v.topicValue(source.Name, minInSyncKey))
+	for _, c := range source.Configs {
+		if c.Name != minInSyncKey || c.Value == nil || factor < source.ReplicationFactor {
+			continue
+		}
+		if theirs, _ := config.ParseInt32(*c.Value); ours < theirs && theirs <= int32(factor) {
+			return *c.Value
+		}
+	}
+	return ""
 }
 
 // createCopy creates a topic with the id that it has at the source, or with a new one if the source has no ids.

@@ -25,7 +25,7 @@ func LinkKeys() []config.Key {
 		{Name: kafka.LinkPaused, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
 			Doc: "Whether the link rests: it copies no records, no new topics and no offsets."},
 		{Name: linkFactor, Type: config.Short, Valid: config.Between(1, math.MaxInt16), Importance: config.Medium,
-			Doc: "How many replicas new copies get; default.replication.factor where it is not set."},
+			Doc: "How many replicas new copies get. Where it is not set: as many as at the source, and at least default.replication.factor."},
 	}
 }
 

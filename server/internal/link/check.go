@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -26,15 +29,31 @@ func (m *Manager) Check(ctx context.Context, name string, settings map[string]st
 		return "", err
 	}
 	defer s.pool.Close()
-	image, wanted := m.o.Image(), patternsOf(settings, kafka.LinkTopics)
-	v, err := s.survey(ctx, viewLane, nil, func(topic string) bool { return wanted.match(topic) || image.LinkOf(topic) == name })
+	image, wanted := m.o.Image(), linkproto.PatternsOf(settings, kafka.LinkTopics)
+	groups := linkproto.PatternsOf(settings, kafka.LinkGroups)
+	if factor, _ := config.ParseInt32(settings[factorKey]); int(factor) > image.NumBrokers() {
+		return "", kafka.InvalidConfig.Errorf("%s is %d, but this cluster has %s", factorKey, factor,
+			amount.Of(int64(image.NumBrokers()), "broker"))
+	}
+	var lacking []string
+	_, node, err := s.metadata(ctx, viewLane, []string{})
+	if err == nil {
+		lacking, err = s.lacks(ctx, node, len(groups) > 0)
+	}
+	if err != nil {
+		return "", kafka.InvalidConfig.Errorf("broker %d cannot use the source: %v", m.o.NodeID, err)
+	}
+	if len(lacking) > 0 {
+		return "", kafka.InvalidConfig.Errorf("the source lacks requests that a link needs: %s", strings.Join(lacking, "; "))
+	}
+	v, err := s.survey(ctx, viewLane, nil, func(topic string) bool { return wanted.Match(topic) || image.LinkOf(topic) == name })
 	if err != nil {
 		return "", kafka.InvalidConfig.Errorf("broker %d cannot use the source: %v", m.o.NodeID, err)
 	}
 	if v.clusterID == m.o.ClusterID {
 		return "", kafka.InvalidConfig.Errorf("the source has the id of this cluster, %s: a cluster cannot copy itself", v.clusterID)
 	}
-	missing, err := s.missingRights(ctx, v, wanted.names(), patternsOf(settings, kafka.LinkGroups).names())
+	missing, err := s.missingRights(ctx, v, wanted.Names(), groups.Names())
 	if err != nil {
 		return "", kafka.InvalidConfig.Errorf("broker %d cannot use the source: %v", m.o.NodeID, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -24,6 +24,7 @@ const AllowedPathsKey = "link.allowed.paths"
 const (
 	protocolKey = "security.protocol"
 	refreshKey  = "link.refresh.ms"
+	factorKey   = "link.replication.factor" // the controller declares it
 )
 
 // BrokerKeys are the broker settings that act in this room.
@@ -42,7 +43,7 @@ func BrokerKeys() []config.Key {
 // Keys are the settings of a link that act in this room.
 func Keys() []config.Key {
 	patterns := config.Func("regular expressions of Java", func(value string) error {
-		_, err := parsePatterns(value)
+		_, err := linkproto.ParsePatterns(value)
 		return err
 	})
 	servers := config.Func("host:port, …", func(value string) error {
@@ -88,44 +89,6 @@ func refreshOf(settings map[string]string) time.Duration {
 func isTrue(value string) bool {
 	b, _ := config.ParseBool(value)
 	return b
-}
-
-// patterns choose topics or groups by their whole names.
-type patterns []*javaregex.Expression
-
-func parsePatterns(list string) (all patterns, err error) {
-	for _, text := range config.ParseList(list) {
-		e, err := javaregex.Parse(text)
-		if err != nil {
-			return nil, fmt.Errorf("%q is not a regular expression: %w", text, err)
-		}
-		all = append(all, e)
-	}
-	return all, nil
-}
-
-// patternsOf returns the patterns of a setting, which was checked when it was set.
-func patternsOf(settings map[string]string, key string) patterns {
-	all, _ := parsePatterns(settings[key])
-	return all
-}
-
-// match reports whether any pattern matches. One that takes too long does not.
-func (all patterns) match(name string) bool {
-	return slices.ContainsFunc(all, func(e *javaregex.Expression) bool {
-		is, _ := e.Match(name)
-		return is
-	})
-}
-
-// names returns the patterns that are plain names.
-func (all patterns) names() (names []string) {
-	for _, e := range all {
-		if name := strings.ReplaceAll(e.String(), `\.`, "."); kafka.CheckTopicName(name) == nil {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // parseServers reads bootstrap.servers. As in Kafka's clients, an address may begin with a protocol, which says nothing.

@@ -17,6 +17,7 @@ import (
 type sourceGroup struct {
 	id      string
 	state   string // empty before Kafka 2.6
+	share   bool   // its offsets are not read
 	node    int32
 	code    kafka.ErrorCode
 	offsets []offset
@@ -35,10 +36,7 @@ type offset struct {
 const groupsAtOnce = 100
 
 // groups returns the wanted groups, by name. With an error it still returns those of the brokers that have answered.
-func (s *source) groups(ctx context.Context, lane peer.Lane, v *survey, wanted patterns) ([]*sourceGroup, error) {
-	if len(wanted) == 0 {
-		return nil, nil
-	}
+func (s *source) groups(ctx context.Context, lane peer.Lane, v *survey, wanted func(id string) bool) ([]*sourceGroup, error) {
 	found, errs := make([][]*sourceGroup, len(v.brokers)), make([]error, len(v.brokers))
 	each(len(v.brokers), func(i int) {
 		if found[i], errs[i] = s.groupsOf(ctx, lane, v, v.brokers[i], wanted); errs[i] != nil {
@@ -54,7 +52,8 @@ func (s *source) groups(ctx context.Context, lane peer.Lane, v *survey, wanted p
 }
 
 // groupsOf returns the wanted groups that a broker coordinates.
-func (s *source) groupsOf(ctx context.Context, lane peer.Lane, v *survey, node int32, wanted patterns) (groups []*sourceGroup, err error) {
+func (s *source) groupsOf(ctx context.Context, lane peer.Lane, v *survey, node int32,
+	wanted func(id string) bool) (groups []*sourceGroup, err error) {
 	list, err := ask[*wire.ListGroupsResponse](ctx, s, node, lane, wire.NewListGroupsRequest())
 	if err != nil {
 		return nil, err
@@ -62,8 +61,13 @@ func (s *source) groupsOf(ctx context.Context, lane peer.Lane, v *survey, node i
 	if list.ErrorCode != kafka.None {
 		return nil, list.ErrorCode
 	}
+	var shares []*sourceGroup
 	for _, g := range list.Groups {
-		if !strings.EqualFold(g.GroupType, "share") && wanted.match(g.GroupID) {
+		switch {
+		case !wanted(g.GroupID):
+		case strings.EqualFold(g.GroupType, "share"):
+			shares = append(shares, &sourceGroup{id: g.GroupID, share: true})
+		default:
 			groups = append(groups, &sourceGroup{id: g.GroupID, state: g.GroupState, node: node, code: kafka.UnknownServerError})
 		}
 	}
@@ -78,7 +82,7 @@ func (s *source) groupsOf(ctx context.Context, lane peer.Lane, v *survey, node i
 			return nil, err
 		}
 	}
-	return groups, nil
+	return append(groups, shares...), nil
 }
 
 // fetchOffsets reads the offsets of groups of one broker. all is false if it could name only the first.

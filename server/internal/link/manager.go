@@ -195,7 +195,7 @@ func (m *Manager) Call(ctx context.Context, link string, node int32, lane int, r
 	if err != nil {
 		return nil, err
 	}
-	return s.pool.Call(ctx, node, peer.Fetching+peer.Lane(lane), request)
+	return s.pool.Call(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(request))
 }
 
 // Borrow implements replica.Sources.
@@ -204,7 +204,7 @@ func (m *Manager) Borrow(ctx context.Context, link string, node int32, lane int,
 	if err != nil {
 		return nil, nil, err
 	}
-	return s.pool.Borrow(ctx, node, peer.Fetching+peer.Lane(lane), request)
+	return s.pool.Borrow(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(request))
 }
 
 // Reports returns the last reports of the links that this broker coordinates.

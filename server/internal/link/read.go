@@ -23,7 +23,7 @@ func (m *Manager) Read(ctx context.Context, link string,
 		names = append(names, r.Topic)
 	}
 	slices.Sort(names)
-	v, err := s.survey(ctx, viewLane, slices.Compact(names), nil)
+	v, err := s.listTopics(ctx, viewLane, slices.Compact(names), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -135,9 +136,9 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 	if err != nil {
 		return false, err
 	}
-	wanted := patternsOf(settings, kafka.LinkTopics)
+	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
 	v, err := src.survey(ctx, roundLane, nil, func(name string) bool {
-		return (image.LinkOf(name) == r.name || wanted.match(name)) && (only == nil || slices.Contains(only, name))
+		return (image.LinkOf(name) == r.name || wanted.Match(name)) && (only == nil || slices.Contains(only, name))
 	})
 	if err != nil {
 		return false, err
@@ -155,7 +156,11 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 		}
 	}
 	s.image = r.m.o.Image()
-	groups, unlisted := src.groups(ctx, roundLane, v, patternsOf(settings, kafka.LinkGroups))
+	var groups []*sourceGroup
+	var unlisted error
+	if wanted := linkproto.PatternsOf(settings, kafka.LinkGroups); len(wanted) > 0 {
+		groups, unlisted = src.groups(ctx, roundLane, v, wanted.Match)
+	}
 	report.Groups = r.copyOffsets(ctx, s, groups)
 	return changed, errors.Join(err, unlisted, r.endCuts(ctx, s))
 }

@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/login"
@@ -36,6 +38,8 @@ type source struct {
 	settings map[string]string // those of connectionOf
 	seeds    []peer.Endpoint   // seed i is node -1-i
 	pool     *peer.Pool
+	// withoutIDs is set once the source has described a topic without an id.
+	withoutIDs atomic.Bool
 
 	mu      sync.Mutex
 	brokers map[int32]peer.Endpoint
@@ -67,7 +71,7 @@ func newSource(o *Options, name string, connection map[string]string) (*source, 
 		return nil, kafka.InvalidConfig.Errorf("%v", err)
 	}
 	// The pool logs nothing: the callers report what fails.
-	s.pool = peer.New(peer.Options{NodeID: o.NodeID, ClusterID: connection[kafka.LinkClusterID], ClientID: "millrace-link-" + name,
+	s.pool = peer.New(peer.Options{NodeID: o.NodeID, ClusterID: connection[kafka.LinkClusterID], ClientID: linkproto.ClientID(name),
 		DialTimeout: dialTimeout, Network: o.Network, Locate: s.locate, Enter: s.enter, Lend: o.Lend})
 	return s, nil
 }
@@ -163,9 +167,13 @@ func (s *source) metadata(ctx context.Context, lane peer.Lane, topics []string) 
 		s.mu.Unlock()
 		response, err := ask[*wire.MetadataResponse](ctx, s, node, lane, request)
 		if err == nil {
-			if err = s.take(response); err == nil {
-				return response, node, nil
-			}
+			err = s.take(response)
+		}
+		if err == nil {
+			err = s.dropStaleEpochs(ctx, node, lane, response)
+		}
+		if err == nil {
+			return response, node, nil
 		}
 		if first = cmp.Or(first, err); ctx.Err() != nil {
 			s.skip()
@@ -192,6 +200,9 @@ func (s *source) take(r *wire.MetadataResponse) error {
 		return kafka.InconsistentClusterID.Errorf("the cluster at %s has the id %s, and the source has %s (%s)",
 			s.settings[kafka.LinkServers], clusterOf(r), want, kafka.LinkClusterID)
 	}
+	if slices.ContainsFunc(r.Topics, func(t wire.MetadataResponseTopics) bool { return t.ErrorCode == kafka.None && t.TopicID.IsZero() }) {
+		s.withoutIDs.Store(true)
+	}
 	brokers := make(map[int32]peer.Endpoint, len(r.Brokers))
 	for _, b := range r.Brokers {
 		if b.NodeID >= 0 {
@@ -217,7 +228,7 @@ func deref(s *string) string {
 func ask[R wire.Message](ctx context.Context, s *source, node int32, lane peer.Lane, request wire.Message) (response R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	m, err := s.pool.Call(ctx, node, lane, request)
+	m, err := s.pool.Call(ctx, node, lane, s.workable(request))
 	if err != nil {
 		return response, err
 	}

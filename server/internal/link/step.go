@@ -2,6 +2,7 @@ package link
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
@@ -52,7 +53,7 @@ func (s *step) topics() topicsPlan {
 // topic returns the request that brings the copy of a topic up to date, nil if it needs none or can have none.
 func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopics, note string) {
 	ours, settings := s.image.Topic(theirs.name), s.image.Config(kafka.ResourceTopic, theirs.name)
-	restart := isTrue(settings[kafka.TopicLinkRestart])
+	restart := isTrue(settings[kafka.TopicLinkRestart]) && !s.isAhead(theirs) // else it deletes what the source has yet to copy
 	switch other := settings[kafka.TopicLink]; {
 	case other != "" && other != s.link:
 		return nil, "not copied: the link " + other + " copies a topic of this name"
@@ -75,14 +76,26 @@ func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopic
 	if ours != nil && !restart && !differs && len(theirs.partitions) <= len(ours.Partitions) {
 		return nil, note
 	}
-	change = &wire.CreateTopicsRequestTopics{Name: theirs.name, NumPartitions: int32(len(theirs.partitions)), ReplicationFactor: -1,
-		Link: &wire.CreateTopicsRequestLink{Name: s.link, TopicID: theirs.id, Restart: restart}}
+	change = &wire.CreateTopicsRequestTopics{Name: theirs.name, NumPartitions: int32(len(theirs.partitions)),
+		ReplicationFactor: int16(theirs.replicas()), Link: &wire.CreateTopicsRequestLink{Name: s.link, TopicID: theirs.id, Restart: restart}}
 	for _, key := range metadata.SourceKeys() {
 		if value, set := wanted[key]; set {
 			change.Configs = append(change.Configs, wire.CreateTopicsRequestConfigs{Name: key, Value: &value})
 		}
 	}
+	if value, set := theirs.settings[minInSyncKey]; set && ours == nil {
+		change.Configs = append(change.Configs, wire.CreateTopicsRequestConfigs{Name: minInSyncKey, Value: &value})
+	}
 	return change, note
+}
+
+// replicas returns the replication factor of a topic that has partitions. A partition has more replicas while it is reassigned.
+func (t *sourceTopic) replicas() int {
+	least := math.MaxInt16
+	for _, p := range t.partitions {
+		least = min(least, len(p.ReplicaNodes))
+	}
+	return least
 }
 
 // sameAs reports whether ours can be a copy of the topic. Without ids, only fewer partitions show that it is not.
@@ -96,8 +109,8 @@ func (t *sourceTopic) sameAs(ours *metadata.Topic) bool {
 // decisive are the settings that decide which records a topic takes and keeps. A copy gets their values also where the source has them
 // from its brokers: with this cluster's defaults, a promotion could delete records.
 var decisive = []string{
-	"cleanup.policy", "delete.retention.ms", "max.message.bytes", "message.timestamp.type", "min.compaction.lag.ms",
-	"retention.bytes", "retention.ms",
+	"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes", timestampAfterKey, timestampBeforeKey,
+	"message.timestamp.type", "min.compaction.lag.ms", "retention.bytes", "retention.ms",
 }
 
 // settings returns those that the copy of a topic gets, and names one that it cannot get.
@@ -124,11 +137,7 @@ func (s *step) settings(theirs *sourceTopic) (wanted map[string]string, note str
 // isAhead reports whether ours was the original until it was linked back, and the source is still its copy. This is so in a planned swap
 // until the source is promoted. Meanwhile the settings and offsets of the source are old ones of ours.
 func (s *step) isAhead(theirs *sourceTopic) bool {
-	since := func(settings map[string]string) int64 {
-		ms, _ := config.ParseInt64(settings[kafka.TopicLinkSince])
-		return ms
-	}
-	return theirs.settings[kafka.TopicLink] != "" && since(s.image.Config(kafka.ResourceTopic, theirs.name)) > since(theirs.settings)
+	return s.image.AheadOf(theirs.name, theirs.settings)
 }
 
 // takesOffsets reports whether the offsets that groups have in a topic of the source are offsets in our copy.
@@ -140,9 +149,9 @@ func (s *step) takesOffsets(topic string) bool {
 // commit is what a round does about one group.
 type commit struct {
 	request *wire.OffsetCommitRequest
-	// exact are the offsets in the request that are the source's own, and not our watermarks.
+	// exact are the offsets in the request that are final: the source's own, or the source's end where an offset lies beyond that.
 	exact map[kafka.TopicIDPartition]offset
-	// pending counts the offsets that cannot be committed as they are; note says why.
+	// pending counts the offsets that cannot be committed yet. note says why, or names an offset that was lowered.
 	pending int32
 	note    string
 }
@@ -165,6 +174,13 @@ func (s *step) commit(group string, offsets []offset, state copies) commit {
 		case !agrees(copied):
 			c.pending, c.note = c.pending+1, fmt.Sprintf("%s is not being copied", o.TopicPartition)
 			continue
+		case o.at > copied.HighWatermark && isComplete(copied):
+			if c.pending == 0 {
+				c.note = fmt.Sprintf("its offset %d in %s is beyond the source's end, so it is %d here", o.at, o.TopicPartition, copied.HighWatermark)
+			}
+			one.CommittedOffset, one.CommittedLeaderEpoch = copied.HighWatermark, kafka.NoEpoch
+			o.at = copied.HighWatermark // it differs from the source's, so each round sends it again
+			c.exact[kafka.TopicIDPartition{TopicID: id, Partition: o.Partition}] = o
 		case o.at > copied.HighWatermark:
 			c.pending, c.note = c.pending+1, fmt.Sprintf("the copy of %s has not reached its offset", o.TopicPartition)
 			one.CommittedOffset, one.CommittedLeaderEpoch, one.CommittedMetadata = copied.HighWatermark, kafka.NoEpoch, new(string)
@@ -187,6 +203,11 @@ func agrees(c *wire.DescribeLogDirsResponseLink) bool {
 	}
 	stop := replica.LinkStop(c.Stop)
 	return stop != replica.LinkDiverged && stop != replica.LinkRecreated
+}
+
+// isComplete reports whether a copy runs, and has all that its source is known to have.
+func isComplete(c *wire.DescribeLogDirsResponseLink) bool {
+	return replica.LinkStop(c.Stop) == replica.LinkRuns && c.HighWatermark >= c.SourceEnd
 }
 
 // cutIsDone reports whether all partitions of a topic copy again, so that link.cut can go. It would allow later cuts, too.

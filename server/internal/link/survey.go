@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
@@ -46,6 +47,15 @@ func (v *survey) names() []string { return slices.Sorted(maps.Keys(v.topics)) }
 
 // survey asks for the topics of these names or, with nil, for all that wanted accepts.
 func (s *source) survey(ctx context.Context, lane peer.Lane, names []string, wanted func(name string) bool) (*survey, error) {
+	v, err := s.listTopics(ctx, lane, names, wanted)
+	if err != nil {
+		return nil, err
+	}
+	return v, s.describeSettings(ctx, lane, v, copiedKeys)
+}
+
+// listTopics is survey without the settings.
+func (s *source) listTopics(ctx context.Context, lane peer.Lane, names []string, wanted func(name string) bool) (*survey, error) {
 	response, node, err := s.metadata(ctx, lane, names)
 	if err != nil {
 		return nil, err
@@ -62,14 +72,40 @@ func (s *source) survey(ctx context.Context, lane peer.Lane, names []string, wan
 		slices.SortFunc(t.Partitions, func(a, b wire.MetadataResponsePartitions) int { return int(a.PartitionIndex) - int(b.PartitionIndex) })
 		v.topics[name] = &sourceTopic{name: name, id: t.TopicID, code: t.ErrorCode, partitions: t.Partitions, settingsCode: kafka.UnknownServerError}
 	}
-	return v, s.describeSettings(ctx, lane, v)
+	return v, nil
+}
+
+const (
+	minInSyncKey       = "min.insync.replicas"
+	timestampAfterKey  = "message.timestamp.after.max.ms"
+	timestampBeforeKey = "message.timestamp.before.max.ms"
+	// timestampOldKey was both bounds before Kafka 3.6. Until 4.0 it still gave its value to a bound that has no limit.
+	timestampOldKey = "message.timestamp.difference.max.ms"
+)
+
+// copiedKeys are the settings that a round needs.
+var copiedKeys = slices.Concat(metadata.SourceKeys(), []string{kafka.TopicLink, kafka.TopicLinkSince, minInSyncKey, timestampOldKey})
+
+// renameOldKeys replaces the settings of old sources by those that have their effect here.
+func (t *sourceTopic) renameOldKeys() {
+	old, set := t.settings[timestampOldKey]
+	if !set {
+		return
+	}
+	for _, key := range []string{timestampAfterKey, timestampBeforeKey} {
+		if ms, err := config.ParseInt64(t.settings[key]); err != nil || ms == math.MaxInt64 {
+			t.settings[key], t.own[key] = old, t.own[key] || t.own[timestampOldKey]
+		}
+	}
+	delete(t.settings, timestampOldKey)
+	delete(t.own, timestampOldKey)
 }
 
 // topicsAtOnce is how many topics one DescribeConfigs request names.
 const topicsAtOnce = 500
 
-func (s *source) describeSettings(ctx context.Context, lane peer.Lane, v *survey) error {
-	keys := append(slices.Clone(metadata.SourceKeys()), kafka.TopicLink, kafka.TopicLinkSince)
+// describeSettings adds some settings to the topics of a survey, or all for nil.
+func (s *source) describeSettings(ctx context.Context, lane peer.Lane, v *survey, keys []string) error {
 	for names := range slices.Chunk(v.names(), topicsAtOnce) {
 		request := wire.NewDescribeConfigsRequest()
 		for _, name := range names {
@@ -94,6 +130,7 @@ func (s *source) describeSettings(ctx context.Context, lane peer.Lane, v *survey
 					t.own[c.Name] = true
 				}
 			}
+			t.renameOldKeys()
 		}
 	}
 	return nil

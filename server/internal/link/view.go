@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -18,8 +19,9 @@ import (
 // viewed are the partitions of a view that one broker of the source leads. Only that broker's answers change them.
 type viewed map[kafka.TopicPartition]*wire.DescribeConfigsResponseSourcePartitions
 
-// View asks the source about topics, about all linked ones if there are none: what a user must know before a promotion.
-func (m *Manager) View(ctx context.Context, link string, topics []string) (*wire.DescribeConfigsResponseSource, error) {
+// View asks the source about topics, about all linked ones if there are none: what a user must know before a promotion. With offsetsOnly
+// it leaves out the groups, and all that compare.go compares.
+func (m *Manager) View(ctx context.Context, link string, topics []string, offsetsOnly bool) (*wire.DescribeConfigsResponseSource, error) {
 	s, err := m.source(link)
 	if err != nil {
 		return nil, err
@@ -31,26 +33,44 @@ func (m *Manager) View(ctx context.Context, link string, topics []string) (*wire
 			topics = append(topics, t.Name)
 		}
 	}
-	v, err := s.survey(ctx, viewLane, topics, nil)
+	v, err := s.listTopics(ctx, viewLane, topics, nil)
+	if err == nil {
+		err = s.describeSettings(ctx, viewLane, v, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
 	view := &wire.DescribeConfigsResponseSource{ClusterID: v.clusterID}
+	note := func(text string, err error) {
+		if err != nil {
+			view.Notes = append(view.Notes, fmt.Sprintf("%s: %v", text, err))
+		}
+	}
 	byLeader := layOut(v, view)
 	leaders := slices.Sorted(maps.Keys(byLeader))
 	errs := make([]error, len(leaders))
 	each(len(leaders), func(i int) { errs[i] = s.viewPartitions(ctx, leaders[i], byLeader[leaders[i]]) })
-	note := func(what string, err error) {
-		if err != nil {
-			view.Notes = append(view.Notes, fmt.Sprintf("the source did not report %s: %v", what, err))
-		}
+	note("the source did not report all partitions and their producers", cmp.Or(errs...))
+	if offsetsOnly {
+		return view, nil
 	}
-	note("all partitions and their producers", cmp.Or(errs...))
-	view.SourceGroups, err = s.viewGroups(ctx, v, patternsOf(image.Link(link), kafka.LinkGroups))
-	note("all groups", err)
+	var shares []string
+	view.SourceGroups, shares, err = s.viewGroups(ctx, v)
+	note(linkproto.GroupsUnknown, err)
 	view.MissingUsers, err = s.missingUsers(ctx, v.node, image)
-	note("its SCRAM users", err)
-	view.Notes = append(view.Notes, tombstoneRisks(v)...)
+	note("the source did not report its SCRAM users", err)
+
+	c := comparison{step: step{link: link, image: image, source: v, keys: m.o.TopicKeys, defaults: m.o.Defaults(image)},
+		groups: view.SourceGroups, shares: shares}
+	c.acls, err = s.acls(ctx, v.node)
+	note("the source did not report its ACLs", err)
+	c.quotas, err = s.quotas(ctx, v.node)
+	note("the source did not report its quotas", err)
+	if c.coversLink() {
+		c.all, err = s.listTopics(ctx, viewLane, nil, func(string) bool { return true })
+		note("the source did not report its other topics", err)
+	}
+	view.Notes = slices.Concat(view.Notes, c.differences(), tombstoneRisks(v))
 	return view, nil
 }
 
@@ -85,7 +105,8 @@ func (parts viewed) byTopic() map[string][]int32 {
 	return topics
 }
 
-// viewPartitions fills in the offsets and producers of the partitions of one leader. The end comes last, so it is not below the others.
+// viewPartitions fills in the offsets and producers of the partitions of one leader. The stable offset is read after the end. Otherwise
+// records that arrive in between would look like an open transaction.
 func (s *source) viewPartitions(ctx context.Context, leader int32, parts viewed) error {
 	type partition = wire.DescribeConfigsResponseSourcePartitions
 	codes := make(map[*partition]kafka.ErrorCode)
@@ -95,8 +116,8 @@ func (s *source) viewPartitions(ctx context.Context, leader int32, parts viewed)
 		set       func(*partition, int64)
 	}{
 		{kafka.TimestampEarliest, kafka.ReadUncommitted, func(p *partition, n int64) { p.StartOffset = n }},
-		{kafka.TimestampLatest, kafka.ReadCommitted, func(p *partition, n int64) { p.StableOffset = n }},
 		{kafka.TimestampLatest, kafka.ReadUncommitted, func(p *partition, n int64) { p.EndOffset = n }},
+		{kafka.TimestampLatest, kafka.ReadCommitted, func(p *partition, n int64) { p.StableOffset = min(n, p.EndOffset) }},
 	} {
 		response, err := ask[*wire.ListOffsetsResponse](ctx, s, leader, viewLane, listOffsets(parts, q.timestamp, q.isolation))
 		if err != nil {
@@ -154,9 +175,17 @@ func (s *source) viewProducers(ctx context.Context, leader int32, parts viewed) 
 	return nil
 }
 
-// viewGroups lists the groups that have offsets in the topics of a survey.
-func (s *source) viewGroups(ctx context.Context, v *survey, wanted patterns) (list []wire.DescribeConfigsResponseSourceGroups, err error) {
-	groups, err := s.groups(ctx, viewLane, v, wanted)
+// viewGroups lists the groups that have offsets in the topics of a survey, whether the link copies them or not, and all share groups.
+func (s *source) viewGroups(ctx context.Context, v *survey) (list []wire.DescribeConfigsResponseSourceGroups, shares []string, err error) {
+	groups, err := s.groups(ctx, viewLane, v, func(string) bool { return true })
+	for _, g := range groups {
+		if g.share {
+			shares = append(shares, g.id)
+		}
+		if g.code != kafka.None && g.code != kafka.GroupIDNotFound && err == nil {
+			err = fmt.Errorf("the offsets of %s: %w", g.id, g.code)
+		}
+	}
 	groups = slices.DeleteFunc(groups, func(g *sourceGroup) bool { return len(g.offsets) == 0 })
 	each(len(groups), func(i int) {
 		if g := groups[i]; g.state == "" {
@@ -169,7 +198,7 @@ func (s *source) viewGroups(ctx context.Context, v *survey, wanted patterns) (li
 	for _, g := range groups {
 		list = append(list, wire.DescribeConfigsResponseSourceGroups{GroupID: g.id, State: g.state, Topics: g.topics()})
 	}
-	return list, err
+	return list, shares, err
 }
 
 // missingUsers returns the SCRAM users of the source that cannot log in here with one of their mechanisms.
@@ -194,6 +223,42 @@ func (s *source) missingUsers(ctx context.Context, node int32, image *metadata.I
 	}
 	slices.Sort(users)
 	return slices.Compact(users), nil
+}
+
+// acls returns all ACLs of the source; one without an authorizer has none.
+func (s *source) acls(ctx context.Context, node int32) (all []metadata.ACL, err error) {
+	const matchAny = 1
+	request := &wire.DescribeAclsRequest{ResourceTypeFilter: matchAny, PatternTypeFilter: matchAny, Operation: matchAny, PermissionType: matchAny}
+	response, err := ask[*wire.DescribeAclsResponse](ctx, s, node, viewLane, request)
+	switch {
+	case err != nil:
+		return nil, err
+	case response.ErrorCode == kafka.ClusterAuthorizationFailed:
+		return nil, response.ErrorCode.Errorf("it denies the link DESCRIBE on the cluster")
+	case response.ErrorCode != kafka.None && response.ErrorCode != kafka.SecurityDisabled:
+		return nil, response.ErrorCode
+	}
+	for _, r := range response.Resources {
+		for _, a := range r.Acls {
+			all = append(all, metadata.ACL{ResourceType: r.ResourceType, ResourceName: r.ResourceName, PatternType: r.PatternType,
+				Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType})
+		}
+	}
+	return all, nil
+}
+
+// quotas returns all client quotas of the source.
+func (s *source) quotas(ctx context.Context, node int32) ([]wire.DescribeClientQuotasResponseEntries, error) {
+	response, err := ask[*wire.DescribeClientQuotasResponse](ctx, s, node, viewLane, wire.NewDescribeClientQuotasRequest())
+	switch {
+	case err != nil:
+		return nil, err
+	case response.ErrorCode == kafka.ClusterAuthorizationFailed:
+		return nil, response.ErrorCode.Errorf("it denies the link DESCRIBE_CONFIGS on the cluster")
+	case response.ErrorCode != kafka.None:
+		return nil, response.ErrorCode
+	}
+	return response.Entries, nil
 }
 
 // tombstonesAtLeast is Kafka's default of delete.retention.ms. With less, a pause of a night can make a copy useless.

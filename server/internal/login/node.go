@@ -89,6 +89,10 @@ func (e *Entry) logIn(ctx context.Context, nc net.Conn, host string) (until time
 	if err != nil {
 		return until, err
 	}
+	version, err := e.authenticateVersion(nc)
+	if err != nil {
+		return until, err
+	}
 	shaken := &wire.SaslHandshakeResponse{}
 	if err := ask(nc, 0, 1, &wire.SaslHandshakeRequest{Mechanism: mechanism}, shaken); err != nil {
 		return until, err
@@ -107,7 +111,7 @@ func (e *Entry) logIn(ctx context.Context, nc net.Conn, host string) (until time
 			return until, nil
 		}
 		response := &wire.SaslAuthenticateResponse{}
-		if err := ask(nc, id, 1, &wire.SaslAuthenticateRequest{AuthBytes: say}, response); err != nil {
+		if err := ask(nc, id, version, &wire.SaslAuthenticateRequest{AuthBytes: say}, response); err != nil {
 			return until, err
 		}
 		if response.ErrorCode != kafka.None {
@@ -120,6 +124,25 @@ func (e *Entry) logIn(ctx context.Context, nc net.Conn, host string) (until time
 			return until, nil
 		}
 	}
+}
+
+// authenticateVersion returns the version of SaslAuthenticate for a login. The nodes of this cluster have version 1. A broker of another
+// cluster is asked: Kafka 2.1 has version 0 only, and closes the connection for any other.
+func (e *Entry) authenticateVersion(nc net.Conn) (int16, error) {
+	const wanted = 1
+	if e.mechanism != ClientMechanism {
+		return wanted, nil
+	}
+	offered := &wire.ApiVersionsResponse{}
+	if err := ask(nc, 0, 0, wire.NewApiVersionsRequest(), offered); err != nil {
+		return 0, err
+	}
+	for _, k := range offered.ApiKeys {
+		if wire.APIKey(k.ApiKey) == wire.KeySaslAuthenticate {
+			return min(k.MaxVersion, wanted), nil
+		}
+	}
+	return 0, errors.New("the broker does not offer SaslAuthenticate, which Kafka has since 1.0")
 }
 
 func deref(s *string) string {

@@ -3,6 +3,7 @@ package metadata
 import (
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -62,6 +63,16 @@ func (i *Image) LinkedTopics(link string) iter.Seq[*Topic] {
 // Linked reports whether any partition of the topic is in another state than LinkNone.
 func (t *Topic) Linked() bool {
 	return t != nil && slices.ContainsFunc(t.Partitions, func(p *Partition) bool { return p.Link != LinkNone })
+}
+
+// AheadOf reports whether a topic here was the original until it was linked back, and the topic with the settings theirs is still its copy.
+// This is so in a planned swap until the other side is promoted.
+func (i *Image) AheadOf(topic string, theirs map[string]string) bool {
+	since := func(settings map[string]string) int64 {
+		ms, _ := strconv.ParseInt(settings[kafka.TopicLinkSince], 10, 64) // 0 where it is not set
+		return ms
+	}
+	return theirs[kafka.TopicLink] != "" && since(i.Config(kafka.ResourceTopic, topic)) > since(theirs)
 }
 
 // IsLinkKey reports whether a setting of a topic is one of those that say how it is linked.

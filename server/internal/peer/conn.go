@@ -81,7 +81,7 @@ func (c *conn) version(m wire.Message) (int16, error) {
 	if !ok || highest < info.MinVersion {
 		return 0, kafka.UnsupportedVersion.Errorf("%s does not answer %s in a version of this node", c.nc.RemoteAddr(), key)
 	}
-	return highest, nil
+	return min(highest, info.MaxVersion), nil
 }
 
 // send sends a request. Unless send returns an error, answer is called once, with the response or with the reason why it did not come.

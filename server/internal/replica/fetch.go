@@ -114,7 +114,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 			return
 		}
 		f.watchers = append(f.watchers, watcher{
-			fetch: f, partition: p, offset: it.FetchOffset, maxBytes: it.MaxBytes,
+			fetch: f, partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes,
 			epoch: p.currentRole().epoch, view: req.view(), held: r.held > 0,
 		})
 		if r.held > 0 && (held == 0 || r.held < held) {
@@ -372,7 +372,7 @@ func (m *Manager) readable(req *FetchRequest, r *FetchedPartition) (*Partition, 
 // read reads one partition.
 func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
 	if req.ReplicaID == consumerReplica {
-		return p.readAsConsumer(req, it, r, maxBytes, first, wake)
+		return p.readAsClient(req, it, r, maxBytes, first, wake)
 	}
 	return p.readLog(req, it, r, maxBytes, first, wake)
 }

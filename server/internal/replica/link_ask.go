@@ -25,7 +25,9 @@ type finding struct {
 	next   int32
 	// compared is true if the source has said where an epoch ended.
 	compared bool
-	err      error
+	// ahead is true in a planned swap, while the source is still a copy of this partition.
+	ahead bool
+	err   error
 }
 
 // askWait bounds a lookup, and the questions to one broker.
@@ -123,7 +125,10 @@ const epochRounds = 32
 func (k *link) askLeader(node int32, all []*finding) {
 	ctx, cancel := context.WithTimeout(k.manager.ctx, askWait)
 	defer cancel()
-	err := k.listOffsets(ctx, node, all, kafka.TimestampEarliest, func(f *finding) *int64 { return &f.start })
+	err := k.findSwaps(ctx, node, all) // first: if the source is promoted by then, the offsets are those after its promotion
+	if err == nil {
+		err = k.listOffsets(ctx, node, all, kafka.TimestampEarliest, func(f *finding) *int64 { return &f.start })
+	}
 	if err == nil {
 		err = k.listOffsets(ctx, node, all, kafka.TimestampLatest, func(f *finding) *int64 { return &f.high })
 	}
@@ -162,6 +167,41 @@ func byTopic(all []*finding) (topics [][]*finding, index map[kafka.TopicPartitio
 		topics = append(topics, groups[name])
 	}
 	return topics, index
+}
+
+// findSwaps asks whether the source is still a copy of the topics that were linked back here.
+func (k *link) findSwaps(ctx context.Context, node int32, all []*finding) error {
+	image, request := k.manager.image.Load(), wire.NewDescribeConfigsRequest()
+	topics, _ := byTopic(all)
+	back := map[string][]*finding{}
+	for _, parts := range topics {
+		if name := parts[0].run.p.topic.name; image.Config(kafka.ResourceTopic, name)[kafka.TopicLinkSince] != "" {
+			back[name] = parts
+			request.Resources = append(request.Resources, wire.DescribeConfigsRequestResources{
+				ResourceType: int8(kafka.ResourceTopic), ResourceName: name, ConfigurationKeys: []string{kafka.TopicLink, kafka.TopicLinkSince}})
+		}
+	}
+	if len(back) == 0 {
+		return nil
+	}
+	response, err := call[*wire.DescribeConfigsResponse](ctx, k, node, request)
+	if err != nil {
+		return err
+	}
+	for _, r := range response.Results {
+		theirs := map[string]string{}
+		for _, c := range r.Configs {
+			if c.Value != nil {
+				theirs[c.Name] = *c.Value
+			}
+		}
+		for _, f := range back[r.ResourceName] {
+			if f.ahead = image.AheadOf(r.ResourceName, theirs); r.ErrorCode != kafka.None {
+				f.err = r.ErrorCode
+			}
+		}
+	}
+	return nil
 }
 
 // listOffsets asks for the earliest or the latest offsets. Kafka does not tell a consumer the log start with OFFSET_OUT_OF_RANGE.
@@ -209,6 +249,12 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*finding) er
 		request.Topics = append(request.Topics, t)
 	}
 	response, err := call[*wire.OffsetForLeaderEpochResponse](ctx, k, node, request)
+	if kafka.CodeOf(err) == kafka.UnsupportedVersion { // the source lacks the request, so only the last batch is compared
+		for _, f := range all {
+			f.next = -1
+		}
+		return nil
+	}
 	if err != nil {
 		return err
 	}

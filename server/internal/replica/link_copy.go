@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -57,6 +59,9 @@ func (r *linkRun) attach(f *finding, wake *wakes) error {
 			return err
 		}
 		p.dir.linkSteps.add(r) // the followers come first
+		return nil
+	case f.common < end && f.ahead:
+		r.stopAt(waitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(end-f.common, "record")))
 		return nil
 	case f.common < end && r.doubts(f):
 		r.stopAt(waitsFor("the source names a leader of epoch %d, and the copy has records of epoch %d", f.epoch, p.log.LastEpoch()))
@@ -121,7 +126,11 @@ func (r *linkRun) skipTo(start int64, wake *wakes) error {
 // than link.cut allows. The caller holds writing.
 func (r *linkRun) diverge(common int64, how string, wake *wakes) stop {
 	p := r.p
-	n := max(1, p.log.EndOffset()-max(common, p.log.StartOffset()))
+	end, from := p.log.EndOffset(), max(common, p.log.StartOffset())
+	n := max(1, p.clientEnd(end)-from)
+	if from < end && p.clientEnd(end) <= from { // nothing was written after a promotion, so only its opened record goes
+		n = 0
+	}
 	if n > p.topic.settings.Load().link.cut {
 		reason := fmt.Sprintf("%s %d records that are here: `millrace link resume --cut %d` deletes them", how, n, n)
 		return stop{why: LinkDiverged, cut: n, reason: reason}

@@ -268,9 +268,6 @@ func (r *linkRun) empty(wake *wakes) error {
 func (r *linkRun) close() {
 	p := r.p
 	_, end := p.log.Bounds()
-	r.mu.Lock()
-	r.progress.equalAt, r.progress.begun = p.dir.manager.now(), true
-	r.mu.Unlock()
 	if _, open := p.log.FirstUnstable(); open {
 		r.reportIf(false, "open transactions have to end")
 		return
@@ -336,13 +333,17 @@ func (r *linkRun) shortened(wake *wakes) {
 	p.wakeFetches(wake)
 }
 
-// cut deletes the records from an offset on, after it has saved them. The caller holds writing.
+// cut deletes the records from an offset on, after it has saved them. A compacted log is emptied and copied anew: the cleaner of any replica
+// may have removed an earlier value of a key because of a record that goes now. The caller holds writing.
 func (r *linkRun) cut(to int64, wake *wakes) (err error) {
 	p, was, saved := r.p, r.p.log.EndOffset(), ""
 	if p.log.StartOffset() < was {
 		if saved, err = p.disk.SaveTail(to); err != nil {
 			return fmt.Errorf("save the records before they are cut: %w", err)
 		}
+	}
+	if p.LogConfig().Compact && to < p.clientEnd(was) {
+		to = 0
 	}
 	if to <= p.log.StartOffset() {
 		err = r.restartAt(to, wake)

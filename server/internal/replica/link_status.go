@@ -109,7 +109,7 @@ func (g *progress) hear(sourceEnd, high int64, now time.Duration) {
 }
 
 // beginProgress sets since when the copy may be behind: an empty one from now on, and one that this leader has taken over since its last
-// write. The caller holds writing.
+// write. So does one that was linked back, whose source may have deleted keys since its promotion. The caller holds writing.
 func (r *linkRun) beginProgress() error {
 	log, since := r.p.log, r.p.dir.manager.now()
 	if log.StartOffset() < log.EndOffset() {
@@ -119,6 +119,12 @@ func (r *linkRun) beginProgress() error {
 		written, err := log.LastWritten()
 		if err != nil {
 			return err
+		}
+		if r.p.dir.manager.image.Load().Config(kafka.ResourceTopic, r.p.topic.name)[kafka.TopicLinkSince] != "" {
+			// The active segment of a log that took writes may be younger than its last record.
+			if last, ok, _ := log.LastBatch(); ok && 0 <= last.MaxTimestamp && last.MaxTimestamp < written.UnixMilli() {
+				written = time.UnixMilli(last.MaxTimestamp)
+			}
 		}
 		if r.p.dir.manager.crank == nil { // the simulator has no wall clock
 			since -= max(0, time.Since(written))

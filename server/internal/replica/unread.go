@@ -18,7 +18,7 @@ func (m *Manager) HighWatermark(topic string, partition int32) (high int64, lead
 	if p.checkReader(role, -1, true) != nil {
 		return 0, false
 	}
-	return p.high.Load(), true
+	return p.clientEnd(p.high.Load()), true
 }
 
 // TimestampAt returns the timestamp, in milliseconds, of the first record at or after an offset that consumers may read, and false if no
@@ -35,7 +35,7 @@ func (m *Manager) TimestampAt(topic string, partition int32, offset int64) (ms i
 	p.disk.Touch()
 	offset = max(offset, p.log.StartOffset()) // earlier records can no longer be read
 	for {
-		slice, err := p.log.Read(offset, 1, p.high.Load(), true)
+		slice, err := p.log.Read(offset, 1, max(offset, p.clientEnd(p.high.Load())), true)
 		if err != nil {
 			return 0, false, p.readFailed(err)
 		}

@@ -29,7 +29,7 @@ var linkFlags = []struct{ flag, key, help string }{
 	{"groups", kafka.LinkGroups, "the groups whose offsets are copied, as `PATTERNS`"},
 	{"rate", kafka.LinkRate, "the `BYTES` a second that each broker copies at most, such as 50MiB"},
 	{"writes", kafka.LinkWrites, "what producers do that write to a copy: `MODE` wait lets them retry until the promotion, refuse fails them"},
-	{"replication-factor", "link.replication.factor", "`N` replicas for each partition of a new copy (default the cluster's)"},
+	{"replication-factor", "link.replication.factor", "`N` replicas for each partition of a new copy (default as at the source)"},
 }
 
 func (s *linkShape) flags(cmd *cobra.Command) {
@@ -182,9 +182,16 @@ func printLinked(cmd *cobra.Command, c *connection, out outputFlag, l *links.Lin
 	for _, t := range s.Topics {
 		if t.State == links.NotCopied {
 			fmt.Fprintf(w, "%s is not copied: %s\n", t.Topic, t.Note)
-		} else if linked++; t.State == links.Copying && t.Note != "" {
-			fmt.Fprintf(w, "%s: %s\n", t.Topic, t.Note)
+		} else {
+			linked++
 		}
+	}
+	behind, err := l.Behind(ctx)
+	if printLinkFindings(w, behind); err != nil {
+		fmt.Fprintf(w, "note: the groups and settings were not compared with the source's: %v\n", err)
+	}
+	if linked > 0 && s.GroupPatterns == "" {
+		fmt.Fprintln(w, "note: without --groups, the link copies no offsets of groups")
 	}
 	switch {
 	case linked > 0:

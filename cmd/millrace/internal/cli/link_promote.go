@@ -27,7 +27,8 @@ func linkPromoteCommand() *cobra.Command {
 		Long: `Promote makes copies ordinary topics of this cluster. Stop their producers and consumers at the source first.
 
 It waits until the source's ends stand still, no transaction is open there, the groups have no members there, all records are here, and the
-offsets of the groups are copied once more. --plan shows what it would wait for, and exits with 1 if there is something.
+offsets of the groups are copied once more. It refuses if the offsets of a group would stay behind, or with --all a topic that the link
+matches. It names the replicas, settings, ACLs and quotas that differ. --plan makes the same checks, and exits with 1 if one blocks.
 
 --force is for a source that is lost. Records that were not copied stay behind, and open transactions are aborted.`,
 		Example: `  millrace link promote eu orders --plan
@@ -44,6 +45,7 @@ offsets of the groups are copied once more. --plan shows what it would wait for,
 	f.BoolVar(&plan, "plan", false, "show what keeps the promotion back, and change nothing")
 	f.BoolVar(&choice.Force, "force", false, "wait for nothing")
 	f.BoolVar(&choice.IgnoreMembers, "ignore-members", false, "do not wait for groups that have members at the source")
+	f.BoolVar(&choice.IgnoreGroups, "ignore-groups", false, "promote although groups have offsets at the source that the link does not copy")
 	f.DurationVar(&wait, "wait", time.Minute, "how long to wait for the source before giving up")
 	exclusive(cmd, "force", "wait")
 	exclusive(cmd, "force", "plan")
@@ -69,7 +71,13 @@ offsets of the groups are copied once more. --plan shows what it would wait for,
 
 func printLinkFindings(w io.Writer, all []links.Finding) {
 	for _, f := range all {
-		fmt.Fprintf(w, "%-5s %s\n", map[bool]string{true: "wait:", false: "note:"}[f.Blocks], f)
+		label := "note:"
+		if f.Lasts {
+			label = "stop:"
+		} else if f.Blocks {
+			label = "wait:"
+		}
+		fmt.Fprintln(w, label, f)
 	}
 }
 
@@ -96,7 +104,7 @@ func promoteCopies(cmd *cobra.Command, out outputFlag, l *links.Link, choice lin
 	p, err := l.Promote(cmd.Context(), choice, wait, func(obstacles []links.Finding) { progress.line("waiting: " + obstacles[0].String()) })
 	progress.end()
 	if _, waited := errors.AsType[*links.NotReady](err); waited {
-		return fmt.Errorf("%w\n--ignore-members leaves consumers at the source; --force promotes what is here, whatever the source has", err)
+		return fmt.Errorf("%w\nRun it again when that is settled. --ignore-members leaves running consumers at the source", err)
 	}
 	if err != nil {
 		return err

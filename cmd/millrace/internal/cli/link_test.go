@@ -91,6 +91,7 @@ func TestLinkFromCreationToDeletion(t *testing.T) {
 	s.comesToSay(`orders +0 +copying +4 +4 `, "link status eu orders")
 	s.refuses(1, "orders-old", "link delete eu")
 
+	s.run("", "link", "alter", "eu", "--set", "link.left.orders-taken=true")
 	p := decode[links.Promotion](t, s.run("", "link", "promote", "eu", "--all", "-o", "json"))[0]
 	if len(p.Topics) != 2 || p.Partitions != 3 || p.Groups != 1 {
 		t.Errorf("the promotion is %+v", p)
@@ -98,7 +99,7 @@ func TestLinkFromCreationToDeletion(t *testing.T) {
 	s.run("e\n", "produce", "orders")
 	s.is(s.run("", "consume", "orders", "--group", "billing", "-n", "3"), "c\nd\ne\n")
 	source.run("late\n", "produce", "orders")
-	s.is(s.run("", "link", "verify", "eu", "orders"), "orders: the same: 4 records in 1 partition; the source has 1 offset more\n")
+	s.ends(1, "link verify eu orders", `orders: differs\n  partition 0, offset 4: 1 record reached the source after the promotion`)
 	s.says(`Left +orders, orders-old`, "link status eu")
 	s.says("Deleted the link eu", "link delete eu")
 	s.refuses(1, "there is no link", "link status eu")
@@ -147,7 +148,7 @@ func TestLinkBackCutsOnlyWhatItIsTold(t *testing.T) {
 	old.refuses(1, "orders has 2 records that the source of us lacks", "link back us orders --cut 1")
 	old.says("Linked orders to us", "link back us orders --cut 2")
 	old.comesToSay(`^a\nb\nc\nd\n$`, "consume orders")
-	old.is(old.run("", "link", "verify", "us"), "orders: the same: 4 records in 1 partition\n")
+	old.says("^orders: the same: 4 records in 1 partition\n", "link verify us")
 }
 
 func TestACopyStopsWhereItHasMoreThanTheSource(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +19,10 @@ func linkVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify LINK [TOPIC...]",
 		Short: "Compare copies with the source, byte for byte",
-		Long: `Verify reads topics on both sides and compares all batches with their offsets, leader epochs and CRCs. It exits with 1 if they differ.
-Without names it takes all copies. Of a promoted topic it compares what was copied.
+		Long: `Verify reads topics on both sides and compares all batches with their offsets, leader epochs and CRCs.
+Without names it takes all copies and promoted topics. It also names the groups, replicas, settings, ACLs and quotas that differ.
+
+It exits with 1 if records differ, a copy has stopped, the source has got records since a promotion, or a matching topic is not copied.
 
 Each side compacts by itself. In a compacted topic a record may therefore be missing on one side, if a later one has its key.`,
 		Example: `  millrace link verify eu
@@ -33,7 +36,7 @@ Each side compacts by itself. In a compacted topic a record may therefore be mis
 		return c.withLink(cmd, args[0], func(l *links.Link) error {
 			var outcome error
 			progress := newProgress(cmd.ErrOrStderr())
-			err := l.Verify(cmd.Context(), args[1:], func(v links.Verified) {
+			findings, err := l.Verify(cmd.Context(), args[1:], func(v links.Verified) {
 				if progress.end(); out.json {
 					outcome = cmp.Or(printJSON(cmd.OutOrStdout(), v), outcome)
 				} else {
@@ -46,6 +49,14 @@ Each side compacts by itself. In a compacted topic a record may therefore be mis
 				progress.line(fmt.Sprintf("%s: %d of %d partitions", topic, done, all))
 			})
 			progress.end()
+			if out.json { // each line of the output is a topic
+				printLinkFindings(cmd.ErrOrStderr(), findings)
+			} else {
+				printLinkFindings(cmd.OutOrStdout(), findings)
+			}
+			if outcome == nil && slices.ContainsFunc(findings, func(f links.Finding) bool { return f.Blocks }) {
+				outcome = exitCode(1)
+			}
 			return cmp.Or(err, outcome)
 		})
 	}

@@ -1,0 +1,269 @@
+package links
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Finding is something that keeps a promotion back, or that its user should know.
+type Finding struct {
+	Topic  string `json:"topic"` // "" for the link
+	Text   string `json:"text"`
+	Blocks bool   `json:"blocks"`
+	Lasts  bool   `json:"lasts"` // it blocks, and waiting does not help
+
+	// passing marks what only concerns the moment of a promotion, such as lag and running clients.
+	passing bool
+}
+
+func (f Finding) String() string {
+	if f.Topic == "" {
+		return f.Text
+	}
+	return f.Topic + ": " + f.Text
+}
+
+// findings collects the findings of judge.
+type findings []Finding
+
+// waitFor adds an obstacle that passes by itself, or when clients are stopped.
+func (all *findings) waitFor(topic, format string, args ...any) {
+	*all = append(*all, Finding{Topic: topic, Text: fmt.Sprintf(format, args...), Blocks: true, passing: true})
+}
+
+// refuse adds a loss that needs a decision.
+func (all *findings) refuse(topic, format string, args ...any) {
+	*all = append(*all, Finding{Topic: topic, Text: fmt.Sprintf(format, args...), Blocks: true, Lasts: true})
+}
+
+// note adds something that stays behind or changes, and loses no record or offset.
+func (all *findings) note(topic, format string, args ...any) {
+	*all = append(*all, Finding{Topic: topic, Text: fmt.Sprintf(format, args...)})
+}
+
+// fail adds the error of a request, which passes if a retry may help.
+func (all *findings) fail(topic, what string, err error) {
+	passes := faults.Starting(err)
+	*all = append(*all, Finding{Topic: topic, Text: fmt.Sprintf("%s%v", what, faults.Explain(err)), Blocks: true, Lasts: !passes, passing: true})
+}
+
+func blocking(all []Finding) []Finding {
+	return slices.DeleteFunc(slices.Clone(all), func(f Finding) bool { return !f.Blocks })
+}
+
+// evidence is all that judge goes by.
+type evidence struct {
+	Choice
+	chosen localTopics // copies and promoted topics
+	copies localTopics // those of them that are copies, in the order of look.copies
+	// before and now are two looks, between which the link has run round. They are the same look where no time was spent on a second.
+	before, now look
+	round       *report
+	noRound     error // in place of round
+	// placed has the groups that the link does not copy, but that have offsets here in all their topics.
+	placed map[string]bool
+}
+
+// judge names all that a promotion would wait for, lose or change. The plan, the promotion and verify have no other checks.
+func (l *Link) judge(e *evidence) []Finding {
+	all := findings{}
+	if e.now.away != nil {
+		all.fail("", "the source cannot be asked: ", e.now.away)
+	}
+	for i, t := range e.copies {
+		l.judgeCopy(&all, t, e.now.copies[i], e)
+	}
+	l.judgeRound(&all, e)
+	if e.now.away != nil {
+		return all
+	}
+	l.judgeGroups(&all, e)
+	judgeProducers(&all, e.now)
+	if users := e.now.source.MissingUsers; len(users) > 0 {
+		all.note("", "these SCRAM users of the source do not exist here: %s", strings.Join(users, ", "))
+	}
+	for _, note := range e.now.source.Notes {
+		if strings.HasPrefix(note, linkproto.GroupsUnknown) && !e.IgnoreGroups {
+			all.waitFor("", "%s; --ignore-groups promotes without knowing them", note)
+		} else {
+			all.note("", "%s", note)
+		}
+	}
+	return all
+}
+
+func (l *Link) judgeCopy(all *findings, t localTopic, ours Topic, e *evidence) {
+	switch {
+	case ours.State == Paused:
+		text := fmt.Sprintf("the copy is paused; `millrace link resume %s` resumes it", l.Name)
+		*all = append(*all, Finding{Topic: t.name, Text: text, Blocks: true, Lasts: true, passing: true})
+	case ours.State == Stopped:
+		all.refuse(t.name, "the copy has stopped: %s", ours.Note)
+	case ours.State == Restarting, ours.State == Closing:
+		all.waitFor(t.name, "the copy is %s", ours.State)
+	case e.now.away == nil:
+		judgeEnds(all, t, ours, e.before.source, e.now.source)
+	case ours.Behind != nil && *ours.Behind > 0:
+		all.waitFor(t.name, "the copy was %s behind when the source last answered", amount.Of(*ours.Behind, "record"))
+	}
+	if ours.Missed > 0 {
+		all.note(t.name, "the source deleted %s before they were copied", amount.Of(ours.Missed, "record"))
+	}
+}
+
+func judgeEnds(all *findings, local localTopic, ours Topic, before, now *sourceView) {
+	name := local.name
+	theirs, err := now.topic(name)
+	switch {
+	case err != nil:
+		all.fail(name, "", err)
+		return
+	case theirs.TopicID != local.id && theirs.TopicID != (kafka.UUID{}):
+		all.refuse(name, "the source has another topic of this name")
+		return
+	case len(theirs.SourcePartitions) != len(ours.Partitions):
+		all.waitFor(name, "it has %s here and %d at the source", amount.Of(int64(len(ours.Partitions)), "partition"), len(theirs.SourcePartitions))
+		return
+	}
+	var behind, open, unknown int64
+	for i, p := range theirs.SourcePartitions {
+		if end := ours.Partitions[i].End; end == nil || *end > p.EndOffset {
+			unknown++
+		} else {
+			behind += p.EndOffset - *end
+		}
+		if p.StableOffset >= 0 && p.StableOffset < p.EndOffset {
+			open++
+		}
+	}
+	if n := written(before, now, name); n > 0 {
+		all.waitFor(name, "producers write to it at the source (%s in a second)", amount.Of(n, "record"))
+	} else if unknown > 0 {
+		all.waitFor(name, "%s here and at the source did not agree on their end", amount.Of(unknown, "partition"))
+	}
+	if behind > 0 {
+		all.waitFor(name, "the copy is %s behind", amount.Of(behind, "record"))
+	}
+	if open > 0 {
+		all.waitFor(name, "a transaction is open in %s at the source", amount.Of(open, "partition"))
+	}
+}
+
+// written returns by how many offsets a topic of the source has grown between two looks.
+func written(before, now *sourceView, topic string) int64 {
+	sum := func(t *sourceTopic) (n int64) {
+		for _, p := range t.SourcePartitions {
+			n += p.EndOffset
+		}
+		return n
+	}
+	was, err := before.topic(topic)
+	is, errNow := now.topic(topic)
+	if err != nil || errNow != nil {
+		return 0
+	}
+	return sum(is) - sum(was)
+}
+
+// judgeRound names the topics and offsets that the link should have copied, and has not.
+func (l *Link) judgeRound(all *findings, e *evidence) {
+	const stale = "the link has not looked for new topics and offsets once more: "
+	switch {
+	case e.noRound != nil && (e.now.away == nil || e.Force):
+		all.fail("", stale, e.noRound)
+	case e.round != nil && e.round.Trouble != "" && e.now.away == nil:
+		all.waitFor("", "%s%s", stale, e.round.Trouble)
+	}
+	if e.round == nil {
+		return
+	}
+	names := e.chosen.names()
+	chosen := func(topic string) bool {
+		_, is := slices.BinarySearch(names, topic)
+		return is
+	}
+	for _, t := range e.round.LinkedTopics {
+		switch why := strings.TrimPrefix(t.Note, string(NotCopied)+": "); {
+		case chosen(t.Name) && why != "":
+			all.note(t.Name, "%s", why)
+		case chosen(t.Name), len(e.Topics) > 0:
+		case why == "":
+			all.refuse(t.Name, "it is new at the source, and its copy has only begun; run the command again")
+		default:
+			all.refuse(t.Name, "it is not copied: %s; `millrace link alter %s --set %s%s=true` leaves it behind", why, l.Name, kafka.LinkLeft, t.Name)
+		}
+	}
+	for _, g := range e.round.CopiedGroups {
+		switch {
+		case len(g.Topics) > 0 && !slices.ContainsFunc(g.Topics, chosen):
+		case g.Pending > 0:
+			text := fmt.Sprintf("the group %s lacks the source's offset in %s", g.GroupID, amount.Of(int64(g.Pending), "partition"))
+			all.waitFor("", "%s", strings.TrimSuffix(text+": "+g.Note, ": "))
+		case g.Note != "":
+			all.note("", "the group %s: %s", g.GroupID, g.Note)
+		}
+	}
+}
+
+// judgeGroups names the groups whose offsets stay behind, and those that read at the source: what they commit later is not copied.
+func (l *Link) judgeGroups(all *findings, e *evidence) {
+	copied := linkproto.PatternsOf(l.Settings, kafka.LinkGroups)
+	for _, g := range e.now.source.SourceGroups {
+		text := fmt.Sprintf("the group %s has offsets in %s at the source, and the link does not copy them", g.GroupID, kafka.SomeOf(g.Topics))
+		switch members := cmp.Or(g.State, "Empty") != "Empty" && g.State != "Dead"; {
+		case copied.Match(g.GroupID):
+			if members {
+				text = fmt.Sprintf("the group %s has members at the source", g.GroupID)
+				*all = append(*all, Finding{Text: text, Blocks: !e.IgnoreMembers, passing: true})
+			}
+		case e.placed[g.GroupID]:
+			all.note("", "%s; it continues at the offsets that it has here", text)
+		case e.IgnoreGroups:
+			all.note("", "%s", text)
+		default:
+			all.refuse("", "%s; add it with `millrace link alter %s --groups`, or leave it behind with --ignore-groups", text, l.Name)
+		}
+	}
+}
+
+// recently is how old the last record of a producer that is mentioned may be.
+const recently = time.Minute
+
+func judgeProducers(all *findings, now look) {
+	for _, t := range now.source.SourceTopics {
+		producers := make(map[int64]bool)
+		for _, p := range t.SourcePartitions {
+			for _, producer := range p.Producers {
+				if t.Link == "" && now.at.Sub(time.UnixMilli(producer.LastTimestamp)) < recently {
+					producers[producer.ProducerID] = true
+				}
+			}
+		}
+		if len(producers) > 0 {
+			text := amount.Of(int64(len(producers)), "producer") + " wrote to it at the source in the last minute"
+			*all = append(*all, Finding{Topic: t.Name, Text: text, passing: true})
+		}
+	}
+}
+
+// groups counts the groups whose offsets in the chosen topics the round has copied.
+func (e *evidence) groups() (n int) {
+	if e.round == nil {
+		return 0
+	}
+	for _, g := range e.round.CopiedGroups {
+		chosen := slices.ContainsFunc(e.copies, func(t localTopic) bool { return slices.Contains(g.Topics, t.name) })
+		if chosen && g.Pending == 0 && !strings.HasPrefix(g.Note, "left alone") {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,25 @@
+// Package linkproto holds what brokers and the link commands agree on beyond the fields of their requests.
+package linkproto
+
+import "strings"
+
+// PromotedEpoch is the least leader epoch of a partition that was promoted, or that copies a promoted one.
+const PromotedEpoch = 1 << 20
+
+// clientPrefix begins the client id of a link. Released brokers send it to their sources, so it cannot change.
+const clientPrefix = "millrace-link-"
+
+// ClientID is the client id with which a link, or a command that compares its copies, reads a log. Brokers give such a client the log as
+// it is stored. All other clients see no opened record.
+func ClientID(link string) string { return clientPrefix + link }
+
+// IsLink reports whether a client id is one of ClientID.
+func IsLink(clientID string) bool { return strings.HasPrefix(clientID, clientPrefix) }
+
+// The beginnings of texts that a broker reports and a command acts on.
+const (
+	// GroupsUnknown begins the note of a source that did not report all groups with their offsets.
+	GroupsUnknown = "the source did not report all groups"
+	// Ahead begins the reason of a partition that waits in a planned swap, because it has records that its source has yet to copy.
+	Ahead = "the other side has yet to copy"
+)

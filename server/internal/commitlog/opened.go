@@ -1,0 +1,177 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Some clients deliver a control record as a message, so consumers must not get the opened record (linked.go). Only abort markers precede
+// it in its leader epoch. The log therefore finds it from the table of epochs, and stores nothing more.
+
+// Opened has the offsets of a log's opened records, ascending.
+type Opened []int64
+
+// Has reports whether the record at an offset is an opened record.
+func (o Opened) Has(offset int64) bool { return slices.Contains(o, offset) }
+
+// Within reports whether an opened record lies in [from, to).
+func (o Opened) Within(from, to int64) bool {
+	return slices.ContainsFunc(o, func(at int64) bool { return from <= at && at < to })
+}
+
+// End returns an end offset without the opened records directly before it.
+func (o Opened) End(end int64) int64 {
+	for o.Has(end - 1) {
+		end--
+	}
+	return end
+}
+
+// openedSearch is the immutable result of a search for opened records. It stays in memory while the log is cold.
+type openedSearch struct {
+	offsets Opened
+	// settled has the epochs whose result further records cannot change, with the offset of their opened record or NoOffset.
+	settled map[EpochEntry]int64
+	// The result holds while the last epoch is lastEpoch, and the log ends between endLeast and endMost.
+	lastEpoch         int32
+	endLeast, endMost int64
+}
+
+// Opened returns the offsets of the opened records. It reads the first batch header of each promoted leader epoch once. A record that
+// was found stays in the result after retention has deleted it, until the log is closed.
+func (l *Log) Opened() (Opened, error) {
+	last, end, known := l.LastEpoch(), l.end.Load(), l.opened.Load()
+	switch {
+	case known == nil && last < linkproto.PromotedEpoch:
+		return nil, nil
+	case known == nil:
+		known = &openedSearch{}
+	case known.lastEpoch == last && known.endLeast <= end && end <= known.endMost:
+		return known.offsets, nil
+	}
+	found, err := l.searchOpened(known)
+	if err != nil {
+		return nil, err
+	}
+	l.opened.Store(found)
+	return found.offsets, nil
+}
+
+func (l *Log) searchOpened(known *openedSearch) (*openedSearch, error) {
+	h, err := l.wake()
+	if err != nil {
+		return nil, err
+	}
+	l.view.Lock()
+	entries, last, start, end := h.epochs.entries, h.epochs.latest(), l.start.Load(), l.end.Load()
+	l.view.Unlock()
+	found := &openedSearch{settled: make(map[EpochEntry]int64), lastEpoch: last, endLeast: end, endMost: math.MaxInt64}
+	found.offsets = slices.DeleteFunc(slices.Clone(known.offsets), func(at int64) bool { return at >= start })
+	for i, e := range entries {
+		if e.Epoch < linkproto.PromotedEpoch {
+			continue
+		}
+		limit := end
+		if i+1 < len(entries) {
+			limit = min(end, entries[i+1].Start)
+		}
+		at, settled := known.settled[e]
+		if !settled || at >= limit {
+			if at, settled, err = l.openedFrom(max(e.Start, start), limit); err != nil {
+				return nil, err
+			}
+		}
+		if at >= start {
+			found.offsets = append(found.offsets, at)
+		}
+		if settled {
+			found.settled[e] = at
+		} else if i+1 == len(entries) {
+			found.endMost = end
+		}
+	}
+	return found, nil
+}
+
+// openedFrom returns the offset of the opened record that follows the markers at an offset, or NoOffset. settled is false if there are
+// only markers up to limit.
+func (l *Log) openedFrom(offset, limit int64) (at int64, settled bool, err error) {
+	for offset < limit {
+		h, ok, err := l.headerAt(offset, limit)
+		switch {
+		case err != nil || !ok:
+			return kafka.NoOffset, false, err
+		case isOpened(&h):
+			return h.BaseOffset, true, nil
+		case !h.Control():
+			return kafka.NoOffset, true, nil
+		}
+		offset = h.LastOffset() + 1
+	}
+	return kafka.NoOffset, false, nil
+}
+
+// headerAt returns the header of the first batch from an offset on. ok is false if there is none below limit.
+func (l *Log) headerAt(offset, limit int64) (h record.Header, ok bool, err error) {
+	s, err := l.Read(offset, 0, limit, true)
+	if err != nil || s.Range == nil {
+		return h, false, err
+	}
+	defer s.Range.Release()
+	head := make([]byte, min(s.Range.Len(), record.HeaderLen))
+	if n, err := s.Range.ReadAt(head, 0); n < len(head) {
+		return h, false, ioError(fmt.Errorf("%s: read the batch at offset %d: %w", l.tp, offset, err))
+	}
+	h, err = parseAnyHeader(head)
+	return h, err == nil, err
+}
+
+func parseAnyHeader(head []byte) (record.Header, error) {
+	if record.IsOld(head) {
+		return record.ParseMessageHeader(head)
+	}
+	return record.ParseHeader(head)
+}
+
+// isOpened goes by the header alone: every other control batch of a topic is a marker, which has a producer.
+func isOpened(h *record.Header) bool { return h.Control() && h.ProducerID < 0 }
+
+// CutOpened ends a slice before its first opened record, so that it stays one range of a file. If the slice begins with that record, it
+// becomes empty, and NextOffset is the offset after the record. opened is the header of the record, nil if the slice has none. After an
+// error the slice is unchanged.
+func (s *Slice) CutOpened() (opened *record.Header, err error) {
+	var unread []byte // the buffered bytes from position at on
+	buf, next := make([]byte, 8<<10), int64(0)
+	for at, size := 0, s.Range.Len(); at < size; {
+		if need := min(record.HeaderLen, size-at); len(unread) < need {
+			n, err := s.Range.ReadAt(buf[:min(len(buf), size-at)], int64(at))
+			if n < need {
+				return nil, fmt.Errorf("read batch headers: %w", errors.Join(err, io.ErrUnexpectedEOF))
+			}
+			unread = buf[:n]
+		}
+		h, err := parseAnyHeader(unread)
+		switch {
+		case err != nil:
+			return nil, err
+		case !isOpened(&h):
+			at, next, unread = at+h.Length, h.LastOffset()+1, unread[min(h.Length, len(unread)):]
+			continue
+		case at == 0:
+			s.Range.Release()
+			*s = Slice{NextOffset: h.LastOffset() + 1}
+		default:
+			s.Range, s.NextOffset, s.Cut = wire.Section(s.Range, 0, at), next, true
+		}
+		return new(h), nil
+	}
+	return nil, nil
+}
