@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -182,6 +183,7 @@ func wipe(response *wire.FetchResponse) func() {
 func (n *node) serve(ctx context.Context, r *wire.FetchRequest) *wire.FetchResponse {
 	f := &FetchRequest{Version: 18, ReplicaID: r.ReplicaState.ReplicaID, ReplicaEpoch: r.ReplicaState.ReplicaEpoch, MaxWait: time.Duration(r.MaxWaitMs) * time.Millisecond,
 		MinBytes: r.MinBytes, MaxBytes: r.MaxBytes, SessionID: r.SessionID, SessionEpoch: r.SessionEpoch}
+	f.ClientID = linkproto.ClientID("test") // the only consumers that come here are links
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			f.Partitions = append(f.Partitions, FetchPartition{Topic: n.m.TopicNameByID(t.TopicID), TopicID: t.TopicID, Partition: p.Partition, CurrentLeaderEpoch: p.CurrentLeaderEpoch,

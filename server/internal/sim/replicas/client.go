@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/replica"
@@ -198,6 +199,7 @@ func (n *node) fetchOne(p int32, offset int64, who, epoch int32) *replica.Fetche
 func fetchRequest(p int32, offset int64, who, epoch int32) *replica.FetchRequest {
 	return &replica.FetchRequest{
 		Version: 12, ReplicaID: who, MaxBytes: 1 << 20, SessionEpoch: -1, Done: func(*replica.FetchRequest) {},
+		ClientID: linkproto.ClientID("sim"), // the checks compare logs as they are stored
 		Partitions: []replica.FetchPartition{{
 			Topic: topic, Partition: p, FetchOffset: offset, CurrentLeaderEpoch: epoch, LastFetchedEpoch: -1, LogStartOffset: -1,
 			MaxBytes: 1 << 20, HighWatermark: math.MaxInt64, FlushedOffset: -1,
