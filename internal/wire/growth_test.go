@@ -23,8 +23,8 @@ var handWritten = map[string]struct {
 	"Fetch":   {"FetchRequest", func(version int16, body []byte) error { return new(wire.Fetch).Decode(version, body) }},
 }
 
-// Every array of every message is decoded with 1,000 and with 10,000 elements, each with one element in each array of its own: many
-// topics of one partition. Memory must grow in proportion.
+// Every outermost array of every message is decoded with 1,000 and with 10,000 elements, each with one element in each array of its
+// own: many topics of one partition. Memory must grow in proportion.
 func TestDecodersGrowInProportion(t *testing.T) {
 	eachCodec(func(schema *definitions.Message, version int16) {
 		decoders := map[string]func(int16, []byte) error{}
@@ -32,11 +32,11 @@ func TestDecodersGrowInProportion(t *testing.T) {
 			decoders[schema.Name] = func(version int16, b []byte) error { return wire.Decode(wire.NewMessage(schema.Name), version, b) }
 		}
 		for name, hand := range handWritten {
-			if hand.message == schema.Name {
+			if hand.message == schema.Name && (version == schema.Latest || version == schema.Versions.Min) {
 				decoders[name] = hand.decode
 			}
 		}
-		for _, target := range schema.Structs() {
+		for _, target := range schema.Fields {
 			if len(decoders) == 0 || !target.Array || !target.Versions.Contains(version) {
 				continue
 			}

@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"slices"
+
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/auth"
@@ -63,10 +65,19 @@ func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (change, error) {
 	response := &wire.DeleteAclsResponse{}
 	var records []record
 	gone := make(map[kafka.UUID]bool)
+	// Tools delete many entries with one exact filter for each.
+	all, byName := slices.Collect(v.image.ACLs()), make(map[string][]*metadata.ACL)
+	for _, a := range all {
+		byName[a.ResourceName] = append(byName[a.ResourceName], a)
+	}
 	for _, f := range r.Filters {
 		filter := auth.Filter{ResourceType: f.ResourceTypeFilter, PatternType: f.PatternTypeFilter, Operation: f.Operation, Permission: f.PermissionType, Name: f.ResourceNameFilter, Principal: f.PrincipalFilter, Host: f.HostFilter}
 		var result wire.DeleteAclsResponseFilterResults
-		for a := range v.image.ACLs() {
+		candidates := all
+		if filter.Name != nil && filter.PatternType != auth.Match {
+			candidates = byName[*filter.Name]
+		}
+		for _, a := range candidates {
 			if !filter.Selects(a) {
 				continue
 			}

@@ -7,6 +7,7 @@ package fetchsession
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -136,7 +137,7 @@ func (c *Cache) advance(s *session, f *Fetch) ([]Partition, error) {
 		return nil, kafka.FetchSessionIDNotFound // the client continues without a session
 	}
 	s.epoch = NextEpoch(s.epoch)
-	f.session, f.buffer = s, f.buffer[:0]
+	f.session, f.buffer = s, slices.Grow(f.buffer[:0], len(s.partitions))
 	for p := s.head; p != nil; p = p.next {
 		f.buffer = append(f.buffer, p.request)
 	}

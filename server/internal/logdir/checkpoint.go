@@ -166,19 +166,26 @@ func (d *Dir) SaveStarts() (freed int64, err error) {
 func (d *Dir) SaveStartsThen(done func(error)) {
 	d.startsMu.Lock()
 	d.startWaiters = append(d.startWaiters, done)
-	first := len(d.startWaiters) == 1
+	running := d.savingStarts
+	d.savingStarts = true
 	d.startsMu.Unlock()
-	if !first {
-		return
+	if !running {
+		go d.saveStartsForWaiters()
 	}
-	go func() {
+}
+
+// saveStartsForWaiters saves until no caller waits. One save runs at a time: each writes the starts of all logs.
+func (d *Dir) saveStartsForWaiters() {
+	for {
 		d.startsMu.Lock()
 		waiters := d.startWaiters // taken before the save reads the starts, so theirs are in it
-		d.startWaiters = nil
+		d.startWaiters, d.savingStarts = nil, len(waiters) > 0
 		d.startsMu.Unlock()
-		err := error(kafka.NotLeaderOrFollower)
-		if d.tasks.begin() {
-			defer d.tasks.running.Done()
+		if len(waiters) == 0 {
+			return
+		}
+		err, begun := error(kafka.NotLeaderOrFollower), d.tasks.begin()
+		if begun {
 			if _, err = d.SaveStarts(); err != nil || d.Offline() { // an offline directory skips the save without an error
 				err = kafka.KafkaStorageError.Errorf("the new log start could not be saved in %s", d.Path)
 			}
@@ -186,7 +193,10 @@ func (d *Dir) SaveStartsThen(done func(error)) {
 		for _, done := range waiters {
 			done(err)
 		}
-	}()
+		if begun {
+			d.tasks.running.Done()
+		}
+	}
 }
 
 // startSaved drops the segments below a start that was saved.

@@ -108,6 +108,7 @@ type Dir struct {
 	// startWaiters are the callers of SaveStartsThen that share the next save.
 	startsMu     sync.Mutex
 	startWaiters []func(error)
+	savingStarts bool
 
 	// unopened are the logs that could not be opened, with their floors. While there are any, no stop counts as clean: the next
 	// start must check them again.

@@ -278,7 +278,7 @@ func (req *FetchRequest) releaseResponses() {
 func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes int64, answer bool) {
 	left := int64(m.maxBytes(req))
 	first := true // the first batch of the response is returned however large it is
-	req.Responses, req.coming = req.Responses[:0], false
+	req.Responses, req.coming = slices.Grow(req.Responses[:0], len(req.items)), false
 	var unknown, unreadable []FetchedPartition
 	for i := range req.items {
 		it := &req.items[i]

@@ -203,7 +203,7 @@ func (p *Partition) deleteRecords(offset int64) (start int64, err error) {
 			return -1, p.readFailed(err)
 		}
 		p.disk.UnlinkLater()
-		p.wakeFetchesNow()
+		p.wakeFetchesBelow(offset)
 	}
 	return p.log.StartOffset(), nil
 }

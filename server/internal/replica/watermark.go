@@ -145,6 +145,22 @@ func (p *Partition) wakeFetchesNow() {
 	wake.run()
 }
 
+// wakeFetchesBelow wakes the fetches that wait at an offset below a new log start. Waking the others would have each of them look
+// at all its partitions for nothing. The caller holds no lock.
+func (p *Partition) wakeFetchesBelow(start int64) {
+	wake := newWakes()
+	p.waitMu.Lock()
+	if p.waiting != nil {
+		for x := p.waiting.fetches.head; x != nil; x = x.next {
+			if x.offset < start {
+				wake.add(x.fetch)
+			}
+		}
+	}
+	p.waitMu.Unlock()
+	wake.run()
+}
+
 // fail answers every entry that waits here with an error, and makes the fetches look again.
 func (p *Partition) fail(err error, w *wakes) {
 	p.wakeFetches(w)

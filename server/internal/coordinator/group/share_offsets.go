@@ -2,7 +2,6 @@ package group
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -229,14 +228,15 @@ func (c *Coordinator) DeleteShareGroupOffsets(request *wire.DeleteShareGroupOffs
 		}
 		response := wire.NewDeleteShareGroupOffsetsResponse()
 		var topics []kafka.TopicID
+		named := make(map[kafka.TopicID]bool)
 		for _, t := range request.Topics {
 			topic := wire.DeleteShareGroupOffsetsResponseResponses{TopicName: t.TopicName, TopicID: c.topicID(t.TopicName)}
 			if topic.TopicID == (kafka.TopicID{}) {
 				topic.ErrorCode = kafka.UnknownTopicOrPartition
-			} else if slices.Contains(topics, topic.TopicID) {
+			} else if named[topic.TopicID] {
 				continue // it is named twice
 			} else {
-				topics = append(topics, topic.TopicID)
+				topics, named[topic.TopicID] = append(topics, topic.TopicID), true
 			}
 			response.Responses = append(response.Responses, topic)
 		}

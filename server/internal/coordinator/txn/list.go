@@ -16,11 +16,16 @@ import (
 // transactions began longer ago than a duration, and whose names match a pattern as a whole (KIP-664, 994, 1152).
 func (c *Coordinator) ListTransactions(request *wire.ListTransactionsRequest, done func(*wire.ListTransactionsResponse)) {
 	response := wire.NewListTransactionsResponse()
-	wanted := filter{producers: request.ProducerIDFilters, durationMs: request.DurationFilter, states: map[State]bool{}, anyState: len(request.StateFilters) == 0}
+	wanted := filter{producers: map[int64]bool{}, durationMs: request.DurationFilter, states: map[State]bool{}, anyState: len(request.StateFilters) == 0}
+	for _, id := range request.ProducerIDFilters {
+		wanted.producers[id] = true
+	}
+	unknown := make(map[string]bool)
 	for _, name := range request.StateFilters {
 		if state, ok := StateOf(name); ok {
 			wanted.states[state] = true
-		} else if !slices.Contains(response.UnknownStateFilters, name) {
+		} else if !unknown[name] {
+			unknown[name] = true
 			response.UnknownStateFilters = append(response.UnknownStateFilters, name)
 		}
 	}
@@ -70,7 +75,7 @@ func (c *Coordinator) ListTransactions(request *wire.ListTransactionsRequest, do
 type filter struct {
 	anyState   bool
 	states     map[State]bool
-	producers  []int64
+	producers  map[int64]bool
 	durationMs int64 // negative: any
 	pattern    *regexp.Regexp
 }
@@ -79,7 +84,7 @@ func (s *Shard) list(f *filter, nowMs int64) (list []wire.ListTransactionsRespon
 	for id, t := range s.transactions.All() { // sorted when all are there
 		switch {
 		case !f.anyState && !f.states[t.state],
-			len(f.producers) > 0 && !slices.Contains(f.producers, t.ID),
+			len(f.producers) > 0 && !f.producers[t.ID],
 			f.durationMs >= 0 && nowMs-t.startMs <= f.durationMs,
 			f.pattern != nil && !f.pattern.MatchString(id):
 			continue
