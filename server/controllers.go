@@ -112,6 +112,9 @@ func (c *controllers) ask(ctx context.Context, n *node, to int32, request wire.M
 	}
 	answer, err := n.controllers.Call(ctx, to, peer.Metadata, request)
 	if r, ok := answer.(*wire.FetchResponse); ok {
+		if r.ErrorCode == kafka.InconsistentClusterID {
+			return nil, n.controllers.Stranger(ctx, to, peer.Metadata)
+		}
 		c.mu.Lock()
 		for _, e := range r.NodeEndpoints {
 			c.named[e.NodeID] = peer.Endpoint{Host: e.Host, Port: int(e.Port)}

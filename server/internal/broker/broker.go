@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
 // Controller takes requests for the active controller: the one in this process, or a connection to another's.
@@ -58,6 +59,8 @@ type Coordinator interface {
 
 // Broker is the life of one broker. It implements api.Forwarder and replica.Cluster.
 type Broker struct {
+	unanswered streak.Streak // of heartbeats and registrations; only live touches it
+
 	o   Options
 	log *slog.Logger
 	ids producerIDs
@@ -214,8 +217,10 @@ func (b *Broker) answered(response wire.Message, err error) {
 	b.lookReady(b.Image())
 	b.mu.Unlock()
 
-	if err != nil && before != Gone {
-		b.log.Debug("the controller did not answer", "state", state, "err", err)
+	if err == nil {
+		b.unanswered.End(b.log, "the controller answers again")
+	} else if before != Gone {
+		b.unanswered.Fail(b.log, streak.Patience, "the controller does not answer; retrying", "state", state, "err", err)
 	}
 	if registered {
 		b.replicas.SetBrokerEpoch(epoch)

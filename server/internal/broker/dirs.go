@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
 // assignments are replicas whose log directory has not been reported to the controller yet (KIP-858).
@@ -43,6 +44,7 @@ func (b *Broker) sendAssignments(ctx context.Context) {
 		return
 	}
 	var backoff time.Duration
+	var failures streak.Streak
 	for {
 		b.mu.Lock()
 		if len(b.assigns.pending) == 0 {
@@ -61,7 +63,8 @@ func (b *Broker) sendAssignments(ctx context.Context) {
 			}
 		}
 		if err != nil {
-			b.log.Debug("the controller did not take the directories of replicas", "replicas", len(sent), "err", err)
+			failures.Fail(b.log, streak.Patience, "reporting the directories of replicas to the controller keeps failing; retrying",
+				"replicas", len(sent), "err", err)
 			backoff = min(max(2*backoff, backoffMin), backoffMax)
 			timer := time.NewTimer(backoff)
 			select {
@@ -73,6 +76,7 @@ func (b *Broker) sendAssignments(ctx context.Context) {
 			continue
 		}
 		backoff = 0
+		failures.End(b.log, "the controller has taken the directories of replicas")
 		// A partition that the controller refused has been deleted or taken away: nothing is left to tell.
 		b.mu.Lock()
 		for at, dir := range sent {

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
+	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
 // fetcher fetches the partitions that one other broker leads, one request after another, in an incremental session (KIP-227). It has a
@@ -38,6 +39,9 @@ type fetcher struct {
 	// sent counts the requests. heard is the last one whose answer a Consumer has stored, and heardAt when that came.
 	sent, heard uint64
 	heardAt     time.Duration
+	// refused is one of the partitions that the leader answers with an error. It stands for all of them in the log.
+	refused  *following
+	refusals streak.Streak
 
 	// wake holds a token when a log was flushed, joined one when there is a partition that the request under way lacks.
 	wake, joined chan struct{}
@@ -47,6 +51,7 @@ type fetcher struct {
 	sessionless             bool // the leader had no room for one
 	lane                    int
 	backoff                 time.Duration
+	failures                streak.Streak
 	throttled               time.Duration // what the last response asked a Consumer to wait
 	behind                  []*following  // appended to, and not flushed
 }
@@ -244,6 +249,7 @@ func (f *fetcher) request() *wire.FetchRequest {
 		f.running = false
 		f.sessionID, f.sessionEpoch = 0, 0
 		f.due, f.gone = nil, nil
+		f.failures, f.refused = streak.Streak{}, nil
 		return nil
 	}
 	f.sent++
@@ -319,6 +325,9 @@ func (f *fetcher) take(r fetchResult) {
 	}
 	if err != nil {
 		r.discard()
+		if f.pool.ctx.Err() == nil {
+			f.failures.Fail(f.pool.o.Log, streak.Patience, "fetching from a leader keeps failing; retrying", "leader", f.leader, "err", err)
+		}
 		f.sessionID, f.sessionEpoch = 0, 0
 		switch kafka.CodeOf(err) {
 		case kafka.FetchSessionIDNotFound, kafka.InvalidFetchSessionEpoch, kafka.FetchSessionTopicIDError:
@@ -335,6 +344,9 @@ func (f *fetcher) take(r fetchResult) {
 	}
 	f.sessionless = f.sessionID == 0
 	f.backoff = 0
+	if f.failures != (streak.Streak{}) { // the arguments would be allocated for each response
+		f.failures.End(f.pool.o.Log, "fetching from a leader works again", "leader", f.leader)
+	}
 	var came deliveries
 	f.mu.Lock()
 	for i := range r.response.Responses {
@@ -344,6 +356,7 @@ func (f *fetcher) take(r fetchResult) {
 			if x := f.parts[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: a.PartitionIndex}]; x != nil {
 				f.markDue(x) // whatever becomes of the answer, the next request says where the log is
 				came.add(x, a)
+				f.noteRefusal(x, a.ErrorCode)
 			}
 		}
 	}
@@ -360,6 +373,24 @@ func (f *fetcher) take(r fetchResult) {
 		f.heard, f.heardAt = f.sent, now
 		f.mu.Unlock()
 	}
+}
+
+// noteRefusal logs a partition that the leader keeps answering with an error. The caller holds mu.
+func (f *fetcher) noteRefusal(x *following, code kafka.ErrorCode) {
+	if code != kafka.None && (f.refused == nil || f.refused.over) {
+		f.refused, f.refusals = x, streak.Streak{}
+	}
+	if f.refused != x {
+		return
+	}
+	log, partition := f.pool.o.Log, kafka.TopicPartition{Topic: x.Topic, Partition: x.Key.Partition}
+	if code == kafka.None {
+		f.refusals.End(log, "a leader serves a partition again", "leader", f.leader, "partition", partition)
+		f.refused = nil
+		return
+	}
+	f.refusals.Fail(log, streak.Patience, "a leader keeps refusing a partition, and perhaps others; retrying",
+		"leader", f.leader, "partition", partition, "err", code)
 }
 
 // awaitQuota waits for as long as the last response asked for (KIP-219).

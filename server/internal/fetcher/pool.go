@@ -13,6 +13,7 @@ package fetcher
 import (
 	"context"
 	"hash/fnv"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,6 +95,8 @@ type Options struct {
 	// Now is a monotonic clock, and After runs a function after a delay.
 	Now   func() time.Duration
 	After func(time.Duration, func())
+	// Log reports fetches that keep failing; nil if the caller does that.
+	Log *slog.Logger
 }
 
 // Pool has the fetchers of a broker.
@@ -117,6 +120,9 @@ type fetcherKey struct {
 
 // New returns a pool without fetchers.
 func New(o Options) *Pool {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
 	p := &Pool{o: o, fetchers: map[fetcherKey]*fetcher{}}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	return p

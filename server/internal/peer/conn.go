@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -18,6 +19,8 @@ const (
 	maxInFlight = 64
 	// writeTimeout bounds a write: a node that reads nothing for so long is as good as gone.
 	writeTimeout = 5 * time.Second
+	// stallLimit is how long a response that is late already may bring no byte.
+	stallLimit = 2 * time.Second
 )
 
 // errRetired says that another connection has taken the place of this one.
@@ -33,6 +36,9 @@ type conn struct {
 	clientID string
 	versions map[wire.APIKey]int16 // the highest that both sides have; set before the connection is used
 	until    time.Time             // when the login runs out; zero: never. Set as versions are
+
+	// missing is how many bytes of the response that is being read have yet to come.
+	missing atomic.Int64
 
 	writing sync.Mutex // held over a write; taken before mu
 
@@ -141,11 +147,13 @@ func (c *conn) read() {
 
 func (c *conn) responses() error {
 	head := make([]byte, wire.FrameHead)
-	for {
+	// The first response shows that the other side speaks Kafka's protocol. Later ones have any size, as in Kafka: the request
+	// bounds a fetch, and a batch that the leader has stored must get through.
+	for limit := wire.MaxFrameDefault; ; limit = wire.MaxFrame {
 		if _, err := io.ReadFull(c.nc, head); err != nil {
 			return err
 		}
-		size, err := wire.FrameSize(head, wire.MaxFrameDefault)
+		size, err := wire.FrameSize(head, limit)
 		if err != nil {
 			return err
 		}
@@ -165,7 +173,7 @@ func (c *conn) response(size int) error {
 	r := c.waiting[0]
 	c.mu.Unlock()
 	frame, release := r.lend.frame(size) // the records of the response stay in it
-	if _, err := io.ReadFull(c.nc, frame); err != nil {
+	if err := c.fill(frame); err != nil {
 		release()
 		return err
 	}
@@ -185,6 +193,37 @@ func (c *conn) response(size int) error {
 		return errRetired
 	}
 	return nil
+}
+
+// fill reads a frame, and keeps missing up to date.
+func (c *conn) fill(frame []byte) error {
+	defer c.missing.Store(0)
+	for len(frame) > 0 {
+		c.missing.Store(int64(len(frame)))
+		n, err := io.ReadAtLeast(c.nc, frame, 1)
+		if err != nil {
+			return err
+		}
+		frame = frame[n:]
+	}
+	return nil
+}
+
+// awaitArriving waits for an answer for as long as a frame is arriving. A large response on a slow network would otherwise be given
+// up and asked for again, for ever.
+func (c *conn) awaitArriving(answered <-chan result) (result, bool) {
+	for before := int64(0); ; {
+		missing := c.missing.Load()
+		if missing == 0 || missing == before {
+			return result{}, false
+		}
+		before = missing
+		select {
+		case r := <-answered:
+			return r, true
+		case <-time.After(stallLimit):
+		}
+	}
 }
 
 func (r *request) parse(frame []byte) (wire.Message, error) {

@@ -97,6 +97,8 @@ func (o *other) serve(c net.Conn) {
 		asked := wire.NewApiVersionsRequest()
 		if h.Key == wire.KeyApiVersions && wire.DecodeRequest(asked, h.Version, body) == nil && asked.ClusterID != nil && asked.NodeID != o.node.Load() {
 			answer = &wire.ApiVersionsResponse{ErrorCode: kafka.RebootstrapRequired}
+		} else if h.Key == wire.KeyDescribeCluster {
+			answer = &wire.DescribeClusterResponse{ClusterID: "c"}
 		} else if h.Key == wire.KeyApiVersions {
 			answer = &wire.ApiVersionsResponse{ApiKeys: []wire.ApiVersionsResponseApiKeys{{ApiKey: int16(wire.KeyBrokerHeartbeat), MaxVersion: 1}, {ApiKey: int16(wire.KeyFetch), MinVersion: 90, MaxVersion: 99}, {ApiKey: int16(wire.KeyFetchSnapshot)}}}
 		} else {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
 // Lane sets apart the connections to one node. A request waits for the responses to those before it in its lane.
@@ -59,12 +60,12 @@ type Pool struct {
 
 	mu     sync.Mutex
 	closed bool
-	// complained is when complain last said something.
-	complained time.Time
-	slots      map[address]*slot
-	keepers    map[int32]*keeper
-	names      map[string]*found // see reach
-	taken      [exclusiveLanes]bool
+	// failing has the nodes to which the last connection attempt failed.
+	failing map[int32][len(obstacles)]streak.Streak
+	slots   map[address]*slot
+	keepers map[int32]*keeper
+	names   map[string]*found // see reach
+	taken   [exclusiveLanes]bool
 }
 
 // address is a node and a lane.
@@ -95,6 +96,7 @@ func New(o Options) *Pool {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	p := &Pool{o: o, clientID: cmp.Or(o.ClientID, fmt.Sprintf("node-%d", o.NodeID)), slots: make(map[address]*slot), keepers: make(map[int32]*keeper), names: make(map[string]*found)}
+	p.failing = make(map[int32][len(obstacles)]streak.Streak)
 	p.exclusive = make(chan struct{}, exclusiveLanes)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
@@ -105,7 +107,7 @@ var errClosed = kafka.NetworkException.Errorf("this node is stopping")
 
 // Call sends a request and returns its response, in the highest version that both nodes have. An error that carries
 // NETWORK_EXCEPTION says that there is no response; the other node may have done what was asked all the same. Errors in the
-// response are left to the caller.
+// response are left to the caller. The response to a Fetch that is arriving at the deadline is awaited while its bytes keep coming.
 func (p *Pool) Call(ctx context.Context, to int32, lane Lane, request wire.Message) (wire.Message, error) {
 	r := p.call(ctx, to, lane, request, nil)
 	return r.response, r.err
@@ -130,6 +132,11 @@ func (p *Pool) call(ctx context.Context, to int32, lane Lane, request wire.Messa
 	case r := <-answered:
 		return r
 	case <-ctx.Done():
+		if _, fetches := request.(*wire.FetchRequest); fetches && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+			if r, ok := c.awaitArriving(answered); ok {
+				return r
+			}
+		}
 		if lend != nil {
 			go func() { // ends with the connection at the latest
 				if late := <-answered; late.err == nil {
@@ -235,7 +242,10 @@ func (p *Pool) dial(ctx context.Context, node int32) (*conn, error) {
 	defer cancel()
 	stop := context.AfterFunc(p.ctx, cancel)
 	defer stop()
-	fail := func(err error) error {
+	fail := func(kind obstacle, err error) error {
+		if !errors.Is(ctx.Err(), context.Canceled) {
+			p.noteDial(node, at, kind, err)
+		}
 		if node < 0 { // it is not known which node listens there
 			return &dialError{kafka.NetworkException.Errorf("cannot connect to %s: %v", at, err), err}
 		}
@@ -243,7 +253,7 @@ func (p *Pool) dial(ctx context.Context, node int32) (*conn, error) {
 	}
 	nc, err := p.reach(ctx, at)
 	if err != nil {
-		return nil, fail(err)
+		return nil, fail(noAnswer, err)
 	}
 	socket := nc
 	var until time.Time
@@ -251,8 +261,7 @@ func (p *Pool) dial(ctx context.Context, node int32) (*conn, error) {
 		inside, good, err := p.o.Enter(ctx, nc, at)
 		if err != nil {
 			nc.Close()
-			p.complain("another node does not let this one in, or is not trusted", node, at, err)
-			return nil, fail(err)
+			return nil, fail(noLogin, err)
 		}
 		nc, until = inside, good
 	}
@@ -266,35 +275,20 @@ func (p *Pool) dial(ctx context.Context, node int32) (*conn, error) {
 	if err = c.askVersions(ctx, request, request.Info().MaxVersion); err == kafka.UnsupportedVersion {
 		err = c.askVersions(ctx, request, 0) // an older release of Apache Kafka; all of them answer version 0
 	}
+	kind := noAnswer
 	if err == kafka.RebootstrapRequired {
 		// A name may lead to the former address of a node for a while, where another one listens by now.
 		p.forget(at.Host)
-		err = errors.New("another node listens there, or one of another cluster")
-		p.complain("the address of another node is not right", node, at, err)
+		kind, err = wrongNode, p.identify(ctx, c)
 	}
 	if err != nil {
 		c.close(err)
 		<-c.done
-		return nil, fail(err)
+		return nil, fail(kind, err)
 	}
+	p.noteDial(node, at, noAnswer, nil)
 	return c, nil
 }
-
-// complain logs why a node cannot be reached. Callers retry at once, so it logs only once in complainEvery.
-func (p *Pool) complain(what string, node int32, at Endpoint, err error) {
-	p.mu.Lock()
-	again := time.Since(p.complained) < complainEvery
-	if !again {
-		p.complained = time.Now()
-	}
-	p.mu.Unlock()
-	if !again && p.ctx.Err() == nil {
-		p.o.Log.Error(what, "node", node, "address", at, "err", err)
-	}
-}
-
-// complainEvery is how often complain says something.
-const complainEvery = 10 * time.Second
 
 // askVersions sends ApiVersions in a version, and takes over the answer.
 func (c *conn) askVersions(ctx context.Context, request *wire.ApiVersionsRequest, version int16) error {

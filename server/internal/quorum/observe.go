@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/streak"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -164,21 +165,21 @@ func Join(ctx context.Context, o Options) error {
 		return err
 	}
 	g := guide{contacts: o.Contacts, leader: kafka.NoNode}
-	said := ""
+	var failures streak.Streak
 	for {
 		err := errors.New("no controller is known")
 		if to, ok := g.ask(); ok {
 			if err = join(ctx, o, dir, to); err == nil {
 				return nil
 			}
+			if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
+				failures.Fail(o.Log, 0, "the controllers belong to another cluster", "err", err)
+			}
 			if g.failed(to, err) {
 				continue
 			}
 		}
-		if now := err.Error(); now != said {
-			said = now
-			o.Log.Info("waiting for a controller that has the metadata", "err", err)
-		}
+		failures.Fail(o.Log, streak.Patience, "waiting for a controller that has the metadata", "err", err)
 		select {
 		case <-time.After(fetchPause):
 		case <-ctx.Done():
@@ -207,7 +208,7 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 // observe fetches what is committed while no leader sends it.
 func (n *Node) observe() {
 	g := guide{contacts: n.o.Contacts, leader: kafka.NoNode}
-	said := ""
+	var failures streak.Streak
 	pause, led := fetchPause, time.Now()
 	for n.waitFetches() {
 		to, ok := g.ask()
@@ -216,11 +217,15 @@ func (n *Node) observe() {
 			err = n.fetch(to)
 		}
 		if err == nil {
-			g.leader, said, pause, led = to, "", fetchPause, time.Now()
+			g.leader, pause, led = to, fetchPause, time.Now()
+			failures.End(n.log, "metadata arrives again", "from", to)
 			continue
 		}
 		if n.ctx.Err() != nil {
 			return
+		}
+		if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
+			failures.Fail(n.log, 0, "the controllers belong to another cluster", "from", to, "err", err)
 		}
 		if other := (*notLeading)(nil); errors.As(err, &other) {
 			n.mu.Lock()
@@ -233,10 +238,7 @@ func (n *Node) observe() {
 				continue
 			}
 		}
-		if now := err.Error(); now != said {
-			said = now
-			n.log.Info("no new metadata for now", "from", to, "err", err)
-		}
+		failures.Fail(n.log, streak.Patience, "no new metadata for now", "from", to, "err", err)
 		select {
 		case <-time.After(pause):
 		case <-n.ctx.Done():

@@ -111,7 +111,7 @@ func New(o Options) *Manager {
 	m.fetchers = fetcher.New(fetcher.Options{
 		NodeID: o.NodeID, Peers: o.Peers, Config: o.Broker.Fetcher, Directories: len(o.Dirs),
 		Throttle: &m.throttles.follower, Arrivals: &m.throttles.receiving,
-		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after,
+		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
 	})
 	m.alter.init(m, m.changeISRs)
 	m.links.sources, m.links.rate = o.Sources, o.LinkRate

@@ -1,0 +1,87 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/streak"
+)
+
+// obstacle is a kind of reason why connections to a node fail. Callers retry at once, so each is logged once for a node.
+type obstacle int
+
+const (
+	noAnswer obstacle = iota
+	noLogin
+	wrongNode
+)
+
+var obstacles = [...]struct {
+	message  string
+	patience time.Duration
+}{
+	noAnswer:  {"cannot connect to another node; retrying", streak.Patience},
+	noLogin:   {"another node does not let this one in, or is not trusted", 0},
+	wrongNode: {"the address of another node is not right", 0},
+}
+
+// noteDial logs the outcome of a connection attempt, if it is news.
+func (p *Pool) noteDial(node int32, at Endpoint, kind obstacle, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return
+	}
+	streaks := p.failing[node]
+	if err != nil {
+		streaks[kind].Fail(p.o.Log, obstacles[kind].patience, obstacles[kind].message, "node", node, "address", at, "err", err)
+		p.failing[node] = streaks
+		return
+	}
+	for i := range streaks {
+		streaks[i].End(p.o.Log, "connected to another node again", "node", node, "address", at)
+	}
+	delete(p.failing, node)
+}
+
+// Stranger asks a node that has refused this one's cluster id for its own, and returns an error that names both.
+func (p *Pool) Stranger(ctx context.Context, node int32, lane Lane) error {
+	c, err := p.connection(ctx, address{node, lane})
+	if err != nil {
+		return err
+	}
+	return kafka.InconsistentClusterID.Errorf("%v", p.identify(ctx, c))
+}
+
+// identify says how the node behind a connection differs from the expected one.
+func (p *Pool) identify(ctx context.Context, c *conn) error {
+	for _, endpointType := range []int8{2, 1} { // a controller's listener, then a broker's
+		r, ok := c.ask(ctx, 1, &wire.DescribeClusterRequest{EndpointType: endpointType}).(*wire.DescribeClusterResponse)
+		switch {
+		case !ok || r.ErrorCode != kafka.None:
+		case r.ClusterID == p.o.ClusterID:
+			return errors.New("another node listens there, of the same cluster")
+		default:
+			return fmt.Errorf("the node there belongs to the cluster %s, and this node to the cluster %s", r.ClusterID, p.o.ClusterID)
+		}
+	}
+	return fmt.Errorf("another node listens there, or one of another cluster than %s", p.o.ClusterID)
+}
+
+// ask sends a request in a version and returns its response, or nil.
+func (c *conn) ask(ctx context.Context, version int16, request wire.Message) wire.Message {
+	answered := make(chan wire.Message, 1)
+	if c.sendIn(version, request, nil, func(r result) { answered <- r.response }) != nil {
+		return nil
+	}
+	select {
+	case response := <-answered:
+		return response
+	case <-ctx.Done():
+		return nil
+	}
+}
