@@ -94,6 +94,7 @@ func Envelope(caller controller.Caller, request wire.Message, version int16) *wi
 	}
 	if t := caller.Ticket; t != nil {
 		e.TicketEpoch, e.TicketIssuedMs = t.Epoch, t.IssuedMs
+		e.TicketSinceOffset, e.TicketWaitedMs = t.EndOffset-1, t.WaitedMs
 		for _, p := range t.Topics {
 			e.TicketTopics = append(e.TicketTopics, wire.EnvelopeRequestTicketTopics{Name: p.Name, TopicID: p.ID})
 		}
@@ -120,6 +121,7 @@ func OpenEnvelope(e *wire.EnvelopeRequest) (caller controller.Caller, request wi
 	}
 	if e.TicketEpoch >= 0 {
 		caller.Ticket = &controller.Ticket{Epoch: e.TicketEpoch, IssuedMs: e.TicketIssuedMs}
+		caller.Ticket.EndOffset, caller.Ticket.WaitedMs = e.TicketSinceOffset+1, e.TicketWaitedMs
 		for _, t := range e.TicketTopics {
 			caller.Ticket.Topics = append(caller.Ticket.Topics, controller.Pin{Name: t.Name, ID: t.TopicID})
 		}

@@ -24,22 +24,26 @@ type forwarded struct {
 	pins []controller.Pin
 	// resolveBy is until when a ticket may replace the ids of the pins; zero once the request has been sent.
 	resolveBy time.Time
+	// since is the offset of the metadata when the request arrived, and arrived the latest time at which that was.
+	since   int64
+	arrived time.Time
 }
 
 // newForwarded pins the topics that a request names. A broker that was paused or cut off does not know for how long the request has waited
 // in its socket, so it takes the names as they were when the controller last heard it.
 func (b *Broker) newForwarded(caller controller.Caller, request wire.Message, version int16) *forwarded {
 	f, now := &forwarded{b: b, caller: caller, request: request, version: version}, time.Now()
+	f.arrived = now.Add(-controller.LateAfter)
 	b.mu.Lock()
 	image := b.lease.confirmed
 	if b.lease.Granted(now) || image == nil {
-		f.resolveBy = now.Add(resolveWithin)
+		f.arrived, f.resolveBy = now, now.Add(resolveWithin)
 	}
 	b.mu.Unlock()
 	if image == nil {
 		image = metadata.Empty()
 	}
-	f.pins = controller.Pins(request, image)
+	f.pins, f.since = controller.Pins(request, image), image.Offset()
 	return f
 }
 
@@ -69,24 +73,26 @@ func (f *forwarded) attempt(ctx context.Context) (wire.Message, int64, error) {
 }
 
 // errReplaced carries REQUEST_TIMED_OUT because an earlier attempt may have been carried out.
-var errReplaced = kafka.RequestTimedOut.Errorf("the request was delayed, and a topic that it names has been created since")
+var errReplaced = kafka.RequestTimedOut.Errorf("the request was delayed, and what it names has been changed or created since")
 
 func (f *forwarded) fetchTicket(ctx context.Context) (*controller.Ticket, error) {
 	request := &wire.TicketRequest{}
 	for _, p := range f.pins {
 		request.Topics = append(request.Topics, p.Name)
 	}
-	response, _, err := f.b.o.Controller.Decide(ctx, f.b.self(), request, request.Info().MaxVersion)
+	response, offset, err := f.b.o.Controller.Decide(ctx, f.b.self(), request, request.Info().MaxVersion)
 	if err != nil {
 		return nil, err
 	}
 	r := response.(*wire.TicketResponse)
 	if time.Now().Before(f.resolveBy) && len(r.TopicIDs) == len(f.pins) {
+		f.since = offset // -1 from a controller that keeps no history
 		for i, id := range r.TopicIDs {
 			f.pins[i].ID = id
 		}
 	}
-	return &controller.Ticket{Epoch: r.ControllerEpoch, IssuedMs: r.IssuedMs, Topics: f.pins}, nil
+	return &controller.Ticket{Epoch: r.ControllerEpoch, IssuedMs: r.IssuedMs, Topics: f.pins,
+		EndOffset: f.since + 1, WaitedMs: time.Since(f.arrived).Milliseconds()}, nil
 }
 
 // attemptWithoutTicket sends the request to a controller of a release without tickets, as during a rolling upgrade. The broker checks the

@@ -64,6 +64,44 @@ func TestADeletionThatTheBrokerRetriesSparesTheNewTopic(t *testing.T) {
 	})
 }
 
+// The client has given up, created the topic through another broker, and deleted it. Its first request is still on its way: the cut-off
+// broker retries it, or the network delivers it while its ticket is valid.
+func TestALateCreationDoesNotBringADeletedTopicBack(t *testing.T) {
+	for _, retried := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			l, healed := newLink(t, false), make(chan struct{})
+			l.deafen(retried)
+			l.disturb(func(_ context.Context, request wire.Message, _ func()) error {
+				if retried {
+					return kafka.NotController
+				}
+				if _, ok := request.(*wire.CreateTopicsRequest); ok {
+					<-healed
+				}
+				return nil
+			})
+			create := func() error {
+				topics := []wire.CreateTopicsRequestTopics{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}
+				_, err := l.b.Forward(t.Context(), controller.Caller{}, &wire.CreateTopicsRequest{Topics: topics}, 7)
+				return err
+			}
+			answered := make(chan error)
+			go func() { answered <- create() }()
+			time.Sleep(time.Second)
+			l.recreate()
+			l.c.Handle(t.Context(), controller.Caller{}, &wire.DeleteTopicsRequest{TopicNames: []string{"t"}}, 5)
+			l.disturb(nil)
+			close(healed)
+			if err := <-answered; kafka.CodeOf(err) != kafka.RequestTimedOut || l.exists() {
+				t.Errorf("retried %v: %v, and the topic exists: %v", retried, err, l.exists())
+			}
+			if err := create(); err != nil || !l.exists() {
+				t.Errorf("retried %v: a new request gets %v", retried, err)
+			}
+		})
+	}
+}
+
 // The request has waited in the socket of a paused broker, which gets the new metadata before it reads the request.
 func TestADeletionThatWaitedForTheBrokerSparesTheNewTopic(t *testing.T) {
 	underBoth(t, func(t *testing.T, l *link) {

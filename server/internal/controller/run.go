@@ -395,7 +395,7 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 	now := c.clock()
 	switch r := request.(type) {
 	case *wire.TicketRequest:
-		return c.issueTicket(r, now), -1, nil, nil
+		return c.issueTicket(r, now), c.committed.Offset(), nil, nil
 	case *wire.ReportLoadRequest:
 		return c.takeReport(r, now), -1, nil, nil
 	}
@@ -403,6 +403,9 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 		return nil, -1, nil, err
 	}
 	decided, err := c.view(now).decide(caller, request, version)
+	if err == nil {
+		err = c.checkLate(caller.Ticket, decided.records, now)
+	}
 	if err != nil {
 		return nil, -1, nil, err
 	}

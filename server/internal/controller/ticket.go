@@ -16,13 +16,22 @@ import (
 //	  ◄── epoch, time, their ids ───────────
 //	  ── the request, with the ticket ─────►  older than a session, or of another controller: NOT_CONTROLLER
 //	                                          a name belongs to another topic by now: INCONSISTENT_TOPIC_ID
+//	                                          it is late, and would undo a newer change: INCONSISTENT_TOPIC_ID
 //
 // After NOT_CONTROLLER the broker fetches another ticket if its client still waits. The ids stay those of the first attempt.
+// A broker that is cut off cannot know whether its client still waits. The client may have asked another broker, and changed the
+// same thing again since: checkLate covers that.
 type Ticket struct {
 	Epoch    int32
 	IssuedMs int64 // since the controller was made
 	Topics   []Pin
+	// EndOffset is where the metadata ended when the request arrived at its broker, or 0 if that is not known. WaitedMs is the
+	// time from then until the broker got the ticket.
+	EndOffset, WaitedMs int64
 }
+
+// LateAfter is the age from which on a request may have been given up and repeated. A younger one is concurrent with other changes.
+const LateAfter = 500 * time.Millisecond
 
 // Pin is the topic that a name in a request meant when the request arrived. The zero id says that there was none.
 type Pin struct {
@@ -107,6 +116,23 @@ func (c *Controller) checkTicket(t *Ticket, now time.Time) error {
 		if p.Replaced(c.lead.image) {
 			return kafka.InconsistentTopicID.Errorf("the topic %q was created after the request was made", p.Name)
 		}
+	}
+	return nil
+}
+
+// checkLate refuses the records of a late request if they change something that was changed after the request arrived. They would
+// bring back a deleted topic or ACL, or an old setting or password. The lock is held.
+func (c *Controller) checkLate(t *Ticket, records []record, now time.Time) error {
+	if t == nil || t.EndOffset <= 0 || t.WaitedMs+now.Sub(c.made).Milliseconds()-t.IssuedMs < LateAfter.Milliseconds() {
+		return nil
+	}
+	messages := make([]wire.Message, len(records))
+	for i, r := range records {
+		messages[i] = r.message
+	}
+	if subject := c.committed.ChangedSince(t.EndOffset-1, messages); subject != "" {
+		c.log.Info("refusing a delayed request that could undo a newer change", "of", subject)
+		return kafka.InconsistentTopicID.Errorf("%s was changed after the request was made", subject)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -89,12 +90,18 @@ func InitialFeatures() []*wire.FeatureLevelRecord {
 	return records
 }
 
+// replayFeature refuses a level that this build does not know. The level may stand for tagged fields, which a node would skip, and
+// then drop from its next snapshot.
 func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 	if m.FeatureLevel < 0 {
 		return refuse(m, "feature %s at level %d", m.Name, m.FeatureLevel)
 	}
-	if m.Name == MetadataVersionFeature && m.FeatureLevel > LatestMetadataVersion {
-		return refuse(m, "metadata.version %d is newer than %d, the newest that this version can read", m.FeatureLevel, LatestMetadataVersion)
+	if newest := BrokerFeatures()[m.Name].Max; m.FeatureLevel > newest {
+		known := fmt.Sprintf("is newer than %d, the newest that this version can read", newest)
+		if newest == 0 {
+			known = "is a feature that this version does not know"
+		}
+		return refuse(m, "%s %d %s. Start this node with the release that the rest of the cluster runs", m.Name, m.FeatureLevel, known)
 	}
 	if m.Name == KRaftVersionFeature {
 		return nil // the quorum knows; Kafka 3.9 wrote it here, too, and later releases pass over it alike (KAFKA-18979)

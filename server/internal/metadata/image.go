@@ -35,6 +35,8 @@ type Image struct {
 	nextProducerID   int64
 	zkMigrationState int8
 
+	history history // set by the Loader
+
 	// shared holds the small slices that many partitions have in common. All images of one line share it.
 	shared *interner
 }

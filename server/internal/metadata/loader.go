@@ -25,7 +25,8 @@ type Loader struct {
 
 	// These belong to the goroutine that applies.
 	transaction *transaction // a metadata transaction that has begun and not ended
-	last        position     // of the last record or batch loaded
+	history     history
+	last        position // of the last record or batch loaded
 
 	mu      sync.Mutex
 	pending *Delta        // loaded and not yet published
@@ -99,6 +100,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 	var finished *Delta // what the publishers shall hear of
 	var commit = func() {
 		image = delta.Apply(l.last.offset, l.last.epoch, l.last.timestampMs)
+		image.history = l.history
 		if finished == nil {
 			finished = delta
 		} else {
@@ -150,6 +152,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 			if err := delta.Replay(m); err != nil {
 				return fail(offset, m, version, err)
 			}
+			l.history.note(offset, m, image)
 		}
 		l.last = position{offset, epoch, timestampMs}
 	}
@@ -177,8 +180,12 @@ func (l *Loader) Restore(endOffset int64, epoch int32, timestampMs int64, record
 			return &RecordError{-1, m.Info().Type, version, err}
 		}
 	}
-	l.last = position{endOffset - 1, epoch, timestampMs}
+	if err := delta.restoreLinkStates(); err != nil {
+		return err
+	}
+	l.last, l.history = position{endOffset - 1, epoch, timestampMs}, history{from: endOffset}
 	image := delta.Apply(endOffset-1, epoch, timestampMs)
+	image.history = l.history
 	l.transaction = nil
 	l.publish(image, Between(l.image.Load(), image))
 	return nil

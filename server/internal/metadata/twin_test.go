@@ -414,7 +414,8 @@ func (a *author) record() wire.Message {
 		}
 		return m
 	case 19:
-		return &wire.FeatureLevelRecord{Name: []string{"group.version", "share.version", MetadataVersionFeature}[a.IntN(3)], FeatureLevel: LatestMetadataVersion * int16(a.IntN(2))}
+		name := []string{"group.version", "share.version", MetadataVersionFeature}[a.IntN(3)]
+		return &wire.FeatureLevelRecord{Name: name, FeatureLevel: KafkaFeatures()[name].Max * int16(a.IntN(2))}
 	case 20:
 		entity := []wire.ClientQuotaRecordEntity{{EntityType: "user", EntityName: a.optional("alice")}, {EntityType: "client-id", EntityName: a.optional("c")}}
 		return &wire.ClientQuotaRecord{Entity: entity[a.IntN(2):], Key: []string{"producer_byte_rate", "request_percentage"}[a.IntN(2)], Value: float64(a.IntN(100)) / 8, Remove: a.IntN(3) == 0}
