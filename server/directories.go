@@ -23,6 +23,8 @@ type claimed struct {
 	metadata  kafka.DirectoryID
 	// lost are the log directories that are missing or failed, each with why, in words.
 	lost []string
+	// unidentified are the directories whose meta.properties lacks the ids that they have here, by path.
+	unidentified map[string]offline.Properties
 }
 
 // claimDirectories locks every directory of the node and checks whose it is. The node starts without a log directory that is
@@ -35,13 +37,13 @@ func (s *Server) claimDirectories() (*claimed, error) {
 			return nil, err
 		}
 	}
-	c := &claimed{}
+	c := &claimed{unidentified: make(map[string]offline.Properties)}
 	var unformatted []string
 	ids := make(map[kafka.DirectoryID]string)
 	owner := "" // the directory that clusterID was read from
 	for _, dir := range format.Directories() {
 		isMetadata := dir == s.cfg.MetadataLogDir
-		p, err := s.claim(dir)
+		p, err := s.claim(format, dir)
 		switch {
 		case errors.Is(err, offline.ErrUnformatted):
 			unformatted = append(unformatted, dir)
@@ -55,6 +57,10 @@ func (s *Server) claimDirectories() (*claimed, error) {
 			s.log.Error("a log directory is offline, and the partitions in it with it", "dir", dir, "err", err)
 			c.lost = append(c.lost, fmt.Sprintf("the log directory %s is offline: %v", dir, err))
 			continue
+		}
+		if p.DirectoryID.IsZero() || p.NodeID < 0 { // formatted before KIP-858
+			p.NodeID, p.DirectoryID = s.cfg.NodeID, cmp.Or(p.DirectoryID, kafka.NewUUID())
+			c.unidentified[dir] = p
 		}
 		if c.clusterID == "" {
 			c.clusterID, owner = p.ClusterID, dir
@@ -110,7 +116,7 @@ type foreign struct{ error }
 func (foreign) Is(target error) bool { return target == errForeign }
 
 // claim locks one directory and reads whose it is.
-func (s *Server) claim(dir string) (offline.Properties, error) {
+func (s *Server) claim(o offline.FormatOptions, dir string) (offline.Properties, error) {
 	if _, err := s.fs.Stat(dir); err != nil {
 		return offline.Properties{}, err // a disk that is not mounted must not be made up for
 	}
@@ -123,18 +129,21 @@ func (s *Server) claim(dir string) (offline.Properties, error) {
 	if err != nil {
 		return p, err
 	}
-	if err := p.Check(dir, "", s.cfg.NodeID); err != nil {
+	if err := cmp.Or(o.RefuseZooKeeper(dir), p.Check(dir, "", s.cfg.NodeID)); err != nil {
 		return p, foreign{err}
 	}
-	if p.DirectoryID.IsZero() || p.NodeID < 0 { // formatted before KIP-858
-		if p.NodeID = s.cfg.NodeID; p.DirectoryID.IsZero() {
-			p.DirectoryID = kafka.NewUUID()
-		}
+	return p, nil
+}
+
+// identifyDirectories stores the ids of directories that were formatted before KIP-858. The caller has read the metadata, which is
+// the last step that refuses a start because of the directories.
+func (s *Server) identifyDirectories(c *claimed) error {
+	for dir, p := range c.unidentified {
 		if err := offline.WriteProperties(s.fs, dir, p); err != nil {
-			return p, err
+			return err
 		}
 	}
-	return p, nil
+	return nil
 }
 
 // formatMissing formats what is not formatted: for the cluster of the other directories, else for a new one.
@@ -146,6 +155,9 @@ func (s *Server) formatMissing(o offline.FormatOptions) error {
 	}
 	var missing []string
 	for _, d := range offline.Inspect(o) {
+		if err := o.RefuseZooKeeper(d.Path); err != nil {
+			return err
+		}
 		switch {
 		case errors.Is(d.Problem, offline.ErrUnformatted):
 			missing = append(missing, d.Path)
@@ -186,8 +198,13 @@ func (s *Server) unformattedError(dirs []string, clusterID string) error {
 	if clusterID != "" { // others are formatted: these must become the same cluster's
 		command += " --cluster-id " + clusterID + " --ignore-formatted"
 	}
-	if len(dirs) == 1 {
-		return fmt.Errorf("the directory %s is not formatted; this formats it: %s", dirs[0], command)
+	where := ""
+	if clusterID == "" && (!s.cfg.Controller || len(s.cfg.Voters) > 1) {
+		command += " --cluster-id ID"
+		where = ", with the ID of the node's cluster, which `millrace cluster status` shows"
 	}
-	return fmt.Errorf("the directories %s are not formatted; this formats them: %s", strings.Join(dirs, ", "), command)
+	if len(dirs) == 1 {
+		return fmt.Errorf("the directory %s is not formatted; this formats it%s: %s", dirs[0], where, command)
+	}
+	return fmt.Errorf("the directories %s are not formatted; this formats them%s: %s", strings.Join(dirs, ", "), where, command)
 }

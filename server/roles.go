@@ -125,6 +125,9 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	if err := s.openQuorum(ctx, n); err != nil {
 		return err
 	}
+	if err := s.identifyDirectories(n.dirs); err != nil {
+		return err
+	}
 	s.serve(n, true)
 	if err := s.startQuorum(n); err != nil {
 		return err

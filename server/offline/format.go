@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -81,6 +82,7 @@ func Format(o FormatOptions) (formatted []string, err error) {
 	defer locks.Close()
 
 	var missing []string
+	owners := make(map[kafka.DirectoryID]string)
 	for _, dir := range dirs {
 		p, err := ReadProperties(o.FS, dir)
 		switch {
@@ -90,9 +92,13 @@ func Format(o FormatOptions) (formatted []string, err error) {
 		case err != nil:
 			return nil, err
 		}
-		if err := p.Check(dir, o.ClusterID, o.NodeID); err != nil {
+		if err := cmp.Or(o.RefuseZooKeeper(dir), p.Check(dir, o.ClusterID, o.NodeID)); err != nil {
 			return nil, err
 		}
+		if other, twice := owners[p.DirectoryID]; twice && !p.DirectoryID.IsZero() {
+			return nil, fmt.Errorf("%s and %s have the same directory id %s: one is a copy of the other", other, dir, p.DirectoryID)
+		}
+		owners[p.DirectoryID] = dir
 		if !o.IgnoreFormatted {
 			return nil, fmt.Errorf("%s is formatted already; --ignore-formatted leaves such directories as they are", dir)
 		}

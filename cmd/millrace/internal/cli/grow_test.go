@@ -78,7 +78,13 @@ func TestABrokerAloneIsFormatted(t *testing.T) {
 	if code, _, said := millrace(t, "storage", "format", "-c", file, "--standalone"); code != 1 || !strings.Contains(said, "only use --standalone on a controller") {
 		t.Errorf("as the first voter: code %d, %q", code, said)
 	}
-	if code, _, said := millrace(t, "storage", "format", "-c", file); code != 0 {
+	if code, _, said := millrace(t, "server", file); code != 1 || !strings.Contains(said, "--cluster-id ID") {
+		t.Errorf("the advice of a start: code %d, %q", code, said)
+	}
+	if code, _, said := millrace(t, "storage", "format", "-c", file); code != 2 || !strings.Contains(said, "needs --cluster-id") {
+		t.Errorf("without the id of its cluster: code %d, %q", code, said)
+	}
+	if code, _, said := millrace(t, "storage", "format", "-c", file, "-t", "4L6g3nShT-eMCtK--X86sw"); code != 0 {
 		t.Errorf("code %d, %q", code, said)
 	}
 }

@@ -60,9 +60,6 @@ func storageFormatCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if request.ClusterID == "" {
-				request.ClusterID = kafka.NewUUID().String()
-			}
 			if cmd.Flags().Changed("initial-controllers") {
 				request.InitialControllers = &voters
 			}
@@ -73,6 +70,16 @@ func storageFormatCommand() *cobra.Command {
 			begins, err := request.Complete(&o)
 			if err != nil {
 				return err
+			}
+			if o.ClusterID == "" {
+				if !o.Controller || o.Joins {
+					return usagef("node %d joins a cluster that exists, so it needs --cluster-id; `%s cluster status` shows the id",
+						o.NodeID, called(cmd))
+				}
+				o.ClusterID = kafka.NewUUID().String()
+				if len(cfg.Voters) > 1 || len(o.Voters) > 1 {
+					cmd.PrintErrf("This begins a new cluster. Format its other nodes with --cluster-id %s.\n", o.ClusterID)
+				}
 			}
 			formatted, err := offline.Format(o)
 			for _, dir := range formatted {
@@ -86,7 +93,7 @@ func storageFormatCommand() *cobra.Command {
 	}
 	config.register(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&request.ClusterID, "cluster-id", "t", "", "the id of the cluster that the node belongs to (default a new one)")
+	f.StringVarP(&request.ClusterID, "cluster-id", "t", "", "the id of the cluster that the node belongs to (default a new one, for a controller that begins a cluster)")
 	f.BoolVarP(&request.IgnoreFormatted, "ignore-formatted", "g", false, "leave directories that are formatted for this cluster and node as they are, rather than fail")
 	f.BoolVarP(&request.Standalone, "standalone", "s", false, "make the node the first voter of a quorum that keeps its voters in its log; needed where controller.quorum.voters is not set")
 	f.StringVarP(&voters, "initial-controllers", "I", "", "the first voter of such a quorum with the id of its directory, as id@host:port:directory")
