@@ -71,6 +71,7 @@ func TestDrainAndMode(t *testing.T) {
 	if s.matches(out, `^Broker 1 drains: 12 replicas .*\nBroker 1 is empty. Stop it, and then: .* unregister .* --id 1\nNode 1 also votes`); code != 0 {
 		t.Fatalf("code %d: %s", code, stderr)
 	}
+	s.matches(stderr, `^Node 1 is one of only 3 voters: .* process.roles=controller`)
 	s.fails(1, "12 of its partitions have up to 2 replicas, and the brokers that would remain are 1", "", "cluster", "drain", "2")
 
 	s.matches(s.run("", "cluster", "balance", "--mode", "needed"), `^Balancing is on \(needed\)`)

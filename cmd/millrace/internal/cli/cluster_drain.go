@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func clusterDrainCommand() *cobra.Command {
@@ -95,9 +97,15 @@ func (d drainer) drain(ctx context.Context, status *moves.Status) error {
 			return dial.Explain(err)
 		}
 	}
+	var voters []voterState // none if the quorum cannot be described
+	if q, err := describeQuorum(ctx, d.cluster); err == nil {
+		voters = q.CurrentVoters
+	}
+	if warning := voterWarning(voters, d.id); warning != "" {
+		fmt.Fprintln(d.cmd.ErrOrStderr(), warning)
+	}
 	if b.Replicas > 0 {
-		fmt.Fprintf(out, "Broker %d drains: %s with %s. Ctrl-C leaves it to the cluster; --cancel ends it.\n",
-			d.id, plural(int64(b.Replicas), "replica"), size(b.Bytes))
+		fmt.Fprintf(out, "Broker %d drains: %s. Ctrl-C leaves it to the cluster; --cancel ends it.\n", d.id, holdings(b))
 	}
 	if err := d.follow(ctx); err != nil {
 		return err
@@ -107,10 +115,33 @@ func (d drainer) drain(ctx context.Context, status *moves.Status) error {
 		fmt.Fprintf(out, " Stop it, and then: %s kafka-cluster unregister --bootstrap-server %s --id %d", d.from.called, quoted(d.from.address), d.id)
 	}
 	fmt.Fprintln(out)
-	if q, err := describeQuorum(ctx, d.cluster); err == nil && slices.ContainsFunc(q.CurrentVoters, func(v voterState) bool { return v.ReplicaID == d.id }) {
+	if slices.ContainsFunc(voters, func(v voterState) bool { return v.ReplicaID == d.id }) {
 		fmt.Fprintf(out, "Node %d also votes in the metadata quorum, which counts it as lost once it stops.\n", d.id)
 	}
 	return nil
+}
+
+// holdings says what a broker has. One that is down reports no sizes.
+func holdings(b *moves.Broker) string {
+	replicas := plural(int64(b.Replicas), "replica")
+	if b.Bytes == 0 && (b.Fenced || !b.Registered) {
+		return replicas
+	}
+	return replicas + " with " + size(b.Bytes)
+}
+
+// voterWarning says what the stop of a drained node would do to a quorum that has no voter to spare, or returns "".
+func voterWarning(voters []voterState, id int32) string {
+	i := slices.IndexFunc(voters, func(v voterState) bool { return v.ReplicaID == id })
+	if i < 0 || len(voters) > 3 {
+		return ""
+	}
+	instead := "or add another controller and remove this one"
+	if kafka.UUID(voters[i].ReplicaDirectoryID).IsZero() {
+		instead = "since controller.quorum.voters fixes the voters"
+	}
+	return fmt.Sprintf("Node %d is one of only %s: while it is stopped, no other can restart or fail. "+
+		"Keep it running with process.roles=controller, %s.", id, plural(int64(len(voters)), "voter"), instead)
 }
 
 const (
@@ -147,7 +178,11 @@ func (d drainer) follow(ctx context.Context) error {
 					fmt.Fprintf(d.cmd.ErrOrStderr(), "%s waits: %s\n", partitionOf(m), m.Why)
 				}
 			}
-			progress.line(fmt.Sprintf("broker %d has %s with %s, and leads %d%s", d.id, plural(int64(b.Replicas), "replica"), size(b.Bytes), b.Leaders, about(status.Left)))
+			text := fmt.Sprintf("broker %d has %s, and leads %d", d.id, holdings(b), b.Leaders)
+			if left := about(status.Left); left != "" {
+				text = strings.TrimPrefix(left, ", ") + " left: " + text
+			}
+			progress.line(text)
 		}
 		if err := pause(ctx, drainPoll); err != nil {
 			return err

@@ -30,9 +30,11 @@ func clusterRollCommand() *cobra.Command {
 Brokers come first, then the controllers that follow, and the leader of the metadata quorum last.
 
 Before each node it waits while the stop would take from a partition the replicas that acks=all needs, or from the quorum its majority.
-After each it waits for a new process with all its replicas in sync. The first failure ends it.
+After each it waits for a new process with all its replicas in sync, and gives the broker its leaders back, unless
+auto.leader.rebalance.enable is false. The first failure ends it.
 
 Without --since it is an upgrade: each node must come back with the same new version, and nodes that have it already are skipped.
+If all nodes have the same version, it takes that for the old one.
 With --since it restarts the nodes that started before that time, whatever their version.`,
 		Example: `  millrace cluster roll -- ssh {host} sudo systemctl restart millrace
   millrace cluster roll --since now -- docker restart millrace-{id}`,
@@ -164,7 +166,13 @@ func (r *roller) restartNext(ctx context.Context, plan *roll.Roll) error {
 		versions = fmt.Sprintf(", %s → %s", cmp.Or(n.Version, "an older release"), cmp.Or(now, "an older release"))
 	}
 	fmt.Fprintf(r.out, "%s  restarted in %.1f s, in sync after %.1f s%s\n", n, back.Seconds(), time.Since(began).Seconds(), versions)
-	return restart.Check(c)
+	if err := restart.Check(c); err != nil || !n.Broker {
+		return err
+	}
+	if err := r.returnLeaders(ctx, n.ID); err != nil && ctx.Err() == nil {
+		fmt.Fprintf(r.errOut, "%s gets its leaders back at the controller's next check: %v\n", n, dial.Explain(err))
+	}
+	return ctx.Err()
 }
 
 // execute runs a command, and shows the cluster to watch meanwhile: a node may be down only while the command runs.

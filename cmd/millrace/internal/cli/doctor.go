@@ -143,7 +143,8 @@ func (c *cluster) examine(ctx context.Context, properties dial.Properties) ([]fi
 	}
 	findings = append(findings, c.disks(ctx, e.meta.Brokers)...)
 	if e.quorate() {
-		findings = append(findings, c.balancing(ctx)...)
+		releases := c.releases(ctx)
+		findings = slices.Concat(findings, judgeReleases(releases, c.from.called), c.balancing(ctx, releases))
 	}
 	findings = append(findings, c.access(ctx, properties, e.meta.Brokers)...)
 	return append(findings, c.defaults(ctx, e.meta, e.brokers())...), nil

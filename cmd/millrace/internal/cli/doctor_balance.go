@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -13,7 +16,7 @@ import (
 )
 
 // balancing judges the balancer of a cluster that has one, and several brokers.
-func (c *cluster) balancing(ctx context.Context) []finding {
+func (c *cluster) balancing(ctx context.Context, releases map[string][]int32) []finding {
 	s, err := moves.Read(ctx, c.client)
 	if err != nil || !s.Supported || len(s.Brokers) < 2 {
 		return nil
@@ -26,8 +29,36 @@ func (c *cluster) balancing(ctx context.Context) []finding {
 	case s.Mode == balance.Off.String():
 		return []finding{{isRisky, "balance", "balancing is off: new brokers stay empty, and full disks are not relieved",
 			command + " --plan` shows how even the cluster is, and " + command + " --mode needed` turns it on"}}
+	case s.Note != "" && (len(releases) > 1 || !strings.HasPrefix(s.Note, "the controller waits")): // that wait is brief otherwise
+		return []finding{{isRisky, "balance", s.Note, command + "` shows what waits"}}
 	}
 	return []finding{{Level: isFine, About: "balance", Text: fmt.Sprintf("balancing is on (%s)", s.Mode)}}
+}
+
+// releases returns the brokers that are up, by their version.
+func (c *cluster) releases(ctx context.Context) map[string][]int32 {
+	nodes, _ := moves.Nodes(ctx, c.client) // other findings report a cluster that does not answer
+	releases := make(map[string][]int32)
+	for _, n := range nodes {
+		if n.Broker && !n.Fenced {
+			version := cmp.Or(n.Version, "an older release")
+			releases[version] = append(releases[version], n.ID)
+		}
+	}
+	return releases
+}
+
+// judgeReleases reports an upgrade that has not been finished.
+func judgeReleases(releases map[string][]int32, called string) []finding {
+	if len(releases) < 2 {
+		return nil
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(releases)) {
+		parts = append(parts, fmt.Sprintf("%s on %v", version, releases[version]))
+	}
+	text := "the brokers run different releases, and new features wait for the oldest: " + strings.Join(parts, ", ")
+	return []finding{{isRisky, "releases", text, fmt.Sprintf("`%s cluster roll` finishes an upgrade", called)}}
 }
 
 // voterState is a voter as DescribeQuorum shows it.

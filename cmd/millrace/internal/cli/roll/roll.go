@@ -254,6 +254,9 @@ func (s *Restart) Lacks(c *Cluster) string {
 func (s *Restart) Check(c *Cluster) error {
 	r, n := s.roll, c.Node(s.before.ID)
 	switch {
+	case r.upgrade && r.version == "" && n.Version != "" && n.Version == s.before.Version:
+		return fmt.Errorf("%s came back with %s, so its binary was not replaced. All nodes run that version: if it is the new one, "+
+			"the upgrade is complete. To restart nodes without an upgrade, add --since now", n, n.Version)
 	case r.upgrade && (n.Version == s.before.Version || n.Version == ""):
 		return fmt.Errorf("%s came back with %s, so its binary was not replaced; to restart nodes without an upgrade, add --since now",
 			n, cmp.Or(n.Version, "a release that does not tell its version"))

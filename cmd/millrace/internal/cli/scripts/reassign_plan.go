@@ -45,10 +45,7 @@ func Reassign(ctx context.Context, client *kgo.Client, plan []Reassignment, rate
 	if len(plan) == 0 {
 		return 0, nil
 	}
-	within := func(ctx context.Context) *reassigner {
-		return &reassigner{call: &call{Context: ctx, out: bufio.NewWriter(io.Discard), err: io.Discard}, client: client}
-	}
-	r := within(ctx)
+	r := quietReassigner(ctx, client)
 	if moving, err := r.movingNow(nil); err != nil {
 		return 0, err
 	} else if len(moving) > 0 {
@@ -58,11 +55,12 @@ func Reassign(ctx context.Context, client *kgo.Client, plan []Reassignment, rate
 		defer func() {
 			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 			defer cancel()
-			if failed := within(ending).clearThrottles(wantedOf(plan)); failed != nil {
+			r := quietReassigner(ending, client)
+			if failed := r.forExisting(plan, func(plan []Reassignment) error { return r.clearThrottles(wantedOf(plan)) }); failed != nil {
 				err = errors.Join(err, fmt.Errorf("the throttles are still set: %w", failed))
 			}
 		}()
-		if err := r.throttlePlan(plan, rate); err != nil {
+		if err := r.forExisting(plan, func(plan []Reassignment) error { return r.throttlePlan(plan, rate) }); err != nil {
 			return 0, err
 		}
 	}
@@ -76,6 +74,26 @@ func Reassign(ctx context.Context, client *kgo.Client, plan []Reassignment, rate
 		case <-ctx.Done():
 			return w.skipped, ctx.Err()
 		}
+	}
+}
+
+func quietReassigner(ctx context.Context, client *kgo.Client) *reassigner {
+	return &reassigner{call: &call{Context: ctx, out: bufio.NewWriter(io.Discard), err: io.Discard}, client: client}
+}
+
+// forExisting runs a step on a plan. If it fails and topics of the plan have been deleted, it runs again without them.
+func (r *reassigner) forExisting(plan []Reassignment, step func([]Reassignment) error) error {
+	for {
+		failed := step(plan)
+		if failed == nil {
+			return nil
+		}
+		now, err := r.cluster(topicsOf(partitionsIn(wantedOf(plan))))
+		left := slices.DeleteFunc(slices.Clone(plan), func(one Reassignment) bool { return now.replicas[one.TopicPartition] == nil })
+		if err != nil || len(left) == len(plan) {
+			return failed
+		}
+		plan = left
 	}
 }
 
@@ -112,15 +130,16 @@ func (w *waves) step() error {
 	if err != nil {
 		return err
 	}
-	var done, next []Reassignment
+	var done []kafka.TopicPartition
+	var next []Reassignment
 	w.begun = slices.DeleteFunc(w.begun, func(one Reassignment) bool {
 		_, is := moving[one.TopicPartition]
 		if !is {
-			done = append(done, one)
+			done = append(done, one.TopicPartition)
 		}
 		return !is
 	})
-	if err := w.electFirst(done); err != nil {
+	if err := ElectPreferred(w, w.client, done); err != nil {
 		return err
 	}
 	arriving := make(map[int32]int)
@@ -161,21 +180,20 @@ func (w *waves) begin(next []Reassignment) error {
 	return err
 }
 
-// electFirst makes the first replicas lead. One that cannot lead now is left to the cluster's own elections.
-func (w *waves) electFirst(done []Reassignment) error {
-	if len(done) == 0 {
+// ElectPreferred makes the first replicas lead. One that cannot lead now is left to the cluster's own elections.
+func ElectPreferred(ctx context.Context, client *kgo.Client, partitions []kafka.TopicPartition) error {
+	if len(partitions) == 0 {
 		return nil
 	}
 	request := kmsg.NewPtrElectLeadersRequest()
-	slices.SortFunc(done, func(a, b Reassignment) int { return comparePartitions(a.TopicPartition, b.TopicPartition) })
-	for _, one := range done {
+	for _, one := range slices.SortedFunc(slices.Values(partitions), comparePartitions) {
 		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != one.Topic {
 			request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: one.Topic})
 		}
 		t := &request.Topics[len(request.Topics)-1]
 		t.Partitions = append(t.Partitions, one.Partition)
 	}
-	answer, err := w.ask(request)
+	answer, err := quietReassigner(ctx, client).ask(request)
 	if err != nil {
 		return err
 	}
