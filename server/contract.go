@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -219,19 +218,11 @@ func (c *contract) serves(n *node) {
 // judgeStop looks for other brokers that are out of sync in the partitions of this one. It runs after the controlled shutdown: before, the
 // metadata here may still lack that the broker that was restarted last is in sync again.
 func (c *contract) judgeStop(image *metadata.Image) {
-	me, late := c.s.cfg.NodeID, make(map[int32]bool)
-	for t := range image.Topics() {
-		for _, p := range t.Partitions {
-			for _, id := range p.Replicas {
-				if lags(p, id) && id != me && p.HasReplica(me) {
-					late[id] = true
-				}
-			}
-		}
-	}
+	me := c.s.cfg.NodeID
+	late := laggingBrokers(image, me, func(p *metadata.Partition) bool { return p.HasReplica(me) })
 	if len(late) > 0 && c.s.Err() == nil {
 		c.broken("4", "this node is stopped while other brokers are not in sync; the partitions that they share may refuse writes",
-			"brokers", slices.Sorted(maps.Keys(late)))
+			"brokers", late)
 	}
 }
 

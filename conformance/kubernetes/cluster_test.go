@@ -156,8 +156,26 @@ func TestNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	writer, value := c.client(kgo.DefaultProduceTopic("slow"), kgo.ProducerBatchCompression(kgo.NoCompression())), make([]byte, 10_000)
+
+	// The update begins while the first pod is pending. The last pod must keep serving until that one is back.
+	c.pods["millrace-0"].Delete()
+	last := c.pods["millrace-2"].container()
+	var pending sync.WaitGroup
+	pending.Go(func() {
+		for !strings.Contains(last.Output(), "delays its update") && ctx.Err() == nil {
+			time.Sleep(50 * time.Millisecond)
+		}
+		if ctx.Err() == nil {
+			c.Start(c.SetOf("millrace"), "millrace-0")
+		}
+	})
+	defer pending.Wait()
+	defer cancel()
 	stop := c.watchISR()
 	c.Roll("millrace", func() {
+		if !strings.Contains(last.Output(), "delays its update") {
+			t.Fatalf("millrace-2 has stopped while millrace-0 was away:\n%s", last.Output())
+		}
 		var records []*kgo.Record
 		for range 200 {
 			records = append(records, &kgo.Record{Value: value})

@@ -520,15 +520,23 @@ func (c *Cluster) Create(set string) (pods []*Pod) {
 	return pods
 }
 
-// Roll replaces the pods of a StatefulSet one by one, the last one first, and goes on when the new one is ready. While a pod is away it calls meanwhile.
+// Roll replaces the pods of a StatefulSet as its controller does with the policy Parallel. It deletes the last pod at once, whatever
+// the state of the others is, and goes on when the new one is ready. While a pod is away it calls meanwhile.
 func (c *Cluster) Roll(set string, meanwhile func()) {
 	c.t.Helper()
 	w := c.SetOf(set)
-	for _, name := range slices.Backward(PodsOf(w.Set)) {
+	c.mu.Lock()
+	w.Set.Generation++ // the status follows only after the first deletion
+	c.mu.Unlock()
+	for i, name := range slices.Backward(PodsOf(w.Set)) {
 		c.mu.Lock()
 		p := c.pods[name]
 		c.mu.Unlock()
 		p.Delete()
+		c.mu.Lock()
+		all := *w.Set.Spec.Replicas
+		w.Set.Status = apps.StatefulSetStatus{ObservedGeneration: w.Set.Generation, Replicas: all, UpdatedReplicas: all - int32(i)}
+		c.mu.Unlock()
 		meanwhile()
 		AwaitReady(c.t, time.Minute, c.Start(w, name))
 	}

@@ -37,6 +37,12 @@ var incidents = map[string]incident{
 		"up{" + nodeA + "} 1x29 0x30", "millrace_build_info{" + nodeA + `,version="v1"} 1x29 stale`,
 		`up{job="m",instance="another program"} 0x60`,
 	}, nodeA, "Node a is down"},
+	"MillraceNodeMissing": {[]string{ // all pods of one cluster go; another one is scaled down
+		"up{" + nodeA + "} 1x29 stale", "millrace_build_info{" + nodeA + `,version="v1"} 1x29 stale`,
+		controller + "fencedbrokercount{" + nodeA + "} 0x29 stale",
+		`up{job="n",instance="c"} 1x9 stale`, `millrace_build_info{job="n",instance="c"} 1x9 stale`,
+		controller + `fencedbrokercount{job="n",instance="d"} 0x60`,
+	}, nodeA, "Node a is missing"},
 	"MillraceNoController": {[]string{
 		controller + "activecontrollercount{" + nodeA + "} 1x29 0x30", controller + "activecontrollercount{" + nodeB + "} 0x60",
 		controller + `activecontrollercount{job="another cluster",instance="c"} 1x60`,

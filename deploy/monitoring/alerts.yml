@@ -11,6 +11,14 @@ groups:
           summary: Node {{ $labels.instance }} is down
           description: >-
             A node that Prometheus has scraped within the last day does not answer.
+      - alert: MillraceNodeMissing
+        expr: max by (job, namespace, instance) (max_over_time(millrace_build_info[1d])) unless on (job, instance) up unless on (job, namespace) max by (job, namespace) (kafka_controller_kafkacontroller_fencedbrokercount) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.instance }} is missing
+          description: >-
+            A node that Prometheus has scraped within the last day is no target any more, as a pod that is pending or deleted, and it has not left its cluster.
       - alert: MillraceNoController
         expr: sum by (job, namespace) (kafka_controller_kafkacontroller_activecontrollercount) == 0
         for: 2m

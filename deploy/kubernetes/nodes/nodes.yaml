@@ -25,6 +25,7 @@ spec:
         prometheus.io/port: "9644"
     spec:
       # A restart takes seconds, and 60 at most. After a scale-down the node serves until its replicas have moved, which may take days.
+      # During an update it serves while another node is away: Kubernetes itself does not wait for pods with a lower number.
       terminationGracePeriodSeconds: 604800
       enableServiceLinks: false
       serviceAccountName: millrace

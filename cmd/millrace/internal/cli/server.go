@@ -56,7 +56,8 @@ pod, the node serves until its replicas have moved to other brokers, and then le
 	}
 	cmd.Flags().StringArrayVar(&overrides, "override", nil, "a property that replaces the file's, as key=value; may be repeated")
 	cmd.Flags().StringVar(&cluster, "cluster-id", "", "the cluster that the node belongs to: directories that are not formatted are formatted for it, those of others are refused")
-	cmd.Flags().Bool(scaledDownFlag, false, "in a StatefulSet: move all replicas away and unregister before a stop that a scale-down causes")
+	cmd.Flags().Bool(scaledDownFlag, false, "in a StatefulSet: move all replicas away and unregister before a stop that a scale-down causes, "+
+		"and delay an update while other nodes are away")
 	cmd.Flags().StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
 	cmd.Flags().StringVar(&logFormat, "log-format", "text", "how it is logged: text, or json for one object a line")
 	return cmd

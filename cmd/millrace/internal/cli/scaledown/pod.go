@@ -15,6 +15,7 @@ import (
 type Node interface {
 	Drain(context.Context) error
 	CancelDrain(context.Context) error
+	Awaited(context.Context) (string, error)
 	Replicas() int
 	Unready() []string
 	Failed() <-chan struct{}
@@ -34,8 +35,9 @@ type Pod struct {
 const markName = ".scaled-down"
 
 const (
-	lookEvery   = 10 * time.Second // at the set, during a drain
+	lookEvery   = 10 * time.Second // at the set, during a drain or a wait
 	countEvery  = 250 * time.Millisecond
+	awaitEvery  = time.Second
 	reportEvery = time.Minute
 	askTime     = 15 * time.Second // for a request to the controller
 	lostAfter   = 2 * time.Minute  // a node that is not ready and loses no replica for so long has lost its cluster
@@ -46,7 +48,7 @@ func (p *Pod) mark() string { return filepath.Join(p.Dir, markName) }
 
 // Arrive warns if the set cannot be read, and cancels the drain of a predecessor. It returns when that is done, or the context ends.
 func (p *Pod) Arrive(ctx context.Context) {
-	if _, _, err := p.Set.read(ctx); err != nil && ctx.Err() == nil {
+	if _, err := p.Set.read(ctx); err != nil && ctx.Err() == nil {
 		p.Log.Warn("this pod cannot read its StatefulSet, so it would not drain when that is scaled down", "err", err)
 	}
 	if _, err := os.Stat(p.mark()); err != nil {
@@ -73,17 +75,20 @@ func (p *Pod) cancel(ctx context.Context) error {
 }
 
 // Leave drains the node of a stopping pod that the set no longer has, and returns true once the node is empty. The caller then removes
-// the node from the cluster. After false the caller stops the node as usual.
+// the node from the cluster. After false the caller stops the node as usual; during an update, Leave first waits for the other nodes.
 func (p *Pod) Leave(ctx context.Context) (forGood bool) {
-	replicas, beyond, err := p.Set.read(ctx)
+	set, err := p.Set.read(ctx)
 	if err != nil && !errors.Is(err, errGone) { // one more try: a wrong answer here leaves replicas on a broker that does not return
-		replicas, beyond, err = p.Set.read(ctx)
+		set, err = p.Set.read(ctx)
+	}
+	if err == nil && !set.beyond && set.updating {
+		set, err = p.awaitOthers(ctx, set)
 	}
 	switch {
-	case err == nil && !beyond:
+	case err == nil && !set.beyond:
 		return false
-	case err == nil && p.Controller && replicas < leastVoters:
-		err = fmt.Errorf("the StatefulSet keeps %d controllers, and a quorum needs %d to survive the loss of one", replicas, leastVoters)
+	case err == nil && p.Controller && set.replicas < leastVoters:
+		err = fmt.Errorf("the StatefulSet keeps %d controllers, and a quorum needs %d to survive the loss of one", set.replicas, leastVoters)
 	case err == nil && p.Broker:
 		err = p.drain(ctx)
 	}
@@ -91,6 +96,43 @@ func (p *Pod) Leave(ctx context.Context) (forGood bool) {
 		p.Log.Warn("this node stops without leaving the cluster, and keeps its replicas", "why", err)
 	}
 	return err == nil
+}
+
+// awaitOthers keeps the node serving while other nodes are away. Kubernetes begins an update with the last pod whatever the state of
+// the others is, and does not consult the PodDisruptionBudget. It returns the state of the set, which may have shrunk meanwhile.
+func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
+	var reported time.Time
+	for looked, known := time.Now(), time.Now(); ; {
+		asking, stop := context.WithTimeout(ctx, askTime)
+		why, err := p.Node.Awaited(asking)
+		stop()
+		switch {
+		case err == nil && why == "":
+			return set, nil
+		case err == nil:
+			known = time.Now()
+		case time.Since(known) >= lostAfter: // the update may be what repairs the cluster
+			p.Log.Warn("this node stops for the update although it cannot see the other nodes", "why", err)
+			return set, nil
+		default:
+			why = err.Error()
+		}
+		if time.Since(reported) >= reportEvery {
+			reported = time.Now()
+			p.Log.Warn("this node delays its update and keeps serving", "why", why)
+		}
+		select {
+		case <-p.Node.Failed():
+			return set, nil
+		case <-time.After(awaitEvery):
+		}
+		if time.Since(looked) >= lookEvery {
+			looked = time.Now()
+			if now, err := p.Set.read(ctx); errors.Is(err, errGone) || now.beyond {
+				return now, err
+			}
+		}
+	}
 }
 
 func (p *Pod) drain(ctx context.Context) error {
@@ -125,9 +167,9 @@ func (p *Pod) drain(ctx context.Context) error {
 			continue
 		}
 		looked = time.Now()
-		if _, beyond, err := p.Set.read(ctx); errors.Is(err, errGone) {
+		if set, err := p.Set.read(ctx); errors.Is(err, errGone) {
 			return err
-		} else if err == nil && !beyond {
+		} else if err == nil && !set.beyond {
 			p.cancel(ctx) // or else the successor does
 			return errors.New("the StatefulSet was scaled up again")
 		}

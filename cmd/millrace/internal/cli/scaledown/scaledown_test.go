@@ -22,6 +22,7 @@ import (
 type api struct {
 	token, body string
 	status      int
+	afterAnswer func(*api)
 }
 
 func scaledTo(replicas int) string {
@@ -44,7 +45,9 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // RoundTrip answers without a socket, for tests on a simulated clock.
 func (a *api) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	a.ServeHTTP(w, r)
+	if a.ServeHTTP(w, r); a.afterAnswer != nil {
+		a.afterAnswer(a)
+	}
 	return w.Result(), nil
 }
 
@@ -75,15 +78,17 @@ func TestAPodReadsItsSetOverTLSWithTheCurrentToken(t *testing.T) {
 	write(t, account, "ca.crt", "nothing")
 	refused("millrace-broker-4", env, "ca.crt has no certificate")
 	write(t, account, "ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
-	for hostname, want := range map[string]bool{"millrace-broker-3": false, "millrace-broker-4.millrace-nodes.streams.svc": true} {
+	for hostname, want := range map[string]bool{
+		"millrace-broker-2": true, "millrace-broker-3": false, "millrace-broker-4.millrace-nodes.streams.svc": true,
+	} {
 		write(t, account, "token", "first")
 		set, err := Open(hostname, env, account)
 		if err != nil {
 			t.Fatal(err)
 		}
 		write(t, account, "token", "second\n")
-		if replicas, beyond, err := set.read(t.Context()); replicas != 1 || beyond != want || err != nil {
-			t.Errorf("%s: got %d, %t, %v", hostname, replicas, beyond, err)
+		if got, err := set.read(t.Context()); got != (state{replicas: 1, beyond: want}) || err != nil {
+			t.Errorf("%s: got %+v, %v", hostname, got, err)
 		}
 	}
 }
@@ -95,6 +100,18 @@ type node struct {
 	calls    string
 	meantime func(elapsed time.Duration)
 	unready  []string
+	// awayUntil is when another node is back.
+	awayUntil time.Time
+}
+
+func (n *node) Awaited(context.Context) (string, error) {
+	switch {
+	case n.unready != nil:
+		return "", errors.New("no leader")
+	case time.Now().Before(n.awayUntil):
+		return "node 3 is away", nil
+	}
+	return "", nil
 }
 
 func (n *node) Drain(context.Context) error {
@@ -167,6 +184,36 @@ func TestLeave(t *testing.T) {
 				forGood := p.Leave(t.Context())
 				if after := time.Since(began).Round(time.Second); forGood != tc.forGood || after != tc.after || n.calls != tc.calls || !strings.Contains(log.String(), tc.says) {
 					t.Errorf("for good: %t, after %v, with the calls %q and the log\n%s", forGood, after, n.calls, &log)
+				}
+			})
+		})
+	}
+}
+
+func TestAnUpdateWaitsWhileAnotherNodeIsAway(t *testing.T) {
+	const spec = `"spec":{"replicas":2,"ordinals":{"start":3}}`
+	for name, tc := range map[string]struct {
+		set      string
+		meantime func(*api)
+		unready  []string
+		after    time.Duration
+	}{
+		"no update":           {set: `"status":{"replicas":2,"updatedReplicas":2}`},
+		"no status of it yet": {set: `"metadata":{"generation":2},"status":{"observedGeneration":1}`, after: time.Hour},
+		"an update":           {set: `"status":{"currentRevision":"a","updateRevision":"b"}`, after: time.Hour},
+		"a rollback":          {set: `"status":{"replicas":2,"updatedReplicas":1}`, after: time.Hour},
+		"no quorum":           {set: `"metadata":{"generation":2}`, unready: []string{"no leader"}, after: lostAfter},
+		"deleted meanwhile":   {set: `"metadata":{"generation":2}`, meantime: func(a *api) { a.status = 404 }, after: lookEvery},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log bytes.Buffer
+				a, began := &api{token: "t", body: "{" + spec + "," + tc.set + "}"}, time.Now()
+				a.afterAnswer = tc.meantime
+				p := newPod(t, a, &node{awayUntil: began.Add(time.Hour), unready: tc.unready}, &log)
+				forGood := p.Leave(t.Context())
+				if after := time.Since(began); forGood || after != tc.after || strings.Contains(log.String(), "delays its update") != (after > 0) {
+					t.Errorf("for good: %t, after %v, with the log\n%s", forGood, after, &log)
 				}
 			})
 		})

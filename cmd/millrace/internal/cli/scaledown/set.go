@@ -1,4 +1,5 @@
-// Package scaledown empties a broker whose pod stops because its StatefulSet shrinks.
+// Package scaledown decides what a pod of a StatefulSet does before it stops. After a scale-down its broker drains; during an update
+// it waits for other nodes that are away.
 //
 // Kubernetes sends the same SIGTERM for a restart and for a scale-down, and tells only the pod. So the pod reads its own StatefulSet then.
 package scaledown
@@ -71,45 +72,66 @@ func Open(hostname string, getenv func(string) string, account string) (*Set, er
 // errGone is the error of a set that is deleted. Its pods do not drain: the others may be going, too.
 var errGone = errors.New("the StatefulSet is deleted")
 
-// read returns how many pods the set is to have, and whether this pod is beyond them.
-func (s *Set) read(ctx context.Context) (replicas int, beyond bool, err error) {
+// state is what a set means for this pod.
+type state struct {
+	replicas int  // how many pods the set is to have
+	beyond   bool // this pod is not among them
+	updating bool // a rolling update or a rollback is under way
+}
+
+func (s *Set) read(ctx context.Context) (state, error) {
 	token, err := os.ReadFile(s.token)
 	if err != nil {
-		return 0, false, err
+		return state{}, err
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url, nil)
 	if err != nil {
-		return 0, false, err
+		return state{}, err
 	}
 	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	response, err := s.client.Do(request)
 	if err != nil {
-		return 0, false, err
+		return state{}, err
 	}
 	defer response.Body.Close()
 	switch response.StatusCode {
 	case http.StatusOK:
 	case http.StatusNotFound:
-		return 0, false, errGone
+		return state{}, errGone
 	case http.StatusForbidden:
-		return 0, false, fmt.Errorf("the pod's service account needs a Role that may get statefulsets/%s", s.name)
+		return state{}, fmt.Errorf("the pod's service account needs a Role that may get statefulsets/%s", s.name)
 	default:
-		return 0, false, fmt.Errorf("the API server answers %s", response.Status)
+		return state{}, fmt.Errorf("the API server answers %s", response.Status)
 	}
 	var set struct {
-		Metadata struct{ DeletionTimestamp string }
-		Spec     struct {
+		Metadata struct {
+			DeletionTimestamp string
+			Generation        int64
+		}
+		Status struct {
+			ObservedGeneration              int64
+			Replicas, UpdatedReplicas       int
+			CurrentRevision, UpdateRevision string
+		}
+		Spec struct {
 			Replicas *int
 			Ordinals struct{ Start int }
 		}
 	}
 	switch err := json.NewDecoder(io.LimitReader(response.Body, 4<<20)).Decode(&set); {
 	case err != nil:
-		return 0, false, fmt.Errorf("the API server's answer: %w", err)
+		return state{}, fmt.Errorf("the API server's answer: %w", err)
 	case set.Metadata.DeletionTimestamp != "":
-		return 0, false, errGone
+		return state{}, errGone
 	case set.Spec.Replicas == nil:
-		return 0, false, errors.New("the API server's answer has no spec.replicas")
+		return state{}, errors.New("the API server's answer has no spec.replicas")
 	}
-	return *set.Spec.Replicas, s.ordinal >= set.Spec.Ordinals.Start+*set.Spec.Replicas, nil
+	first, replicas, status := set.Spec.Ordinals.Start, *set.Spec.Replicas, set.Status
+	return state{
+		replicas: replicas,
+		beyond:   s.ordinal < first || s.ordinal >= first+replicas,
+		// The controller deletes the first pod before it writes the status.
+		updating: status.ObservedGeneration < set.Metadata.Generation ||
+			status.CurrentRevision != status.UpdateRevision || status.UpdatedReplicas < status.Replicas,
+	}, nil
 }

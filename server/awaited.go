@@ -1,0 +1,88 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/peer"
+)
+
+// Awaited says for which other nodes a planned restart of this one should wait, or returns "". These are the brokers that are out of
+// sync in partitions that this node has in sync, and the voters without which its stop would cost the quorum its majority. An error
+// means that the quorum has no leader that answers. Call it after Start.
+func (s *Server) Awaited(ctx context.Context) (string, error) {
+	n, me := s.node, s.cfg.NodeID
+	leader, _ := n.quorum.Leader()
+	if leader == kafka.NoNode {
+		return "", errors.New("the metadata quorum has no leader")
+	}
+	if s.cfg.Controller {
+		answer, err := n.controllers.Call(ctx, leader, peer.Requests, &wire.DescribeQuorumRequest{Topics: []wire.DescribeQuorumRequestTopics{
+			{TopicName: kafka.MetadataTopic, Partitions: []wire.DescribeQuorumRequestPartitions{{}}},
+		}})
+		if err != nil {
+			return "", err
+		}
+		r := answer.(*wire.DescribeQuorumResponse)
+		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
+			return "", fmt.Errorf("the leader of the metadata quorum answers %s", r.ErrorCode)
+		}
+		q := &r.Topics[0].Partitions[0]
+		if err := errorOf(q.ErrorCode, q.ErrorMessage); err != nil {
+			return "", err
+		}
+		if away := awaitedVoters(q, me); len(away) > 0 {
+			return fmt.Sprintf("the voters %v are away or behind, so the metadata quorum needs this one", away), nil
+		}
+	}
+	inSync := func(p *metadata.Partition) bool { return slices.Contains(p.ISR, me) }
+	if late := laggingBrokers(n.loader.Image(), me, inSync); len(late) > 0 {
+		return fmt.Sprintf("the brokers %v are not in sync in partitions that they share with this one", late), nil
+	}
+	return "", nil
+}
+
+// voterSilence is for how long a voter may lack metadata and still count as working.
+const voterSilence = 3 * time.Second
+
+// awaitedVoters returns the voters that are behind, if the others are no majority without me. Fewer than three never are one.
+func awaitedVoters(q *wire.DescribeQuorumResponsePartitions, me int32) (away []int32) {
+	var now int64 // by the leader's clock
+	votes := false
+	for _, v := range q.CurrentVoters {
+		now, votes = max(now, v.LastFetchTimestamp), votes || v.ReplicaID == me
+	}
+	recent := func(at int64) bool { return now-at <= voterSilence.Milliseconds() }
+	for _, v := range q.CurrentVoters {
+		works := recent(v.LastFetchTimestamp) && (v.LogEndOffset >= q.HighWatermark || recent(v.LastCaughtUpTimestamp))
+		if !works && v.ReplicaID != me {
+			away = append(away, v.ReplicaID)
+		}
+	}
+	if voters := len(q.CurrentVoters); !votes || voters < leastVoters || voters-1-len(away) > voters/2 {
+		return nil
+	}
+	return away
+}
+
+// laggingBrokers returns the brokers other than me that are out of sync in the chosen partitions.
+func laggingBrokers(image *metadata.Image, me int32, chosen func(*metadata.Partition) bool) []int32 {
+	late := make(map[int32]bool)
+	for t := range image.Topics() {
+		for _, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				if id != me && lags(p, id) && chosen(p) {
+					late[id] = true
+				}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(late))
+}
