@@ -55,8 +55,8 @@ var floors = map[string]int{
 	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,
 	"connect/convert": 13, "connect/transform": 13, "connect/internal/group": 13, "connect/internal/rest": 13,
 	"registry": 13, "streams/...": 13, "streams/examples/...": 14, "restproxy": 13, "console": 13, "console/...": 13,
-	"connect/worker":         14,
-	"internal/client/access": 11, "internal/client/subjects": 11, "internal/client/scan": 11, "internal/client/health": 11, "sql/syntax": 10, "sql/plan": 11, "sql/query": 12, "sql/query/decode": 12,
+	"connect/worker":       14,
+	"internal/client/live": 11, "internal/client/access": 11, "internal/client/subjects": 11, "internal/client/scan": 11, "internal/client/health": 11, "sql/syntax": 10, "sql/plan": 11, "sql/query": 12, "sql/query/decode": 12,
 	"mirror": 15, "mirror/...": 15, "client": 15,
 	"kafkatest": 16, "cmd/millrace": 16, "cmd/millrace/...": 16, "cmd/millrace/internal/cli/scripts/dial": 15,
 }

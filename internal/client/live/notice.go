@@ -1,0 +1,47 @@
+package live
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+// Kind is an event in the life of a topic.
+type Kind int
+
+// The kinds of notices.
+const (
+	Replaced Kind = iota + 1 // the name now belongs to another topic; offsets of the old one mean nothing in it
+	Grown                    // the topic had From partitions, and has To
+	Skipped                  // the offsets of Partition from From to before To were deleted before they were read
+	Failing                  // the topic cannot be read or written for now, because of Err
+)
+
+// Notice tells the owner of a reader or a writer about an event.
+type Notice struct {
+	Kind      Kind
+	Topic     string // "" for an error of the whole client
+	Partition int32
+	From, To  int64
+	Err       error
+}
+
+// String returns a sentence for a log or a terminal.
+func (n Notice) String() string {
+	switch {
+	case n.Kind == Replaced:
+		return fmt.Sprintf("topic %s was deleted and created again; going on with the new topic", n.Topic)
+	case n.Kind == Grown:
+		return fmt.Sprintf("topic %s has grown from %d to %d partitions", n.Topic, n.From, n.To)
+	case n.Kind == Skipped:
+		return fmt.Sprintf("offsets %d to %d of %s-%d were deleted before they were read", n.From, n.To-1, n.Topic, n.Partition)
+	case errors.Is(n.Err, kerr.UnknownTopicID), errors.Is(n.Err, kerr.UnknownTopicOrPartition):
+		return fmt.Sprintf("topic %s was not found; waiting for it", n.Topic)
+	case n.Topic == "":
+		return faults.Explain(n.Err).Error()
+	}
+	return fmt.Sprintf("topic %s: %v", n.Topic, faults.Explain(n.Err))
+}

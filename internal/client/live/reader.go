@@ -1,0 +1,295 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Offsets are the offsets at which partitions begin to be read.
+type Offsets = map[string]map[int32]kgo.Offset
+
+// ReaderConfig configures a reader.
+type ReaderConfig struct {
+	// Open returns a consumer, with these options after its own. It is a member of a group or a share group, reads whole topics, or gets
+	// partitions by Assign. The reader calls Open again for a member whose topic was replaced, after it has closed the last client.
+	Open func(more ...kgo.Opt) (*kgo.Client, error)
+	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil.
+	Adjust func(context.Context, Offsets) (Offsets, error)
+	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
+	Markers bool
+	// Share says that Open returns a member of a share group.
+	Share bool
+	// Stay keeps the reader from going on with a topic that has replaced another, for an owner whose state is the old topic's contents.
+	Stay bool
+}
+
+// Polled is the result of a poll. Its owner handles the notices, then the records, then the errors: the client has moved past the
+// records, whatever else has happened.
+type Polled struct {
+	Notices []Notice
+	Fetches kgo.Fetches      // without errors
+	Errors  []kgo.FetchError // without that of the poll's context; they come again as long as they last, while their notice comes once
+}
+
+// Reader reads topics. One goroutine at a time calls Poll, Assign, Follow and Close; any may call the other methods.
+type Reader struct {
+	config ReaderConfig
+	client atomic.Pointer[kgo.Client]
+	closed bool          // the client is, and the next is not open yet
+	member bool          // of a group of any kind
+	pause  time.Duration // before the next poll
+	resume time.Time     // when that pause ends
+
+	stop    context.CancelFunc
+	stopped chan struct{} // the watch has ended
+	nudge   chan struct{} // has a token when the watch should look at once
+
+	mu        sync.Mutex
+	inlets    map[string]*inlet
+	notices   []Notice           // for the next poll
+	interrupt context.CancelFunc // of the poll under way
+	reported  map[string]string  // the last error of each topic
+}
+
+// inlet is the state of one topic.
+type inlet struct {
+	id         kadm.TopicID    // under which kgo fetches; zero: not known yet
+	partitions int32           // 0: not known yet
+	next       map[int32]int64 // the offsets that come next, where they are known
+	assigned   []int32         // by Assign
+	whole      bool            // Follow: partitions that are added are assigned, too
+	unknown    bool            // brokers do not know the id
+	successor  *Topic          // has the name now
+	told       bool            // the owner knows of the successor, so the next poll begins it
+	renewed    bool            // it has replaced another, so all its records are new
+}
+
+// NewReader opens a reader.
+func NewReader(config ReaderConfig) (*Reader, error) {
+	r := &Reader{config: config, inlets: map[string]*inlet{}, reported: map[string]string{},
+		stopped: make(chan struct{}), nudge: make(chan struct{}, 1)}
+	if err := r.open(); err != nil {
+		return nil, err
+	}
+	group, _ := r.Client().OptValue(kgo.ConsumerGroup).(string)
+	r.member = group != "" || config.Share
+	if config.Share { // kgo has no ids in the fetches of a share group, so the watch learns them at once
+		for _, topic := range r.Client().GetConsumeTopics() {
+			r.inlet(topic)
+		}
+		signal(r.nudge)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	r.stop = stop
+	go r.watch(ctx)
+	return r, nil
+}
+
+func (r *Reader) open() error {
+	more := []kgo.Opt{kgo.WithHooks(opened{r})}
+	if !r.config.Share {
+		// kgo takes the leader epoch of its position from the last record that it keeps. If it dropped the markers, it could pass a change
+		// of leader with the old epoch, and later report a truncation that never was.
+		more = append(more, kgo.KeepControlRecords(), kgo.AdjustFetchOffsetsFn(r.adjust))
+	}
+	client, err := r.config.Open(more...)
+	if err == nil {
+		r.client.Store(client)
+	}
+	return err
+}
+
+// opened makes a new client known before the callbacks of its group run.
+type opened struct{ *Reader }
+
+func (o opened) OnNewClient(client *kgo.Client) { o.client.Store(client) }
+
+// Client returns the client, for commits and other requests. A poll may replace it, so the caller does not keep it.
+func (r *Reader) Client() *kgo.Client { return r.client.Load() }
+
+// Close leaves the group, and closes the client.
+func (r *Reader) Close() {
+	r.stop()
+	<-r.stopped
+	r.Client().CloseAllowingRebalance()
+}
+
+// inlet returns the state of a topic. The mutex is held.
+func (r *Reader) inlet(topic string) *inlet {
+	in := r.inlets[topic]
+	if in == nil {
+		in = &inlet{next: map[int32]int64{}}
+		r.inlets[topic] = in
+	}
+	return in
+}
+
+// begin notes where a partition is read from. A negative offset stands for the start or the end.
+func (in *inlet) begin(partition int32, offset int64) {
+	if in.next[partition] = offset; offset < 0 {
+		delete(in.next, partition)
+	}
+}
+
+// Assign adds partitions to a reader without a group.
+func (r *Reader) Assign(from Offsets) {
+	r.mu.Lock()
+	for topic, partitions := range from {
+		in := r.inlet(topic)
+		for p, at := range partitions {
+			in.assigned = append(in.assigned, p)
+			in.begin(p, at.EpochOffset().Offset)
+		}
+	}
+	r.mu.Unlock()
+	r.Client().AddConsumePartitions(from)
+}
+
+// Follow makes a reader without a group read the partitions that a topic gets beyond those it has now, each from its start.
+func (r *Reader) Follow(topic string, partitions int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	in := r.inlet(topic)
+	in.whole, in.partitions = true, partitions
+}
+
+// SetOffsets is that of kgo. Records that the owner passes over in this way are not reported as deleted.
+func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
+	r.Client().SetOffsets(to)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for topic, partitions := range to {
+		for p, at := range partitions {
+			r.inlet(topic).begin(p, at.Offset)
+		}
+	}
+}
+
+// adjust sees the offsets at which a member of a group begins.
+func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error) {
+	r.mu.Lock()
+	for topic, partitions := range from {
+		for p, at := range partitions {
+			if r.inlet(topic).renewed && at.EpochOffset().Offset < 0 { // whatever auto.offset.reset says
+				partitions[p] = kgo.NewOffset().AtStart()
+			}
+		}
+	}
+	r.mu.Unlock()
+	if r.config.Adjust != nil {
+		if from, err = r.config.Adjust(ctx, from); err != nil {
+			return nil, err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for topic, partitions := range from {
+		for p, at := range partitions {
+			r.inlet(topic).begin(p, at.EpochOffset().Offset)
+		}
+	}
+	return from, nil
+}
+
+// Poll waits for up to most records, or for all that are fetched if most is 0. It may return nothing before ctx has ended.
+//
+// After a notice of the kind Replaced, the owner drops what it keeps by offsets of that topic, and commits none of them. The next poll
+// begins the new topic; a member of a group leaves and joins again for that.
+func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
+	if err := r.beginReplaced(); err != nil {
+		r.pause = longer(r.pause)
+		sleep(ctx, r.pause)
+		return Polled{Errors: []kgo.FetchError{{Partition: -1, Err: err}}}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.mu.Lock()
+	if r.interrupt = cancel; len(r.notices) > 0 {
+		cancel()
+	}
+	r.mu.Unlock()
+	if left := time.Until(r.resume); left > 0 {
+		sleep(ctx, left)
+	}
+	var fetches kgo.Fetches
+	if ctx.Err() == nil {
+		fetches = r.Client().PollRecords(ctx, most)
+	}
+
+	r.mu.Lock()
+	r.interrupt = nil
+	p.Fetches = fetches
+	for _, fetch := range fetches {
+		for i := range fetch.Topics {
+			r.inspect(ctx, &fetch.Topics[i], &p)
+		}
+	}
+	p.Notices, r.notices = append(p.Notices, r.notices...), nil
+	added := r.apply(&p)
+	r.mu.Unlock()
+	if len(added) > 0 {
+		r.Assign(added)
+	}
+	switch {
+	case p.Fetches.NumRecords() > 0:
+		r.pause = 0
+	case len(p.Errors) > 0:
+		r.pause = longer(r.pause)
+		r.resume = time.Now().Add(r.pause)
+	}
+	return p
+}
+
+// inspect follows the positions in a fetched topic, and moves its errors and markers out of it. The mutex is held.
+func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
+	in := r.inlet(t.Topic)
+	if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) && id != in.id {
+		if in.id != (kadm.TopicID{}) { // kgo forgets a deleted topic that a pattern matched, and has found the new one by itself
+			p.Notices = append(p.Notices, Notice{Kind: Replaced, Topic: t.Topic})
+			in.partitions, in.successor = 0, nil
+		}
+		in.id, in.unknown = id, false
+	}
+	for i := range t.Partitions {
+		part := &t.Partitions[i]
+		if n := len(part.Records); n > 0 {
+			first := min(part.Records[0].Offset, part.LogStartOffset)
+			if next, known := in.next[part.Partition]; known && next < first {
+				p.Notices = append(p.Notices, Notice{Kind: Skipped, Topic: t.Topic, Partition: part.Partition, From: next, To: first})
+			}
+			if !r.config.Share { // a member of a share group gets only some of the records
+				in.next[part.Partition] = part.Records[n-1].Offset + 1
+			}
+			in.unknown = false
+			if !r.config.Markers {
+				part.Records = slices.DeleteFunc(part.Records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
+			}
+			if part.Err == nil {
+				delete(r.reported, t.Topic)
+				delete(r.reported, "")
+			}
+		}
+		err := part.Err
+		if part.Err = nil; err == nil || ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+			continue
+		}
+		p.Errors = append(p.Errors, kgo.FetchError{Topic: t.Topic, Partition: part.Partition, Err: err})
+		if errors.Is(err, kerr.UnknownTopicID) {
+			if in.unknown = true; in.successor == nil {
+				signal(r.nudge)
+			}
+		}
+		if text := err.Error(); r.reported[t.Topic] != text {
+			r.reported[t.Topic] = text
+			p.Notices = append(p.Notices, Notice{Kind: Failing, Topic: t.Topic, Partition: part.Partition, Err: err})
+		}
+	}
+}

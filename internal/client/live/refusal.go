@@ -1,0 +1,92 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Refused reports whether an error is about the contents of a batch. From a [Writer] it is the fault of that one record, which may then
+// be skipped. Any other error would meet the next record, too.
+func Refused(err error) bool {
+	switch code, _ := errors.AsType[*kerr.Error](err); code {
+	case kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.CorruptMessage:
+		return true
+	}
+	return false
+}
+
+// missing reports whether the topic that kgo knows is not there.
+func missing(err error) bool {
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
+		strings.Contains(err.Error(), "metadata update is missing a partition") // kgo does not export it
+}
+
+// NoPartition reports whether a record names a partition that its topic does not have.
+func NoPartition(err error) bool {
+	return strings.Contains(err.Error(), "partitioning choice") // kgo does not export it
+}
+
+// mendable reports whether a record that failed in kgo may succeed in another try. kgo fails all records of a partition with the
+// first one, so the context that has ended may be that of another record.
+func mendable(err error) bool {
+	return Refused(err) || missing(err) || NoPartition(err) ||
+		errors.Is(err, errHalted) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// errHalted fails the records behind a failed one, so that they do not overtake it.
+var errHalted = errors.New("an earlier record of the topic has failed")
+
+// halting is the context of records in kgo, which asks it before it sends a batch. It counts as ended while its topic is halted.
+type halting struct {
+	context.Context
+	outlet *outlet
+}
+
+var ended = func() <-chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+func (h *halting) Done() <-chan struct{} {
+	if h.outlet.halted.Load() {
+		return ended
+	}
+	return h.Context.Done()
+}
+
+func (h *halting) Err() error {
+	if err := h.Context.Err(); err != nil || !h.outlet.halted.Load() {
+		return err
+	}
+	return errHalted
+}
+
+// refusals halts a topic at the moment when a broker refuses a batch. The promises of the batch run later, on another goroutine, and a
+// record that came in between would overtake it. Only its logger hears from kgo in time.
+type refusals struct{ *writer }
+
+func (refusals) Level() kgo.LogLevel { return kgo.LogLevelInfo }
+
+func (r refusals) Log(_ kgo.LogLevel, _ string, pairs ...any) {
+	var topic string
+	var err error
+	for i := 0; i+1 < len(pairs); i += 2 {
+		switch pairs[i] {
+		case "topic":
+			topic, _ = pairs[i+1].(string)
+		case "err":
+			err, _ = pairs[i+1].(error)
+		}
+	}
+	if !Refused(err) {
+		return
+	}
+	if o, known := r.outlets.Load(topic); known {
+		o.(*outlet).halted.Store(true)
+	}
+}

@@ -1,0 +1,100 @@
+package live
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// lookupTimeout bounds a request about a topic.
+const lookupTimeout = 5 * time.Second
+
+// Topic is what a cluster says about a name.
+type Topic struct {
+	ID         kadm.TopicID // zero in a cluster without topic ids
+	Partitions int32
+	Err        error
+}
+
+// Describe asks a broker about topics, past the client's cache. It creates none.
+func Describe(ctx context.Context, cluster kmsg.Requestor, names ...string) (map[string]Topic, error) {
+	return describe(ctx, cluster, false, names...)
+}
+
+func describe(ctx context.Context, cluster kmsg.Requestor, create bool, names ...string) (map[string]Topic, error) {
+	topics := make(map[string]Topic, len(names))
+	if len(names) == 0 { // a request without names lists all topics
+		return topics, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	request := kmsg.NewPtrMetadataRequest()
+	request.AllowAutoTopicCreation = create
+	for _, name := range names {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	response, err := request.RequestWith(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range response.Topics {
+		if t.Topic != nil {
+			topics[*t.Topic] = Topic{ID: t.TopicID, Partitions: int32(len(t.Partitions)), Err: kerr.ErrorForCode(t.ErrorCode)}
+		}
+	}
+	return topics, nil
+}
+
+// UsualLimit is the size of a batch for a topic whose max.message.bytes is not known.
+const UsualLimit = 1 << 20
+
+// Limit returns max.message.bytes of a topic, or 0 if the cluster does not say it, as to a user without the right to describe configs.
+func Limit(ctx context.Context, cluster kmsg.Requestor, topic string) int32 {
+	const key = "max.message.bytes"
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{key}},
+	}
+	response, err := request.RequestWith(ctx, cluster)
+	if err != nil {
+		return 0
+	}
+	for _, resource := range response.Resources {
+		for _, entry := range resource.Configs {
+			if entry.Name == key && entry.Value != nil {
+				n, _ := strconv.ParseInt(*entry.Value, 10, 32)
+				return int32(max(n, 0))
+			}
+		}
+	}
+	return 0
+}
+
+// longer returns the pause after one more failure.
+func longer(pause time.Duration) time.Duration {
+	return min(max(2*pause, 100*time.Millisecond), time.Second)
+}
+
+// sleep waits for a time, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// signal leaves a token in a channel, unless it has one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,164 @@
+package live
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// watchInterval is how often a reader looks for added partitions.
+const watchInterval = 5 * time.Second
+
+// watch compares the topics of a reader with those of the cluster, and leaves notices for the next poll.
+func (r *Reader) watch(ctx context.Context) {
+	defer close(r.stopped)
+	tick := time.NewTicker(watchInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-r.nudge:
+		}
+		r.mu.Lock()
+		ids, names := map[string]kadm.TopicID{}, []string(nil)
+		for name, in := range r.inlets {
+			if name != "" {
+				ids[name], names = in.id, append(names, name)
+			}
+		}
+		r.mu.Unlock()
+		topics, _ := Describe(ctx, r.Client(), names...) // polls report what is wrong with the cluster
+		r.mu.Lock()
+		for name, now := range topics {
+			if in := r.inlets[name]; in != nil && now.Err == nil && in.id == ids[name] && in.successor == nil {
+				r.compare(name, in, now)
+			}
+		}
+		if len(r.notices) > 0 && r.interrupt != nil {
+			r.interrupt()
+		}
+		r.mu.Unlock()
+	}
+}
+
+// compare notes what has become of a topic. One broker may have old metadata, so a topic counts as replaced only when its leaders have
+// refused the old id, too. The mutex is held.
+func (r *Reader) compare(name string, in *inlet, now Topic) {
+	if r.config.Share && in.id == (kadm.TopicID{}) {
+		in.id = now.ID
+	}
+	switch same := in.id == now.ID || in.id == (kadm.TopicID{}); {
+	case !same && in.unknown:
+		in.successor = &now
+		r.notices = append(r.notices, Notice{Kind: Replaced, Topic: name})
+	case same && now.Partitions > in.partitions:
+		if in.partitions > 0 {
+			r.notices = append(r.notices, Notice{Kind: Grown, Topic: name, From: int64(in.partitions), To: int64(now.Partitions)})
+		}
+		in.partitions = now.Partitions
+		r.Client().ForceMetadataRefresh() // the leader of a group then assigns the partitions that it did not know
+	}
+}
+
+// apply acts on the notices that the owner is about to get, and returns the partitions to assign. The mutex is held.
+func (r *Reader) apply(p *Polled) (added Offsets) {
+	for _, n := range p.Notices {
+		switch in := r.inlets[n.Topic]; {
+		case n.Kind == Replaced && in.successor != nil:
+			in.told = !r.config.Stay
+			for _, fetch := range p.Fetches { // the owner would take these for records of the new topic
+				for i := range fetch.Topics {
+					if fetch.Topics[i].Topic == n.Topic {
+						fetch.Topics[i].Partitions = nil
+					}
+				}
+			}
+		case n.Kind == Grown && in.whole:
+			if added == nil {
+				added = Offsets{}
+			}
+			for partition := int32(n.From); partition < int32(n.To); partition++ {
+				fromStart(added, n.Topic, partition)
+			}
+		}
+	}
+	return added
+}
+
+func fromStart(offsets Offsets, topic string, partition int32) {
+	if offsets[topic] == nil {
+		offsets[topic] = map[int32]kgo.Offset{}
+	}
+	offsets[topic][partition] = kgo.NewOffset().AtStart()
+}
+
+// beginReplaced moves the reader to the new topics that its owner knows of.
+func (r *Reader) beginReplaced() error {
+	if r.closed {
+		return r.reopen()
+	}
+	var names, whole []string
+	var from Offsets
+	r.mu.Lock()
+	for name, in := range r.inlets {
+		if !in.told {
+			continue
+		}
+		if names = append(names, name); from == nil {
+			from = Offsets{}
+		}
+		for p := range in.successor.Partitions {
+			if in.whole {
+				fromStart(from, name, p)
+			}
+		}
+		for _, p := range in.assigned {
+			if !in.whole {
+				fromStart(from, name, p)
+			}
+		}
+		if from[name] == nil {
+			whole = append(whole, name)
+		}
+		r.inlets[name] = &inlet{next: map[int32]int64{}, partitions: in.successor.Partitions, whole: in.whole, renewed: true}
+		delete(r.reported, name)
+	}
+	r.mu.Unlock()
+	if len(names) == 0 {
+		return nil
+	}
+	r.pause, r.resume = 0, time.Time{}
+	client := r.Client()
+	if !r.member {
+		client.PurgeTopicsFromClient(names...)
+		client.AddConsumeTopics(whole...)
+		r.Assign(from)
+		return nil
+	}
+	// A member commits when it leaves, and brokers before Kafka 4.2 take a commit by the topic's name. Setting an offset drops the mark.
+	stale := client.MarkedOffsets()
+	for name, partitions := range stale {
+		if !slices.Contains(names, name) {
+			delete(stale, name)
+			continue
+		}
+		for p := range partitions {
+			partitions[p] = kgo.EpochOffset{Epoch: -1}
+		}
+	}
+	client.SetOffsets(stale)
+	client.CloseAllowingRebalance()
+	return r.reopen()
+}
+
+// reopen opens the client of a member that has left. If that fails, the next poll tries again.
+func (r *Reader) reopen() error {
+	err := r.open()
+	r.closed = err != nil
+	return err
+}
