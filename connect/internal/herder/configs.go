@@ -44,8 +44,10 @@ type Connector struct {
 	torn    bool          // the commit names tasks that compaction has removed: they must be written anew
 	version int           // grows with each configuration
 	round   int           // grows with each commit of tasks
-	Fenced  int           // task count when producers were fenced last; -1: never
-	Fence   bool          // tasks were configured since: their producers may run still
+	// barrier is the offset behind the last commit that may have moved work between tasks. Only an assignment from there on starts them.
+	barrier int64
+	Fenced  int  // task count when producers were fenced last; -1: never
+	Fence   bool // tasks were configured since: their producers may run still
 }
 
 // Configs is the state that the records of the config topic give, in the order of the topic.
@@ -54,7 +56,7 @@ type Configs struct {
 	Offset     int64 // after the last record; workers compare it in their group
 	Session    SessionKey
 	Loggers    map[string]string
-	shape      int // grows when the set of connectors and tasks changes
+	shape      int // grows when the group must rebalance: the set of units has changed, or there is a barrier
 }
 
 // SessionKey signs requests between workers (KIP-507).
@@ -184,7 +186,11 @@ func (c *Configs) commit(k *Connector, n int) {
 	if k.torn = len(tasks) < n; k.torn {
 		tasks = nil
 	}
-	if len(tasks) != len(k.Tasks) {
+	moves := len(k.Tasks) > 0 && max(len(k.Tasks), len(tasks)) > 1
+	if moves {
+		k.barrier = c.Offset
+	}
+	if moves || len(tasks) != len(k.Tasks) {
 		c.shape++
 	}
 	k.Tasks, k.applied, k.Fence = tasks, k.Props, true

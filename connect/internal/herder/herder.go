@@ -40,6 +40,7 @@ type Herder struct {
 type run struct {
 	id       int
 	version  [3]int // of what it was started with
+	offset   int64  // of the config topic, when it was started
 	target   State
 	stopping bool
 	failed   bool
@@ -297,18 +298,36 @@ func (h *Herder) joinDue(now time.Time) bool {
 	return !h.joining && (!h.joined || h.shape != h.Configs.shape || due) && h.Configs.Offset >= h.need
 }
 
-// join joins the group when there is a reason, and nothing runs here that others may get.
+// join joins the group when there is a reason, and nothing runs here that others may get: a unit, or the work of an outdated task.
 func (h *Herder) join(now time.Time) []Effect {
 	if !h.joinDue(now) {
 		return nil
 	}
-	for u := range h.running {
-		if !h.mine[u] {
+	for u, r := range h.running {
+		if !h.mine[u] || h.outdated(u, r) {
 			return nil
 		}
 	}
 	h.joining, h.shape, h.rejoin = true, h.Configs.shape, time.Time{}
 	return []Effect{Join{h.units(), h.Configs.Offset}}
+}
+
+// outdated reports whether a run is of a task from before its connector's barrier. Until it has ended and stored its positions, a task
+// that takes over its work would begin at older ones, and write records twice.
+func (h *Herder) outdated(u Unit, r *run) bool {
+	c := h.Configs.Get(u.Connector)
+	return u.Task >= 0 && c != nil && r.offset < c.barrier
+}
+
+// cleared reports whether the tasks of a connector may start. Members join only when their outdated tasks have ended, so an assignment
+// behind the barrier shows that for the other workers.
+func (h *Herder) cleared(c *Connector) bool {
+	for u, r := range h.running {
+		if u.Connector == c.Name && h.outdated(u, r) {
+			return false
+		}
+	}
+	return h.need >= c.barrier
 }
 
 func (h *Herder) units() []Unit { return slices.SortedFunc(maps.Keys(h.mine), compareUnits) }
@@ -330,9 +349,9 @@ func (h *Herder) reconcile() (out []Effect) {
 			}
 		}
 		switch {
-		case r == nil && wanted && h.Configs.Offset >= h.need:
+		case r == nil && wanted && h.Configs.Offset >= h.need && (u.Task < 0 || h.cleared(c)):
 			h.last++
-			h.running[u] = &run{id: h.last, version: version, target: c.Target}
+			h.running[u] = &run{id: h.last, version: version, offset: h.Configs.Offset, target: c.Target}
 			props := c.Props
 			if u.Task >= 0 {
 				props = c.Tasks[u.Task]
