@@ -77,10 +77,27 @@ func (tp TopicPartition) String() string { return fmt.Sprintf("%s-%d", tp.Topic,
 type Mark struct {
 	from   *TopicPartition
 	offset int64
+	origin *string // nil: the name of the topic
 }
 
 // NewMark is for workers: all marks of a partition share its from.
-func NewMark(from *TopicPartition, offset int64) Mark { return Mark{from, offset} }
+func NewMark(from *TopicPartition, offset int64) Mark { return Mark{from: from, offset: offset} }
+
+// WithOrigin is for workers: it sets what Origin returns. All marks of a topic share the string; nil stands for the topic's name.
+func (m Mark) WithOrigin(origin *string) Mark {
+	m.origin = origin
+	return m
+}
+
+// Origin names the topic of the record among all topics that have had its name. It is the name itself for the first of them that a
+// sink has read, and NAME~ID for a topic that was created again later. Offsets begin anew in such a topic, so a sink that names files,
+// documents or rows by partition and offset puts Origin in place of the topic's name. Otherwise it would overwrite what it wrote before.
+func (m Mark) Origin() string {
+	if m.origin != nil {
+		return *m.origin
+	}
+	return m.TopicPartition().Topic
+}
 
 // IsZero reports that the record was not read from Kafka.
 func (m Mark) IsZero() bool { return m.from == nil }

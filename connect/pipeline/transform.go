@@ -145,7 +145,7 @@ func (t *transform) origin(mark connect.Mark) Origin {
 		t.unstored.Offset++
 		return t.unstored
 	}
-	return Origin{mark.TopicPartition().Topic, mark.TopicPartition().Partition, mark.Offset()}
+	return Origin{mark.Origin(), mark.TopicPartition().Partition, mark.Offset()}
 }
 
 // own returns a copy that the record may keep.

@@ -6,16 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
@@ -34,12 +33,11 @@ type clients struct {
 	mu sync.Mutex
 	// producers are shared by tasks with the same properties: 1,000 tasks must not need 1,000 clients.
 	producers map[string]*sharedProducer
-	limits    sync.Map // max.message.bytes by topic
 	told      sync.Map // the properties without an effect that are in the log
 }
 
 type sharedProducer struct {
-	*kgo.Client
+	*live.Writer
 	users int
 }
 
@@ -63,7 +61,7 @@ func (c *clients) options(k kind, override map[string]string, clientID string, m
 		props["client.id"] = clientID
 	}
 	var all []kgo.Opt
-	for _, translate := range slices.Concat([]translation{c.w.config.Client}, map[kind][]translation{producer: {c.writer}, consumer: {reader}}[k], more) {
+	for _, translate := range slices.Concat([]translation{c.w.config.Client}, map[kind][]translation{producer: {writer}, consumer: {reader}}[k], more) {
 		own, err := translate(props)
 		if err != nil {
 			return nil, err
@@ -104,52 +102,36 @@ func reader(props map[string]string) ([]kgo.Opt, error) {
 }
 
 // writer returns the options of a producer. A batch is as large as its topic takes, unless max.request.size is less.
-func (c *clients) writer(props map[string]string) ([]kgo.Opt, error) {
+func writer(props map[string]string) ([]kgo.Opt, error) {
 	p := client.Properties(props).Over(producerDefaults)
 	opts, err := p.Writer()
 	if err != nil {
 		return nil, err
 	}
 	says, err := p.ProducerConfig()
-	return append(opts, kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(-1), kgo.BrokerMaxWriteBytes(100<<20),
-		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return min(c.batchBytes(topic), int32(max(says.RequestSize, 512))) })), err
+	const largestRequest = 100 << 20
+	batch := min(max(says.RequestSize, 512), largestRequest)
+	return append(opts, kgo.BrokerMaxWriteBytes(largestRequest), kgo.ProducerBatchMaxBytes(int32(batch))), err
 }
 
-// batchBytes is the largest batch that a topic takes.
-func (c *clients) batchBytes(topic string) int32 {
-	if n, known := c.limits.Load(topic); known {
-		return n.(int32)
-	}
-	return 1 << 20
-}
-
-// learnLimit asks for max.message.bytes of a topic: the broker would refuse a larger batch with all its records, be they ever so small.
-func (c *clients) learnLimit(ctx context.Context, topic string, override map[string]string) {
-	if _, known := c.limits.Load(topic); known {
-		return
-	}
-	a, err := c.admin(override)
-	if err != nil {
-		return
-	}
-	defer a.Close()
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	configs, err := a.DescribeTopicConfigs(ctx, topic)
-	if err != nil { // without permission the usual limit holds
-		return
-	}
-	for _, r := range configs {
-		for _, entry := range r.Configs {
-			if n, err := strconv.ParseInt(entry.MaybeValue(), 10, 32); entry.Key == "max.message.bytes" && err == nil && n > 0 {
-				c.limits.Store(topic, int32(n))
-			}
+// limit returns what asks for max.message.bytes of a topic, with the login of a connector's admin client.
+func (c *clients) limit(props map[string]string) func(context.Context, string) int32 {
+	return func(ctx context.Context, topic string) int32 {
+		opts, err := c.options(admin, under(props, "admin.override."), "connect-admin")
+		if err != nil {
+			return 0
 		}
+		cluster, err := kgo.NewClient(opts...)
+		if err != nil {
+			return 0
+		}
+		defer cluster.Close()
+		return live.Limit(ctx, cluster, topic)
 	}
 }
 
 // producer returns a producer for these properties, and a function that gives it back.
-func (c *clients) producer(override map[string]string) (*kgo.Client, func(), error) {
+func (c *clients) producer(override map[string]string) (*live.Writer, func(), error) {
 	var id strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(override)) {
 		fmt.Fprintf(&id, "%q=%q ", key, override[key])
@@ -162,18 +144,18 @@ func (c *clients) producer(override map[string]string) (*kgo.Client, func(), err
 		if err != nil {
 			return nil, nil, err
 		}
-		made, err := kgo.NewClient(opts...)
+		made, err := live.NewWriter(live.WriterConfig{Options: opts, Create: true, Wait: true})
 		if err != nil {
 			return nil, nil, err
 		}
-		p = &sharedProducer{Client: made}
+		p = &sharedProducer{Writer: made}
 		if c.producers == nil {
 			c.producers = map[string]*sharedProducer{}
 		}
 		c.producers[id.String()] = p
 	}
 	p.users++
-	return p.Client, sync.OnceFunc(func() {
+	return p.Writer, sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if p.users--; p.users == 0 {

@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,6 +19,8 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // transactionalID is that of a task's producer. All workers and Apache Kafka's give the same one, so that the next owner of a task fences
@@ -26,16 +30,33 @@ func (w *Worker) transactionalID(connector string, n int) string {
 }
 
 // exact runs a source whose records and positions are in one transaction (KIP-618).
-func (r *run) exact(s *task.Source, common connect.Config, override map[string]string) error {
+func (r *run) exact(s *task.Source, common connect.Config, props map[string]string) error {
 	w := r.w
 	if err := w.fence(r.life, r.unit.Connector); err != nil {
 		return fmt.Errorf("fencing the producers of earlier tasks: %w", err)
 	}
-	opts, err := w.clients.options(producer, override, fmt.Sprintf("connector-producer-%s-%d", r.unit.Connector, r.unit.Task))
+	// The client cannot be replaced within a transaction, so this is no live.Writer. Any error fails the task, and its next run asks again.
+	var limits sync.Map // max.message.bytes by topic
+	limit, track := w.clients.limit(props), s.Topic
+	s.Topic = func(ctx context.Context, topic string) error {
+		err := track(ctx, topic)
+		limits.Store(topic, cmp.Or(limit(ctx, topic), live.UsualLimit))
+		return err
+	}
+	batches := func(props map[string]string) ([]kgo.Opt, error) {
+		says, err := client.Properties(props).Over(producerDefaults).ProducerConfig()
+		return []kgo.Opt{kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
+			n, _ := limits.LoadOrStore(topic, int32(live.UsualLimit))
+			return max(min(n.(int32), int32(says.RequestSize)), 512)
+		})}, err
+	}
+	id := fmt.Sprintf("connector-producer-%s-%d", r.unit.Connector, r.unit.Task)
+	opts, err := w.clients.options(producer, under(props, "producer.override."), id, batches)
 	if err != nil {
 		return permanent{err}
 	}
-	client, err := kgo.NewClient(append(opts, kgo.RequiredAcks(kgo.AllISRAcks()), kgo.TransactionalID(w.transactionalID(r.unit.Connector, r.unit.Task)))...)
+	client, err := kgo.NewClient(append(opts, kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.TransactionalID(w.transactionalID(r.unit.Connector, r.unit.Task)))...)
 	if err != nil {
 		return permanent{err}
 	}
@@ -44,8 +65,8 @@ func (r *run) exact(s *task.Source, common connect.Config, override map[string]s
 		return fmt.Errorf("fencing the last owner of the task: %w", err)
 	}
 	topic := keyOffsetTopic.Get(w.settings)
-	if err := w.topics.Sync(r.life, topic); err != nil {
-		return fmt.Errorf("reading the positions: %w", err)
+	if err := w.readOffsets(r.life); err != nil {
+		return err
 	}
 	if err := r.stillDue(); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // A request replays for a while, and says where the next one ends: a long queue must not hold a request for long.
@@ -31,7 +32,7 @@ type replay struct {
 	to        string // for all records; "": where each came from
 	single    string // the only topic that the connector reads, or ""
 	admin     *kadm.Client
-	producer  *kgo.Client
+	producer  *live.Writer
 	counts    map[string]int32 // partitions by topic
 }
 
@@ -72,7 +73,7 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 		return out, err
 	}
 	defer release()
-	r.producer = producer
+	r.producer = producer.For(live.Owner{Limit: a.clients.limit(props)})
 	opts, err := a.clients.options(consumer, under(props, "consumer.override."), "connect-replay-"+connector)
 	if err != nil {
 		return out, err

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
@@ -77,62 +78,84 @@ func (r *run) source(class *connect.Source, spec task.Spec, common connect.Confi
 	if topic := plugin.OffsetsTopic.Get(common); topic != "" && topic != keyOffsetTopic.Get(r.w.settings) { // written by another worker, or before this was refused
 		r.events.Add("offsets.storage.topic does not act: the positions are where the worker keeps them", "topic", topic)
 	}
-	override := under(props, "producer.override.")
-	producer, release, err := r.w.clients.producer(override)
-	if err != nil {
-		return permanent{err}
-	}
-	defer release()
-	track := spec.Topic
-	spec.Topic = func(ctx context.Context, topic string) error {
-		r.w.clients.learnLimit(ctx, topic, under(props, "admin.override."))
-		return track(ctx, topic)
-	}
+	owner := live.Owner{Notify: spec.Notify, Limit: r.w.clients.limit(props)}
 	if rules, err := creationRules(props); err != nil {
 		return permanent{err}
 	} else if len(rules) > 0 && keyTopicCreation.Get(r.w.settings) {
+		owner.Create = func(ctx context.Context, topic string) error { return r.create(ctx, rules, topic, props) }
 		track := spec.Topic
 		spec.Topic = func(ctx context.Context, topic string) error {
-			if err := r.create(ctx, rules, topic, props); err != nil {
+			if err := owner.Create(ctx, topic); err != nil {
 				return fmt.Errorf("creating the topic %s: %w", topic, err)
 			}
 			return track(ctx, topic)
 		}
 	}
-	s := &task.Source{Spec: spec, Class: *class, Producer: producer, Offsets: r.w.offsets.Of(r.unit.Connector)}
+	s := &task.Source{Spec: spec, Class: *class, Offsets: r.w.offsets.Of(r.unit.Connector)}
 	if r.w.shared && keyExactlyOnce.Get(r.w.settings) == "enabled" {
-		return r.exact(s, common, override)
+		return r.exact(s, common, props)
+	}
+	producer, release, err := r.w.clients.producer(under(props, "producer.override."))
+	if err != nil {
+		return permanent{err}
+	}
+	defer release()
+	s.Producer = producer.For(owner)
+	if err := r.w.readOffsets(r.life); err != nil {
+		return err
 	}
 	return s.Run(r.life, r.control)
 }
 
+// readOffsets catches up with what other workers have stored.
+func (w *Worker) readOffsets(ctx context.Context) error {
+	if !w.shared {
+		return nil
+	}
+	if err := w.topics.Sync(ctx, keyOffsetTopic.Get(w.settings)); err != nil {
+		return fmt.Errorf("reading the positions: %w", err)
+	}
+	return nil
+}
+
 func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, props map[string]string) error {
 	if topic := strings.TrimSpace(plugin.DeadTopic.Get(common)); topic != "" {
-		admin, err := r.w.clients.admin(under(props, "admin.override."))
-		if err != nil {
-			return permanent{err}
-		}
-		err = ensureTopic(r.life, admin, topic, 1, plugin.DeadReplicas.Get(common), nil)
-		if errors.Is(err, kerr.InvalidReplicationFactor) && props[plugin.DeadReplicas.Info().Name] == "" { // Kafka's default of 3 asks for three brokers
-			err = ensureTopic(r.life, admin, topic, 1, -1, nil)
-		}
-		admin.Close()
-		if err != nil {
-			return fmt.Errorf("Could not initialize dead letter queue with topic=%s: %w", topic, err)
+		create := func(ctx context.Context, topic string) error { return r.createQueue(ctx, topic, common, props) }
+		if err := create(r.life, topic); err != nil {
+			return err
 		}
 		producer, release, err := r.w.clients.producer(under(props, "producer.override."))
 		if err != nil {
 			return permanent{err}
 		}
 		defer release()
-		spec.Errors.DeadLetters = &task.DeadLetters{Topic: topic, Headers: plugin.DeadHeaders.Get(common), Client: producer}
+		spec.Errors.DeadLetters = &task.DeadLetters{Topic: topic, Headers: plugin.DeadHeaders.Get(common),
+			Writer: producer.For(live.Owner{Notify: spec.Notify, Create: create, Limit: r.w.clients.limit(props)})}
 	}
 	most, err := r.w.clients.maxPoll(under(props, "consumer.override."))
 	if err != nil {
 		return permanent{err}
 	}
-	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: most, RebalanceTimeout: 30 * time.Second}
+	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: most,
+		RebalanceTimeout: 30 * time.Second, FirstIDs: r.w.firstIDs(props)}
 	return s.Run(r.life, r.control)
+}
+
+// createQueue creates the dead-letter queue of a sink if it is not there.
+func (r *run) createQueue(ctx context.Context, topic string, common connect.Config, props map[string]string) error {
+	admin, err := r.w.clients.admin(under(props, "admin.override."))
+	if err != nil {
+		return permanent{err}
+	}
+	defer admin.Close()
+	err = ensureTopic(ctx, admin, topic, 1, plugin.DeadReplicas.Get(common), nil)
+	if errors.Is(err, kerr.InvalidReplicationFactor) && props[plugin.DeadReplicas.Info().Name] == "" { // Kafka's default is 3
+		err = ensureTopic(ctx, admin, topic, 1, -1, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("Could not initialize dead letter queue with topic=%s: %w", topic, err)
+	}
+	return nil
 }
 
 // creation says how topics of a source are made (KIP-158): topic.creation.NAME.*.

@@ -108,7 +108,7 @@ func (b *builder) build(r *connect.SinkRecord) (op *operation, err error) {
 		return nil, fmt.Errorf("the action %s needs the id of a document: the record has no header %s", d.action, idHeader)
 	case d.id == "" && !b.ownIDs:
 		tp := r.Mark.TopicPartition()
-		op.id = tp.Topic + "+" + strconv.Itoa(int(tp.Partition)) + "+" + strconv.FormatInt(r.Mark.Offset(), 10)
+		op.id = r.Mark.Origin() + "+" + strconv.Itoa(int(tp.Partition)) + "+" + strconv.FormatInt(r.Mark.Offset(), 10)
 	}
 	return op, b.writeLines(op, r, d, keyed)
 }

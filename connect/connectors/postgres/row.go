@@ -57,7 +57,7 @@ func (w *rowMapper) row(r *connect.SinkRecord) (out row, err error) {
 		}
 		tp := r.Mark.TopicPartition()
 		out.fields = []field{
-			{name: names[0], schema: connect.StringSchema, value: connect.StringValue(tp.Topic), key: true},
+			{name: names[0], schema: connect.StringSchema, value: connect.StringValue(r.Mark.Origin()), key: true},
 			{name: names[1], schema: connect.Int32Schema, value: connect.Int32Value(tp.Partition), key: true},
 			{name: names[2], schema: connect.Int64Schema, value: connect.Int64Value(r.Mark.Offset()), key: true},
 		}

@@ -197,7 +197,8 @@ func (s *sink) encode(r *connect.SinkRecord, views []*view) (at time.Time, err e
 // openFiles returns the files in s.dir that begin with a record.
 func (s *sink) openFiles(first connect.Mark, views []*view) (files []*file, err error) {
 	tp, delim := first.TopicPartition(), s.partitioner.delim
-	name := s.prefix + tp.Topic + delim + string(s.dir) + delim + fmt.Sprintf("%s%s%d%s%0*d", tp.Topic, s.fileDelim, tp.Partition, s.fileDelim, s.padWidth, first.Offset())
+	name := s.prefix + tp.Topic + delim + string(s.dir) + delim +
+		fmt.Sprintf("%s%s%d%s%0*d", first.Origin(), s.fileDelim, tp.Partition, s.fileDelim, s.padWidth, first.Offset())
 	for _, v := range views {
 		f := &file{name: name + v.ending, first: first.Offset()}
 		if len(f.name) > longestName {

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Topic is one of the compacted topics that workers share.
@@ -30,6 +32,7 @@ type Topic struct {
 // Topics reads the shared topics with one client, and writes to them.
 type Topics struct {
 	Client *kgo.Client
+	reader *live.Reader // of Client
 	log    *slog.Logger
 	topics map[string]*Topic
 	cancel context.CancelFunc
@@ -44,11 +47,13 @@ type Topics struct {
 // OpenTopics creates what is missing of the topics, and returns when all that is in them was applied. try runs each step that
 // needs the cluster, and may repeat it.
 func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.Logger, try func(context.Context, func() error) error, topics ...*Topic) (*Topics, error) {
-	client, err := kgo.NewClient(options...)
+	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(options, more)...)
+	}})
 	if err != nil {
 		return nil, err
 	}
-	t := &Topics{Client: client, log: log, topics: map[string]*Topic{}, next: map[string]map[int32]int64{}, moved: make(chan struct{}), done: make(chan struct{})}
+	t := &Topics{Client: reader.Client(), reader: reader, log: log, topics: map[string]*Topic{}, next: map[string]map[int32]int64{}, moved: make(chan struct{}), done: make(chan struct{})}
 	reading, cancel := context.WithCancel(context.Background())
 	t.cancel = cancel
 	begin := map[string]map[int32]kgo.Offset{}
@@ -59,7 +64,7 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 			return err
 		})
 		if err != nil {
-			client.Close()
+			reader.Close()
 			return nil, fmt.Errorf("the topic %s: %w", topic.Name, err)
 		}
 		t.topics[topic.Name], t.next[topic.Name], begin[topic.Name] = topic, map[int32]int64{}, map[int32]kgo.Offset{}
@@ -67,7 +72,7 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 			begin[topic.Name][p] = kgo.NewOffset().AtStart()
 		}
 	}
-	client.AddConsumePartitions(begin)
+	reader.Assign(begin)
 	go t.read(reading)
 	for _, topic := range topics {
 		if err := try(ctx, func() error { return t.Sync(ctx, topic.Name) }); err != nil {
@@ -132,13 +137,16 @@ func (t *Topics) ensure(ctx context.Context, topic *Topic, create bool) (int32, 
 func (t *Topics) read(ctx context.Context) {
 	defer close(t.done)
 	for ctx.Err() == nil {
-		fetches := t.Client.PollFetches(ctx)
-		fetches.EachError(func(topic string, p int32, err error) {
-			if ctx.Err() == nil {
-				t.log.Warn("reading a topic that workers share fails, and is tried again", "topic", topic, "partition", p, "err", err)
+		polled := t.reader.Poll(ctx, 0)
+		for _, n := range polled.Notices {
+			if n.Kind == live.Replaced {
+				t.log.Error("a topic that workers share was deleted and created again, and its contents are lost; "+
+					"save the configurations and offsets of the connectors, and restart the workers", "topic", n.Topic)
+			} else if n.Kind == live.Failing {
+				t.log.Warn("reading a topic that workers share fails, and is tried again", "topic", n.Topic, "partition", n.Partition, "err", n.Err)
 			}
-		})
-		fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		}
+		polled.Fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 			topic := t.topics[f.Topic]
 			if topic == nil || len(f.Records) == 0 {
 				return
@@ -203,7 +211,7 @@ func (t *Topics) Close() {
 	t.close.Do(func() {
 		t.cancel()
 		<-t.done
-		t.Client.Close()
+		t.reader.Close()
 	})
 }
 

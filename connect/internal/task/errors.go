@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Errors says what is done about a record that cannot be handled (KIP-298).
@@ -27,7 +28,7 @@ type Errors struct {
 type DeadLetters struct {
 	Topic   string
 	Headers bool // says in headers what was wrong
-	Client  *kgo.Client
+	Writer  *live.Writer
 }
 
 // Stages of a record, as Kafka names them.
@@ -99,7 +100,7 @@ func (s *Spec) tolerated(err error, describe func() []any) error {
 }
 
 // send puts the record, as it was read, into the dead-letter queue, and calls done when it is there.
-func (d *DeadLetters) send(s *Spec, r *kgo.Record, cause error, done func(error)) {
+func (d *DeadLetters) send(ctx context.Context, s *Spec, r *kgo.Record, cause error, done func(error)) {
 	out := &kgo.Record{Topic: d.Topic, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp, Partition: -1}
 	if d.Headers {
 		stage, class := stagePut, "org.apache.kafka.connect.runtime.WorkerSinkTask"
@@ -124,7 +125,7 @@ func (d *DeadLetters) send(s *Spec, r *kgo.Record, cause error, done func(error)
 		}
 	}
 	s.Stats.DeadLetters.Add(1)
-	d.Client.Produce(context.Background(), out, func(_ *kgo.Record, err error) {
+	d.Writer.Produce(ctx, out, func(_ *kgo.Record, err error) {
 		if err != nil {
 			s.Stats.DeadLetterFails.Add(1)
 			err = fmt.Errorf("writing to the dead-letter queue %s: %w", d.Topic, err)

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Event is something that happened to a task, for `millrace connect explain`.
@@ -61,6 +63,16 @@ func (e *Events) Add(what string, args ...any) {
 		e.last = append(e.last[:0], e.last[1:]...)
 	}
 	e.last = append(e.last, Event{time.Now(), what, args, 1})
+}
+
+// Notify logs an event in the life of a topic, and keeps it among the task's events.
+func (s *Spec) Notify(n live.Notice) {
+	s.Events.Add(n.String())
+	if n.Kind == live.Grown {
+		s.Log.Info(n.String())
+		return
+	}
+	s.Log.Warn(n.String())
 }
 
 // All returns the events, the oldest first.

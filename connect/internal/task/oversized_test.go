@@ -150,7 +150,7 @@ func TestASinkPassesOverABatchThatIsTooLarge(t *testing.T) {
 	defer stop()
 	s := &shelf{}
 	all := spec()
-	all.Errors = task.Errors{Tolerate: true, DeadLetters: &task.DeadLetters{Topic: "dead", Client: admin}}
+	all.Errors = task.Errors{Tolerate: true, DeadLetters: &task.DeadLetters{Topic: "dead", Writer: writer(t, c)}}
 	ended := make(chan error, 1)
 	go func() { ended <- oversized(c, "words", s, all).Run(ctx, task.NewControl(false)) }()
 
@@ -201,7 +201,7 @@ func (c *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 // Another Poll would not help.
 func TestASourceFailsAtABatchThatIsTooLarge(t *testing.T) {
 	c := kafkatest.Start(t)
-	source := &task.Source{Spec: spec(), Producer: c.Client(), Offsets: positions{},
+	source := &task.Source{Spec: spec(), Producer: writer(t, c), Offsets: positions{},
 		Class: connect.Source{Open: func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) {
 			return &copier{}, nil
 		}}}

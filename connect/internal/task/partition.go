@@ -28,6 +28,7 @@ type part struct {
 	epoch   int
 	seeking bool
 	seek    int64
+	gone    bool // its topic was replaced: its offsets must not be committed for the new one
 	fresh   bool // the client has not begun to read it
 
 	pause, paused bool  // wanted, and done by the reader
@@ -143,7 +144,8 @@ func (r *sink) assigned(added map[string][]int32) {
 }
 
 // adjust gives the client the offsets that the task asked for in Assigned.
-func (r *sink) adjust(_ context.Context, at map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	r.rememberIDs(ctx, at)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for topic, partitions := range at {

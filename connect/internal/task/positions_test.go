@@ -56,7 +56,7 @@ func TestAForgottenPositionIsRemovedAfterItsRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		offsets, f := all.Of("c"), &forgetful{removed: make(chan struct{})}
-		s := &task.Source{Spec: spec(), Producer: c.Client(), Offsets: offsets, Class: connect.Source{
+		s := &task.Source{Spec: spec(), Producer: writer(t, c), Offsets: offsets, Class: connect.Source{
 			Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
 				f.SourceContext = t
 				return f, nil
@@ -105,7 +105,7 @@ func TestASourceLowersItsBytesInFlight(t *testing.T) {
 	c.CreateTopic("words", 1)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	s := &task.Source{Spec: spec(), Producer: c.Client(), Offsets: positions{}}
+	s := &task.Source{Spec: spec(), Producer: writer(t, c), Offsets: positions{}}
 	f := &flood{stats: s.Stats, stop: stop}
 	s.Class = connect.Source{InFlightBytes: 1, Open: func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) {
 		return f, nil

@@ -5,13 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // read polls the client and prepares the next batch while the task is in Put. It alone polls, pauses and seeks.
@@ -25,12 +26,12 @@ func (r *sink) read(ctx context.Context, control *Control) error {
 		r.mu.Lock()
 		r.abort = cancel
 		r.mu.Unlock()
-		fetches := r.client.PollRecords(polling, cmp.Or(r.MaxPoll, 500))
+		polled := r.reader.Poll(polling, cmp.Or(r.MaxPoll, 500))
 		cancel()
-		if err := r.troubles(ctx, fetches); err != nil {
-			return err
+		for _, n := range polled.Notices {
+			r.notice(n)
 		}
-		batch, err := r.convert(ctx, fetches)
+		batch, err := r.convert(ctx, polled.Fetches)
 		if err != nil {
 			return err
 		}
@@ -48,6 +49,9 @@ func (r *sink) read(ctx context.Context, control *Control) error {
 			case <-ctx.Done():
 			}
 			break
+		}
+		if err := r.troubles(polled.Errors); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -99,15 +103,15 @@ func (r *sink) steer() {
 	}
 	r.mu.Unlock()
 	if len(pause) > 0 {
-		r.client.PauseFetchPartitions(pause)
+		r.reader.Client().PauseFetchPartitions(pause)
 	}
 	if len(resume) > 0 {
-		r.client.ResumeFetchPartitions(resume)
+		r.reader.Client().ResumeFetchPartitions(resume)
 	}
 	if len(sought) == 0 {
 		return
 	}
-	r.client.SetOffsets(seeks)
+	r.reader.SetOffsets(seeks)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range sought {
@@ -118,30 +122,36 @@ func (r *sink) steer() {
 	}
 }
 
-// troubles looks at the errors of a fetch, and returns one that no time heals.
-func (r *sink) troubles(ctx context.Context, fetches kgo.Fetches) error {
-	var fatal error
-	passing := false
-	fetches.EachError(func(topic string, partition int32, err error) {
-		var code *kerr.Error
-		batch := client.OversizedOf(topic, partition, err)
-		switch {
-		case batch != nil:
-			if err := r.pass(batch); err != nil {
-				fatal = err
-			}
-		case errors.Is(err, context.Canceled), errors.Is(err, kgo.ErrClientClosed):
-		case errors.As(err, &code) && !code.Retriable:
-			fatal = fmt.Errorf("reading %s-%d: %w", topic, partition, err)
-		default:
-			passing = true
-			r.Events.Add("reading fails, and is tried again", "partition", fmt.Sprintf("%s-%d", topic, partition), "error", err)
-		}
-	})
-	if passing && fatal == nil {
-		sleep(ctx, 100*time.Millisecond)
+// notice handles an event in the life of a topic.
+func (r *sink) notice(n live.Notice) {
+	if n.Kind == live.Failing && client.OversizedOf(n.Topic, n.Partition, n.Err) != nil { // pass reports it
+		return
 	}
-	return fatal
+	r.Notify(n)
+	if n.Kind != live.Replaced {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.parts {
+		if _, read := p.window.Next(); read && p.from.Topic == n.Topic {
+			p.gone = true
+		}
+	}
+}
+
+// troubles looks at the errors of a poll, and returns one that no time heals.
+func (r *sink) troubles(errs []kgo.FetchError) error {
+	for _, e := range errs {
+		if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
+			if err := r.pass(batch); err != nil {
+				return err
+			}
+		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable {
+			return fmt.Errorf("reading %s-%d: %w", e.Topic, e.Partition, e.Err)
+		}
+	}
+	return nil
 }
 
 // pass skips a batch that the client does not unpack, or returns the error that fails the task. The offsets of the batch count as done when
@@ -166,7 +176,7 @@ func (r *sink) pass(batch *client.Oversized) error {
 	}
 	p.window.Add(last.Offset())
 	r.mu.Unlock()
-	client.Skip(r.client, batch)
+	client.Skip(r.reader.Client(), batch)
 	done := func(err error) {
 		if err != nil {
 			r.cancel(err)
@@ -180,15 +190,24 @@ func (r *sink) pass(batch *client.Oversized) error {
 	}
 	queue := *r.Errors.DeadLetters
 	queue.Headers = true // the record has nothing else
-	queue.send(&r.Spec, &kgo.Record{Topic: batch.Topic, Partition: batch.Partition, Offset: batch.Offset}, cause, done)
+	queue.send(r.ctx, &r.Spec, &kgo.Record{Topic: batch.Topic, Partition: batch.Partition, Offset: batch.Offset}, cause, done)
 	return nil
 }
 
 // convert makes the next batch for the task of what was read.
 func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRecord, err error) {
 	batch = make([]sinkRecord, 0, fetches.NumRecords())
+	ids := map[string]kadm.TopicID{}
+	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = t.TopicID })
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		if len(f.Records) == 0 || err != nil {
+			return
+		}
+		name, unknown := r.originOf(ctx, origin{f.Topic, ids[f.Topic]})
+		if unknown != nil {
+			if ctx.Err() == nil {
+				err = unknown
+			}
 			return
 		}
 		if _, seen := r.topics[f.Topic]; !seen && r.Topic != nil {
@@ -221,7 +240,7 @@ func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRe
 		for _, rec := range f.Records {
 			batch = append(batch, sinkRecord{part: p, epoch: epoch})
 			b := &batch[len(batch)-1]
-			b.Mark = connect.NewMark(&p.from, rec.Offset)
+			b.Mark = connect.NewMark(&p.from, rec.Offset).WithOrigin(name)
 			b.Partition = &p.from.Partition
 			mark, keep := b.Mark, false
 			failed := r.decode(ctx, rec, &b.SinkRecord)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Sink is a task that copies out of Kafka, each record at least once.
@@ -26,6 +27,8 @@ type Sink struct {
 	MaxPoll int
 	// RebalanceTimeout is how long a rebalance waits for records that the task has taken.
 	RebalanceTimeout time.Duration
+	// FirstIDs is nil where no names of topics are remembered.
+	FirstIDs FirstIDs
 }
 
 // sink is a running Sink. Three goroutines meet here: the loop, which owns the task; the reader, which owns the polling of the client; and
@@ -36,7 +39,7 @@ type sink struct {
 	stop    context.Context // the task was asked to stop
 	task    connect.SinkTask
 	flusher connect.Flusher // nil: Put stores, or the sink is Async
-	client  *kgo.Client
+	reader  *live.Reader
 
 	control   chan func()         // run by the loop between two calls of the task
 	over      chan struct{}       // closed when nothing runs them any more
@@ -44,6 +47,7 @@ type sink struct {
 	nudge     chan struct{}       // has a token when the reader has something to do, or room again
 	finished  chan struct{}       // has a token when records were reported as done
 	topics    map[string]struct{} // seen by the reader
+	origins   map[origin]*string  // for Mark.Origin; the reader owns it
 	unflushed []connect.Mark      // put, and not yet flushed; the mutex protects it
 	broken    bool                // the loop ended with an error: the task gets no more records
 	unstored  bool                // Flush failed for good: what was put may be lost, although another Flush might succeed
@@ -70,7 +74,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 	r := &sink{
 		Sink: s, host: newHost(context.WithoutCancel(ctx), s.Events), stop: ctx, parts: map[connect.TopicPartition]*part{},
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
-		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), topics: map[string]struct{}{},
+		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), topics: map[string]struct{}{}, origins: map[origin]*string{},
 	}
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(s.FlushTimeout, func() { r.cancel(nil) }) })()
 	err := s.stubborn(ctx, "Open", func() (err error) {
@@ -81,19 +85,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		if !s.Class.Async {
 			r.flusher, _ = r.task.(connect.Flusher)
 		}
-		r.client, err = s.Consumer(append(s.unpacked(),
-			kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; client.Skip needs marks
-			kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
-				r.inLoop(func() { r.assigned(added) })
-			}),
-			kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-				r.inLoop(func() { r.revoked(gone, false) })
-			}),
-			kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-				r.inLoop(func() { r.revoked(gone, true) })
-			}),
-			kgo.AdjustFetchOffsetsFn(r.adjust),
-		)...)
+		err = r.join()
 	}
 	if err == nil {
 		if s.Started != nil {
@@ -110,6 +102,26 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		}
 	}
 	r.group.Wait()
+	return err
+}
+
+// join makes the task a member of its group.
+func (r *sink) join() (err error) {
+	options := append(r.unpacked(),
+		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; client.Skip needs marks
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
+			r.inLoop(func() { r.assigned(added) })
+		}),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
+			r.inLoop(func() { r.revoked(gone, false) })
+		}),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
+			r.inLoop(func() { r.revoked(gone, true) })
+		}),
+	)
+	r.reader, err = live.NewReader(live.ReaderConfig{Adjust: r.adjust, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return r.Consumer(slices.Concat(options, more)...)
+	}})
 	return err
 }
 
@@ -147,7 +159,7 @@ func (r *sink) run(control *Control) error {
 		<-reader
 		last, cancel := context.WithTimeout(context.WithoutCancel(r.stop), r.FlushTimeout+time.Second)
 		defer cancel()
-		r.client.LeaveGroupContext(last)
+		r.reader.Client().LeaveGroupContext(last)
 	}()
 	for waiting := true; waiting; {
 		select {
@@ -159,7 +171,7 @@ func (r *sink) run(control *Control) error {
 		}
 	}
 	close(r.over)
-	r.client.Close()
+	r.reader.Close()
 	return err
 }
 
@@ -339,7 +351,7 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 			r.free(p)
 		}
 		next, known := p.window.Next()
-		if !known || next == p.committed || p.seeking {
+		if !known || next == p.committed || p.seeking || p.gone {
 			continue
 		}
 		if offsets[p.from.Topic] == nil {
@@ -352,7 +364,7 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 	if len(moved) == 0 {
 		return nil
 	}
-	if err := commitOffsets(ctx, r.client, offsets); err != nil {
+	if err := commitOffsets(ctx, r.reader.Client(), offsets); err != nil {
 		r.Stats.CommitFails.Add(1)
 		r.Events.Add("offsets were not committed; the next try comes with the next commit", "error", err)
 		return nil
@@ -386,7 +398,7 @@ func (r *sink) reject(m connect.Mark, cause error) error {
 		sinkHost{r}.Done(m)
 		return nil
 	}
-	r.Errors.DeadLetters.send(&r.Spec, raw, cause, func(err error) {
+	r.Errors.DeadLetters.send(r.ctx, &r.Spec, raw, cause, func(err error) {
 		if err != nil {
 			r.cancel(err)
 			return

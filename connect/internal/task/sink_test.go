@@ -11,8 +11,19 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafkatest"
 )
+
+func writer(t *testing.T, c *kafkatest.Cluster) *live.Writer {
+	t.Helper()
+	w, err := live.NewWriter(live.WriterConfig{Options: c.KafkaOpts()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(w.Close)
+	return w
+}
 
 // disk loses what it was given, and says so once, as fsync does.
 type disk struct{ put, flushed int }

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/track"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Offsets keeps the positions of the sources of one connector.
@@ -31,7 +32,7 @@ type Offsets interface {
 type Source struct {
 	Spec
 	Class    connect.Source
-	Producer *kgo.Client // may be shared by many tasks
+	Producer *live.Writer // may be shared by many tasks
 	Offsets  Offsets
 }
 
@@ -40,7 +41,8 @@ type source struct {
 	*Source
 	*host
 	task    connect.SourceTask
-	sending context.Context // of records on their way: it outlives ctx by FlushTimeout
+	sending context.Context    // of records on their way: it outlives ctx by FlushTimeout
+	abandon context.CancelFunc // ends sending
 
 	deliverer connect.Deliverer // nil: the task has none of these duties
 	committer connect.Committer
@@ -74,6 +76,7 @@ type inFlight struct {
 	size   int32
 	done   bool
 	drop   bool
+	fatal  bool // err fails the task
 	err    error
 }
 
@@ -86,7 +89,7 @@ func (s *Source) Run(ctx context.Context, control *Control) error {
 	defer r.cancel(nil)
 	sending, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
-	r.sending = sending
+	r.sending, r.abandon = sending, abandon
 	defer context.AfterFunc(r.ctx, func() { time.AfterFunc(s.FlushTimeout, abandon) })()
 	t := connect.NewSourceContext(s.Log, s.Connector, s.Task, sourceHost{r})
 	err := s.stubborn(r.ctx, "Open", func() (err error) {
@@ -318,6 +321,10 @@ func (r *source) add(f *inFlight) {
 func (r *source) acknowledged(rec *kgo.Record, err error) {
 	f := (*inFlight)(unsafe.Pointer(rec)) // rec is its first field
 	f.err = err
+	// Only a fault of the record itself may be tolerated: with any other error, all records would be left out.
+	if f.fatal = err != nil && r.sending.Err() == nil && !(r.Errors.Tolerate && live.Refused(err)); f.fatal {
+		r.abandon() // the records behind it would be written again at each restart
+	}
 	r.mu.Lock()
 	r.acks = append(r.acks, f)
 	r.mu.Unlock()
@@ -339,11 +346,16 @@ func (r *source) settle() {
 		r.bytes -= int64(f.size)
 		r.open--
 		if f.err != nil && !f.drop {
-			if r.err != nil || r.sending.Err() != nil {
+			if r.err != nil || !f.fatal && r.sending.Err() != nil {
 				continue // its position stays
 			}
 			err := fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
-			if err = r.tolerated(&stageError{stageProduce, "the producer", err}, func() []any { return []any{"topic", f.Record.Topic} }); err != nil {
+			if live.Refused(err) {
+				err = r.tolerated(&stageError{stageProduce, "the producer", err}, func() []any { return []any{"topic", f.Record.Topic} })
+			} else {
+				r.Stats.failed()
+			}
+			if err != nil {
 				r.err = err
 				r.signal()
 				continue

@@ -1,0 +1,63 @@
+package task
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/client/live"
+)
+
+// FirstIDs takes the ids that topics have now, and returns the id that each name had when a sink first read it. It returns when they
+// are durable. All ids are in hexadecimal digits.
+type FirstIDs func(ctx context.Context, now map[string]string) (first map[string]string, err error)
+
+// origin is one of the topics that have had a name.
+type origin struct {
+	topic string
+	id    kadm.TopicID
+}
+
+// originOf returns the value of Mark.Origin for the records of a topic, or nil if that is the topic's name.
+func (r *sink) originOf(ctx context.Context, o origin) (*string, error) {
+	name, known := r.origins[o]
+	if known || r.FirstIDs == nil || o.id == (kadm.TopicID{}) {
+		return name, nil
+	}
+	id := hex.EncodeToString(o.id[:])
+	first, err := r.FirstIDs(ctx, map[string]string{o.topic: id})
+	if err != nil {
+		return nil, fmt.Errorf("storing the id of topic %s: %w", o.topic, err)
+	}
+	if first[o.topic] != id {
+		name = new(o.topic + "~" + id) // no topic has a tilde in its name
+		r.Events.Add(fmt.Sprintf("an earlier topic had the name %s, so names made of topic and offset have %s", o.topic, *name))
+	}
+	r.origins[o] = name
+	return name, nil
+}
+
+// rememberIDs stores the ids of assigned topics before any record comes. An earlier release may have written output for a topic
+// that is idle now, and is replaced before its next record.
+func (r *sink) rememberIDs(ctx context.Context, assigned live.Offsets) {
+	if r.FirstIDs == nil {
+		return
+	}
+	topics, err := live.Describe(ctx, r.reader.Client(), slices.Collect(maps.Keys(assigned))...)
+	ids := map[string]string{}
+	for name, t := range topics {
+		if t.Err == nil && t.ID != (kadm.TopicID{}) {
+			ids[name] = hex.EncodeToString(t.ID[:])
+		}
+	}
+	if err == nil {
+		_, err = r.FirstIDs(ctx, ids)
+	}
+	if err != nil && ctx.Err() == nil { // the first record tries again, and fails the task
+		r.Log.Warn("the ids of the assigned topics were not stored", "err", err)
+	}
+}

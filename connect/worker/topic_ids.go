@@ -1,0 +1,46 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/task"
+)
+
+// topicIDsOwner is the name under which the ids of topics are stored among the positions of sources:
+//
+//	["__millrace.sinks",{"cluster":"","topic":"orders"}]    {"firstID":"5f0c…"}
+//
+// All sinks share them, so that a connector with a new name does not overwrite what an earlier one wrote. The cluster is the sink's
+// consumer.override.bootstrap.servers. Other releases and Apache Kafka's workers take the record for a position of a deleted connector.
+const topicIDsOwner = "__millrace.sinks"
+
+// firstIDs returns the memory of topic ids for a sink.
+func (w *Worker) firstIDs(props map[string]string) task.FirstIDs {
+	stored := w.offsets.Of(topicIDsOwner)
+	key := func(topic string) connect.Fields {
+		return connect.Fields{"cluster": props["consumer.override.bootstrap.servers"], "topic": topic}
+	}
+	return func(ctx context.Context, now map[string]string) (map[string]string, error) {
+		first := map[string]string{}
+		load := func() (unknown map[*connect.Partition]connect.Fields) {
+			unknown = map[*connect.Partition]connect.Fields{}
+			for topic, id := range now {
+				if first[topic] = stored.Load(key(topic)).Text("firstID"); first[topic] == "" {
+					first[topic], unknown[connect.NewPartition(key(topic), nil)] = id, connect.Fields{"firstID": id}
+				}
+			}
+			return unknown
+		}
+		if len(load()) == 0 {
+			return first, nil
+		}
+		if err := w.readOffsets(ctx); err != nil {
+			return nil, err
+		}
+		if unknown := load(); len(unknown) > 0 {
+			return first, stored.Store(ctx, unknown)
+		}
+		return first, nil
+	}
+}
