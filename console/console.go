@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console/signon"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
@@ -113,6 +114,7 @@ type Console struct {
 	id       string // of the cluster; "" for the only one
 	cfg      Config
 	client   *kgo.Client
+	writer   *live.Writer
 	admin    *kadm.Client
 	reach    *reach
 	registry *registry // nil for none
@@ -183,14 +185,20 @@ func (s *site) open(id string, cfg Config) (err error) {
 			return err
 		}
 	}
-	c.client, err = kgo.NewClient(append(append([]kgo.Opt{}, cfg.Kafka...),
+	common := slices.Concat(cfg.Kafka, []kgo.Opt{
 		kgo.WithHooks(c.reach),
-		kgo.MetadataMinAge(100*time.Millisecond), // what was created a moment ago is there
+		kgo.MetadataMinAge(100 * time.Millisecond), // what was created a moment ago is there
+	})
+	if c.client, err = kgo.NewClient(common...); err != nil {
+		return err
+	}
+	c.writer, err = live.NewWriter(live.WriterConfig{Options: append(common,
 		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}),
 		kgo.RecordDeliveryTimeout(callTimeout),
 		kgo.ProducerBatchMaxBytes(bodyMost), kgo.ProducerBatchCompression(kgo.NoCompression()), // max.message.bytes decides
-	)...)
+	)})
 	if err != nil {
+		c.client.Close()
 		return err
 	}
 	c.admin = kadm.NewClient(c.client)
@@ -225,6 +233,7 @@ func (c *Console) close() {
 	c.closing.Do(func() {
 		c.streams.close()
 		c.asks.close()
+		c.writer.Close()
 		c.client.Close()
 		if c.registry != nil {
 			c.registry.close()

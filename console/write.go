@@ -64,7 +64,7 @@ func (c *Console) writeRecord(r *call) (any, error) {
 		}
 		record.Headers = append(record.Headers, header)
 	}
-	if err := c.client.ProduceSync(r.ctx, record).FirstErr(); err != nil {
+	if err := c.writer.ProduceSync(r.ctx, record).FirstErr(); err != nil {
 		return nil, err
 	}
 	return map[string]int64{"partition": int64(record.Partition), "offset": record.Offset, "timestamp": record.Timestamp.UnixMilli()}, nil

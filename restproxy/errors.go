@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // apiError is an error as clients see it.
@@ -136,7 +136,7 @@ func problem(err error) *apiError {
 // writeProblem is problem for a record that was not written.
 func writeProblem(topic string, partition int32, err error) *apiError {
 	switch code, _ := errors.AsType[*kerr.Error](err); {
-	case strings.Contains(err.Error(), "partitioning choice"): // the client library has no exported error for it
+	case live.NoPartition(err):
 		return errNoTopic.with("Partition %d of topic %s is not present in metadata.", partition, topic)
 	case code == kerr.UnknownTopicOrPartition || code == kerr.UnknownTopicID:
 		return errNoTopic.with("Topic %s not present in metadata.", topic)

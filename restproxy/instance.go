@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 const (
@@ -68,7 +69,7 @@ type instance struct {
 	removed bool       // no request may make a client again; guarded by work
 
 	mu       sync.Mutex // guards what follows; callbacks of the client take it, so it is held for moments only
-	client   *kgo.Client
+	reader   *live.Reader
 	manual   bool // partitions were assigned by the client
 	topics   []string
 	assigned map[spot]bool
@@ -85,17 +86,19 @@ func newInstance(p *Proxy, m member) *instance {
 
 // clear forgets the subscription. The caller has the lock, or has just made the instance.
 func (i *instance) clear() {
-	i.client, i.manual, i.topics, i.pending = nil, false, []string{}, nil
+	i.reader, i.manual, i.topics, i.pending = nil, false, []string{}, nil
 	i.assigned, i.next, i.stopped = make(map[spot]bool), make(map[spot]kgo.EpochOffset), make(map[spot]*client.Oversized)
 }
 
 // join makes a client with options of its own.
-func (i *instance) join(options ...kgo.Opt) (*kgo.Client, error) {
+func (i *instance) join(options ...kgo.Opt) (*live.Reader, error) {
 	all := append([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, i.proxy.cfg.Kafka...)
 	all = append(all, kgo.FetchMaxWait(500*time.Millisecond), kgo.Balancers(kgo.RangeBalancer()))
 	all = append(all, i.proxy.cfg.Consumer...)
 	all = append(all, kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost/2), kgo.ConsumeResetOffset(i.reset))
-	return kgo.NewClient(append(all, options...)...)
+	return live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(all, options, more)...)
+	}})
 }
 
 var errMixed = illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
@@ -129,13 +132,13 @@ func (i *instance) subscribe(topics []string, pattern string) error {
 		options = append(options, kgo.ConsumeTopics(pattern), kgo.ConsumeRegex())
 	}
 	i.leave(true)
-	client, err := i.join(options...)
+	reader, err := i.join(options...)
 	if err != nil {
 		return errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.client, i.topics = client, topics
+	i.reader, i.topics = reader, topics
 	return nil
 }
 
@@ -174,7 +177,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if i.removed {
 		return noInstance()
 	}
-	if i.client != nil && !i.manual {
+	if i.reader != nil && !i.manual {
 		return errMixed
 	}
 	i.leave(true)
@@ -195,13 +198,14 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 			from[s.Topic][s.Partition] = kgo.NewOffset().At(at.At)
 		}
 	}
-	client, err := i.join(kgo.ConsumerGroup(""), kgo.ConsumePartitions(from))
+	reader, err := i.join(kgo.ConsumerGroup(""))
 	if err != nil {
 		return errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
+	reader.Assign(from)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.client, i.manual = client, true
+	i.reader, i.manual = reader, true
 	for _, s := range partitions {
 		i.assigned[s] = true
 	}
@@ -223,7 +227,7 @@ func (p *Proxy) committed(ctx context.Context, group string) (kadm.OffsetRespons
 
 // leave ends the subscription or assignment. read says whether the client has read what was handed out. The caller has work.
 func (i *instance) leave(read bool) {
-	if i.client == nil {
+	if i.reader == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
@@ -233,7 +237,7 @@ func (i *instance) leave(read bool) {
 			i.proxy.cfg.Log.Info("a consumer instance could not commit at its end", "group", i.group, "instance", i.name, "err", err)
 		}
 	}
-	i.client.Close()
+	i.reader.Close()
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.clear()
@@ -259,7 +263,7 @@ func (i *instance) mark(ctx context.Context) {
 			i.commitRead(ctx) // the next request tries again
 		}
 	default:
-		i.client.MarkCommitOffsets(i.read())
+		i.reader.Client().MarkCommitOffsets(i.read())
 	}
 }
 
@@ -284,7 +288,7 @@ func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.
 	if len(offsets) == 0 {
 		return nil
 	}
-	if i.client == nil || i.manual { // as a consumer that is no member of the group
+	if i.reader == nil || i.manual { // as a consumer that is no member of the group
 		all := make(kadm.Offsets)
 		for topic, partitions := range offsets {
 			for n, at := range partitions {
@@ -304,7 +308,7 @@ func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.
 		return nil
 	})
 	var failure error
-	i.client.CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, r *kmsg.OffsetCommitResponse, err error) {
+	i.reader.Client().CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, r *kmsg.OffsetCommitResponse, err error) {
 		failure = err
 		if err != nil {
 			return
@@ -336,8 +340,8 @@ func (i *instance) seek(to map[spot]int64) error {
 		offsets[s.Topic][s.Partition] = kgo.EpochOffset{Epoch: -1, Offset: at}
 	}
 	i.mu.Unlock()
-	i.client.MarkCommitOffsets(offsets) // SetOffsets passes over partitions of which nothing is known yet
-	i.client.SetOffsets(offsets)
+	i.reader.Client().MarkCommitOffsets(offsets) // SetOffsets passes over partitions of which nothing is known yet
+	i.reader.SetOffsets(offsets)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for s, at := range to {
@@ -360,7 +364,7 @@ type answered struct {
 func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bounded bool) ([]answered, error) {
 	i.work.Lock()
 	defer i.work.Unlock()
-	if i.client == nil {
+	if i.reader == nil {
 		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
 	i.mark(ctx)
@@ -384,26 +388,41 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		if len(out) > 0 && i.least == 0 {
 			poll, done = context.WithTimeout(until, quiet)
 		}
-		fetches := i.client.PollRecords(poll, pollMost)
+		polled := i.reader.Poll(poll, pollMost)
 		stopped := poll.Err() != nil
 		done()
-		if err := fetchError(fetches); err != nil && len(out) == 0 {
+		skips := i.keep(polled)
+		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again
+			continue
+		}
+		if err := fetchError(polled.Errors); err != nil && len(out) == 0 {
 			return nil, err
 		}
-		records := fetches.Records()
-		i.mu.Lock()
-		i.pending = append(i.pending, records...)
-		for _, e := range fetches.Errors() {
-			if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
-				i.stopped[spot{e.Topic, e.Partition}] = batch
-			}
-		}
-		skips := len(i.stopped) > 0
-		i.mu.Unlock()
-		if len(records) == 0 && (stopped && !skips || skips && len(out) > 0) { // an error is for the next request
+		if stopped && !skips || skips && len(out) > 0 { // an error is for the next request
 			return out, nil
 		}
 	}
+}
+
+// keep takes over the result of a poll. It reports whether a partition waits before a batch that the client does not unpack.
+func (i *instance) keep(polled live.Polled) (skips bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, n := range polled.Notices {
+		i.proxy.cfg.Log.Warn(n.String(), "group", i.group, "instance", i.name)
+		for s := range i.assigned {
+			if n.Kind == live.Replaced && s.Topic == n.Topic {
+				i.forget(s)
+			}
+		}
+	}
+	i.pending = append(i.pending, polled.Fetches.Records()...)
+	for _, e := range polled.Errors {
+		if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
+			i.stopped[spot{e.Topic, e.Partition}] = batch
+		}
+	}
+	return len(i.stopped) > 0
 }
 
 // skip lets the client go on behind a batch that it did not unpack, and returns the error for the request. Records before the batch are handed out first.
@@ -422,7 +441,7 @@ func (i *instance) skip() error {
 	if batch == nil {
 		return nil
 	}
-	client.Skip(i.client, batch)
+	client.Skip(i.reader.Client(), batch)
 	i.skipped = true
 	return errDeserialize.with("Error deserializing: %v. The consumer goes on at offset %d.", batch, batch.NextOffset)
 }
@@ -478,8 +497,8 @@ func (i *instance) decode(ctx context.Context, data []byte) (any, error) {
 }
 
 // fetchError returns an error that does not pass by itself.
-func fetchError(fetches kgo.Fetches) error {
-	for _, e := range fetches.Errors() {
+func fetchError(errs []kgo.FetchError) error {
+	for _, e := range errs {
 		if errors.Is(e.Err, kgo.ErrClientClosed) {
 			return e.Err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -54,15 +53,9 @@ func (p *Proxy) write(ctx context.Context, records []*kgo.Record) []error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	errs := make([]error, len(records))
-	var written sync.WaitGroup
-	written.Add(len(records))
-	for i, r := range records {
-		p.writer.Produce(ctx, r, func(_ *kgo.Record, err error) {
-			errs[i] = err
-			written.Done()
-		})
+	for i, result := range p.writer.ProduceSync(ctx, records...) {
+		errs[i] = result.Err
 	}
-	written.Wait()
 	return errs
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -76,7 +77,7 @@ type Proxy struct {
 	cfg     Config
 	admin   *kadm.Client
 	client  *kgo.Client // of admin
-	writer  *kgo.Client
+	writer  *live.Writer
 	schemas *schemas // nil without a registry
 	handler http.Handler
 	cluster atomic.Pointer[string] // its id, once it is known
@@ -111,11 +112,12 @@ func New(cfg Config) (*Proxy, error) {
 	p.admin.SetTimeoutMillis(int32(callTimeout / time.Millisecond))
 	options := append(append([]kgo.Opt{}, common...), kgo.MaxBufferedBytes(64<<20), kgo.ProducerLinger(0))
 	// The library would count the delivery timeout from the time that a record says; the context of each record bounds it instead.
-	options = append(append(options, cfg.Producer...), kgo.RecordDeliveryTimeout(0), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}))
-	if p.writer, err = kgo.NewClient(options...); err != nil {
+	options = append(append(options, cfg.Producer...), kgo.RecordDeliveryTimeout(0), kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}))
+	if p.writer, err = live.NewWriter(live.WriterConfig{Options: options, Create: true}); err != nil {
 		p.client.Close()
 		return nil, err
 	}
+	p.writer = p.writer.For(live.Owner{Notify: func(n live.Notice) { cfg.Log.Warn(n.String()) }})
 	p.handler = p.routes()
 	return p, nil
 }

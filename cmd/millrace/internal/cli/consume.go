@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"bufio"
 	"context"
 	"encoding/json"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // consumeOptions are the flags of `millrace consume`.
@@ -112,9 +114,10 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 	if err != nil {
 		return err
 	}
+	o.properties = append(o.properties, "allow.auto.create.topics=false") // reading must not create a mistyped or deleted topic
 	committed := false
 	hooks := newOutages(cmd.ErrOrStderr())
-	cl, err := o.open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
+	options := func(p dial.Properties) ([]kgo.Opt, error) {
 		committed = p["isolation.level"] == "read_committed"
 		options, err := p.Consumer()
 		if o.share != "" && err == nil {
@@ -127,15 +130,26 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 			membership, err = member.options(p, topic)
 			options = append(options, membership...)
 		}
-		// A partition that ends in the marker of a transaction must be read to its end, too.
-		return append(options, kgo.WithHooks(hooks), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors()), err
-	})
+		return append(options, kgo.WithHooks(hooks), kgo.KeepRetryableFetchErrors()), err
+	}
+	r := &reader{topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn, outages: hooks}
+	// A partition that ends in the marker of a transaction must be read to its end, too.
+	r.source, err = live.NewReader(live.ReaderConfig{Markers: true, Share: o.share != "", Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		cl, err := o.open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
+			own, err := options(p)
+			return append(own, more...), err
+		})
+		if err != nil {
+			return nil, err
+		}
+		r.cluster = cl
+		return cl.client, nil
+	}})
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
-
-	r := &reader{cluster: cl, topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), committed: committed, most: o.count, warn: warn, outages: hooks}
+	defer r.source.Close()
+	r.committed = committed
 	r.print = r.text(parts)
 	if o.out.json {
 		r.print = r.json()
@@ -147,10 +161,10 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 	switch {
 	case o.share != "":
 		read = (&shareReader{reader: r, group: o.share, follow: o.follow}).read
-		_, err = cl.topic(cmd.Context(), topic)
+		_, err = r.cluster.topic(cmd.Context(), topic)
 	case o.group != "":
 		member.reader, read = r, member.read
-		_, err = cl.topic(cmd.Context(), topic)
+		_, err = r.cluster.topic(cmd.Context(), topic)
 	default:
 		err = r.assign(cmd, o.partitions, from, to, o.follow || from.kind == atEnd)
 	}
@@ -166,7 +180,8 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 
 // reader reads partitions from one offset each to another.
 type reader struct {
-	*cluster
+	*cluster  // of the source's present client
+	source    *live.Reader
 	topic     string
 	out       *bufio.Writer
 	print     func(*kgo.Record) error
@@ -175,6 +190,8 @@ type reader struct {
 	warn      func(format string, args ...any)
 	outages   *outages
 
+	endless  bool   // it reads partitions without an end
+	whole    bool   // and all that the topic has or gets
 	reported string // the last warning about a fetch
 	printed  int64
 	next     map[int32]int64 // the offset that comes next, of partitions that are not at their end
@@ -242,7 +259,11 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to position, foll
 		}
 		assignment[p] = kgo.NewOffset().At(r.next[p])
 	}
-	r.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: assignment})
+	r.source.Assign(live.Offsets{r.topic: assignment})
+	r.endless = follow && to.kind == atEnd
+	if r.whole = r.endless && list == ""; r.whole {
+		r.source.Follow(r.topic, int32(len(partitions)))
+	}
 	return nil
 }
 
@@ -252,17 +273,16 @@ const idle = time.Second
 // read prints records until every partition is at its end, there are enough of them, or it is interrupted.
 func (r *reader) read(ctx context.Context) error {
 	for len(r.next) > 0 {
-		poll, cancel := context.WithTimeout(ctx, idle)
-		fetches := r.client.PollFetches(poll)
-		cancel()
-		if ctx.Err() != nil {
-			return ctx.Err()
+		polled, err := r.poll(ctx, 0, r.endless)
+		if err != nil {
+			return err
 		}
-		if e, failed := r.fatal(fetches); failed {
-			return fmt.Errorf("reading partition %d of %s from offset %d on: %w", e.Partition, r.topic, r.next[e.Partition], dial.Explain(e.Err))
-		}
+		fetches := polled.Fetches
 		for records := fetches.RecordIter(); !records.Done(); {
 			record := records.Next()
+			if _, known := r.last[record.Partition]; !known && r.whole { // it was added
+				r.next[record.Partition], r.last[record.Partition] = 0, math.MaxInt64
+			}
 			last, reading := r.last[record.Partition], false
 			if _, reading = r.next[record.Partition]; !reading || record.Offset >= last {
 				r.end(record.Partition)
@@ -280,26 +300,47 @@ func (r *reader) read(ctx context.Context) error {
 				r.end(record.Partition)
 			}
 		}
+		if err := r.out.Flush(); err != nil {
+			return fmt.Errorf("cannot write the records: %w", err)
+		}
+		if e, failed := r.fatal(polled); failed {
+			return fmt.Errorf("reading partition %d of %s from offset %d on: %w", e.Partition, r.topic, r.next[e.Partition], dial.Explain(e.Err))
+		}
 		if fetches.NumRecords() > 0 {
-			if err := r.out.Flush(); err != nil {
-				return fmt.Errorf("cannot write the records: %w", err)
-			}
 			continue
 		}
-		if err := r.skipGaps(ctx); err != nil && !r.outages.explains(err) {
+		err = r.skipGaps(ctx)
+		if _, deleted := errors.AsType[*unknownTopic](err); err != nil && !(deleted && r.endless) && !r.outages.explains(err) {
 			return err
 		}
 	}
 	return nil
 }
 
+// poll waits a moment for up to most records, and reports what has happened to the topic. Only a reader that follows the topic goes on
+// with one that has replaced it.
+func (r *reader) poll(ctx context.Context, most int, follow bool) (live.Polled, error) {
+	waiting, cancel := context.WithTimeout(ctx, idle)
+	defer cancel()
+	polled := r.source.Poll(waiting, most)
+	for _, n := range polled.Notices {
+		switch {
+		case n.Kind == live.Replaced && !follow:
+			return polled, fmt.Errorf("topic %s was deleted and created again while it was read", r.topic)
+		case n.Kind != live.Failing, follow && errors.Is(n.Err, kerr.UnknownTopicID): // fatal judges the other errors
+			r.warn("%v", n)
+		}
+	}
+	return polled, ctx.Err()
+}
+
 // fatal returns the fetch error that retrying does not fix; the client would retry at damaged records, too, in silence. Of the other
 // errors it reports the noteworthy ones, each once until records come again.
-func (r *reader) fatal(fetches kgo.Fetches) (failed kgo.FetchError, is bool) {
-	if fetches.NumRecords() > 0 {
+func (r *reader) fatal(polled live.Polled) (failed kgo.FetchError, is bool) {
+	if polled.Fetches.NumRecords() > 0 {
 		r.reported = ""
 	}
-	for _, e := range fetches.Errors() {
+	for _, e := range polled.Errors {
 		if !dial.Passing(e.Err) {
 			return e, true
 		}

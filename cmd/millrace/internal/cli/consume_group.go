@@ -36,7 +36,6 @@ func (o *consumeOptions) checkGroup(cmd *cobra.Command, from position) error {
 			return usagef("--group and --%s do not go together: the group says what its members read", name)
 		}
 	}
-	o.properties = append(o.properties, "allow.auto.create.topics=false") // a typo must not create a topic
 	switch {
 	case from.kind == atStart:
 		o.properties = append(o.properties, "auto.offset.reset=earliest")
@@ -91,21 +90,19 @@ func (g *groupReader) commit(ctx context.Context, client *kgo.Client) {
 // records, or it is interrupted.
 func (g *groupReader) read(ctx context.Context) error {
 	g.next = make(map[int32]int64)
-	defer g.client.AllowRebalance() // which leaving the group waits for
-	defer g.commit(ctx, g.client)
+	defer func() { g.commit(ctx, g.client) }()
 	for {
-		poll, cancel := context.WithTimeout(ctx, idle)
-		fetches := g.client.PollFetches(poll)
-		cancel()
-		if ctx.Err() != nil {
-			return ctx.Err()
+		polled, err := g.poll(ctx, 0, g.follow)
+		if err != nil {
+			return err
 		}
-		if e, failed := g.fatal(fetches); failed {
-			return fmt.Errorf("reading %s in group %s: %w", g.topic, g.group, dial.Explain(e.Err))
-		}
+		fetches := polled.Fetches
 		enough, err := g.printAll(fetches)
 		if err != nil || enough {
 			return err
+		}
+		if e, failed := g.fatal(polled); failed {
+			return fmt.Errorf("reading %s in group %s: %w", g.topic, g.group, dial.Explain(e.Err))
 		}
 		if !g.follow {
 			if done, err := g.atEnds(ctx, fetches.NumRecords() == 0); done || err != nil && !g.outages.explains(err) {

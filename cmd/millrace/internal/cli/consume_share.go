@@ -42,7 +42,6 @@ func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
 	if o.isolation != "" {
 		return usagef("--share and --isolation do not go together: the group's config share.isolation.level says it for all members")
 	}
-	o.properties = append(o.properties, "allow.auto.create.topics=false") // a typo must not create a topic
 	return nil
 }
 
@@ -76,15 +75,11 @@ func (s *shareReader) read(ctx context.Context) (err error) {
 		if s.most > 0 {
 			most = int(min(s.most-s.printed, shareAcquired))
 		}
-		poll, cancel := context.WithTimeout(ctx, idle)
-		fetches := s.client.PollRecords(poll, most)
-		cancel()
-		if ctx.Err() != nil {
-			return ctx.Err()
+		polled, err := s.poll(ctx, most, s.follow)
+		if err != nil {
+			return err
 		}
-		if e, failed := s.fatal(fetches); failed {
-			return fmt.Errorf("reading %s in share group %s: %w", s.topic, s.group, dial.Explain(e.Err))
-		}
+		fetches := polled.Fetches
 		for records := fetches.RecordIter(); !records.Done(); {
 			record := records.Next()
 			if err := s.print(record); err != nil {
@@ -96,6 +91,9 @@ func (s *shareReader) read(ctx context.Context) (err error) {
 			return fmt.Errorf("cannot write the records: %w", err)
 		}
 		s.client.MarkAcks(kgo.AckAccept) // of all that came
+		if e, failed := s.fatal(polled); failed {
+			return fmt.Errorf("reading %s in share group %s: %w", s.topic, s.group, dial.Explain(e.Err))
+		}
 		switch {
 		case s.most > 0 && s.printed >= s.most:
 			return nil
