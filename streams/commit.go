@@ -158,12 +158,13 @@ func (w *worker) join() error {
 			}
 		}
 	}
+	w.limits.most = w.instance.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
 	options := append([]kgo.Opt{kgo.SessionTimeout(6 * time.Second), kgo.HeartbeatInterval(time.Second)}, w.options...)
 	options = append(options, kgo.ConsumerGroup(w.config.ApplicationID), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		// The range assignor serves groups whose other members are of an earlier version.
 		kgo.Balancers(balancer{w}, kgo.RangeBalancer()), kgo.BlockRebalanceOnPoll(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
-		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)),
+		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.limits.of),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
 	if w.config.Guarantee == AtLeastOnce {
 		client, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)
@@ -195,7 +196,7 @@ func (w *worker) emit(m message) {
 	for _, h := range m.headers {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
-	w.client.Produce(w.produce, r, w.produced)
+	w.write(r)
 }
 
 // produced notes how far the changelogs are written.

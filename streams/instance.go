@@ -51,7 +51,7 @@ type instance struct {
 	globals   []*globalTask
 	sources   map[string]*node    // by the full name of the topic, without those of global tables
 	internals map[string]string   // the names of changelogs without the application id, by the full name
-	topicIDs  map[string][16]byte // of the sources
+	topicIDs  map[string][16]byte // of the sources and the internal topics
 	tasks     []int32             // how many each subtopology has
 	former    map[string]string   // internal topics that have the name of an earlier version
 	stateful  []bool              // by subtopology
@@ -274,6 +274,13 @@ func (i *instance) giveBack(id taskID, db state.DB) error {
 
 // A position says how far a store has applied its changelog: next offset i64 | wall time i64.
 const positions = "\x00position\x00"
+
+// The id of the changelog in which a position lies has a key of its own, which earlier releases neither write nor read.
+const changelogIDs = "\x00changelog\x00"
+
+func changelogIDKey(topic string, partition int32) []byte {
+	return binary.BigEndian.AppendUint32(append([]byte(changelogIDs), topic...), uint32(partition))
+}
 
 func (i *instance) positionKey(topic string, partition int32) []byte {
 	return binary.BigEndian.AppendUint32(append([]byte(positions), i.name(topic, true)...), uint32(partition))

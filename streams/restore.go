@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -69,8 +70,16 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 		} else if found && len(value) == 16 && time.Since(time.UnixMilli(int64(binary.BigEndian.Uint64(value[8:])))) < tombstonesKept {
 			at = int64(binary.BigEndian.Uint64(value))
 		}
-		if at < start || at > end { // too old, or of another topic with this name
-			if err := p.store.Clear(); err != nil {
+		same, err := i.adopt(db, topic, id.partition)
+		if err != nil {
+			return nil, err
+		}
+		if at > 0 && !same || at > end {
+			i.config.log().Warn("streams: dropping a store whose changelog was deleted; only what the new changelog has is restored",
+				"topic", topic, "partition", id.partition)
+		}
+		if !same || at < start || at > end {
+			if err := errors.Join(p.store.Clear(), db.Delete(i.positionKey(p.name, id.partition))); err != nil {
 				return nil, err
 			}
 			at = start
@@ -78,6 +87,17 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 		p.next, p.end, p.total = at, end, end-at
 	}
 	return all, nil
+}
+
+// adopt stores the id of a changelog, and reports whether the store has followed the same topic so far. A store of an earlier release
+// has no id, and counts as one of this topic.
+func (i *instance) adopt(db state.DB, topic string, partition int32) (same bool, err error) {
+	key, now := changelogIDKey(topic, partition), i.topicIDs[topic]
+	before, found, err := db.Get(key)
+	if err != nil || now == [16]byte{} {
+		return true, err
+	}
+	return !found || bytes.Equal(before, now[:]), db.Set(key, now[:])
 }
 
 // bounds returns the first and the next offset of a changelog. Its error has the cluster's error: a change of the leader passes.

@@ -20,6 +20,7 @@ type App struct {
 	config  Config
 	running atomic.Pointer[instance]
 	counts  counts
+	careful atomic.Int64 // records still to be processed with their results written one by one
 }
 
 // New makes an application, which does nothing before Run.
@@ -59,7 +60,8 @@ var errAgain = errors.New("the group rebalanced while results were written")
 // discarded its uncommitted work.
 func restartable(err error) bool {
 	var connection net.Error
-	if errors.As(err, &connection) || errors.Is(err, errAgain) || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || kerr.IsRetriable(err) {
+	if errors.As(err, &connection) || errors.Is(err, errAgain) || errors.Is(err, errTopicChanged) ||
+		errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || kerr.IsRetriable(err) {
 		return true
 	}
 	for _, fenced := range []error{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.UnknownProducerID, kerr.InvalidProducerIDMapping, kerr.InvalidTxnState,
@@ -99,7 +101,7 @@ func (a *App) once(ctx context.Context) (err error) {
 	}
 	a.running.Store(i)
 	defer a.running.Store(nil)
-	work := []func(context.Context) error{i.copies}
+	work := []func(context.Context) error{i.copies, i.watch}
 	for n := range c.Threads {
 		work = append(work, func(ctx context.Context) error { return i.thread(ctx, n) })
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // worker is one thread of an instance: a member of the group, a producer, and the tasks that the group gave it.
@@ -25,6 +27,8 @@ type worker struct {
 	opening map[taskID]context.CancelFunc
 	opened  chan openedTask
 	produce context.Context
+	limits  limits
+	careful bool // this turn writes its results one by one; see isolate
 	purged  time.Time
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
@@ -272,7 +276,7 @@ func (w *worker) turn(ctx context.Context) error {
 	if err := w.commits.begin(); err != nil {
 		return fmt.Errorf("beginning a transaction: %w", err)
 	}
-	w.began, w.taken = time.Now(), 0
+	w.began, w.taken, w.careful = time.Now(), 0, w.app.careful.Load() > 0
 	failure := w.work(ctx)
 	if failure == nil {
 		failure = w.flush()
@@ -281,8 +285,14 @@ func (w *worker) turn(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("committing: %w", err)
 	}
+	if errors.Is(failure, errIsolate) {
+		failure = nil // nothing was committed, so the worker goes back
+	}
 	if err := errors.Join(failure, err); err != nil {
 		return err
+	}
+	if committed && w.careful && w.app.careful.Add(-int64(max(w.taken, 1))) < 0 {
+		w.app.careful.Store(0)
 	}
 	return w.conclude(committed)
 }
@@ -306,6 +316,9 @@ func (w *worker) work(ctx context.Context) error {
 				if err := t.flush(); err != nil {
 					return err
 				}
+			}
+			if w.careful && taken == carefulTurn { // the transaction must not time out
+				break
 			}
 		}
 		w.app.counts.records.Add(taken)
@@ -343,6 +356,9 @@ func (w *worker) flush() error {
 		if len(refused) == 0 {
 			return nil
 		}
+		if err := w.isolate(refused); err != nil {
+			return err
+		}
 		for _, r := range refused {
 			if err := w.decide(r); err != nil {
 				return err
@@ -359,7 +375,7 @@ func (w *worker) decide(r refusal) error {
 		return fmt.Errorf("the output topic %s does not exist: create it, or add kgo.AllowAutoTopicCreation to Config.Client", r.record.Topic)
 	}
 	err := fmt.Errorf("writing to topic %s: %w", r.record.Topic, r.err)
-	if strings.HasPrefix(r.record.Topic, w.config.ApplicationID+"-") || !errors.Is(r.err, kerr.MessageTooLarge) && !errors.Is(r.err, kerr.InvalidRecord) && !errors.Is(r.err, kerr.InvalidTimestamp) {
+	if strings.HasPrefix(r.record.Topic, w.config.ApplicationID+"-") || !live.Refused(r.err) {
 		return err
 	}
 	m := received(r.record, r.record.Topic)

@@ -1,0 +1,183 @@
+package streams_test
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/streams"
+)
+
+// life is a cluster whose topics change under an application that writes the topic "out".
+type life struct {
+	*testing.T
+	*kafkatest.Cluster
+	out *kgo.Client
+}
+
+func newLife(t *testing.T, configsOfOut ...string) life {
+	t.Parallel()
+	c := kafkatest.Start(t, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	c.CreateTopic("in", 1)
+	c.CreateTopic("out", 1, configsOfOut...)
+	return life{t, c, c.Client(kgo.ConsumeTopics("out"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))}
+}
+
+// put writes records, each given as KEY=VALUE.
+func (l life) put(topic string, pairs ...string) {
+	var records []*kgo.Record
+	for _, pair := range pairs {
+		key, value, _ := strings.Cut(pair, "=")
+		records = append(records, &kgo.Record{Topic: topic, Value: []byte(value)})
+		if key != "" {
+			records[len(records)-1].Key = []byte(key)
+		}
+	}
+	if err := l.Client().ProduceSync(l.Context(), records...).FirstErr(); err != nil {
+		l.Fatal(err)
+	}
+}
+
+func (l life) delete(topic string) {
+	if _, err := kadm.NewClient(l.Client()).DeleteTopic(l.Context(), topic); err != nil {
+		l.Fatal(err)
+	}
+}
+
+// run starts the application. wait returns what Run returns.
+func (l life) run(config streams.Config, define func(*streams.Builder)) (stop func(), wait func() error) {
+	ctx, cancel := context.WithCancel(l.Context())
+	config.ApplicationID, config.Client = "app", append(l.KafkaOpts(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	ended := make(chan error, 1)
+	go func() { ended <- streams.Run(ctx, define, config) }()
+	wait = sync.OnceValue(func() error { return <-ended })
+	stop = func() { cancel(); _ = wait() }
+	l.Cleanup(stop)
+	return stop, wait
+}
+
+// results returns the next n results.
+func (l life) results(n int) (records []*kgo.Record) {
+	l.Helper()
+	ctx, cancel := context.WithTimeout(l.Context(), time.Minute)
+	defer cancel()
+	for len(records) < n {
+		if records = append(records, l.out.PollRecords(ctx, n-len(records)).Records()...); ctx.Err() != nil {
+			testrun.TimedOut(l, "%d of %d results arrived", len(records), n)
+		}
+	}
+	return records
+}
+
+func passOn(b *streams.Builder) { streams.StreamFrom[[]byte, string](b, "in").To("out") }
+
+func TestOnErrorGetsOnlyTheResultThatIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		bad     string
+		lowered bool
+	}{
+		"too large":     {bad: "k=bad" + strings.Repeat("x", 30_000)},
+		"limit lowered": {bad: "k=bad" + strings.Repeat("x", 10_000), lowered: true},
+		"no key":        {bad: "=bad"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLife(t, "max.message.bytes", "20000", "cleanup.policy", "compact")
+			l.run(streams.Config{OnError: func(f streams.Failure) streams.Action {
+				if !strings.HasPrefix(string(f.Value), "bad") {
+					t.Errorf("OnError got the good result %s: %v", f.Key, f.Err)
+				}
+				return streams.Skip
+			}}, passOn)
+			l.put("in", "first=")
+			l.results(1)
+			if c.lowered {
+				lower := []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("5000")}}
+				if _, err := kadm.NewClient(l.Client()).AlterTopicConfigs(t.Context(), lower, "out"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var pairs []string
+			for n := range 150 {
+				pairs = append(pairs, fmt.Sprintf("%d=%1000d", n, n))
+			}
+			l.put("in", slices.Insert(pairs, 70, c.bad)...)
+			for n, r := range l.results(150) {
+				if string(r.Key) != fmt.Sprint(n) {
+					t.Fatalf("result %d has the key %s", n, r.Key)
+				}
+			}
+		})
+	}
+}
+
+func TestAnInputThatIsCreatedAgainIsRead(t *testing.T) {
+	for _, topic := range []string{"in", "table"} {
+		t.Run(topic, func(t *testing.T) {
+			l := newLife(t)
+			l.CreateTopic("table", 1)
+			l.put("table", "k=old")
+			l.run(streams.Config{}, func(b *streams.Builder) {
+				streams.JoinGlobal(streams.StreamFrom[string, string](b, "in"), streams.GlobalTableFrom[string, string](b, "table"),
+					func(key, _ string) string { return key }, func(_, row string) string { return row }).To("out")
+			})
+			l.put("in", "k=")
+			l.results(1)
+			l.delete(topic)
+			l.CreateTopic(topic, 1)
+			l.put("table", "k=new")
+			testrun.Await(t, time.Minute, "a join with the new row", func() bool {
+				l.put("in", "k=")
+				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+				defer cancel()
+				return slices.ContainsFunc(l.out.PollFetches(ctx).Records(), func(r *kgo.Record) bool { return string(r.Value) == "new" })
+			})
+		})
+	}
+}
+
+func TestRunEndsWhenItsInputIsDeleted(t *testing.T) {
+	l := newLife(t)
+	stop, wait := l.run(streams.Config{}, passOn)
+	l.put("in", "k=")
+	l.results(1)
+	l.delete("in")
+	defer time.AfterFunc(time.Minute, stop).Stop()
+	if err := wait(); err == nil {
+		testrun.TimedOut(t, "Run did not end")
+	} else if !strings.Contains(err.Error(), "the source topic in does not exist") {
+		t.Error(err)
+	}
+}
+
+func TestAStoreOfADeletedChangelogIsDropped(t *testing.T) {
+	l := newLife(t)
+	count := func(dir string, pairs ...string) map[string]uint64 {
+		l.put("in", pairs...)
+		stop, _ := l.run(streams.Config{StateDir: dir}, func(b *streams.Builder) {
+			streams.StreamFrom[string, string](b, "in").GroupByKey().Count(streams.Store("counts")).ToStream().To("out")
+		})
+		defer stop()
+		last := map[string]uint64{}
+		for _, r := range l.results(len(pairs)) {
+			last[string(r.Key)] = binary.BigEndian.Uint64(r.Value)
+		}
+		return last
+	}
+	first, second := t.TempDir(), t.TempDir()
+	count(first, "old=", "old=", "old=")
+	l.delete("app-counts-changelog")
+	count(second, "new=", "new=", "k=", "k=", "k=", "k=", "k=", "k=") // the new changelog is longer than the old one
+	if got := count(first, "old=", "new="); got["old"] != 1 || got["new"] != 3 {
+		t.Errorf("the counts are %v; the changelog gives old:1 and new:3", got)
+	}
+}
