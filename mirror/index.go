@@ -165,8 +165,10 @@ func (x index) add(key, value []byte) error {
 	if err != nil || runs == 0 || b.first.up != first {
 		return errors.Join(err, errBlock)
 	}
-	if n := len(x[p]); n > 0 && b.first.down < x[p][n-1].last.down { // the target's topic was made anew, or has lost its end
-		x[p] = nil
+	if n := len(x[p]); n > 0 { // offsets that come twice: the target's topic was created again, or has lost its end
+		if last := x[p][n-1].last; b.first.down < last.down || p.origin == "" && b.first.down < last.down+last.n {
+			x[p] = nil
+		}
 	}
 	x[p] = append(x[p], b)
 	return nil

@@ -20,6 +20,7 @@ type Layout struct {
 	Clusters []string
 	props    map[string]string
 	homes    []home
+	inspects bool // its handlers need not be registered
 }
 
 // home says that only one region writes some topics.
@@ -66,8 +67,23 @@ type Flow struct {
 func (f Flow) String() string { return f.Source + "->" + f.Target }
 
 // Parse checks the properties of a file, and returns everything that is wrong with them.
-func Parse(props map[string]string) (*Layout, error) {
-	l := &Layout{Clusters: list(props["clusters"]), props: maps.Clone(props)}
+func Parse(props map[string]string) (*Layout, error) { return parse(props, false) }
+
+// Inspect is Parse for a program that may lack the Go functions that message.handler names. With such a layout a [Runner] does all
+// but run and verify their flows.
+func Inspect(props map[string]string) (*Layout, error) { return parse(props, true) }
+
+// runnable returns an error if this program lacks a handler of the flow.
+func (f Flow) runnable() error {
+	if absent := f.handler.Absent(); len(absent) > 0 {
+		return fmt.Errorf("this program has no handler %s, and cannot know what it does to the records: "+
+			"use mirror.Runner in the program that registers it", strings.Join(absent, ", "))
+	}
+	return nil
+}
+
+func parse(props map[string]string, inspects bool) (*Layout, error) {
+	l := &Layout{Clusters: list(props["clusters"]), props: maps.Clone(props), inspects: inspects}
 	if len(l.Clusters) == 0 {
 		return nil, errors.New("clusters is not set: it names the clusters, as in clusters = A, B")
 	}
@@ -120,6 +136,10 @@ func list(text string) (out []string) {
 // Flows returns the flows that are enabled.
 func (l *Layout) Flows() (flows []Flow, err error) {
 	var errs []error
+	parseHandler := handler.Parse
+	if l.inspects {
+		parseHandler = handler.Inspect
+	}
 	for _, source := range l.Clusters {
 		for _, target := range l.Clusters {
 			get := func(key, otherwise string) string { return l.get(source, target, key, otherwise) }
@@ -133,7 +153,7 @@ func (l *Layout) Flows() (flows []Flow, err error) {
 			if f.provenance = strings.EqualFold(get("provenance.header.enable", "false"), "true"); f.provenance {
 				f.policy.identity = true
 			}
-			f.handler, handlerErr = handler.Parse(get("message.handler", ""), get("message.handler.args", ""))
+			f.handler, handlerErr = parseHandler(get("message.handler", ""), get("message.handler.args", ""))
 			if f.provenance && f.handler.Moves() {
 				handlerErr = errors.New("message.handler: with provenance, topics have the same names in all regions; rename and route change them")
 			}

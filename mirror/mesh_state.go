@@ -2,11 +2,13 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -153,9 +155,34 @@ func (t *tail) readStates(ctx context.Context, of *upstream, to map[connect.Topi
 	return nil
 }
 
+// batchBytes returns the largest batch for each topic of the region. All topics share a transaction, so one refused batch stops them all.
+// A limit that changes later fails the writer, and the next one asks again.
+func (m *mesh) batchBytes(ctx context.Context, target *upstream) (func(topic string) int32, error) {
+	probe, err := m.runner.open(m.target, "producer")
+	if err != nil {
+		return nil, err
+	}
+	defer probe.Close()
+	most, limits := probe.OptValue(kgo.ProducerBatchMaxBytes).(int32), map[string]int32{}
+	described, _ := target.admin.DescribeTopicConfigs(ctx, target.topics.Names()...) // without the right, the producer's own limit holds
+	for _, topic := range described {
+		for _, c := range topic.Configs {
+			if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
+				limits[topic.Name] = max(int32(n), 512) // kgo takes no less
+			}
+		}
+	}
+	return func(topic string) int32 { return min(cmp.Or(limits[topic], most), most) }, nil
+}
+
 // takeOver makes this process the writer of the region: one before it is fenced, and its transaction ends.
 func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) {
-	producer, err := m.runner.open(m.target, "producer", kgo.TransactionalID("mm2-provenance"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	batchBytes, err := m.batchBytes(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	producer, err := m.runner.open(m.target, "producer", kgo.TransactionalID("mm2-provenance"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchMaxBytesFn(batchBytes))
 	if err != nil {
 		return nil, err
 	}

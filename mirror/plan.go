@@ -177,6 +177,9 @@ func name(f Flow) string {
 	if f.handler != nil {
 		text += "  after " + f.handler.String()
 	}
+	if absent := f.handler.Absent(); len(absent) > 0 {
+		text += "  (unknown here: " + strings.Join(absent, ", ") + "; taken for Go code that keeps records in their topics)"
+	}
 	return text
 }
 

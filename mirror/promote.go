@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/connect"
 )
 
 // Takeover is what a region has when clients go there.
@@ -121,6 +123,10 @@ func (r *Runner) moveGroups(ctx context.Context, f Flow, away bool) ([]string, e
 		return nil, err
 	}
 	defer k.Close()
+	replaced, err := r.replacedCopies(ctx, f, k)
+	if err != nil {
+		return nil, err
+	}
 	if !away {
 		chosen, err := newFilter(keyGroups.Get(c), keyGroupsOut.Get(c))
 		if err != nil {
@@ -136,11 +142,48 @@ func (r *Runner) moveGroups(ctx context.Context, f Flow, away bool) ([]string, e
 		if err := k.read(ctx); err != nil {
 			return nil, err
 		}
+	}
+	for topic := range replaced {
+		k.forget(topic)
+	}
+	if !away {
 		if _, err := k.checkpoints(ctx); err != nil {
 			return nil, err
 		}
 	}
 	return k.commitOffsets(ctx)
+}
+
+// replacedCopies drops the checkpoints in topics of the target that were created again since, and returns those topics unless a
+// checkpoint shows that the mirror has met the new one. The checkpoint connector stores the topic's id as the position of each checkpoint.
+func (r *Runner) replacedCopies(ctx context.Context, f Flow, k *translation) (map[string]bool, error) {
+	if err := k.renew(ctx); err != nil {
+		return nil, err
+	}
+	ids := map[checkpointKey]string{}
+	err := r.scan(ctx, f.Target, r.Layout.worker(f.Source, f.Target)["offset.storage.topic"], func(rec *kgo.Record) {
+		if of, is := partitionOf("MirrorCheckpointConnector", rec.Key); is {
+			at, _ := connect.ParseFields(rec.Value) // a tombstone has no id
+			tp := connect.TopicPartition{Topic: of.Text("topic"), Partition: int32(of.Int("partition"))}
+			ids[checkpointKey{of.Text("group"), tp}] = at.Text("topicID")
+		}
+	})
+	if err != nil && !errors.Is(err, errUnstarted) {
+		return nil, err
+	}
+	replaced, met := map[string]bool{}, map[string]bool{}
+	for key := range k.last {
+		switch then, now := ids[key], k.ids[key.Topic]; {
+		case then == "" || now == "":
+		case then == now:
+			met[key.Topic] = true
+		default:
+			replaced[key.Topic] = true
+			delete(k.last, key)
+		}
+	}
+	maps.DeleteFunc(replaced, func(topic string, _ bool) bool { return met[topic] })
+	return replaced, nil
 }
 
 func (m *mesh) moveGroups(ctx context.Context, flows []Status) ([]string, error) {

@@ -49,6 +49,12 @@ func (r *Runner) Run(ctx context.Context) error {
 			return fmt.Errorf("there is no cluster %s; the file has %s", c, strings.Join(r.Layout.Clusters, ", "))
 		}
 	}
+	flows, _ := r.Layout.Flows() // Parse has returned the errors
+	for _, f := range flows {
+		if err := f.runnable(); err != nil {
+			return fmt.Errorf("%s: %w", f, err)
+		}
+	}
 	for _, key := range r.Layout.unread() {
 		r.log().Warn("a setting has no effect: is it mistyped?", "setting", key, "nearest", nearest(key))
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // source is the connector that copies records, and keeps partitions, settings and ACLs of topics in step.
@@ -150,6 +151,7 @@ type copied struct {
 	from   *connect.Partition
 	id     string // of the topic whose records were read last; "" while that is not known
 	stored int64  // the offset that was stored without an id, by MirrorMaker 2 for one; -1: none
+	next   int64  // the offset that is read next; -1: not known
 	remote string
 	pace   pace
 	block  block // of the index, the last
@@ -185,7 +187,7 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 			return nil, fmt.Errorf("%s has %q, which is no partition", keyPartitions.Info().Name, word)
 		}
 		tp := connect.TopicPartition{Topic: word[:i], Partition: int32(n)}
-		p := &copied{at: &tp, remote: f.remote(tp.Topic), stored: -1, from: t.Partition(connect.Fields{"cluster": f.Source, "topic": tp.Topic, "partition": n})}
+		p := &copied{at: &tp, remote: f.remote(tp.Topic), stored: -1, next: -1, from: t.Partition(connect.Fields{"cluster": f.Source, "topic": tp.Topic, "partition": n})}
 		p.block.place, p.figure = place{TopicPartition: tp}, k.figures.source(f, p.remote, tp.Partition)
 		task.parts[tp] = p
 		if begin[tp.Topic] == nil {
@@ -194,6 +196,7 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 		begin[tp.Topic][tp.Partition] = reset
 		if stored := p.from.Stored(); stored != nil {
 			begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(stored.Int("offset") + 1)
+			p.next = stored.Int("offset") + 1
 			if p.id = stored.Text("topicID"); p.id == "" {
 				p.stored = stored.Int("offset")
 			}
@@ -270,6 +273,7 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		before := len(records)
 		if len(part.Records) > 0 {
 			p.figure.read(time.Now(), part.Records[0].Timestamp)
+			k.advance(p, part.FetchPartition)
 		}
 		for _, r := range part.Records {
 			if k.flow.handler == nil || k.flow.policy.isHeartbeats(r.Topic) {
@@ -303,6 +307,16 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		return nil, connect.Retry(fmt.Errorf("reading %s of %s: %w", e.Topic, k.flow.Source, e.Err))
 	}
 	return nil, nil
+}
+
+// advance moves the position of a partition behind fetched records, and reports those that the source has deleted before them.
+func (k *copier) advance(p *copied, fetched kgo.FetchPartition) {
+	if first := min(fetched.Records[0].Offset, fetched.LogStartOffset); p.next >= 0 && p.next < first {
+		gap := live.Notice{Kind: live.Skipped, Topic: p.at.Topic, Partition: p.at.Partition, From: p.next, To: first}.String()
+		k.t.Log.Warn(gap+"; the target does not have their records", "flow", k.flow.String())
+		k.t.Event(gap)
+	}
+	p.next = fetched.Records[len(fetched.Records)-1].Offset + 1
 }
 
 // idText is the id of a topic as positions have it; "" where the source gives topics no ids.
@@ -351,7 +365,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 			begin[tp.Topic] = map[int32]kgo.Offset{}
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
-		p.id = id
+		p.id, p.next = id, -1
 		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(-1), Record: connect.Record{Mark: connect.NewMark(p.at, -1)}})
 	}
 	if len(begin) > 0 {

@@ -81,9 +81,15 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 func (r *Runner) positions(ctx context.Context, f Flow, u *upstream) (map[connect.TopicPartition]int64, error) {
 	next := map[connect.TopicPartition]int64{}
 	if f.provenance {
+		target, err := (&mesh{runner: r, target: f.Target, flow: f}).reach(ctx, f.Target)
+		if err != nil {
+			return nil, err
+		}
+		defer target.admin.Close()
 		return next, r.scan(ctx, f.Target, stateTopic, func(rec *kgo.Record) {
 			var key storedKey
-			if p, _, err := decodePart(rec.Value); err == nil && json.Unmarshal(rec.Key, &key) == nil {
+			p, id, err := decodePart(rec.Value)
+			if err == nil && json.Unmarshal(rec.Key, &key) == nil && id == target.topics[key.Topic].ID.String() { // not of a deleted topic
 				next[connect.TopicPartition(key)] = p.Read[u.key(key.Topic)].Offset
 			}
 		})
@@ -201,13 +207,19 @@ func (r *Runner) oldest(ctx context.Context, s *Status, begin map[string]map[int
 
 // positionOf reads the key of a position of the source connector: ["MirrorSourceConnector",{"cluster":"A","partition":0,"topic":"t"}].
 func positionOf(key []byte) (tp connect.TopicPartition, ok bool) {
+	f, ok := partitionOf("MirrorSourceConnector", key)
+	return connect.TopicPartition{Topic: f.Text("topic"), Partition: int32(f.Int("partition"))}, ok
+}
+
+// partitionOf reads the key of a position that a connector has stored.
+func partitionOf(connector string, key []byte) (connect.Fields, bool) {
 	var parts []json.RawMessage
 	var name string
-	if json.Unmarshal(key, &parts) != nil || len(parts) != 2 || json.Unmarshal(parts[0], &name) != nil || name != "MirrorSourceConnector" {
-		return tp, false
+	if json.Unmarshal(key, &parts) != nil || len(parts) != 2 || json.Unmarshal(parts[0], &name) != nil || name != connector {
+		return nil, false
 	}
 	f, err := connect.ParseFields(parts[1])
-	return connect.TopicPartition{Topic: f.Text("topic"), Partition: int32(f.Int("partition"))}, err == nil
+	return f, err == nil
 }
 
 var errUnstarted = errors.New("the flow has stored nothing yet; `millrace mirror run` runs it")

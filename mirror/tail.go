@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,22 +41,19 @@ func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
 		return nil
 	}
 	if !is || end.Err != nil {
-		return fmt.Errorf("the end of the topic %s is not known: %w", t.topic, end.Err)
+		return fmt.Errorf("the end of the topic %s is not known: %w", t.topic, cmp.Or[error](end.Err, kerr.UnknownTopicOrPartition))
 	}
 	for t.next < end.Offset {
 		fetches := t.client.PollFetches(ctx)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err := fetches.Err(); err != nil {
-			return err
-		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			t.next = r.Offset + 1
 			if !r.Attrs.IsControl() {
 				f(r)
 			}
 		})
+		if err := cmp.Or(ctx.Err(), fetches.Err()); err != nil { // after the records, since the client has moved past them
+			return err
+		}
 	}
 	return nil
 }

@@ -23,7 +23,8 @@ func (t *translator) add(s offsetSync) (anew bool) {
 		h.reset(s)
 		return false
 	}
-	if anew = s.downstream < h[0].downstream; anew || s.upstream < h[0].upstream { // a topic was made anew: all old syncs are wrong
+	anew = s.downstream < h[0].downstream || s.downstream == h[0].downstream && s.upstream > h[0].upstream
+	if anew || s.upstream < h[0].upstream { // a topic was made anew: all old syncs are wrong
 		h.reset(s)
 		return anew
 	}

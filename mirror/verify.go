@@ -20,6 +20,7 @@ type Verified struct {
 	Flow
 	Records     int64 // that were compared
 	Twice       int64 // that the target has again, as flows of MirrorMaker 2 make them when they are stopped
+	Unplaced    int64 // of the target that were not compared, since the offset index does not say where they come from
 	Differences []Difference
 	Err         error // why the rest is not known
 }
@@ -69,6 +70,9 @@ type verifying struct {
 }
 
 func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
+	if err := v.runnable(); err != nil {
+		return err
+	}
 	m := mesh{runner: v.Runner, target: v.Flow.Target, flow: v.Flow}
 	if v.source, err = m.reach(ctx, v.Flow.Source); err != nil {
 		return err
@@ -204,6 +208,7 @@ func (v *verifying) ranges(ctx context.Context, topic string) error {
 	read := func(i int, side *upstream) error {
 		return v.each(ctx, side, topic, func(tp connect.TopicPartition, o provenance.Origin, r *kgo.Record) {
 			if o.Offset < 0 {
+				v.Unplaced++
 				return
 			}
 			appendTime = appendTime || i == 1 && r.Attrs.TimestampType() == 1

@@ -45,15 +45,30 @@ func Register(name string, maker Maker) {
 
 // Handler is a chain of handlers. Nil changes nothing.
 type Handler struct {
-	steps []step
-	text  string
+	steps  []step
+	text   string
+	absent []string // names that this program has not registered
 }
 
 // javaDefault is Kafka's default class, which means no handler.
 const javaDefault = "kafka.tools.MirrorMaker$defaultMirrorMakerMessageHandler$"
 
 // Parse reads message.handler and message.handler.args: names with commas between, and the argument of each with semicolons between.
-func Parse(names, args string) (*Handler, error) {
+func Parse(names, args string) (*Handler, error) { return parse(names, args, false) }
+
+// Inspect is Parse for a program that looks at a mirror which another program runs. A name that is not registered here counts as a Go
+// function of that program, and [Handler.Absent] returns it. Such a chain must not be run.
+func Inspect(names, args string) (*Handler, error) { return parse(names, args, true) }
+
+// Absent returns the names in the chain whose functions this program does not have.
+func (h *Handler) Absent() []string {
+	if h == nil {
+		return nil
+	}
+	return h.absent
+}
+
+func parse(names, args string, inspect bool) (*Handler, error) {
 	var words []string
 	for word := range strings.SplitSeq(names, ",") {
 		if word = strings.TrimSpace(word); word != "" && word != javaDefault && word != strings.TrimSuffix(javaDefault, "$") {
@@ -78,6 +93,11 @@ func Parse(names, args string) (*Handler, error) {
 	defer mu.RUnlock()
 	for i, word := range words {
 		maker := makers[word]
+		if maker == nil && inspect && !strings.Contains(word, ".") { // with a dot it is a class of Java
+			h.absent = append(h.absent, word)
+			h.steps = append(h.steps, step{do: func(*kgo.Record, func(*kgo.Record)) { panic("handler: " + word + " is not registered") }})
+			continue
+		}
 		if maker == nil {
 			return nil, fmt.Errorf("message.handler: there is no %s; there are %s, and Go functions that were registered (classes of Java don't run here)", word, strings.Join(slices.Sorted(maps.Keys(makers)), ", "))
 		}

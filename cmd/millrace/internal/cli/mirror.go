@@ -62,13 +62,15 @@ names the way and fails.`,
 	}
 }
 
-// readLayout reads a file for MirrorMaker 2.
-func readLayout(file string) (*mirror.Layout, error) {
+// readLayout reads a file for MirrorMaker 2, whose mirror another program may run with handlers of its own.
+func readLayout(file string) (*mirror.Layout, error) { return parseLayout(file, mirror.Inspect) }
+
+func parseLayout(file string, parse func(map[string]string) (*mirror.Layout, error)) (*mirror.Layout, error) {
 	properties, err := worker.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	layout, err := mirror.Parse(properties)
+	layout, err := parse(properties)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -101,7 +103,7 @@ Apache Kafka's MirrorMaker 2 finds them, too. Several processes with the same fi
 }
 
 func runMirror(cmd *cobra.Command, file string, clusters []string, metrics string, log logger) error {
-	layout, err := readLayout(file)
+	layout, err := parseLayout(file, mirror.Parse)
 	if err != nil {
 		return err
 	}

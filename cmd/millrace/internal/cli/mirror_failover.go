@@ -121,6 +121,10 @@ that are on their way, or that retention has deleted on one side, don't count. O
 				if f.Err != nil {
 					errs = append(errs, fmt.Errorf("%s: %w", f.Flow, dial.Explain(f.Err)))
 				}
+				if f.Unplaced > 0 {
+					cmd.PrintErrf("millrace: %s: %d records of the target were not compared, since the offset index does not have them; "+
+						"they were copied twice, just before a task ended, or written by others\n", f.Flow, f.Unplaced)
+				}
 				const most = 10
 				for i, d := range f.Differences {
 					if i == most {
