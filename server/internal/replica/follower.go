@@ -69,6 +69,7 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 	do := replication.Follow(replication.FetchAnswer{
 		Err: a.ErrorCode, LeaderEpoch: epoch, Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset},
 		Start: a.LogStartOffset, High: a.HighWatermark, Records: len(a.Records) > 0,
+		CompactedTo: p.compactedTo(a.DivergingEpoch.Epoch >= 0),
 	}, log)
 	switch do.Step {
 	case replication.StepWait:
@@ -85,6 +86,15 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 		p.takeOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
 	}
 	return err
+}
+
+// compactedTo returns the offset below which this replica, or a leader that it has copied from, may have compacted the log. It
+// matters only when the logs diverge. A member of the ISR must keep what it has.
+func (p follower) compactedTo(diverging bool) int64 {
+	if !diverging || !p.LogConfig().Compact || p.InSync() {
+		return 0
+	}
+	return max(p.disk.FirstDirty(), p.high.Load())
 }
 
 // appendFetched appends the leader's records, and schedules the flush that the topic's class asks for. flushing is true if the leader

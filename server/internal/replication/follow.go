@@ -21,6 +21,8 @@ type FetchAnswer struct {
 	Start, High int64
 	// Records is whether there are any.
 	Records bool
+	// CompactedTo is the follower's own: the offset below which its log may be compacted, 0 if the topic is not.
+	CompactedTo int64
 }
 
 // Ends is the part of the follower's log that the rules read.
@@ -81,8 +83,16 @@ func Follow(a FetchAnswer, log Ends) Action {
 		if found, end := log.EndOffsetForEpoch(a.Diverging.Epoch); found >= 0 {
 			to = min(to, end)
 		}
-		if to < log.StartOffset() {
+		switch {
+		case a.Start >= 0 && to < a.CompactedTo:
+			// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
+			return Action{StepRestart, a.Start}
+		case to < log.StartOffset():
 			return Action{StepRestart, max(to, a.Start)}
+		case to <= a.Start && a.Start > log.StartOffset():
+			// The leader knows no epochs before its start, so the logs may part earlier. A transaction among those records would stay
+			// open here for ever.
+			return Action{StepRestart, a.Start}
 		}
 		return Action{StepTruncate, to}
 	}

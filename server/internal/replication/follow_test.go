@@ -1,0 +1,30 @@
+package replication
+
+import "testing"
+
+// oneEpoch is a log whose records all have leader epoch 0.
+type oneEpoch struct{ start, end int64 }
+
+func (l oneEpoch) StartOffset() int64                     { return l.start }
+func (l oneEpoch) EndOffset() int64                       { return l.end }
+func (l oneEpoch) LastEpoch() int32                       { return 0 }
+func (l oneEpoch) EndOffsetForEpoch(int32) (int32, int64) { return 0, l.end }
+
+func TestAFollowerKeepsOnlyWhatItCanTrust(t *testing.T) {
+	for _, c := range []struct {
+		name                           string
+		ownStart, start, compacted, at int64
+		want                           Action
+	}{
+		{"the logs part after the leader's start", 0, 10, 0, 20, Action{StepTruncate, 20}},
+		{"they part at the leader's start, or before", 0, 20, 0, 20, Action{StepRestart, 20}},
+		{"they part where both begin", 20, 20, 0, 20, Action{StepTruncate, 20}},
+		{"they part after the compacted part", 0, 0, 20, 20, Action{StepTruncate, 20}},
+		{"they part within the compacted part", 0, 0, 21, 20, Action{StepRestart, 0}},
+	} {
+		a := FetchAnswer{LeaderEpoch: 1, Diverging: EpochEnd{0, c.at}, Start: c.start, CompactedTo: c.compacted}
+		if got := Follow(a, oneEpoch{c.ownStart, 50}); got != c.want {
+			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
