@@ -26,6 +26,9 @@ type Options struct {
 	Config    Config
 	// PolicyUnknown says that Config is not yet the topic's. Gaps that compaction may have left are not classified until Judge.
 	PolicyUnknown bool
+	// FloorCoversGaps says that the owner has raised Floor before every compaction of this log. A gap between segments above it
+	// then comes from a crash, whatever the policy is.
+	FloorCoversGaps bool
 	// Compacted is the offset below which the log has been compacted, whatever its policy is now; 0 when it never was.
 	Compacted int64
 	Handles   *segment.Handles

@@ -22,6 +22,7 @@ type scope struct {
 	floor   int64 // everything below was durable. Invariant: trusted <= floor
 	clean   bool  // everything is
 	unknown bool  // whether the topic is a compacted one
+	covered bool  // Options.FloorCoversGaps
 }
 
 // open reads the log from its files.
@@ -32,6 +33,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 	}
 	h := &hot{between: -1, producers: l.newProducers(), dirSeq: 1}
 	s := scope{start: o.StartOffset, trusted: o.RecoveryPoint, floor: max(o.Floor, o.RecoveryPoint), clean: o.Clean, unknown: o.PolicyUnknown}
+	s.covered = o.FloorCoversGaps
 	if o.StartSaved && !o.Clean {
 		s.start, s.saved = max(s.start, 0), true
 	}
@@ -385,7 +387,7 @@ func (sc *scan) run() error {
 					return err
 				}
 				i = 0
-			case seg.Base > sc.end && sc.end < gapsBelow:
+			case seg.Base > sc.end && sc.end < gapsBelow && !sc.torn():
 				// Compaction removed the offsets in between.
 				sc.doubts(seg, sc.end, 0, -1, fmt.Sprintf("the log continues at offset %d; expected offset %d", seg.Base, sc.end))
 			default:
@@ -406,6 +408,10 @@ func (sc *scan) run() error {
 	}
 	return sc.reached()
 }
+
+// torn reports whether a gap after the segments so far cannot come from compaction. A power cut has then kept a later segment and lost the
+// end of an earlier one. A follower that kept the gap would never fetch those records again.
+func (sc *scan) torn() bool { return sc.covered && sc.end >= max(sc.floor, sc.log.compacted.Load()) }
 
 // take trusts a segment's batches, and rebuilds its indexes if they cannot be trusted.
 func (sc *scan) take(i int) error {
