@@ -62,14 +62,7 @@ func TestPlannedChangesOfLeadersLoseNothing(t *testing.T) {
 					t.Fatal(err)
 				}
 				b.await("broker 3 is empty", func(s *moves.Status) bool { return brokerIn(s, 3).Replicas == 0 })
-				missing := stop()
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-				defer cancel()
-				for consumer, all := c.Client(kgo.ConsumeTopics("t")), len(missing); len(missing) > 0; {
-					if consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { delete(missing, string(r.Value)) }); ctx.Err() != nil {
-						t.Fatalf("%d of %d acknowledged records are lost", len(missing), all)
-					}
-				}
+				wantValues(t, c, stop())
 			})
 		})
 	}

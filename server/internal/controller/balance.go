@@ -38,6 +38,13 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 // makes the records for those that cannot.
 func (v *view) preferredLeaders(most int) (records []record, asked int) {
 	elr, version, fit := v.elr(), v.partitionVersion(), v.fitting()
+	misfits, reason := 0, ""
+	defer func() {
+		if misfits > 0 {
+			v.log.Warn("preferred elections are skipped because the settings of the brokers differ; "+
+				"correct them, or run kafka-leader-election", "partitions", misfits, "example", reason)
+		}
+	}()
 	for t := range v.image.Topics() {
 		for i, p := range t.Partitions {
 			first := preferred(p)
@@ -46,7 +53,11 @@ func (v *view) preferredLeaders(most int) (records []record, asked int) {
 			}
 			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.rules(t.Name).minISR, elr: elr, version: version,
 				recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
-			if !c.mayLead(first) || fit.misfit(t.ID, p.Leader, first) != "" {
+			if !c.mayLead(first) {
+				continue
+			}
+			if why := fit.misfit(t.ID, p.Leader, first); why != "" {
+				misfits, reason = misfits+1, why
 				continue
 			}
 			if v.askLeader(kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}, p, first) {

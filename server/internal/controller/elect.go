@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"slices"
+
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -76,7 +78,11 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 		c.election, c.arriving = electUnclean, true // the operator has given up on the replicas that are down
 	}
 	changed, ok := c.record()
-	switch {
+	at := kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}
+	switch first := preferred(p); {
+	case kind == electionPreferred && slices.Contains(p.ISR, first) && c.mayLead(first) && c.mayLead(p.Leader) &&
+		v.askLeaderFor(electionRepeats, at, p, first):
+		return nil, handingOver.Errorf("broker %d has not handed %s-%d over in time", p.Leader, name, partition)
 	case ok:
 		return &changed, nil
 	case kind == electionPreferred:

@@ -28,11 +28,16 @@ type handover struct {
 	until                  time.Time
 }
 
-// handoverRepeats is for how long a request is repeated.
+// handoverRepeats is for how long a request of the controller's own is repeated.
 const handoverRepeats = 30 * time.Second
 
 // askLeader asks the leader of a partition to hand it over. It returns false if the caller has to elect the successor itself.
 func (v *view) askLeader(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
+	return v.askLeaderFor(handoverRepeats, at, p, successor)
+}
+
+// askLeaderFor is askLeader with the time for which the request is repeated.
+func (v *view) askLeaderFor(repeats time.Duration, at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
 	h := &v.spread.handovers
 	if p.Leader == kafka.NoNode || p.Leader == successor || h.unable[p.Leader] {
 		return false
@@ -40,7 +45,7 @@ func (v *view) askLeader(at kafka.TopicIDPartition, p *metadata.Partition, succe
 	if h.asked[p.Leader] == nil {
 		h.asked[p.Leader] = make(map[kafka.TopicIDPartition]handover)
 	}
-	h.asked[p.Leader][at] = handover{p.LeaderEpoch, successor, v.now.Add(handoverRepeats)}
+	h.asked[p.Leader][at] = handover{p.LeaderEpoch, successor, v.now.Add(repeats)}
 	return true
 }
 

@@ -39,6 +39,10 @@ type ring struct {
 func (v *view) newPlacer() *placer {
 	byRack := make(map[string]*rack)
 	p := &placer{}
+	others := false // a broker that is not held can lead
+	for b := range v.image.Brokers() {
+		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.held(b.ID)
+	}
 	for b := range v.image.Brokers() {
 		if cordoned(b) || Drains(v.image, b.ID) {
 			continue
@@ -52,7 +56,7 @@ func (v *view) newPlacer() *placer {
 			r = &rack{}
 			byRack[name] = r
 		}
-		if b.Fenced || v.held(b.ID) {
+		if b.Fenced || others && v.held(b.ID) {
 			r.fenced.brokers = append(r.fenced.brokers, b.ID)
 		} else {
 			r.live.brokers = append(r.live.brokers, b.ID)

@@ -358,6 +358,18 @@ func (c *Controller) Handle(ctx context.Context, caller Caller, request wire.Mes
 // Decide is Handle that also returns the offset of the last record that the response rests on. A broker whose image has that offset
 // knows what it tells its client.
 func (c *Controller) Decide(ctx context.Context, caller Caller, request wire.Message, version int16) (response wire.Message, offset int64, err error) {
+	response, offset, err = c.decideOnce(ctx, caller, request, version)
+	if r, ok := response.(*wire.ElectLeadersResponse); ok {
+		if offset, err = c.awaitHandovers(ctx, caller, r, version, offset); err != nil {
+			return nil, -1, err
+		}
+	}
+	return response, offset, err
+}
+
+// decideOnce decides a request, and waits for the commit.
+func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire.Message,
+	version int16) (response wire.Message, offset int64, err error) {
 	if ctx.Err() != nil {
 		return nil, -1, kafka.RequestTimedOut.Errorf("%s was given up: %v", request.Info().Name, context.Cause(ctx))
 	}
