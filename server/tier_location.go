@@ -21,7 +21,7 @@ import (
 // without an error. So a broker writes down where it has seen objects of its cluster, and does not start with another place that
 // has none.
 
-// locationFile lies in the first log directory. It has one line, tier.Settings.Location.
+// locationFile has one line, tier.Settings.Location. It lies in every log directory, because disks fail and are added.
 const locationFile = "millrace-object-storage"
 
 // How long a listing may take: at a start with another location, and otherwise.
@@ -30,31 +30,44 @@ const (
 	lookPatience  = time.Second
 )
 
-// tierLocation keeps that file.
+// tierLocation keeps those files.
 type tierLocation struct {
 	fs       vfs.FS
-	file     string
+	files    []string
 	location string // by the settings
 	log      *slog.Logger
-	noted    atomic.Bool // the file has that location
+	noted    atomic.Bool // the files have that location
 }
 
 func (s *Server) newTierLocation(n *node, settings tier.Settings) *tierLocation {
-	return &tierLocation{fs: s.fs, file: filepath.Join(n.dirs.logs[0].Path, locationFile), location: settings.Location(), log: s.log}
+	l := &tierLocation{fs: s.fs, location: settings.Location(), log: s.log}
+	for _, dir := range n.dirs.logs {
+		l.files = append(l.files, filepath.Join(dir.Path, locationFile))
+	}
+	return l
 }
 
 // check returns an error if the broker had its objects elsewhere, and they have not been brought here.
 func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
-	text, err := vfs.ReadFile(l.fs, l.file)
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
+	var (
+		before string
+		others []string // the files that name another place
+		same   int
+	)
+	for _, file := range l.files {
+		text, err := vfs.ReadFile(l.fs, file)
+		switch named := strings.TrimSpace(string(text)); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
 			l.log.Warn("cannot read where this broker had its object storage", "err", err)
+		case named == l.location:
+			same++
+		default:
+			before, others = named, append(others, file)
 		}
-		return nil
 	}
-	before := strings.TrimSpace(string(text))
-	l.noted.Store(before == l.location)
-	if before == l.location || image.NumBrokers() > 0 && !controller.AnyTiered(image) {
+	l.noted.Store(same == len(l.files))
+	if len(others) == 0 || image.NumBrokers() > 0 && !controller.AnyTiered(image) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkPatience)
@@ -69,21 +82,27 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 		found = fmt.Sprintf("cannot be listed (%v)", err)
 	}
 	return fmt.Errorf("this broker had its tiered records in %s, and its settings now name %s, which %s: "+
-		"correct the settings, or copy the objects there; to give those records up, delete %s", before, l.location, found, l.file)
+		"correct the settings, or copy the objects there; to give those records up, delete %s",
+		before, l.location, found, strings.Join(others, " and "))
 }
 
-// note writes the file, once.
+// note writes the files, once. It tries again only if it could write none.
 func (l *tierLocation) note() {
 	if !l.noted.CompareAndSwap(false, true) {
 		return
 	}
-	if err := vfs.WriteFileAtomic(l.fs, l.file, []byte(l.location+"\n")); err != nil {
-		l.noted.Store(false)
-		l.log.Warn("cannot write down where this broker has its object storage", "err", err)
+	written := false
+	for _, file := range l.files {
+		if err := vfs.WriteFileAtomic(l.fs, file, []byte(l.location+"\n")); err != nil {
+			l.log.Warn("cannot write down where this broker has its object storage", "err", err)
+			continue
+		}
+		written = true
 	}
+	l.noted.Store(written)
 }
 
-// look writes the file if other brokers have copied something. A broker that only follows copies nothing itself.
+// look writes the files if other brokers have copied something. A broker that only follows copies nothing itself.
 func (l *tierLocation) look(ctx context.Context, t *tier.Tier, image *metadata.Image) {
 	if l.noted.Load() || !controller.AnyTiered(image) {
 		return

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -13,7 +14,7 @@ import (
 func TestABrokerDoesNotStartWithoutItsTieredRecords(t *testing.T) {
 	disk, stores := vfs.NewMem(), map[string]*tier.Memory{"s3://a": tier.NewMemory(), "s3://b": tier.NewMemory()}
 	start := func(location string) (*tierLocation, error) {
-		l := &tierLocation{fs: disk, file: "/" + locationFile, location: location, log: slog.New(slog.DiscardHandler)}
+		l := &tierLocation{fs: disk, files: []string{"/" + locationFile}, location: location, log: slog.New(slog.DiscardHandler)}
 		of := tier.New(tier.Options{Store: stores[location], ClusterID: "c"})
 		defer of.Close()
 		return l, l.check(of, metadata.Empty())
@@ -43,5 +44,27 @@ func TestABrokerDoesNotStartWithoutItsTieredRecords(t *testing.T) {
 	}
 	if text, _ := vfs.ReadFile(disk, "/"+locationFile); string(text) != "s3://b\n" {
 		t.Errorf("the file has %q", text)
+	}
+}
+
+func TestTheLocationOfObjectStorageOutlastsChangesOfDisks(t *testing.T) {
+	for name, dirs := range map[string][]string{"the first has failed": {"/b"}, "one is added in front": {"/new", "/a", "/b"}} {
+		s := &Server{fs: vfs.NewMem(), log: slog.New(slog.DiscardHandler)}
+		locate := func(store string, dirs ...string) *tierLocation {
+			n := &node{dirs: &claimed{}}
+			for _, dir := range dirs {
+				if err := s.fs.MkdirAll(dir, 0o755); err != nil {
+					t.Fatal(err)
+				}
+				n.dirs.logs = append(n.dirs.logs, replica.Dir{Path: dir})
+			}
+			return s.newTierLocation(n, tier.Settings{Enabled: true, Directory: store})
+		}
+		locate("/right", "/a", "/b").note()
+		empty := tier.New(tier.Options{Store: tier.NewMemory(), ClusterID: "c"})
+		if err := locate("/wrong", dirs...).check(empty, metadata.Empty()); err == nil {
+			t.Errorf("%s: the broker starts with a store that lacks its records", name)
+		}
+		empty.Close()
 	}
 }
