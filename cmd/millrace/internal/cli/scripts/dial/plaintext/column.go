@@ -83,6 +83,7 @@ func decideTypes(columns []column, options CSVOptions, separator rune) (notes []
 		// Without any comma in it, 192.168.100.200 is not taken for a number.
 		comma := c.withComma == c.cells && options.Decimal != '.' && (c.hasComma || c.withPoint == c.cells || options.Decimal == ',')
 		c.kind, c.decimal = numberKind, '.'
+		guessed := false
 		switch {
 		case c.cells == 0 || slices.Contains(options.Strings, c.name):
 			c.kind = stringKind
@@ -96,12 +97,14 @@ func decideTypes(columns []column, options CSVOptions, separator rune) (notes []
 		case !comma || c.marked.line == 0:
 		case !point || commas && !points:
 			c.decimal = ','
-		case points && !commas, !c.hasComma && separator != ';':
+		case points && !commas:
+		case !c.hasComma && separator == ',': // where the comma is the decimal mark, spreadsheets use another separator
+			guessed = true
 		default:
 			return nil, fmt.Errorf("line %d: %s in the column %s may have a decimal mark or a thousands separator; "+
 				"say which with --decimal point or --decimal comma", c.marked.line, c.marked.text, c.name)
 		}
-		if plain, _ := number(c.marked.text, c.decimal); c.kind == numberKind && (c.hasComma || plain != c.marked.text) {
+		if plain, _ := number(c.marked.text, c.decimal); c.kind == numberKind && (guessed || c.hasComma || plain != c.marked.text) {
 			mark := map[byte]string{'.': "point", ',': "comma"}[c.decimal]
 			notes = append(notes, fmt.Sprintf("%s is read with a decimal %s: %s in line %d is %s",
 				c.name, mark, c.marked.text, c.marked.line, plain))

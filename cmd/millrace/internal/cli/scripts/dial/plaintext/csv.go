@@ -33,6 +33,7 @@ type CSV struct {
 	file      io.ReadSeeker
 	options   CSVOptions
 	separator rune
+	width     int  // of the header in the sample; 0 for a table of one column
 	bareCR    bool // lines end with \r alone
 	reader    *csv.Reader
 	source    *rowSource
@@ -58,10 +59,12 @@ func OpenCSV(file io.ReadSeeker, options CSVOptions) (*CSV, error) {
 		return nil, errors.New("it is JSON, not CSV")
 	}
 	text := string(sample)
-	if c.bareCR = !strings.Contains(text, "\n"); c.bareCR {
+	first, _, _ := strings.Cut(text, "\n")
+	if c.bareCR = strings.Contains(strings.TrimRight(first, "\r"), "\r"); c.bareCR {
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}
 	c.separator = separatorOf(text)
+	_, c.width = measure(text, c.separator)
 	skipped, err := c.start()
 	if err == io.EOF {
 		c.Notes = []string{"it has no rows"}
@@ -97,25 +100,52 @@ func separatorOf(sample string) rune {
 	}
 	best, bestRows, bestWidth := ',', 0, 0
 	for _, separator := range ",;\t|" {
-		r := newReader(strings.NewReader(sample), separator)
-		rows, width := 0, 0
-		for range 100 {
-			cells, err := r.Read()
-			if err != nil {
-				break
-			}
-			if width == 0 && !isTitle(cells) {
-				width = len(cells)
-			}
-			if len(cells) == width {
-				rows++
-			}
-		}
-		if rows > bestRows || rows == bestRows && width > bestWidth {
+		rows, width := measure(sample, separator)
+		// Where semicolons or tabs divide every row evenly too, the commas are decimal marks or punctuation.
+		overCommas := best == ',' && separator != '|' && rows > 1
+		if rows > bestRows || rows == bestRows && (width > bestWidth || overCommas) {
 			best, bestRows, bestWidth = separator, rows, width
 		}
 	}
 	return best
+}
+
+// measure returns the width of the header of a sample, and how many rows have it. Both are 0 for a table of one column.
+//
+// Rows of one cell above the header are titles only if most rows below it have several. Otherwise they are the values of a single
+// column, and the supposed header is a value that contains the separator.
+func measure(sample string, separator rune) (rows, width int) {
+	r := newReader(strings.NewReader(sample), separator)
+	var above, single, several int // rows of one cell above the header; rows below it
+	for range 100 {
+		cells, err := r.Read()
+		if err != nil {
+			if err != io.EOF {
+				several++ // reading the file reports it
+			}
+			break
+		}
+		switch {
+		case filled(cells) == 0:
+		case width == 0 && !isTitle(cells):
+			width = len(cells)
+		case width == 0:
+			if len(cells) == 1 && !isComment(cells) && !strings.HasPrefix(cells[0], "sep=") {
+				above++
+			}
+		case len(cells) == 1:
+			single++
+		default:
+			several++
+		}
+		if len(cells) == width {
+			rows++
+		}
+	}
+	if above > 0 && several <= single {
+		return 0, 0
+	}
+	return rows, width
 }
 
 func newReader(in io.Reader, separator rune) *csv.Reader {
@@ -139,7 +169,13 @@ func Blank(text []byte) bool { return len(bytes.TrimSpace(bytes.TrimRight(text, 
 
 // isTitle reports whether a row is a title or a comment, if it stands above the header of a table with several columns.
 func isTitle(cells []string) bool {
-	return filled(cells) < 2 || strings.HasPrefix(cells[0], "# ")
+	indexed := len(cells) == 2 && cells[0] == "" && filled(cells) == 1 // pandas leaves the column of its index unnamed
+	return filled(cells) < 2 && !indexed || isComment(cells)
+}
+
+// isComment reports whether a row begins like a comment. "# of items" is the name of a column.
+func isComment(cells []string) bool {
+	return strings.HasPrefix(cells[0], "# ") && !strings.HasPrefix(cells[0], "# of ")
 }
 
 // titlesMost is how many rows may stand above the header. A file with more such rows is a table of one column.
@@ -147,13 +183,14 @@ const titlesMost = 20
 
 // start goes to the row after the header, and returns how many titles stand above that. A file without rows gives io.EOF.
 func (c *CSV) start() (titles int, err error) {
-	for _, several := range []bool{true, false} {
+	for _, several := range []bool{c.width > 0, false} {
 		in, err := rewind(c.file)
 		if err != nil {
 			return 0, err
 		}
 		c.source = &rowSource{in: in, bareCR: c.bareCR}
 		c.reader = newReader(c.source, c.separator)
+		var title Row // the last one
 		for titles = 0; titles <= titlesMost; {
 			c.header, err = c.row()
 			if err == io.EOF {
@@ -164,7 +201,10 @@ func (c *CSV) start() (titles int, err error) {
 				return 0, err
 			case c.header.Line == 1 && strings.HasPrefix(c.header.Cells[0], "sep="):
 			case several && isTitle(c.header.Cells):
+				title = c.header
 				titles++
+			case filled(title.Cells) > 1 && len(title.Cells) == len(c.header.Cells):
+				return 0, fmt.Errorf("line %d may be a comment or the names of the columns; delete the line, or its #", title.Line)
 			default:
 				return titles, nil
 			}
