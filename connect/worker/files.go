@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -75,9 +76,19 @@ func readProperties(name string) (map[string]string, error) {
 	return out, nil
 }
 
+// withoutStrayEnd removes what follows a JSON value if it cannot hold a setting, such as a brace too many or the quote of a copied
+// curl command. Releases up to cd9b3c0c ignore it, so workers start from such files.
+func withoutStrayEnd(text string) string {
+	d := json.NewDecoder(strings.NewReader(text))
+	if d.Decode(new(json.RawMessage)) == nil && !strings.ContainsAny(text[d.InputOffset():], `{"=`) {
+		return text[:d.InputOffset()]
+	}
+	return text
+}
+
 // readJSON reads a configuration as people save it: with comments, and with numbers and booleans outside quotes.
 func readJSON(text string) (map[string]string, error) {
-	all, err := format.ParseJSON(text)
+	all, err := format.ParseJSON(withoutStrayEnd(text))
 	if err != nil {
 		return nil, err
 	}

@@ -16,11 +16,13 @@ func TestConnectorFilesAsPeopleSaveThem(t *testing.T) {
 		`{"name":"c","config":{"tasks.max":2,"url":"http://db"}}`:                                            "",
 		"\ufeff// the sink\r\n/* a\r\n*b */ {\"name\":\"c\", // c\r\n\"tasks.max\":2,\"url\":\"http://db\"}": "",
 		"# not {JSON}\nname=c\ntasks.max=2\nurl=http://db\n":                                                 "",
-		"{\n\"name\":\"c\",\n}":                "line 3: ",
-		"{\n\"topics\":[\"a\"]}":               `line 2: the value of "topics" must be a string`,
-		"# the sink\n{\"name\":\"c\"}":         "line 1: ",
-		`[{"name":"c"}]`:                       "has an array",
-		"{\"name\":\"c\"}\n{\"name\":\"d\"}\n": "line 2: ",
+		`{"name":"c","config":{"tasks.max":2,"url":"http://db"}}}' http://localhost:8083/connectors`:         "",
+		"{\"name\":\"c\"},\n\"tasks.max\":2}":                                                                "line 1: ",
+		"{\n\"name\":\"c\",\n}":                                                                              "line 3: ",
+		"{\n\"topics\":[\"a\"]}":                                                                             `line 2: the value of "topics" must be a string`,
+		"# the sink\n{\"name\":\"c\"}":                                                                       "line 1: ",
+		`[{"name":"c"}]`:                                                                                     "has an array",
+		"{\"name\":\"c\"}\n{\"name\":\"d\"}\n":                                                               "line 2: ",
 	} {
 		file := filepath.Join(t.TempDir(), "connector")
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
