@@ -6,8 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/server"
 )
@@ -134,4 +139,32 @@ func (c *localCluster) obey(ctx context.Context, r nodeRequest) (string, error) 
 		text += " That is no majority, so the cluster cannot elect leaders or change topics until another node starts."
 	}
 	return text, nil
+}
+
+// offlineWithout returns a line that names the topics with a partition on one node alone, or "" if it finds none.
+// Connect's topics are among them in a data directory that a release up to cd9b3c0c has created.
+func offlineWithout(ctx context.Context, kafka []kgo.Opt, node int) string {
+	client, err := kgo.NewClient(kafka...)
+	if err != nil {
+		return ""
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	topics, _ := kadm.NewClient(client).ListTopicsWithInternal(ctx) // the node stops with or without this note
+	alone := map[string]bool{}
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		if len(p.Replicas) == 1 && int(p.Replicas[0]) == node {
+			alone[p.Topic] = true
+		}
+	})
+	if len(alone) == 0 {
+		return ""
+	}
+	names := sortedKeys(alone)
+	if len(names) > 10 {
+		names = append(names[:10], fmt.Sprint("and ", len(names)-10, " more"))
+	}
+	return fmt.Sprintf("\nNode %d has the only replica of partitions of %s. Clients and services that use these wait until it starts.",
+		node, strings.Join(names, ", "))
 }

@@ -40,6 +40,7 @@ func upNodeCommand(start bool) *cobra.Command {
 		Short: `Stop one node of "millrace up --nodes"`,
 		Long: `Stop-node shuts down one node of a running "millrace up --nodes 3" cleanly. The other nodes take over its partitions,
 and the console, the schema registry and the connectors keep working. "millrace up start-node" starts it again.
+The command names the topics that go offline because a partition has no other replica.
 
 It works on the same machine and for the same user only, through a socket in the data directory.`,
 		Example: "  millrace up stop-node 2",
@@ -52,6 +53,9 @@ It works on the same machine and for the same user only, through a socket in the
 			reply, err := askUp(cmd.Context(), dir, nodeRequest{id, start})
 			if err == nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s\n`%s cluster status%s` shows the cluster.\n", reply.Text, called(cmd), reply.Flags)
+			}
+			if err == nil && !start && id == 1 {
+				fmt.Fprintln(cmd.OutOrStdout(), "Other commands need that --bootstrap-server too while node 1 is stopped.")
 			}
 			return err
 		},
@@ -127,7 +131,7 @@ type control struct {
 func listenControl(dir string) (*control, error) {
 	private := filepath.Join(dir, controlDir)
 	os.Remove(filepath.Join(private, controlSocket))
-	os.Remove(private)
+	syscall.Rmdir(private) // os.Remove would also delete a user's file of that name
 	if err := os.Mkdir(private, 0o700); err != nil {
 		return nil, err
 	}

@@ -48,7 +48,12 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 	eventually(`"replicationFactor":3`, "topic", "list", "connect-configs", "-o", "json", "-b", brokers)
 
 	says(1, "there is no node 4", "up", "stop-node", "4", "--data-dir", dir)
-	says(0, "Node 1 is stopped. 2 of 3 nodes run.", "up", "stop-node", "1", "--data-dir", dir)
+	eventually("Created", "topic", "create", "single", "--assignment", "1", "-b", brokers)
+	for broker := range strings.SplitSeq(brokers, ",") {
+		eventually("single", "topic", "list", "-b", broker)
+	}
+	says(0, "Node 1 is stopped. 2 of 3 nodes run.\nNode 1 has the only replica of partitions of single.",
+		"up", "stop-node", "1", "--data-dir", dir)
 	says(0, "Node 1 is already stopped.", "up", "stop-node", "1", "--data-dir", dir)
 	first, _, _ := strings.Cut(brokers, ",")
 	says(1, "no broker answers", "topic", "list", "-b", first)
@@ -62,5 +67,19 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(dir, controlDir)); err == nil {
 		t.Error("the socket is left behind")
+	}
+}
+
+func TestTheControlSocketReplacesNoFile(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, controlDir)
+	if err := os.WriteFile(file, []byte("mine"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := listenControl(dir); err == nil {
+		c.listener.Close()
+	}
+	if text, err := os.ReadFile(file); string(text) != "mine" {
+		t.Errorf("the file has %q: %v", text, err)
 	}
 }

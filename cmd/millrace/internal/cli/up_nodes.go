@@ -107,10 +107,15 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	if socket != nil {
 		controlled.Go(func() {
 			socket.serve(serving, func(r nodeRequest) nodeReply {
+				var offline string
+				if !r.Start {
+					offline = offlineWithout(serving, guests.inside(), r.Node)
+				}
 				text, err := local.obey(serving, r)
 				if err != nil {
 					return nodeReply{Error: err.Error()}
 				}
+				text += offline
 				fmt.Fprintln(cmd.OutOrStdout(), text)
 				return nodeReply{Text: text, Flags: bootstrapFlag(clientAddress(local.nodes()[0], guests.by)) + guests.by.flag()}
 			})
