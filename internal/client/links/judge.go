@@ -62,6 +62,7 @@ func blocking(all []Finding) []Finding {
 // evidence is all that judge goes by.
 type evidence struct {
 	Choice
+	acting bool        // it is for the promotion itself
 	chosen localTopics // copies and promoted topics
 	copies localTopics // those of them that are copies, in the order of look.copies
 	// before and now are two looks, between which the link has run round. They are the same look where no time was spent on a second.
@@ -86,7 +87,9 @@ func (l *Link) judge(e *evidence) []Finding {
 		return all
 	}
 	l.judgeGroups(&all, e)
-	judgeProducers(&all, e.now)
+	if !e.acting { // producers have nearly always written in the minute before a promotion
+		judgeProducers(&all, e.now)
+	}
 	if users := e.now.source.MissingUsers; len(users) > 0 {
 		all.note("", "these SCRAM users of the source do not exist here: %s", strings.Join(users, ", "))
 	}

@@ -112,6 +112,7 @@ func (p *promoting) try(ctx context.Context) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.acting = true
 	if findings := p.judge(e); len(blocking(findings)) > 0 {
 		return findings, nil
 	}
@@ -124,7 +125,7 @@ func (p *promoting) try(ctx context.Context) ([]Finding, error) {
 
 // takeStock notes what a forced promotion leaves behind. A source that still answers gives its offsets once more.
 func (p *promoting) takeStock(ctx context.Context) (err error) {
-	e := &evidence{Choice: p.Choice, chosen: p.chosen, copies: p.copies}
+	e := &evidence{Choice: p.Choice, acting: true, chosen: p.chosen, copies: p.copies}
 	e.IgnoreGroups = true
 	brief, cancel := context.WithTimeout(ctx, sourcePatience)
 	defer cancel()
