@@ -81,6 +81,40 @@ func TestAnElectionCostsNoLease(t *testing.T) {
 	})
 }
 
+// The broker hears of an election, and is cut off. The new controller sees its connection close.
+func TestALeaseDoesNotOutliveItsFencingByTheNextController(t *testing.T) {
+	for _, heard := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLink(t, false)
+			l.currentAfter(time.Second, true, "before the election")
+			l.disturb(func(_ context.Context, _ wire.Message, deliver func()) error {
+				if heard { // only the response is lost
+					deliver()
+				}
+				return kafka.NotController
+			})
+			l.deafen(true)
+			l.epoch.Store(2)
+			l.c.LeaderChanged(100, 2)
+			l.c.Tick(time.Now())
+			time.Sleep(300 * time.Millisecond)
+			l.disturb(notController)
+			l.c.Disconnected(1)
+			for begun := time.Now(); !l.loader.Image().Broker(1).Fenced; {
+				if time.Since(begun) > 2*time.Second {
+					t.Fatalf("heard %t: the broker is not fenced after a session", heard)
+				}
+				time.Sleep(10 * time.Millisecond)
+				l.c.Tick(time.Now())
+				synctest.Wait()
+			}
+			if l.b.Current() {
+				t.Errorf("heard %t: the broker is fenced, and has a lease", heard)
+			}
+		})
+	}
+}
+
 func (l *link) lastSent() time.Time {
 	synctest.Wait()
 	l.b.mu.Lock()

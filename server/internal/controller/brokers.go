@@ -396,13 +396,15 @@ type session struct {
 	deadline time.Time     // of a suspect; zero for others
 	offset   int64         // of the metadata that the broker has applied
 	leavesAt int64         // offset of the records that began its controlled shutdown, 0 for none
+	// inherited is when this controller took the session over from the previous one; zero if the session began here.
+	inherited time.Time
 }
 
 func newSessions(image *metadata.Image, now time.Time) sessions {
 	s := make(sessions)
 	for b := range image.Brokers() {
 		if !b.Fenced {
-			s[b.ID] = &session{last: now, offset: -1}
+			s[b.ID] = &session{last: now, inherited: now, offset: -1}
 		}
 	}
 	return s

@@ -4,10 +4,17 @@ import "time"
 
 // Disconnected says that the connection to a broker was closed. That makes it a suspect: it is fenced after half a second of
 // silence instead of a whole session, unless it is heard of again. One that sends its heartbeats less often has the time of two of them.
+//
+// A broker that hears of an election keeps the lease of the previous controller although its heartbeats fail. So a new controller
+// fences no broker for a closed connection before that lease has ended.
 func (c *Controller) Disconnected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.suspect(broker, c.suspectTimeout)
+	if c.lead == nil || c.lead.sessions[broker] == nil {
+		return
+	}
+	leased := c.lead.sessions[broker].inherited.Add(c.sessionTimeout).Sub(c.clock())
+	c.suspect(broker, max(c.suspectTimeout, leased))
 }
 
 // Refused says that the host of a broker refuses connections: its process is gone, and it is fenced at once. A controller that
