@@ -201,9 +201,9 @@ func (q *inquiry) judge() {
 				seen = q.probes[node].leaders[key]
 			}
 			switch {
-			case seen.Known && seen.Epoch == x.epoch && seen.Leader == q.m.nodeID:
+			case seen.confirms(q.m.nodeID, x.epoch):
 			case seen.Known && seen.Epoch > x.epoch:
-				confirmed, replaced = false, replaced || seen.Leader != q.m.nodeID
+				confirmed, replaced = false, replaced || seen.replaces(q.m.nodeID, x.epoch)
 			case slices.Contains(x.electable, node), !ended && !silent[node]:
 				confirmed = false
 			}
@@ -215,14 +215,31 @@ func (q *inquiry) judge() {
 	}
 }
 
-// stalled reports whether every open question needs a broker that has not answered for HoldMax.
+func (h LeaderHint) confirms(leader, epoch int32) bool {
+	return h.Known && h.Epoch == epoch && h.Leader == leader
+}
+func (h LeaderHint) replaces(leader, epoch int32) bool {
+	return h.Known && h.Epoch > epoch && h.Leader != leader
+}
+
+// stalled reports whether waiting is unlikely to decide any open question. Each needs a broker that has not confirmed it for
+// HoldMax, and no broker has named a later leader.
 func (q *inquiry) stalled() bool {
 	away := map[int32]bool{}
 	for node, p := range q.probes {
 		away[node] = p.witness.silence() >= HoldMax
 	}
-	for _, x := range q.open {
-		if !slices.ContainsFunc(x.electable, func(node int32) bool { return away[node] }) {
+	for key, x := range q.open {
+		blocked := false
+		for _, node := range x.others {
+			d, dissents := q.probes[node].witness.dissentOn(key, x.epoch)
+			if dissents && d.replaced {
+				return false
+			}
+			lasts := away[node] || dissents && time.Since(d.since) >= HoldMax
+			blocked = blocked || lasts && slices.Contains(x.electable, node)
+		}
+		if !blocked {
 			return false
 		}
 	}
@@ -240,6 +257,38 @@ type witness struct {
 	running bool
 	// The probes from silentFrom to silentUntil have all failed. Both are zero after an answer.
 	silentFrom, silentUntil time.Time
+	// dissents has the leaderships that the witness did not confirm when it was last asked. They decide whether a fetch is held,
+	// never what it is told.
+	dissents map[kafka.TopicIDPartition]dissent
+}
+
+// dissent is a series of answers that have not confirmed a leader epoch.
+type dissent struct {
+	verdict
+	since time.Time
+}
+
+func (w *witness) dissentOn(key kafka.TopicIDPartition, epoch int32) (dissent, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	d, ok := w.dissents[key]
+	return d, ok && d.epoch == epoch
+}
+
+// noteDissents records the answer to a probe. The caller holds mu.
+func (w *witness) noteDissents(p *probe, sent time.Time) {
+	for key, epoch := range p.epochs {
+		seen := p.leaders[key]
+		if seen.confirms(w.m.nodeID, epoch) {
+			delete(w.dissents, key)
+			continue
+		}
+		since := sent
+		if d, ok := w.dissents[key]; ok && d.epoch == epoch {
+			since = d.since
+		}
+		w.dissents[key] = dissent{verdict{epoch, seen.replaces(w.m.nodeID, epoch)}, since}
+	}
 }
 
 // probe is one request to a witness.
@@ -264,7 +313,7 @@ func (m *Manager) witness(node int32) *witness {
 	m.workMu.Lock()
 	defer m.workMu.Unlock()
 	if m.witnesses[node] == nil {
-		m.witnesses[node] = &witness{m: m, node: node}
+		m.witnesses[node] = &witness{m: m, node: node, dissents: map[kafka.TopicIDPartition]dissent{}}
 	}
 	return m.witnesses[node]
 }
@@ -315,6 +364,7 @@ func (w *witness) run() {
 		switch {
 		case err == nil:
 			w.silentFrom, w.silentUntil = time.Time{}, time.Time{}
+			w.noteDissents(p, sent)
 		case sent.Sub(w.silentUntil) > HoldMax:
 			w.silentFrom, w.silentUntil = sent, time.Now()
 		default:

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -262,6 +263,53 @@ func TestAFetchWaitsForTheConfirmation(t *testing.T) {
 		begun = time.Now()
 		check(t, "replaced", kafka.CodeOf(n.fetch(fetchOf("t", 9)).Responses[0].Err), kafka.NotLeaderOrFollower)
 		check(t, "it knows soon", time.Since(begun) < holdRecords, true)
+	})
+}
+
+// A consumer at the end would otherwise wait there until it refreshes its metadata, which takes minutes.
+func TestAReplacedLeaderSendsAwayAConsumerAtTheEnd(t *testing.T) {
+	for _, stalled := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newOrphans(t)
+			code := func() kafka.ErrorCode { return kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 3)).Responses[0].Err) }
+			if stalled {
+				c.down(3, nil, nil)
+				code()
+				code()
+			}
+			c.tell(2, partitionRecord(idT, 0, 1, 2, 1, 3))
+			if stalled { // this fetch is not held, and its probe finds out
+				code()
+				synctest.Wait()
+			}
+			check(t, fmt.Sprint("stalled: ", stalled), code(), kafka.NotLeaderOrFollower)
+			check(t, "records", values(t, &c.nodes[1].fetch(fetchOf("t", 0)).Responses[0]), []string{"a", "b", "c"})
+		})
+	}
+}
+
+// Node 2 answers every probe and confirms none, as when its disk has failed or its metadata differs.
+func TestADoubtThatLastsDelaysNoFetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newOrphans(t)
+		n, again := c.nodes[1], partitionRecord(idT, 0, 1, 1, 2, 3)
+		c.tell(2, again)
+		check(t, "append", n.append("u", 0, 1, "x").Err, nil)
+		took := func() time.Duration {
+			req, begun := fetchOf("t", 3), time.Now()
+			req.Partitions = append(req.Partitions, fetchPartition("u", 0, 0))
+			check(t, "the watermark in doubt", n.fetch(req).Responses[0].HighWatermark, int64(-1))
+			return time.Since(begun)
+		}
+		for range HoldMax / holdRecords {
+			check(t, "at first", took(), holdRecords)
+		}
+		check(t, "after HoldMax", took(), time.Duration(0))
+
+		c.tell(1, again)
+		c.tell(3, again)
+		time.Sleep(time.Second)
+		check(t, "the watermark when node 2 confirms", n.fetch(fetchOf("t", 3)).Responses[0].HighWatermark, int64(3))
 	})
 }
 

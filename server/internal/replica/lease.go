@@ -66,9 +66,10 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 	role := p.currentRole()
 	knew := role.alone() || role.leading && p.knowsHigh() // before the watermark is read, which may only rise
 	err := p.readLog(req, it, r, maxBytes, first, wake)
+	replaced := false
 	leads := func() bool {
 		err := p.checkLeader(role, req.confirmed)
-		r.inDoubt = errors.Is(err, ErrInDoubt)
+		r.inDoubt, replaced = errors.Is(err, ErrInDoubt), err == errMayBeBehind
 		return err == nil
 	}
 	switch {
@@ -81,6 +82,9 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 	case err != nil:
 	case role.leading && !(knew && leads()), !role.leading && !p.followsClosely(role, it.FetchOffset):
 		r.HighWatermark, r.LastStableOffset = -1, -1 // clients take the watermark of an empty response for the end
+		if replaced {                                // no record will come here, and only an error makes a client look for the leader
+			return errMayBeBehind
+		}
 	}
 	return err
 }
