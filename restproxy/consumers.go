@@ -344,7 +344,10 @@ func seek(c *call, i *instance) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if at, known := found.Lookup(t.Topic, t.Partition); known && at.Err == nil {
+		if at, known := found.Lookup(t.Topic, t.Partition); known {
+			if at.Err != nil {
+				return nil, at.Err
+			}
 			to[t.spot] = at.Offset
 		}
 	}

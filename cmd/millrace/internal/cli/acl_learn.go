@@ -77,12 +77,11 @@ Then run the commands, and take authorizer.learning away.`,
 
 // decisions reads the log of decisions to its end.
 func (c *cluster) decisions(ctx context.Context, topic string) (seen []aclRule, err error) {
-	ends, err := c.admin.ListEndOffsets(ctx, topic)
+	spans, err := c.spans(ctx, topic, []int32{0}, false)
 	if err != nil {
 		return nil, err
 	}
-	end, _ := ends.Lookup(topic, 0)
-	for next := int64(0); next < end.Offset; {
+	for next := spans[0].start; next < spans[0].end; {
 		fetches := c.client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			return nil, dial.Explain(err)

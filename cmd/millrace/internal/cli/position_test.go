@@ -8,7 +8,7 @@ import (
 )
 
 func TestOffsetsAreListedAgainAfterAnElection(t *testing.T) {
-	answers := []kadm.ListedOffset{{Err: kerr.OffsetNotAvailable}, {Offset: 7}}
+	answers := []kadm.ListedOffset{{Err: kerr.OffsetNotAvailable}, {Err: kerr.LeaderNotAvailable}, {Offset: 7}}
 	listed, err := settledOffsets(t.Context(), func() (kadm.ListedOffsets, error) {
 		defer func() { answers = answers[1:] }()
 		return kadm.ListedOffsets{"t": {0: answers[0]}}, nil
