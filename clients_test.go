@@ -46,7 +46,6 @@ var clientsToMove = map[string]int{
 	"mirror/reader.go":                                     2,
 	"mirror/source.go":                                     2,
 	"mirror/tail.go":                                       2,
-	"registry/journal.go":                                  2,
 	"streams/commit.go":                                    2,
 	"streams/copies.go":                                    2,
 	"streams/globals.go":                                   3,

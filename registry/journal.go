@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
 
@@ -28,6 +29,7 @@ const recordMost = 12 << 20
 // journal is the topic, read to its end all the time.
 type journal struct {
 	client    *kgo.Client
+	reader    *live.Reader // of client
 	topic     string
 	clusterID string
 	log       *slog.Logger
@@ -49,18 +51,21 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 		return nil, fmt.Errorf("topic %s: %w", cfg.Topic, err)
 	}
 	options := append([]kgo.Opt{
-		kgo.ConsumePartitions(fromStart(cfg.Topic)),
-		kgo.KeepControlRecords(),       // a promoted topic ends with one, and catchUp must see it
 		kgo.KeepRetryableFetchErrors(), // otherwise kgo hides for many seconds that the topic was replaced
 		kgo.FetchMaxWait(5 * time.Second), kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxPartitionBytes(4 << 20), kgo.MaxConcurrentFetches(1),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(recordMost),
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
 	}, cfg.Kafka...)
-	client, err := kgo.NewClient(options...)
+	// A promoted topic ends with a marker, and catchUp must see it. The schemas in memory belong to this topic, so the reader stays.
+	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(append(options, more...)...)
+	}})
 	if err != nil {
 		return nil, err
 	}
-	j := &journal{client: client, topic: cfg.Topic, clusterID: clusterID, log: cfg.Log, machine: state.NewMachine(), moved: make(chan struct{}), refused: make(map[int64]error)}
+	reader.Assign(fromStart(cfg.Topic))
+	j := &journal{client: reader.Client(), reader: reader,
+		topic: cfg.Topic, clusterID: clusterID, log: cfg.Log, machine: state.NewMachine(), moved: make(chan struct{}), refused: make(map[int64]error)}
 	j.snapshot.Store(j.machine.Snapshot())
 	j.linked.Store(&knownLink{})
 	return j, nil
@@ -119,18 +124,22 @@ func prepare(ctx context.Context, cfg *Config) (clusterID string, err error) {
 // read applies records until the context ends.
 func (j *journal) read(ctx context.Context) {
 	for ctx.Err() == nil {
-		fetches := j.client.PollFetches(ctx)
-		if j.replaced(ctx, fetches) {
+		polled := j.reader.Poll(ctx, 0)
+		if j.replaced(ctx, polled) {
 			j.rewind()
 			continue
 		}
-		for _, e := range fetches.Errors() {
-			if ctx.Err() == nil && (!kerr.IsRetriable(e.Err) || errors.Is(e.Err, kerr.UnknownTopicID) && j.position() > 0) {
-				j.log.Warn("the topic of the registry cannot be read now", "topic", e.Topic, "err", e.Err)
+		for _, n := range polled.Notices {
+			switch {
+			case n.Kind == live.Replaced && j.linkNow(ctx) == "":
+				j.log.Error("the topic of the registry was deleted and created again; the schemas are only in memory now, "+
+					"and none can be added: export them, restart the registry and import them", "topic", n.Topic)
+			case n.Kind == live.Failing && (!kerr.IsRetriable(n.Err) || errors.Is(n.Err, kerr.UnknownTopicID) && j.position() > 0):
+				j.log.Warn("the topic of the registry cannot be read now", "topic", n.Topic, "err", n.Err)
 			}
 		}
-		if fetches.NumRecords() > 0 {
-			j.apply(fetches.Records())
+		if polled.Fetches.NumRecords() > 0 {
+			j.apply(polled.Fetches.Records())
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
 
@@ -70,12 +71,12 @@ func (r *Registry) refuseWrites(batch []*change, link string) {
 }
 
 // replaced reports whether the log is no longer the one that was applied, since a link has cut it, emptied it, or put a copy in its place.
-func (j *journal) replaced(ctx context.Context, fetches kgo.Fetches) bool {
-	other := slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool {
+func (j *journal) replaced(ctx context.Context, polled live.Polled) bool {
+	other := slices.ContainsFunc(polled.Errors, func(e kgo.FetchError) bool {
 		_, cut := errors.AsType[*kgo.ErrDataLoss](e.Err)
 		return cut || errors.Is(e.Err, kerr.UnknownTopicID)
 	})
-	if records := fetches.RecordIter(); !records.Done() && records.Next().Offset < j.position() {
+	if records := polled.Fetches.RecordIter(); !records.Done() && records.Next().Offset < j.position() {
 		other = true
 	}
 	return other && j.linkNow(ctx) != ""
@@ -88,5 +89,5 @@ func (j *journal) rewind() {
 	j.mu.Lock()
 	j.machine, j.next, j.stale = state.NewMachine(), 0, nil
 	j.mu.Unlock()
-	j.client.AddConsumePartitions(fromStart(j.topic))
+	j.reader.Assign(fromStart(j.topic))
 }

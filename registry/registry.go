@@ -157,7 +157,7 @@ func (r *Registry) Close() error {
 	r.stop()
 	r.done.Wait()
 	if r.log != nil {
-		r.log.client.Close()
+		r.log.reader.Close()
 	}
 	r.forwards.CloseIdleConnections()
 	return nil
