@@ -116,10 +116,14 @@ func (r *source) transact(control *Control, x *Exact, h *exactHost) (err error) 
 			err = errors.Join(err, r.abortTransaction(last, x, &t))
 		}
 	}()
+	// A stop does not interrupt a commit: the transaction might be committed without the task hearing what was delivered.
+	committing, abandon := context.WithCancel(context.WithoutCancel(r.ctx))
+	defer abandon()
+	defer context.AfterFunc(r.ctx, func() { time.AfterFunc(r.FlushTimeout, abandon) })()
 	for r.ctx.Err() == nil {
 		if paused, changed := control.state(); paused {
 			if t.open && x.Interval >= 0 {
-				if err := r.commitTransaction(r.ctx, x, &t); err != nil {
+				if err := r.commitTransaction(committing, x, &t); err != nil {
 					return err
 				}
 			}
@@ -148,7 +152,7 @@ func (r *source) transact(control *Control, x *Exact, h *exactHost) (err error) 
 			commit = true
 		}
 		if commit && (t.open || len(t.at) > 0) {
-			if err := r.commitTransaction(r.ctx, x, &t); err != nil {
+			if err := r.commitTransaction(committing, x, &t); err != nil {
 				return err
 			}
 		}
