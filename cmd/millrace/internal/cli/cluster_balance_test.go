@@ -4,9 +4,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -83,6 +88,13 @@ func TestDrainAndMode(t *testing.T) {
 func TestRollRefuses(t *testing.T) {
 	s := lopsided(t)
 	s.run("", "topic", "create", "single", "--assignment", "2")
+	client := s.cluster.Client()
+	for id := 1; id <= 3; id++ { // the roll asks any of them
+		testrun.Await(t, time.Minute, "every broker knows the topic", func() bool {
+			r, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client.Broker(id))
+			return err == nil && slices.ContainsFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "single" })
+		})
+	}
 	roll := func(want int, pattern string, args ...string) {
 		t.Helper()
 		code, stdout, stderr := millrace(t, append([]string{"cluster", "roll", "-b", s.cluster.Addrs()[0]}, args...)...)
