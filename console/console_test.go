@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -476,7 +477,7 @@ func TestAPartitionWithoutALeader(t *testing.T) {
 				return now
 			}
 			if time.Now().After(end) {
-				t.Fatalf("%s: %+v", what, now)
+				testrun.TimedOut(t, "%s: %+v", what, now)
 			}
 		}
 	}

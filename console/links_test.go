@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -32,7 +33,7 @@ func TestLinks(t *testing.T) {
 	for deadline := time.After(time.Minute); strings.Count(s.by("admin", "GET /api/links", "", 200), `"state":"copying","behind":0`) < 2; {
 		select {
 		case <-deadline:
-			t.Fatal(s.by("admin", "GET /api/links", "", 200))
+			testrun.TimedOut(t, "%v", s.by("admin", "GET /api/links", "", 200))
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -29,7 +30,7 @@ func await[T any](s *site, path string, reached func(T) bool) T {
 		}
 		if time.Now().After(end) {
 			_, answer := s.send("GET", path, "")
-			s.t.Fatalf("%s stays %s", path, answer)
+			testrun.TimedOut(s.t, "%s stays %s", path, answer)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -122,7 +123,7 @@ func TestAPositionOfMirrorMakerGetsTheIDOfItsTopic(t *testing.T) {
 			seen = seen || string(r.Value) == javas
 		})
 		if ctx.Err() != nil {
-			t.Fatal("the position has no id")
+			testrun.TimedOut(t, "the position has no id")
 		}
 	}
 	stop()

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -22,7 +23,7 @@ func (i *instance) comesTo(t *testing.T, method, path, body, want string) {
 		}
 		select {
 		case <-deadline:
-			t.Fatalf("%s %s: %s, want %s", method, path, answer, want)
+			testrun.TimedOut(t, "%s %s: %s, want %s", method, path, answer, want)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 	"go.uber.org/goleak"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
 	"github.com/millrace-io/millrace/restproxy"
@@ -371,7 +372,7 @@ func TestIdleConsumersAreRemoved(t *testing.T) {
 	p.expect("POST", "/consumers/g", v2, `{"name":"a"}`, `200 .*`)
 	for deadline := time.Now().Add(10 * time.Second); !strings.HasPrefix(p.do("GET", "/consumers/g/instances/a/subscription", v2, ""), "404"); {
 		if time.Now().After(deadline) {
-			t.Fatal("it is still there")
+			testrun.TimedOut(t, "it is still there")
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server"
 )
@@ -58,7 +59,7 @@ func (b *balanced) await(what string, good func(*moves.Status) bool) *moves.Stat
 			return status
 		}
 		if time.Since(begun) > 2*time.Minute {
-			b.t.Fatalf("waited in vain until %s: %+v, %v", what, status, err)
+			testrun.TimedOut(b.t, "waited in vain until %s: %+v, %v", what, status, err)
 		}
 	}
 }

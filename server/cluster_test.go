@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -48,7 +49,7 @@ func create(t *testing.T, client kmsg.Requestor, name string) time.Duration {
 			return time.Since(begun)
 		}
 		if time.Since(begun) > 20*time.Second {
-			t.Fatalf("create topic %s: %v", name, err)
+			testrun.TimedOut(t, "create topic %s: %v", name, err)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -57,7 +58,7 @@ func (b *bench) untilLeft(topic string, want ...string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			b.Fatalf("%s has %v, want %v", topic, left, want)
+			testrun.TimedOut(b, "%s has %v, want %v", topic, left, want)
 		}
 	}
 }
@@ -103,7 +104,7 @@ func tombstoneRetention(t *testing.T, b *bench) {
 	// The first pass writes down until when a tombstone stays, and a later one takes it, which may have come as well.
 	for deadline := time.Now().Add(time.Minute); len(b.left(short)) > 3; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("it is never compacted")
+			testrun.TimedOut(t, "it is never compacted")
 		}
 	}
 	b.keyed(short, "b", "3", "b", "4", "b", "5", "d", "1")
@@ -213,7 +214,7 @@ func TestOffsetsTopicShrinksAfterAnUpgrade(t *testing.T) {
 		c := newCrashClient(t, s)
 		for deadline := time.Now().Add(time.Minute); size() > 2<<20; time.Sleep(5 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("the offsets still take %d bytes of %d", size(), before)
+				testrun.TimedOut(t, "the offsets still take %d bytes of %d", size(), before)
 			}
 		}
 		if at, err := c.committed(id(c), "t"); err != nil || at != commits-1 {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server"
 )
@@ -63,7 +64,7 @@ func cordoned(t *testing.T, options ...kafkatest.Option) {
 		}
 		admin.DeleteTopics(t.Context(), "refused")
 		if time.Since(begun) > 10*time.Second {
-			t.Fatalf("with all directories cordoned a topic is created: %v", err)
+			testrun.TimedOut(t, "with all directories cordoned a topic is created: %v", err)
 		}
 	}
 	if err := set(kadm.SetConfig, "/b"); err != nil {
@@ -73,7 +74,7 @@ func cordoned(t *testing.T, options ...kafkatest.Option) {
 		if _, err := admin.CreateTopic(t.Context(), 2, 1, nil, "second"); err == nil {
 			break
 		} else if time.Since(begun) > 10*time.Second {
-			t.Fatal(err)
+			testrun.TimedOut(t, "%v", err)
 		}
 	}
 	if a, b := in("/a"), in("/b"); a != 2 || b != 6 {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -118,7 +119,7 @@ func TestConsumerProtocolSwitchedOff(t *testing.T) {
 			if err := kadm.NewClient(client).CommitAllOffsets(ctx, "other", offsets); err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) {
 				break
 			} else if ctx.Err() != nil {
-				t.Fatal(err)
+				testrun.TimedOut(t, "%v", err)
 			}
 		}
 		describe := kmsg.NewPtrConsumerGroupDescribeRequest()

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -86,7 +87,7 @@ func settle(t *testing.T, partitions, least int, readers ...*reader) {
 		case <-readers[0].moved:
 		case <-readers[len(readers)-1].moved:
 		case <-deadline:
-			t.Fatalf("the group does not settle: %v", readers)
+			testrun.TimedOut(t, "the group does not settle: %v", readers)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -93,7 +94,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for begun := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Since(begun) > 60*time.Second {
-			t.Fatalf("never: %s", what)
+			testrun.TimedOut(t, "never: %s", what)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -100,7 +101,7 @@ func TestALinkLogsInToItsSource(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("nothing is copied: %+v", here.node.links.Reports()["far"])
+			testrun.TimedOut(t, "nothing is copied: %+v", here.node.links.Reports()["far"])
 		}
 	}
 	if err := setLinkKeys(t, user, kafka.ResourceTopic, "orders", "link.paused=true"); !errors.Is(err, kerr.ClusterAuthorizationFailed) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
@@ -57,7 +58,7 @@ func (s *site) until(what, want string, got func() string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.t.Fatalf("%s: got %q, want %q; the link: %+v", what, is, want, s.state(wire.DescribeConfigsRequestLink{}))
+			testrun.TimedOut(s.t, "%s: got %q, want %q; the link: %+v", what, is, want, s.state(wire.DescribeConfigsRequestLink{}))
 		}
 	}
 }

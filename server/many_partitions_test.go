@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -59,7 +60,7 @@ func TestManyPartitionsAreLedAgain(t *testing.T) {
 		if leaders, whole := led(0); leaders == partitions && whole == partitions {
 			break
 		} else if time.Since(begun) > time.Minute {
-			t.Fatalf("of %d partitions %d have a leader, and %d all replicas", partitions, leaders, whole)
+			testrun.TimedOut(t, "of %d partitions %d have a leader, and %d all replicas", partitions, leaders, whole)
 		}
 	}
 	const killed = 2
@@ -69,7 +70,7 @@ func TestManyPartitionsAreLedAgain(t *testing.T) {
 		if leaders, _ := led(killed); leaders == partitions {
 			break
 		} else if time.Since(begun) > time.Minute {
-			t.Fatalf("%d of %d partitions have a leader", leaders, partitions)
+			testrun.TimedOut(t, "%d of %d partitions have a leader", leaders, partitions)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

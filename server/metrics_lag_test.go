@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -71,7 +72,7 @@ func TestLagOfPartitionsOnOtherBrokers(t *testing.T) {
 		for err := try(); err != nil; err = try() {
 			select {
 			case <-ctx.Done():
-				t.Fatalf("%s: %v", what, err)
+				testrun.TimedOut(t, "%s: %v", what, err)
 			case <-time.After(20 * time.Millisecond):
 			}
 		}

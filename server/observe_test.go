@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -229,7 +230,7 @@ func TestAFailedMetadataDirectoryEndsTheNode(t *testing.T) {
 	select {
 	case <-s.Failed():
 	case <-ctx.Done():
-		t.Fatal("the node goes on")
+		testrun.TimedOut(t, "the node goes on")
 	}
 	if err := s.Err(); err == nil || !strings.Contains(err.Error(), "the metadata log failed: ") || !strings.Contains(err.Error(), "the medium is gone") || !strings.Contains(err.Error(), "/a/__cluster_metadata-0") {
 		t.Errorf("said %v", err)
@@ -384,7 +385,7 @@ func TestASlowNameServerHoldsUpNoMetadata(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the broker does not know of a topic while a name is looked up: %v", topics["t"].Err)
+			testrun.TimedOut(t, "the broker does not know of a topic while a name is looked up: %v", topics["t"].Err)
 		}
 	}
 	if known := s.node.known("slow.example"); known != nil {
@@ -393,7 +394,7 @@ func TestASlowNameServerHoldsUpNoMetadata(t *testing.T) {
 	release()
 	for deadline := time.Now().Add(20 * time.Second); len(s.node.known("slow.example")) != 1; {
 		if time.Now().After(deadline) {
-			t.Fatal("the address that was found is not taken over")
+			testrun.TimedOut(t, "the address that was found is not taken over")
 		}
 		runtime.Gosched()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -69,7 +70,7 @@ func TestConsumersReadFromTheirRack(t *testing.T) {
 			break
 		}
 		if time.Since(begun) > 20*time.Second {
-			t.Fatalf("nothing is fetched from the replica in the consumer's rack: %v", from.bytes)
+			testrun.TimedOut(t, "nothing is fetched from the replica in the consumer's rack: %v", from.bytes)
 		}
 	}
 	pass(20)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -60,7 +61,7 @@ func settled(t *testing.T, client *kgo.Client) {
 			return
 		}
 		if time.Since(begun) > 30*time.Second {
-			t.Fatalf("still moving: %v, %v", moving, err)
+			testrun.TimedOut(t, "still moving: %v, %v", moving, err)
 		}
 	}
 }
@@ -149,7 +150,7 @@ func TestPartitionsMoveUnderLoad(t *testing.T) {
 			return
 		}
 		if time.Since(begun) > 10*time.Second {
-			t.Fatalf("brokers %v have directories of it", got)
+			testrun.TimedOut(t, "brokers %v have directories of it", got)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // atRest is what a process holds while nothing happens in it.
@@ -79,7 +81,7 @@ func TestPartitionsAtRestOwnNothing(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("with a thousand partitions at rest a node holds %+v, without %+v", thousand, none)
+			testrun.TimedOut(t, "with a thousand partitions at rest a node holds %+v, without %+v", thousand, none)
 		}
 	}
 	t.Logf("at rest: %+v without partitions, %+v with a thousand", none, thousand)

@@ -27,6 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -214,7 +215,7 @@ func TestTLS(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the new certificate is not taken up")
+			testrun.TimedOut(t, "the new certificate is not taken up")
 		}
 	}
 	if err := versionsOver(open); err != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // What the topic settings of tiered storage do. Offsets tell: -4 where the local log begins, -5 what object storage has last.
@@ -55,7 +57,7 @@ func (b *bench) untilPlace(topic string, timestamp, least int64) {
 	b.Helper()
 	for deadline := time.Now().Add(time.Minute); b.place(topic, timestamp) < least; {
 		if time.Now().After(deadline) {
-			b.Fatalf("the offset for %d of %s stays at %d", timestamp, topic, b.place(topic, timestamp))
+			testrun.TimedOut(b, "the offset for %d of %s stays at %d", timestamp, topic, b.place(topic, timestamp))
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -275,7 +276,7 @@ func (b *bench) until(what string, topic string, so func(start int64) bool) {
 	b.Helper()
 	for deadline := time.Now().Add(time.Minute); !so(b.start(topic)); {
 		if time.Now().After(deadline) {
-			b.Fatalf("%s never was so: the log of %s begins at %d and has the files %v", what, topic, b.start(topic), b.files(topic))
+			testrun.TimedOut(b, "%s never was so: the log of %s begins at %d and has the files %v", what, topic, b.start(topic), b.files(topic))
 		}
 	}
 }

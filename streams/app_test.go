@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/streams"
 )
@@ -137,7 +138,7 @@ func TestNothingLeft(t *testing.T) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the group still has records left: %v", lags["app"].Lag.TotalByTopic())
+			testrun.TimedOut(t, "the group still has records left: %v", lags["app"].Lag.TotalByTopic())
 		}
 		time.Sleep(10 * time.Millisecond) // the group has no event for others
 	}
@@ -215,7 +216,7 @@ func TestStandby(t *testing.T) {
 		deadline := time.Now().Add(time.Minute)
 		for got := ""; !strings.Contains(got, want); got = get(url) {
 			if time.Now().After(deadline) {
-				t.Fatalf("GET %s returned %q, want %q", url, got, want)
+				testrun.TimedOut(t, "GET %s returned %q, want %q", url, got, want)
 			}
 			time.Sleep(10 * time.Millisecond) // HTTP has no event to wait for
 		}

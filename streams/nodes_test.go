@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/streams"
 )
@@ -54,7 +55,7 @@ func TestUnderLoad(t *testing.T) {
 			fetches := results.PollFetches(ctx)
 			if ctx.Err() != nil {
 				lags, err := kadm.NewClient(results).Lag(t.Context(), "app")
-				t.Fatalf("%s: it takes too long; the counts are %v, and the group has %+v %v", what, seen, lags["app"].Lag.TotalByTopic(), err)
+				testrun.TimedOut(t, "%s: it takes too long; the counts are %v, and the group has %+v %v", what, seen, lags["app"].Lag.TotalByTopic(), err)
 			}
 			fetches.EachRecord(func(r *kgo.Record) {
 				if n := int64(binary.BigEndian.Uint64(r.Value)); n != seen[string(r.Key)]+1 {

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -175,7 +176,7 @@ func (c *cluster) await(what string, within time.Duration, holds func(context.Co
 		}
 		if time.Since(begun) > within {
 			status, err := moves.Read(c.t.Context(), c.client)
-			c.t.Fatalf("waited %v in vain until %s; the status is %+v, %v", within, what, status, err)
+			testrun.TimedOut(c.t, "waited %v in vain until %s; the status is %+v, %v", within, what, status, err)
 		}
 	}
 }

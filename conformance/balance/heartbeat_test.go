@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/conformance/socket"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -153,7 +154,7 @@ func TestNoHeartbeatWaitsForADecision(t *testing.T) {
 	took := p.beats(span())
 	for begun := time.Now(); status().Planned == 0; took = p.beats(span()) {
 		if time.Since(begun) > patience {
-			t.Fatalf("nothing is planned: %+v", status())
+			testrun.TimedOut(t, "nothing is planned: %+v", status())
 		}
 	}
 	longest := took[len(took)-1]

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // rowWriters insert rows in transactions of random length.
@@ -128,7 +129,7 @@ func testKilledSource(t *testing.T, db *database) {
 		for !done() {
 			fetches := client.PollFetches(ctx)
 			if ctx.Err() != nil {
-				t.Fatalf("timed out waiting for %s\n%s", what, running.Output())
+				testrun.TimedOut(t, "timed out waiting for %s\n%s", what, running.Output())
 			}
 			fetches.EachRecord(func(r *kgo.Record) {
 				var row struct{ ID int64 }

@@ -23,6 +23,7 @@ import (
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestPostgres runs the JDBC connectors against a real PostgreSQL, each case in a database of its own.
@@ -114,7 +115,7 @@ func eventually(t testing.TB, what string, f func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); !f(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
+			testrun.TimedOut(t, "timed out waiting for %s", what)
 		}
 	}
 }

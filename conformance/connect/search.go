@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/process"
 	opensearch "github.com/millrace-io/millrace/conformance/search"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // search is an OpenSearch node, and a proxy in front of it that sees the bulk requests.
@@ -100,7 +101,7 @@ func (s *search) within(middle *atomic.Pointer[func()], f func()) {
 	select {
 	case <-done:
 	case <-time.After(patience):
-		s.t.Fatal("no bulk request came")
+		testrun.TimedOut(s.t, "no bulk request came")
 	}
 }
 

@@ -95,7 +95,7 @@ func (s *search) finds(t *testing.T, address string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s finds nothing: %d, %v", address, answer.StatusCode, err)
+			testrun.TimedOut(t, "%s finds nothing: %d, %v", address, answer.StatusCode, err)
 		}
 	}
 }

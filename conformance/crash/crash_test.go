@@ -158,7 +158,7 @@ func (w *world) start(t *testing.T) {
 			t.Fatal(err)
 		}
 		if time.Since(begun) > servingWithin {
-			t.Fatalf("no record was acknowledged within %v of the start:\n%s", servingWithin, w.node.Output())
+			testrun.TimedOut(t, "no record was acknowledged within %v of the start:\n%s", servingWithin, w.node.Output())
 		}
 	}
 	w.serving = append(w.serving, time.Since(begun))

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/conformance/socket"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -200,7 +201,7 @@ func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
+			testrun.TimedOut(t, "not within a minute: %s", what)
 		}
 	}
 }
@@ -345,7 +346,7 @@ func TestAStalledSync(t *testing.T) {
 			select {
 			case <-met:
 			case <-time.After(time.Minute):
-				t.Fatal("records are written, and no sync was asked for within a minute")
+				testrun.TimedOut(t, "records are written, and no sync was asked for within a minute")
 			}
 			said(t, n.Process, "a sync of the disk hangs")
 			eventually(t, "/readyz says so", func() bool {

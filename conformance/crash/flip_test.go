@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/conformance/socket"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -75,7 +76,7 @@ func TestFlippedBit(t *testing.T) {
 	n.Restart(t)
 	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(n.Output(), "the scrubber found damage") || damage(t, metrics) == "0"; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("the scrubber did not find the bit in time; the metric says %s\n%s", damage(t, metrics), n.Output())
+			testrun.TimedOut(t, "the scrubber did not find the bit in time; the metric says %s\n%s", damage(t, metrics), n.Output())
 		}
 	}
 	if c, err = socket.Dial(n.Addr, 5*time.Second); err != nil {

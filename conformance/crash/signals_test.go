@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestSignalsEndANodeInOrder: what a service manager, a terminal and a terminal that closes send stops the node cleanly, so
@@ -122,7 +123,7 @@ func awaitEmpty(t *testing.T, pipe *os.File) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d bytes wait in the pipe", waiting)
+			testrun.TimedOut(t, "%d bytes wait in the pipe", waiting)
 		}
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/faults"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -175,7 +176,7 @@ func number(key string, otherwise int) int {
 
 // TestRandomFaults has one thing after the other go wrong in a cluster of three processes while producers write with acks=all, a group
 // reads, and another one copies in transactions: nothing that was acknowledged is lost, reordered or changed, each record is copied exactly
-// once, and the replicas end with the same bytes. FAULT_SEED repeats the order of the faults, FAULT_SECONDS has them go on for longer, and
+// once, and the replicas end with the same bytes. SEED repeats the order of the faults, FAULT_SECONDS has them go on for longer, and
 // FAULT_DIR is an empty directory where the nodes' data stays.
 func TestRandomFaults(t *testing.T) {
 	p := millrace(t) // before there is no way to the modules
@@ -186,9 +187,8 @@ func TestRandomFaults(t *testing.T) {
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	seed := uint64(number("FAULT_SEED", int(time.Now().UnixNano()%1e9)))
+	seed := testrun.Seed(t)
 	limit := time.Duration(number("FAULT_SECONDS", 30)) * time.Second
-	t.Logf("FAULT_SEED=%d", seed)
 	dice := rand.New(rand.NewPCG(seed, 1))
 	c := p.cluster(t, dir, "default.replication.factor=3", "min.insync.replicas=2", "log.reserve.bytes=1048576", "offsets.topic.num.partitions=3",
 		"group.min.session.timeout.ms=1000", "transaction.state.log.num.partitions=3", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000")
@@ -285,7 +285,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for begun := time.Now(); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Since(begun) > time.Minute {
-			t.Fatalf("never: %s", what)
+			testrun.TimedOut(t, "never: %s", what)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // wide is the number of partitions of the topics here.
@@ -449,7 +450,7 @@ func TestReassignmentUnderLoad(t *testing.T) {
 	status, limit := "", time.Now().Add(10*time.Minute)
 	for strings.Count(status, "is completed") < wide {
 		if time.Now().After(limit) {
-			t.Fatalf("not all replicas have moved within ten minutes:\n%s", status)
+			testrun.TimedOut(t, "not all replicas have moved within ten minutes:\n%s", status)
 		}
 		time.Sleep(200 * time.Millisecond)
 		status = reassign("--verify")

@@ -208,7 +208,7 @@ func (s *storm) kept(t *testing.T, g *group, acknowledged map[int]int64) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: no offsets %v after the broker was started: %v", g.id, stormPatience, err)
+			testrun.TimedOut(t, "%s: no offsets %v after the broker was started: %v", g.id, stormPatience, err)
 		}
 		<-time.After(20 * time.Millisecond) // a coordinator that loads has no event to wait for
 	}

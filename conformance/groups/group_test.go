@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/clients"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // patience bounds how long anything may take to happen.
@@ -282,7 +283,7 @@ func (g *group) await(t *testing.T, what string, wanted func(history) bool) {
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("%s: %s did not happen in %v; the members have %v, and the coordinator says\n%s", g.id, what, g.patience, owned, g.described(t))
+			testrun.TimedOut(t, "%s: %s did not happen in %v; the members have %v, and the coordinator says\n%s", g.id, what, g.patience, owned, g.described(t))
 		}
 	}
 }
@@ -345,7 +346,7 @@ func (g *group) leave(t *testing.T, names ...string) {
 				t.Errorf("%s ended badly: %v", name, r.err)
 			}
 		case <-time.After(g.patience):
-			t.Fatalf("%s did not leave within %v", name, g.patience)
+			testrun.TimedOut(t, "%s did not leave within %v", name, g.patience)
 		}
 	}
 }
@@ -415,7 +416,7 @@ func (g *group) committed(t *testing.T) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not committed within %v: %v %v", g.id, g.patience, behind, err)
+			testrun.TimedOut(t, "%s: not committed within %v: %v %v", g.id, g.patience, behind, err)
 		}
 		<-time.After(20 * time.Millisecond) // offsets have no event to wait for
 	}

@@ -9,6 +9,8 @@ import (
 	segmentio "github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // A consumer may come before its topic: it asks for it, which makes it, and reads what is written then. kafka-go takes a
@@ -55,7 +57,7 @@ func awaitGroup(t *testing.T, ctx context.Context, admin *kadm.Client, group str
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			t.Fatalf("the group %s has no member: %v", group, err)
+			testrun.TimedOut(t, "the group %s has no member: %v", group, err)
 		}
 	}
 }

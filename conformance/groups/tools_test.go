@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // tools are programs of other people that can be members of a group. They tell which records they have read, and of some
@@ -61,7 +62,7 @@ func (g *group) terminate(t *testing.T, name string) {
 	select {
 	case <-r.done:
 	case <-time.After(g.patience):
-		t.Fatalf("%s did not end within %v of SIGTERM", name, g.patience)
+		testrun.TimedOut(t, "%s did not end within %v of SIGTERM", name, g.patience)
 	}
 }
 

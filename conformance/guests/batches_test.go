@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // batch makes a batch with one record of so many zeros.
@@ -120,7 +122,7 @@ func TestBatchesThatUnpackToTooMuch(t *testing.T) {
 			break
 		}
 		if time.Now().After(until) {
-			t.Fatalf("the sink does not come behind the batches: %s", fmt.Sprint(lags["connect-sink"].Lag))
+			testrun.TimedOut(t, "the sink does not come behind the batches: %s", fmt.Sprint(lags["connect-sink"].Lag))
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/apart"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // image is built outside of the namespaces, where modules can be had; the test inside finds it by this variable.
@@ -223,7 +224,7 @@ func (c *Cluster) awaitReplicas(ctx context.Context, admin *kadm.Client, brokers
 	for ; len(brokers) > 0; time.Sleep(50 * time.Millisecond) {
 		topics, err := admin.ListTopics(ctx, "t")
 		if ctx.Err() != nil {
-			c.t.Fatalf("the brokers %v get no replica: %v", brokers, err)
+			testrun.TimedOut(c.t, "the brokers %v get no replica: %v", brokers, err)
 		}
 		for _, p := range topics["t"].Partitions {
 			brokers = slices.DeleteFunc(brokers, func(id int32) bool { return slices.Contains(p.ISR, id) })
@@ -265,7 +266,7 @@ func (c *Cluster) doAs(kind, method, url, body string) {
 			return
 		}
 		if time.Since(begun) > 30*time.Second {
-			c.t.Fatalf("%s %s: status %d, %v", method, url, status, err)
+			testrun.TimedOut(c.t, "%s %s: status %d, %v", method, url, status, err)
 		}
 	}
 }
@@ -361,7 +362,7 @@ func TestSecureNodes(t *testing.T) {
 	c.ChangeSecret("millrace-tls", authority.secret(t, "millrace", nodes...))
 	for authority.serial(t, c, "millrace-0.millrace-nodes", 9092) == before {
 		if ctx.Err() != nil {
-			t.Fatal("the nodes go on with the old certificate")
+			testrun.TimedOut(t, "the nodes go on with the old certificate")
 		}
 		time.Sleep(50 * time.Millisecond)
 	}

@@ -25,6 +25,7 @@ import (
 	core "k8s.io/api/core/v1"
 
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const domain = ".svc.cluster.local"
@@ -418,7 +419,7 @@ func AwaitReady(t testing.TB, within time.Duration, pods ...*Pod) {
 	for _, p := range pods {
 		for !p.isReady() {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s is not ready within %v; it says:\n%s\n%s", p.Name, within, p.Get("/insync"), p.container().Output())
+				testrun.TimedOut(t, "%s is not ready within %v; it says:\n%s\n%s", p.Name, within, p.Get("/insync"), p.container().Output())
 			}
 			time.Sleep(20 * time.Millisecond)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -46,7 +47,7 @@ func eventually(t testing.TB, what string, check func() error) {
 			return
 		}
 		if time.Since(began) > patience {
-			t.Fatalf("%s: %v", what, err)
+			testrun.TimedOut(t, "%s: %v", what, err)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // patience is for a JVM on a busy machine.
@@ -123,7 +124,7 @@ func TestMirrorsTakeOverFromEachOther(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				fetches := reader.PollFetches(ctx)
 				if ctx.Err() != nil || mirror.Exited() {
-					mirror.GiveUp(t, "%s: record %d of %s did not come\n%s", name, i, topic, mirror.Output())
+					t.Fatalf("%s: record %d of %s did not come\n%s", name, i, topic, mirror.Output())
 				}
 				cancel()
 				fetches.EachRecord(func(r *kgo.Record) {
@@ -147,7 +148,7 @@ func TestMirrorsTakeOverFromEachOther(t *testing.T) {
 				t.Fatalf("%s: the group skips records: %d and %d, not %d", name, at.At, further.At, want)
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: the group is at %d and %d, not at %d (%v)\n%s", name, at.At, further.At, want, err, mirror.Output())
+				testrun.TimedOut(t, "%s: the group is at %d and %d, not at %d (%v)\n%s", name, at.At, further.At, want, err, mirror.Output())
 			}
 		}
 		out, errOut, err := process.Run(patience, "java", append(append([]string{}, small...), "-cp", oracle.ClassPath(t, "connect"), "Translate.java", own.Addr, "A", "readers")...)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestNamesAreInMetrics checks that a node with a producer, a group and a share group serves each metric that an alert or a panel names,
@@ -42,7 +43,7 @@ func TestNamesAreInMetrics(t *testing.T) {
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatal("/metrics lacks:\n" + strings.Join(missing, "\n"))
+			testrun.TimedOut(t, "%v", "/metrics lacks:\n"+strings.Join(missing, "\n"))
 		case <-time.After(100 * time.Millisecond): // metrics have no event
 		}
 	}

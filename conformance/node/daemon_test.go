@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Kafka's scripts start a node in the background and stop it. The binary is a copy, as kafka-server-stop stops every node of its binary.
@@ -48,7 +49,7 @@ func TestStartInTheBackgroundAndStop(t *testing.T) {
 		for deadline := time.Now().Add(time.Minute); !ready(); time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				log, _ := os.ReadFile(filepath.Join(dir, "logs", "kafkaServer.out"))
-				t.Fatalf("%s; its log:\n%s", what, log)
+				testrun.TimedOut(t, "%s; its log:\n%s", what, log)
 			}
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -129,7 +131,7 @@ func Await(t testing.TB, what string, holds func() error) {
 			return
 		}
 		if time.Since(begun) > loadPatience {
-			t.Fatalf("waited in vain until %s: %v", what, err)
+			testrun.TimedOut(t, "waited in vain until %s: %v", what, err)
 		}
 	}
 }

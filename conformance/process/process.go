@@ -86,7 +86,7 @@ func (p *Process) Await(t testing.TB, within time.Duration) error {
 		p.cmd.Process.Signal(syscall.SIGQUIT) // both Go and Java print their threads
 		<-time.After(time.Second)
 		p.Kill()
-		t.Fatalf("%s did not end within %v of being told to:\n%s", p.Name, within, p.out)
+		testrun.TimedOut(t, "%s did not end within %v of being told to:\n%s", p.Name, within, p.out)
 		return nil
 	}
 }
@@ -126,7 +126,7 @@ func (p *Process) AwaitPort(t testing.TB, addr string, within time.Duration) {
 		case <-time.After(5 * time.Millisecond): // a port has no event to wait for
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s does not listen on %s after %v:\n%s", p.Name, addr, within, p.out)
+			testrun.TimedOut(t, "%s does not listen on %s after %v:\n%s", p.Name, addr, within, p.out)
 		}
 	}
 }

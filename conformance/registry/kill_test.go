@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // instance is a registry in a process of its own.
@@ -106,7 +107,7 @@ func TestKilledWhileItRegisters(t *testing.T) {
 			select {
 			case <-wrote:
 			case <-time.After(60 * time.Second):
-				t.Fatal("no schema was registered for a minute")
+				testrun.TimedOut(t, "no schema was registered for a minute")
 			}
 		}
 		both[k%2].Kill()

@@ -201,7 +201,7 @@ func consumed(t *testing.T, admin *kadm.Client, groups []string) {
 			}
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after %v these groups have records left: %s", time.Since(began), strings.Join(waiting, ", "))
+			testrun.TimedOut(t, "after %v these groups have records left: %s", time.Since(began), strings.Join(waiting, ", "))
 		}
 	}
 	t.Logf("all records are taken after %v", time.Since(began))

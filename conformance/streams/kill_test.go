@@ -209,7 +209,7 @@ func checkStore(t *testing.T, c streams.Config, wanted map[string]int64) {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("state in %q: %s: %s", c.StateDir, word, w.Body)
+				testrun.TimedOut(t, "state in %q: %s: %s", c.StateDir, word, w.Body)
 			}
 			time.Sleep(10 * time.Millisecond) // the group has no event for others
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/streams"
 )
 
@@ -74,7 +75,7 @@ func await(t *testing.T, what string, within time.Duration, f func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(within); !f(); time.Sleep(5 * time.Millisecond) { // neither a group nor a metric has an event
 		if time.Now().After(deadline) {
-			t.Fatalf("after %v: not yet %s", within, what)
+			testrun.TimedOut(t, "after %v: not yet %s", within, what)
 		}
 	}
 }

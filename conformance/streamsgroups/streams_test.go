@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // modern has an application use a streams group. The transactions of an instance that dies are open for two seconds.
@@ -134,7 +135,7 @@ func empty(t *testing.T, client *kgo.Client, group string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the group %s is %s", group, groups[group].State)
+			testrun.TimedOut(t, "the group %s is %s", group, groups[group].State)
 		}
 	}
 }

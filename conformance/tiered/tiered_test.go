@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -76,7 +77,7 @@ func TestReadFromTheBucket(t *testing.T) {
 	}
 	for deadline := time.Now().Add(time.Minute); len(b.objects(t)) > 0; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("the topic is deleted, and the bucket has %v", b.objects(t))
+			testrun.TimedOut(t, "the topic is deleted, and the bucket has %v", b.objects(t))
 		}
 	}
 }
@@ -131,7 +132,7 @@ func awaitTrimmed(t *testing.T, dir string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the disk still has %v", segments)
+			testrun.TimedOut(t, "the disk still has %v", segments)
 		}
 	}
 }

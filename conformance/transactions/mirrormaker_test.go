@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestMirrorMaker lets Apache Kafka's MirrorMaker 2 copy a topic from one node to another, exactly once, while transactions are
@@ -78,7 +79,7 @@ func TestMirrorMaker(t *testing.T) {
 		wanted := []int{len(committed[0]), len(committed[1])}
 		for deadline := time.Now().Add(patience); len(came[0]) < wanted[0] || len(came[1]) < wanted[1]; {
 			if mirror.Exited() || time.Now().After(deadline) {
-				mirror.GiveUp(t, "%s: of %v records came %d and %d", what, wanted, len(came[0]), len(came[1]))
+				t.Fatalf("%s: of %v records came %d and %d", what, wanted, len(came[0]), len(came[1]))
 			}
 			if writing {
 				transact()
@@ -119,7 +120,7 @@ func TestMirrorMaker(t *testing.T) {
 			moved = o.At
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the offset of the group did not come: %v %v", there, err)
+			testrun.TimedOut(t, "the offset of the group did not come: %v %v", there, err)
 		}
 	}
 	if next := offsets[committed[0][half]]; moved > next {

@@ -28,6 +28,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 var (
@@ -199,7 +200,7 @@ func await(t *testing.T, what string, within time.Duration, ok func() bool) {
 	t.Helper()
 	for begun := time.Now(); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Since(begun) > within {
-			t.Fatalf("not within %v: %s", within, what)
+			testrun.TimedOut(t, "not within %v: %s", within, what)
 		}
 	}
 }

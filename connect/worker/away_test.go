@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -68,6 +69,6 @@ func TestAWorkerStopsWhileItsClusterIsAway(t *testing.T) {
 	select {
 	case <-ended:
 	case <-time.After(patience):
-		t.Fatal("the worker does not stop")
+		testrun.TimedOut(t, "the worker does not stop")
 	}
 }

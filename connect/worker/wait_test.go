@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -40,7 +41,7 @@ func TestAWorkerWaitsForItsCluster(t *testing.T) {
 		case err := <-ended:
 			return err
 		case <-time.After(patience):
-			t.Fatal("the worker does not end")
+			testrun.TimedOut(t, "the worker does not end")
 			return nil
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -27,7 +28,7 @@ func await(t *testing.T, what string, f func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); !f(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s did not come in %v", what, patience)
+			testrun.TimedOut(t, "%s did not come in %v", what, patience)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -50,7 +51,7 @@ func TestFollowReadsTheTopicsOfALookAhead(t *testing.T) {
 			}
 			for !slices.Equal(cl.GetConsumeTopics(), []string{"later"}) {
 				if ctx.Err() != nil {
-					t.Fatalf("the consumer still has %v", cl.GetConsumeTopics())
+					testrun.TimedOut(t, "the consumer still has %v", cl.GetConsumeTopics())
 				}
 				poll, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 				cl.PollFetches(poll)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // ledger is one topic that transactions write to, wherever the cluster lives.
@@ -71,7 +72,7 @@ func (l *ledger) known(t *testing.T) kadm.DescribedTransactions {
 			return all
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the coordinator says %+v, %v", all, err)
+			testrun.TimedOut(t, "the coordinator says %+v, %v", all, err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 //go:embed broker.pom.xml tools.pom.xml streams.pom.xml connect.pom.xml
@@ -219,7 +220,7 @@ func AwaitBrokers(t testing.TB, addrs []string, within time.Duration) {
 		select {
 		case <-time.After(20 * time.Millisecond): // a cluster has no event to wait for
 		case <-ctx.Done():
-			t.Fatalf("the cluster has the brokers %v after %v, not one at each of %v: %v", brokers.NodeIDs(), within, addrs, err)
+			testrun.TimedOut(t, "the cluster has the brokers %v after %v, not one at each of %v: %v", brokers.NodeIDs(), within, addrs, err)
 		}
 	}
 }

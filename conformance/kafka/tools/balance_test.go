@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Apache Kafka carries out a plan of `millrace cluster balance`, and its own tool reads the plan's file.
@@ -49,7 +50,7 @@ func TestKafkaCarriesOutAPlan(t *testing.T) {
 	}
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(out, "Nothing to move."); out = ours("", "cluster", "balance", "--plan") {
 		if time.Now().After(deadline) {
-			t.Fatalf("afterwards:\n%s", out)
+			testrun.TimedOut(t, "afterwards:\n%s", out)
 		}
 	}
 	if got := strings.Count(ours("", "consume", "single"), "\n"); got != 1000 {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Groups that have members are the same for both sides, as the names of members are not ours to choose.
@@ -102,7 +103,7 @@ func awaitGroups(t *testing.T, our side, addr string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the groups do not get stable: %s", r)
+			testrun.TimedOut(t, "the groups do not get stable: %s", r)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Each side has a streams group {p}g that its application has left, and {p}busy with a member.
@@ -123,7 +124,7 @@ func countWords(t *testing.T, client *kgo.Client, group, topic string) (leave fu
 			return func() { cancel(); <-ended; beat(-1) }
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the member of %s gets no tasks", group)
+			testrun.TimedOut(t, "the member of %s gets no tasks", group)
 		}
 	}
 }

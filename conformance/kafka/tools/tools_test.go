@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/socket"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
@@ -138,7 +139,7 @@ func awaitGoneAt(t *testing.T, broker string, of *regexp.Regexp) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s is still there, at %s, a minute after it was deleted", of, broker)
+			testrun.TimedOut(t, "%s is still there, at %s, a minute after it was deleted", of, broker)
 		}
 	}
 }
@@ -181,7 +182,7 @@ func awaitApplied(t *testing.T, broker string, committed int64) int64 {
 			return committed
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the broker %s has not applied a change within a minute", broker)
+			testrun.TimedOut(t, "the broker %s has not applied a change within a minute", broker)
 		}
 	}
 }

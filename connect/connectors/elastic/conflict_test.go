@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func numbered(key string, n int) connect.SinkRecord {
@@ -58,7 +59,7 @@ func TestAReplayDoesNotBringBackOlderValues(t *testing.T) {
 	s.Put(numbered("a", 0), numbered("b", 1))
 	for deadline := time.Now().Add(connecttest.Patience); f.texts("t")["b"] == ""; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the first request did not come")
+			testrun.TimedOut(t, "the first request did not come")
 		}
 	}
 	s.Put(numbered("a", 2))

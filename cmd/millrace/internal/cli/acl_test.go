@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -72,7 +73,7 @@ func TestLearningFromAClientThatOnlyLists(t *testing.T) {
 	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(proposed, " allow User:ANONYMOUS describe 'topic:*'\n"); time.Sleep(100 * time.Millisecond) {
 		_, proposed, _ = s.try("", "acl", "learn")
 		if time.Now().After(deadline) {
-			t.Fatalf("proposed is\n%s", proposed)
+			testrun.TimedOut(t, "proposed is\n%s", proposed)
 		}
 	}
 }
@@ -103,7 +104,7 @@ func TestLearning(t *testing.T) {
 	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(proposed, " topic:orders") || !strings.Contains(proposed, "read group:billing"); time.Sleep(100 * time.Millisecond) {
 		_, proposed, _ = s.try("", "acl", "learn")
 		if time.Now().After(deadline) {
-			t.Fatalf("proposed is\n%s", proposed)
+			testrun.TimedOut(t, "proposed is\n%s", proposed)
 		}
 	}
 	if strings.Contains(proposed, "describe topic:") || strings.Contains(proposed, "describe,") {

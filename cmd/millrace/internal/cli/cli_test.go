@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // output collects what a command prints and tells who waits for it.
@@ -48,7 +50,7 @@ func (o *output) await(t *testing.T, text string, ended <-chan error) {
 		case err := <-ended:
 			t.Fatalf("the command ended (%v) and printed %q", err, o)
 		case <-deadline:
-			t.Fatalf("printed %q", o)
+			testrun.TimedOut(t, "printed %q", o)
 		}
 	}
 }

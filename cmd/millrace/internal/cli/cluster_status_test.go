@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -17,7 +18,7 @@ func (s *shell) until(pattern string, args ...string) (code int, stdout string) 
 			return code, stdout
 		}
 		if time.Now().After(deadline) {
-			s.t.Fatalf("%v printed\n%s%s\nwant %s", args, stdout, stderr, pattern)
+			testrun.TimedOut(s.t, "%v printed\n%s%s\nwant %s", args, stdout, stderr, pattern)
 		}
 	}
 }

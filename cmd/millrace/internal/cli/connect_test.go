@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // connectTerminal is a terminal: what a person types, or reads.
@@ -58,7 +60,7 @@ func TestUpCopiesFiles(t *testing.T) {
 			}
 			if time.Now().After(deadline) {
 				b, _ := os.ReadFile(out)
-				t.Fatalf("the file has %q, want %q", b, want)
+				testrun.TimedOut(t, "the file has %q, want %q", b, want)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // running runs one of Kafka's tools in the background, until its context ends or it does.
@@ -34,7 +35,7 @@ func awaitEnd(t *testing.T, ended <-chan int) int {
 	case code := <-ended:
 		return code
 	case <-time.After(30 * time.Second):
-		t.Fatal("it does not end")
+		testrun.TimedOut(t, "it does not end")
 		return 0
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // expel has the coordinator forget the members of a group, as it does of those that were silent for too long.
@@ -35,7 +37,7 @@ func (s *shell) expel(group string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.t.Fatalf("the group is %+v, %v", described, err)
+			testrun.TimedOut(s.t, "the group is %+v, %v", described, err)
 		}
 	}
 }

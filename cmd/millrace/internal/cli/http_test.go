@@ -22,6 +22,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // edge is an HTTP server that Millrace opens.
@@ -141,7 +142,7 @@ func listenSource(t *testing.T, worker edge) edge {
 			return edge{"a listen source", listenSources, "http://" + address[0], "/", "/", worker.log, worker.user, worker.password}
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%v\n%s", err, worker.log)
+			testrun.TimedOut(t, "%v\n%s", err, worker.log)
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // join makes a member of a group, until the test ends, and waits until it has partitions.
@@ -30,7 +32,7 @@ func (s *shell) join(group, topic string, more ...kgo.Opt) {
 	select {
 	case <-assigned:
 	case <-time.After(30 * time.Second):
-		s.t.Fatal("the member got no partitions")
+		testrun.TimedOut(s.t, "the member got no partitions")
 	}
 }
 

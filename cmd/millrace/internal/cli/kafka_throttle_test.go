@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -27,7 +28,7 @@ func TestThrottledReassignmentAwayFromADeadBroker(t *testing.T) {
 			if stdout, _ := tool(name, args...); done(stdout) {
 				return
 			} else if time.Now().After(deadline) {
-				t.Fatalf("%s %v: %s", name, args, stdout)
+				testrun.TimedOut(t, "%s %v: %s", name, args, stdout)
 			}
 		}
 	}

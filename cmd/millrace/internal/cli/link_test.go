@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -34,7 +35,7 @@ func (s *shell) comesToSay(pattern, command string) {
 		}
 		select {
 		case <-deadline:
-			s.t.Fatalf("%s printed\n%s%s\nwant %s", command, out, errs, pattern)
+			testrun.TimedOut(s.t, "%s printed\n%s%s\nwant %s", command, out, errs, pattern)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

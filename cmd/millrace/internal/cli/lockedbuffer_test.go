@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // lockedBuffer collects what a command prints while it runs, and wakes the test that waits for it.
@@ -42,7 +44,7 @@ func (b *lockedBuffer) await(t *testing.T, text string) {
 		select {
 		case <-b.wrote:
 		case <-deadline:
-			t.Fatalf("%q was not printed, but %q", text, got)
+			testrun.TimedOut(t, "%q was not printed, but %q", text, got)
 		}
 	}
 }

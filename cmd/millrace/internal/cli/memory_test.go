@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestMemoryIsGivenBackAtRestOnly(t *testing.T) {
@@ -67,7 +69,7 @@ func TestABurstIsGivenBack(t *testing.T) {
 	}()
 	for deadline := time.Now().Add(30 * time.Second); idle() > taken-(32<<20); runtime.Gosched() {
 		if time.Now().After(deadline) {
-			t.Fatalf("of %d bytes %d are still held", taken, idle())
+			testrun.TimedOut(t, "of %d bytes %d are still held", taken, idle())
 		}
 	}
 }
