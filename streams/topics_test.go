@@ -73,7 +73,7 @@ func (l life) results(n int) (records []*kgo.Record) {
 	defer cancel()
 	for len(records) < n {
 		if records = append(records, l.out.PollRecords(ctx, n-len(records)).Records()...); ctx.Err() != nil {
-			testrun.TimedOut(l, "%d of %d results arrived", len(records), n)
+			l.Fatalf("%d of %d results arrived", len(records), n)
 		}
 	}
 	return records

@@ -331,7 +331,7 @@ func (c *electorate) consume(event string, do func()) {
 		t.Errorf("%s: clients have seen errors:\n%v", event, seen)
 	}
 	if len(stuck) > 0 {
-		testrun.TimedOut(t, "%s: %d consumers are stuck: %s", event, len(stuck), strings.Join(stuck, ", "))
+		t.Fatalf("%s: %d consumers are stuck: %s", event, len(stuck), strings.Join(stuck, ", "))
 	}
 	t.Logf("%s: %d consumers", event, len(all))
 }

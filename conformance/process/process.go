@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,9 @@ type Process struct {
 	err  error
 }
 
+// crash matches what Go prints when a program panics or has a data race.
+var crash = regexp.MustCompile(`(?m)^(panic: |fatal error: |WARNING: DATA RACE)`)
+
 // Start runs the command and registers its end with the test.
 func Start(t testing.TB, name string, cmd *exec.Cmd) *Process {
 	t.Helper()
@@ -47,6 +51,9 @@ func Start(t testing.TB, name string, cmd *exec.Cmd) *Process {
 	}()
 	t.Cleanup(func() {
 		p.Kill()
+		if t.Skipped() && crash.MatchString(p.Output()) { // testrun.TimedOut skips, and CI would repeat the test
+			t.Errorf("%s has crashed", name)
+		}
 		if t.Failed() {
 			t.Logf("last output of %s:\n%s", name, p.out)
 		}

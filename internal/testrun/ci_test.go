@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
-func timeOut(t *testing.T)    { TimedOut(t, "no leader") }
+func timeOut(t *testing.T)    { Await(t, time.Millisecond, "a leader", func() bool { return false }) }
 func loseRecord(t *testing.T) { t.Error("a record is lost") }
 
 // failures are the ways in which TestThatFails fails, and whether .ci/run may then pass.
@@ -20,29 +22,31 @@ var failures = map[string]struct {
 	always bool // otherwise only the first run fails
 	passes bool
 }{
-	"a time-out":              {fail: timeOut, passes: true},
-	"a time-out of a subtest": {fail: func(t *testing.T) { t.Run("a/b", timeOut) }, passes: true},
-	"a time-out with -v": {passes: true, fail: func(t *testing.T) {
-		fmt.Printf("=== RUN   %s\n    a_test.go:1: %sno leader\n--- FAIL: %[1]s (1.00s)\n", t.Name(), marker)
-		t.Fatal("in namespaces: exit status 1")
-	}},
-	"two time-outs": {fail: timeOut, always: true},
-	"a lost record": {fail: loseRecord},
+	"a time-out":                   {fail: timeOut, passes: true},
+	"a time-out of a subtest":      {fail: func(t *testing.T) { t.Run("a/b", timeOut) }, passes: true},
+	"two time-outs":                {fail: timeOut, always: true},
+	"a time-out of the fake clock": {fail: func(t *testing.T) { synctest.Test(t, timeOut) }},
+	"a lost record":                {fail: loseRecord},
 	"a lost record, then a time-out": {fail: func(t *testing.T) {
 		loseRecord(t)
 		timeOut(t)
 	}},
-	"a lost record beside a time-out": {fail: func(t *testing.T) {
-		t.Run("first", timeOut)
-		t.Run("second", loseRecord)
-	}},
-	"a data race before a time-out": {fail: func(t *testing.T) {
-		fmt.Println("WARNING: DATA RACE")
+	"a time-out, then a lost record": {fail: func(t *testing.T) {
+		t.Cleanup(func() { loseRecord(t) })
 		timeOut(t)
 	}},
-	"a time-out after the panic of a node": {fail: func(t *testing.T) { TimedOut(t, "the node printed:\npanic: no") }},
-	"a panic":                              {fail: func(*testing.T) { panic("no") }},
-	"an exit":                              {fail: func(*testing.T) { os.Exit(1) }},
+	"a lost record, and a time-out of a subtest": {fail: func(t *testing.T) {
+		loseRecord(t)
+		t.Run("a", timeOut)
+	}},
+	"a time-out, then a panic": {fail: func(t *testing.T) {
+		t.Run("a", timeOut)
+		panic("no")
+	}},
+	"a time-out, then an exit": {fail: func(t *testing.T) {
+		t.Run("a", timeOut)
+		os.Exit(1)
+	}},
 }
 
 // TestThatFails is the test that .ci/run sees in TestCIRepeatsOnlyATimeout.
@@ -67,7 +71,7 @@ func TestThatFails(t *testing.T) {
 func TestCIRepeatsOnlyATimeout(t *testing.T) {
 	// This stands in for the go command. It runs this binary, so nothing is compiled.
 	const goCommand = `#!/bin/sh
-[ "$1" != test ] || "$BINARY" -test.run '^TestThatFails$' || { printf 'FAIL\tpkg\t0.1s\n'; exit 1; }
+[ "$1" != test ] || { cd "$PACKAGE" && "$BINARY" -test.run '^TestThatFails$'; }
 `
 	bin := t.TempDir()
 	if err := os.WriteFile(filepath.Join(bin, "go"), []byte(goCommand), 0o700); err != nil {
@@ -80,14 +84,17 @@ func TestCIRepeatsOnlyATimeout(t *testing.T) {
 	for name, failure := range failures {
 		t.Run(name, func(t *testing.T) {
 			ci := exec.Command("bash", "../../.ci/run", "test")
-			ci.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "BINARY=" + binary, "FAILURE=" + name, "STATE=" + t.TempDir()}
+			ci.Env = []string{
+				"PATH=" + bin + ":" + os.Getenv("PATH"), "BINARY=" + binary, "PACKAGE=" + packageDir,
+				"FAILURE=" + name, "STATE=" + t.TempDir(),
+			}
 			out, err := ci.CombinedOutput()
 			if passed := err == nil; passed != failure.passes {
 				t.Fatalf("passed: %t, want %t\n%s", passed, failure.passes, out)
 			}
 			want := "repeated after a time-out: none\n"
 			if failure.passes || failure.always {
-				want = "repeated after a time-out: pkg TestThatFails\n"
+				want = "repeated after a time-out: internal/testrun TestThatFails\n"
 			}
 			if !strings.HasSuffix(string(out), want) {
 				t.Errorf("the last line does not end with %q:\n%s", want, out)

@@ -2,10 +2,13 @@
 package testrun
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,20 +31,42 @@ func Seed(t testing.TB) uint64 {
 // Long reports whether tests run at their full size: $LONG is set, as by `.ci/run long`.
 func Long() bool { return os.Getenv("LONG") != "" }
 
-// marker is the text by which .ci/run recognizes a test that it may run once more.
-const marker = "ran out of real time: "
-
 // TimedOut ends a test whose wait has passed its limit. A paused or busy machine can cause that, so .ci/run repeats
-// the test once. It does not if the test had failed before, or if its time is the fake one of testing/synctest.
+// the test once. A wrong result, such as a lost or doubled record, is never reported through TimedOut.
 //
-// A wrong result, such as a lost or doubled record, is never reported through TimedOut.
+// The test fails, unless .ci/run has set $TIMED_OUT for a first run. Then it is noted in that file and skipped, so go
+// test still fails for everything else that goes wrong in it, before or afterwards. The file has an entry for each:
+//
+//	DIRECTORY <tab> TOP-LEVEL TEST
+//	<tab> the lines of the message
 func TimedOut(t testing.TB, format string, args ...any) {
 	t.Helper()
-	prefix := marker
-	if t.Failed() || inBubble() {
-		prefix = "timed out: "
+	message := t.Name() + " timed out: " + fmt.Sprintf(format, args...)
+	file := os.Getenv("TIMED_OUT")
+	if file == "" || inBubble() {
+		t.Fatal(message)
 	}
-	t.Fatal(prefix + fmt.Sprintf(format, args...))
+	if err := note(file, t.Name(), message); err != nil {
+		t.Fatalf("%s\n%v", message, err)
+	}
+	t.Skip(message)
+}
+
+// packageDir is where go test starts the tests. Some of them change the directory later.
+var packageDir, _ = os.Getwd()
+
+func note(file, test, message string) error {
+	dir, err := filepath.EvalSymlinks(packageDir)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	top, _, _ := strings.Cut(test, "/")
+	_, err = fmt.Fprintf(f, "%s\t%s\n\t%s\n", dir, top, strings.ReplaceAll(message, "\n", "\n\t"))
+	return errors.Join(err, f.Close())
 }
 
 // inBubble reports whether the clock is that of testing/synctest, which starts in the year 2000.

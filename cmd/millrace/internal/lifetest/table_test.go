@@ -162,7 +162,7 @@ func (s *scene) await(what string, done func() bool) {
 	s.Helper()
 	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			testrun.TimedOut(s, "timed out waiting for %s; of %d records these arrived: %v", what, s.count, slices.Sorted(maps.Keys(s.ledger())))
+			s.Fatalf("waited in vain for %s; of %d records these arrived: %v", what, s.count, slices.Sorted(maps.Keys(s.ledger())))
 		}
 	}
 }
