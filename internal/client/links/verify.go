@@ -173,15 +173,19 @@ type comparison struct {
 	differences                []Difference
 }
 
-// comparisons reads the ends here first. The source has at least as much then, unless the logs differ.
+// comparisons first reads the ends of the side that may follow the other: this one, or the source after a promotion. The other side has
+// at least as much then, unless the logs differ.
 func comparisons(ctx context.Context, t localTopic, logs [2]log) (_ []*comparison, err error) {
 	var ranges [2][]scan.Range
-	for s, log := range logs {
-		if ranges[s], err = log.ranges(ctx); err != nil {
+	promoted, order := t.settings[kafka.TopicLink] == "", []side{here, there}
+	if promoted {
+		slices.Reverse(order)
+	}
+	for _, s := range order {
+		if ranges[s], err = logs[s].ranges(ctx); err != nil {
 			return nil, err
 		}
 	}
-	promoted := t.settings[kafka.TopicLink] == ""
 	if len(ranges[here]) != len(ranges[there]) && !promoted {
 		return nil, fmt.Errorf("it has %d partitions here and %d at the source", len(ranges[here]), len(ranges[there]))
 	}
@@ -191,6 +195,7 @@ func comparisons(ctx context.Context, t localTopic, logs [2]log) (_ []*compariso
 			compacted: strings.Contains(t.settings[keyCleanup], "compact"), promoted: promoted}
 		if i < len(ranges[here]) {
 			all[i].ranges[here] = ranges[here][i]
+			all[i].parted = promoted && theirs.To > ranges[here][i].To // this also shows when retention has deleted the opened record
 		} else { // the source has added the partition since the promotion
 			all[i].parted = true
 		}

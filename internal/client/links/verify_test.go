@@ -193,3 +193,43 @@ func TestVerifyFindsEveryFlippedByte(t *testing.T) {
 		}
 	}
 }
+
+// Retention on either side may have deleted the offset of the promotion.
+func TestVerifyFindsLateRecordsWithoutTheOpenedRecord(t *testing.T) {
+	const late = "reached the source after the promotion"
+	for _, kind := range []string{"promoted", "compact promoted"} {
+		for _, starts := range [][2]int64{{2, 0}, {0, 2}, {2, 3}} {
+			ours, theirs := logOf("a=1 @1048600 opened"), logOf("a=1 b=2 c=3 d=4")
+			ours.start, theirs.start = starts[here], starts[there]
+			if got := compared(t, ours, theirs, kind); !strings.Contains(got, late) {
+				t.Errorf("%s, from %v: %s", kind, starts, got)
+			}
+		}
+	}
+}
+
+// growingLog takes a record, which its copy gets too, whenever its end has been read.
+type growingLog struct {
+	*memoryLog
+	copied *memoryLog
+}
+
+func (g growingLog) ranges(ctx context.Context) ([]scan.Range, error) {
+	ranges, err := g.memoryLog.ranges(ctx)
+	for _, m := range []*memoryLog{g.memoryLog, g.copied} {
+		m.batches, m.end = append(m.batches, stored{m.end, batchOf(m.end, 1048600, "x=1")}), m.end+1
+	}
+	return ranges, err
+}
+
+func TestVerifyAcceptsASourceThatFollowsThePromotedTopic(t *testing.T) {
+	const text = "a=1 @1048600 opened b=2"
+	theirs := logOf(text)
+	all, err := comparisons(t.Context(), localTopic{}, [2]log{growingLog{logOf(text), theirs}, theirs})
+	if err == nil {
+		err = all[0].run(t.Context())
+	}
+	if err != nil || len(all[0].differences) > 0 {
+		t.Fatal(err, all[0].differences)
+	}
+}
