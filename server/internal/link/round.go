@@ -161,7 +161,7 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 	if wanted := linkproto.PatternsOf(settings, kafka.LinkGroups); len(wanted) > 0 {
 		groups, unlisted = src.groups(ctx, roundLane, v, wanted.Match)
 	}
-	report.Groups = r.copyOffsets(ctx, s, groups)
+	report.Groups = r.copyOffsets(ctx, src, s, groups)
 	return changed, errors.Join(err, unlisted, r.endCuts(ctx, s))
 }
 
@@ -219,7 +219,8 @@ func (r *runner) endCuts(ctx context.Context, s *step) error {
 }
 
 // copyOffsets commits what has changed of the groups' offsets. It reads our watermarks after the offsets, so that they are not older.
-func (r *runner) copyOffsets(ctx context.Context, s *step, groups []*sourceGroup) []wire.DescribeConfigsResponseCopiedGroups {
+func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
+	groups []*sourceGroup) []wire.DescribeConfigsResponseCopiedGroups {
 	takes := make(map[string]bool)
 	for name := range s.source.topics {
 		takes[name] = s.takesOffsets(name)
@@ -248,9 +249,16 @@ func (r *runner) copyOffsets(ctx context.Context, s *step, groups []*sourceGroup
 		return results
 	}
 	state := r.m.o.Cluster.Copies(ctx, slices.Collect(maps.Keys(partitions)))
+	beyond := make(map[kafka.TopicPartition]bool)
+	for _, o := range slices.Concat(due...) {
+		if copied := state[o.TopicPartition]; seemsComplete(copied) && o.at > copied.HighWatermark {
+			beyond[o.TopicPartition] = true
+		}
+	}
+	ends := src.ends(ctx, roundLane, s.source, beyond)
 	each(len(results), func(i int) {
 		if len(due[i]) > 0 {
-			r.send(ctx, s.commit(results[i].GroupID, due[i], state), &results[i])
+			r.send(ctx, s.commit(results[i].GroupID, due[i], state, ends), &results[i])
 		}
 	})
 	return results

@@ -157,11 +157,13 @@ type commit struct {
 }
 
 // commit turns offsets of a group into a request. No offset goes beyond our watermark: a consumer would take it for lost, and reset.
-func (s *step) commit(group string, offsets []offset, state copies) commit {
+// ends has the source's ends, read after the offsets, of the partitions in which an offset may lie beyond that end.
+func (s *step) commit(group string, offsets []offset, state copies, ends map[kafka.TopicPartition]int64) commit {
 	c := commit{request: wire.NewOffsetCommitRequest(), exact: make(map[kafka.TopicIDPartition]offset)}
 	c.request.GroupID, c.request.Link = group, s.link
 	for _, o := range offsets {
 		id, copied := s.image.Topic(o.Topic).ID, state[o.TopicPartition]
+		end, known := ends[o.TopicPartition]
 		one := wire.OffsetCommitRequestPartitions{PartitionIndex: o.Partition, CommittedOffset: o.at,
 			CommittedLeaderEpoch: o.epoch, CommittedMetadata: &o.metadata}
 		switch {
@@ -174,7 +176,7 @@ func (s *step) commit(group string, offsets []offset, state copies) commit {
 		case !agrees(copied):
 			c.pending, c.note = c.pending+1, fmt.Sprintf("%s is not being copied", o.TopicPartition)
 			continue
-		case o.at > copied.HighWatermark && isComplete(copied):
+		case o.at > copied.HighWatermark && known && copied.HighWatermark >= end:
 			if c.pending == 0 {
 				c.note = fmt.Sprintf("its offset %d in %s is beyond the source's end, so it is %d here", o.at, o.TopicPartition, copied.HighWatermark)
 			}
@@ -205,9 +207,9 @@ func agrees(c *wire.DescribeLogDirsResponseLink) bool {
 	return stop != replica.LinkDiverged && stop != replica.LinkRecreated
 }
 
-// isComplete reports whether a copy runs, and has all that its source is known to have.
-func isComplete(c *wire.DescribeLogDirsResponseLink) bool {
-	return replica.LinkStop(c.Stop) == replica.LinkRuns && c.HighWatermark >= c.SourceEnd
+// seemsComplete reports whether a copy runs, and has all that it has heard of. A copy that is throttled hears nothing for a long time.
+func seemsComplete(c *wire.DescribeLogDirsResponseLink) bool {
+	return agrees(c) && replica.LinkStop(c.Stop) == replica.LinkRuns && c.HighWatermark >= c.SourceEnd
 }
 
 // cutIsDone reports whether all partitions of a topic copy again, so that link.cut can go. It would allow later cuts, too.

@@ -1,0 +1,26 @@
+package server_test
+
+import (
+	"crypto/rand"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/wire"
+)
+
+// A copy that waits for link.rate does not hear of new records, so it looks complete.
+func TestAnOffsetInRecordsThatTheCopyHasNotHeardOfIsPending(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1), newSite(t, 1)
+	source.CreateTopic("orders", 1)
+	large := make([]byte, 64<<10)
+	rand.Read(large) // so that it does not shrink by compression
+	source.write("orders", 0, string(large))
+	here.link(source, "link.topics=orders", "link.groups=app", "link.rate=100")
+	here.catchesUp(source, "orders")
+	source.write("orders", 0, "a", "b")
+	source.commit("app", "orders", 3, 0)
+	groups := here.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups
+	if at := here.committed("app", "orders", 0); len(groups) != 1 || groups[0].Pending == 0 && at != "3m" {
+		t.Errorf("the offset here is %s, and the link reports %+v", at, groups)
+	}
+}
