@@ -35,3 +35,23 @@ func TestARestartAwaitsTheNodesThatAreAway(t *testing.T) {
 		awaited(3, "")
 	})
 }
+
+// The metadata of a broker is stale then, and would keep it waiting for ever.
+func TestABrokerWithoutAQuorumCannotTellWhomToAwait(t *testing.T) {
+	for _, killed := range [][]int{{3, 4}, {4, 5}, {3, 5}, {3, 4, 5}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(2), kafkatest.Controllers(3),
+				kafkatest.Property("default.replication.factor", "2"))
+			c.CreateTopic("t", 1)
+			c.KillNode(2)
+			time.Sleep(10 * time.Second)
+			for _, node := range killed {
+				c.KillNode(node)
+			}
+			time.Sleep(30 * time.Second)
+			if got, err := c.Node(1).Awaited(t.Context()); err == nil {
+				t.Errorf("without %v, the broker awaits %q", killed, got)
+			}
+		})
+	}
+}

@@ -48,7 +48,8 @@ func (p *Pod) mark() string { return filepath.Join(p.Dir, markName) }
 
 // Arrive warns if the set cannot be read, and cancels the drain of a predecessor. It returns when that is done, or the context ends.
 func (p *Pod) Arrive(ctx context.Context) {
-	if _, err := p.Set.read(ctx); err != nil && ctx.Err() == nil {
+	set, err := p.Set.read(ctx)
+	if p.Set.startRevision = set.revision; err != nil && ctx.Err() == nil {
 		p.Log.Warn("this pod cannot read its StatefulSet, so it would not drain when that is scaled down", "err", err)
 	}
 	if _, err := os.Stat(p.mark()); err != nil {
@@ -128,7 +129,7 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 		}
 		if time.Since(looked) >= lookEvery {
 			looked = time.Now()
-			if now, err := p.Set.read(ctx); errors.Is(err, errGone) || now.beyond {
+			if now, err := p.Set.read(ctx); errors.Is(err, errGone) || err == nil && (now.beyond || !now.updating) {
 				return now, err
 			}
 		}

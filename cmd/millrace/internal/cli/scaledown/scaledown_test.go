@@ -199,18 +199,21 @@ func TestAnUpdateWaitsWhileAnotherNodeIsAway(t *testing.T) {
 		after    time.Duration
 	}{
 		"no update":           {set: `"status":{"replicas":2,"updatedReplicas":2}`},
+		"a deleted pod":       {set: `"status":{"replicas":2,"updatedReplicas":1,"currentRevision":"b","updateRevision":"b"}`},
+		"only a scale-up":     {set: `"metadata":{"generation":2}`, meantime: func(a *api) { a.body = "{" + spec + "}" }, after: lookEvery},
 		"no status of it yet": {set: `"metadata":{"generation":2},"status":{"observedGeneration":1}`, after: time.Hour},
 		"an update":           {set: `"status":{"currentRevision":"a","updateRevision":"b"}`, after: time.Hour},
-		"a rollback":          {set: `"status":{"replicas":2,"updatedReplicas":1}`, after: time.Hour},
+		"a rollback":          {set: `"status":{"replicas":2,"currentRevision":"a","updateRevision":"a"}`, after: time.Hour},
 		"no quorum":           {set: `"metadata":{"generation":2}`, unready: []string{"no leader"}, after: lostAfter},
 		"deleted meanwhile":   {set: `"metadata":{"generation":2}`, meantime: func(a *api) { a.status = 404 }, after: lookEvery},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var log bytes.Buffer
-				a, began := &api{token: "t", body: "{" + spec + "," + tc.set + "}"}, time.Now()
-				a.afterAnswer = tc.meantime
+				a, began := &api{token: "t", body: "{" + spec + `,"status":{"updateRevision":"b"}}`}, time.Now()
 				p := newPod(t, a, &node{awayUntil: began.Add(time.Hour), unready: tc.unready}, &log)
+				p.Arrive(t.Context())
+				a.body, a.afterAnswer = "{"+spec+","+tc.set+"}", tc.meantime
 				forGood := p.Leave(t.Context())
 				if after := time.Since(began); forGood || after != tc.after || strings.Contains(log.String(), "delays its update") != (after > 0) {
 					t.Errorf("for good: %t, after %v, with the log\n%s", forGood, after, &log)

@@ -32,6 +32,8 @@ type Set struct {
 	url     string
 	token   string // the file: the kubelet replaces it every hour
 	client  *http.Client
+	// startRevision is the revision that the set wanted when this process started; "" if that is not known.
+	startRevision string
 }
 
 // Open finds the set by the pod's name, its variables, and the directory of its service account. It sends no request.
@@ -74,9 +76,10 @@ var errGone = errors.New("the StatefulSet is deleted")
 
 // state is what a set means for this pod.
 type state struct {
-	replicas int  // how many pods the set is to have
-	beyond   bool // this pod is not among them
-	updating bool // a rolling update or a rollback is under way
+	replicas int    // how many pods the set is to have
+	beyond   bool   // this pod is not among them
+	updating bool   // a rolling update or a rollback is under way
+	revision string // the one that the set wants
 }
 
 func (s *Set) read(ctx context.Context) (state, error) {
@@ -127,11 +130,13 @@ func (s *Set) read(ctx context.Context) (state, error) {
 		return state{}, errors.New("the API server's answer has no spec.replicas")
 	}
 	first, replicas, status := set.Spec.Ordinals.Start, *set.Spec.Replicas, set.Status
+	// In a rollback both revisions are equal, and only the count shows it. But the count also leaves out every pod that is terminating.
+	rollback := status.UpdatedReplicas < status.Replicas && (s.startRevision == "" || s.startRevision != status.UpdateRevision)
 	return state{
+		revision: status.UpdateRevision,
 		replicas: replicas,
 		beyond:   s.ordinal < first || s.ordinal >= first+replicas,
 		// The controller deletes the first pod before it writes the status.
-		updating: status.ObservedGeneration < set.Metadata.Generation ||
-			status.CurrentRevision != status.UpdateRevision || status.UpdatedReplicas < status.Replicas,
+		updating: status.ObservedGeneration < set.Metadata.Generation || status.CurrentRevision != status.UpdateRevision || rollback,
 	}, nil
 }
