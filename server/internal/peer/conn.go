@@ -147,13 +147,11 @@ func (c *conn) read() {
 
 func (c *conn) responses() error {
 	head := make([]byte, wire.FrameHead)
-	// The first response shows that the other side speaks Kafka's protocol. Later ones have any size, as in Kafka: the request
-	// bounds a fetch, and a batch that the leader has stored must get through.
-	for limit := wire.MaxFrameDefault; ; limit = wire.MaxFrame {
+	for {
 		if _, err := io.ReadFull(c.nc, head); err != nil {
 			return err
 		}
-		size, err := wire.FrameSize(head, limit)
+		size, err := wire.FrameSize(head, c.frameLimit())
 		if err != nil {
 			return err
 		}
@@ -161,6 +159,17 @@ func (c *conn) responses() error {
 			return err
 		}
 	}
+}
+
+// frameLimit returns the largest size of the next response. A fetch has any size, as in Kafka: its request bounds it, and a batch that
+// the leader has stored must get through.
+func (c *conn) frameLimit() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.waiting) > 0 && c.waiting[0].key == wire.KeyFetch {
+		return wire.MaxFrame
+	}
+	return wire.MaxFrameDefault
 }
 
 // response reads a frame, and answers the oldest request with it.

@@ -101,3 +101,18 @@ func TestANodeOfAnotherClusterIsLoggedOnceWithBothIDs(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAFetchResponseMayExceedTheFrameLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := &pipes{piece: wire.MaxFrame, answer: func(key wire.APIKey) wire.Message {
+			if key == wire.KeyApiVersions {
+				return &wire.ApiVersionsResponse{ApiKeys: []wire.ApiVersionsResponseApiKeys{{ApiKey: int16(wire.KeyEnvelope)}}}
+			}
+			return &wire.EnvelopeResponse{ResponseData: make([]byte, wire.MaxFrameDefault)}
+		}}
+		_, err := network.pool(t, io.Discard).Call(t.Context(), 2, peer.Requests, wire.NewEnvelopeRequest())
+		if kafka.CodeOf(err) != kafka.NetworkException {
+			t.Errorf("got %v", err)
+		}
+	})
+}
