@@ -18,6 +18,7 @@ type contents struct {
 	snapshots []int64 // ascending
 	retired   []int64 // base offsets of segments that were being deleted
 	sparse    int64   // the highest offset in the name of a gaps file
+	unflushed []int64 // the offsets in the names of unflushed files
 }
 
 // list reads the directory and finishes what a stop interrupted: it removes files that were being deleted and
@@ -39,6 +40,9 @@ func (l *Log) list() (contents, error) {
 			drop = append(drop, name)
 		case !ok:
 			c.sparse = max(c.sparse, gapsFileOffset(name))
+			if from, ok := offsetInName(name, unflushedSuffix); ok {
+				c.unflushed = append(c.unflushed, from)
+			}
 		case state == segment.DeletedSuffix:
 			if kind == segment.LogSuffix {
 				c.retired = append(c.retired, offset)

@@ -17,6 +17,7 @@
 //	00000000000000000000.log ...         segments, see package segment
 //	00000000000000004711.snapshot        producers before offset 4711 (producer_snapshot.go)
 //	00000000000000004711.gaps            only in a copy with gaps: they are no damage below offset 4711 (gaps.go)
+//	00000000000000004711.unflushed       only until a clean stop: a hole from offset 4711 on is a torn tail (unflushed.go)
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
 //	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
@@ -38,7 +39,8 @@
 //
 // Both compaction and a crash can leave gaps between offsets; the topic's policy decides which it was. A caller that opens a log
 // without knowing the policy sets Options.PolicyUnknown, and calls Judge later. The policy may have changed: gaps below the offset up
-// to which the log was once compacted (Options.Compacted) are never damage.
+// to which the log was once compacted (Options.Compacted) are never damage. A gap between segments that a power cut has left is cut under
+// any policy (unflushed.go).
 //
 // Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and an
 // index that contradicts its segment is rebuilt then (heal.go). What a killed process wrote and did not sync is synced before a new
@@ -58,6 +60,7 @@
 // # Locks
 //
 // Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
-// durable that replace what it deletes. Log.view guards what readers see, and is held for a few instructions. A reader takes only
+// durable that replace what it deletes, or when the order of changes to the directory matters: at the first roll of unflushed records, and
+// in a truncation. Log.view guards what readers see, and is held for a few instructions. A reader takes only
 // view. Log.saving is held while the epoch file is written, and is taken before view.
 package commitlog

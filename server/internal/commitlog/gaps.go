@@ -20,11 +20,17 @@ const gapsSuffix = ".gaps"
 
 // gapsFileOffset returns the offset in the name of such a file, and 0 for any other name.
 func gapsFileOffset(name string) int64 {
-	digits, found := strings.CutSuffix(name, gapsSuffix)
+	offset, _ := offsetInName(name, gapsSuffix)
+	return offset
+}
+
+// offsetInName parses a name that is an offset and a suffix.
+func offsetInName(name, suffix string) (offset int64, ok bool) {
+	digits, found := strings.CutSuffix(name, suffix)
 	if offset, err := strconv.ParseInt(digits, 10, 64); found && err == nil {
-		return offset
+		return offset, true
 	}
-	return 0
+	return 0, false
 }
 
 // allowGaps prepares for batches with gaps that end at an offset. mu is held.

@@ -26,9 +26,6 @@ type Options struct {
 	Config    Config
 	// PolicyUnknown says that Config is not yet the topic's. Gaps that compaction may have left are not classified until Judge.
 	PolicyUnknown bool
-	// FloorCoversGaps says that the owner has raised Floor before every compaction of this log. A gap between segments above it
-	// then comes from a crash, whatever the policy is.
-	FloorCoversGaps bool
 	// Compacted is the offset below which the log has been compacted, whatever its policy is now; 0 when it never was.
 	Compacted int64
 	Handles   *segment.Handles
@@ -147,6 +144,7 @@ type hot struct {
 	between   int64              // the snapshot that no segment begins with, -1 none: the next one replaces it
 	sinceSnap int64              // bytes appended since the last snapshot
 	doomed    []doomed           // segments waiting to be unlinked
+	unflushed []int64            // offsets of the .unflushed files (unflushed.go)
 	doubt     *doubt             // what compaction may have left, or a crash; found by open
 	holes     []error            // where a segment is missing, unless compaction left nothing of it; found by open
 
@@ -534,6 +532,11 @@ func (l *Log) roll(h *hot, now time.Time) error {
 	if h.between == base {
 		h.between = -1 // the segment begins with it: the next one must not replace it
 	}
+	if flushed := l.flushed.Load(); flushed < base {
+		if err := l.markUnflushed(h, flushed); err != nil {
+			return l.fail("mark the log as unflushed", err)
+		}
+	}
 	if err := l.nameFirst(h); err != nil {
 		return l.fail("sync the directory of a new log", err)
 	}
@@ -570,18 +573,12 @@ func (l *Log) present(h *hot) error {
 // alone would leave a log that begins there, as if retention had taken the first.
 func (l *Log) nameFirst(h *hot) error {
 	l.view.Lock()
-	seq, synced := h.dirSeq, h.dirSynced
+	synced := h.dirSynced
 	l.view.Unlock()
 	if synced > 0 {
 		return nil
 	}
-	if err := l.fs().SyncDir(l.Dir()); err != nil {
-		return err
-	}
-	l.view.Lock()
-	h.dirSynced = max(h.dirSynced, seq)
-	l.view.Unlock()
-	return nil
+	return l.syncDirNow(h)
 }
 
 func (h *hot) noteUnindexed(seg *segment.Segment) {
@@ -690,11 +687,13 @@ func (l *Log) Cool() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.view.Lock()
-	defer l.view.Unlock()
 	if l.hot != h || l.closed || l.recovery.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced || h.created || h.epochs.changed || len(h.unindexed) > 0 || len(h.doomed) > 0 || h.producers.verifying.wait() {
+		l.view.Unlock()
 		return false
 	}
 	l.drop(h)
+	l.view.Unlock()
+	l.unmarkUnflushed(h)
 	return true
 }
 
@@ -774,6 +773,7 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 		l.abandon(h)
 		return Summary{}, err
 	}
+	l.unmarkUnflushed(h)
 	l.view.Lock()
 	defer l.view.Unlock()
 	l.drop(h)

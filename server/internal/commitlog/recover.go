@@ -22,7 +22,6 @@ type scope struct {
 	floor   int64 // everything below was durable. Invariant: trusted <= floor
 	clean   bool  // everything is
 	unknown bool  // whether the topic is a compacted one
-	covered bool  // Options.FloorCoversGaps
 }
 
 // open reads the log from its files.
@@ -33,7 +32,6 @@ func (l *Log) open(o *Options, now time.Time) error {
 	}
 	h := &hot{between: -1, producers: l.newProducers(), dirSeq: 1}
 	s := scope{start: o.StartOffset, trusted: o.RecoveryPoint, floor: max(o.Floor, o.RecoveryPoint), clean: o.Clean, unknown: o.PolicyUnknown}
-	s.covered = o.FloorCoversGaps
 	if o.StartSaved && !o.Clean {
 		s.start, s.saved = max(s.start, 0), true
 	}
@@ -293,6 +291,7 @@ func (l *Log) openSegments(h *hot, dir *contents, s scope, progress func(scanned
 	sc.unknown = s.unknown && !c.Compact
 	sc.chain = chain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, below: s.believed(), vote: sc.vote, sparse: dir.sparse}
 	l.sparse.Store(dir.sparse)
+	h.unflushed = dir.unflushed
 	err := sc.open(dir.logs, now)
 	if err == nil {
 		err = sc.run()
@@ -327,6 +326,7 @@ type scan struct {
 	retired        []int64
 	segs           []*segment.Segment
 	doubt          *doubt
+	jump           *jump // the last one among the good batches
 	first          int   // index of the first segment that is read
 	end            int64 // the offset behind the segments that were gone through
 	chain          chain
@@ -389,7 +389,7 @@ func (sc *scan) run() error {
 				i = 0
 			case seg.Base > sc.end && sc.end < gapsBelow && !sc.torn():
 				// Compaction removed the offsets in between.
-				sc.doubts(seg, sc.end, 0, -1, fmt.Sprintf("the log continues at offset %d; expected offset %d", seg.Base, sc.end))
+				sc.doubts(seg, sc.end, 0, fmt.Sprintf("the log continues at offset %d; expected offset %d", seg.Base, sc.end))
 			default:
 				cause := fmt.Errorf("the next segment begins at offset %d", seg.Base)
 				return sc.cut(i-1, segment.Recovery{Size: sc.segs[i-1].Size(), Next: sc.end, Bad: cause, FileSize: sc.segs[i-1].Size()})
@@ -409,9 +409,10 @@ func (sc *scan) run() error {
 	return sc.reached()
 }
 
-// torn reports whether a gap after the segments so far cannot come from compaction. A power cut has then kept a later segment and lost the
-// end of an earlier one. A follower that kept the gap would never fetch those records again.
-func (sc *scan) torn() bool { return sc.covered && sc.end >= max(sc.floor, sc.log.compacted.Load()) }
+// torn reports whether a gap after the segments so far was left by a power cut (unflushed.go).
+func (sc *scan) torn() bool {
+	return sc.h.marked(sc.end) && sc.end >= max(sc.floor, sc.log.compacted.Load())
+}
 
 // take trusts a segment's batches, and rebuilds its indexes if they cannot be trusted.
 func (sc *scan) take(i int) error {
@@ -499,12 +500,17 @@ func (sc *scan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Re
 		if trusted == sc.trusted && b.Magic == 2 && sc.chain.next >= sc.chain.sparse {
 			switch {
 			case b.BaseOffset > sc.chain.next:
-				sc.doubts(seg, sc.chain.next, b.Position, b.LastOffset()+1, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, sc.chain.next))
+				sc.doubts(seg, sc.chain.next, b.Position, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, sc.chain.next))
 			case b.Count > 0 && b.LastOffsetDelta+1 != b.Count:
-				sc.doubts(seg, b.BaseOffset, b.Position, b.LastOffset()+1, fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
+				sc.doubts(seg, b.BaseOffset, b.Position, fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
 			}
 		}
-		return sc.check(trusted, b, bytes)
+		from := sc.chain.next
+		err := sc.check(trusted, b, bytes)
+		if err == nil && b.Magic == 2 && b.BaseOffset > from {
+			sc.jump = &jump{seg: seg, position: b.Position, from: from, base: b.BaseOffset, next: b.LastOffset() + 1}
+		}
+		return err
 	}
 	size := seg.Size()
 	r, err := seg.Recover(trusted, sc.config.IndexIntervalBytes, check)
@@ -556,12 +562,14 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 	if r.Next < sc.floor {
 		return sc.damage(r.Next, sc.floor, seg, r.Size, r.Bad)
 	}
-	if d := sc.doubt; d != nil && d.from < sc.floor {
-		return sc.damage(d.from, sc.floor, d.seg, d.position, d.cause) // it was no gap: an offset that is wrong leads too far
-	}
-	if d := sc.doubt; d != nil && d.misled(&r) {
-		sc.end, sc.doubt = d.from, nil
-		r.Next, r.Size = d.from, d.position
+	if j := sc.jump; j != nil && j.seg == seg && j.next == r.Next && sc.misled(j, i, &r) {
+		if j.from < sc.floor {
+			return sc.damage(j.from, sc.floor, seg, j.position, fmt.Errorf("base offset %d where %d must follow", j.base, j.from))
+		}
+		if sc.doubt != nil && sc.doubt.from >= j.from {
+			sc.doubt = nil
+		}
+		sc.end, r.Next, r.Size = j.from, j.from, j.position
 	}
 	l.logger.Warn("the log ended with writes that were not complete; they were cut", "partition", l.tp, "offset", r.Next,
 		"file", seg.Log.Path(), "position", r.Size, "bytes", r.FileSize-r.Size, "segments_behind", len(sc.segs)-1-i, "why", r.Bad)
@@ -640,22 +648,34 @@ func (sc *scan) settle() error {
 type doubt struct {
 	seg            *segment.Segment
 	from, position int64
-	next           int64 // the offset behind the batch; -1 when a segment begins there
 	floor          int64
 	cause          error
 }
 
-func (sc *scan) doubts(seg *segment.Segment, from, position, next int64, cause string) {
+func (sc *scan) doubts(seg *segment.Segment, from, position int64, cause string) {
 	if sc.unknown && sc.doubt == nil && from >= sc.log.compacted.Load() {
-		sc.doubt = &doubt{seg: seg, from: from, position: position, next: next, floor: sc.floor, cause: errors.New(cause)}
+		sc.doubt = &doubt{seg: seg, from: from, position: position, floor: sc.floor, cause: errors.New(cause)}
 	}
 }
 
-// misled reports whether the gap was none, but a batch with a wrong offset: the bad batch that follows has the offset that
-// was missing.
-func (d *doubt) misled(r *segment.Recovery) bool {
-	var bad *record.CorruptError
-	return d.next == r.Next && errors.As(r.Bad, &bad) && d.from <= bad.Offset && bad.Offset < d.next
+// jump is a batch that begins at base, where the batch before it ended at from. Either compaction has removed the offsets in between, or
+// a bit has flipped in its base offset, which no CRC covers.
+type jump struct {
+	seg              *segment.Segment
+	position         int64
+	from, base, next int64
+}
+
+// misled reports whether the last good batch, which is in the segment at i, has a wrong offset. It has if it jumps over the floor, which
+// lies at the end of a batch, or if what follows it has an offset that it has skipped.
+func (sc *scan) misled(j *jump, i int, r *segment.Recovery) bool {
+	follows := int64(-1)
+	if r.Size == r.FileSize && i+1 < len(sc.segs) {
+		follows = sc.segs[i+1].Base
+	} else if bad, ok := errors.AsType[*record.CorruptError](r.Bad); ok {
+		follows = bad.Offset
+	}
+	return j.from < sc.floor && sc.floor < j.next || j.from < follows && follows < j.next
 }
 
 // Doubtful reports whether Judge has to be asked before the log is flushed or used.

@@ -77,9 +77,14 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 		}
 	}
 	removed, begun := h.segs[i+1:], false
+	if len(removed) > 0 {
+		if err := l.markUnflushed(h, min(seg.Base, l.flushed.Load())); err != nil {
+			return l.fail("truncate", err)
+		}
+	}
 	err = seg.Pinned(func() error {
 		begun = true
-		// From the highest down, so that a crash in between leaves a log without a hole.
+		// From the highest down, so that a kill in between leaves a log without a hole.
 		for j := len(removed) - 1; j >= 0; j-- {
 			if err := removed[j].Remove(); err != nil {
 				return err
@@ -196,15 +201,13 @@ func (l *Log) truncateFully(offset int64, w writer) error {
 // afterwards. mu is held.
 func (l *Log) restartAt(h *hot, offset int64) error {
 	c, made := l.Config(), l.path(restartFile)
+	if err := l.markUnflushed(h, 0); err != nil {
+		return l.fail("truncate", err)
+	}
 	if err := l.makeFile(made, &c); err != nil {
 		return l.fail("truncate", err)
 	}
-	for j := len(h.segs) - 1; j >= 0; j-- {
-		if err := h.segs[j].Remove(); err != nil {
-			return l.broken("truncate", err)
-		}
-	}
-	if err := l.fs().Rename(made, l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
+	if err := l.replaceAll(h, made, offset); err != nil {
 		return l.broken("truncate", err)
 	}
 	seg := segment.New(l.handles, l.Dir(), offset)
@@ -232,6 +235,27 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	l.size, l.maxTime, l.oldestTime = 0, record.NoTimestamp, record.NoTimestamp
 	l.segments.Store(1)
 	return nil
+}
+
+// replaceAll puts an empty file in the place of all segments. The first segment goes last, and the new one is durable before it has a
+// successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the rest.
+// Neither sync can be given up halfway, so they wait for a descriptor. mu is held.
+func (l *Log) replaceAll(h *hot, made string, offset int64) error {
+	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
+	for j, seg := range slices.Backward(h.segs) {
+		if j == 0 && len(h.segs) > 1 {
+			if err := l.handles.Patiently(syncDir); err != nil {
+				return err
+			}
+		}
+		if err := seg.Remove(); err != nil {
+			return err
+		}
+	}
+	if err := l.fs().Rename(made, l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
+		return err
+	}
+	return l.handles.Patiently(syncDir)
 }
 
 // restartFile is the file of a segment that takes the place of all others. A start removes one that a crash left.

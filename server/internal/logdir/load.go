@@ -331,8 +331,6 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
 	o.RecoveryPoint, o.PolicyUnknown = n.points[tp], true
 	floor, ours := n.floors[kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}]
 	o.Floor, o.StartSaved = max(floor, o.RecoveryPoint), ours && d.startsSaved
-	_, listed := n.points[tp]
-	o.FloorCoversGaps = d.startsSaved && (ours || listed) // Settle does that; a log that was copied here may have any gaps
 	if start, ok := n.starts[tp]; ok {
 		o.StartOffset = start
 	}
