@@ -76,7 +76,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 		l.recovery.Store(min(end, s.trusted))
 		h.created = s.trusted <= h.segs[0].Base // no checkpoint has made the directory itself durable, as far as is known
 	}
-	if err := l.loadEpochs(h, usable); err != nil {
+	if err := l.loadEpochs(h, usable, s.clean); err != nil {
 		return err
 	}
 	if err := l.loadProducers(h, dir.snapshots, s, now); err != nil {
@@ -179,7 +179,7 @@ func (l *Log) rewarm() (*hot, error) {
 		err = l.lookForHoles(h)
 	}
 	if err == nil {
-		err = l.loadEpochs(h, usable)
+		err = l.loadEpochs(h, usable, true)
 	}
 	if err == nil {
 		err = l.loadProducers(h, dir.snapshots, s, now)

@@ -28,7 +28,7 @@ func (l *Log) readEpochs(h *hot, s scope) (usable bool, err error) {
 }
 
 // loadEpochs adds the epochs of the batches above the recovery point, or of all batches if there was no usable file.
-func (l *Log) loadEpochs(h *hot, usable bool) error {
+func (l *Log) loadEpochs(h *hot, usable, clean bool) error {
 	from, end := l.recovery.Load(), l.end.Load()
 	if !usable {
 		from = h.segs[0].Base
@@ -45,7 +45,43 @@ func (l *Log) loadEpochs(h *hot, usable bool) error {
 		}
 	}
 	h.epochs.truncateEnd(end)
+	if usable && !clean {
+		if err := l.loadFirstEpochs(h); err != nil {
+			return err
+		}
+	}
 	h.epochs.truncateStart(l.start.Load())
+	return nil
+}
+
+// loadFirstEpochs adds the epochs of the batches before the first entry. The epoch file forgets what lies below the log's start, and may
+// be saved before that start is. After a crash those records are back, and without their epochs no divergence among them would be found.
+func (l *Log) loadFirstEpochs(h *hot) error {
+	start, known := l.start.Load(), EpochEntry{Epoch: math.MaxInt32, Start: l.end.Load()}
+	if len(h.epochs.entries) > 0 {
+		known = h.epochs.entries[0]
+	}
+	var first epochs
+	for i := find(h.segs, start); start < known.Start && i < len(h.segs) && h.segs[i].Base < known.Start; i++ {
+		err := eachHeaderIn(h.segs[i], start, math.MaxInt64, func(b *segment.Batch, _ func() ([]byte, error)) error {
+			if b.BaseOffset >= known.Start {
+				return io.EOF
+			}
+			if b.LeaderEpoch > first.latest() && b.LeaderEpoch <= known.Epoch {
+				first.assign(b.LeaderEpoch, b.BaseOffset)
+			}
+			return nil
+		})
+		if err != nil && err != io.EOF && !segment.IsBad(err) { // the scrubber or a reader reports a bad batch
+			return ioError(fmt.Errorf("%s: %w", l.tp, err))
+		}
+	}
+	if len(first.entries) > 0 {
+		for _, e := range h.epochs.entries {
+			first.assign(e.Epoch, e.Start)
+		}
+		h.epochs.entries, h.epochs.changed = first.entries, true
+	}
 	return nil
 }
 

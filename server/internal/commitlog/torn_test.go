@@ -161,3 +161,31 @@ func TestATornTailAfterGaps(t *testing.T) {
 		})
 	}
 }
+
+// The epoch file was saved after the start had moved, and the start was not.
+func TestRecordsThatACrashBringsBackKeepTheirEpochs(t *testing.T) {
+	for start := int64(1); start <= 6; start++ {
+		disk := vfs.NewMem()
+		l := newTestLog(t, disk, testConfig())
+		for epoch := range int32(3) {
+			mustAppend(t, l, plain(t0.UnixMilli(), "a", "b"), epoch, t0)
+		}
+		mustFlush(t, l)
+		l.saved.Store(0) // as with Options.SavesStart
+		err := l.AdvanceStart(start)
+		point, failed := l.PrepareCheckpoint()
+		if err := errors.Join(err, failed); err != nil {
+			t.Fatal(err)
+		}
+		o := testOptions(disk.CrashClone(vfs.CrashOptions{}), testConfig())
+		o.RecoveryPoint = point
+		if l, err = Open(o, t0); err != nil {
+			t.Fatal(err)
+		}
+		for epoch := range int32(3) {
+			if found, end := l.EndOffsetForEpoch(epoch); found != epoch || end != 2*int64(epoch+1) {
+				t.Errorf("after a start at %d, epoch %d is %d and ends at %d", start, epoch, found, end)
+			}
+		}
+	}
+}
