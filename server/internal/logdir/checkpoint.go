@@ -148,6 +148,9 @@ func (d *Dir) saveHighs() {
 }
 
 func (d *Dir) saveHighsNow(also ...*Log) error {
+	if err := d.saveBasesNow(); err != nil {
+		return err
+	}
 	return d.save(&d.highs, also, func(l *Log) (int64, bool) { return l.highWatermark(), true })
 }
 

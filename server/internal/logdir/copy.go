@@ -178,6 +178,11 @@ func (c *Copy) Finish() (*Log, error) {
 			return nil, c.check(err)
 		}
 	}
+	basis := from.Basis()
+	next.SetBasis(basis, basis.Offset)
+	if err := d.SaveBases(); err != nil {
+		return nil, err
+	}
 	summary, err := future.Close(time.Now())
 	if err == nil {
 		err = errors.New("the broker is stopping")

@@ -104,6 +104,7 @@ type Dir struct {
 	// The checkpoint files. The first change after a save arms the timer of the next one, so an idle directory has no timer.
 	highs, points, starts checkpoint
 	cleaned               cleaned
+	bases                 bases
 
 	// startWaiters are the callers of SaveStartsThen that share the next save.
 	startsMu     sync.Mutex

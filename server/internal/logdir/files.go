@@ -170,6 +170,7 @@ func (l *Log) Remove(dispose func()) *Job {
 		return nil
 	}
 	d.forgetName(l.name)
+	d.bases.set(l.key(), Basis{}, 0)
 	d.sync.end(l.key(), l)
 	d.filer.removals.Add(1)
 	return d.Queue(func() {

@@ -153,6 +153,9 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	if d.cleaned.offsets, err = d.readCheckpoint(compactedFile, "gaps in the logs of a topic that is no longer compacted will be reported as damage"); err != nil {
 		return nil, nil, err
 	}
+	if err := d.loadBases(); err != nil {
+		return nil, nil, err
+	}
 	if entries != nil {
 		d.fromManifest = true
 		found, starts = d.openCold(entries, highs, p)

@@ -285,6 +285,7 @@ func (l *Log) setAside() {
 		return // the directory was gone already
 	}
 	if !l.id.IsZero() {
+		d.bases.set(l.key(), Basis{}, 0)
 		d.sync.end(l.key(), nil)
 	}
 	d.sync.dirChanged()

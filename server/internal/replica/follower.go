@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/fetcher"
+	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
@@ -26,6 +27,9 @@ func (p follower) Position() fetcher.Position {
 	at := fetcher.Position{LastEpoch: p.log.LastEpoch(), End: p.log.EndOffset(), Start: p.log.StartOffset(), Flushed: p.log.Flushed(), High: p.high.Load()}
 	if p.dir.manager.broken(HidesWatermark) {
 		at.High = math.MaxInt64
+	}
+	if basis, ask := p.unconfirmed(p.currentRole().epoch); ask {
+		at.LastEpoch, at.End, at.Flushed = basis.Epoch, replication.ProbeOffset, replication.ProbeOffset
 	}
 	return at
 }
@@ -44,11 +48,19 @@ func (m *Manager) Unreachable(node int32) bool { return m.fetchers.Unreachable(n
 
 // Store implements fetcher.Directory.
 func (d *logDir) Store(answers []fetcher.Answer) {
+	for i := range answers {
+		a := &answers[i]
+		if p := a.Replica.(follower); p.disk.Online() && p.log.EndOffset() == a.FetchOffset {
+			p.noteGaps(a)
+		}
+	}
+	unsaved := d.SaveBases() != nil
 	wake := newWakes()
 	for i := range answers {
 		a := &answers[i]
 		p := a.Replica.(follower)
-		if a.Later = !p.disk.Online(); a.Later || p.log.EndOffset() != a.FetchOffset {
+		a.Later = !p.disk.Online() || unsaved && !p.InSync()
+		if a.Later || p.log.EndOffset() != a.FetchOffset && a.FetchOffset != replication.ProbeOffset {
 			continue
 		}
 		err := p.store(a, wake)
@@ -65,12 +77,12 @@ func (d *logDir) Store(answers []fetcher.Answer) {
 
 // store applies one answer to the log.
 func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
-	a, epoch, log := answer.Response, answer.Epoch, p.log
-	do := replication.Follow(replication.FetchAnswer{
-		Err: a.ErrorCode, LeaderEpoch: epoch, Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset},
-		Start: a.LogStartOffset, High: a.HighWatermark, Records: len(a.Records) > 0,
-		CompactedTo: p.compactedTo(a.DivergingEpoch.Epoch >= 0),
-	}, log)
+	if answer.FetchOffset == replication.ProbeOffset {
+		return p.confirmBasis(answer)
+	}
+	a, epoch, got := answer.Response, answer.Epoch, fetchAnswer(answer)
+	got.CompactedTo = p.compactedTo(answer)
+	do := replication.Follow(got, p.log)
 	switch do.Step {
 	case replication.StepWait:
 		answer.Later = true
@@ -78,7 +90,9 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 	case replication.StepTruncate:
 		err = p.truncate(epoch, do.To)
 	case replication.StepRestart:
-		err = p.restart(epoch, do.To)
+		if err = p.saveBasis(got.CompactedTo); err == nil {
+			err = p.restart(epoch, do.To)
+		}
 	case replication.StepAppend:
 		answer.Flushing, err = p.appendFetched(epoch, a.Records)
 	}
@@ -88,13 +102,13 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 	return err
 }
 
-// compactedTo returns the offset below which this replica, or a leader that it has copied from, may have compacted the log. It
-// matters only when the logs diverge. A member of the ISR must keep what it has.
-func (p follower) compactedTo(diverging bool) int64 {
-	if !diverging || !p.LogConfig().Compact || p.InSync() {
-		return 0
+func fetchAnswer(answer *fetcher.Answer) replication.FetchAnswer {
+	a := answer.Response
+	return replication.FetchAnswer{
+		Err: a.ErrorCode, LeaderEpoch: answer.Epoch,
+		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset},
+		Start:     a.LogStartOffset, High: a.HighWatermark, Records: len(a.Records) > 0,
 	}
-	return max(p.disk.FirstDirty(), p.high.Load())
 }
 
 // appendFetched appends the leader's records, and schedules the flush that the topic's class asks for. flushing is true if the leader
@@ -180,7 +194,9 @@ func (p *Partition) truncate(epoch int32, to int64) error {
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
 	return p.truncateLog(p.log.Follow(epoch), to, func() {
-		p.cut(epoch)
+		if p.cut(epoch); (follower{p}).InSync() {
+			p.limitBasis()
+		}
 		p.dir.log.Info("truncated a replica where it diverges from its leader",
 			"partition", p.tp(), "epoch", epoch, "from", was, "to", p.log.EndOffset())
 	})
@@ -221,8 +237,11 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 		return err
 	}
 	cut()
-	_, err = p.dir.SaveStarts()
-	return err
+	p.disk.SetBasis(logdir.Basis{}, 0)
+	if _, err = p.dir.SaveStarts(); err != nil {
+		return err
+	}
+	return p.dir.SaveBases()
 }
 
 // restartMove has a move to another directory begin again, after the log has become shorter.

@@ -162,6 +162,9 @@ func (p *Partition) setRole(r role, w *wakes) {
 	case r.epoch != old.epoch:
 		p.wakeFetches(w)
 	}
+	if r.leading && !old.leading && p.log != nil {
+		p.limitBasis()
+	}
 	p.dir.manager.follow(p, &r)
 	p.relink(&r)
 	p.advance(w)

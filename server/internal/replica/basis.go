@@ -1,0 +1,87 @@
+package replica
+
+import (
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/fetcher"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/replication"
+)
+
+// A follower that copies a compacted log lacks the values that later records have replaced. An unclean election may drop those records.
+// If the follower has them, its log diverges, and it copies the log anew. If it has not got that far, nothing diverges. So it notes how far
+// the leader may have compacted (logdir.Basis), and asks every later leader whether it has those records, before it reports its position.
+
+// noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the watermark.
+func (p follower) noteGaps(a *fetcher.Answer) {
+	if len(a.Response.Records) == 0 || p.InSync() {
+		return
+	}
+	next, gaps := a.FetchOffset, false
+	for rest := a.Response.Records; len(rest) > 0; {
+		b, after, err := record.Split(rest)
+		if err != nil {
+			break
+		}
+		gaps = gaps || b.Magic == 2 && (b.BaseOffset > next || b.Count <= b.LastOffsetDelta)
+		next, rest = b.NextOffset(), after
+	}
+	if gaps {
+		offset := max(p.disk.Basis().Offset, a.Response.HighWatermark, next)
+		p.disk.SetBasis(logdir.Basis{Epoch: a.Epoch, Offset: offset}, next)
+	}
+}
+
+// unconfirmed returns the basis of a partial copy, and true, if the leader of an epoch has yet to confirm it.
+func (p follower) unconfirmed(epoch int32) (logdir.Basis, bool) {
+	if p.InSync() {
+		return logdir.Basis{}, false
+	}
+	b := p.disk.Basis()
+	return b, b.Epoch < epoch && p.log.EndOffset() < b.Offset
+}
+
+// confirmBasis applies the answer to a fetch at replication.ProbeOffset.
+func (p follower) confirmBasis(answer *fetcher.Answer) error {
+	basis, asked := p.unconfirmed(answer.Epoch)
+	if !asked {
+		return nil
+	}
+	switch do := replication.Confirm(fetchAnswer(answer), replication.EpochEnd(basis)); do.Step {
+	case replication.StepFetch:
+		p.disk.SetBasis(logdir.Basis{Epoch: answer.Epoch, Offset: basis.Offset}, 0)
+	case replication.StepRestart:
+		return p.restart(answer.Epoch, do.To)
+	default:
+		answer.Later = true
+	}
+	return nil
+}
+
+// compactedTo returns the offset below which this replica, or a leader that it has copied from, may have compacted the log. It
+// matters only when the logs diverge. A member of the ISR must keep what it has.
+func (p follower) compactedTo(a *fetcher.Answer) int64 {
+	if a.Response.ErrorCode != kafka.None || a.Response.DivergingEpoch.Epoch < 0 || p.InSync() {
+		return 0
+	}
+	if !p.LogConfig().Compact {
+		return p.disk.Basis().Offset
+	}
+	return max(p.disk.Basis().Offset, p.disk.FirstDirty(), p.high.Load())
+}
+
+// saveBasis precedes the restart of a log that may be compacted below an offset. A crash may leave its first segments, which no longer
+// diverge.
+func (p follower) saveBasis(compactedTo int64) error {
+	if epoch := p.log.LastEpoch(); epoch >= 0 && compactedTo > p.disk.Basis().Offset {
+		p.disk.SetBasis(logdir.Basis{Epoch: epoch, Offset: compactedTo}, compactedTo)
+	}
+	return p.dir.SaveBases()
+}
+
+// limitBasis lowers the basis of a replica that is complete by definition: it leads, if only by an unclean election, or is in sync.
+func (p *Partition) limitBasis() {
+	if b, end := p.disk.Basis(), p.log.EndOffset(); b.Offset > end {
+		p.disk.SetBasis(logdir.Basis{Epoch: b.Epoch, Offset: end}, 0)
+	}
+}

@@ -1,0 +1,112 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// slowPeers fetches one batch at a time, and fails from the offset in limit on.
+type slowPeers struct {
+	Peers
+	limit *atomic.Int64
+}
+
+func (p slowPeers) Fetch(ctx context.Context, to int32, n, lane int, r *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	for _, topic := range r.Topics {
+		for i := range topic.Partitions {
+			if limit := p.limit.Load(); limit >= 0 && topic.Partitions[i].FetchOffset >= limit {
+				return nil, nil, kafka.NetworkException
+			}
+			topic.Partitions[i].PartitionMaxBytes = 1
+		}
+	}
+	return p.Peers.Fetch(ctx, to, n, lane, r)
+}
+
+// Node 3 has copied the beginning of a log in which node 1 has compacted "a" away. Node 2 has "a" and not the record that replaced it.
+func TestAPartialCopyOfACompactedLog(t *testing.T) {
+	for _, leader := range []int32{1, 2} {
+		for _, stop := range []string{"none", "clean", "power cut"} {
+			t.Run(fmt.Sprintf("next leader %d, stop %s", leader, stop), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { partialCopy(t, leader, stop) })
+			})
+		}
+	}
+}
+
+func partialCopy(t *testing.T, leader int32, stop string) {
+	var limit atomic.Int64
+	slow := func(o *Options) {
+		if o.NodeID == 3 {
+			o.Peers = slowPeers{o.Peers, &limit}
+		}
+	}
+	c := cliqueOf(t, 3, slow)
+	defer c.close()
+	cut := func(node int32, is bool) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.cut[node] = is
+	}
+	c.apply(topicRecords("t", idT, 0, compactedTopic...)...)
+	c.apply(partitionRecord(idT, 0, 0, 1, 2, 3))
+	for _, key := range []string{"a", "b", "c"} {
+		c.nodes[1].put(0, key, key)
+	}
+	cut(2, true)
+	for range 20 {
+		c.nodes[1].put(0, "a", "later")
+	}
+	time.Sleep(time.Minute)
+	limit.Store(1)
+	time.Sleep(time.Minute)
+	check(t, "the partial copy", c.nodes[3].keys(), []string{"b"})
+
+	if stop != "none" {
+		disk := c.nodes[3].fs.(*vfs.Mem)
+		if stop == "power cut" {
+			disk = disk.CrashClone(vfs.CrashOptions{})
+		}
+		c.nodes[3].close()
+		c.start(3, disk, slow)
+	}
+	change := wire.NewPartitionChangeRecord()
+	change.TopicID, change.PartitionID, change.Leader, change.Isr = idT, 0, leader, []int32{leader}
+	c.apply(change)
+	cut(2, false)
+	limit.Store(-1)
+	time.Sleep(time.Minute)
+	check(t, "ISR", c.isr("t", 0), []int32{1, 2, 3})
+	if leader == 2 {
+		for id := range c.nodes {
+			check(t, fmt.Sprint("the log of ", id), c.nodes[id].keys(), []string{"a", "b", "c"})
+		}
+	}
+	check(t, "the copy began again", strings.Contains(c.nodes[3].logs.String(), "emptied a replica"), leader == 2)
+}
+
+// keys returns the keys of the records in the first segment of partition 0 of "t".
+func (n *node) keys() (keys []string) {
+	n.t.Helper()
+	data, err := vfs.ReadFile(n.fs, "d1/t-0/00000000000000000000.log")
+	for err == nil && len(data) > 0 {
+		var batch record.Batch
+		if batch, data, err = record.Next(data); err == nil {
+			for r := range batch.Records(nil) {
+				keys = append(keys, string(r.Key))
+			}
+		}
+	}
+	check(n.t, "read", err, nil)
+	return keys
+}
