@@ -39,8 +39,8 @@
 //
 // Both compaction and a crash can leave gaps between offsets; the topic's policy decides which it was. A caller that opens a log
 // without knowing the policy sets Options.PolicyUnknown, and calls Judge later. The policy may have changed: gaps below the offset up
-// to which the log was once compacted (Options.Compacted) are never damage. A gap between segments that a power cut has left is cut under
-// any policy (unflushed.go).
+// to which the log was once compacted (Options.Compacted) are never damage. A gap between segments that a power cut has left is
+// cut under any policy (unflushed.go).
 //
 // Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and an
 // index that contradicts its segment is rebuilt then (heal.go). What a killed process wrote and did not sync is synced before a new
@@ -60,7 +60,7 @@
 // # Locks
 //
 // Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
-// durable that replace what it deletes, or when the order of changes to the directory matters: at the first roll of unflushed records, and
-// in a truncation. Log.view guards what readers see, and is held for a few instructions. A reader takes only
-// view. Log.saving is held while the epoch file is written, and is taken before view.
+// durable that replace what it deletes, or when the order of changes to the directory matters: at the first roll of unflushed
+// records, and in a truncation. Log.view guards what readers see, and is held for a few instructions. A reader takes only view.
+// Log.saving is held while the epoch file is written, and is taken before view.
 package commitlog

@@ -658,16 +658,16 @@ func (sc *scan) doubts(seg *segment.Segment, from, position int64, cause string)
 	}
 }
 
-// jump is a batch that begins at base, where the batch before it ended at from. Either compaction has removed the offsets in between, or
-// a bit has flipped in its base offset, which no CRC covers.
+// jump is a batch that begins at base, where the batch before it ended at from. Either compaction has removed the offsets in
+// between, or a bit has flipped in its base offset, which no CRC covers.
 type jump struct {
 	seg              *segment.Segment
 	position         int64
 	from, base, next int64
 }
 
-// misled reports whether the last good batch, which is in the segment at i, has a wrong offset. It has if it jumps over the floor, which
-// lies at the end of a batch, or if what follows it has an offset that it has skipped.
+// misled reports whether the last good batch, which is in the segment at i, has a wrong offset. It has if it jumps over the
+// floor, which lies at the end of a batch, or if what follows it has an offset that it has skipped.
 func (sc *scan) misled(j *jump, i int, r *segment.Recovery) bool {
 	follows := int64(-1)
 	if r.Size == r.FileSize && i+1 < len(sc.segs) {

@@ -54,8 +54,9 @@ func (l *Log) loadEpochs(h *hot, usable, clean bool) error {
 	return nil
 }
 
-// loadFirstEpochs adds the epochs of the batches before the first entry. The epoch file forgets what lies below the log's start, and may
-// be saved before that start is. After a crash those records are back, and without their epochs no divergence among them would be found.
+// loadFirstEpochs adds the epochs of the batches before the first entry. The epoch file forgets what lies below the log's start,
+// and may be saved before that start is. After a crash those records are back, and without their epochs no divergence among them
+// would be found.
 func (l *Log) loadFirstEpochs(h *hot) error {
 	start, known := l.start.Load(), EpochEntry{Epoch: math.MaxInt32, Start: l.end.Load()}
 	if len(h.epochs.entries) > 0 {

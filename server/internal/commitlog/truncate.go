@@ -237,9 +237,9 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	return nil
 }
 
-// replaceAll puts an empty file in the place of all segments. The first segment goes last, and the new one is durable before it has a
-// successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the rest.
-// Neither sync can be given up halfway, so they wait for a descriptor. mu is held.
+// replaceAll puts an empty file in the place of all segments. The first segment goes last, and the new one is durable before it
+// has a successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the
+// rest. Neither sync can be given up halfway, so they wait for a descriptor. mu is held.
 func (l *Log) replaceAll(h *hot, made string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {

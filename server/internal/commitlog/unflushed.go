@@ -7,13 +7,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// A power cut may lose the end of one segment and keep the next, or undo the removal of some segments and not of others. The hole looks
-// like a gap that Apache Kafka's compaction leaves between segments, and a follower that kept it would never fetch those records again.
-// Our own appends and compaction leave no gap between segments.
+// A power cut may lose the end of one segment and keep the next, or undo the removal of some segments and not of others. The hole
+// looks like a gap that Apache Kafka's compaction leaves between segments, and a follower that kept it would never fetch those
+// records again. Our own appends and compaction leave no gap between segments.
 //
-// So before a change that a power cut could turn into a hole, the log makes an empty file <offset>.unflushed durable. From that offset on,
-// a gap between segments above the floor is the end of the log, whatever the topic's policy is. The file is removed when the log is
-// closed or cools, so it does not outlast a clean stop. A log without it may come from elsewhere, and keeps its gaps.
+// So before a change that a power cut could turn into a hole, the log makes an empty file <offset>.unflushed durable. From that
+// offset on, a gap between segments above the floor is the end of the log, whatever the topic's policy is. The file is removed
+// when the log is closed or cools, so it does not outlast a clean stop. A log without it may come from elsewhere, and keeps its
+// gaps.
 const unflushedSuffix = ".unflushed"
 
 // marked reports whether such a file covers an offset. mu is held, or the log is being opened.

@@ -15,8 +15,9 @@ import (
 // basisFile has a line `topic-id partition epoch offset` for each log with a Basis. It exists once a log has had one.
 const basisFile = "millrace-compaction-basis"
 
-// Basis is what the gaps in a copied log rely on: values are missing in favour of later records, which the leader of Epoch had below
-// Offset. If an unclean election drops those records, the log lacks values that the new leader has. The zero value means no such gaps.
+// Basis is what the gaps in a copied log rely on: values are missing in favour of later records, which the leader of Epoch had
+// below Offset. If an unclean election drops those records, the log lacks values that the new leader has. The zero value means no
+// such gaps.
 type Basis struct {
 	Epoch  int32
 	Offset int64
@@ -40,8 +41,8 @@ func (l *Log) Basis() Basis {
 	return b.now[l.key()]
 }
 
-// SetBasis changes the basis in memory. It is saved with the high watermarks. SaveBases saves it at once if the saved offset lies below
-// covering, or above the new offset.
+// SetBasis changes the basis in memory. It is saved with the high watermarks. SaveBases saves it at once if the saved offset lies
+// below covering, or above the new offset.
 func (l *Log) SetBasis(basis Basis, covering int64) {
 	if l.dir.bases.set(l.key(), basis, covering) {
 		l.dir.HighWatermarkMoved()

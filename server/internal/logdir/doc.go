@@ -33,8 +33,8 @@
 //     a log had buffered beyond that was not acknowledged. A bad batch above the floor was never acknowledged in class disk, and is cut.
 //   - The power fails. Synced data survives. The floor entries of the last round may be missing or torn, which lowers a floor; an entry
 //     never claims more than was synced before it was written. Recovery keeps every good batch, above the floor too, so acknowledged
-//     data is complete. A torn write is a bad batch above the floor, and is cut. So is all that follows a hole between segments above
-//     the floor, in a compacted log too: the log has marked itself before such a hole could arise (commitlog/unflushed.go).
+//     data is complete. A torn write is a bad batch above the floor, and is cut. So is all that follows a hole between segments
+//     above the floor, in a compacted log too: the log has marked itself before such a hole could arise (commitlog/unflushed.go).
 //   - A bit flips in a log, or the disk lies about a sync. That leaves a bad batch below the floor, which is damage. The log goes
 //     offline, nothing is cut, and the broker logs what to do. The other logs are served.
 //   - A bit flips in the floor. That entry is ignored with a warning, and the one before it applies. A lower floor detects less

@@ -8,11 +8,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A follower that copies a compacted log lacks the values that later records have replaced. An unclean election may drop those records.
-// If the follower has them, its log diverges, and it copies the log anew. If it has not got that far, nothing diverges. So it notes how far
-// the leader may have compacted (logdir.Basis), and asks every later leader whether it has those records, before it reports its position.
+// A follower that copies a compacted log lacks the values that later records have replaced. An unclean election may drop those
+// records. If the follower has them, its log diverges, and it copies the log anew. If it has not got that far, nothing diverges.
+// So it notes how far the leader may have compacted (logdir.Basis), and asks every later leader whether it has those records,
+// before it reports its position.
 
-// noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the watermark.
+// noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the
+// watermark.
 func (p follower) noteGaps(a *fetcher.Answer) {
 	if len(a.Response.Records) == 0 || p.InSync() {
 		return
@@ -70,8 +72,8 @@ func (p follower) compactedTo(a *fetcher.Answer) int64 {
 	return max(p.disk.Basis().Offset, p.disk.FirstDirty(), p.high.Load())
 }
 
-// saveBasis precedes the restart of a log that may be compacted below an offset. A crash may leave its first segments, which no longer
-// diverge.
+// saveBasis precedes the restart of a log that may be compacted below an offset. A crash may leave its first segments, which no
+// longer diverge.
 func (p follower) saveBasis(compactedTo int64) error {
 	if epoch := p.log.LastEpoch(); epoch >= 0 && compactedTo > p.disk.Basis().Offset {
 		p.disk.SetBasis(logdir.Basis{Epoch: epoch, Offset: compactedTo}, compactedTo)
@@ -79,7 +81,8 @@ func (p follower) saveBasis(compactedTo int64) error {
 	return p.dir.SaveBases()
 }
 
-// limitBasis lowers the basis of a replica that is complete by definition: it leads, if only by an unclean election, or is in sync.
+// limitBasis lowers the basis of a replica that is complete by definition: it leads, if only by an unclean election, or is in
+// sync.
 func (p *Partition) limitBasis() {
 	if b, end := p.disk.Basis(), p.log.EndOffset(); b.Offset > end {
 		p.disk.SetBasis(logdir.Basis{Epoch: b.Epoch, Offset: end}, 0)

@@ -33,7 +33,8 @@ func (p slowPeers) Fetch(ctx context.Context, to int32, n, lane int, r *wire.Fet
 	return p.Peers.Fetch(ctx, to, n, lane, r)
 }
 
-// Node 3 has copied the beginning of a log in which node 1 has compacted "a" away. Node 2 has "a" and not the record that replaced it.
+// Node 3 has copied the beginning of a log in which node 1 has compacted "a" away. Node 2 has "a" and not the record that
+// replaced it.
 func TestAPartialCopyOfACompactedLog(t *testing.T) {
 	for _, leader := range []int32{1, 2} {
 		for _, stop := range []string{"none", "clean", "power cut"} {

@@ -104,13 +104,13 @@ func Follow(a FetchAnswer, log Ends) Action {
 	return Action{Step: StepFetch}
 }
 
-// ProbeOffset is the offset of a fetch that only asks where an epoch ends. It lies beyond every log, so the leader answers that the logs
-// diverge, and does not count it as the follower's position.
+// ProbeOffset is the offset of a fetch that only asks where an epoch ends. It lies beyond every log, so the leader answers that
+// the logs diverge, and does not count it as the follower's position.
 const ProbeOffset = math.MaxInt64
 
-// Confirm decides with the answer to such a fetch whether a follower keeps its partial copy of a compacted log. The copy relies on the
-// records that the leader of basis.Epoch had below basis.Offset. A leader that has no record of that epoch may have others in their
-// place, so the follower begins again then, too.
+// Confirm decides with the answer to such a fetch whether a follower keeps its partial copy of a compacted log. The copy relies
+// on the records that the leader of basis.Epoch had below basis.Offset. A leader that has no record of that epoch may have others
+// in their place, so the follower begins again then, too.
 func Confirm(a FetchAnswer, basis EpochEnd) Action {
 	switch {
 	case a.Err == kafka.None && a.Diverging.Epoch == basis.Epoch && a.Diverging.Offset >= basis.Offset:
