@@ -179,14 +179,12 @@ func (m *mender) look(e *entry, abandoned bool) (changed bool) {
 		if abandoned {
 			now.attempt++
 		}
-		if e.owner.Limit != nil {
-			limit = e.owner.Limit(ctx, m.name)
-		} else {
-			limit = Limit(ctx, cluster, m.name)
-		}
+		limit = e.owner.limit(ctx, cluster, m.name)
 	}
 	if limit == 0 { // the broker judges this record
 		limit = int32(min(max(e.size, UsualLimit), math.MaxInt32))
+	} else {
+		limit = LimitFor(cluster.Client, e.record, limit)
 	}
 	now.limit = min(max(limit, 512), m.batchMost) // kgo takes no less
 	if was.id != now.id && was.id != (kadm.TopicID{}) {

@@ -44,6 +44,15 @@ var errHalted = errors.New("an earlier record of the topic has failed")
 type halting struct {
 	context.Context
 	outlet *outlet
+	values context.Context // for Record.Context, which kgo asks too: it never ends, so that Err sees each end
+}
+
+// contextFor returns the context that kgo gets in place of the caller's. The writer's mutex is held.
+func (o *outlet) contextFor(ctx context.Context) *halting {
+	if o.context == nil || o.context.Context.Done() != ctx.Done() {
+		o.context = &halting{ctx, o, context.WithoutCancel(ctx)}
+	}
+	return o.context
 }
 
 var ended = func() <-chan struct{} {
@@ -59,11 +68,17 @@ func (h *halting) Done() <-chan struct{} {
 	return h.Context.Done()
 }
 
+// Err halts the topic if the caller's context has ended. kgo then fails the records of other callers too, and a record that came before
+// their promises would overtake them.
 func (h *halting) Err() error {
-	if err := h.Context.Err(); err != nil || !h.outlet.halted.Load() {
+	if err := h.Context.Err(); err != nil {
+		h.outlet.halted.Store(true)
 		return err
 	}
-	return errHalted
+	if h.outlet.halted.Load() {
+		return errHalted
+	}
+	return nil
 }
 
 // refusals halts a topic at the moment when a broker refuses a batch. The promises of the batch run later, on another goroutine, and a

@@ -1,12 +1,15 @@
 package live
 
 import (
+	"bytes"
 	"context"
+	"math"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -74,6 +77,24 @@ func Limit(ctx context.Context, cluster kmsg.Requestor, topic string) int32 {
 		}
 	}
 	return 0
+}
+
+// LimitFor returns the size of a batch that lets a client write a record to a topic with this limit. A broker applies the limit to the
+// compressed batch, and kgo to the plain one. So the result is larger than the limit for a record that fits only when it is compressed.
+func LimitFor(client *kgo.Client, r *kgo.Record, limit int32) int32 {
+	size := sizeOf(r)
+	compressor, _ := client.OptValue(kgo.WithCompressor).(kgo.Compressor)
+	if size <= int64(limit) || size > math.MaxInt32 || compressor == nil {
+		return limit
+	}
+	plain := append(append(make([]byte, 0, size), r.Key...), r.Value...)
+	for _, h := range r.Headers {
+		plain = append(append(plain, h.Key...), h.Value...)
+	}
+	if packed, codec := compressor.Compress(new(bytes.Buffer), plain); codec <= kgo.CodecNone || len(packed) > int(limit) {
+		return limit
+	}
+	return int32(size)
 }
 
 // longer returns the pause after one more failure.

@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,25 @@ type Owner struct {
 	Create func(ctx context.Context, topic string) error
 	// Limit replaces the function [Limit], for an owner that has another login for it.
 	Limit func(ctx context.Context, topic string) int32
+
+	lookups chan struct{} // has a token for each call of Limit under way
+}
+
+// lookupsMost bounds the calls of an owner's Limit at one time. Each may open a connection, and thousands of topics may begin at once.
+const lookupsMost = 16
+
+// limit returns max.message.bytes of a topic, or 0.
+func (o *Owner) limit(ctx context.Context, cluster *producer, topic string) int32 {
+	if o.Limit == nil {
+		return Limit(ctx, cluster, topic)
+	}
+	select {
+	case o.lookups <- struct{}{}:
+		defer func() { <-o.lookups }()
+		return o.Limit(ctx, topic)
+	case <-ctx.Done():
+		return 0
+	}
 }
 
 // Writer writes records to topics. The records of a partition arrive in the order of the calls of Produce. Many goroutines may use it.
@@ -109,6 +129,9 @@ func NewWriter(config WriterConfig) (*Writer, error) {
 		config: config, producers: map[*producer]bool{}, batchMost: probe.OptValue(kgo.ProducerBatchMaxBytes).(int32),
 		bytesMost: probe.OptValue(kgo.MaxBufferedBytes).(int64), countMost: probe.OptValue(kgo.MaxBufferedRecords).(int64),
 	}
+	if w.bytesMost > 0 { // a record that is larger than the buffer is refused
+		w.batchMost = int32(min(int64(w.batchMost), max(w.bytesMost, 512)))
+	}
 	w.room = sync.NewCond(&w.mu)
 	w.entries.New = func() any {
 		e := &entry{}
@@ -123,7 +146,10 @@ func NewWriter(config WriterConfig) (*Writer, error) {
 }
 
 // For returns a writer for an owner. It shares connections, batches and memory with w, and ends with it.
-func (w *Writer) For(owner Owner) *Writer { return &Writer{w.writer, owner} }
+func (w *Writer) For(owner Owner) *Writer {
+	owner.lookups = make(chan struct{}, lookupsMost)
+	return &Writer{w.writer, owner}
+}
 
 // Produce writes a record, and calls promise when the record is stored or has failed. It blocks while the buffer is full. The promise
 // must not block. Only an error for which [Refused] is true is the fault of this record.
@@ -136,10 +162,10 @@ func (w *Writer) Produce(ctx context.Context, r *kgo.Record, promise func(*kgo.R
 		return
 	}
 	defer w.mu.Unlock()
-	if r.Context == nil {
-		r.Context = ctx
-	}
 	o := w.outlet(r.Topic)
+	if r.Context == nil {
+		r.Context = o.contextFor(ctx).values
+	}
 	w.sequence++
 	e := w.entries.Get().(*entry)
 	e.ctx, e.record, e.promise, e.owner, e.outlet = ctx, r, promise, &w.owner, o
@@ -189,7 +215,7 @@ func sizeOf(r *kgo.Record) int64 {
 	return int64(size)
 }
 
-// reserve waits for room in the buffer. The bounds are those of kgo, which therefore never waits for a broker under the mutex.
+// reserve waits for space in the buffer, whose bounds are those in the options.
 func (w *writer) reserve(ctx context.Context, size int64) error {
 	full := func() bool {
 		return w.count >= w.countMost || w.bytesMost > 0 && w.count > 0 && w.bytes+size > w.bytesMost
@@ -237,10 +263,7 @@ func (w *writer) send(e *entry) {
 	o.sent++
 	o.via.users++
 	e.record.Partition = e.partition
-	if o.context == nil || o.context.Context.Done() != e.ctx.Done() {
-		o.context = &halting{e.ctx, o}
-	}
-	o.via.Produce(o.context, e.record, e.returned)
+	o.via.Produce(o.contextFor(e.ctx), e.record, e.returned)
 }
 
 // returned is the promise of kgo.
@@ -284,7 +307,8 @@ func (w *writer) renew() (err error) {
 		}
 		return w.batchMost
 	}
-	p.Client, err = kgo.NewClient(append(slices.Clone(w.config.Options),
+	// Only reserve bounds the buffer. kgo must never wait for space in send: its promises, which free the space, need the mutex.
+	p.Client, err = kgo.NewClient(append(slices.Clone(w.config.Options), kgo.MaxBufferedRecords(math.MaxInt32), kgo.MaxBufferedBytes(0),
 		kgo.ProducerBatchMaxBytesFn(batchBytes), kgo.UnknownTopicRetries(unknownRetries), kgo.WithLogger(refusals{w}))...)
 	if err != nil {
 		return err
