@@ -20,7 +20,10 @@ type App struct {
 	config  Config
 	running atomic.Pointer[instance]
 	counts  counts
-	careful atomic.Int64 // records still to be processed with their results written one by one
+
+	// These outlive a restart.
+	suspects suspects
+	raised   sync.Map // the size of a batch by topic, where it is above the topic's limit
 }
 
 // New makes an application, which does nothing before Run.
@@ -38,7 +41,7 @@ func (a *App) Run(ctx context.Context) error {
 	for began, pause := time.Now(), 50*time.Millisecond; ; pause = min(2*pause, time.Second) {
 		start := time.Now()
 		err := a.once(ctx)
-		if time.Since(start) > 10*time.Second { // the last start had succeeded
+		if time.Since(start) > 10*time.Second || errors.Is(err, errIsolate) { // the last start had succeeded
 			began, pause = time.Now(), 50*time.Millisecond
 		}
 		if err == nil || !restartable(err) || time.Since(began) > time.Minute {
@@ -60,7 +63,7 @@ var errAgain = errors.New("the group rebalanced while results were written")
 // discarded its uncommitted work.
 func restartable(err error) bool {
 	var connection net.Error
-	if errors.As(err, &connection) || errors.Is(err, errAgain) || errors.Is(err, errTopicChanged) ||
+	if errors.As(err, &connection) || errors.Is(err, errAgain) || errors.Is(err, errTopicChanged) || errors.Is(err, errIsolate) ||
 		errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || kerr.IsRetriable(err) {
 		return true
 	}

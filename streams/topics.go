@@ -58,40 +58,32 @@ func (l *limits) of(topic string) int32 {
 	return l.most(topic)
 }
 
-// askLimit returns the largest batch for a topic. The broker refuses a larger one with all its records, however small they are.
-func (w *worker) askLimit(topic string) int32 {
+// topicLimit returns max.message.bytes of a topic, within the bounds of the producer.
+func (w *worker) topicLimit(topic string) int32 {
 	most := w.limits.most(topic)
 	return max(min(cmp.Or(live.Limit(w.produce, w.instance.client, topic), most), most), 512) // kgo takes no less
 }
 
-// carefulTurn is how many records a task takes in a turn whose results are written one by one.
-const carefulTurn = 100
-
-// errIsolate asks for the turn to be done again, with its results written one by one.
-var errIsolate = errors.New("the cluster has refused a batch of several results")
-
-// isolate returns an error unless each refusal is known to be the fault of its record. A broker refuses a whole batch, and kgo then
-// fails all records of the partition. Writing them again now would put them behind later results, so the turn is repeated.
-func (w *worker) isolate(refused []refusal) error {
-	suspects, asked := 0, map[string]bool{}
-	for _, r := range refused {
-		topic := r.record.Topic
-		if !live.Refused(r.err) {
-			continue
-		}
-		if errors.Is(r.err, kerr.MessageTooLarge) && !asked[topic] {
-			asked[topic] = true
-			if now := w.askLimit(topic); now != w.limits.of(topic) {
-				return fmt.Errorf("%w: %s now takes batches of %d bytes", errTopicChanged, topic, now)
-			}
-		}
-		if len(r.record.Key)+len(r.record.Value) <= int(w.limits.of(topic)) { // kgo fails a larger one alone
-			suspects++
-		}
+// batchLimit returns the largest batch for a topic with this limit. The broker refuses a larger one with all its records, however small
+// they are. The result is above the limit once the topic has had a result that fits only when it is compressed.
+func (w *worker) batchLimit(topic string, limit int32) int32 {
+	if raised, is := w.app.raised.Load(topic); is {
+		return max(limit, raised.(int32))
 	}
-	if suspects > 1 && !w.careful {
-		w.app.careful.Add(int64(max(w.taken, 1)))
-		return errIsolate
+	return limit
+}
+
+// resize returns an error if a result that was too large needs a producer with another limit. asked has the limits that are up to date.
+func (w *worker) resize(r *kgo.Record, asked map[string]int32) error {
+	if asked[r.Topic] == 0 {
+		asked[r.Topic] = w.topicLimit(r.Topic)
+	}
+	limit, most := asked[r.Topic], w.limits.most(r.Topic)
+	if need := live.LimitFor(w.client, r, limit); need > w.batchLimit(r.Topic, limit) && need <= most {
+		w.app.raised.Store(r.Topic, need+min(need, most-need)) // twice as much, so that growing results cause few restarts
+	}
+	if now := w.batchLimit(r.Topic, limit); now != w.limits.of(r.Topic) {
+		return fmt.Errorf("%w: %s now takes batches of %d bytes", errTopicChanged, r.Topic, now)
 	}
 	return nil
 }
@@ -99,7 +91,7 @@ func (w *worker) isolate(refused []refusal) error {
 // write gives a result to the producer.
 func (w *worker) write(r *kgo.Record) {
 	if _, known := w.limits.known.Load(r.Topic); !known {
-		w.limits.known.Store(r.Topic, w.askLimit(r.Topic))
+		w.limits.known.Store(r.Topic, w.batchLimit(r.Topic, w.topicLimit(r.Topic)))
 	}
 	_, internal := w.internals[r.Topic]
 	w.client.Produce(w.produce, r, w.produced)

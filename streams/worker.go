@@ -28,7 +28,8 @@ type worker struct {
 	opened  chan openedTask
 	produce context.Context
 	limits  limits
-	careful bool // this turn writes its results one by one; see isolate
+	careful bool              // this turn writes its results one by one; see isolate
+	efforts map[taskID]effort // of this turn
 	purged  time.Time
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
@@ -57,7 +58,7 @@ type openedTask struct {
 func (i *instance) thread(ctx context.Context, number int) error {
 	w := &worker{instance: i, number: number, tasks: map[taskID]*running{}, inputs: map[string]map[int32]*input{}, opening: map[taskID]context.CancelFunc{},
 		opened: make(chan openedTask), produce: context.WithoutCancel(ctx), purged: time.Now(), done: map[string]map[int32]int64{},
-		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}}
+		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
 	if err := w.join(); err != nil {
 		return err
 	}
@@ -262,10 +263,8 @@ func (w *worker) due(ctx context.Context) bool {
 		if t.choose(w.config.Idle, time.Now, func(t *running) bool { return w.behind(ctx, t) }) != nil {
 			return true
 		}
-		for _, timer := range t.timers {
-			if timer.clock == WallClock && now.UnixMilli() >= timer.next {
-				return true
-			}
+		if t.timerDue(now) {
+			return true
 		}
 	}
 	return false
@@ -276,7 +275,8 @@ func (w *worker) turn(ctx context.Context) error {
 	if err := w.commits.begin(); err != nil {
 		return fmt.Errorf("beginning a transaction: %w", err)
 	}
-	w.began, w.taken, w.careful = time.Now(), 0, w.app.careful.Load() > 0
+	w.began, w.taken, w.careful = time.Now(), 0, w.suspicious(time.Now())
+	clear(w.efforts)
 	failure := w.work(ctx)
 	if failure == nil {
 		failure = w.flush()
@@ -285,14 +285,14 @@ func (w *worker) turn(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("committing: %w", err)
 	}
-	if errors.Is(failure, errIsolate) {
-		failure = nil // nothing was committed, so the worker goes back
+	if errors.Is(failure, errIsolate) && w.config.Guarantee != AtLeastOnce {
+		failure = nil // nothing was committed, so the worker goes back; without transactions that takes a restart
 	}
 	if err := errors.Join(failure, err); err != nil {
 		return err
 	}
-	if committed && w.careful && w.app.careful.Add(-int64(max(w.taken, 1))) < 0 {
-		w.app.careful.Store(0)
+	if committed && w.careful {
+		w.app.suspects.remove(w.efforts)
 	}
 	return w.conclude(committed)
 }
@@ -323,7 +323,13 @@ func (w *worker) work(ctx context.Context) error {
 		}
 		w.app.counts.records.Add(taken)
 		w.taken += int(taken)
-		if err := t.punctuate(WallClock, time.Now().UnixMilli()); err != nil {
+		now := time.Now()
+		if !w.careful && w.app.suspects.of(id).timers != 0 { // a timer that is due makes the next turn careful
+			w.efforts[id] = effort{records: taken}
+			continue
+		}
+		w.efforts[id] = effort{taken, t.firing(now)}
+		if err := t.punctuate(WallClock, now.UnixMilli()); err != nil {
 			return err
 		}
 	}
