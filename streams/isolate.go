@@ -23,8 +23,8 @@ type effort struct {
 	timers  uint64 // a bit for each timer of the wall clock that has fired
 }
 
-// suspects is the work of failed turns that has not been repeated yet. It is kept by task, since the work of other tasks does not get
-// past the refused result. It outlives a restart.
+// suspects is the work of failed turns that has not been repeated yet. It is kept by task, since the work of other tasks does not
+// get past the refused result. It outlives a restart.
 type suspects struct {
 	mu    sync.Mutex
 	tasks map[taskID]effort
@@ -91,8 +91,8 @@ func (t *running) firing(now time.Time) (timers uint64) {
 	return timers
 }
 
-// isolate returns an error unless each refusal is known to be the fault of its record. A broker refuses a whole batch, and kgo then
-// fails all records of the partition. Writing them again now would put them behind later results, so the turn is repeated.
+// isolate returns an error unless each refusal is known to be the fault of its record. A broker refuses a whole batch, and kgo
+// then fails all records of the partition. Writing them again now would put them behind later results, so the turn is repeated.
 func (w *worker) isolate(refused []refusal) error {
 	batched, asked := 0, map[string]int32{}
 	for _, r := range refused {

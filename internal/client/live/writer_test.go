@@ -57,7 +57,8 @@ func TestARecordAboveTheBufferIsRefused(t *testing.T) {
 func TestTheLimitOfATopicIsForCompressedBytes(t *testing.T) {
 	run(t, func(b bench) {
 		b.CreateTopic("t", 1, "max.message.bytes", "5000")
-		w, err := live.NewWriter(live.WriterConfig{Options: append(b.KafkaOpts(), kgo.ProducerBatchCompression(kgo.SnappyCompression()))})
+		options := append(b.KafkaOpts(), kgo.ProducerBatchCompression(kgo.SnappyCompression()))
+		w, err := live.NewWriter(live.WriterConfig{Options: options})
 		b.must(err)
 		defer w.Close()
 		noise := record(2, 20_000)
