@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -106,6 +107,29 @@ func TestOnlyLinksGetTheOpenedRecord(t *testing.T) {
 			here.hasBatches(link, c.topic, c.stored)
 		}
 		here.Restart()
+	}
+}
+
+func TestAConsumerAtADeletedOpenedRecordContinues(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1), newSite(t, 1)
+	source.CreateTopic("t", 1)
+	source.write("t", 0, "a")
+	here.link(source, "link.topics=t")
+	here.catchesUp(source, "t")
+	here.promote("t")
+	var all kadm.Offsets
+	all.AddOffset("t", 0, -1, -1)
+	if deleted, err := here.admin.DeleteRecords(t.Context(), all); err != nil || deleted["t"][0].LowWatermark != 2 {
+		t.Fatal(deleted, err)
+	}
+	here.Restart()
+	here.write("t", 0, "b")
+	if p := here.fetchOnce(here.client, "t", 1, 5*time.Second); p.ErrorCode != 0 || len(p.RecordBatches) == 0 {
+		t.Errorf("at the offset of the opened record: %+v", p)
+	}
+	if p := here.fetchOnce(here.client, "t", 0, 0); p.ErrorCode != kerr.OffsetOutOfRange.Code {
+		t.Errorf("at the offset of a deleted record: %+v", p)
 	}
 }
 

@@ -24,7 +24,14 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 	}
 	var passed *record.Header
 	for {
-		if err := p.readAsConsumer(req, &from, r, maxBytes, first, wake); err != nil {
+		err := p.readAsConsumer(req, &from, r, maxBytes, first, wake)
+		if kafka.CodeOf(err) == kafka.OffsetOutOfRange && from.FetchOffset == it.FetchOffset && from.FetchOffset+1 == p.logStart() {
+			// A consumer that has read everything waits at the opened record, and retention may have deleted that. A reset
+			// to the end would skip records that exist, so the last offset before the log start counts as a gap.
+			from.FetchOffset, from.LastFetchedEpoch = from.FetchOffset+1, kafka.NoEpoch
+			continue
+		}
+		if err != nil {
 			return err
 		}
 		var unknown error
