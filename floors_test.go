@@ -75,6 +75,7 @@ var sameFloor = map[[2]string]bool{
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
+	{"cmd/millrace/internal/cli", "kafkatest"}:                              true, // in its tests
 	// These work on the logs of a directory, so they name its types.
 	{"server/internal/logdir/retention", "server/internal/logdir"}: true,
 	{"server/internal/logdir/cleaner", "server/internal/logdir"}:   true,

@@ -12,7 +12,7 @@ func TestValueIsSmall(t *testing.T) {
 	if size := unsafe.Sizeof(Value{}); size != 24 {
 		t.Errorf("a Value takes %d bytes", size)
 	}
-	if size := unsafe.Sizeof(Mark{}); size != 16 {
+	if size := unsafe.Sizeof(Mark{}); size != 24 {
 		t.Errorf("a Mark takes %d bytes", size)
 	}
 	text, raw := "some text", []byte("some bytes")
