@@ -90,7 +90,12 @@ func Follow(a FetchAnswer, log Ends) Action {
 			// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
 			return Action{StepRestart, a.Start}
 		case to < log.StartOffset():
-			return Action{StepRestart, max(to, a.Start)}
+			// The logs may part anywhere below this one's start. In a tiered topic, object storage has the old records from there on,
+			// which only the leader's local ones replace.
+			if a.Start < 0 {
+				return Action{StepRestart, to}
+			}
+			return Action{StepRestart, a.Start}
 		case to <= a.Start && a.Start > log.StartOffset():
 			// The leader knows no epochs before its start, so the logs may part earlier. A transaction among those records would stay
 			// open here for ever.

@@ -18,6 +18,7 @@ func TestAFollowerKeepsOnlyWhatItCanTrust(t *testing.T) {
 	}{
 		{"the logs part after the leader's start", 0, 10, 0, 20, Action{StepTruncate, 20}},
 		{"they part at the leader's start, or before", 0, 20, 0, 20, Action{StepRestart, 20}},
+		{"they part before the follower's start", 30, 10, 0, 20, Action{StepRestart, 10}},
 		{"they part where both begin", 20, 20, 0, 20, Action{StepTruncate, 20}},
 		{"they part after the compacted part", 0, 0, 20, 20, Action{StepTruncate, 20}},
 		{"they part within the compacted part", 0, 0, 21, 20, Action{StepRestart, 0}},
