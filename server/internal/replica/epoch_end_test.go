@@ -1,0 +1,21 @@
+package replica
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// An epoch without records is forgotten when the log cools. A follower with records of an earlier epoch must still learn where to cut.
+func TestAnIdleLeaderKnowsWhereEarlierEpochsEnd(t *testing.T) {
+	n := newNode(t, vfs.NewMem(), nil).load()
+	defer n.close()
+	n.apply(topicRecords("t", idT, 0)...)
+	n.apply(partitionRecord(idT, 0, 3, 1, 2))
+	p := n.m.topics.byID(idT).partition(0)
+	for range 2 {
+		end, err := p.epochEnd(p.currentRole(), 0)
+		check(t, "the end of epoch 0", []any{end, err}, []any{EpochEnd{0, 0}, nil})
+		until(t, "a cold log", p.log.Cool)
+	}
+}
