@@ -166,7 +166,11 @@ func (m *Manager) HandOverAll() (reached func() bool) {
 	ends := make(map[*Partition]int64)
 	for p := range m.topics.replicas() {
 		if r := p.currentRole(); r.leading && !r.alone() && p.log != nil {
-			ends[p] = p.log.EndOffset()
+			p.mu.Lock()
+			if ends[p] = p.log.EndOffset(); p.lead != nil {
+				p.lead.Leave(ends[p])
+			}
+			p.mu.Unlock()
 		}
 	}
 	return func() bool {

@@ -24,6 +24,8 @@ type Lead struct {
 	high int64
 	// own is how far the leader's own log counts.
 	own int64
+	// left is where the log ended when the broker began its controlled shutdown; 0 until then.
+	left int64
 
 	isr            []int32 // as committed by the controller
 	partitionEpoch int32
@@ -136,6 +138,10 @@ func (l *Lead) Begin(start int64) {
 	l.raise()
 }
 
+// Leave says that the broker is about to stop, and has acknowledged records up to an offset. A replica that joins from now on may be the
+// next leader, so it needs all of them.
+func (l *Lead) Leave(end int64) { l.left = end }
+
 // Begun reports whether Begin was called.
 func (l *Lead) Begun() bool { return l.start >= 0 }
 
@@ -143,6 +149,7 @@ func (l *Lead) Begun() bool { return l.start >= 0 }
 // reported no longer counts.
 func (l *Lead) Cut(end int64) {
 	l.start, l.high, l.own = min(l.start, end), min(l.high, end), min(l.own, end)
+	l.left = min(l.left, end)
 	for i := range l.others {
 		l.others[i].position.Appended, l.others[i].position.Flushed = -1, -1
 	}
@@ -262,7 +269,7 @@ func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) 
 		// A replica that may have joined is proposed again even if it is silent. Only a new partition epoch guarantees that an older
 		// request, delayed in the network, is refused.
 		heard := now-p.fetched <= lags.Silent || slices.Contains(l.doubted, p.node)
-		joins := !in && !l.recovering && heard && l.position(p) >= max(l.high, l.start) && current(m)
+		joins := !in && !l.recovering && heard && l.position(p) >= max(l.high, l.start, l.left) && current(m)
 		if stays || joins {
 			isr = append(isr, m)
 		}
