@@ -67,23 +67,19 @@ func (c *column) see(text string, line int) {
 	c.hasPoint, c.hasComma = c.hasPoint || strings.Contains(text, "."), c.hasComma || strings.Contains(text, ",")
 }
 
+var markNames = map[byte]string{'.': "point", ',': "comma"}
+
 // decideTypes gives each column its type, and returns notes on the guesses.
-func decideTypes(columns []column, options CSVOptions, separator rune) (notes []string, err error) {
-	// A column that fits one decimal mark alone decides for those that fit both, as 1,234 does.
-	var points, commas bool
-	for _, c := range columns {
-		if !slices.Contains(options.Strings, c.name) {
-			points = points || c.withPoint == c.cells && c.withComma < c.cells && c.hasPoint
-			commas = commas || c.withComma == c.cells && c.withPoint < c.cells && c.hasComma
-		}
-	}
+//
+// Only the option or a column's own cells decide its decimal mark. The separator and the other columns prove nothing, since one
+// table may have coordinates such as 52.520 beside prices such as 1,50.
+func decideTypes(columns []column, options CSVOptions) (notes []string, err error) {
 	for i := range columns {
 		c := &columns[i]
 		point := c.withPoint == c.cells && options.Decimal != ','
 		// Without any comma in it, 192.168.100.200 is not taken for a number.
 		comma := c.withComma == c.cells && options.Decimal != '.' && (c.hasComma || c.withPoint == c.cells || options.Decimal == ',')
 		c.kind, c.decimal = numberKind, '.'
-		guessed := false
 		switch {
 		case c.cells == 0 || slices.Contains(options.Strings, c.name):
 			c.kind = stringKind
@@ -93,21 +89,22 @@ func decideTypes(columns []column, options CSVOptions, separator rune) (notes []
 			c.kind = stringKind
 			if c.other.line > 0 && c.withPoint+c.withComma > 0 {
 				notes = append(notes, fmt.Sprintf("%s is a string, because line %d has %.40q", c.name, c.other.line, c.other.text))
+			} else if options.Decimal != 0 && c.other.line == 0 {
+				notes = append(notes, fmt.Sprintf("%s is a string, because not all its cells are numbers with a decimal %s",
+					c.name, markNames[options.Decimal]))
 			}
 		case !comma || c.marked.line == 0:
-		case !point || commas && !points:
+		case !point:
 			c.decimal = ','
-		case points && !commas:
-		case !c.hasComma && separator == ',': // where the comma is the decimal mark, spreadsheets use another separator
-			guessed = true
 		default:
+			withPoint, _ := number(c.marked.text, '.')
+			withComma, _ := number(c.marked.text, ',')
 			return nil, fmt.Errorf("line %d: %s in the column %s may have a decimal mark or a thousands separator; "+
-				"say which with --decimal point or --decimal comma", c.marked.line, c.marked.text, c.name)
+				"--decimal point reads it as %s, and --decimal comma as %s", c.marked.line, c.marked.text, c.name, withPoint, withComma)
 		}
-		if plain, _ := number(c.marked.text, c.decimal); c.kind == numberKind && (guessed || c.hasComma || plain != c.marked.text) {
-			mark := map[byte]string{'.': "point", ',': "comma"}[c.decimal]
+		if plain, _ := number(c.marked.text, c.decimal); c.kind == numberKind && (c.hasComma || plain != c.marked.text) {
 			notes = append(notes, fmt.Sprintf("%s is read with a decimal %s: %s in line %d is %s",
-				c.name, mark, c.marked.text, c.marked.line, plain))
+				c.name, markNames[c.decimal], c.marked.text, c.marked.line, plain))
 		}
 	}
 	return notes, nil

@@ -345,7 +345,7 @@ func (c *CSV) survey(titles int) error {
 			c.columns[i].see(strings.TrimSpace(cell), r.Line)
 		}
 	}
-	notes, err := decideTypes(c.columns, c.options, c.separator)
+	notes, err := decideTypes(c.columns, c.options)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package plaintext
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -61,9 +62,12 @@ var tables = []struct {
 	{text: "Prices\nMay\nNet\nitem,price\ntea,2.50\nmilk,1200\n", want: teaAndMilk, says: "skipped 3 lines"},
 	{text: "a,b\rx,y\rz,w\n", want: `{"a":"x","b":"y"} {"a":"z","b":"w"}`},
 	{text: "a,b\rx,\"y\nz\"\r", want: `{"a":"x","b":"y\nz"}`},
-	{text: "a,b\n1.234,x\n", want: `{"a":1.234,"b":"x"}`, says: "a is read with a decimal point"},
+	{text: "a,b\n1.234,x\n", says: "--decimal point reads it as 1.234, and --decimal comma as 1234"},
 	{text: "a\tb\n12.000\tx\n", says: "line 2: 12.000 in the column a may have a decimal mark or a thousands separator"},
-	{text: "a;b\n1.234;0,5\n", want: `{"a":1234,"b":0.5}`},
+	{text: "lat;price\n52.520;1,50\n", says: "line 2: 52.520 in the column lat may have a decimal mark"},
+	{text: "lat;price\n52.520;1,50\n", options: CSVOptions{Decimal: '.'}, want: `{"lat":52.520,"price":"1,50"}`,
+		says: "price is a string, because not all its cells are numbers with a decimal point"},
+	{text: "lat;price\n52.520;1,50\n48.1;2\n", want: `{"lat":52.520,"price":1.50} {"lat":48.1,"price":2}`},
 	{text: "a;b\n1.234;x\n", says: "line 2: 1.234 in the column a may have a decimal mark or a thousands separator"},
 	{text: "a;b\n1.234;x\n", options: CSVOptions{Decimal: ','}, want: `{"a":1234,"b":"x"}`},
 	{text: "a;b\n1,234;x\n", options: CSVOptions{Decimal: ','}, want: `{"a":1.234,"b":"x"}`},
@@ -94,6 +98,21 @@ func TestTablesAsSpreadsheetsSaveThem(t *testing.T) {
 		got, err := collect(table.Next)
 		if notes := strings.Join(table.Notes, "\n"); err != nil || got != c.want || !strings.Contains(notes, c.says) {
 			t.Errorf("%.80q: %v\ngot  %s\nwant %s\n%s", c.text, err, got, c.want, notes)
+		}
+	}
+}
+
+// Neither the separator nor another column decides whether 1.234 is about one or about a thousand.
+func TestOnlyItsOwnColumnSettlesANumber(t *testing.T) {
+	for separator := range separatorNames {
+		for _, ambiguous := range []string{"1.234", "1,234", "-52.520", "999,000"} {
+			for _, neighbour := range []string{"x", "7", "0.5", "0,5", "1,234.5", "1.234,5", "1,234,567"} {
+				text := fmt.Sprintf("a%cb\n7%[1]c%[3]q\n%[2]q%[1]c%[3]q\n", separator, ambiguous, neighbour)
+				_, err := OpenCSV(strings.NewReader(text), CSVOptions{MaxRow: 1000})
+				if err == nil || !strings.Contains(err.Error(), "line 3: "+ambiguous) || !strings.Contains(err.Error(), "--decimal") {
+					t.Errorf("%q: got %v, want a refusal that names the number and --decimal", text, err)
+				}
+			}
 		}
 	}
 }
