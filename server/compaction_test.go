@@ -71,9 +71,10 @@ func (b *bench) compacted(name string, settings ...string) string {
 var someRecords = []string{"a", "1", "b", "1", "a", "2", "a", "3", "c", "1"}
 
 func minCleanableRatio(t *testing.T, b *bench) {
-	never, other := b.compacted("ratio", "min.cleanable.dirty.ratio", "1"), b.compacted("ratio-by-default")
+	never, other := b.compacted("ratio", "min.cleanable.dirty.ratio", "1"), b.topic("ratio-by-default", "internal.segment.bytes", "80")
 	b.keyed(never, someRecords...)
 	b.keyed(other, someRecords...)
+	b.alter(other, "cleanup.policy", "compact") // only now: a pass between the writes would leave too little that is dirty
 	b.untilLeft(other, "b=1", "a=3", "c=1")
 	if left := b.left(never); len(left) != 5 {
 		t.Errorf("at a ratio that is never reached, %v are left", left)
@@ -97,7 +98,9 @@ func minCompactionLag(t *testing.T, b *bench) {
 
 func tombstoneRetention(t *testing.T, b *bench) {
 	records := []string{"a", "1", "a", "", "b", "1", "b", "2", "c", "1"}
-	short, long := b.compacted("tombstones", "delete.retention.ms", "0"), b.compacted("tombstones-by-default")
+	// A pass between the writes leaves little that is dirty.
+	short := b.compacted("tombstones", "delete.retention.ms", "0", "min.cleanable.dirty.ratio", "0.01")
+	long := b.compacted("tombstones-by-default", "min.cleanable.dirty.ratio", "0.01")
 	b.keyed(short, records...)
 	b.keyed(long, records...)
 	b.untilLeft(long, "a=", "b=2", "c=1")
