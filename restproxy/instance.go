@@ -295,7 +295,7 @@ func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.
 				all.Add(kadm.Offset{Topic: topic, Partition: n, At: at.Offset, LeaderEpoch: at.Epoch, Metadata: metadata[spot{topic, n}]})
 			}
 		}
-		return faults.Settled(ctx, func() error { return i.proxy.admin.CommitAllOffsets(ctx, i.group, all) })
+		return i.commitByName(ctx, all)
 	}
 	ctx = kgo.PreCommitFnContext(ctx, func(r *kmsg.OffsetCommitRequest) error {
 		for t := range r.Topics {
@@ -320,6 +320,29 @@ func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.
 		}
 	})
 	return failure
+}
+
+// commitByName commits for a consumer that is no member of the group. Its offsets in a topic that has been replaced are refused, as a
+// broker refuses those of a member: the group would skip records of the new topic.
+func (i *instance) commitByName(ctx context.Context, offsets kadm.Offsets) error {
+	var refused error
+	err := faults.Settled(ctx, func() error {
+		if i.reader != nil {
+			outdated, err := i.reader.Outdated(ctx, slices.Collect(maps.Keys(offsets))...)
+			if err != nil {
+				return err
+			}
+			for _, topic := range outdated {
+				delete(offsets, topic)
+				refused = fmt.Errorf("topic %s was deleted and created again: %w", topic, kerr.UnknownTopicID)
+			}
+		}
+		if len(offsets) == 0 {
+			return nil
+		}
+		return i.proxy.admin.CommitAllOffsets(ctx, i.group, offsets)
+	})
+	return cmp.Or(err, refused)
 }
 
 // seek has partitions go on elsewhere. The caller has work.

@@ -162,3 +162,17 @@ func (r *Reader) reopen() error {
 	r.closed = err != nil
 	return err
 }
+
+// Outdated returns those of the topics whose name now belongs to another topic than the one that the reader has read. It asks the
+// cluster, so it knows before a poll does. An owner that commits by name calls it first.
+func (r *Reader) Outdated(ctx context.Context, names ...string) (outdated []string, err error) {
+	topics, err := Describe(ctx, r.Client(), names...)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, now := range topics {
+		if in := r.inlets[name]; in != nil && in.id != (kadm.TopicID{}) && now.ID != (kadm.TopicID{}) && now.ID != in.id {
+			outdated = append(outdated, name)
+		}
+	}
+	return outdated, err
+}
