@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"bytes"
 	"crypto/rand"
 	"log/slog"
 	"strings"
@@ -120,6 +121,27 @@ func TestALayoutWithAnotherProgramsHandlerIsInspectedAndNotRun(t *testing.T) {
 	for _, err := range []error{verified[0].Err, r.Run(t.Context())} {
 		if err == nil || !strings.Contains(err.Error(), "no handler theirs") {
 			t.Errorf("got %v", err)
+		}
+	}
+}
+
+// The first record fits the limit only when it is compressed. Those behind it do not compress, and must still go in small batches.
+func TestARegionsLimitIsForCompressedBytes(t *testing.T) {
+	t.Parallel()
+	a, b := kafkatest.Start(t), kafkatest.Start(t)
+	a.CreateTopic("t", 1)
+	b.CreateTopic("t", 1, "max.message.bytes", "10000")
+	records := []*kgo.Record{{Topic: "t", Value: make([]byte, 100_000)}}
+	for range 100 {
+		value := make([]byte, 1000)
+		rand.Read(value)
+		records = append(records, &kgo.Record{Topic: "t", Value: value})
+	}
+	produce(t, a, records...)
+	run(t, a, b, provenanceFlow+"\nsync.topic.configs.enabled=false")
+	for n, r := range read(t, b, "t", len(records))[0] {
+		if !bytes.Equal(r.Value, records[n].Value) {
+			t.Fatalf("copy %d is of another record", n)
 		}
 	}
 }

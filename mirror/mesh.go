@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -31,6 +32,7 @@ type mesh struct {
 
 	started []string        // upstreams that were reported
 	warned  map[string]bool // topics about which something was logged
+	large   live.LargeTopics
 }
 
 // upstream is a region that a mesh reads.
@@ -241,6 +243,9 @@ func (m *mesh) round(ctx context.Context) (err error) {
 			}
 		}
 		if err := w.transact(ctx, batch); err != nil {
+			if w.batches.Outgrown() {
+				return errAgain
+			}
 			return err
 		}
 	}

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -29,6 +29,7 @@ type writer struct {
 	mesh     *mesh
 	target   *upstream
 	producer *kgo.Client
+	batches  *live.Batches
 	parts    map[connect.TopicPartition]*part
 	index    blocks
 	keys     map[connect.TopicPartition][][]byte // of the index as it was; read when a partition needs a new one
@@ -155,34 +156,34 @@ func (t *tail) readStates(ctx context.Context, of *upstream, to map[connect.Topi
 	return nil
 }
 
-// batchBytes returns the largest batch for each topic of the region. All topics share a transaction, so one refused batch stops them all.
+// batches learns the limit of each topic of the region. All topics share a transaction, so one refused batch stops them all.
 // A limit that changes later fails the writer, and the next one asks again.
-func (m *mesh) batchBytes(ctx context.Context, target *upstream) (func(topic string) int32, error) {
+func (m *mesh) batches(ctx context.Context, target *upstream) (*live.Batches, error) {
 	probe, err := m.runner.open(m.target, "producer")
 	if err != nil {
 		return nil, err
 	}
 	defer probe.Close()
-	most, limits := probe.OptValue(kgo.ProducerBatchMaxBytes).(int32), map[string]int32{}
+	batches := &live.Batches{Most: probe.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32), Large: &m.large}
 	described, _ := target.admin.DescribeTopicConfigs(ctx, target.topics.Names()...) // without the right, the producer's own limit holds
 	for _, topic := range described {
 		for _, c := range topic.Configs {
 			if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
-				limits[topic.Name] = max(int32(n), 512) // kgo takes no less
+				batches.Learn(topic.Name, int32(n))
 			}
 		}
 	}
-	return func(topic string) int32 { return min(cmp.Or(limits[topic], most), most) }, nil
+	return batches, nil
 }
 
 // takeOver makes this process the writer of the region: one before it is fenced, and its transaction ends.
 func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) {
-	batchBytes, err := m.batchBytes(ctx, target)
+	batches, err := m.batches(ctx, target)
 	if err != nil {
 		return nil, err
 	}
 	producer, err := m.runner.open(m.target, "producer", kgo.TransactionalID("mm2-provenance"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchMaxBytesFn(batchBytes))
+		kgo.ProducerBatchMaxBytesFn(batches.Size))
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +191,7 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 		producer.Close()
 		return nil, fmt.Errorf("taking over from another process: %w", err)
 	}
-	return &writer{mesh: m, target: target, producer: producer, parts: map[connect.TopicPartition]*part{}}, nil
+	return &writer{mesh: m, target: target, producer: producer, batches: batches, parts: map[connect.TopicPartition]*part{}}, nil
 }
 
 // load reads the states, and makes those anew from the headers in the log that are missing or do not fit it.

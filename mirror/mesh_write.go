@@ -35,7 +35,7 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 	var copies []placed
 	var failed error // of the first record that was not written; read after Flush
 	write := func(r *kgo.Record) {
-		w.producer.Produce(ctx, r, func(_ *kgo.Record, err error) {
+		w.batches.Produce(ctx, w.producer, r, func(_ *kgo.Record, err error) {
 			if err != nil && failed == nil {
 				failed = err
 			}

@@ -158,13 +158,14 @@ func (w *worker) join() error {
 			}
 		}
 	}
-	w.limits.most = w.instance.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
+	w.batches.Large = &w.app.large
+	w.batches.Most = w.instance.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
 	options := append([]kgo.Opt{kgo.SessionTimeout(6 * time.Second), kgo.HeartbeatInterval(time.Second)}, w.options...)
 	options = append(options, kgo.ConsumerGroup(w.config.ApplicationID), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		// The range assignor serves groups whose other members are of an earlier version.
 		kgo.Balancers(balancer{w}, kgo.RangeBalancer()), kgo.BlockRebalanceOnPoll(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
-		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.limits.of),
+		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
 	if w.config.Guarantee == AtLeastOnce {
 		client, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)

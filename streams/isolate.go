@@ -94,17 +94,17 @@ func (t *running) firing(now time.Time) (timers uint64) {
 // isolate returns an error unless each refusal is known to be the fault of its record. A broker refuses a whole batch, and kgo
 // then fails all records of the partition. Writing them again now would put them behind later results, so the turn is repeated.
 func (w *worker) isolate(refused []refusal) error {
-	batched, asked := 0, map[string]int32{}
+	batched, asked := 0, map[string]bool{}
 	for _, r := range refused {
 		if !live.Refused(r.err) {
 			continue
 		}
 		if errors.Is(r.err, kerr.MessageTooLarge) {
-			if err := w.resize(r.record, asked); err != nil {
+			if err := w.resize(r.record.Topic, asked); err != nil {
 				return err
 			}
 		}
-		if len(r.record.Key)+len(r.record.Value) <= int(w.limits.of(r.record.Topic)) { // kgo fails a larger one alone
+		if len(r.record.Key)+len(r.record.Value) <= int(w.batches.Size(r.record.Topic)) { // kgo fails a larger one alone
 			batched++
 		}
 	}

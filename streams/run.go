@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -23,7 +24,7 @@ type App struct {
 
 	// These outlive a restart.
 	suspects suspects
-	raised   sync.Map // the size of a batch by topic, where it is above the topic's limit
+	large    live.LargeTopics
 }
 
 // New makes an application, which does nothing before Run.

@@ -1,13 +1,11 @@
 package streams
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -45,56 +43,25 @@ func (i *instance) watch(ctx context.Context) error {
 	}
 }
 
-// limits are the sizes of a worker's batches by topic. kgo asks once for each topic, and keeps the answer.
-type limits struct {
-	known sync.Map
-	most  func(topic string) int32 // by Config.Client
-}
-
-func (l *limits) of(topic string) int32 {
-	if n, known := l.known.Load(topic); known {
-		return n.(int32)
+// resize returns an error if a result that was too large needs a new producer. asked has the topics whose limits are up to date.
+func (w *worker) resize(topic string, asked map[string]bool) error {
+	if w.batches.Outgrown() {
+		return fmt.Errorf("%w: a result fits max.message.bytes only when it is compressed", errTopicChanged)
 	}
-	return l.most(topic)
-}
-
-// topicLimit returns max.message.bytes of a topic, within the bounds of the producer.
-func (w *worker) topicLimit(topic string) int32 {
-	most := w.limits.most(topic)
-	return max(min(cmp.Or(live.Limit(w.produce, w.instance.client, topic), most), most), 512) // kgo takes no less
-}
-
-// batchLimit returns the largest batch for a topic with this limit. The broker refuses a larger one with all its records, however small
-// they are. The result is above the limit once the topic has had a result that fits only when it is compressed.
-func (w *worker) batchLimit(topic string, limit int32) int32 {
-	if raised, is := w.app.raised.Load(topic); is {
-		return max(limit, raised.(int32))
+	if !asked[topic] && w.batches.Changed(topic, live.Limit(w.produce, w.instance.client, topic)) {
+		return fmt.Errorf("%w: %s has another max.message.bytes", errTopicChanged, topic)
 	}
-	return limit
-}
-
-// resize returns an error if a result that was too large needs a producer with another limit. asked has the limits that are up to date.
-func (w *worker) resize(r *kgo.Record, asked map[string]int32) error {
-	if asked[r.Topic] == 0 {
-		asked[r.Topic] = w.topicLimit(r.Topic)
-	}
-	limit, most := asked[r.Topic], w.limits.most(r.Topic)
-	if need := live.LimitFor(w.client, r, limit); need > w.batchLimit(r.Topic, limit) && need <= most {
-		w.app.raised.Store(r.Topic, need+min(need, most-need)) // twice as much, so that growing results cause few restarts
-	}
-	if now := w.batchLimit(r.Topic, limit); now != w.limits.of(r.Topic) {
-		return fmt.Errorf("%w: %s now takes batches of %d bytes", errTopicChanged, r.Topic, now)
-	}
+	asked[topic] = true
 	return nil
 }
 
 // write gives a result to the producer.
 func (w *worker) write(r *kgo.Record) {
-	if _, known := w.limits.known.Load(r.Topic); !known {
-		w.limits.known.Store(r.Topic, w.batchLimit(r.Topic, w.topicLimit(r.Topic)))
+	if !w.batches.Knows(r.Topic) {
+		w.batches.Learn(r.Topic, live.Limit(w.produce, w.instance.client, r.Topic))
 	}
 	_, internal := w.internals[r.Topic]
-	w.client.Produce(w.produce, r, w.produced)
+	w.batches.Produce(w.produce, w.client, r, w.produced)
 	if w.careful && !internal {
 		_ = w.client.Flush(w.produce) // its context does not end
 	}

@@ -27,7 +27,7 @@ type worker struct {
 	opening map[taskID]context.CancelFunc
 	opened  chan openedTask
 	produce context.Context
-	limits  limits
+	batches live.Batches
 	careful bool              // this turn writes its results one by one; see isolate
 	efforts map[taskID]effort // of this turn
 	purged  time.Time

@@ -108,10 +108,17 @@ func writer(props map[string]string) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	says, err := p.ProducerConfig()
-	const largestRequest = 100 << 20
-	batch := min(max(says.RequestSize, 512), largestRequest)
-	return append(opts, kgo.BrokerMaxWriteBytes(largestRequest), kgo.ProducerBatchMaxBytes(int32(batch))), err
+	batch, err := largestBatch(props)
+	return append(opts, kgo.BrokerMaxWriteBytes(largestRequest), kgo.ProducerBatchMaxBytes(batch)), err
+}
+
+// largestRequest bounds a request of a producer.
+const largestRequest = 100 << 20
+
+// largestBatch returns the size of a batch that the properties of a producer allow.
+func largestBatch(props map[string]string) (int32, error) {
+	says, err := client.Properties(props).Over(producerDefaults).ProducerConfig()
+	return int32(min(max(says.RequestSize, 512), largestRequest)), err
 }
 
 // limit returns what asks for max.message.bytes of a topic, with the login of a connector's admin client.

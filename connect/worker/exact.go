@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +18,6 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/task"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 )
 
@@ -31,27 +29,36 @@ func (w *Worker) transactionalID(connector string, n int) string {
 
 // exact runs a source whose records and positions are in one transaction (KIP-618).
 func (r *run) exact(s *task.Source, common connect.Config, props map[string]string) error {
+	var large live.LargeTopics
+	for {
+		batches := &live.Batches{Large: &large}
+		if err := r.exactWith(batches, *s, common, props); !errors.Is(err, kerr.MessageTooLarge) || !batches.Outgrown() {
+			return err
+		}
+		r.events.Add("the task is opened again for a record that fits max.message.bytes only when it is compressed")
+	}
+}
+
+// exactWith runs the source with one client.
+func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Config, props map[string]string) error {
 	w := r.w
 	if err := w.fence(r.life, r.unit.Connector); err != nil {
 		return fmt.Errorf("fencing the producers of earlier tasks: %w", err)
 	}
 	// The client cannot be replaced within a transaction, so this is no live.Writer. Any error fails the task, and its next run asks again.
-	var limits sync.Map // max.message.bytes by topic
 	limit, track := w.clients.limit(props), s.Topic
 	s.Topic = func(ctx context.Context, topic string) error {
 		err := track(ctx, topic)
-		limits.Store(topic, cmp.Or(limit(ctx, topic), live.UsualLimit))
+		batches.Learn(topic, cmp.Or(limit(ctx, topic), live.UsualLimit))
 		return err
 	}
-	batches := func(props map[string]string) ([]kgo.Opt, error) {
-		says, err := client.Properties(props).Over(producerDefaults).ProducerConfig()
-		return []kgo.Opt{kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
-			n, _ := limits.LoadOrStore(topic, int32(live.UsualLimit))
-			return max(min(n.(int32), int32(says.RequestSize)), 512)
-		})}, err
+	sizes := func(props map[string]string) ([]kgo.Opt, error) {
+		most, err := largestBatch(props)
+		batches.Most = func(string) int32 { return most }
+		return []kgo.Opt{kgo.ProducerBatchMaxBytesFn(batches.Size)}, err
 	}
 	id := fmt.Sprintf("connector-producer-%s-%d", r.unit.Connector, r.unit.Task)
-	opts, err := w.clients.options(producer, under(props, "producer.override."), id, batches)
+	opts, err := w.clients.options(producer, under(props, "producer.override."), id, sizes)
 	if err != nil {
 		return permanent{err}
 	}
@@ -65,6 +72,7 @@ func (r *run) exact(s *task.Source, common connect.Config, props map[string]stri
 		return fmt.Errorf("fencing the last owner of the task: %w", err)
 	}
 	topic := keyOffsetTopic.Get(w.settings)
+	batches.Learn(topic, live.UsualLimit)
 	if err := w.readOffsets(r.life); err != nil {
 		return err
 	}
@@ -72,7 +80,7 @@ func (r *run) exact(s *task.Source, common connect.Config, props map[string]stri
 		return err
 	}
 	offsets := w.offsets.Of(r.unit.Connector)
-	x := &task.Exact{Client: client, Stored: offsets.Stored, Record: func(partition, at connect.Fields) *kgo.Record {
+	x := &task.Exact{Client: client, Batches: batches, Stored: offsets.Stored, Record: func(partition, at connect.Fields) *kgo.Record {
 		rec := offsets.Record(partition, at)
 		return &kgo.Record{Topic: topic, Key: rec.Key, Value: rec.Value, Partition: -1}
 	}}

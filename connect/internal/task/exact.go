@@ -11,11 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Exact is what a source needs to write each record exactly once (KIP-618): its records and its positions are in one transaction.
 type Exact struct {
 	Client   *kgo.Client   // of this task alone, with its transactional id
+	Batches  *live.Batches // of Client
 	Interval time.Duration // between the ends of transactions; 0: after each Poll; negative: when the connector says so
 	// Record is the record of a position in the offsets topic.
 	Record func(partition, at connect.Fields) *kgo.Record
@@ -234,7 +236,7 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 		if err := r.begin(x, t); err != nil {
 			return err
 		}
-		x.Client.Produce(r.ctx, &f.Record, func(_ *kgo.Record, err error) { f.err = err })
+		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) { f.err = err })
 	}
 	return nil
 }

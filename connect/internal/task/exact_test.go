@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -87,7 +88,7 @@ func TestAStopDuringARetrySkipsAndRepeatsNoRecord(t *testing.T) {
 		return true, nil
 	})}}
 	err := s.RunExact(ctx, task.NewControl(false), &task.Exact{
-		Client: client, Interval: time.Hour,
+		Client: client, Batches: &live.Batches{}, Interval: time.Hour,
 		Record: func(connect.Fields, connect.Fields) *kgo.Record { return &kgo.Record{Topic: "positions"} },
 		Stored: func(at map[*connect.Partition]connect.Fields) {
 			t.Errorf("a transaction with a part of the records was committed, with the positions %v", at)

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -70,7 +71,8 @@ func TestAForgottenPositionIsRemovedAfterItsRecords(t *testing.T) {
 				ended <- s.Run(ctx, task.NewControl(false))
 				return
 			}
-			ended <- s.RunExact(ctx, task.NewControl(false), &task.Exact{Client: c.Client(kgo.TransactionalID("words")), Stored: offsets.Stored,
+			ended <- s.RunExact(ctx, task.NewControl(false), &task.Exact{Client: c.Client(kgo.TransactionalID("words")),
+				Batches: &live.Batches{}, Stored: offsets.Stored,
 				Record: func(connect.Fields, connect.Fields) *kgo.Record { return &kgo.Record{Topic: "positions"} }})
 		}()
 		select {

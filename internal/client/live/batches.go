@@ -1,0 +1,93 @@
+package live
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// LargeTopics is the set of topics that have had a record that fits max.message.bytes only when it is compressed. It outlives the
+// clients of its owner. Many goroutines may use it.
+type LargeTopics struct{ names sync.Map }
+
+// Batches keeps the batches of one client within max.message.bytes. It is for a client with transactions, which cannot be a [Writer].
+//
+// kgo asks once for the batch size of a topic, and applies it to uncompressed bytes. So it gets the topic's limit, and refuses a record
+// that fits only when it is compressed. The owner then sees Outgrown, and repeats the transaction with a new client. That client gets
+// its largest batch size for the topic, and Produce flushes it before a batch of several records could exceed the limit.
+//
+// Any goroutine may call Size. One at a time calls the other methods.
+type Batches struct {
+	Most  func(topic string) int32 // the largest batch by the options of the client
+	Large *LargeTopics
+
+	topics   sync.Map // *batching by topic
+	outgrown bool
+}
+
+// batching is the state of one topic.
+type batching struct {
+	limit     int32 // max.message.bytes
+	size      int32 // of a batch in kgo
+	unflushed int64 // an upper bound for the bytes that kgo has; counted only if size is above limit
+}
+
+// Learn sets max.message.bytes of a topic before its first record; 0 stands for an unknown limit.
+func (b *Batches) Learn(topic string, limit int32) {
+	t := &batching{limit: b.bound(topic, limit)}
+	t.size = t.limit
+	if _, large := b.Large.names.Load(topic); large {
+		t.size = b.Most(topic)
+	}
+	b.topics.LoadOrStore(topic, t)
+}
+
+func (b *Batches) bound(topic string, limit int32) int32 {
+	most := b.Most(topic)
+	return max(min(cmp.Or(limit, most), most), 512) // kgo takes no less
+}
+
+// of returns the state of a topic, or nil before Learn.
+func (b *Batches) of(topic string) *batching {
+	known, _ := b.topics.Load(topic)
+	t, _ := known.(*batching)
+	return t
+}
+
+// Knows reports whether Learn was called for a topic.
+func (b *Batches) Knows(topic string) bool { return b.of(topic) != nil }
+
+// Changed reports whether a topic that has this limit now needs a new client.
+func (b *Batches) Changed(topic string, limit int32) bool {
+	t := b.of(topic)
+	return t != nil && t.limit != b.bound(topic, limit)
+}
+
+// Size is the function for kgo.ProducerBatchMaxBytesFn.
+func (b *Batches) Size(topic string) int32 {
+	if t := b.of(topic); t != nil {
+		return t.size
+	}
+	return b.Most(topic)
+}
+
+// Outgrown reports whether a new client would take a record that is too large for this one.
+func (b *Batches) Outgrown() bool { return b.outgrown }
+
+// Produce is that of the client.
+func (b *Batches) Produce(ctx context.Context, client *kgo.Client, r *kgo.Record, promise func(*kgo.Record, error)) {
+	switch t, size := b.of(r.Topic), sizeOf(r); {
+	case t == nil:
+	case t.size > t.limit:
+		if t.unflushed += size; t.unflushed > int64(t.limit) {
+			_ = client.Flush(ctx) // it fails only with ctx, and then the record fails, too
+			t.unflushed = size
+		}
+	case size > int64(t.limit) && t.limit < b.Most(r.Topic) && LimitFor(client, r, t.limit) > t.limit:
+		b.Large.names.Store(r.Topic, true)
+		b.outgrown = true
+	}
+	client.Produce(ctx, r, promise)
+}
