@@ -265,15 +265,21 @@ func (s *sink) Assigned(ctx context.Context, partitions []connect.TopicPartition
 	return s.Revoked(ctx, partitions, false)
 }
 
-// Revoked drops the open files. The next owner of the partition writes them from their beginning.
-func (s *sink) Revoked(ctx context.Context, partitions []connect.TopicPartition, _ bool) error {
+// Revoked drops the open files. The next owner of the partition writes them from their beginning. It cannot if the topic was replaced,
+// so those files are stored, unless the partition is lost and another task may have stored longer ones.
+func (s *sink) Revoked(ctx context.Context, partitions []connect.TopicPartition, lost bool) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, tp := range partitions {
-		s.abort(ctx, s.parts[tp])
+		p := s.parts[tp]
+		if p != nil && p.batch != nil && !lost && s.t.Replaced(tp) {
+			p.batch.ended = true
+			err = errors.Join(err, s.upload(ctx, p))
+		}
+		s.abort(ctx, p)
 		delete(s.parts, tp)
 	}
-	return nil
+	return err
 }
 
 func (s *sink) Close() error {

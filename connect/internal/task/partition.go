@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sort"
 
@@ -181,6 +182,7 @@ func (r *sink) revoked(gone map[string][]int32, lost bool) {
 	}
 	r.mu.Unlock()
 	if !lost {
+		r.findReplaced(ctx, parts)
 		if r.Class.Async && !r.broken {
 			r.settled(parts)
 		}
@@ -201,6 +203,24 @@ func (r *sink) revoked(gone map[string][]int32, lost bool) {
 		delete(r.parts, p.from)
 	}
 	r.measure()
+}
+
+// findReplaced asks whether the topics of held records still exist. A rebalance or a stop may come before the reader has noticed.
+func (r *sink) findReplaced(ctx context.Context, parts []*part) {
+	holding := map[string]bool{}
+	r.mu.Lock()
+	for _, p := range parts {
+		if next, known := p.window.Next(); known && p.held >= next {
+			holding[p.from.Topic] = true
+		}
+	}
+	r.mu.Unlock()
+	replaced, _ := r.reader.Outdated(ctx, slices.Collect(maps.Keys(holding))...) // the commit reports what is wrong with the cluster
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range parts {
+		p.gone = p.gone || slices.Contains(replaced, p.from.Topic)
+	}
 }
 
 // settled waits until all that an asynchronous task has taken of these partitions is done.

@@ -450,6 +450,13 @@ func (h sinkHost) Hold(m connect.Mark) {
 	}
 }
 
+func (h sinkHost) Replaced(tp connect.TopicPartition) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.parts[tp]
+	return p != nil && p.gone
+}
+
 func (h sinkHost) Reject(m connect.Mark, err error) error {
 	return h.reject(m, &stageError{stagePut, h.Class.Class, err})
 }
