@@ -85,8 +85,8 @@ func (t *SinkContext) Hold(m Mark) {
 	}
 }
 
-// Replaced reports whether the topic of a partition was deleted and created again after the task got records of it. No task gets these
-// records again, so one that holds them stores them in Revoked.
+// Replaced reports whether the topic of a partition was deleted and created again after the task got records of it. No task gets
+// these records again, so one that holds them stores them in Revoked.
 func (t *SinkContext) Replaced(tp TopicPartition) bool {
 	h, ok := t.host.(interface{ Replaced(TopicPartition) bool })
 	return ok && h.Replaced(tp)

@@ -125,7 +125,8 @@ func TestALayoutWithAnotherProgramsHandlerIsInspectedAndNotRun(t *testing.T) {
 	}
 }
 
-// The first record fits the limit only when it is compressed. Those behind it do not compress, and must still go in small batches.
+// The first record fits the limit only when it is compressed. Those behind it do not compress, and must still go in small
+// batches.
 func TestARegionsLimitIsForCompressedBytes(t *testing.T) {
 	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)

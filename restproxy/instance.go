@@ -322,8 +322,8 @@ func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.
 	return failure
 }
 
-// commitByName commits for a consumer that is no member of the group. Its offsets in a topic that has been replaced are refused, as a
-// broker refuses those of a member: the group would skip records of the new topic.
+// commitByName commits for a consumer that is no member of the group. Its offsets in a topic that has been replaced are refused,
+// as a broker refuses those of a member: the group would skip records of the new topic.
 func (i *instance) commitByName(ctx context.Context, offsets kadm.Offsets) error {
 	var refused error
 	err := faults.Settled(ctx, func() error {

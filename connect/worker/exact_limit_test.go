@@ -22,7 +22,8 @@ func (s *onePoll) Poll(context.Context) (records []connect.SourceRecord, err err
 	return records, io.EOF
 }
 
-// The first record fits the limit only when it is compressed. Those behind it do not compress, and must still go in small batches.
+// The first record fits the limit only when it is compressed. Those behind it do not compress, and must still go in small
+// batches.
 func TestTheLimitOfAnExactSourceIsForCompressedBytes(t *testing.T) {
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1, "max.message.bytes", "10000")

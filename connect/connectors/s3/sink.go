@@ -265,8 +265,8 @@ func (s *sink) Assigned(ctx context.Context, partitions []connect.TopicPartition
 	return s.Revoked(ctx, partitions, false)
 }
 
-// Revoked drops the open files. The next owner of the partition writes them from their beginning. It cannot if the topic was replaced,
-// so those files are stored, unless the partition is lost and another task may have stored longer ones.
+// Revoked drops the open files. The next owner of the partition writes them from their beginning. It cannot if the topic was
+// replaced, so those files are stored, unless the partition is lost and another task may have stored longer ones.
 func (s *sink) Revoked(ctx context.Context, partitions []connect.TopicPartition, lost bool) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,11 +12,13 @@ import (
 // clients of its owner. Many goroutines may use it.
 type LargeTopics struct{ names sync.Map }
 
-// Batches keeps the batches of one client within max.message.bytes. It is for a client with transactions, which cannot be a [Writer].
+// Batches keeps the batches of one client within max.message.bytes. It is for a client with transactions, which cannot be a
+// [Writer].
 //
-// kgo asks once for the batch size of a topic, and applies it to uncompressed bytes. So it gets the topic's limit, and refuses a record
-// that fits only when it is compressed. The owner then sees Outgrown, and repeats the transaction with a new client. That client gets
-// its largest batch size for the topic, and Produce flushes it before a batch of several records could exceed the limit.
+// kgo asks once for the batch size of a topic, and applies it to uncompressed bytes. So it gets the topic's limit, and refuses a
+// record that fits only when it is compressed. The owner then sees Outgrown, and repeats the transaction with a new client. That
+// client gets its largest batch size for the topic, and Produce flushes it before a batch of several records could exceed the
+// limit.
 //
 // Any goroutine may call Size. One at a time calls the other methods.
 type Batches struct {
