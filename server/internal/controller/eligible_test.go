@@ -20,3 +20,15 @@ func TestAnElectionOfAnEligibleReplicaKeepsTheISREligible(t *testing.T) {
 		t.Errorf("leader %d, ISR %v, ELR %v", change.Leader, change.Isr, change.EligibleLeaderReplicas)
 	}
 }
+
+// The log of an unclean leader is the partition's from then on. A replica that was eligible before may lack its records.
+func TestAnUncleanElectionLeavesNoReplicaEligible(t *testing.T) {
+	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, Leader: kafka.NoNode, Unsettled: &metadata.Unsettled{ELR: []int32{2}}}
+	c := partitionChange{Partition: p, minISR: 2, elr: true, version: 1, recovery: -1, election: electUnclean,
+		mayLead: func(id int32) bool { return id == 3 }}
+	r, _ := c.record()
+	change := r.message.(*wire.PartitionChangeRecord)
+	if elr := change.EligibleLeaderReplicas; change.Leader != 3 || elr == nil || len(elr) > 0 { // nil means no change
+		t.Errorf("leader %d, ELR %#v", change.Leader, elr)
+	}
+}

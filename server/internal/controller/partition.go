@@ -112,7 +112,7 @@ func (c *partitionChange) record() (record, bool) {
 		isr = []int32{leader}
 		if c.elr {
 			elr = without(elr, leader)
-			if len(isr) >= least {
+			if len(isr) >= least || unclean { // consumers may read records of an unclean leader that no eligible replica has
 				elr = nil
 			}
 		}
