@@ -113,7 +113,10 @@ func (c *lostReplica) whileLost(step *Step) {
 		if err == nil {
 			err = settle(s, &Step{Settle: func(s *Side) (bool, error) {
 				_, epoch, err := c.leader(s)
-				return epoch > 0, err
+				if err != nil || epoch != 1 {
+					return epoch > 1, err
+				}
+				return c.refuses(s) // Apache Kafka publishes its metadata before its replicas act on it
 			}})
 		}
 		c.tooSoon = c.tooSoon || err != nil
@@ -159,6 +162,20 @@ func (c *lostReplica) leader(s *Side) (leader, epoch int32, err error) {
 		}
 	}
 	return 0, 0, fmt.Errorf("%s has no partition 0", c.lost.name)
+}
+
+// refuses reports whether the broker has stopped answering as the partition's leader.
+func (c *lostReplica) refuses(s *Side) (bool, error) {
+	r := wire.NewOffsetForLeaderEpochRequest()
+	r.ReplicaID = -1
+	r.Topics = []wire.OffsetForLeaderEpochRequestTopics{
+		{Topic: c.lost.name, Partitions: []wire.OffsetForLeaderEpochRequestPartitions{{CurrentLeaderEpoch: -1}}},
+	}
+	answer, err := s.call(r, wire.KeyOffsetForLeaderEpoch, 4)
+	if err != nil {
+		return false, err
+	}
+	return answer.(*wire.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].ErrorCode != kafka.None, nil
 }
 
 // findBrokerEpoch tries one epoch after the other, as no answer to a client has it.
