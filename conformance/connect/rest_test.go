@@ -71,6 +71,7 @@ var table = []call{
 	{"", "PUT", "/connectors/sink/config", `{"connector.class":"FileStreamSink","file":"{out}","topics":"{g}-lines","tasks.max":"2"}`},
 	{"wait", "", "sink RUNNING RUNNING RUNNING", ""},
 	{"", "PATCH", "/connectors/sink/config", `{"tasks.max":"1","errors.tolerance":"all"}`},
+	{"wait", "", "sink RUNNING RUNNING", ""},
 	{"removed", "PATCH", "/connectors/sink/config", `{"errors.tolerance":null}`},
 	{"wait", "", "sink RUNNING RUNNING", ""},
 	{"", "PUT", "/connectors/source/pause", ""},
