@@ -95,7 +95,12 @@ func TestHeldAppendsOnAFullDisk(t *testing.T) {
 				} else {
 					var refused error
 					for ; refused == nil && acked < 1000; acked++ { // until the half is full
-						refused = n.append("t", 1, "x")
+						answer := n.appendAsync("t", 1, "x")
+						select {
+						case refused = <-answer:
+						case <-time.After(time.Second): // the drain found the disk full before the append that began it was synced
+							waits = answer
+						}
 						synctest.Wait()
 					}
 					acked--
