@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 //go:embed App.java
@@ -123,7 +124,7 @@ func (i *instances) launch(t *testing.T, addr string) *process {
 		case <-ended:
 		case <-time.After(within):
 			kill()
-			t.Errorf("the instances did not close within %v", within)
+			testrun.TimedOut(t, "the instances did not close within %v", within)
 		}
 	})
 	return &process{i, in, kill}
