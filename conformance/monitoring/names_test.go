@@ -43,7 +43,7 @@ func TestNamesAreInMetrics(t *testing.T) {
 		}
 		select {
 		case <-ctx.Done():
-			testrun.TimedOut(t, "%v", "/metrics lacks:\n"+strings.Join(missing, "\n"))
+			testrun.TimedOut(t, "/metrics lacks:\n%s", strings.Join(missing, "\n"))
 		case <-time.After(100 * time.Millisecond): // metrics have no event
 		}
 	}
@@ -116,7 +116,7 @@ var (
 	grouping = regexp.MustCompile(`\b(?:by|on) \(([^)]*)\)`)
 	matcher  = regexp.MustCompile(`(\w+)=~?"[^"]*"`)
 	shown    = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
-	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and)\b`)
+	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and|unless)\b`)
 	name     = regexp.MustCompile(`\b[a-z]\w*`)
 )
 
