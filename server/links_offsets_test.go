@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"crypto/rand"
+	"strconv"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -19,8 +20,13 @@ func TestAnOffsetInRecordsThatTheCopyHasNotHeardOfIsPending(t *testing.T) {
 	here.catchesUp(source, "orders")
 	source.write("orders", 0, "a", "b")
 	source.commit("app", "orders", 3, 0)
-	groups := here.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups
-	if at := here.committed("app", "orders", 0); len(groups) != 1 || groups[0].Pending == 0 && at != "3m" {
+	here.hasCommitted("another", "orders", 0, "none") // the coordinators have loaded
+	var groups []wire.DescribeConfigsResponseCopiedGroups
+	here.until("the groups of a round", "1", func() string {
+		groups = here.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups
+		return strconv.Itoa(len(groups))
+	})
+	if at := here.committed("app", "orders", 0); groups[0].Pending == 0 && at != "3m" {
 		t.Errorf("the offset here is %s, and the link reports %+v", at, groups)
 	}
 }

@@ -53,6 +53,7 @@ func TestNoLateRequestHarmsANewTopic(t *testing.T) {
 				time.Sleep(giveUpAfter)
 				c.deleteVia(via, name)
 				topicID := c.createVia(via, name)
+				c.awaitTopic(peers[1-i%2], name, topicID) // a client keeps the first id that it gets for a name
 				c.writeAround(id, name)
 				mu.Lock()
 				defer mu.Unlock()
@@ -171,6 +172,13 @@ func (c *trio) createVia(via int, name string) (id kadm.TopicID) {
 		return id != kadm.TopicID{}
 	})
 	return id
+}
+
+// awaitTopic waits until a node knows a topic by an id.
+func (c *trio) awaitTopic(node int, name string, id kadm.TopicID) {
+	c.until(node, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}, func(r kmsg.Response) bool {
+		return r.(*kmsg.MetadataResponse).Topics[0].TopicID == id
+	})
 }
 
 // writeAround writes a record without the help of a node, whose metadata has the topic of that name from before.

@@ -309,7 +309,8 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 				after = live()
 			}
 		}).is(statement, "*", "memory")
-		if kept := after - before; kept > m.Budget.Memory/2 || kept < m.Budget.Memory/8 {
+		const noise = 64 << 10 // what the node and the client in this process allocate meanwhile
+		if kept := after - before; kept > m.Budget.Memory/2+noise || kept < m.Budget.Memory/8 {
 			t.Errorf("%s keeps %d bytes of %d records", statement, kept, read)
 		}
 	}
