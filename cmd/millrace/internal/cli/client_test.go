@@ -108,6 +108,7 @@ func TestTopics(t *testing.T) {
 	}
 	s.fails(1, "did you mean retention.ms?", "", "topic", "create", "x", "-c", "retension.ms=1")
 	s.fails(1, "topic a/b was not created", "", "topic", "create", "a/b")
+	s.fails(2, "a config follows --config", "", "topic", "create", "x", "retention.ms=7d")
 	s.fails(2, `--config is "retention.ms"; it is KEY=VALUE`, "", "topic", "create", "x", "-c", "retention.ms")
 	s.fails(2, `--assignment is "1:x"`, "", "topic", "create", "x", "--assignment", "1:x")
 	s.fails(2, "needs the name of a topic", "", "topic", "create")

@@ -117,6 +117,9 @@ func topicCreateCommand() *cobra.Command {
 			return err
 		}
 		for _, name := range names {
+			if strings.Contains(name, "=") {
+				return usagef("%s is not the name of a topic; a config follows --config", name)
+			}
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, shape.partitions, shape.replicas
 			for i, brokers := range assignment {
