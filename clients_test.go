@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// A client that outlives a request stands on the reader or the writer of internal/client/live, and has a row in
+// A client that outlives a request uses the reader or the writer of internal/client/live, and has a row in
 // cmd/millrace/internal/lifetest. A plain client of kgo does not survive a topic that is deleted and created again.
 // These tables have the number of places in each file that open or poll a plain client.
 

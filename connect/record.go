@@ -83,7 +83,7 @@ type Mark struct {
 // NewMark is for workers: all marks of a partition share its from.
 func NewMark(from *TopicPartition, offset int64) Mark { return Mark{from: from, offset: offset} }
 
-// WithOrigin is for workers: it sets what Origin returns. All marks of a topic share the string; nil stands for the topic's name.
+// WithOrigin is for workers: it sets what Origin returns. All marks of a topic share the string; nil means the topic's name.
 func (m Mark) WithOrigin(origin *string) Mark {
 	m.origin = origin
 	return m

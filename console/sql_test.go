@@ -114,7 +114,8 @@ func TestFindARecord(t *testing.T) {
 
 	found := s.findIn("orders", "q", "total > 110")
 	if v := found.Records[0].Value; found.SearchedAs != "condition" || fmt.Sprint(v.Hits) != "[[60 65]]" || v.Excerpt.Hit != "110.5" ||
-		v.Excerpt.Before != "…"+strings.Repeat("ä", 8)+`","orderId":11,"total":` || !strings.Contains(fmt.Sprint(found.Problems), `the string "n/a" cannot be compared`) {
+		v.Excerpt.Before != "…"+strings.Repeat("ä", 8)+`","orderId":11,"total":` ||
+		!strings.Contains(fmt.Sprint(found.Problems), `the string "n/a" cannot be compared`) {
 		t.Errorf("the hit of a condition: %+v", found)
 	}
 	for text, note := range map[string]string{"total >": "mistake in line 1, column 8", "region = eu": "single quotes", "totl = 1": `has a field "totl"`} {

@@ -187,7 +187,8 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 			return nil, fmt.Errorf("%s has %q, which is no partition", keyPartitions.Info().Name, word)
 		}
 		tp := connect.TopicPartition{Topic: word[:i], Partition: int32(n)}
-		p := &copied{at: &tp, remote: f.remote(tp.Topic), stored: -1, next: -1, from: t.Partition(connect.Fields{"cluster": f.Source, "topic": tp.Topic, "partition": n})}
+		p := &copied{at: &tp, remote: f.remote(tp.Topic), stored: -1, next: -1,
+			from: t.Partition(connect.Fields{"cluster": f.Source, "topic": tp.Topic, "partition": n})}
 		p.block.place, p.figure = place{TopicPartition: tp}, k.figures.source(f, p.remote, tp.Partition)
 		task.parts[tp] = p
 		if begin[tp.Topic] == nil {

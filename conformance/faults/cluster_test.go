@@ -176,7 +176,7 @@ func number(key string, otherwise int) int {
 
 // TestRandomFaults has one thing after the other go wrong in a cluster of three processes while producers write with acks=all, a group
 // reads, and another one copies in transactions: nothing that was acknowledged is lost, reordered or changed, each record is copied exactly
-// once, and the replicas end with the same bytes. SEED repeats the order of the faults, FAULT_SECONDS has them go on for longer, and
+// once, and the replicas end with the same bytes. SEED repeats the order of the faults, FAULT_SECONDS sets their duration, and
 // FAULT_DIR is an empty directory where the nodes' data stays.
 func TestRandomFaults(t *testing.T) {
 	p := millrace(t) // before there is no way to the modules

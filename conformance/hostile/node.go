@@ -130,7 +130,8 @@ func (v *victim) eventually(what string, is func() bool) {
 	v.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !is(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			testrun.TimedOut(v.t, "not in time: %s (connections %v, memory %v)\n%s", what, v.metric("kafka_server_socketservermetrics_connection_count"), v.metric("millrace_memory_used_bytes"), v.Output())
+			testrun.TimedOut(v.t, "not in time: %s (connections %v, memory %v)\n%s", what,
+				v.metric("kafka_server_socketservermetrics_connection_count"), v.metric("millrace_memory_used_bytes"), v.Output())
 		}
 	}
 }

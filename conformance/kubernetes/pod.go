@@ -522,7 +522,7 @@ func (c *Cluster) Create(set string) (pods []*Pod) {
 }
 
 // Roll replaces the pods of a StatefulSet as its controller does with the policy Parallel. It deletes the last pod at once, whatever
-// the state of the others is, and goes on when the new one is ready. While a pod is away it calls meanwhile.
+// the state of the others is, and continues when the new one is ready. It calls meanwhile while a pod is down.
 func (c *Cluster) Roll(set string, meanwhile func()) {
 	c.t.Helper()
 	w := c.SetOf(set)

@@ -62,7 +62,7 @@ func TestASinkDoesNotOverwriteWhatItWroteForAnEarlierTopic(t *testing.T) {
 	await(t, "the topic's id", func() bool { return strings.Contains(read(offsets), "firstID") })
 	await(t, "the record of the second topic", a.has(create("second")+"+0", "second"))
 
-	// The name changes while no worker runs, and a connector of another name goes on.
+	// The name changes while no worker runs, and a connector of another name continues.
 	n.Close()
 	third := create("third")
 	n = start(t, c, props, class)

@@ -214,7 +214,8 @@ func TestImportRefuses(t *testing.T) {
 func TestImportWithoutRoom(t *testing.T) {
 	disk := vfs.NewMem()
 	stoppedNode(t, disk, true)
-	if err := enough(disk, map[string]int64{"/k/a": 1 << 62}); err == nil || !strings.Contains(err.Error(), "there is not enough space in /k/a: 4611686018427387904 bytes are to go there") {
+	if err := enough(disk, map[string]int64{"/k/a": 1 << 62}); err == nil ||
+		!strings.Contains(err.Error(), "there is not enough space in /k/a: 4611686018427387904 bytes are to go there") {
 		t.Errorf("said %v", err)
 	}
 	if err := enough(disk, map[string]int64{"/k/a": 1}); err != nil {

@@ -53,7 +53,8 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 	if err != nil {
 		return nil, err
 	}
-	t := &Topics{Client: reader.Client(), reader: reader, log: log, topics: map[string]*Topic{}, next: map[string]map[int32]int64{}, moved: make(chan struct{}), done: make(chan struct{})}
+	t := &Topics{Client: reader.Client(), reader: reader, log: log, topics: map[string]*Topic{}, next: map[string]map[int32]int64{},
+		moved: make(chan struct{}), done: make(chan struct{})}
 	reading, cancel := context.WithCancel(context.Background())
 	t.cancel = cancel
 	begin := map[string]map[int32]kgo.Offset{}

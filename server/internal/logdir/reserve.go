@@ -74,7 +74,8 @@ func (d *Dir) Full() bool { return d.room.full.Load() }
 func (d *Dir) Tight() bool { return d.room.tight.Load() }
 
 func (d *Dir) fullError() error {
-	return kafka.KafkaStorageError.Errorf("the disk of log directory %s is full: free some space or shorten the retention of a topic; writing then resumes by itself", d.Path)
+	return kafka.KafkaStorageError.Errorf("the disk of log directory %s is full: free some space or shorten the retention of a "+
+		"topic; writing then resumes by itself", d.Path)
 }
 
 func (r *room) margin() int64 { return max(roomMargin, r.dir.config.ReserveBytes) }
@@ -118,7 +119,8 @@ func (r *room) declareFull(free int64, err error) {
 		return
 	}
 	d := r.dir
-	d.log.Error("disk full: writes to this log directory are refused until space is free; reads and deletion continue", "dir", d.Path, "free", free, "margin", r.margin(), "err", err)
+	d.log.Error("disk full: writes to this log directory are refused until space is free; reads and deletion continue",
+		"dir", d.Path, "free", free, "margin", r.margin(), "err", err)
 	r.probeLater()
 	d.host.Hurry()
 }

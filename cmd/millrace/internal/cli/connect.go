@@ -259,7 +259,8 @@ func (c workerClient) delete() *cobra.Command {
 
 func (c workerClient) status() *cobra.Command {
 	return &cobra.Command{
-		Use: "status NAME", Example: "  millrace connect status lines", Short: "Show the status of a connector and its tasks", Args: arguments(1, 1, "the name of a connector"),
+		Use: "status NAME", Example: "  millrace connect status lines", Short: "Show the status of a connector and its tasks",
+		Args: arguments(1, 1, "the name of a connector"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out, err := c.call(cmd, "GET", "/connectors/"+url.PathEscape(args[0])+"/status", nil)
 			if err != nil {

@@ -55,7 +55,8 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 			}
 		}
 		mirrors := &mirror.Connectors{Client: connectClient, Log: all.log}
-		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Kafka: all.inside(), Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics})
+		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Kafka: all.inside(),
+			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics})
 		if err != nil {
 			return nil, err
 		}

@@ -317,8 +317,8 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// poll waits a moment for up to most records, and reports what has happened to the topic. Only a reader that follows the topic goes on
-// with one that has replaced it.
+// poll waits briefly for records, returns no more than most, and reports changes to the topic. The reader continues with a
+// re-created topic only if follow is set.
 func (r *reader) poll(ctx context.Context, most int, follow bool) (live.Polled, error) {
 	waiting, cancel := context.WithTimeout(ctx, idle)
 	defer cancel()

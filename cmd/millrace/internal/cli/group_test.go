@@ -167,7 +167,9 @@ func explains(t *testing.T, s *shell) {
 		t.Errorf("code %d, %q\n%s", code, stderr, out)
 	}
 	rest := out
-	for _, want := range []string{"(client shop at /127.0.0.1) joined, saying \"", "  A rebalance to epoch 1 began: shop-", "  Generation 1 is stable with 1 member, ", "(client shop at /127.0.0.1) left, saying \"", "  The last member is gone; the group is empty at epoch 2.\n"} {
+	for _, want := range []string{"(client shop at /127.0.0.1) joined, saying \"", "  A rebalance to epoch 1 began: shop-",
+		"  Generation 1 is stable with 1 member, ", "(client shop at /127.0.0.1) left, saying \"",
+		"  The last member is gone; the group is empty at epoch 2.\n"} {
 		_, after, ok := strings.Cut(rest, want)
 		if !ok {
 			t.Fatalf("printed\n%s\nand not, in this order, %q", out, want)

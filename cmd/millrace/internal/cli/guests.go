@@ -293,20 +293,21 @@ func (all *doors) inside() []kgo.Opt {
 	if by == nil {
 		return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
 	}
-	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.SASL(by.login()), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-		host, _, err := net.SplitHostPort(address)
-		if err != nil {
-			return nil, err
-		}
-		raw, err := connect(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		c := tls.Client(raw, &tls.Config{RootCAs: by.trusted, ServerName: host})
-		if err := c.HandshakeContext(ctx); err != nil {
-			raw.Close()
-			return nil, err
-		}
-		return c, nil
-	})}
+	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.SASL(by.login()),
+		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			host, _, err := net.SplitHostPort(address)
+			if err != nil {
+				return nil, err
+			}
+			raw, err := connect(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			c := tls.Client(raw, &tls.Config{RootCAs: by.trusted, ServerName: host})
+			if err := c.HandshakeContext(ctx); err != nil {
+				raw.Close()
+				return nil, err
+			}
+			return c, nil
+		})}
 }

@@ -118,7 +118,8 @@ func openSafe(dir, listen, registry, connect string) (*safe, error) {
 
 // librdkafka returns the properties with which kcat and the clients built on librdkafka connect. They do not read Java's keys.
 func (s *safe) librdkafka() string {
-	lines := []string{"security.protocol=SASL_SSL", "sasl.mechanisms=PLAIN", "sasl.username=" + s.user, "sasl.password=" + s.password, "ssl.ca.location=" + s.path(trustFile)}
+	lines := []string{"security.protocol=SASL_SSL", "sasl.mechanisms=PLAIN", "sasl.username=" + s.user, "sasl.password=" + s.password,
+		"ssl.ca.location=" + s.path(trustFile)}
 	return strings.Join(lines, "\n") + "\n"
 }
 

@@ -93,7 +93,8 @@ func storageFormatCommand() *cobra.Command {
 	}
 	config.register(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&request.ClusterID, "cluster-id", "t", "", "the id of the cluster that the node belongs to (default a new one, for a controller that begins a cluster)")
+	f.StringVarP(&request.ClusterID, "cluster-id", "t", "",
+		"the id of the cluster that the node belongs to (default a new one, for a controller that begins a cluster)")
 	f.BoolVarP(&request.IgnoreFormatted, "ignore-formatted", "g", false, "leave directories that are formatted for this cluster and node as they are, rather than fail")
 	f.BoolVarP(&request.Standalone, "standalone", "s", false, "make the node the first voter of a quorum that keeps its voters in its log; needed where controller.quorum.voters is not set")
 	f.StringVarP(&voters, "initial-controllers", "I", "", "the first voter of such a quorum with the id of its directory, as id@host:port:directory")

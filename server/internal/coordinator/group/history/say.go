@@ -51,7 +51,8 @@ func (e *Event) Sentence() string {
 	case Upgraded:
 		return fmt.Sprintf("The group was upgraded to the consumer protocol, since %s speaks it; its %s of the classic protocol stay.", e.Member, members(e.Members))
 	case Downgraded:
-		return fmt.Sprintf("The group was downgraded to the classic protocol at epoch %d: no member uses the consumer protocol any more, and %s of the classic protocol stayed.", e.Epoch, members(e.Members))
+		return fmt.Sprintf("The group was downgraded to the classic protocol at epoch %d: no member uses the consumer protocol any "+
+			"more, and %s of the classic protocol stayed.", e.Epoch, members(e.Members))
 	case TopicsChanged:
 		return "The topics that the members read, their partitions or racks have changed."
 	case Initialized:

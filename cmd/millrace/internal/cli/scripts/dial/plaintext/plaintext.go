@@ -84,7 +84,8 @@ func unmarshal(text string, line int, into any) error {
 		return fmt.Errorf("line %d: %s", line+strings.Count(text[:at], "\n"), why)
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("line %d: %s is a %s; it must be a %s", line+strings.Count(text[:min(int(wrong.Offset), len(text))], "\n"), wrong.Field, wrong.Value, kinds[wrong.Type.Kind().String()])
+		return fmt.Errorf("line %d: %s is a %s; it must be a %s", line+strings.Count(text[:min(int(wrong.Offset), len(text))], "\n"), wrong.Field,
+			wrong.Value, kinds[wrong.Type.Kind().String()])
 	}
 	return err
 }
