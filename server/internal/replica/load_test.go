@@ -313,7 +313,9 @@ func TestDeletionAtOnce(t *testing.T) {
 				n.apply(removeTopic(idT))
 			}
 			topic := map[bool]string{true: "u", false: "t"}[remedy == "a topic before"]
-			for n.append(topic, 0, -1, value).Err == nil {
+			// No append need fail: the deleted topic may go between the measurement and the answer.
+			for !strings.Contains(n.logs.String(), "disk full") {
+				n.append(topic, 0, -1, value)
 			}
 			switch remedy {
 			case "a topic":
