@@ -17,6 +17,6 @@
 // and is whole, or one that does not count.
 //
 // Leaders cut a log into segments at different offsets, so segments overlap. A Partition joins pieces of them into one row
-// (row.go): at each offset it reads the segment of the latest leader. Reads do not wait for the store: they find chunks in the
-// cache (cache.go), or the caller retries later.
+// (row.go): at each offset it reads the segment of the latest leader, unless an unclean election has put that one on another branch
+// of the log (branch.go). Reads do not wait for the store: they find chunks in the cache (cache.go), or the caller retries later.
 package tier

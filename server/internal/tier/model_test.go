@@ -45,9 +45,10 @@ type model struct {
 	memory *Memory
 	broken atomic.Bool // the store fails now and then
 
-	log     local // what was written and not lost; below log.start the disk has it no more
-	deleted int64 // DeleteRecords has deleted what lies below
-	expired int64 // retention has begun to
+	lost    []local // logs that unclean elections have cut, while the store has all that was copied of them
+	log     local   // what was written and not lost; below log.start the disk has it no more
+	deleted int64   // DeleteRecords has deleted what lies below
+	expired int64   // retention has begun to
 	epoch   int32
 	cuts    uint64 // where this leader's segments begin
 
@@ -72,7 +73,7 @@ func (m *model) run() {
 	m.lead()
 	defer func() { m.tier.Close() }()
 	for range 60 {
-		switch n := m.rand.IntN(20); {
+		switch n := m.rand.IntN(24); {
 		case n < 6:
 			m.append()
 		case n < 12:
@@ -90,8 +91,14 @@ func (m *model) run() {
 		case n < 19:
 			m.broken.Store(!m.broken.Load())
 			m.step("the store is broken: %v", m.broken.Load())
-		default:
+		case n < 20:
 			m.clean()
+		case n < 22:
+			m.lose()
+			m.append()
+			m.copy()
+		default:
+			m.revive()
 		}
 		m.check()
 	}
@@ -125,6 +132,10 @@ func (m *model) lead() {
 
 // lose is an unclean election: the end of the log is gone.
 func (m *model) lose() {
+	before := m.log
+	if m.rand.IntN(2) == 0 { // a replica that was away has deleted less
+		m.log.start = min(m.log.start, max(m.deleted, m.expired, m.p.Floor(), m.p.Start()))
+	}
 	var ends []int
 	for i, b := range m.log.batches {
 		if b.next > m.log.start {
@@ -134,9 +145,25 @@ func (m *model) lose() {
 	if len(ends) == 0 {
 		return
 	}
-	m.log.batches = m.log.batches[:ends[m.rand.IntN(len(ends))]]
+	// Local retention leaves whole batches, and an empty log does not tell its branch.
+	if slices.ContainsFunc(before.batches, func(b batch) bool { return b.base == before.start }) {
+		m.lost = append(m.lost, before)
+	}
+	m.log.batches = slices.Clone(m.log.batches[:ends[m.rand.IntN(len(ends))]])
 	m.deleted = min(m.deleted, m.log.end())
 	m.step("the log is lost behind %d", m.log.end())
+	m.lead()
+}
+
+// revive is an unclean election of a replica that has missed earlier ones.
+func (m *model) revive() {
+	if len(m.lost) == 0 {
+		return
+	}
+	i := m.rand.IntN(len(m.lost))
+	m.log = m.lost[i]
+	m.lost = slices.Delete(m.lost, i, i+1)
+	m.step("an earlier log is back")
 	m.lead()
 }
 
@@ -205,11 +232,15 @@ func (m *model) copy() {
 func (m *model) trim() {
 	if end := m.p.End(); end > m.log.start {
 		m.log.start = min(m.log.end(), m.log.start+m.rand.Int64N(end-m.log.start+1))
+		if i := slices.IndexFunc(m.log.batches, func(b batch) bool { return b.base >= m.log.start }); i >= 0 && m.rand.IntN(4) > 0 {
+			m.log.start = min(end, m.log.batches[i].base)
+		}
 		m.step("the disk has %d to %d", m.log.start, m.log.end())
 	}
 }
 
 func (m *model) retain() {
+	m.lost = nil
 	r := Retention{Now: time.Now(), Ms: -1, Bytes: -1, LocalBytes: 100}
 	if m.rand.IntN(2) == 0 {
 		r.Ms = m.rand.Int64N(600_000)
@@ -217,6 +248,9 @@ func (m *model) retain() {
 		r.Bytes = m.p.Size() * m.rand.Int64N(10) / 10
 	}
 	before := m.p.Start()
+	if v := m.p.view.Load(); v.due(r) > 0 { // the next leader may find the new start even if this call fails
+		m.expired = max(m.expired, v.row[v.due(r)-1].to)
+	}
 	defer func() { m.expired = max(m.expired, m.p.Floor()) }()
 	start, err := m.p.Retain(m.Context(), r)
 	if err != nil && !errors.Is(err, errStore) && !errors.Is(err, ErrAnswerLost) {
@@ -233,6 +267,7 @@ func (m *model) retain() {
 
 // clean lets a day go by, after which the store has no more than what is read.
 func (m *model) clean() {
+	m.lost = nil
 	time.Sleep(litterAge + time.Hour)
 	if m.p.epoch < 0 { // this leader has copied nothing yet
 		return
@@ -258,6 +293,7 @@ func (m *model) clean() {
 }
 
 func (m *model) deleteRecords() {
+	m.lost = nil
 	low := m.log.start
 	if m.p.Start() >= 0 {
 		low = min(low, m.p.Start())
@@ -289,6 +325,9 @@ func (m *model) check() {
 	}
 	if end < m.log.start && m.log.start > max(m.deleted, m.expired) {
 		m.fail("the store ends at %d, and the disk begins at %d", end, m.log.start)
+	}
+	if end < m.log.start { // readers get nothing that does not reach the local log
+		return
 	}
 	maxBytes := 1 + m.rand.IntN(3000)
 	var want []byte

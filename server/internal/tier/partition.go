@@ -115,11 +115,12 @@ func (p *Partition) Load(ctx context.Context, local Local) error {
 	}
 	floor := int64(0)
 	for _, start := range found.starts {
-		if local.End == 0 || start <= local.End { // else the log was cut below it, and its offsets are used again
-			floor = max(floor, start)
+		if local.End > 0 && start > local.End { // the log was cut below it, and its offsets are used again
+			start = local.Start
 		}
+		floor = max(floor, start)
 	}
-	row, epochs, err := p.check(ctx, from(resolve(found.segments), floor), local)
+	row, epochs, err := p.align(ctx, found.segments, floor, local)
 	if err != nil {
 		return p.fail("load the tiered segments of", err)
 	}
@@ -175,45 +176,6 @@ func (p *Partition) list(ctx context.Context) (found listing, err error) {
 	}
 	drop()
 	return found, nil
-}
-
-// check cuts a row where it contradicts the local log, and returns the epochs up to its end.
-func (p *Partition) check(ctx context.Context, row []piece, local Local) ([]piece, []Epoch, error) {
-	end := len(row)
-	for n := len(row); n > 0; n-- {
-		last := &row[n-1]
-		x, err := p.t.indexes.await(ctx, want{place: place{last.segment, indexPlace}, size: last.indexSize})
-		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrMissing) {
-			p.t.options.Log.Error("the index of a tiered segment cannot be read", "partition", p.tp, "object", last.key(indexSuffix), "error", err)
-			if local.Start <= last.from && last.to <= local.End {
-				end = n - 1 // the local log has it still: it is copied again
-			}
-			continue
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		epochs := x.value.(*index).epochs
-		x.release()
-		to := agreed(*last, epochs, local)
-		if to <= last.from {
-			end = n - 1
-			continue
-		}
-		if to < last.to {
-			last.to, end = to, n
-		}
-		return row[:end], epochs[:len(epochs)-countFrom(epochs, last.to)], nil
-	}
-	return row[:end], nil, nil
-}
-
-// countFrom counts the epochs that begin at an offset or behind it.
-func countFrom(epochs []Epoch, offset int64) (n int) {
-	for n < len(epochs) && epochs[len(epochs)-1-n].Start >= offset {
-		n++
-	}
-	return n
 }
 
 // Loaded reports whether Load has succeeded.
@@ -327,7 +289,7 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 		p.t.options.Log.Error("object storage lacks records: what lies before them is not read any more", "partition", p.tp, "from", end, "to", s.Base)
 	}
 	p.epoch = s.LeaderEpoch
-	p.view.Store(newView(unbroken(overlay(slices.Clone(v.row), to)), x.epochs, floor))
+	p.view.Store(newView(unbroken(overlay(slices.Clone(v.row), to.whole())), x.epochs, floor))
 	return nil
 }
 

@@ -86,14 +86,6 @@ func (p *Partition) advance(ctx context.Context, offset int64) error {
 		needed[piece.segment] = true
 		begin = min(begin, piece.base)
 	}
-	if begin < offset {
-		if err := p.keepStart(ctx, offset); err != nil {
-			return err
-		}
-	}
-	if offset > v.floor {
-		p.view.Store(next)
-	}
 	// Those that others cover go, too, since the next leader would find that the log starts with them.
 	gone := func(s *segment) bool { return !needed[s] && s.base < offset }
 	var doomed []*segment
@@ -101,6 +93,15 @@ func (p *Partition) advance(ctx context.Context, offset int64) error {
 		if gone(s) {
 			doomed = append(doomed, s)
 		}
+	}
+	// Segments of several leaders may be of several branches, and an interrupted deletion must not uncover another branch.
+	if begin < offset || slices.ContainsFunc(doomed, func(s *segment) bool { return s.copied != doomed[0].copied }) {
+		if err := p.keepStart(ctx, offset); err != nil {
+			return err
+		}
+	}
+	if offset > v.floor {
+		p.view.Store(next)
 	}
 	if err := p.remove(ctx, doomed); err != nil {
 		return err

@@ -20,30 +20,36 @@ func (p piece) bytes() int64 {
 	return int64(float64(p.size) * float64(p.to-p.from) / float64(p.end-p.base))
 }
 
-// overlay lays a segment over a row of pieces, which ascend and do not overlap: within its offsets it alone is read from then on.
-func overlay(row []piece, s *segment) []piece {
-	first := sort.Search(len(row), func(i int) bool { return row[i].to > s.base })
-	last := sort.Search(len(row), func(i int) bool { return row[i].from >= s.end })
+// whole returns the piece that is all of a segment.
+func (s *segment) whole() piece { return piece{s, s.base, s.end} }
+
+// overlay lays a piece over a row of pieces, which ascend and do not overlap: within its offsets it alone is read from then on.
+func overlay(row []piece, p piece) []piece {
+	first := sort.Search(len(row), func(i int) bool { return row[i].to > p.from })
+	last := sort.Search(len(row), func(i int) bool { return row[i].from >= p.to })
 	parts := make([]piece, 0, 3)
-	if first < last && row[first].from < s.base {
-		parts = append(parts, piece{row[first].segment, row[first].from, s.base})
+	if first < last && row[first].from < p.from {
+		parts = append(parts, piece{row[first].segment, row[first].from, p.from})
 	}
-	parts = append(parts, piece{s, s.base, s.end})
-	if first < last && row[last-1].to > s.end {
-		parts = append(parts, piece{row[last-1].segment, s.end, row[last-1].to})
+	parts = append(parts, p)
+	if first < last && row[last-1].to > p.to {
+		parts = append(parts, piece{row[last-1].segment, p.to, row[last-1].to})
 	}
 	return slices.Replace(row, first, max(first, last), parts...)
 }
 
-// resolve makes a row of all segments: at each offset that of the latest leader is read.
-func resolve(segments []*segment) []piece {
-	order := slices.Clone(segments)
-	slices.SortFunc(order, func(a, b *segment) int {
+// byLeader returns the segments in the order in which they were copied.
+func byLeader(segments []*segment) []*segment {
+	return slices.SortedFunc(slices.Values(segments), func(a, b *segment) int {
 		return cmp.Or(cmp.Compare(a.copied, b.copied), cmp.Compare(a.base, b.base), cmp.Compare(a.end, b.end))
 	})
+}
+
+// resolve makes a row of all segments: at each offset that of the latest leader is read.
+func resolve(segments []*segment) []piece {
 	var row []piece
-	for _, s := range order {
-		row = overlay(row, s)
+	for _, s := range byLeader(segments) {
+		row = overlay(row, s.whole())
 	}
 	return row
 }
@@ -89,9 +95,10 @@ func epochAt(epochs []Epoch, offset int64) int32 {
 	return epochs[i-1].Epoch
 }
 
-// joined returns the epochs of a log up to a segment at base, followed by those that the segment's own batches have.
+// joined returns the epochs of a log up to a segment at base, followed by those that the segment's own batches have. An earlier entry
+// with a later epoch is of another branch of the log, and is left out.
 func joined(before []Epoch, base int64, own []Epoch) []Epoch {
-	n := sort.Search(len(before), func(i int) bool { return before[i].Start >= base })
+	n := sort.Search(len(before), func(i int) bool { return before[i].Start >= base || len(own) > 0 && before[i].Epoch > own[0].Epoch })
 	all := slices.Clone(before[:n])
 	for _, e := range own {
 		if n := len(all); n == 0 || all[n-1].Epoch < e.Epoch {
@@ -99,21 +106,4 @@ func joined(before []Epoch, base int64, own []Epoch) []Epoch {
 		}
 	}
 	return all
-}
-
-// agreed returns the offset up to which a piece holds what the local log holds, by the leader epochs of both: two logs with the same
-// epoch at an offset are the same up to there. Where there is nothing to compare, the piece is right.
-func agreed(p piece, epochs []Epoch, local Local) int64 {
-	if local.End == 0 || p.to <= local.Start {
-		return p.to
-	}
-	if local.End <= p.from {
-		return p.from
-	}
-	low, high := max(p.from, local.Start), min(p.to, local.End)
-	n := sort.Search(int(high-low), func(i int) bool {
-		here := local.EpochAt(low + int64(i))
-		return here >= 0 && here != epochAt(epochs, low+int64(i))
-	})
-	return low + int64(n)
 }
