@@ -23,6 +23,7 @@ type Delta struct {
 	own  owned // which of them are not the base's any more
 
 	applied *Image
+	joined  bool // it was made by then
 
 	// What was touched. The values are read from base and next: something touched need not have changed.
 	topics map[kafka.TopicID]*Topic // the delta's own copy, which it may change; nil when the topic was removed
@@ -266,27 +267,35 @@ func Between(before, after *Image) *Delta {
 	return d
 }
 
-// Then returns an applied delta that does what d did and then what later did, whose base must be the image of d. It
-// costs what they touched.
-func (d *Delta) Then(later *Delta) *Delta {
+// then returns an applied delta that does what d did and then what later did, whose base must be the image of d. It may reuse d, so
+// that joining many deltas costs what they touched together.
+func (d *Delta) then(later *Delta) *Delta {
 	if later.base != d.applied || later.applied == nil {
 		panic("metadata: deltas that do not follow each other")
 	}
-	both := &Delta{base: d.base, next: *later.applied, applied: later.applied}
-	for _, part := range []*Delta{d, later} {
-		for id := range part.topics {
-			mark(&both.topics, id, nil)
-		}
-		union(&both.sets.configs, part.sets.configs)
-		union(&both.sets.brokers, part.sets.brokers)
-		union(&both.sets.controllers, part.sets.controllers)
-		union(&both.sets.features, part.sets.features)
-		union(&both.sets.quotas, part.sets.quotas)
-		union(&both.sets.acls, part.sets.acls)
-		union(&both.sets.scram, part.sets.scram)
-		union(&both.sets.tokens, part.sets.tokens)
+	both := d
+	if !d.joined {
+		both = &Delta{base: d.base, joined: true}
+		both.touchAll(d)
 	}
+	both.touchAll(later)
+	both.next, both.applied = *later.applied, later.applied
 	return both
+}
+
+// touchAll notes all that another delta has touched.
+func (d *Delta) touchAll(other *Delta) {
+	for id := range other.topics {
+		mark(&d.topics, id, nil)
+	}
+	union(&d.sets.configs, other.sets.configs)
+	union(&d.sets.brokers, other.sets.brokers)
+	union(&d.sets.controllers, other.sets.controllers)
+	union(&d.sets.features, other.sets.features)
+	union(&d.sets.quotas, other.sets.quotas)
+	union(&d.sets.acls, other.sets.acls)
+	union(&d.sets.scram, other.sets.scram)
+	union(&d.sets.tokens, other.sets.tokens)
 }
 
 // The sets are made when first needed: most deltas touch one kind of thing.

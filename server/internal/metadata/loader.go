@@ -104,7 +104,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 		if finished == nil {
 			finished = delta
 		} else {
-			finished = finished.Then(delta)
+			finished = finished.then(delta)
 		}
 		delta = NewDelta(image)
 	}
@@ -224,7 +224,7 @@ func (l *Loader) publish(image *Image, delta *Delta) {
 	l.image.Store(image)
 	if len(l.publishers) > 0 {
 		if l.pending != nil {
-			delta = l.pending.Then(delta)
+			delta = l.pending.then(delta)
 		}
 		l.pending = delta
 	}

@@ -3,6 +3,8 @@ package metadata
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -277,6 +279,33 @@ func TestASlowPublisherMissesNothing(t *testing.T) {
 	}
 	if l.Publish() {
 		t.Error("something is told twice")
+	}
+}
+
+// A node that starts replays its whole log before the publishers hear of it.
+func TestUnpublishedBatchesCostInProportion(t *testing.T) {
+	allocated := func(batches int) float64 {
+		var before, after runtime.MemStats
+		told := 0
+		l := NewLoader(func(_ *Image, d *Delta) {
+			for range d.ChangedTopics() {
+				told++
+			}
+		})
+		runtime.ReadMemStats(&before)
+		for i := range batches {
+			if err := l.Apply(int64(i), 1, 1, frames(topic(fmt.Sprint("t", i), kafka.UUID{0: 1, 14: byte(i >> 8), 15: byte(i)}))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runtime.ReadMemStats(&after)
+		if l.Publish(); told != batches {
+			t.Errorf("the publisher heard of %d of %d topics", told, batches)
+		}
+		return float64(after.TotalAlloc - before.TotalAlloc)
+	}
+	if growth := allocated(3000) / allocated(300); growth > 20 {
+		t.Errorf("ten times the batches allocate %.0f times the memory", growth)
 	}
 }
 
