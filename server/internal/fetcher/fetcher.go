@@ -203,13 +203,15 @@ func (f *fetcher) run() {
 		case r := <-answered:
 			f.take(r)
 		case <-f.joined:
-			// Prefer a response that is about to arrive.
 			select {
 			case r := <-answered:
 				f.take(r)
-			case <-time.After(joinPatience):
+			case <-time.After(f.joinPatience()):
 				giveUp()
 				f.abandon()
+			case <-ctx.Done():
+				giveUp()
+				return
 			}
 		case <-ctx.Done():
 			giveUp()
@@ -223,13 +225,22 @@ func (f *fetcher) run() {
 // abandon gives up the answer to the request under way. The leader may have sent it already.
 func (f *fetcher) abandon() {
 	f.lane = 1 - f.lane
-	if f.sessionID == 0 {
+	if f.opening() {
 		f.sessionEpoch = 0
 	}
 }
 
-// joinPatience is how long a new partition waits for the response to a request that lacks it.
-const joinPatience = 2 * time.Millisecond
+// opening reports whether the request under way asks for a new session.
+func (f *fetcher) opening() bool { return f.sessionEpoch == fetchsession.NextEpoch(0) }
+
+// joinPatience is how long a new partition waits for the response to a request that lacks it. A request that opens a session is not
+// parked. To give it up would leave that session on the leader, and cost both sides another request with all partitions.
+func (f *fetcher) joinPatience() time.Duration {
+	if f.opening() && !f.sessionless {
+		return time.Second
+	}
+	return 2 * time.Millisecond
+}
 
 // request makes the next request; nil when there is nothing to follow any more.
 func (f *fetcher) request() *wire.FetchRequest {
@@ -328,7 +339,7 @@ func (f *fetcher) take(r fetchResult) {
 		if f.pool.ctx.Err() == nil {
 			f.failures.Fail(f.pool.o.Log, streak.Patience, "fetching from a leader keeps failing; retrying", "leader", f.leader, "err", err)
 		}
-		f.sessionID, f.sessionEpoch = 0, 0
+		f.sessionEpoch = 0 // the next request still has the id, which closes that session
 		switch kafka.CodeOf(err) {
 		case kafka.FetchSessionIDNotFound, kafka.InvalidFetchSessionEpoch, kafka.FetchSessionTopicIDError:
 			if f.backoff == 0 { // retry at once the first time: it is normal for a session to be evicted

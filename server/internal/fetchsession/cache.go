@@ -37,8 +37,13 @@ func (c *Cache) create(req *Request, responses int, now time.Time) *session {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.room(s.size) || len(c.byID) >= c.slots && !c.evict(s.privileged, responses, now) {
+	if c.most > 0 && s.size > c.most {
 		return nil
+	}
+	for !c.room(s.size) || len(c.byID) >= c.slots {
+		if !c.evict(s.privileged, responses, now) {
+			return nil
+		}
 	}
 	for s.id == 0 || c.byID[s.id] != nil {
 		s.id = c.draw() & math.MaxInt32
@@ -72,9 +77,9 @@ func (c *Cache) room(partitions int) bool {
 	return partitions <= c.most
 }
 
-// evict frees a slot for a session of that size. It evicts an idle session, or else one that is worth less: a consumer's before a
-// follower's, and a smaller before a larger. A session younger than sessionEvictable is safe, except a consumer's from a follower's. The
-// caller holds mu.
+// evict closes one session for the sake of a new one of that size. It evicts an idle session, or else one that is worth less: a
+// consumer's before a follower's, and a smaller before a larger. A session younger than sessionEvictable is safe, except a consumer's
+// from a follower's. The caller holds mu.
 func (c *Cache) evict(privileged bool, size int, now time.Time) bool {
 	var stale, least *session
 	for _, s := range c.byID {

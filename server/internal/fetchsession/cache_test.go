@@ -83,3 +83,18 @@ func TestLimitOfPartitions(t *testing.T) {
 	check(t, "sessions and partitions left", fmt.Sprint(c.Count()), "0 0")
 	check(t, "a session when there is room again", create() != 0, true)
 }
+
+// TestEvictionMakesRoomForPartitions: sessions of clients that are gone must not use up the limit for good.
+func TestEvictionMakesRoomForPartitions(t *testing.T) {
+	c, now := New(10, 6), time.Unix(1000, 0)
+	gets := func(partitions int, follower bool) bool {
+		id, err := fetch(c, Request{Follower: follower}, partitions, now)
+		check(t, "a full fetch", err, nil)
+		return id != 0
+	}
+	check(t, "two consumers fill the cache", fmt.Sprint(gets(3, false), gets(3, false), gets(1, false)), "true true false")
+	check(t, "one that can never fit evicts nothing", fmt.Sprint(gets(7, true), len(c.byID)), "false 2")
+	check(t, "a follower evicts both", fmt.Sprint(gets(5, true), len(c.byID)), "true 1")
+	now = now.Add(sessionEvictable + 1)
+	check(t, "a consumer evicts an idle follower", fmt.Sprint(gets(2, false), len(c.byID)), "true 1")
+}

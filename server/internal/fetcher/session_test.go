@@ -1,0 +1,68 @@
+package fetcher
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/quota"
+)
+
+// slowLeader takes 20 ms for a request, and keeps sessions.
+type slowLeader struct {
+	mu       sync.Mutex
+	open     map[int32]bool
+	opened   int32
+	asked    int  // partitions in all requests
+	loseNext bool // the answer to the next request in a session
+}
+
+func (l *slowLeader) Fetch(_ context.Context, _ int32, _, _ int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	time.Sleep(20 * time.Millisecond)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range request.Topics {
+		l.asked += len(t.Partitions)
+	}
+	response := wire.NewFetchResponse()
+	response.SessionID = request.SessionID
+	if request.SessionEpoch == 0 {
+		delete(l.open, request.SessionID)
+		l.opened++
+		l.open[l.opened], response.SessionID = true, l.opened
+	} else if l.loseNext {
+		l.loseNext = false
+		return nil, nil, kafka.NetworkException
+	}
+	return response, func() {}, nil
+}
+
+// TestAFetcherLeavesNoSessionBehind: neither partitions that keep arriving nor a lost answer make the leader hold a second session.
+func TestAFetcherLeavesNoSessionBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 500
+		leader, replica := &slowLeader{open: map[int32]bool{}}, new(stub)
+		pool := newPool(leader, new(quota.Throttle))
+		for p := range int32(partitions) {
+			pool.Follow(new(Slot), Partition{Key: kafka.TopicIDPartition{Partition: p}, Replica: replica, Directory: replica}, 1, 0)
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		leader.mu.Lock()
+		if leader.opened != 1 || leader.asked != partitions {
+			t.Errorf("%d partitions were asked for %d times, in %d sessions", partitions, leader.asked, leader.opened)
+		}
+		leader.loseNext = true
+		leader.mu.Unlock()
+		time.Sleep(time.Second)
+		pool.Close()
+		time.Sleep(time.Second)
+		if leader.opened != 2 || len(leader.open) != 1 {
+			t.Errorf("after a lost answer %d sessions were opened, and %d are still open", leader.opened, len(leader.open))
+		}
+	})
+}
