@@ -187,7 +187,8 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 func (m *Manager) roleOf(part *metadata.Partition) role {
 	return role{
 		leading: part.Leader == m.nodeID, leader: part.Leader, epoch: part.LeaderEpoch, partitionEpoch: part.PartitionEpoch,
-		replicas: part.Replicas, isr: part.ISR, recovering: part.RecoveryState != 0, moving: part.Unsettled, link: part.Link,
+		replicas: part.Replicas, isr: part.ISR, elr: part.ELR, recovering: part.RecoveryState != 0,
+		moving: part.Unsettled, link: part.Link,
 	}
 }
 

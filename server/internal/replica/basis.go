@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/fetcher"
@@ -12,6 +14,12 @@ import (
 // records. If the follower has them, its log diverges, and it copies the log anew. If it has not got that far, nothing diverges.
 // So it notes how far the leader may have compacted (logdir.Basis), and asks every later leader whether it has those records,
 // before it reports its position.
+
+// electable reports whether the controller may elect this replica as one that has all committed records. It must keep them.
+func (p follower) electable() bool {
+	r, self := p.currentRole(), p.dir.manager.nodeID
+	return slices.Contains(r.isr, self) || slices.Contains(r.elr, self)
+}
 
 // noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the
 // watermark.
@@ -36,7 +44,7 @@ func (p follower) noteGaps(a *fetcher.Answer) {
 
 // unconfirmed returns the basis of a partial copy, and true, if the leader of an epoch has yet to confirm it.
 func (p follower) unconfirmed(epoch int32) (logdir.Basis, bool) {
-	if p.InSync() {
+	if p.electable() {
 		return logdir.Basis{}, false
 	}
 	b := p.disk.Basis()
@@ -61,9 +69,9 @@ func (p follower) confirmBasis(answer *fetcher.Answer) error {
 }
 
 // compactedTo returns the offset below which this replica, or a leader that it has copied from, may have compacted the log. It
-// matters only when the logs diverge. A member of the ISR must keep what it has.
+// matters only when the logs diverge.
 func (p follower) compactedTo(a *fetcher.Answer) int64 {
-	if a.Response.ErrorCode != kafka.None || a.Response.DivergingEpoch.Epoch < 0 || p.InSync() {
+	if a.Response.ErrorCode != kafka.None || a.Response.DivergingEpoch.Epoch < 0 || p.electable() {
 		return 0
 	}
 	if !p.LogConfig().Compact {
@@ -81,8 +89,8 @@ func (p follower) saveBasis(compactedTo int64) error {
 	return p.dir.SaveBases()
 }
 
-// limitBasis lowers the basis of a replica that is complete by definition: it leads, if only by an unclean election, or is in
-// sync.
+// limitBasis lowers the basis of a replica that is complete by definition: it leads, if only by an unclean election, or is
+// electable.
 func (p *Partition) limitBasis() {
 	if b, end := p.disk.Basis(), p.log.EndOffset(); b.Offset > end {
 		p.disk.SetBasis(logdir.Basis{Epoch: b.Epoch, Offset: end}, 0)

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -110,4 +111,70 @@ func (n *node) keys() (keys []string) {
 	}
 	check(n.t, "read", err, nil)
 	return keys
+}
+
+// Node 3 copies the gaps and an uncommitted record in one answer, and is eligible (ELR) when node 2 is elected without that record.
+// The controller may elect node 3 at any moment, so it must keep the committed records.
+func TestAnEligibleReplicaKeepsItsCompactedLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var from atomic.Int64
+		c := cliqueOf(t, 3, func(o *Options) { o.Peers = peersFrom{o.Peers, &from} })
+		defer c.close()
+		cut := func(nodes ...int32) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			for id := range c.nodes {
+				c.cut[id] = slices.Contains(nodes, id)
+			}
+		}
+		elect := func(leader int32, eligible ...int32) {
+			change := wire.NewPartitionChangeRecord()
+			change.TopicID, change.PartitionID = idT, 0
+			change.Leader, change.Isr, change.EligibleLeaderReplicas = leader, []int32{leader}, eligible
+			c.apply(change)
+		}
+		c.apply(topicRecords("t", idT, 0, compactedTopic...)...)
+		c.apply(partitionRecord(idT, 0, 0, 2, 1, 3))
+		cut(1, 3)
+		c.nodes[2].put(0, "b", "b")
+		for range 20 {
+			c.nodes[2].put(0, "a", "a")
+		}
+		time.Sleep(time.Minute)
+		c.apply(topicRecords("t", idT, 0, "internal.segment.bytes", "100000", "min.insync.replicas", "3")[1:]...)
+		cut(3)
+		time.Sleep(time.Minute) // node 1 has the gaps in its active segment
+
+		cut(2)
+		elect(1, 2)
+		check(t, "append", (<-c.nodes[1].appendAsync("t", 0, 1, keyedBatch("uncommitted", ""))).Err, nil)
+		time.Sleep(time.Minute)
+		check(t, "ISR", c.isr("t", 0), []int32{1, 3})
+
+		cut(1, 2, 3)
+		from.Store(1) // node 2 fails before it could be copied anew
+		elect(2, 1, 3)
+		cut(1)
+		time.Sleep(time.Minute)
+		cut(1, 2)
+		elect(3, 1, 2)
+		time.Sleep(time.Minute)
+		table, _ := c.nodes[3].table(0)
+		check(t, "the committed records", table, map[string]string{"a": "a", "b": "b"})
+	})
+}
+
+// peersFrom fails the fetches below an offset.
+type peersFrom struct {
+	Peers
+	from *atomic.Int64
+}
+
+func (p peersFrom) Fetch(ctx context.Context, to int32, n, lane int, r *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	for _, topic := range r.Topics {
+		if topic.Partitions[0].FetchOffset < p.from.Load() {
+			return nil, nil, kafka.NetworkException
+		}
+	}
+	return p.Peers.Fetch(ctx, to, n, lane, r)
 }

@@ -194,7 +194,7 @@ func (p *Partition) truncate(epoch int32, to int64) error {
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
 	return p.truncateLog(p.log.Follow(epoch), to, func() {
-		if p.cut(epoch); (follower{p}).InSync() {
+		if p.cut(epoch); (follower{p}).electable() {
 			p.limitBasis()
 		}
 		p.dir.log.Info("truncated a replica where it diverges from its leader",

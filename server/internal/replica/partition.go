@@ -93,7 +93,7 @@ type role struct {
 	// epoch. No record that was appended as leader in this epoch or later has been truncated.
 	since    int32
 	replicas []int32
-	isr      []int32
+	isr, elr []int32
 	// moving has the replicas that a reassignment adds.
 	moving *metadata.Unsettled
 }
