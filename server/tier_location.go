@@ -67,7 +67,11 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 		}
 	}
 	l.noted.Store(same == len(l.files))
-	if len(others) == 0 || image.NumBrokers() > 0 && !controller.AnyTiered(image) {
+	if len(others) == 0 {
+		return nil
+	}
+	if image.NumBrokers() > 0 && !controller.AnyTiered(image) {
+		l.forget(others)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkPatience)
@@ -84,6 +88,15 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 	return fmt.Errorf("this broker had its tiered records in %s, and its settings now name %s, which %s: "+
 		"correct the settings, or copy the objects there; to give those records up, delete %s",
 		before, l.location, found, strings.Join(others, " and "))
+}
+
+// forget removes files that name a place where no topic has records. They would refuse a start as soon as a topic is tiered again.
+func (l *tierLocation) forget(files []string) {
+	for _, file := range files {
+		if err := l.fs.Remove(file); err != nil {
+			l.log.Warn("cannot remove the name of this broker's previous object storage", "err", err)
+		}
+	}
 }
 
 // note writes the files, once. It tries again only if it could write none.

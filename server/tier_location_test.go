@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/tier"
@@ -66,5 +68,31 @@ func TestTheLocationOfObjectStorageOutlastsChangesOfDisks(t *testing.T) {
 			t.Errorf("%s: the broker starts with a store that lacks its records", name)
 		}
 		empty.Close()
+	}
+}
+
+// The store changes while no topic is tiered. A topic that is tiered later may have no object yet at the next start.
+func TestTheLocationOfDeletedTopicsDoesNotRefuseALaterStart(t *testing.T) {
+	disk := vfs.NewMem()
+	locate := func(location string) *tierLocation {
+		return &tierLocation{fs: disk, files: []string{"/" + locationFile}, location: location, log: slog.New(slog.DiscardHandler)}
+	}
+	locate("s3://a").note()
+	empty := tier.New(tier.Options{Store: tier.NewMemory(), ClusterID: "c"})
+	defer empty.Close()
+	image, enable := metadata.Empty(), "true"
+	for i, record := range []wire.Message{
+		wire.NewRegisterBrokerRecord(),
+		&wire.TopicRecord{Name: "t", TopicID: kafka.NewUUID()},
+		&wire.ConfigRecord{ResourceType: int8(kafka.ResourceTopic), ResourceName: "t", Name: "remote.storage.enable", Value: &enable},
+	} {
+		delta := metadata.NewDelta(image)
+		if err := delta.Replay(record); err != nil {
+			t.Fatal(err)
+		}
+		image = delta.Apply(int64(i), 1, 0)
+		if err := locate("s3://b").check(empty, image); err != nil {
+			t.Errorf("a start after %s: %v", record.Info().Name, err)
+		}
 	}
 }
