@@ -25,7 +25,7 @@ var floors = map[string]int{
 	"internal/linkproto": 1,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
-	"internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
+	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
 
 	"server/internal/streak": 1,
 	"server/internal/vfs":    2, "server/internal/peer": 2, "server/internal/budget": 2, "server/internal/quota": 2,
@@ -130,7 +130,7 @@ var libraries = map[string][]string{
 	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
 	"github.com/jackc/pgx/v5":                  {"connect/connectors/postgres"},
-	"github.com/minio/minio-go/v7":             {"internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},
+	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},
 	"github.com/spf13/cobra":                   {"cmd/millrace/..."},
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
 	"github.com/spf13/pflag":                   {"cmd/millrace/..."},

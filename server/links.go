@@ -23,7 +23,8 @@ func (s *Server) newLinks(n *node) *broker.Links {
 	n.links = link.New(link.Options{
 		NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Image: n.loader.Image, Cluster: cluster, Lend: n.budget.Lend, Log: s.log,
 		Keys: n.linkKeys, TopicKeys: n.topicKeys, Defaults: n.layers,
-		Confinement: link.Confinement{Providers: s.cfg.providers, Paths: config.ParseList(s.cfg.values.text(link.AllowedPathsKey))},
+		Confinement: link.Confinement{Providers: s.cfg.providers, Paths: config.ParseList(s.cfg.values.text(link.AllowedPathsKey)),
+			AWS: s.cfg.values.bool(link.AllowedAWSKey)},
 	})
 	return cluster
 }

@@ -22,6 +22,7 @@ type oldSource struct {
 	without  wire.APIKey // a request that it lacks; 0 for none
 	metadata func(*wire.MetadataResponseTopics)
 	sasl     bool
+	login    func(message []byte) *wire.SaslAuthenticateResponse // nil: every login is accepted
 }
 
 // start returns a source with the topic orders, and the settings of a link to it.
@@ -79,7 +80,7 @@ func (o oldSource) serve(client net.Conn, address string) {
 		}
 	})
 	for request := readFrame(client); request != nil; request = readFrame(client) {
-		h, _, _ := wire.ParseRequestHeader(request[wire.FrameHead:])
+		h, body, _ := wire.ParseRequestHeader(request[wire.FrameHead:])
 		encode := func(version int16, m wire.Message) []byte {
 			return wire.MessageResponse(h.Key, version, h.CorrelationID, m).Parts[0].Bytes
 		}
@@ -96,6 +97,10 @@ func (o oldSource) serve(client net.Conn, address string) {
 		case h.Version > most || h.Key == o.without:
 		case h.Key == wire.KeyApiVersions:
 			response = encode(h.Version, offered)
+		case h.Key == wire.KeySaslAuthenticate && o.login != nil:
+			var m wire.SaslAuthenticateRequest
+			wire.Decode(&m, h.Version, body)
+			response = encode(h.Version, o.login(m.AuthBytes))
 		case h.Key == wire.KeySaslHandshake, h.Key == wire.KeySaslAuthenticate:
 			response = encode(h.Version, wire.NewResponse(h.Key))
 		case h.Key == wire.KeyMetadata && o.metadata != nil:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/gssapi"
 	"github.com/millrace-io/millrace/internal/oauth"
 )
@@ -20,18 +21,33 @@ func (e *NoCredentials) Error() string { return "the client cannot log in: " + e
 // without hides the cause, which may be one of a connection: the client would take it for the broker's and try again.
 func without(err error) error { return &NoCredentials{err.Error()} }
 
-// bearer logs in with tokens of an identity provider (OAUTHBEARER).
-type bearer struct{ tokens *oauth.Source }
+// signed logs in with one message that a third party vouches for: a token of an identity provider, or a signature for AWS.
+type signed struct {
+	mechanism string
+	message   func(ctx context.Context, host string) ([]byte, error)
+}
 
-func (bearer) Name() string { return "OAUTHBEARER" }
+func (s signed) Name() string { return s.mechanism }
 
-func (b bearer) Authenticate(ctx context.Context, _ string) (sasl.Session, []byte, error) {
-	first, err := b.tokens.Message(ctx)
+func (s signed) Authenticate(ctx context.Context, address string) (sasl.Session, []byte, error) {
+	host, _, err := net.SplitHostPort(address)
 	if err != nil {
+		return nil, nil, err
+	}
+	first, err := s.message(ctx, host)
+	switch {
+	case err != nil:
 		return nil, nil, without(err)
+	case s.mechanism == aws.Mechanism:
+		return acceptedSession{}, first, nil
 	}
 	return &bearerSession{}, first, nil
 }
+
+// acceptedSession ends with the first answer: the broker refuses a login by an error code.
+type acceptedSession struct{}
+
+func (acceptedSession) Challenge([]byte) (bool, []byte, error) { return true, nil, nil }
 
 type bearerSession struct{ refused string }
 
@@ -72,7 +88,7 @@ func (s ticketSession) Challenge(answer []byte) (bool, []byte, error) {
 	return over, say, err
 }
 
-// withoutPassword returns a mechanism that gets its credentials from a KDC or an identity provider.
+// withoutPassword returns a mechanism that gets its credentials from a KDC, an identity provider or AWS.
 func (p Properties) withoutPassword(mechanism string, options map[string]string) (sasl.Mechanism, error) {
 	get := func(key string) (string, bool) { value, set := p[key]; return value, set }
 	if mechanism == "GSSAPI" {
@@ -85,9 +101,16 @@ func (p Properties) withoutPassword(mechanism string, options map[string]string)
 		}
 		return tickets{login}, nil
 	}
+	if aws.IsMSK(mechanism, p[oauth.HandlerKey]) {
+		msk, err := aws.NewMSK(mechanism, options)
+		if err != nil {
+			return nil, fmt.Errorf("sasl.mechanism is %s: %w", mechanism, err)
+		}
+		return signed{mechanism, msk.Message}, nil
+	}
 	tokens, err := oauth.New(get, options)
 	if err != nil {
 		return nil, fmt.Errorf("sasl.mechanism is OAUTHBEARER: %w", err)
 	}
-	return bearer{tokens}, nil
+	return signed{mechanism, func(ctx context.Context, _ string) ([]byte, error) { return tokens.Message(ctx) }}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/jaas"
 	"github.com/millrace-io/millrace/internal/keystore"
 )
@@ -83,7 +84,7 @@ func (p Properties) sasl() (sasl.Mechanism, error) {
 	user, password := options["username"], options["password"]
 	mechanism := strings.ToUpper(p.or("sasl.mechanism", "GSSAPI")) // Kafka's default
 	switch mechanism {
-	case "GSSAPI", "OAUTHBEARER":
+	case "GSSAPI", "OAUTHBEARER", aws.Mechanism:
 		return p.withoutPassword(mechanism, options)
 	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
 		if user == "" {
@@ -98,7 +99,8 @@ func (p Properties) sasl() (sasl.Mechanism, error) {
 	case "SCRAM-SHA-512":
 		return scram.Auth{User: user, Pass: password, IsToken: options["tokenauth"] == "true"}.AsSha512Mechanism(), nil
 	}
-	return nil, fmt.Errorf("sasl.mechanism is %s; this client speaks PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", mechanism)
+	return nil, fmt.Errorf("sasl.mechanism is %s; this client speaks PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI and %s",
+		mechanism, aws.Mechanism)
 }
 
 // loginOptions returns the options of the login module: that of sasl.jaas.config, or else of the section KafkaClient in the

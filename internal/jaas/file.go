@@ -126,7 +126,7 @@ func (p Properties) sections(text string) (map[string][]Module, error) {
 
 // classes has the login module of each SASL mechanism.
 var classes = map[string]string{"PLAIN": "PlainLoginModule", "SCRAM-SHA-256": "ScramLoginModule", "SCRAM-SHA-512": "ScramLoginModule",
-	"OAUTHBEARER": "OAuthBearerLoginModule", "GSSAPI": "Krb5LoginModule"}
+	"OAUTHBEARER": "OAuthBearerLoginModule", "GSSAPI": "Krb5LoginModule", "AWS_MSK_IAM": "IAMLoginModule"}
 
 // Known reports whether a module is that of some SASL mechanism.
 func (m Module) Known() bool { return slices.ContainsFunc(slices.Collect(maps.Values(classes)), m.Is) }

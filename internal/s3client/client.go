@@ -12,12 +12,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/millrace-io/millrace/internal/aws"
 )
 
 // Settings describe a bucket and how to reach it.
@@ -26,7 +27,7 @@ type Settings struct {
 	Endpoint  string // a URL; "": Amazon's for the region
 	Region    string // "": the region in the name of the endpoint, or us-east-1
 	PathStyle *bool  // whether the bucket is in the path instead of the host name; nil: as is usual for the endpoint
-	Login     Login
+	Login     aws.Login
 	Proxy     *url.URL // nil: that of HTTPS_PROXY and HTTP_PROXY, if any
 	Tries     int      // of a request that fails with a temporary error; 0: one
 }
@@ -49,7 +50,7 @@ func New(s Settings) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{bucket: s.Bucket, transport: newTransport(s.Proxy)}
-	if c.keys, err = s.Login.credentials(at.region); err != nil {
+	if c.keys, err = s.Login.Keys(at.region); err != nil {
 		return nil, err
 	}
 	options := &minio.Options{Creds: c.keys, Secure: at.url.Scheme == "https", Region: at.region, BucketLookup: at.lookup, Transport: c.transport, MaxRetries: max(s.Tries, 1)}
@@ -78,10 +79,7 @@ func (s Settings) locate() (location, error) {
 	region := cmp.Or(s.Region, s3utils.GetRegionFromURL(*u), "us-east-1")
 	// The global endpoint only redirects to the region of the bucket.
 	if s.Endpoint == "" || u.Host == "s3.amazonaws.com" && region != "us-east-1" {
-		u = &url.URL{Scheme: cmp.Or(u.Scheme, "https"), Host: "s3." + region + ".amazonaws.com"}
-		if strings.HasPrefix(region, "cn-") {
-			u.Host += ".cn"
-		}
+		u = &url.URL{Scheme: cmp.Or(u.Scheme, "https"), Host: aws.Host("s3", region)}
 	}
 	at := location{url: u, region: region, lookup: minio.BucketLookupPath, pin: u.Host}
 	if s.PathStyle != nil && !*s.PathStyle || s.PathStyle == nil && s3utils.IsVirtualHostSupported(*u, s.Bucket) {

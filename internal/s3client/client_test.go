@@ -16,9 +16,11 @@ import (
 	"testing"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/millrace-io/millrace/internal/aws"
 )
 
-var login = Login{AccessKey: "me", SecretKey: "secret"}
+var login = aws.Login{AccessKey: "me", SecretKey: "secret"}
 
 // serve starts a server that passes each request to the test, after answer has responded.
 func serve(t *testing.T, answer func(http.ResponseWriter)) (*url.URL, <-chan *http.Request) {
@@ -159,7 +161,7 @@ func TestAnExpiredKeyIsReadAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c == nil {
-			c = connect(t, Settings{Bucket: "events", Endpoint: store.String(), Login: Login{File: file}})
+			c = connect(t, Settings{Bucket: "events", Endpoint: store.String(), Login: aws.Login{File: file}})
 		}
 		if err := c.Put(t.Context(), "a", nil, minio.PutObjectOptions{}); err == nil {
 			t.Fatal("no error")

@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/aws"
 )
 
 // Sink writes the records of each partition to a sequence of files.
@@ -46,6 +47,7 @@ var (
 	wanMode   = connect.Optional("s3.wan.mode", false, "Whether to use S3 Transfer Acceleration. It applies only without store.url.", lenient)
 	accessKey = connect.Optional("aws.access.key.id", "", "The access key. By default it comes from the worker's environment or from ~/.aws/credentials.")
 	secretKey = connect.Optional("aws.secret.access.key", connect.Password(""), "The secret of the access key.")
+	provider  = connect.Optional(providerKey, "", "The role to log in with: "+aws.ProviderDoc+".", lenient, connect.RefuseIf(badProvider))
 	partSize  = connect.Optional("s3.part.size", 26214400, "A longer file is uploaded in parts of this many bytes. Each open file needs up to this much memory.", connect.AtLeast(5<<20), connect.AtMost(1<<30))
 	proxyURL  = connect.Optional("s3.proxy.url", "", "An HTTP proxy, such as http://proxy:3128. By default HTTPS_PROXY and HTTP_PROXY apply.", lenient, connect.Check(checkURL))
 	proxyUser = connect.Optional("s3.proxy.user", "", "The user of the proxy.")
@@ -97,15 +99,12 @@ var (
 	tombstoneDir = connect.Optional("tombstone.encoded.partition", "tombstone", "The directory of the keys of tombstones.", lenient, connect.NotEmpty())
 	reportNull   = connect.Optional("report.null.values.to.dlq", false, "Whether the dead-letter queue gets the tombstones that are skipped.", lenient)
 
-	definition = connect.ConfigDef{bucket, region, storeURL, pathStyle, wanMode, accessKey, secretKey, partSize, proxyURL, proxyUser, proxyPass,
+	definition = connect.ConfigDef{bucket, region, storeURL, pathStyle, wanMode, accessKey, secretKey, provider, partSize, proxyURL, proxyUser, proxyPass,
 		encryption, kmsKey, customerKey, cannedACL, tagging, extraTags, onTagError, topicsDir, dirDelim, fileDelim, padWidth,
 		partition, partitionFields, duration, pathFormat, locale, zone, extractor, timeField, flushSize, flushBytes, rotate, schedule, rotateOnDir, maxOpen,
 		format, decimals, extension, separator, compression, gzipLevel, storeKeys, keysFormat, storeHeaders, headersFormat, onNull, tombstoneDir, reportNull,
 
 		connect.Refused("storage.class", "For another store with the protocol of S3, set store.url.", "io.confluent.connect.s3.storage.S3Storage"),
-		connect.Refused("s3.credentials.provider.class", useKeys,
-			"com.amazonaws.auth.DefaultAWSCredentialsProviderChain", "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
-			"com.amazonaws.auth.EnvironmentVariableCredentialsProvider", "com.amazonaws.auth.WebIdentityTokenCredentialsProvider"),
 		connect.Refused("s3.credentials.provider.*", useKeys),
 		connect.Refused("s3.schema.partition.affix.type", "Put the name of the schema into a field and use FieldPartitioner.", "NONE"),
 		connect.Refused("enable.conditional.writes", "After a crash the sink replaces the files whose offsets were not committed. Remove the key.", "false").
@@ -145,6 +144,16 @@ func badBucket(c connect.Config) error {
 		return fmt.Errorf("s3.bucket.name must be only the name of the bucket; a prefix goes into topics.dir: %w", err)
 	}
 	return nil
+}
+
+const providerKey = "s3.credentials.provider.class"
+
+func badProvider(c connect.Config) error {
+	p, err := aws.ParseProvider(text(c, providerKey))
+	if p != aws.Local && accessKey.Get(c) != "" {
+		return errors.New(providerKey + " names a role, so remove aws.access.key.id")
+	}
+	return err
 }
 
 func checkCustomerKey(key connect.Password) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/aws"
 )
 
 // objects returns records of the topic t with these JSON values.
@@ -355,6 +356,8 @@ func TestReview(t *testing.T) {
 		"only English":                   {"partitioner.class", partitioners + "TimeBasedPartitioner", "partition.duration.ms", "1", "path.format", "MMM", "locale", "de"},
 		"use Record, RecordField":        {"timestamp.extractor", "com.example.Own"},
 		"AWS_WEB_IDENTITY_TOKEN_FILE":    {"s3.credentials.provider.sts.role.arn", "arn:aws:iam::1:role/r"},
+		"Java code that does not run":    {providerKey, "com.example.Vault"},
+		"names a role":                   {providerKey, "ContainerCredentialsProvider", "aws.access.key.id", "a"},
 		"is not key:value":               {"s3.object.tagging.key.value.pairs", "a"},
 	} {
 		found := definition.Review(settings(&fake{}, props...))
@@ -364,5 +367,15 @@ func TestReview(t *testing.T) {
 	}
 	if _, err := definition.Parse(settings(&fake{}, "format.class", formats+"parquet.ParquetFormat")); err == nil || !strings.Contains(err.Error(), "use "+formats+"json.JsonFormat") {
 		t.Error(err)
+	}
+}
+
+func TestTheRoleReachesTheClient(t *testing.T) {
+	c, err := definition.Parse(settings(&fake{}, providerKey, "com.amazonaws.auth.InstanceProfileCredentialsProvider", "aws.access.key.id", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, err := clientSettings(c); err != nil || s.Login.Provider != aws.Instance {
+		t.Errorf("the login is %+v: %v", s.Login, err)
 	}
 }

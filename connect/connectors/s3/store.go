@@ -16,6 +16,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/s3client"
 )
 
@@ -59,9 +60,13 @@ func newStore(c connect.Config, log *slog.Logger) (s *store, err error) {
 }
 
 func clientSettings(c connect.Config) (s s3client.Settings, err error) {
+	from, err := aws.ParseProvider(provider.Get(c))
+	if err != nil {
+		return s, err
+	}
 	s = s3client.Settings{
 		Bucket: bucket.Get(c), Endpoint: storeURL.Get(c), Region: region.Get(c), PathStyle: new(pathStyle.Get(c)),
-		Login: s3client.Login{AccessKey: accessKey.Get(c), SecretKey: string(secretKey.Get(c)), Optional: true},
+		Login: aws.Login{AccessKey: accessKey.Get(c), SecretKey: string(secretKey.Get(c)), Provider: from, Optional: true},
 	}
 	if u, err := url.Parse(s.Endpoint); err == nil && !region.IsSet(c) && s3utils.GetRegionFromURL(*u) != "" {
 		s.Region = ""

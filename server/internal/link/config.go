@@ -18,8 +18,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/peer"
 )
 
-// AllowedPathsKey is the broker setting that says which files links may read.
-const AllowedPathsKey = "link.allowed.paths"
+// The broker settings that say which files links may read, and whether they may use the broker's AWS credentials.
+const (
+	AllowedPathsKey = "link.allowed.paths"
+	AllowedAWSKey   = "link.allowed.aws.credentials"
+)
 
 const (
 	protocolKey = "security.protocol"
@@ -37,7 +40,10 @@ func BrokerKeys() []config.Key {
 	})
 	return []config.Key{{Name: AllowedPathsKey, Type: config.List, Default: config.Value(""), Valid: absolute, Importance: config.Low, OnlySet: true,
 		Doc: "The directories whose files the settings of links may name: key stores, key tables, tokens and the files of ${provider:PATH:KEY}. " +
-			"A user who may create links can have these files sent to any server. A key of Millrace."}}
+			"A user who may create links can have these files sent to any server. A key of Millrace."},
+		{Name: AllowedAWSKey, Type: config.Bool, Default: config.Value("false"), Importance: config.Low, OnlySet: true,
+			Doc: "Whether links may log in to Amazon MSK with this broker's AWS credentials. " +
+				"A user who may create links can have such a login sent to any server. A key of Millrace."}}
 }
 
 // Keys are the settings of a link that act in this room.

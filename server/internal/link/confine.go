@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/jaas"
 	"github.com/millrace-io/millrace/internal/oauth"
+	"github.com/millrace-io/millrace/server/internal/login"
 )
 
 const (
@@ -23,6 +25,7 @@ const (
 type Confinement struct {
 	Providers config.Providers
 	Paths     []string // link.allowed.paths
+	AWS       bool     // link.allowed.aws.credentials
 }
 
 // resolve returns the settings of a connection with their variables replaced, if they name only files that links may read. Variables are
@@ -52,7 +55,19 @@ func (c Confinement) resolve(keys *config.Table, settings map[string]string) (ma
 		}
 		resolved[key] = value
 	}
-	return resolved, nil
+	return resolved, c.checkAWS(keys, resolved)
+}
+
+// checkAWS refuses a login to MSK with the broker's own credentials, unless the broker allows it. The link's server could reuse it.
+func (c Confinement) checkAWS(keys *config.Table, settings map[string]string) error {
+	if c.AWS || !login.UsesMSK(effective(keys, settings)) {
+		return nil
+	}
+	if module, err := jaas.Parse(settings[jaasKey]); err == nil && module.Options[aws.AccessKeyOption] != "" {
+		return nil
+	}
+	return fmt.Errorf("the link would log in with the brokers' AWS credentials: set %s=true on the brokers, "+
+		"or give the login module awsRoleArn, %s and awsRoleSecretAccessKey", AllowedAWSKey, aws.AccessKeyOption)
 }
 
 // checkFiles checks the files that a setting names.

@@ -45,7 +45,7 @@ func TestALinkReadsOnlyWhatTheBrokerAllows(t *testing.T) {
 		{jaasKey, kerberos + `useKeyTab=true;`, "useKeyTab needs keyTab"},
 		{jaasKey, kerberos + `useTicketCache=true;`, "useTicketCache needs ticketCache"},
 	} {
-		resolved, err := Confinement{providers, []string{allowed}}.resolve(keys, map[string]string{c.key: c.value})
+		resolved, err := Confinement{Providers: providers, Paths: []string{allowed}}.resolve(keys, map[string]string{c.key: c.value})
 		if err == nil && resolved[c.key] != c.want || err != nil && (!strings.Contains(err.Error(), c.want) || c.want == "value" || c.want == good) {
 			t.Errorf("%s=%s: got %q, %v; want %q", c.key, c.value, resolved[c.key], err, c.want)
 		}

@@ -94,10 +94,15 @@ func (s *source) currentEntry() (*login.Entry, error) {
 	return entry, err
 }
 
-func newEntry(keys *config.Table, settings map[string]string, log *slog.Logger) (*login.Entry, error) {
-	get := func(key string) (string, bool) {
+// effective returns the settings of a link with their defaults.
+func effective(keys *config.Table, settings map[string]string) login.Get {
+	return func(key string) (string, bool) {
 		return keys.Effective(key, config.Layer{Source: config.SourceTopic, Values: settings})
 	}
+}
+
+func newEntry(keys *config.Table, settings map[string]string, log *slog.Logger) (*login.Entry, error) {
+	get := effective(keys, settings)
 	protocol, _ := get(protocolKey)
 	protocol = strings.ToUpper(strings.TrimSpace(protocol))
 	encrypts, logsIn := strings.HasSuffix(protocol, "SSL"), strings.HasPrefix(protocol, "SASL")

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/aws"
 	provider "github.com/millrace-io/millrace/internal/oauth"
 )
 
@@ -24,8 +25,9 @@ func ClientKeys() []config.Key {
 		keys[i].Doc = "As in Kafka's clients."
 	}
 	return append(keys, []config.Key{
-		{Name: ClientMechanism, Type: config.String, Default: config.Value(gssapi), Valid: config.In(mechanisms...), Doc: "As in Kafka's clients."},
-		{Name: provider.HandlerKey, Type: config.Class, Doc: "As in Kafka's clients; only Kafka's own classes are taken."},
+		{Name: ClientMechanism, Type: config.String, Default: config.Value(gssapi),
+			Valid: config.In(append(slices.Clone(mechanisms), aws.Mechanism)...), Doc: "As in Kafka's clients."},
+		{Name: provider.HandlerKey, Type: config.Class, Doc: "As in Kafka's clients; only Kafka's own classes and that of MSK are taken."},
 		{Name: "sasl.oauthbearer.jwt.retriever.class", Type: config.Class, Doc: "As in Kafka's clients; only Kafka's own classes are taken."},
 		{Name: "sasl.oauthbearer.header.urlencode", Type: config.Bool, Default: config.Value("false"), Doc: "As in Kafka's clients."},
 	}...)

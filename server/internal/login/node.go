@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/keystore"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -24,6 +25,7 @@ type Entry struct {
 	tls       *TLS   // nil without TLS
 	mechanism string // the key that names the SASL mechanism; "" without a login
 	bearer    bearer
+	msk       *aws.MSK // nil unless the other side is Amazon MSK
 }
 
 // NewEntry reads the ssl.* and sasl.* keys of the listener that other nodes are reached at. mechanism is the key that names the SASL
@@ -36,7 +38,13 @@ func NewEntry(get Get, encrypts bool, mechanism string, log *slog.Logger) (*Entr
 			return nil, err
 		}
 	}
-	if mechanism != "" {
+	if mechanism == ClientMechanism {
+		var err error
+		if e.msk, err = readMSK(get); err != nil {
+			return nil, err
+		}
+	}
+	if mechanism != "" && e.msk == nil {
 		if _, err := e.begin(context.Background(), ""); err != nil {
 			return nil, err
 		}
@@ -196,6 +204,9 @@ type clientExchange interface {
 // begin begins a login by what the node's login module has: a user and a password, a key table, or where tokens come from.
 func (e *Entry) begin(ctx context.Context, host string) (clientExchange, error) {
 	mechanism, _ := e.get(e.mechanism)
+	if e.msk != nil {
+		return beginMSK(ctx, e.msk, mechanism, host)
+	}
 	if !slices.Contains(mechanisms, mechanism) {
 		return nil, fmt.Errorf("%s is %s; this node logs in to others by %s", e.mechanism, mechanism, strings.Join(mechanisms, ", "))
 	}
@@ -216,13 +227,12 @@ func (e *Entry) begin(ctx context.Context, host string) (clientExchange, error) 
 		return nil, fmt.Errorf("%s has no username and password, by which this node logs in to the others with %s", jaasKey, mechanism)
 	}
 	if mechanism == plain {
-		return plainClient{user, password}, nil
+		return oneMessage("\x00" + user + "\x00" + password), nil
 	}
 	return newScramClient(mechanism, user, password), nil
 }
 
-type plainClient struct{ user, password string }
+// oneMessage is a login that the server accepts, or refuses by an error code.
+type oneMessage []byte
 
-func (c plainClient) next([]byte) ([]byte, bool, error) {
-	return []byte("\x00" + c.user + "\x00" + c.password), true, nil
-}
+func (m oneMessage) next([]byte) ([]byte, bool, error) { return m, true, nil }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/aws"
 )
 
 // Keys of the node.
@@ -41,6 +42,7 @@ const (
 	secretKeyKey   = "storage.aws.secret.access.key"
 	sessionKey     = "storage.aws.session.token"
 	credentialsKey = "storage.aws.credentials.file"
+	providerKey    = "storage.aws.credentials.provider.class"
 	rootKey        = "storage.root"
 	dirKey         = "dir"
 	keyPrefixKey   = "key.prefix"
@@ -84,6 +86,7 @@ func storeKeys(prefix string) []config.Key {
 		{Name: secretKeyKey, Type: config.Password, Importance: config.Medium, Doc: "The secret that belongs to it."},
 		{Name: sessionKey, Type: config.Password, Importance: config.Medium, Doc: "The session token of a key that was given for a while."},
 		{Name: credentialsKey, Type: config.String, Importance: config.Medium, Doc: "A file with the key, in the form of ~/.aws/credentials. It is read again every five minutes."},
+		{Name: providerKey, Type: config.Class, Importance: config.Medium, Doc: "The role to log in with: " + aws.ProviderDoc + "."},
 		{Name: rootKey, Type: config.String, Importance: config.High, Doc: "The directory, on a file system that all brokers share. It must be there: a file system that is not mounted must not look like an empty store."},
 		{Name: dirKey, Type: config.String, Importance: config.High, Doc: "The directory of Kafka's own plug-in for tests. It is made when it is not there."},
 		{Name: keyPrefixKey, Type: config.String, Default: config.Value(""), Importance: config.High, Doc: "What the names of all objects begin with. The id of the cluster follows in any case."},
@@ -142,6 +145,7 @@ type S3 struct {
 
 	AccessKey, SecretKey, SessionToken string // empty: from the file, or else from the environment
 	CredentialsFile                    string
+	Provider                           aws.Provider
 }
 
 // Reads reports whether a key is one of the store under the prefix that is set, so that it acts although no table declares it.
@@ -207,7 +211,12 @@ func ParseSettings(get func(key string) string) (Settings, error) {
 			style := text == "true"
 			s.S3.PathStyle = &style
 		}
+		s.S3.Provider, err = aws.ParseProvider(of(providerKey))
 		switch {
+		case err != nil:
+			r.fail("%s%s: %v", prefix, providerKey, err)
+		case s.S3.Provider != aws.Local && (s.S3.AccessKey != "" || s.S3.CredentialsFile != ""):
+			r.fail("%s%s names a role, so remove %s%s and %s%s", prefix, providerKey, prefix, accessKeyKey, prefix, credentialsKey)
 		case s.S3.Bucket == "":
 			r.fail("%s is true, and nothing says where segments are to lie: set %s%s to a bucket of S3, or %s%s to a directory that all brokers share", enableKey, prefix, bucketKey, prefix, rootKey)
 		case s.S3.Region == "" && s.S3.Endpoint == "":

@@ -67,6 +67,9 @@ func TestSettingsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                    "rsm.config.storage.s3.bucket.name",
 		"rsm.config.storage.s3.bucket.name=b": "rsm.config.storage.s3.region",
+		"rsm.config.storage.aws.credentials.provider.class=com.example.Vault":                                                       "Java code",
+		"rsm.config.storage.aws.credentials.provider.class=ContainerCredentialsProvider\nrsm.config.storage.aws.credentials.file=f": "names a role",
+
 		"rsm.config.storage.s3.bucket.name=b\nrsm.config.storage.s3.region=r\nrsm.config.storage.aws.access.key.id=me":            "belong together",
 		"rsm.config.storage.s3.bucket.name=b\nrsm.config.storage.s3.endpoint.url=minio:9000":                                      "http://localhost:9000",
 		"rsm.config.storage.backend.class=io.aiven.kafka.tieredstorage.storage.gcs.GcsStorage":                                    "S3Storage",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/s3client"
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
@@ -38,8 +39,9 @@ type Store struct {
 // New returns the store that the settings describe. It asks nothing of it, so that a node starts while it is away.
 func New(settings tier.S3) (*Store, error) {
 	client, err := s3client.New(s3client.Settings{Bucket: settings.Bucket, Endpoint: settings.Endpoint, Region: settings.Region, PathStyle: settings.PathStyle, Tries: tries,
-		Login: s3client.Login{AccessKey: settings.AccessKey, SecretKey: settings.SecretKey, SessionToken: settings.SessionToken, File: settings.CredentialsFile}})
-	if errors.Is(err, s3client.ErrNoLogin) {
+		Login: aws.Login{AccessKey: settings.AccessKey, SecretKey: settings.SecretKey, SessionToken: settings.SessionToken,
+			File: settings.CredentialsFile, Provider: settings.Provider}})
+	if errors.Is(err, aws.ErrNoLogin) {
 		err = errNoLogin
 	}
 	if err != nil {
@@ -48,7 +50,9 @@ func New(settings tier.S3) (*Store, error) {
 	return &Store{client: client, bucket: settings.Bucket, class: settings.Class, part: cmp.Or(settings.PartBytes, defaultPart), sends: make(chan struct{}, sendsMost)}, nil
 }
 
-var errNoLogin = errors.New("object storage needs a key to log in with: set rsm.config.storage.aws.access.key.id and rsm.config.storage.aws.secret.access.key, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or write ~/.aws/credentials")
+var errNoLogin = errors.New("object storage needs a key to log in with: set rsm.config.storage.aws.access.key.id and " +
+	"rsm.config.storage.aws.secret.access.key, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or write " +
+	"~/.aws/credentials; for a role, set rsm.config.storage.aws.credentials.provider.class")
 
 // Close closes the idle connections.
 func (s *Store) Close() error {

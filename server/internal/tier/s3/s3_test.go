@@ -149,6 +149,31 @@ func TestLogin(t *testing.T) {
 	expect("settings")
 }
 
+func TestLoginWithAContainersRole(t *testing.T) {
+	alone(t)
+	f := newFake(t)
+	agent := http.NewServeMux()
+	agent.HandleFunc("GET /role", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"AccessKeyId":"role","SecretAccessKey":"secret","Expiration":"2100-01-01T00:00:00Z"}`)
+	})
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", serve(t, agent)+"/role")
+	settings, err := tier.ParseSettings(func(key string) string {
+		return map[string]string{
+			"remote.log.storage.system.enable": "true", "rsm.config.storage.s3.bucket.name": "segments",
+			"rsm.config.storage.s3.endpoint.url": f.url, "rsm.config.storage.aws.credentials.provider.class": "ContainerCredentialsProvider",
+		}[key]
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := open(t, *settings.S3).Put(t.Context(), "x", strings.NewReader(""), 0); err != nil {
+		t.Fatal(err)
+	}
+	if got := f.keys[len(f.keys)-1]; got != "role" {
+		t.Errorf("logged in as %s", got)
+	}
+}
+
 // A pod of Kubernetes has a token, for which STS gives a key.
 func TestLoginWithToken(t *testing.T) {
 	home := alone(t)
