@@ -44,7 +44,7 @@ func crashPoints(m *model, acknowledged func() int64) []crashPoint {
 	var points []crashPoint
 	luck := rand.New(rand.NewPCG(m.dice.Uint64(), 2))
 	m.synced = func(name string) {
-		acked := acknowledged()
+		acked := min(acknowledged(), m.end())
 		for i := range 3 {
 			o := vfs.CrashOptions{Rand: luck}
 			if i == 0 {
@@ -52,7 +52,7 @@ func crashPoints(m *model, acknowledged func() int64) []crashPoint {
 			}
 			points = append(points, crashPoint{
 				what: fmt.Sprintf("step %d, %s synced (%d)", m.number, name, i), disk: m.fs.CrashClone(o), now: m.now,
-				records: slices.Clone(m.records[:acked]), start: m.log.StartOffset(), point: min(m.point, m.log.Flushed()), epoch: m.epoch,
+				records: slices.Clone(m.records[:acked]), start: min(m.log.StartOffset(), acked), point: min(m.point, m.log.Flushed()), epoch: m.epoch,
 			})
 		}
 	}

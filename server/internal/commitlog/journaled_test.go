@@ -104,10 +104,11 @@ func TestJournaled(t *testing.T) {
 	if err := l.SyncFiles(); err != nil {
 		t.Fatal(err)
 	}
-	wantSyncs("what is left of a log that was cut", 1)
+	wantSyncs("the cut, and what is left of the log", 2)
 	if err := l.TruncateTo(end - 1); err != nil {
 		t.Fatal(err)
 	}
+	wantSyncs("the second cut", 1)
 	appended("g")
 	refused("a log that was cut")
 

@@ -271,15 +271,16 @@ func (m *model) checkpoint() {
 
 func (m *model) truncate() {
 	to := m.start + m.dice.Int64N(m.end()-m.start+1)
+	end := to
+	if to < m.end() {
+		end = m.records[to].batch
+	}
+	m.note("truncate to %d", end)
+	m.records = m.records[:end] // first: a crash during the truncation may lose these
+	m.start, m.point, m.high = min(m.start, end), min(m.point, end), min(m.high, end)
 	if err := m.log.TruncateTo(to); err != nil {
 		m.Fatal(err)
 	}
-	if to < m.end() {
-		to = m.records[to].batch
-	}
-	m.note("truncate to %d", to)
-	m.records = m.records[:to]
-	m.start, m.point, m.high = min(m.start, to), min(m.point, to), min(m.high, to)
 }
 
 // advance deletes records, which must be below the high watermark, and that below what is flushed.

@@ -87,6 +87,32 @@ func TestAPowerCutLeavesNoHoleInACompactedLog(t *testing.T) {
 	}
 }
 
+// The records that replace the truncated ones end at the same offset, so the next segment would fit behind either.
+func TestAPowerCutDoesNotUndoATruncation(t *testing.T) {
+	disk, dice := vfs.NewMem(), rand.New(rand.NewPCG(1, 2))
+	l := newTestLog(t, disk, testConfig())
+	mustAppend(t, l, plain(1, "kept"), 0, t0)
+	mustAppend(t, l, plain(1, "diverged"), 0, t0)
+	mustFlush(t, l)
+	if err := l.TruncateTo(1); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, plain(1, "new"), 1, t0)
+	if err := l.Roll(t0); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, plain(1, "next"), 1, t0)
+	for range 100 {
+		l, err := reopen(disk.CrashClone(vfs.CrashOptions{Rand: dice}), 0, testConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if left := fmt.Sprint(readAll(t, l, 0)); strings.Contains(left, "diverged") {
+			t.Fatalf("the log has %s", left)
+		}
+	}
+}
+
 // Apache Kafka's compaction leaves gaps between segments, which no floor covers when the log was copied here.
 func TestGapsFromElsewhereOutlastCrashes(t *testing.T) {
 	disk := vfs.NewMem()

@@ -95,6 +95,10 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 			if err := seg.TruncateToPosition(b.Position, end); err != nil {
 				return err
 			}
+			// A power cut that undid this and kept a later segment would join the old records to the new ones without a trace.
+			if err := seg.Log.Sync(); err != nil {
+				return err
+			}
 		}
 		t, err := seg.MaxTime()
 		if err == nil && i == 0 {
