@@ -11,13 +11,14 @@ import (
 // aside as strays the loaded logs that it does not place here. Later calls take only locks that guard memory. They wait while logs are
 // created or deleted, but not for a hung disk or for the deletion of a large topic.
 func (m *Manager) Apply(image *metadata.Image, delta *metadata.Delta) {
-	wake := newWakes()
+	wake, release := newWakes(), m.holdJobs()
 	m.shape.Lock()
 	m.apply(image, delta, wake)
 	jobs := m.jobs
 	m.jobs = nil
 	m.shape.Unlock()
 	m.answer(wake)
+	release()
 	logdir.Await(jobs)
 }
 

@@ -73,6 +73,18 @@ func (m *Manager) after(delay time.Duration, f func()) {
 	time.AfterFunc(delay, f)
 }
 
+// holdJobs keeps the directories from running their jobs until release, so that the simulator runs one goroutine at a time.
+func (m *Manager) holdJobs() (release func()) {
+	if m.crank == nil {
+		return func() {}
+	}
+	released := make(chan struct{})
+	for _, d := range m.dirs {
+		d.Queue(func() { <-released })
+	}
+	return func() { close(released) }
+}
+
 // Followed returns the nodes that lead what this one follows.
 func (m *Manager) Followed() []int32 { return m.fetchers.Leaders() }
 
