@@ -52,13 +52,17 @@ func (p *Partition) ownBranch(ctx context.Context, segments []*segment, local Lo
 	if len(row) == 0 {
 		return nil, nil
 	}
+	segments = byLeader(segments)
 	start, epoch := local.Start, int32(-1)
 	if local.End == 0 {
+		var err error
+		if row, err = p.latestBranch(ctx, row, segments[len(segments)-1]); err != nil {
+			return nil, err
+		}
 		start = row[len(row)-1].to
 	} else if start > 0 {
 		epoch = local.EpochAt(start)
 	}
-	segments = byLeader(segments)
 	epochs, err := p.epochsBefore(ctx, segments, start, epoch)
 	if err != nil || len(epochs) == 0 {
 		return row, err
@@ -82,6 +86,24 @@ func (p *Partition) ownBranch(ctx context.Context, segments []*segment, local Lo
 	if foreign {
 		for _, piece := range own {
 			row = overlay(row, piece)
+		}
+	}
+	return row, nil
+}
+
+// latestBranch ends a row with the branch of the latest copy. Earlier leaders may have copied more, of a branch that was dropped.
+func (p *Partition) latestBranch(ctx context.Context, row []piece, latest *segment) ([]piece, error) {
+	for i := find(row, latest.end); i < len(row); i++ {
+		before := row[i-1]
+		if row[i].copied >= before.copied {
+			continue
+		}
+		epochs, err := p.epochsOf(ctx, row[i].segment)
+		if err != nil && !unreadable(err) {
+			return nil, err
+		}
+		if epoch := epochAt(epochs, before.to-1); row[i].from > before.to || epoch >= 0 && epoch != before.epoch {
+			return row[:i], nil
 		}
 	}
 	return row, nil
