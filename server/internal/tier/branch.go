@@ -10,6 +10,28 @@ import (
 // An unclean election makes the log branch, and the store may hold segments of several branches for the same offsets. Leader epochs
 // tell them apart: two logs that have the same epoch at an offset are equal up to that offset.
 
+// floorOf returns the offset below which the starts in the store have deleted the records of a local log. A start of a dropped branch
+// does not apply to the local records, which reuse its offsets.
+func (p *Partition) floorOf(ctx context.Context, found listing, local Local) (floor int64, err error) {
+	for _, start := range found.starts {
+		applies := local.End == 0 || start <= local.Start
+		for _, s := range found.segments {
+			if !applies && s.base < start && start <= s.end {
+				to, err := p.agreed(ctx, piece{s, s.base, start}, local)
+				if err != nil {
+					return 0, err
+				}
+				applies = to == start && start <= local.End
+			}
+		}
+		if !applies {
+			start = local.Start
+		}
+		floor = max(floor, start)
+	}
+	return floor, nil
+}
+
 // align returns the row that the leader of a local log serves from floor on, and the epochs up to its end.
 func (p *Partition) align(ctx context.Context, segments []*segment, floor int64, local Local) ([]piece, []Epoch, error) {
 	row, err := p.ownBranch(ctx, segments, local)

@@ -37,3 +37,51 @@ func TestAnEmptyLogContinuesTheLatestBranch(t *testing.T) {
 		}
 	}
 }
+
+// An unclean election cuts the log below a start in the store. That start does not delete the records that reuse its offsets.
+func TestAStartOfADroppedBranchHidesNoRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		end     int64 // of the new leader's log when the store answers
+		deletes int   // how many deletions fail
+	}{
+		"at once":                {10, 0},
+		"after failed deletions": {10, 2},
+		"after an outage":        {50, 0},
+	} {
+		store, dropped := NewMemory(), (&local{}).grow(1, 40)
+		p := load(t, open(t, store), dropped)
+		upload(t, p, dropped.segment(0, 40, 1))
+		if err := p.AdvanceStart(t.Context(), 30); err != nil {
+			t.Fatal(err)
+		}
+		l := (&local{}).grow(1, 10).grow(2, c.end)
+		p = load(t, open(t, &Fail{store, func(op, _ string) error {
+			if op == "delete" && c.deletes > 0 {
+				c.deletes--
+				return errStore
+			}
+			return nil
+		}}), l)
+		l.grow(2, 50)
+		for range c.deletes + 1 {
+			p.Upload(t.Context(), l.segment(0, 45, 2)) // the last one succeeds
+		}
+		l.start = 45
+		if p = load(t, open(t, store), l); p.Start() != 0 || p.End() != 45 {
+			t.Errorf("%s: the next leader finds %d to %d, want 0 to 45", name, p.Start(), p.End())
+		}
+	}
+}
+
+// A leader whose local log lags behind a deletion on its own branch keeps the start.
+func TestAStartAboveTheLocalStartApplies(t *testing.T) {
+	store, l := NewMemory(), (&local{}).grow(1, 40)
+	p := load(t, open(t, store), l)
+	upload(t, p, l.segment(0, 40, 1))
+	if err := p.AdvanceStart(t.Context(), 30); err != nil {
+		t.Fatal(err)
+	}
+	if p = load(t, open(t, store), l); p.Start() != 30 {
+		t.Errorf("the store begins at %d, want 30", p.Start())
+	}
+}

@@ -113,12 +113,9 @@ func (p *Partition) Load(ctx context.Context, local Local) error {
 	if err != nil {
 		return p.fail("list the tiered segments of", err)
 	}
-	floor := int64(0)
-	for _, start := range found.starts {
-		if local.End > 0 && start > local.End { // the log was cut below it, and its offsets are used again
-			start = local.Start
-		}
-		floor = max(floor, start)
+	floor, err := p.floorOf(ctx, found, local)
+	if err != nil {
+		return p.fail("load the tiered segments of", err)
 	}
 	row, epochs, err := p.align(ctx, found.segments, floor, local)
 	if err != nil {
@@ -258,6 +255,12 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	if s.Base >= s.End {
 		return nil
 	}
+	// A start above the floor is of a dropped branch. The next leader would apply it to the records that reuse its offsets.
+	if slices.ContainsFunc(p.starts, func(start int64) bool { return start > v.floor }) {
+		if err := p.advance(ctx, v.floor); err != nil {
+			return p.fail("copy a segment of", err)
+		}
+	}
 	x, newest, err := survey(ctx, &s, p.t.chunkBytes)
 	if err != nil {
 		return p.fail("copy a segment of", err)
@@ -295,12 +298,15 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 
 // keepStart writes an object that says where the log starts, for segments that begin before.
 func (p *Partition) keepStart(ctx context.Context, offset int64) error {
-	if slices.Contains(p.starts, offset) {
+	known := slices.Contains(p.starts, offset)
+	if known && offset <= p.Floor() { // one above the floor may be gone, after a failed deletion
 		return nil
 	}
 	if err := p.t.options.Store.Put(ctx, startKey(p.dir, offset), bytes.NewReader(nil), 0); err != nil {
 		return err
 	}
-	p.starts = append(p.starts, offset)
+	if !known {
+		p.starts = append(p.starts, offset)
+	}
 	return nil
 }

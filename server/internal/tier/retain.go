@@ -115,14 +115,14 @@ func (p *Partition) advance(ctx context.Context, offset int64) error {
 			old = append(old, startKey(p.dir, start))
 		}
 	}
-	// They may be gone even after an error. Those that are not, clean finds.
-	p.starts = slices.DeleteFunc(p.starts, stale)
+	// They may be gone even after an error. Those that are not, clean finds, but Upload must know of those above the floor.
+	p.starts = slices.DeleteFunc(p.starts, func(start int64) bool { return stale(start) && start <= offset })
 	if len(old) > 0 {
 		if err := p.t.options.Store.Delete(ctx, old...); err != nil {
 			return err
 		}
 	}
-	p.untidy = false
+	p.starts, p.untidy = slices.DeleteFunc(p.starts, stale), false
 	return nil
 }
 
