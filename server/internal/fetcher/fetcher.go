@@ -350,10 +350,11 @@ func (f *fetcher) take(r fetchResult) {
 		f.pause()
 		return
 	}
-	if f.sessionID = r.response.SessionID; f.sessionID == 0 {
-		f.sessionEpoch = 0 // the leader has no room for a session
+	f.sessionID = r.response.SessionID
+	f.sessionless = f.sessionID == 0 && f.opening()
+	if f.sessionID == 0 { // the leader has no room for a session, or has closed an empty one
+		f.sessionEpoch = 0
 	}
-	f.sessionless = f.sessionID == 0
 	f.backoff = 0
 	if f.failures != (streak.Streak{}) { // the arguments would be allocated for each response
 		f.failures.End(f.pool.o.Log, "fetching from a leader works again", "leader", f.leader)

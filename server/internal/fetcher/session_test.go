@@ -19,6 +19,7 @@ type slowLeader struct {
 	opened   int32
 	asked    int  // partitions in all requests
 	loseNext bool // the answer to the next request in a session
+	endNext  bool // the session of the next such request, as when all its partitions were left out
 }
 
 func (l *slowLeader) Fetch(_ context.Context, _ int32, _, _ int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
@@ -37,6 +38,9 @@ func (l *slowLeader) Fetch(_ context.Context, _ int32, _, _ int, request *wire.F
 	} else if l.loseNext {
 		l.loseNext = false
 		return nil, nil, kafka.NetworkException
+	} else if l.endNext {
+		delete(l.open, request.SessionID)
+		l.endNext, response.SessionID = false, 0
 	}
 	return response, func() {}, nil
 }
@@ -63,6 +67,26 @@ func TestAFetcherLeavesNoSessionBehind(t *testing.T) {
 		time.Sleep(time.Second)
 		if leader.opened != 2 || len(leader.open) != 1 {
 			t.Errorf("after a lost answer %d sessions were opened, and %d are still open", leader.opened, len(leader.open))
+		}
+	})
+}
+
+// A leader closes a session that has become empty. That does not mean that it lacks room for the next one.
+func TestAFetcherLeavesNoSessionBehindAfterAnEmptyOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, replica := &slowLeader{open: map[int32]bool{}, endNext: true}, new(stub)
+		pool := newPool(leader, new(quota.Throttle))
+		for p := range int32(100) {
+			pool.Follow(new(Slot), Partition{Key: kafka.TopicIDPartition{Partition: p}, Replica: replica, Directory: replica}, 1, 0)
+			if time.Sleep(time.Millisecond); p == 0 {
+				time.Sleep(45 * time.Millisecond)
+			}
+		}
+		time.Sleep(time.Second)
+		pool.Close()
+		time.Sleep(time.Second)
+		if len(leader.open) != 1 {
+			t.Errorf("%d sessions are open", len(leader.open))
 		}
 	})
 }
