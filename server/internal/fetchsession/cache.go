@@ -1,6 +1,7 @@
 package fetchsession
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"sync"
@@ -37,11 +38,12 @@ func (c *Cache) create(req *Request, responses int, now time.Time) *session {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.most > 0 && s.size > c.most {
+	worth := sessionWorth{privileged: s.privileged, size: responses}
+	if !c.mayFit(s.size, worth, now) {
 		return nil
 	}
 	for !c.room(s.size) || len(c.byID) >= c.slots {
-		if !c.evict(s.privileged, responses, now) {
+		if !c.evict(worth, now) {
 			return nil
 		}
 	}
@@ -77,32 +79,43 @@ func (c *Cache) room(partitions int) bool {
 	return partitions <= c.most
 }
 
-// evict closes one session for the sake of a new one of that size. It evicts an idle session, or else one that is worth less: a
-// consumer's before a follower's, and a smaller before a larger. A session younger than sessionEvictable is safe, except a consumer's
-// from a follower's. The caller holds mu.
-func (c *Cache) evict(privileged bool, size int, now time.Time) bool {
-	var stale, least *session
+// idle reports whether any new session may evict this one. The caller holds Cache.mu.
+func (s *session) idle(now time.Time) bool { return now.Sub(s.lastUsed) > sessionEvictable }
+
+func (s *session) worth() sessionWorth { return sessionWorth{s.privileged, s.size, s.id} }
+
+// yields reports whether a session is worth less than a new one: a consumer's than a follower's, and a smaller than a larger. A session
+// younger than sessionEvictable is safe, except a consumer's from a follower's. The caller holds Cache.mu.
+func (s *session) yields(to sessionWorth, now time.Time) bool {
+	return (now.Sub(s.created) > sessionEvictable || to.privileged && !s.privileged) && !to.less(s.worth())
+}
+
+// mayFit reports whether evictions can make room for the partitions of a new session. The caller holds mu.
+func (c *Cache) mayFit(partitions int, to sessionWorth, now time.Time) bool {
 	for _, s := range c.byID {
-		if stale == nil || before(s.lastUsed, stale.lastUsed, s.id, stale.id) {
-			stale = s
+		if !s.idle(now) && !s.yields(to, now) {
+			partitions += s.size
 		}
-		old := now.Sub(s.created) > sessionEvictable
-		if !old && !(privileged && !s.privileged) {
-			continue
+	}
+	return c.most == 0 || partitions <= c.most
+}
+
+// evict closes one session for the sake of a new one: the longest idle, or else the one that is worth least. The caller holds mu.
+func (c *Cache) evict(to sessionWorth, now time.Time) bool {
+	var idle, least *session
+	for _, s := range c.byID {
+		if s.idle(now) && (idle == nil || before(s.lastUsed, idle.lastUsed, s.id, idle.id)) {
+			idle = s
 		}
-		if least == nil || worth(s.privileged, s.size, s.id).less(worth(least.privileged, least.size, least.id)) {
+		if s.yields(to, now) && (least == nil || s.worth().less(least.worth())) {
 			least = s
 		}
 	}
-	if stale != nil && now.Sub(stale.lastUsed) > sessionEvictable {
-		delete(c.byID, stale.id)
-		return true
+	victim := cmp.Or(idle, least)
+	if victim != nil {
+		delete(c.byID, victim.id)
 	}
-	if least == nil || worth(privileged, size, 0).less(worth(least.privileged, least.size, least.id)) {
-		return false
-	}
-	delete(c.byID, least.id)
-	return true
+	return victim != nil
 }
 
 func before(a, b time.Time, idA, idB int32) bool {
@@ -117,10 +130,6 @@ type sessionWorth struct {
 	privileged bool
 	size       int
 	id         int32
-}
-
-func worth(privileged bool, size int, id int32) sessionWorth {
-	return sessionWorth{privileged, size, id}
 }
 
 func (a sessionWorth) less(b sessionWorth) bool {

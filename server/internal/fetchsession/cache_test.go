@@ -95,6 +95,7 @@ func TestEvictionMakesRoomForPartitions(t *testing.T) {
 	check(t, "two consumers fill the cache", fmt.Sprint(gets(3, false), gets(3, false), gets(1, false)), "true true false")
 	check(t, "one that can never fit evicts nothing", fmt.Sprint(gets(7, true), len(c.byID)), "false 2")
 	check(t, "a follower evicts both", fmt.Sprint(gets(5, true), len(c.byID)), "true 1")
+	check(t, "a follower that others keep out evicts nothing", fmt.Sprint(gets(1, false), gets(2, true), len(c.byID)), "true false 2")
 	now = now.Add(sessionEvictable + 1)
-	check(t, "a consumer evicts an idle follower", fmt.Sprint(gets(2, false), len(c.byID)), "true 1")
+	check(t, "a consumer evicts what is idle", fmt.Sprint(gets(6, false), len(c.byID)), "true 1")
 }
