@@ -52,6 +52,19 @@ func (e *epochs) assign(epoch int32, start int64) bool {
 	return true
 }
 
+// assignInGap takes those entries of a file that begin in a gap before a batch of an epoch. Compaction has removed their first records.
+// Without them the epoch before would seem to last longer, and a follower that diverged there would keep its records.
+func (e *epochs) assignInGap(file []EpochEntry, from, to int64, epoch int32) {
+	for _, entry := range file[sort.Search(len(file), func(i int) bool { return file[i].Start >= from }):] {
+		if entry.Start >= to {
+			return
+		}
+		if entry.Epoch > e.latest() && entry.Epoch <= epoch {
+			e.assign(entry.Epoch, entry.Start)
+		}
+	}
+}
+
 // endOf answers OffsetForLeaderEpoch: the largest epoch not above the one asked for, and where it ended; -1 and -1
 // when that is not known.
 func (e *epochs) endOf(epoch int32, logEnd int64) (int32, int64) {

@@ -35,7 +35,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 	if o.StartSaved && !o.Clean {
 		s.start, s.saved = max(s.start, 0), true
 	}
-	usable, err := l.readEpochs(h, s)
+	epochFile, err := l.readEpochs(h, s)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 		l.recovery.Store(min(end, s.trusted))
 		h.created = s.trusted <= h.segs[0].Base // no checkpoint has made the directory itself durable, as far as is known
 	}
-	if err := l.loadEpochs(h, usable, s.clean); err != nil {
+	if err := l.loadEpochs(h, epochFile, s.clean); err != nil {
 		return err
 	}
 	if err := l.loadProducers(h, dir.snapshots, s, now); err != nil {
@@ -160,7 +160,7 @@ func (l *Log) rewarm() (*hot, error) {
 	}
 	s := scope{start: l.start.Load(), trusted: end, floor: end, clean: true}
 	now := time.Time{} // ages count from the files' own times, and no producer expires
-	usable, err := l.readEpochs(h, s)
+	epochFile, err := l.readEpochs(h, s)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func (l *Log) rewarm() (*hot, error) {
 		err = l.lookForHoles(h)
 	}
 	if err == nil {
-		err = l.loadEpochs(h, usable, true)
+		err = l.loadEpochs(h, epochFile, true)
 	}
 	if err == nil {
 		err = l.loadProducers(h, dir.snapshots, s, now)

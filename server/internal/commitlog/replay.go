@@ -11,12 +11,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// readEpochs reads the epoch file up to the trusted offset; its later entries may be from before a truncation. usable is false if the
-// file is missing or unreadable; the epochs then come from the batches.
-func (l *Log) readEpochs(h *hot, s scope) (usable bool, err error) {
+// readEpochs reads the epoch file up to the trusted offset; its later entries may be from before a truncation. It returns all
+// entries, or nil if the file is missing or unreadable; the epochs then come from the batches.
+func (l *Log) readEpochs(h *hot, s scope) (file []EpochEntry, err error) {
 	entries, err := ReadEpochs(l.fs(), l.path(EpochFile))
 	if errors.Is(err, ErrIO) {
-		return false, err
+		return nil, err
 	}
 	if err != nil {
 		l.logger.Warn("the epoch file cannot be read and is made anew from the batches", "partition", l.tp, "err", err)
@@ -24,21 +24,27 @@ func (l *Log) readEpochs(h *hot, s scope) (usable bool, err error) {
 	h.epochs = epochs{entries: entries, changed: err != nil, saved: -1}
 	h.epochs.truncateEnd(s.believed())
 	h.epochs.saved = h.epochs.latest()
-	return err == nil && entries != nil, nil
+	if err != nil {
+		return nil, nil
+	}
+	return entries, nil
 }
 
 // loadEpochs adds the epochs of the batches above the recovery point, or of all batches if there was no usable file.
-func (l *Log) loadEpochs(h *hot, usable, clean bool) error {
-	from, end := l.recovery.Load(), l.end.Load()
+func (l *Log) loadEpochs(h *hot, file []EpochEntry, clean bool) error {
+	from, end, usable := l.recovery.Load(), l.end.Load(), file != nil
 	if !usable {
 		from = h.segs[0].Base
 	}
 	if from < end {
 		h.epochs.truncateEnd(from)
+		next := from
 		err := l.eachHeader(h, from, end, func(b *segment.Batch) {
 			if b.LeaderEpoch > h.epochs.latest() {
+				h.epochs.assignInGap(file, next, b.BaseOffset, b.LeaderEpoch)
 				h.epochs.assign(b.LeaderEpoch, b.BaseOffset)
 			}
+			next = b.NextOffset()
 		})
 		if err != nil {
 			return err

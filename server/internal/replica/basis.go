@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -15,10 +16,29 @@ import (
 // So it notes how far the leader may have compacted (logdir.Basis), and asks every later leader whether it has those records,
 // before it reports its position.
 
-// electable reports whether the controller may elect this replica as one that has all committed records. It must keep them.
-func (p follower) electable() bool {
-	r, self := p.currentRole(), p.dir.manager.nodeID
-	return slices.Contains(r.isr, self) || slices.Contains(r.elr, self)
+// electable reports whether the controller may elect a replica as one that has all committed records. It must keep them.
+func (r *role) electable(node int32) bool {
+	return slices.Contains(r.isr, node) || slices.Contains(r.elr, node)
+}
+
+func (p follower) electable() bool { return p.currentRole().electable(p.dir.manager.nodeID) }
+
+// endsInGap reports whether a follower's log ends in a gap of this one, and the next epoch seems to begin right after that gap. A
+// copy of a compacted log has its epochs from the batches, so that epoch may have begun anywhere in the gap, and the follower's
+// last records may have diverged.
+func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
+	start, end := p.log.Bounds()
+	if followerEnd <= start || followerEnd > nextEpoch || nextEpoch >= end || !p.LogConfig().Compact {
+		return false
+	}
+	s, err := p.log.Read(followerEnd-1, 1, end, true)
+	if err != nil || s.Range == nil { // the fetch reports an error
+		return false
+	}
+	defer s.Range.Release()
+	var base [8]byte
+	n, _ := s.Range.ReadAt(base[:], 0)
+	return n == len(base) && int64(binary.BigEndian.Uint64(base[:])) == nextEpoch
 }
 
 // noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the

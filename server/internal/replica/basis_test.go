@@ -178,3 +178,60 @@ func (p peersFrom) Fetch(ctx context.Context, to int32, n, lane int, r *wire.Fet
 	}
 	return p.Peers.Fetch(ctx, to, n, lane, r)
 }
+
+// Node 1 has a record at offset 1 that no other replica got. The next leader's record at that offset is compacted away, and its epoch
+// seems to begin at 2 to whoever looks at the batches alone: a start after a crash, or a new replica.
+func TestDivergenceInAGap(t *testing.T) {
+	for _, next := range []string{"the same leader", "a crashed leader", "a new replica"} {
+		t.Run(next, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := cliqueOf(t, 3, func(*Options) {})
+				defer c.close()
+				cut := func(nodes ...int32) {
+					c.mu.Lock()
+					defer c.mu.Unlock()
+					for id := range c.nodes {
+						c.cut[id] = slices.Contains(nodes, id)
+					}
+				}
+				elect := func(leader int32) {
+					change := wire.NewPartitionChangeRecord()
+					change.TopicID, change.PartitionID, change.Leader, change.Isr = idT, 0, leader, []int32{leader}
+					c.apply(change)
+				}
+				c.apply(topicRecords("t", idT, 0, compactedTopic...)...)
+				c.apply(partitionRecord(idT, 0, 0, 1, 2, 3))
+				cut(3)
+				c.nodes[1].put(0, "first", "kept")
+				cut(2, 3)
+				check(t, "append", (<-c.nodes[1].appendAsync("t", 0, 1, keyedBatch("diverged", "x"))).Err, nil)
+				cut(1, 2, 3)
+				elect(2)
+				c.nodes[2].put(0, "a", "replaced")
+				c.nodes[2].put(0, "b", "kept")
+				for range 20 {
+					c.nodes[2].put(0, "a", "kept")
+				}
+				time.Sleep(time.Minute)
+				switch next {
+				case "a crashed leader":
+					disk := c.nodes[2].fs.(*vfs.Mem).CrashClone(vfs.CrashOptions{All: true})
+					check(t, "forget the recovery point", disk.Remove("d1/recovery-point-offset-checkpoint"), nil)
+					c.nodes[2].close()
+					c.start(2, disk, func(*Options) {})
+				case "a new replica":
+					cut(1)
+					time.Sleep(time.Minute)
+					elect(3)
+				}
+				cut()
+				time.Sleep(time.Minute)
+				check(t, "only that record is cut", strings.Contains(c.nodes[1].logs.String(), "from=2 to=1"), next != "a new replica")
+				elect(1)
+				time.Sleep(time.Minute)
+				table, _ := c.nodes[1].table(0)
+				check(t, "the table", table, map[string]string{"first": "kept", "a": "kept", "b": "kept"})
+			})
+		})
+	}
+}

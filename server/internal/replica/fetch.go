@@ -422,6 +422,9 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		if it.FetchOffset < r.LogStartOffset { // whatever the epochs say, there is nothing left to agree on
 			return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", it.FetchOffset, p.tp(), r.LogStartOffset)
 		}
+		if req.ReplicaID >= 0 && !role.electable(req.ReplicaID) && p.endsInGap(it.FetchOffset, end.Offset) {
+			end.Offset = r.LogStartOffset // it copies the log anew
+		}
 		if end.Epoch < it.LastFetchedEpoch || end.Offset < it.FetchOffset {
 			r.HighWatermark = p.high.Load()
 			r.LastStableOffset = p.lastStable(r.HighWatermark)
