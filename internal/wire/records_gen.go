@@ -1255,6 +1255,10 @@ type PartitionRecord struct {
 	EligibleLeaderReplicas []int32
 	LastKnownElr           []int32
 	Link                   int8
+	LinkGeneration         int64
+	LinkCompleteMs         int64
+	LinkCompleteEnd        int64
+	LinkStale              bool
 }
 
 func NewPartitionRecord() *PartitionRecord { m := new(PartitionRecord); m.SetDefaults(); return m }
@@ -1290,6 +1294,14 @@ func (m *PartitionRecord) Decode(r *Reader, version int16) {
 			m.LastKnownElr = r.int32s(true, allowed)
 		case tag == 20000:
 			m.Link = r.Int8()
+		case tag == 20001:
+			m.LinkGeneration = r.Int64()
+		case tag == 20002:
+			m.LinkCompleteMs = r.Int64()
+		case tag == 20003:
+			m.LinkCompleteEnd = r.Int64()
+		case tag == 20004:
+			m.LinkStale = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -1327,6 +1339,22 @@ func (m *PartitionRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasLink {
 		tags++
 	}
+	hasLinkGeneration := m.LinkGeneration != 0
+	if hasLinkGeneration {
+		tags++
+	}
+	hasLinkCompleteMs := m.LinkCompleteMs != 0
+	if hasLinkCompleteMs {
+		tags++
+	}
+	hasLinkCompleteEnd := m.LinkCompleteEnd != 0
+	if hasLinkCompleteEnd {
+		tags++
+	}
+	hasLinkStale := m.LinkStale
+	if hasLinkStale {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLeaderRecoveryState {
 		dst = openTag(dst, 0)
@@ -1350,6 +1378,30 @@ func (m *PartitionRecord) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendInt8(dst, m.Link)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkGeneration {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendInt64(dst, m.LinkGeneration)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkCompleteMs {
+		dst = openTag(dst, 20002)
+		at := len(dst)
+		dst = appendInt64(dst, m.LinkCompleteMs)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkCompleteEnd {
+		dst = openTag(dst, 20003)
+		at := len(dst)
+		dst = appendInt64(dst, m.LinkCompleteEnd)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkStale {
+		dst = openTag(dst, 20004)
+		at := len(dst)
+		dst = appendBool(dst, m.LinkStale)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -4631,6 +4631,10 @@ type AlterPartitionRequestPartitions struct {
 	LinkOpen            bool
 	HandedOver          bool
 	Successor           int32
+	LinkRestart         bool
+	LinkCompleteMs      int64
+	LinkCompleteEnd     int64
+	LinkStale           bool
 }
 
 func (m *AlterPartitionRequestPartitions) decode(r *Reader, version int16) {
@@ -4655,6 +4659,14 @@ func (m *AlterPartitionRequestPartitions) decode(r *Reader, version int16) {
 			m.HandedOver = r.Bool()
 		case tag == 20003:
 			m.Successor = r.Int32()
+		case tag == 20004:
+			m.LinkRestart = r.Bool()
+		case tag == 20005:
+			m.LinkCompleteMs = r.Int64()
+		case tag == 20006:
+			m.LinkCompleteEnd = r.Int64()
+		case tag == 20007:
+			m.LinkStale = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -4690,6 +4702,22 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 	if hasSuccessor {
 		tags++
 	}
+	hasLinkRestart := m.LinkRestart
+	if hasLinkRestart {
+		tags++
+	}
+	hasLinkCompleteMs := m.LinkCompleteMs != 0
+	if hasLinkCompleteMs {
+		tags++
+	}
+	hasLinkCompleteEnd := m.LinkCompleteEnd != 0
+	if hasLinkCompleteEnd {
+		tags++
+	}
+	hasLinkStale := m.LinkStale
+	if hasLinkStale {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLinkRaise {
 		dst = openTag(dst, 20000)
@@ -4713,6 +4741,30 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 		dst = openTag(dst, 20003)
 		at := len(dst)
 		dst = appendInt32(dst, m.Successor)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkRestart {
+		dst = openTag(dst, 20004)
+		at := len(dst)
+		dst = appendBool(dst, m.LinkRestart)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkCompleteMs {
+		dst = openTag(dst, 20005)
+		at := len(dst)
+		dst = appendInt64(dst, m.LinkCompleteMs)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkCompleteEnd {
+		dst = openTag(dst, 20006)
+		at := len(dst)
+		dst = appendInt64(dst, m.LinkCompleteEnd)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkStale {
+		dst = openTag(dst, 20007)
+		at := len(dst)
+		dst = appendBool(dst, m.LinkStale)
 		dst = closeTag(dst, at)
 	}
 	return dst

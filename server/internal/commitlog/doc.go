@@ -18,6 +18,7 @@
 //	00000000000000004711.snapshot        producers before offset 4711 (producer_snapshot.go)
 //	00000000000000004711.gaps            only in a copy with gaps: they are no damage below offset 4711 (gaps.go)
 //	00000000000000004711.unflushed       only until a clean stop: a hole from offset 4711 on is a torn tail (unflushed.go)
+//	00000001800000000000.generation      only in a linked or promoted partition: which copy this is (linked.go)
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
 //	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)

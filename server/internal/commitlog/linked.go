@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // Link returns the log for the leader of a linked partition. That leader changes it as a follower does, and never calls BeginEpoch: the
@@ -74,4 +76,31 @@ func (l *Log) LastWritten() (time.Time, error) {
 	active := h.active()
 	l.view.Unlock()
 	return active.Modified(), nil
+}
+
+// generationSuffix ends the name of an empty file that begins with the generation of a copy (metadata.Copy). Kafka ignores the file.
+const generationSuffix = ".generation"
+
+// CopyGeneration returns the highest generation that the log was marked with, or 0. It lists the directory.
+func (l *Log) CopyGeneration() (generation int64, err error) {
+	err = l.handles.Patiently(func() error {
+		entries, err := l.fs().ReadDir(l.Dir())
+		for _, e := range entries {
+			marked, _ := offsetInName(e.Name(), generationSuffix)
+			generation = max(generation, marked)
+		}
+		return err
+	})
+	return generation, err
+}
+
+// MarkGeneration marks the log. The mark of an empty log becomes durable with its first segment.
+func (l *Log) MarkGeneration(generation int64) error {
+	return l.handles.Patiently(func() error {
+		err := vfs.WriteFile(l.fs(), l.path(segment.FileName(generation, generationSuffix)), nil)
+		if err != nil || l.EndOffset() == 0 {
+			return err
+		}
+		return l.fs().SyncDir(l.Dir())
+	})
 }

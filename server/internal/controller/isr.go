@@ -69,7 +69,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 		return nil, kafka.InvalidRequest
 	case r.PartitionEpoch < p.PartitionEpoch:
 		return nil, kafka.InvalidUpdateVersion
-	case r.LinkOpen || r.LinkRaise > 0:
+	case r.LinkOpen || r.LinkRaise > 0 || r.LinkRestart || r.LinkCompleteMs > 0 || r.LinkStale:
 		return v.alterLinked(topic, r, answer)
 	case !slices.Contains(isr, p.Leader):
 		return nil, kafka.InvalidRequest

@@ -34,18 +34,36 @@ func promotedEpoch(current int32, clusterID string) (int32, error) {
 }
 
 // linkRecord changes the link state of a partition. It is a whole PartitionRecord, since only that can set a leader epoch.
-func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32) record {
-	r := t.Partition(number).Record(t.ID, number)
+func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32, c metadata.Copy) record {
+	p := t.Partition(number)
+	r := p.Record(t.ID, number)
 	r.Link, r.LeaderEpoch = int8(state), leaderEpoch
 	r.PartitionEpoch++
+	if p.Link == metadata.LinkRestarting && state != p.Link { // replicas outside the ISR may still have the earlier copy
+		r.EligibleLeaderReplicas = nil
+	}
+	c.Put(&r)
 	return record{&r, v.partitionVersion()}
+}
+
+// newCopy describes a copy that begins now, in the place of an earlier one or of none. The generation comes from the clock: a copy that
+// is deleted and made again has the same topic id, and the metadata keeps nothing of the deleted one.
+func (v *view) newCopy(earlier metadata.Copy) metadata.Copy {
+	c := metadata.Copy{CompleteMs: v.now.UnixMilli()}
+	for b := range v.image.Brokers() {
+		if b.Features[metadata.LinkFeature].Max < metadata.GenerationsLevel {
+			return c
+		}
+	}
+	c.Generation = max(c.CompleteMs, earlier.Generation+1)
+	return c
 }
 
 // alterLinked decides what the leader of a linked partition asks for. The request has the current epochs. A repeated one changes nothing.
 func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestPartitions,
 	answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	p := t.Partition(r.PartitionIndex)
-	state, epoch := p.Link, p.LeaderEpoch
+	state, epoch, c := p.Link, p.LeaderEpoch, p.Copy()
 	switch {
 	case r.LinkOpen && state == metadata.LinkOpening:
 		state = metadata.LinkNone
@@ -53,19 +71,27 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 		state = metadata.LinkCopying
 	case r.LinkOpen && state == metadata.LinkClosing:
 		state, epoch = metadata.LinkCopying, epoch+1
-	case r.LinkOpen, r.LinkRaise <= epoch:
+	case r.LinkOpen:
 	case state != metadata.LinkCopying || r.LinkRaise > epochMost-2*promotionStep:
 		return nil, kafka.InvalidRequest
+	case r.LinkRestart:
+		state, epoch, c = metadata.LinkRestarting, epoch+1, v.newCopy(c)
 	default:
-		epoch = (r.LinkRaise/raiseStep + 1) * raiseStep
+		if r.LinkRaise > epoch {
+			epoch = (r.LinkRaise/raiseStep + 1) * raiseStep
+		}
+		if r.LinkCompleteMs > 0 {
+			c.CompleteMs, c.CompleteEnd = r.LinkCompleteMs, r.LinkCompleteEnd
+		}
+		c.Stale = c.Stale || r.LinkStale
 	}
 	answer.LeaderID, answer.LeaderEpoch, answer.Isr = p.Leader, epoch, p.ISR
 	answer.LeaderRecoveryState, answer.PartitionEpoch = p.RecoveryState, p.PartitionEpoch
-	if state == p.Link && epoch == p.LeaderEpoch {
+	if state == p.Link && epoch == p.LeaderEpoch && c == p.Copy() {
 		return nil, nil
 	}
 	answer.PartitionEpoch++
-	return []record{v.linkRecord(t, r.PartitionIndex, state, epoch)}, nil
+	return []record{v.linkRecord(t, r.PartitionIndex, state, epoch, c)}, nil
 }
 
 // endPromotions adds to the records of an AlterPartition request those that end the promotion of topics whose last partitions they open.

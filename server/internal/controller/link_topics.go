@@ -87,17 +87,18 @@ func (v *view) promote(t *metadata.Topic, link string, wanted map[string]string)
 		return nil, kafka.InvalidConfig.Errorf("%s cannot be tiered until its promotion has ended", t.Name)
 	}
 	for i, p := range t.Partitions {
+		own := metadata.Copy{Generation: p.Copy().Generation}
 		switch p.Link {
 		case metadata.LinkRestarting:
 			return nil, kafka.InvalidConfig.Errorf("%s-%d is being emptied for a new copy; promote the topic when it copies again", t.Name, i)
 		case metadata.LinkClosing: // it has copied nothing, and its transactions are this cluster's
-			records = append(records, v.linkRecord(t, int32(i), metadata.LinkNone, p.LeaderEpoch+1))
+			records = append(records, v.linkRecord(t, int32(i), metadata.LinkNone, p.LeaderEpoch+1, own))
 		case metadata.LinkCopying:
 			epoch, err := promotedEpoch(p.LeaderEpoch, v.clusterID)
 			if err != nil {
 				return nil, err
 			}
-			records = append(records, v.linkRecord(t, int32(i), metadata.LinkOpening, epoch))
+			records = append(records, v.linkRecord(t, int32(i), metadata.LinkOpening, epoch, own))
 			fallthrough
 		case metadata.LinkOpening:
 			wanted[kafka.TopicLinkOpening] = v.image.Link(link)[kafka.LinkClusterID]
@@ -124,7 +125,7 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 		wanted[kafka.LinkPaused] = "true"
 	}
 	for i, p := range t.Partitions {
-		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1)) // which fences appends under way
+		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, p.Copy())) // which fences appends under way
 	}
 	if _, left := v.image.Link(link)[kafka.LinkLeft+t.Name]; left {
 		records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+t.Name, nil))
@@ -233,7 +234,7 @@ func (v *view) createCopy(source *wire.CreateTopicsRequestTopics, factor int16, 
 	}
 	request := &wire.CreateTopicsRequestTopics{Name: source.Name, NumPartitions: source.NumPartitions, ReplicationFactor: factor}
 	records, _, err := v.newTopic(request, id, settings)
-	return copying(records), err
+	return v.copying(records), err
 }
 
 func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTopics, restart bool,
@@ -247,7 +248,7 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 	}
 	for i, p := range t.Partitions {
 		if restart {
-			records = append(records, v.linkRecord(t, int32(i), metadata.LinkRestarting, p.LeaderEpoch+1))
+			records = append(records, v.linkRecord(t, int32(i), metadata.LinkRestarting, p.LeaderEpoch+1, v.newCopy(p.Copy())))
 		}
 	}
 	records = append(records, configChanges(kafka.ResourceTopic, t.Name, old, wanted)...)
@@ -256,16 +257,18 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 		if err != nil {
 			return nil, err
 		}
-		records = append(records, copying(added)...)
+		records = append(records, v.copying(added)...)
 	}
 	return records, nil
 }
 
 // copying makes copies of the new partitions among the records.
-func copying(records []record) []record {
+func (v *view) copying(records []record) []record {
+	c := v.newCopy(metadata.Copy{})
 	for _, r := range records {
 		if p, ok := r.message.(*wire.PartitionRecord); ok {
 			p.Link = int8(metadata.LinkCopying)
+			c.Put(p)
 		}
 	}
 	return records

@@ -13,7 +13,7 @@ import (
 // joinWithLinks is join for a broker of a release with links.
 func (k *cluster) joinWithLinks(id int32) {
 	r := k.registration(id, 1, "")
-	r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: 1})
+	r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
 	k.answer(r)
 	k.beat(id, false, false)
 }
@@ -137,5 +137,57 @@ func TestALargeCopyIsPromoted(t *testing.T) {
 	answer := k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "")
 	if last := k.log.committed.Partition(id, maxRecordsPerRequest); last.Link != metadata.LinkOpening || k.log.committed.LinkOf("orders") != "" {
 		t.Errorf("the last partition is in the state %d after %s", last.Link, answer)
+	}
+}
+
+func TestWhatIsStoredOfACopy(t *testing.T) {
+	k, id := newCluster(t, 1, nil), kafka.TopicID{0: 7}
+	k.joinWithLinks(1)
+	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
+	copyOf := &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: "orders", NumPartitions: 1,
+		Link: &wire.CreateTopicsRequestLink{Name: "far", TopicID: id, Restart: true}}}}
+	stored := func() metadata.Copy { return k.log.committed.Partition(id, 0).Copy() }
+	leaderAsks := func(asked wire.AlterPartitionRequestPartitions) {
+		p := k.log.committed.Partition(id, 0)
+		asked.LeaderEpoch, asked.PartitionEpoch = p.LeaderEpoch, p.PartitionEpoch
+		k.answer(&wire.AlterPartitionRequest{BrokerID: 1, BrokerEpoch: k.log.committed.Broker(1).Epoch,
+			Topics: []wire.AlterPartitionRequestTopics{{TopicID: id, Partitions: []wire.AlterPartitionRequestPartitions{asked}}}})
+	}
+	userRestarts := func() {
+		k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLinkRestart, "true")
+		k.answer(copyOf)
+	}
+	k.answer(copyOf)
+	for name, restart := range map[string]func(){
+		"a user":     userRestarts,
+		"the leader": func() { leaderAsks(wire.AlterPartitionRequestPartitions{LinkRestart: true}) },
+	} {
+		earlier := stored().Generation
+		leaderAsks(wire.AlterPartitionRequestPartitions{LinkCompleteMs: 5, LinkCompleteEnd: 6})
+		leaderAsks(wire.AlterPartitionRequestPartitions{LinkStale: true})
+		leaderAsks(wire.AlterPartitionRequestPartitions{LinkRaise: 1000})
+		if want := (metadata.Copy{Generation: earlier, CompleteMs: 5, CompleteEnd: 6, Stale: true}); stored() != want || earlier == 0 {
+			t.Errorf("got %+v, want %+v", stored(), want)
+		}
+		restart()
+		leaderAsks(wire.AlterPartitionRequestPartitions{LinkOpen: true})
+		if c := stored(); c.Generation <= earlier || c.Stale || c.CompleteMs <= 5 || c.CompleteEnd != 0 {
+			t.Errorf("after a restart by %s: %+v", name, c)
+		}
+	}
+
+	earlier := stored().Generation
+	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "")
+	leaderAsks(wire.AlterPartitionRequestPartitions{LinkOpen: true})
+	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "far")
+	if stored() != (metadata.Copy{Generation: earlier}) {
+		t.Errorf("after a promotion and a link back: %+v", stored())
+	}
+
+	old := k.registration(2, 1, "")
+	old.Features = append(old.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: 1})
+	k.answer(old)
+	if userRestarts(); stored().Generation != 0 {
+		t.Errorf("with a broker that stores no generation: %+v", stored())
 	}
 }

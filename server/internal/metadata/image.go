@@ -232,6 +232,8 @@ type Partition struct {
 	PartitionEpoch int32 // grows with every change; the compare-and-set of AlterPartition
 	RecoveryState  int8  // 0 recovered, 1 recovering from an unclean election (KIP-704)
 	Link           LinkState
+
+	copy *Copy // nil for the zero value
 }
 
 // Unsettled is the part of a partition that is empty unless replicas move or have been lost. It is kept apart, and

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -34,6 +35,49 @@ const (
 
 // LinkFeature is finalized at level 1 with the first link of a cluster. It keeps out brokers that would take copies for ordinary partitions.
 const LinkFeature = "millrace.version"
+
+// GenerationsLevel is the level of LinkFeature with which a broker registers if it stores generations beside its logs. It is never
+// finalized, so that a broker can be rolled back.
+const GenerationsLevel = 2
+
+// Copy is what any leader or replica of a linked partition must know to keep it equal to its source.
+type Copy struct {
+	// Generation changes whenever the copy begins from nothing. The topic id and the leader epochs are the source's, so they cannot show
+	// that. It outlasts the promotion, since a replica may return later. It is 0 if the copy began while a node ran an earlier release.
+	Generation int64
+	// A log that reaches CompleteEnd has all that the source had at CompleteMs, in milliseconds since 1970. That is 0 if it is unknown.
+	CompleteMs, CompleteEnd int64
+	// Stale says that the copy has stopped because it may have missed tombstones. Only a restart or a promotion ends that.
+	Stale bool
+}
+
+// Copy returns the zero value for a partition that was never linked.
+func (p *Partition) Copy() Copy {
+	if p.copy == nil {
+		return Copy{}
+	}
+	return *p.copy
+}
+
+// Put sets the fields of a record.
+func (c Copy) Put(r *wire.PartitionRecord) {
+	r.LinkGeneration, r.LinkCompleteMs, r.LinkCompleteEnd, r.LinkStale = c.Generation, c.CompleteMs, c.CompleteEnd, c.Stale
+}
+
+// Outdated reports whether a broker's log of a generation belongs to an earlier copy, and must be replaced by an empty one.
+//
+// A log has the generation 0 if an earlier release made it, or a crash took its mark. The controller then decides: a restart ends only
+// when the ISR has emptied its logs, and it clears the ELR. So every replica that may be elected cleanly has the current generation.
+func (p *Partition) Outdated(broker int32, generation int64) bool {
+	switch current := p.Copy().Generation; {
+	case current == 0 || current == generation:
+		return false
+	case p.Link == LinkRestarting, p.Link != LinkNone && generation != 0:
+		return true
+	}
+	electable := slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker) || slices.Contains(p.LastKnownELR, broker)
+	return !electable && len(p.Replicas) > 1
+}
 
 // Link returns the settings of a link, nil if there is no such link.
 func (i *Image) Link(name string) map[string]string { return i.Config(kafka.ResourceLink, name) }

@@ -152,9 +152,11 @@ func (i *Image) emitSecurity(emit func(wire.Message) bool) bool {
 
 // Record returns the record that, replayed, gives this partition. It shares the partition's slices.
 func (p *Partition) Record(topic kafka.TopicID, number int32) wire.PartitionRecord {
-	return wire.PartitionRecord{
+	r := wire.PartitionRecord{
 		PartitionID: number, TopicID: topic, Replicas: p.Replicas, Isr: p.ISR, RemovingReplicas: p.Removing, AddingReplicas: p.Adding,
 		Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Directories: p.Directories,
 		LeaderRecoveryState: p.RecoveryState, EligibleLeaderReplicas: p.ELR, LastKnownElr: p.LastKnownELR, Link: int8(p.Link),
 	}
+	p.Copy().Put(&r)
+	return r
 }

@@ -91,6 +91,9 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 		Link:      LinkState(m.Link),
 		Unsettled: d.unsettled(Unsettled{m.RemovingReplicas, m.AddingReplicas, m.EligibleLeaderReplicas, m.LastKnownElr}),
 	}
+	if c := (Copy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale}); c != (Copy{}) {
+		p.copy = new(c)
+	}
 	switch at, n := int(m.PartitionID), len(t.Partitions); {
 	case at < n:
 		t.Partitions[at] = p

@@ -14,9 +14,8 @@ type isrChange struct {
 	partition *Partition
 	role      *role
 	isr       []replication.Member
-	// A linked leader asks for a leader epoch of at least raise, or reports with open that it has opened or emptied its log.
-	raise int32
-	open  bool
+	// link is what a linked leader asks for instead.
+	link linkRequest
 	// handover is set if the leader gives the partition away.
 	handover *handover
 }
@@ -106,7 +105,8 @@ func (m *Manager) alterRequest(changes []isrChange) *wire.AlterPartitionRequest 
 			r.Topics = append(r.Topics, wire.AlterPartitionRequestTopics{TopicID: id})
 		}
 		asked := wire.AlterPartitionRequestPartitions{PartitionIndex: c.partition.index, LeaderEpoch: c.role.epoch, PartitionEpoch: c.role.partitionEpoch}
-		asked.LinkRaise, asked.LinkOpen = c.raise, c.open
+		asked.LinkRaise, asked.LinkOpen, asked.LinkRestart = c.link.raise, c.link.open, c.link.restart
+		asked.LinkCompleteMs, asked.LinkCompleteEnd, asked.LinkStale = c.link.completeMs, c.link.completeEnd, c.link.stale
 		if c.handover != nil {
 			asked.HandedOver, asked.Successor = true, c.handover.successor
 		}

@@ -45,6 +45,7 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 		for _, d := range m.dirs {
 			d.start()
 		}
+		m.replaceClaimed(image)
 		m.cureAll(image, wake)
 		m.resumeMoves()
 		return
@@ -156,7 +157,11 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 			m.remove(p, wake)
 		case !mine:
 		case m.making[kafka.TopicIDPartition{TopicID: now.ID, Partition: int32(n)}]:
+		case p != nil && m.outdated(p, part):
+			m.retire(p, wake)
+			fresh = append(fresh, m.replaceLog(p, part))
 		case p != nil:
+			p.markGeneration(part.Copy().Generation)
 			if r := p.currentRole(); r.partitionEpoch != part.PartitionEpoch || r.epoch != part.LeaderEpoch {
 				p.setRole(m.roleOf(part), wake)
 				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.flawed() && m.cluster != nil {
@@ -189,7 +194,7 @@ func (m *Manager) roleOf(part *metadata.Partition) role {
 	return role{
 		leading: part.Leader == m.nodeID, leader: part.Leader, epoch: part.LeaderEpoch, partitionEpoch: part.PartitionEpoch,
 		replicas: part.Replicas, isr: part.ISR, elr: part.ELR, recovering: part.RecoveryState != 0,
-		moving: part.Unsettled, link: part.Link,
+		moving: part.Unsettled, link: part.Link, copy: part.Copy(),
 	}
 }
 

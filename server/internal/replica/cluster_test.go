@@ -118,7 +118,7 @@ func (c *clique) alter(_ context.Context, r *wire.AlterPartitionRequest) (*wire.
 				answer.ErrorCode = kafka.FencedLeaderEpoch
 			case now.PartitionEpoch != p.PartitionEpoch:
 				answer.ErrorCode = kafka.InvalidUpdateVersion
-			case p.LinkRaise > 0 || p.LinkOpen:
+			case p.LinkRaise > 0 || p.LinkOpen || p.LinkCompleteMs > 0 || p.LinkStale:
 				records = append(records, linkRecords(t.TopicID, now, &p))
 			default:
 				change := wire.NewPartitionChangeRecord()

@@ -18,6 +18,8 @@ import (
 type Crank struct {
 	// Now is the monotonic clock.
 	Now func() time.Duration
+	// Begun is the wall time at which Now is 0.
+	Begun time.Time
 	// After runs f after a delay, which is 0 for what would begin at once beside the caller. f is not called before After returns.
 	After func(delay time.Duration, f func())
 	// Broken plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
@@ -38,6 +40,7 @@ const (
 	OpensAtOnce                             // a promoted leader reports "open" before the opened record is committed
 	HidesTieredRecords                      // a leader without object storage serves its local log as the whole partition
 	AcksEarlyWhileMoving                    // acks=1 does not wait for the watermark while the only replica of a partition moves
+	KeepsEarlierCopy                        // a replica that missed the restart of a copy keeps its log
 )
 
 // Turn hands the manager to the simulator. Call it before Load.

@@ -24,7 +24,7 @@ func (p *Partition) attach() {
 }
 
 // claim gives the replicas of the first image the logs that Load found, and returns those for which it found none.
-func (m *Manager) claim(fresh []*Partition) (rest []*Partition) {
+func (m *Manager) claim(fresh []*Partition, now *metadata.Topic) (rest []*Partition) {
 	for _, p := range fresh {
 		l, damaged := m.disks.Claim(p.tp(), p.topic.id, *p.LogConfig())
 		if l == nil {
@@ -34,6 +34,9 @@ func (m *Manager) claim(fresh []*Partition) (rest []*Partition) {
 		p.putIn(m.dirs[slices.Index(m.disks, l.Dir())], l)
 		if p.attach(); damaged {
 			m.damaged(p)
+		}
+		if m.claimedOutdated(p, now.Partitions[p.index]) {
+			m.earlier = append(m.earlier, p)
 		}
 	}
 	return rest
@@ -55,13 +58,17 @@ func (m *Manager) placeAll(fresh []*Partition, now *metadata.Topic, do func(d *l
 
 // hostNow gives the replicas of a topic in the first image their logs and roles.
 func (m *Manager) hostNow(fresh []*Partition, now *metadata.Topic, wake *wakes) {
-	m.placeAll(m.claim(fresh), now, func(d *logDir, parts []*Partition) {
+	known := len(m.earlier)
+	m.placeAll(m.claim(fresh, now), now, func(d *logDir, parts []*Partition) {
 		m.create(d, parts)
 		for _, p := range parts {
 			p.attach()
 		}
 	})
-	m.publish(fresh, now, wake)
+	fresh = slices.DeleteFunc(fresh, func(p *Partition) bool { return slices.Contains(m.earlier[known:], p) })
+	if len(fresh) > 0 {
+		m.publish(fresh, now, wake)
+	}
 }
 
 // hostLater has the logs of new replicas created beside Apply. Until they appear, the replicas answer NOT_LEADER_OR_FOLLOWER, and
@@ -118,6 +125,7 @@ func (m *Manager) publish(parts []*Partition, now *metadata.Topic, wake *wakes) 
 	parts[0].topic.putAll(parts)
 	for _, p := range parts {
 		part := now.Partitions[p.index]
+		p.markGeneration(part.Copy().Generation)
 		p.setRole(m.roleOf(part), wake)
 		if dir, _ := part.Directory(m.nodeID); dir != p.dir.ID && p.log != nil && m.cluster != nil {
 			m.cluster.AssignDirectory(p.key(), p.dir.ID)

@@ -26,6 +26,14 @@ func (m *Manager) now() time.Duration {
 	return time.Since(m.begun)
 }
 
+// wall is the wall clock.
+func (m *Manager) wall() time.Time {
+	if c := m.crank; c != nil {
+		return c.Begun.Add(c.Now())
+	}
+	return time.Now()
+}
+
 func (m *Manager) lags() replication.Lags {
 	behind := m.broker.ReplicaLagMax
 	return replication.Lags{Behind: behind, Silent: min(behind, max(silentMax, 2*m.broker.Fetcher.Wait))}

@@ -49,6 +49,8 @@ type links struct {
 	rate    func(image *metadata.Image, link string) int64
 	// asks has the partitions that have something to ask of the controller.
 	asks batcher[*linkRun]
+	// saves has those with something to store in the metadata.
+	saves batcher[*linkLead]
 
 	mu     sync.Mutex // guards memory only
 	all    map[string]*link

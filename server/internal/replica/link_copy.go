@@ -318,7 +318,7 @@ func (a *attachment) runsAhead(bytes int) bool {
 func (r *linkRun) append(v *replication.Vetted, wake *wakes) (s stop, failed bool) {
 	p := r.p
 	if v.Gaps {
-		if s, stale := r.stale(); stale {
+		if s, stale := r.missesTombstones(); stale {
 			return s, true
 		}
 	}
@@ -340,9 +340,9 @@ func (r *linkRun) append(v *replication.Vetted, wake *wakes) (s stop, failed boo
 	return stop{}, false
 }
 
-// stale reports whether the source may have removed a tombstone that was never copied, given that it has compacted records after the log's
+// missesTombstones reports whether the source may have removed a tombstone that was never copied, given that it has compacted records after the log's
 // end. The key's old value would stay here for ever. A tombstone lasts for delete.retention.ms after its first compaction.
-func (r *linkRun) stale() (s stop, stale bool) {
+func (r *linkRun) missesTombstones() (s stop, stale bool) {
 	p := r.p
 	c := p.LogConfig()
 	if !c.Compact || p.log.StartOffset() == p.log.EndOffset() {
@@ -351,9 +351,7 @@ func (r *linkRun) stale() (s stop, stale bool) {
 	r.mu.Lock()
 	behind := p.dir.manager.now() - r.progress.equalAt
 	r.mu.Unlock()
-	reason := fmt.Sprintf("the copy was behind for %v, longer than delete.retention.ms, and may keep keys that the source has deleted: "+
-		"`millrace link restart` copies it anew", behind.Round(time.Second))
-	return stop{why: LinkStale, reason: reason, final: r}, behind.Milliseconds() > c.TombstoneRetention
+	return staleStop, behind.Milliseconds() > c.TombstoneRetention
 }
 
 // takeStart deletes what the source has deleted, as far as that is committed here.
@@ -407,7 +405,7 @@ func (a *attachment) watch(end int64) {
 		a.watchLater()
 		return
 	}
-	s, stale := r.stale()
+	s, stale := r.missesTombstones()
 	if s.inFetch = true; !stale {
 		r.mu.Lock()
 		r.progress.holeFrom, r.progress.holeEnd = end, holeEnd

@@ -145,6 +145,13 @@ func (b *bridge) fetch(ctx context.Context, n *node, old bool, r *wire.FetchRequ
 func linkRecords(id kafka.TopicID, now *metadata.Partition, asked *wire.AlterPartitionRequestPartitions) wire.Message {
 	r := now.Record(id, asked.PartitionIndex)
 	switch r.PartitionEpoch++; {
+	case asked.LinkRestart:
+		r.LeaderEpoch++
+		restartCopy(&r)
+	case asked.LinkStale:
+		r.LinkStale = true
+	case asked.LinkCompleteMs > 0:
+		r.LinkCompleteMs, r.LinkCompleteEnd = asked.LinkCompleteMs, asked.LinkCompleteEnd
 	case asked.LinkRaise > 0:
 		r.LeaderEpoch = (asked.LinkRaise + 63) / 64 * 64
 	case now.Link == metadata.LinkOpening:
@@ -155,6 +162,12 @@ func linkRecords(id kafka.TopicID, now *metadata.Partition, asked *wire.AlterPar
 		r.Link = int8(metadata.LinkCopying)
 	}
 	return &r
+}
+
+// restartCopy begins a new generation.
+func restartCopy(r *wire.PartitionRecord) {
+	r.Link = int8(metadata.LinkRestarting)
+	metadata.Copy{Generation: r.LinkGeneration + 1, CompleteMs: time.Now().UnixMilli()}.Put(r)
 }
 
 // site is a cluster with partition 0 of topic t, which may copy it from another site.
@@ -276,13 +289,18 @@ func await(t testing.TB, what string, ok func() bool) {
 
 // crash cuts a node's power, and starts it again.
 func (s *site) crash(id int32) *node {
+	return s.start(id, s.powerOff(id), s.change)
+}
+
+// powerOff returns what is left on the node's disk.
+func (s *site) powerOff(id int32) *vfs.Mem {
 	old := s.nodes[id]
 	disk := old.fs.(*vfs.Mem).CrashClone(vfs.CrashOptions{})
 	s.mu.Lock()
 	delete(s.nodes, id)
 	s.mu.Unlock()
 	old.close()
-	return s.start(id, disk, s.change)
+	return disk
 }
 
 func (s *site) status() LinkStatus {
@@ -311,7 +329,8 @@ func (s *site) awaitCopyOf(source *site) {
 	want, theirs := source.leader().bytes(), source.leader().replica().log
 	await(s.t, "the same bytes", func() bool {
 		for _, n := range s.nodes {
-			if p := n.replica(); p.high.Load() != theirs.EndOffset() || p.log.StartOffset() != theirs.StartOffset() || !bytes.Equal(n.bytes(), want) {
+			p, err := n.m.find("t", kafka.TopicID{}, 0)
+			if err != nil || p.high.Load() != theirs.EndOffset() || p.log.StartOffset() != theirs.StartOffset() || !bytes.Equal(n.bytes(), want) {
 				return false
 			}
 		}

@@ -29,6 +29,7 @@ type linkLead struct {
 	writing sync.Mutex
 	// cutIn is the leader epoch of the last cut. doubtUntil is set by doubts, or 0. Both are guarded by writing.
 	cutIn      int32
+	emptied    bool // by that cut
 	doubtUntil time.Duration
 
 	mu       sync.Mutex // guards memory only, and is taken after writing
@@ -36,6 +37,9 @@ type linkLead struct {
 	attached *attachment
 	stop     stop
 	progress progress
+	// stale is set once the copy may have missed tombstones. saveAfter is the earliest time for the next write to the metadata.
+	stale     bool
+	saveAfter time.Duration
 }
 
 // linkRun is one attempt to do what the image asks of a linked leader. One goroutine at a time works on it.
@@ -48,6 +52,8 @@ type linkRun struct {
 	found *finding      // what lookUp has found, for the next step
 	// raise is the leader epoch to ask the controller for, or 0.
 	raise int32
+	// restart asks for a new generation too.
+	restart bool
 	// done is the end of the log after it was opened or emptied, and -1 before.
 	done int64
 }
@@ -83,6 +89,8 @@ func (p *Partition) relink(r *role) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.saveIfDue()
+	c.stale = r.link == metadata.LinkCopying && (c.stale || r.copy.Stale)
 	if c.run == nil || c.run.runKey != key || c.stop.why > LinkWaiting { // a changed setting may be what a stopped copy needs
 		c.begin(key)
 	}
@@ -99,6 +107,9 @@ func (c *linkLead) begin(key runKey) {
 		c.stop = stop{why: LinkPaused, reason: "the copy is paused"}
 		return
 	case key.name == "": // the settings of this image follow
+		return
+	case c.stale:
+		c.stop = staleStop
 		return
 	default:
 		if c.stop.why <= LinkWaiting {
@@ -134,7 +145,7 @@ const (
 func (r *linkRun) later() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.run != r || r.stop.final == r {
+	if r.run != r || r.stale {
 		return
 	}
 	limit := linkPauseMax
@@ -151,8 +162,9 @@ func (r *linkRun) stopAt(s stop) {
 	news := r.run == r && s.why > LinkWaiting && s.why != r.stop.why
 	// A copy that has stopped stays so while the source is away: only the source's answer can show that the cause is gone.
 	if r.run == r && (s.why != LinkWaiting || r.stop.why <= LinkWaiting) {
-		r.stop = s
+		r.stop, r.stale = s, r.stale || s.why == LinkStale
 	}
+	r.saveIfDue()
 	r.mu.Unlock()
 	if news {
 		r.p.dir.log.Warn("a linked partition has stopped copying", "partition", r.p.tp(), "link", r.name, "why", s.reason)
@@ -198,7 +210,7 @@ func (r *linkRun) step(wake *wakes) error {
 	case r.state == metadata.LinkClosing:
 		r.close()
 	case r.cutIn == r.epoch: // in a new epoch, consumers ask whether the records that they have read still exist
-		r.raise = r.epoch + 1
+		r.raise, r.restart = r.epoch+1, r.emptied
 		fallthrough
 	case r.raise > 0:
 		p.dir.manager.links.asks.add(r)
@@ -283,13 +295,21 @@ func (r *linkRun) reportIf(ready bool, otherwise string) {
 	}
 }
 
+// linkRequest is what a linked leader asks of the controller: the fields of AlterPartition that begin with link.
+type linkRequest struct {
+	raise                   int32
+	open, restart, stale    bool
+	completeMs, completeEnd int64
+}
+
 // askController sends what linked leaders have to ask for. They repeat it until an image ends their runs.
 func (m *Manager) askController(runs []*linkRun) {
 	var changes []isrChange
 	var asking []*linkRun
 	for _, r := range runs {
 		if role := r.p.currentRole(); r.current() && role.epoch == r.epoch && role.link == r.state {
-			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.members(), raise: r.raise, open: r.raise == 0})
+			request := linkRequest{raise: r.raise, open: r.raise == 0, restart: r.restart}
+			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.members(), link: request})
 			asking = append(asking, r)
 		}
 	}
@@ -353,7 +373,7 @@ func (r *linkRun) cut(to int64, wake *wakes) (err error) {
 	if err != nil {
 		return err
 	}
-	r.cutIn = r.epoch
+	r.cutIn, r.emptied = r.epoch, p.log.StartOffset() == p.log.EndOffset()
 	p.dir.log.Warn("cut the records of a linked partition that its source lacks; delete the saved ones when they are not needed",
 		"partition", p.tp(), "from", was, "to", p.log.EndOffset(), "saved", saved)
 	return nil

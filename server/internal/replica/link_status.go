@@ -58,9 +58,10 @@ type stop struct {
 	reason string
 	// inFetch says that an answer to a fetch has shown it, so only another such answer ends it.
 	inFetch bool
-	// final is the run that has given up.
-	final *linkRun
 }
+
+var staleStop = stop{why: LinkStale, reason: "the copy was behind for longer than delete.retention.ms, and may keep keys that the source " +
+	"has deleted: `millrace link restart` copies it anew"}
 
 func waitsFor(format string, args ...any) stop {
 	return stop{why: LinkWaiting, reason: fmt.Sprintf(format, args...)}
@@ -108,32 +109,81 @@ func (g *progress) hear(sourceEnd, high int64, now time.Duration) {
 	g.settle(high)
 }
 
-// beginProgress sets since when the copy may be behind: an empty one from now on, and one that this leader has taken over since its last
-// write. So does one that was linked back, whose source may have deleted keys since its promotion. The caller holds writing.
+// beginProgress sets since when the copy may be behind: an empty one from now on, and one that this leader has taken over since the time in
+// the metadata. Without that, as after a link back, it is the time of the last record. The caller holds writing.
 func (r *linkRun) beginProgress() error {
-	log, since := r.p.log, r.p.dir.manager.now()
+	log, m := r.p.log, r.p.dir.manager
+	since := m.now()
 	if log.StartOffset() < log.EndOffset() {
 		if r.progress.begun {
 			return nil
 		}
-		written, err := log.LastWritten()
-		if err != nil {
-			return err
-		}
-		if r.p.dir.manager.image.Load().Config(kafka.ResourceTopic, r.p.topic.name)[kafka.TopicLinkSince] != "" {
-			// The active segment of a log that took writes may be younger than its last record.
-			if last, ok, _ := log.LastBatch(); ok && 0 <= last.MaxTimestamp && last.MaxTimestamp < written.UnixMilli() {
-				written = time.UnixMilli(last.MaxTimestamp)
+		saved := r.p.currentRole().copy
+		complete := time.UnixMilli(saved.CompleteMs)
+		if saved.CompleteMs == 0 || log.EndOffset() < saved.CompleteEnd {
+			var err error
+			if complete, err = log.LastWritten(); err != nil {
+				return err
+			}
+			if last, ok, _ := log.LastBatch(); ok && 0 <= last.MaxTimestamp && last.MaxTimestamp < complete.UnixMilli() {
+				complete = time.UnixMilli(last.MaxTimestamp)
 			}
 		}
-		if r.p.dir.manager.crank == nil { // the simulator has no wall clock
-			since -= max(0, time.Since(written))
-		}
+		since -= max(0, m.wall().Sub(complete))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress.equalAt, r.progress.begun = since, true
 	return nil
+}
+
+// unsaved returns what the metadata lacks of a compacted copy. The time there may lag by an eighth of delete.retention.ms. The caller
+// holds mu.
+func (c *linkLead) unsaved() (request linkRequest, due bool) {
+	role, config, m := c.p.currentRole(), c.p.LogConfig(), c.p.dir.manager
+	switch {
+	case c.run == nil || role.link != metadata.LinkCopying || role.copy.Stale:
+		return request, false
+	case c.stale:
+		return linkRequest{stale: true}, true
+	case !config.Compact || !c.progress.begun:
+		return request, false
+	}
+	high := c.p.high.Load()
+	c.progress.settle(high)
+	request = linkRequest{completeMs: m.wall().Add(c.progress.equalAt - m.now()).UnixMilli(), completeEnd: high}
+	return request, request.completeMs-role.copy.CompleteMs > max(config.TombstoneRetention/8, linkPauseMax.Milliseconds())
+}
+
+// saveIfDue has that stored, with pauses between the attempts. The caller holds mu.
+func (c *linkLead) saveIfDue() {
+	if _, due := c.unsaved(); due && c.saveAfter == 0 {
+		c.saveAfter = linkPauseMax
+		c.p.dir.manager.links.saves.add(c)
+	}
+}
+
+func (m *Manager) saveCopies(all []*linkLead) {
+	var changes []isrChange
+	for _, c := range all {
+		c.mu.Lock()
+		if request, due := c.unsaved(); due {
+			role := c.p.currentRole()
+			changes = append(changes, isrChange{partition: c.p, role: role, isr: role.members(), link: request})
+		}
+		c.mu.Unlock()
+	}
+	if len(changes) > 0 && m.cluster != nil {
+		m.alterPartitions(changes)
+	}
+	m.after(linkPauseMax, func() {
+		for _, c := range all {
+			c.mu.Lock()
+			c.saveAfter = 0
+			c.saveIfDue()
+			c.mu.Unlock()
+		}
+	})
 }
 
 // hear records the source's high watermark. The caller holds mu.
@@ -159,6 +209,7 @@ func (r *linkRun) resume() {
 		if r.stop = (stop{}); r.attached != nil {
 			r.pause = 0
 		}
+		r.saveIfDue()
 	}
 	r.mu.Unlock()
 	if was > LinkWaiting {

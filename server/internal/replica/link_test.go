@@ -204,7 +204,7 @@ func TestGapsInACopy(t *testing.T) {
 		source.plant(9)
 		copied.apply(setting(kafka.LinkPaused, ""))
 		check(t, "where it stops", copied.awaitStop(LinkStale).High, 6)
-		copied.alterState(func(r *wire.PartitionRecord) { r.Link = int8(metadata.LinkRestarting) })
+		copied.alterState(restartCopy)
 		copied.awaitState(metadata.LinkCopying)
 		copied.awaitCopyOf(source)
 	})

@@ -58,7 +58,9 @@ type Manager struct {
 	// logs are being created, and jobs, which Apply waits for.
 	shape  sync.Mutex
 	making map[kafka.TopicIDPartition]bool
-	jobs   []*logdir.Job
+	// earlier are the replicas of the first image whose logs belong to an earlier copy (link_generation.go).
+	earlier []*Partition
+	jobs    []*logdir.Job
 	// answers counts the goroutines that answer requests for Apply and for coordinators.
 	answers sync.WaitGroup
 
@@ -116,6 +118,7 @@ func New(o Options) *Manager {
 	m.alter.init(m, m.changeISRs)
 	m.links.sources, m.links.rate = o.Sources, o.LinkRate
 	m.links.asks.init(m, m.askController)
+	m.links.saves.init(m, m.saveCopies)
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)

@@ -390,6 +390,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next := newPartition(p.topic, p.index)
 	next.putIn(to, copied)
 	next.attach()
+	next.markGeneration(p.generation)
 	next.mu.Lock()
 	next.role.Store(r)
 	next.lead = lead

@@ -39,6 +39,8 @@ type Partition struct {
 	handover atomic.Pointer[handover]
 	// linked is set while this replica leads a linked partition (link_lead.go).
 	linked atomic.Pointer[linkLead]
+	// generation is that of the copy in the log, or 0 (link_generation.go). Guarded by Manager.shape.
+	generation int64
 	// tiering is set while this replica leads a tiered partition. It changes under mu.
 	tiering atomic.Pointer[tiering.Partition]
 	// restoring is above 0 while an empty log is being moved behind object storage (tier_restore.go).
@@ -96,6 +98,7 @@ type role struct {
 	isr, elr []int32
 	// moving has the replicas that a reassignment adds.
 	moving *metadata.Unsettled
+	copy   metadata.Copy
 }
 
 // linked reports whether the partition refuses records, since it is a copy or is about to become one.

@@ -58,7 +58,10 @@ func newHead(w *world) *head {
 	return h
 }
 
-func (h *head) clock() time.Time { return time.Unix(1_800_000_000, 0).Add(h.w.now) }
+// firstMoment is the wall time at which a run begins.
+var firstMoment = time.Unix(1_800_000_000, 0)
+
+func (h *head) clock() time.Time { return firstMoment.Add(h.w.now) }
 
 // ProposeAsync implements controller.Proposer.
 func (h *head) ProposeAsync(_ int32, records [][]byte, done func(int64, error)) (int64, error) {

@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// A copy that begins anew has the topic id and the leader epochs of the earlier one, so KIP-101 cannot show a replica that its log is
+// outdated. The generation does (metadata.Copy). An outdated log is replaced before the replica takes its role in the image, so it never
+// serves, fetches or leads there. The callers hold Manager.shape.
+
+// claimedOutdated reads the generation of a log that the first image has claimed, and reports whether it belongs to an earlier copy. Only
+// partitions with a generation have their directories listed.
+func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
+	if part.Copy().Generation == 0 {
+		return false
+	}
+	if p.log == nil { // it is rebuilt (heal.go), unless all records are to go anyway
+		return part.Link == metadata.LinkRestarting
+	}
+	var err error
+	if p.generation, err = p.log.CopyGeneration(); err != nil {
+		p.readFailed(err)
+		return false
+	}
+	return m.outdated(p, part)
+}
+
+// replaceClaimed replaces the outdated logs of the first image. The directories must have started.
+func (m *Manager) replaceClaimed(image *metadata.Image) {
+	for _, p := range m.earlier {
+		now := image.TopicByID(p.topic.id)
+		m.healed(p)
+		m.hostLater([]*Partition{m.replaceLog(p, now.Partitions[p.index])}, now)
+	}
+	m.earlier = nil
+}
+
+func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
+	return part.Outdated(m.nodeID, p.generation) && !m.broken(KeepsEarlierCopy)
+}
+
+// replaceLog removes an outdated log, and returns a replica that has none yet. In a promoted partition the log is set aside instead of
+// deleted: no source can give its records back if only its mark was missing.
+func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
+	if part.Link != metadata.LinkNone {
+		m.log.Info("deleting a replica of an earlier copy; it is copied anew", "partition", p.tp())
+		m.deleteLog(p)
+		return newPartition(p.topic, p.index)
+	}
+	m.removeLog(p, func() {
+		if dir, ok := p.disk.Rename(commitlog.StrayDirName(p.tp())); ok {
+			m.log.Warn("a replica of an earlier copy was set aside, and is rebuilt from its leader; delete the directory when it is in sync",
+				"partition", p.tp(), "dir", dir)
+		}
+	})
+	return newPartition(p.topic, p.index)
+}
+
+// markGeneration has a log that is not outdated marked with the generation of its partition, which may be 0.
+func (p *Partition) markGeneration(generation int64) {
+	if generation == 0 || generation == p.generation {
+		return
+	}
+	if p.generation = generation; p.log == nil {
+		return
+	}
+	p.dir.Queue(func() {
+		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
+			p.dir.log.Warn("the generation of a replica could not be stored; after a restart it may be copied anew", "partition", p.tp(), "err", err)
+		}
+	})
+}
