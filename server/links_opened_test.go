@@ -13,6 +13,8 @@ import (
 
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -68,6 +70,58 @@ func (s *site) hasBatches(client *kgo.Client, topic, want string) {
 	s.until("the batches of "+topic, want, func() string { return s.batches(client, topic) })
 }
 
+// shared reads partition 0 up to an offset as the only member of a new share group, and lists the batches and acquired offsets.
+func (s *site) shared(topic string, last int64) string {
+	s.t.Helper()
+	group := kafka.NewUUID().String()
+	s.must(kafka.ResourceGroup, group, "share.auto.offset.reset=earliest")
+	request := wire.NewShareFetchRequest()
+	request.GroupID, request.MemberID, request.MaxWaitMs, request.MaxRecords, request.BatchSize = &group, &group, 100, 100, 100
+	request.Topics = []wire.ShareFetchRequestTopics{{TopicID: s.topic(topic).TopicID, Partitions: []wire.ShareFetchRequestPartitions{{}}}}
+	member := kmsg.NewPtrShareGroupHeartbeatRequest()
+	member.GroupID, member.MemberID, member.SubscribedTopicNames = group, group, []string{topic}
+	s.until("the assignment of "+topic, "true", func() string {
+		beat, err := member.RequestWith(s.t.Context(), s.client)
+		if err != nil || beat.ErrorCode != 0 {
+			return fmt.Sprint(beat, err)
+		}
+		member.MemberEpoch = beat.MemberEpoch
+		return fmt.Sprint(beat.Assignment != nil && len(beat.Assignment.TopicPartitions) > 0)
+	})
+	var all []string
+	reached := int64(-1)
+	s.until("the share fetch of "+topic, "true", func() string {
+		m, err := s.send(1, request)
+		if err != nil {
+			return err.Error()
+		}
+		response := m.(*wire.ShareFetchResponse)
+		if response.ErrorCode == kafka.None {
+			request.ShareSessionEpoch++
+		}
+		for _, t := range response.Responses {
+			for b, rest, _ := record.Next(t.Partitions[0].Records); b != nil; b, rest, _ = record.Next(rest) {
+				all = append(all, fmt.Sprint("batch ", b.BaseOffset()))
+			}
+			for _, a := range t.Partitions[0].AcquiredRecords {
+				all, reached = append(all, fmt.Sprint("acquired ", a.FirstOffset, "-", a.LastOffset)), a.LastOffset
+			}
+		}
+		if reached < last {
+			return fmt.Sprintf("%v, then %+v", all, response)
+		}
+		return "true"
+	})
+	return strings.Join(all, ", ")
+}
+
+func (s *site) sharesAroundTheOpenedRecord(topic string) {
+	s.t.Helper()
+	if got, want := s.shared(topic, 2), "batch 0, acquired 0-0, batch 2, acquired 2-2"; got != want {
+		s.t.Errorf("a share group gets %q of %s, want %q", got, topic, want)
+	}
+}
+
 func TestOnlyLinksGetTheOpenedRecord(t *testing.T) {
 	t.Parallel()
 	source, here := newSite(t, 1), newSite(t, 1)
@@ -106,6 +160,7 @@ func TestOnlyLinksGetTheOpenedRecord(t *testing.T) {
 			here.hasBatches(here.client, c.topic, c.written)
 			here.hasBatches(link, c.topic, c.stored)
 		}
+		here.sharesAroundTheOpenedRecord("plain")
 		here.Restart()
 	}
 }
@@ -159,6 +214,7 @@ func TestObjectStorageGivesNoOpenedRecord(t *testing.T) {
 	here.Restart()
 	here.hasBatches(here.client, "busy", "0=data 2=data end=3")
 	here.hasBatches(here.client, "idle", "0=data 1=empty end=2")
+	here.sharesAroundTheOpenedRecord("busy")
 }
 
 // Both clusters have given out ids from their first block before the link is made.

@@ -34,23 +34,17 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 		if err != nil {
 			return err
 		}
-		var unknown error
-		opened, unknown = p.log.Opened() // after the read, so that it covers the slice
-		if r.Slice.Range == nil || unknown == nil && !r.tiered && !opened.Within(from.FetchOffset, r.Slice.NextOffset) {
-			break
-		}
-		header, err := r.Slice.CutOpened()
+		header, err := p.hideOpened(&r.Slice, from.FetchOffset, r.tiered)
 		if err != nil {
-			r.Slice.Range.Release()
-			r.Slice = commitlog.Slice{}
 			return p.readFailed(err)
 		}
-		if r.Slice.Range != nil {
+		if header == nil {
 			break
 		}
 		passed, r.tiered = header, false
 		from.FetchOffset, from.LastFetchedEpoch = r.Slice.NextOffset, kafka.NoEpoch
 	}
+	opened, _ = p.log.Opened() // after the read, so that it covers the watermark
 	visible := func(end int64) int64 { return max(opened.End(end), min(end, it.FetchOffset)) }
 	r.HighWatermark, r.LastStableOffset = visible(r.HighWatermark), visible(r.LastStableOffset)
 	if r.HighWatermark >= 0 {
@@ -70,6 +64,25 @@ func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *Fetch
 		r.Slice.Range = memoryRange{bytes.NewReader(record.Emptied(nil, passed))}
 	}
 	return nil
+}
+
+// hideOpened ends a slice that was read from an offset before its first opened record. If the slice begins with that record, it becomes
+// empty, passed is the record's header, and the caller reads again from NextOffset. After an error the slice is empty too.
+func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (passed *record.Header, err error) {
+	if s.Range == nil || p.currentRole().epoch < linkproto.PromotedEpoch {
+		return nil, nil
+	}
+	if opened, unknown := p.log.Opened(); unknown == nil && !tiered && !opened.Within(from, s.NextOffset) {
+		return nil, nil
+	}
+	if passed, err = s.CutOpened(); err != nil {
+		s.Range.Release()
+		*s = commitlog.Slice{}
+	}
+	if s.Range != nil {
+		return nil, nil
+	}
+	return passed, err
 }
 
 // waitsAt returns the offset at which a parked fetch waits for records. It lies after the opened records that readAsClient has passed.

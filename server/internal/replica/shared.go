@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/tiering"
@@ -94,25 +95,46 @@ func (l *Led) fetch(offset int64, maxBytes int, readCommitted, minOne bool, read
 		}
 		p.disk.Touch()
 		p.topic.fetchRequests.Add(1)
-		if t := p.tiering.Load(); t != nil && offset < p.log.StartOffset() {
-			s, aborted, err = t.Read(offset, maxBytes, minOne, ready)
-			if err != nil || s.Range != nil || s.NextOffset == offset {
-				return s, aborted, err
-			}
-			offset = s.NextOffset // compaction has left nothing up to there
-		}
-		if s, err = p.log.Read(offset, maxBytes, p.limit(sharedView(readCommitted)), minOne); err == nil && s.Range != nil && readCommitted {
-			if aborted, err = p.log.AbortedTxns(offset, s.NextOffset); err != nil {
-				s.Range.Release()
-			}
-		}
-		if err == nil {
-			return s, aborted, nil
-		}
-		if err = p.readFailed(err); err != errMoved {
-			p.topic.failedFetch.Add(1)
+		if s, aborted, err = p.readShared(offset, maxBytes, readCommitted, minOne, ready); err != errMoved {
 			break
 		}
+	}
+	return s, aborted, err
+}
+
+// readShared reads from object storage or the log, and passes over opened records.
+func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne bool,
+	ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
+	for ; ; offset = s.NextOffset {
+		t := p.tiering.Load()
+		tiered := t != nil && offset < p.log.StartOffset()
+		if tiered {
+			if s, aborted, err = t.Read(offset, maxBytes, minOne, ready); err != nil || s.Range == nil && s.NextOffset == offset {
+				return s, aborted, err
+			}
+			if s.Range == nil { // compaction has left nothing up to there
+				continue
+			}
+		} else if s, err = p.log.Read(offset, maxBytes, p.limit(sharedView(readCommitted)), minOne); err != nil {
+			break
+		}
+		var passed *record.Header
+		if passed, err = p.hideOpened(&s, offset, tiered); err != nil {
+			break
+		}
+		if passed != nil {
+			continue
+		}
+		if !tiered && s.Range != nil && readCommitted {
+			if aborted, err = p.log.AbortedTxns(offset, s.NextOffset); err != nil {
+				s.Range.Release()
+				break
+			}
+		}
+		return s, aborted, nil
+	}
+	if err = p.readFailed(err); err != errMoved {
+		p.topic.failedFetch.Add(1)
 	}
 	return commitlog.Slice{}, nil, err
 }
