@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
 // promotedTable returns the two sides of a compacted topic with alice=1, after its promotion. The old side has a link to the new one.
@@ -68,5 +68,5 @@ func TestALateWayBackStopsAtMissedTombstones(t *testing.T) {
 	here.compacts(2)
 	here.must(ofTopic, "users", "delete.retention.ms=3600000")
 	old.must(ofTopic, "users", "link=far")
-	old.hasLink("users", int64(replica.LinkStale), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) })
+	old.hasLink("users", int64(linklead.Stale), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) })
 }

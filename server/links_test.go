@@ -19,7 +19,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
 const (
@@ -197,7 +197,7 @@ func TestALinkCopiesOffsets(t *testing.T) {
 
 	// An offset beyond the copy is committed as the end of the copy.
 	here.must(ofTopic, "orders", "link.paused=true")
-	here.hasLink("orders", int64(replica.LinkPaused), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) })
+	here.hasLink("orders", int64(linklead.Paused), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) })
 	source.commit("app.ahead", "orders", 9, 0)
 	here.hasCommitted("app.ahead", "orders", 0, "3")
 	if g := here.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups[0]; g.GroupID != "app.ahead" || g.Pending != 1 {

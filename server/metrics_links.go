@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
 // The figures of the copies that this node leads, and of the links that it coordinates.
@@ -26,7 +27,7 @@ var (
 type copyFigures map[[2]string]*copyFigure
 
 type copyFigure struct {
-	states         map[replica.LinkStop]int
+	states         map[linklead.Why]int
 	behind, missed int64
 	behindFor      time.Duration
 }
@@ -37,10 +38,10 @@ func (all copyFigures) add(topic string, s *replica.LinkStatus) {
 	}
 	f := all[[2]string{s.Link, topic}]
 	if f == nil {
-		f = &copyFigure{states: make(map[replica.LinkStop]int)}
+		f = &copyFigure{states: make(map[linklead.Why]int)}
 		all[[2]string{s.Link, topic}] = f
 	}
-	f.states[s.Stop]++
+	f.states[s.Why]++
 	f.behind, f.missed, f.behindFor = f.behind+max(0, s.Behind), f.missed+s.Missed, max(f.behindFor, s.BehindFor)
 }
 

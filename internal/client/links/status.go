@@ -205,7 +205,7 @@ func (t *Topic) note(text string) {
 // leaderReport is what the leader of a linked partition adds to DescribeLogDirs.
 type leaderReport = wire.DescribeLogDirsResponseLink
 
-// Values of a leaderReport: metadata.LinkState and replica.LinkStop.
+// Values of a leaderReport: metadata.LinkState and linklead.Why.
 const (
 	stateOpening, stateRestarting, stateClosing = 2, 3, 4
 

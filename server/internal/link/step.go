@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
 // step is what a round decides on. Its methods are pure.
@@ -203,19 +203,19 @@ func agrees(c *wire.DescribeLogDirsResponseLink) bool {
 	if c == nil || metadata.LinkState(c.State) != metadata.LinkCopying || c.SourceEnd < 0 {
 		return false
 	}
-	stop := replica.LinkStop(c.Stop)
-	return stop != replica.LinkDiverged && stop != replica.LinkRecreated
+	stop := linklead.Why(c.Stop)
+	return stop != linklead.Diverged && stop != linklead.Recreated
 }
 
 // seemsComplete reports whether a copy runs, and has all that it has heard of. A copy that is throttled hears nothing for a long time.
 func seemsComplete(c *wire.DescribeLogDirsResponseLink) bool {
-	return agrees(c) && replica.LinkStop(c.Stop) == replica.LinkRuns && c.HighWatermark >= c.SourceEnd
+	return agrees(c) && linklead.Why(c.Stop) == linklead.Runs && c.HighWatermark >= c.SourceEnd
 }
 
 // cutIsDone reports whether all partitions of a topic copy again, so that link.cut can go. It would allow later cuts, too.
 func cutIsDone(t *metadata.Topic, state copies) bool {
 	return !slices.ContainsFunc(partitionsOf(t), func(tp kafka.TopicPartition) bool {
-		return !agrees(state[tp]) || replica.LinkStop(state[tp].Stop) != replica.LinkRuns
+		return !agrees(state[tp]) || linklead.Why(state[tp].Stop) != linklead.Runs
 	})
 }
 

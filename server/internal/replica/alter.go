@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
@@ -15,7 +16,7 @@ type isrChange struct {
 	role      *role
 	isr       []replication.Member
 	// link is what a linked leader asks for instead.
-	link linkRequest
+	link linklead.Request
 	// handover is set if the leader gives the partition away.
 	handover *handover
 }
@@ -105,8 +106,8 @@ func (m *Manager) alterRequest(changes []isrChange) *wire.AlterPartitionRequest 
 			r.Topics = append(r.Topics, wire.AlterPartitionRequestTopics{TopicID: id})
 		}
 		asked := wire.AlterPartitionRequestPartitions{PartitionIndex: c.partition.index, LeaderEpoch: c.role.epoch, PartitionEpoch: c.role.partitionEpoch}
-		asked.LinkRaise, asked.LinkOpen, asked.LinkRestart = c.link.raise, c.link.open, c.link.restart
-		asked.LinkCompleteMs, asked.LinkCompleteEnd, asked.LinkStale = c.link.completeMs, c.link.completeEnd, c.link.stale
+		asked.LinkRaise, asked.LinkOpen, asked.LinkRestart = c.link.Raise, c.link.Open, c.link.Restart
+		asked.LinkCompleteMs, asked.LinkCompleteEnd, asked.LinkStale = c.link.CompleteMs, c.link.CompleteEnd, c.link.Stale
 		if c.handover != nil {
 			asked.HandedOver, asked.Successor = true, c.handover.successor
 		}

@@ -103,5 +103,5 @@
 // # Linked partitions
 //
 // The leader of a linked partition takes no writes. It follows a broker of another cluster with a fetcher of its link (link.go), and
-// appends with that cluster's offsets and leader epochs. Its followers follow it as always. link_lead.go has its steps.
+// appends with that cluster's offsets and leader epochs. Its followers follow it as always. Package linklead decides its steps.
 package replica

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/fetcher"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quota"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
 // Sources reaches the clusters that links copy from. Its methods may block until ctx ends.
@@ -50,7 +51,7 @@ type links struct {
 	// asks has the partitions that have something to ask of the controller.
 	asks batcher[*linkRun]
 	// saves has those with something to store in the metadata.
-	saves batcher[*linkLead]
+	saves batcher[*linkRun]
 
 	mu     sync.Mutex // guards memory only
 	all    map[string]*link
@@ -177,9 +178,9 @@ func (k *link) lose(node int32, err error) {
 		}
 	}
 	k.mu.Unlock()
-	stop := waitsFor("broker %d of the source does not answer: %v", node, err)
+	stop := linklead.WaitsFor("broker %d of the source does not answer: %v", node, err)
 	for _, a := range lost {
-		a.detach(stop)
+		a.leader.fail(a.turn, linklead.StepFollow, stop)
 	}
 }
 

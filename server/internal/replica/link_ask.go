@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
@@ -16,18 +17,13 @@ import (
 
 // finding is what the source says about a partition.
 type finding struct {
-	run *linkRun
-	// node leads it there, in epoch.
-	node, epoch int32
-	start, high int64
-	// common is how far the logs can agree, and next the epoch to ask about before that is certain, or -1.
-	common int64
-	next   int32
-	// compared is true if the source has said where an epoch ended.
-	compared bool
-	// ahead is true in a planned swap, while the source is still a copy of this partition.
-	ahead bool
-	err   error
+	linklead.Finding
+	run  *linkRun
+	link *link
+	node int32 // which leads it there
+	// next is the epoch to ask about before Common is certain, or -1.
+	next int32
+	err  error
 }
 
 // askWait bounds a lookup, and the questions to one broker.
@@ -35,7 +31,7 @@ const askWait = 15 * time.Second
 
 // lookUp asks which brokers lead the partitions, and has each of those asked about them.
 func (k *link) lookUp(runs []*linkRun) {
-	if runs = slices.DeleteFunc(runs, func(r *linkRun) bool { return !r.current() }); len(runs) == 0 {
+	if runs = currentRuns(runs); len(runs) == 0 {
 		return
 	}
 	m, topics := k.manager, map[string]*sourceTopic{}
@@ -46,7 +42,7 @@ func (k *link) lookUp(runs []*linkRun) {
 	defer cancel()
 	response, err := m.links.sources.Metadata(ctx, k.name, slices.Sorted(maps.Keys(topics)))
 	if k.noteAway(err); err != nil {
-		stop := waitsFor("the source cannot be reached: %v", err)
+		stop := linklead.WaitsFor("the source cannot be reached: %v", err)
 		for _, r := range runs {
 			r.stopAt(stop)
 		}
@@ -62,7 +58,7 @@ func (k *link) lookUp(runs []*linkRun) {
 		if f, stop := topics[r.p.topic.name].leaderOf(r); f == nil {
 			r.stopAt(stop)
 		} else {
-			byNode[f.node] = append(byNode[f.node], f)
+			f.link, byNode[f.node] = k, append(byNode[f.node], f)
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) { // side by side: a broker that is gone must not delay the others
@@ -85,37 +81,29 @@ func newSourceTopic(t *wire.MetadataResponseTopics) *sourceTopic {
 }
 
 // leaderOf begins the finding for a partition, or says why there is none. t may be nil.
-func (t *sourceTopic) leaderOf(r *linkRun) (*finding, stop) {
+func (t *sourceTopic) leaderOf(r *linkRun) (*finding, linklead.Stop) {
 	switch {
 	case t == nil || t.ErrorCode == kafka.UnknownTopicOrPartition:
-		return nil, waitsFor("the source has no such topic")
+		return nil, linklead.WaitsFor("the source has no such topic")
 	case t.ErrorCode != kafka.None:
-		return nil, refusedBySource(t.ErrorCode)
+		return nil, linklead.Refused(t.ErrorCode)
 	case !t.TopicID.IsZero() && t.TopicID != r.p.topic.id:
-		return nil, stop{why: LinkRecreated, reason: "the source has another topic of this name, with the id " + t.TopicID.String()}
+		return nil, linklead.Stop{Why: linklead.Recreated, Reason: "the source has another topic of this name, with the id " + t.TopicID.String()}
 	}
 	part := t.partitions[r.p.index]
 	switch {
 	case part == nil:
-		return nil, waitsFor("the topic at the source has no such partition")
+		return nil, linklead.WaitsFor("the topic at the source has no such partition")
 	case part.LeaderID < 0:
-		return nil, waitsFor("the partition has no leader at the source")
+		return nil, linklead.WaitsFor("the partition has no leader at the source")
 	}
 	log := r.p.log
-	f := &finding{run: r, node: part.LeaderID, epoch: max(part.LeaderEpoch, kafka.NoEpoch), start: -1, high: -1}
-	f.common, f.next = log.EndOffset(), log.LastEpoch()
-	if f.epoch >= 0 {
-		f.next = min(f.next, f.epoch) // the source cannot have a later one
+	f := &finding{run: r, node: part.LeaderID, Finding: linklead.Finding{Epoch: max(part.LeaderEpoch, kafka.NoEpoch), Start: -1, High: -1}}
+	f.Common, f.next = log.EndOffset(), log.LastEpoch()
+	if f.Epoch >= 0 {
+		f.next = min(f.next, f.Epoch) // the source cannot have a later one
 	}
-	return f, stop{}
-}
-
-// refusedBySource describes an error in an answer of the source.
-func refusedBySource(err error) stop {
-	if kafka.CodeOf(err) == kafka.TopicAuthorizationFailed {
-		return waitsFor("the link's user lacks the right READ on the topic at the source")
-	}
-	return waitsFor("the source answers: %v", err)
+	return f, linklead.Stop{}
 }
 
 // epochRounds bounds how often a source is asked about epochs. Each round goes back by at least one unclean election.
@@ -127,10 +115,10 @@ func (k *link) askLeader(node int32, all []*finding) {
 	defer cancel()
 	err := k.findSwaps(ctx, node, all) // first: if the source is promoted by then, the offsets are those after its promotion
 	if err == nil {
-		err = k.listOffsets(ctx, node, all, kafka.TimestampEarliest, func(f *finding) *int64 { return &f.start })
+		err = k.listOffsets(ctx, node, all, kafka.TimestampEarliest, func(f *finding) *int64 { return &f.Start })
 	}
 	if err == nil {
-		err = k.listOffsets(ctx, node, all, kafka.TimestampLatest, func(f *finding) *int64 { return &f.high })
+		err = k.listOffsets(ctx, node, all, kafka.TimestampLatest, func(f *finding) *int64 { return &f.High })
 	}
 	open := slices.Clone(all)
 	for round := 0; err == nil && round < epochRounds; round++ {
@@ -142,11 +130,11 @@ func (k *link) askLeader(node int32, all []*finding) {
 	for _, f := range all {
 		switch r := f.run; {
 		case err != nil:
-			r.stopAt(waitsFor("broker %d of the source does not answer: %v", node, err))
+			r.stopAt(linklead.WaitsFor("broker %d of the source does not answer: %v", node, err))
 		case f.err != nil:
-			r.stopAt(refusedBySource(f.err))
-		case f.start < 0 || f.high < f.start || f.high > replication.OffsetMax || f.next >= 0 && !f.compared:
-			r.stopAt(waitsFor("broker %d of the source does not say where its log begins and ends", node))
+			r.stopAt(linklead.Refused(f.err))
+		case f.Start < 0 || f.High < f.Start || f.High > replication.OffsetMax || f.next >= 0 && !f.Compared:
+			r.stopAt(linklead.WaitsFor("broker %d of the source does not say where its log begins and ends", node))
 		default:
 			r.found = f
 			r.p.dir.linkSteps.add(r)
@@ -196,7 +184,7 @@ func (k *link) findSwaps(ctx context.Context, node int32, all []*finding) error 
 			}
 		}
 		for _, f := range back[r.ResourceName] {
-			if f.ahead = image.AheadOf(r.ResourceName, theirs); r.ErrorCode != kafka.None {
+			if f.Ahead = image.AheadOf(r.ResourceName, theirs); r.ErrorCode != kafka.None {
 				f.err = r.ErrorCode
 			}
 		}
@@ -212,7 +200,7 @@ func (k *link) listOffsets(ctx context.Context, node int32, all []*finding, time
 	for _, parts := range topics {
 		t := wire.ListOffsetsRequestTopics{Name: parts[0].run.p.topic.name}
 		for _, f := range parts {
-			asked := wire.ListOffsetsRequestPartitions{PartitionIndex: f.run.p.index, CurrentLeaderEpoch: f.epoch, Timestamp: timestamp}
+			asked := wire.ListOffsetsRequestPartitions{PartitionIndex: f.run.p.index, CurrentLeaderEpoch: f.Epoch, Timestamp: timestamp}
 			t.Partitions = append(t.Partitions, asked)
 		}
 		request.Topics = append(request.Topics, t)
@@ -243,7 +231,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*finding) er
 	for _, parts := range topics {
 		t := wire.OffsetForLeaderEpochRequestTopics{Topic: parts[0].run.p.topic.name}
 		for _, f := range parts {
-			asked := wire.OffsetForLeaderEpochRequestPartitions{Partition: f.run.p.index, CurrentLeaderEpoch: f.epoch, LeaderEpoch: f.next}
+			asked := wire.OffsetForLeaderEpochRequestPartitions{Partition: f.run.p.index, CurrentLeaderEpoch: f.Epoch, LeaderEpoch: f.next}
 			t.Partitions = append(t.Partitions, asked)
 		}
 		request.Topics = append(request.Topics, t)
@@ -268,7 +256,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*finding) er
 				f.err = a.ErrorCode
 			default:
 				upTo, next := replication.Common(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.next), Offset: a.EndOffset}, f.run.p.log)
-				f.common, f.next, f.compared = min(f.common, upTo), next, f.compared || a.LeaderEpoch >= 0
+				f.Common, f.next, f.Compared = min(f.Common, upTo), next, f.Compared || a.LeaderEpoch >= 0
 			}
 		}
 	}
@@ -278,7 +266,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*finding) er
 // findHole asks for the records at an offset of one partition alone. A broker then sends at least one batch, if it has any. end is its
 // high watermark if it has none below that, and otherwise 0.
 func (a *attachment) findHole(offset int64) (end int64) {
-	k, p := a.run.link, a.run.p
+	k, p := a.link, a.leader.p
 	asked := wire.NewFetchRequestPartitions()
 	asked.Partition, asked.CurrentLeaderEpoch, asked.FetchOffset, asked.PartitionMaxBytes = p.index, a.epoch, offset, 1
 	request := wire.NewFetchRequest()

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -115,7 +116,7 @@ func BenchmarkIdleLinkedPartitions(b *testing.B) {
 	n.apply(linkedTopic(partitions)...)
 	for i := range int32(partitions) {
 		p, _ := n.m.find("t", kafka.TopicID{}, i)
-		until(b, "a copy that runs", func() bool { return p.linkStatus().Stop == LinkRuns })
+		until(b, "a copy that runs", func() bool { return p.linkStatus().Why == linklead.Runs })
 	}
 	time.Sleep(2 * time.Second)
 	begun := cpuTime()

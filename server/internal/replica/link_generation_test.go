@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -124,18 +125,18 @@ func TestTheNextLeaderOfACompactedCopy(t *testing.T) {
 		await(t, "the new replica", func() bool { return n.replica().log.EndOffset() == 1 })
 		copied.elect(2)
 		copied.apply(setting(kafka.LinkPaused, ""))
-		check(t, "where it stops", copied.awaitStop(LinkStale).High, 1)
+		check(t, "where it stops", copied.awaitStop(linklead.Stale).High, 1)
 	})
 	inBubble(t, "stays stopped, also with a longer delete.retention.ms", func(t *testing.T) {
 		source, copied := paused(t)
 		time.Sleep(4 * time.Second)
 		copied.apply(setting(kafka.LinkPaused, ""))
-		copied.awaitStop(LinkStale)
+		copied.awaitStop(linklead.Stale)
 		await(t, "the metadata", func() bool { return copied.partition().Copy().Stale })
 		copied.apply(setting("delete.retention.ms", "86400000"))
 		copied.elect(2)
 		time.Sleep(3 * time.Second)
-		check(t, "state", []any{copied.status().Stop, copied.status().High}, []any{LinkStale, 1})
+		check(t, "state", []any{copied.status().Why, copied.status().High}, []any{linklead.Stale, 1})
 		copied.alterState(restartCopy)
 		copied.awaitState(metadata.LinkCopying)
 		copied.awaitCopyOf(source)

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -309,12 +310,12 @@ func (s *site) status() LinkStatus {
 			return *r.Link
 		}
 	}
-	return LinkStatus{Stop: -1}
+	return LinkStatus{Status: linklead.Status{Stop: linklead.Stop{Why: -1}}}
 }
 
-func (s *site) awaitStop(why LinkStop) LinkStatus {
+func (s *site) awaitStop(why linklead.Why) LinkStatus {
 	s.t.Helper()
-	await(s.t, fmt.Sprint("the state ", why), func() bool { return s.status().Stop == why })
+	await(s.t, fmt.Sprint("the state ", why), func() bool { return s.status().Why == why })
 	return s.status()
 }
 
@@ -334,7 +335,7 @@ func (s *site) awaitCopyOf(source *site) {
 				return false
 			}
 		}
-		return s.status().Stop == LinkRuns
+		return s.status().Why == linklead.Runs
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quota"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -203,7 +204,7 @@ func TestGapsInACopy(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		source.plant(9)
 		copied.apply(setting(kafka.LinkPaused, ""))
-		check(t, "where it stops", copied.awaitStop(LinkStale).High, 6)
+		check(t, "where it stops", copied.awaitStop(linklead.Stale).High, 6)
 		copied.alterState(restartCopy)
 		copied.awaitState(metadata.LinkCopying)
 		copied.awaitCopyOf(source)
@@ -229,7 +230,7 @@ func TestGapsInACopy(t *testing.T) {
 			}
 		})
 		copied.apply(setting(kafka.LinkPaused, ""))
-		await(t, "nothing behind", func() bool { s := copied.status(); return s.High == 2 && s.Behind == 0 && s.Stop == LinkRuns })
+		await(t, "nothing behind", func() bool { s := copied.status(); return s.High == 2 && s.Behind == 0 && s.Why == linklead.Runs })
 		copied.promote()
 		last, _, _ := copied.leader().replica().log.LastBatch()
 		check(t, "the offset of the opened record", last.BaseOffset, 2)
@@ -247,7 +248,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		had := copied.leader().bytes()
 		source.lose(1)
 		source.write("B", "C", "D", "E")
-		check(t, "records to cut", copied.awaitStop(LinkDiverged).Cut, 3)
+		check(t, "records to cut", copied.awaitStop(linklead.Diverged).Cut, 3)
 		copied.apply(setting(kafka.TopicLinkCut, "2"))
 		time.Sleep(3 * time.Second)
 		check(t, "with too small a number", copied.leader().stored("t", 0), []string{"a", "b", "c", "d"})
@@ -278,7 +279,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		other.write("x") // in epoch 2, after "b" of epoch 0
 		source.alterState(func(r *wire.PartitionRecord) { r.LeaderEpoch = 3 })
 		other.linkTo(source)
-		check(t, "records to cut", other.awaitStop(LinkDiverged).Cut, 2)
+		check(t, "records to cut", other.awaitStop(linklead.Diverged).Cut, 2)
 	})
 	inBubble(t, "within one epoch is found at the seam", func(t *testing.T) {
 		source, twin := sourceSite(t), sourceSite(t)
@@ -288,7 +289,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		copied := copySite(source, 3)
 		copied.awaitCopyOf(source)
 		copied.from.set(func() { copied.from.node = twin.leader() })
-		check(t, "records to cut", copied.awaitStop(LinkDiverged).Cut, 2)
+		check(t, "records to cut", copied.awaitStop(linklead.Diverged).Cut, 2)
 		check(t, "kept", copied.leader().stored("t", 0), []string{"a", "b"})
 		copied.apply(setting(kafka.TopicLinkCut, "2"))
 		copied.awaitCopyOf(twin)
@@ -303,7 +304,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		copied.awaitCopyOf(source)
 		copied.from.set(func() { copied.from.node = replaced.leader() })
 		time.Sleep(5 * time.Second)
-		check(t, "kept", []any{copied.status().Stop, copied.leader().stored("t", 0)}, "[waiting [a b]]")
+		check(t, "kept", []any{copied.status().Why, copied.leader().stored("t", 0)}, "[waiting [a b]]")
 		await(t, "the cut, since that leader stays", func() bool { return copied.status().High == 1 })
 	})
 	inBubble(t, "from a topic with another id stops", func(t *testing.T) {
@@ -314,7 +315,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		source.apply(removeTopic(idT))
 		await(t, "the reason", func() bool { return copied.status().Reason == "the source has no such topic" })
 		source.apply(topicRecords("t", idU, 1)...)
-		copied.awaitStop(LinkRecreated)
+		copied.awaitStop(linklead.Recreated)
 		check(t, "kept", copied.leader().stored("t", 0), []string{"a"})
 	})
 	inBubble(t, "is copied anew by a restart, also on the followers", func(t *testing.T) {
@@ -372,9 +373,9 @@ func TestDamagedBytesOfASourceAreNotStored(t *testing.T) {
 				}
 			})
 			source.write("b")
-			copied.awaitStop(LinkCorrupt)
+			copied.awaitStop(linklead.Corrupt)
 			time.Sleep(time.Second)
-			check(t, "state", []any{copied.status().Stop, copied.status().High, copied.partition().LeaderEpoch}, []any{LinkCorrupt, 1, 0})
+			check(t, "state", []any{copied.status().Why, copied.status().High, copied.partition().LeaderEpoch}, []any{linklead.Corrupt, 1, 0})
 			copied.from.set(func() { copied.from.change = nil })
 			copied.awaitCopyOf(source)
 		})
@@ -392,7 +393,7 @@ func TestACopyThatIsHeldBack(t *testing.T) {
 		copied.from.set(func() { copied.from.away = true })
 		time.Sleep(5 * time.Second)
 		s := copied.status()
-		check(t, "away", []any{s.Stop, s.Heard.Truncate(5 * time.Second), s.BehindFor == s.Heard}, []any{LinkWaiting, "5s", true})
+		check(t, "away", []any{s.Why, s.Heard.Truncate(5 * time.Second), s.BehindFor == s.Heard}, []any{linklead.Waiting, "5s", true})
 		source.write("b")
 		copied.from.set(func() { copied.from.away = false })
 		copied.awaitCopyOf(source)
@@ -402,7 +403,7 @@ func TestACopyThatIsHeldBack(t *testing.T) {
 		source.write("a")
 		copied := copySite(source, 1, kafka.LinkPaused, "true")
 		time.Sleep(time.Second)
-		check(t, "paused", []any{copied.status().Stop, copied.status().Heard, len(copied.from.requests)}, []any{LinkPaused, "-1ns", 0})
+		check(t, "paused", []any{copied.status().Why, copied.status().Heard, len(copied.from.requests)}, []any{linklead.Paused, "-1ns", 0})
 	})
 	inBubble(t, "by link.rate keeps to it", func(t *testing.T) {
 		source := sourceSite(t)
@@ -414,7 +415,7 @@ func TestACopyThatIsHeldBack(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		s := copied.status()
-		check(t, "after half a second", []any{s.High, s.Stop}, []any{1, LinkRuns})
+		check(t, "after half a second", []any{s.High, s.Why}, []any{1, linklead.Runs})
 		copied.awaitCopyOf(source)
 	})
 	inBubble(t, "by a quota of the source waits as long as it is asked to", func(t *testing.T) {
@@ -503,7 +504,7 @@ func TestPromotion(t *testing.T) {
 		copied.elect(3)
 		check(t, "after recovery", copied.send(3, 0, false).BaseOffset, 8)
 		check(t, "a true duplicate", copied.send(1, 0, false).BaseOffset, 6)
-		check(t, "status", copied.status().Stop, LinkStop(-1))
+		check(t, "status", copied.status().Why, linklead.Why(-1))
 		copied.whole()
 	})
 	inBubble(t, "waits for the in-sync replicas, and is finished by the next leader", func(t *testing.T) {
@@ -542,7 +543,7 @@ func TestTheWayBack(t *testing.T) {
 			check(t, "state", []any{old.partition().Link, old.status().Reason}, []any{metadata.LinkClosing, "open transactions have to end"})
 			check(t, "produce", old.send(5, 1, true).Err, ErrLinked)
 			check(t, "a commit that was under way", old.endTransaction(5, true), nil)
-			check(t, "records that the new side lacks", old.awaitStop(LinkDiverged).Cut, 2)
+			check(t, "records that the new side lacks", old.awaitStop(linklead.Diverged).Cut, 2)
 			now.apply(setting(kafka.LinkPaused, ""))
 			now.awaitCopyOf(old)
 			now.promote()
@@ -566,7 +567,7 @@ func TestTheWayBack(t *testing.T) {
 		old.write("c")
 		now.write("x", "y", "z")
 		old.linkTo(now)
-		check(t, "records to cut", old.awaitStop(LinkDiverged).Cut, 2)
+		check(t, "records to cut", old.awaitStop(linklead.Diverged).Cut, 2)
 		old.apply(setting(kafka.TopicLinkCut, "2"))
 		old.awaitCopyOf(now)
 	})

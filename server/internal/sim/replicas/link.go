@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
 // link joins two clusters. It is the replica.Sources of the one that copies.
@@ -154,7 +155,7 @@ func (k *link) watch() {
 			continue
 		}
 		for s := range n.m.Partitions() {
-			if s.Link != nil && s.Link.Stop > replica.LinkWaiting {
+			if s.Link != nil && s.Link.Why > linklead.Waiting {
 				w.fail("partition %d has stopped on broker %d: %s", s.Partition, n.id, s.Link.Reason)
 			}
 		}

@@ -1,0 +1,203 @@
+package linklead
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/replication"
+)
+
+// fetch is the part of the state that ends with a turn.
+type fetch struct {
+	on bool // a fetcher has the partition
+	// offset is where the next fetch begins, and start where the source's log does.
+	offset, start int64
+	// seam is the last batch of the log until the source has sent the same. Nothing is changed before.
+	seam     *record.Header
+	watching bool
+	// cutting is the number of records in a StepCut.
+	cutting int64
+}
+
+// Finding is what the source says about its log.
+type Finding struct {
+	// Epoch is the leader epoch there, or -1.
+	Epoch       int32
+	Start, High int64
+	// Common is how far the logs can agree. Compared is true if the source has said where an epoch ended.
+	Common   int64
+	Compared bool
+	// Ahead is true in a planned swap, while the source is still a copy of this partition.
+	Ahead bool
+}
+
+// Tail describes the end of a log that has records.
+type Tail struct {
+	// Last is the header of the last batch, or nil if compaction has removed that.
+	Last *record.Header
+	// Written is the time of the last append. A replica that has just been moved has just been written.
+	Written time.Time
+}
+
+// Found acts on what the source has said.
+func (l *Lead) Found(turn Turn, f Finding, log Log, tail Tail, now time.Time) Action {
+	if turn != l.turn {
+		return Action{}
+	}
+	if !f.Compared {
+		f.Common = min(f.Common, f.High)
+	}
+	g := &l.progress
+	l.beginProgress(&log, tail, now)
+	inHole := g.holeEnd == f.High && f.High > log.End
+	if !inHole {
+		g.holeEnd = 0
+	}
+	g.settle(log.High)
+	g.differs = f.Common < log.End && !f.Ahead
+	g.hear(f.High, log.High, now)
+	switch {
+	case f.Start > log.End: // the source has deleted all of these records, and the ones that would come next
+		return l.shorten(Action{Step: StepSkip, From: log.End, Offset: f.Start})
+	case f.Common < log.End && f.Ahead:
+		return l.stopAt(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.Common, "record")))
+	case f.Common < log.End && l.doubts(f.Epoch, log.LastEpoch, now):
+		return l.stopAt(WaitsFor("the source names a leader of epoch %d, and the copy has records of epoch %d", f.Epoch, log.LastEpoch))
+	case f.Common < log.End:
+		return l.diverge(f.Common, "the source lacks", &log)
+	case inHole: // a fetch would return at once, and empty
+		return l.stopAt(Stop{})
+	}
+	l.doubtUntil, l.fetch = time.Time{}, fetch{on: true, offset: log.End, start: f.Start}
+	if f.Start < log.End && tail.Last != nil {
+		l.fetch.seam, l.fetch.offset = tail.Last, log.End-1
+	}
+	if !l.byFetch {
+		l.stop = Stop{}
+	}
+	return l.act(Action{Step: StepFollow, Offset: l.fetch.offset})
+}
+
+// doubtFor is how long a source may name a leader that has been replaced.
+const doubtFor = 10 * time.Second
+
+// doubts reports whether the source's leader may have been replaced without knowing it, and lacks records for that reason alone.
+func (l *Lead) doubts(theirs, ours int32, now time.Time) bool {
+	if theirs < 0 || theirs >= ours {
+		return false
+	}
+	if l.doubtUntil.IsZero() {
+		l.doubtUntil = now.Add(doubtFor)
+	}
+	return now.Before(l.doubtUntil)
+}
+
+// diverge handles a log that agrees with the source's only below an offset. A copy may have the last records that exist, so it cuts no more
+// than link.cut allows. A compacted log is emptied: the cleaner of any replica may have removed an earlier value of a key because of a
+// record that goes now.
+func (l *Lead) diverge(common int64, how string, log *Log) Action {
+	from := max(common, log.Start)
+	n := max(1, log.ClientEnd-from)
+	if from < log.End && log.ClientEnd <= from { // nothing was written after a promotion, so only its opened record goes
+		n = 0
+	}
+	if n > l.config.Cut {
+		reason := fmt.Sprintf("%s %d records that are here: `millrace link resume --cut %d` deletes them", how, n, n)
+		return l.stopBy(l.fetch.on, Stop{Why: Diverged, Cut: n, Reason: reason})
+	}
+	a := Action{Step: StepCut, From: common, Offset: common}
+	if l.fetch.cutting = n; l.config.Compact && common < log.ClientEnd {
+		a.Offset = 0
+	}
+	return l.shorten(a)
+}
+
+// Answer is a response of the source without an error.
+type Answer struct {
+	replication.Vetted
+	// Start and High are those of the source's log. A leader in doubt names no High: it is -1 then.
+	Start, High int64
+}
+
+// Fetched decides what an answer means for the log.
+func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
+	if turn != l.turn {
+		return Action{}
+	}
+	if got.High >= 0 {
+		l.progress.hear(max(got.High, got.Next), log.High, now)
+	}
+	if got.Epoch > l.role.Epoch { // clients that have read an epoch ignore a leader with a lower one
+		l.raise = got.Epoch
+		return l.stopBy(true, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", got.Epoch))
+	}
+	f, a := &l.fetch, Action{Step: StepStore, Offset: -1, Batches: got.Batches}
+	if len(got.Batches) > 0 && (f.seam != nil || got.First.BaseOffset < log.End) {
+		switch _, _, err := record.SplitChecked(got.Batches); {
+		case err != nil:
+			return l.stopBy(true, Damaged(err))
+		case got.First.NextOffset() <= f.offset:
+			return l.stopBy(true, Damaged(fmt.Errorf("a batch at offset %d came for offset %d", got.First.BaseOffset, f.offset)))
+		case f.seam != nil:
+			rest, agrees := replication.Seam(f.seam, &got.Vetted)
+			if !agrees {
+				return l.diverge(0, "the last batch differs from the source's, so the source may lack all", &log)
+			}
+			a.Batches, f.seam = rest, nil
+		case !log.empty():
+			return l.diverge(0, "a batch of the source spans the end of the log, so the source may lack all", &log)
+		default: // DeleteRecords has put the source's start inside this batch
+			a.Offset, l.progress.holeEnd = got.First.BaseOffset, 0
+		}
+	}
+	switch {
+	case f.seam != nil:
+		return l.watch(&log)
+	case len(a.Batches) > 0 && got.Gaps && l.missesTombstones(&log, now):
+		return l.stopBy(true, staleStop)
+	}
+	f.start = max(f.start, got.Start)
+	a.Start = f.start
+	return l.act(a)
+}
+
+// missesTombstones reports whether the source may have removed a tombstone that was never copied, given that it has compacted records after
+// the log's end. The key's old value would stay here for ever. A tombstone lasts for delete.retention.ms after its first compaction.
+func (l *Lead) missesTombstones(log *Log, now time.Time) bool {
+	return l.config.Compact && !log.empty() && now.Sub(l.progress.completeAt).Milliseconds() > l.config.TombstoneMs
+}
+
+// watchEvery is the pause of StepWatch.
+const watchEvery = 200 * time.Millisecond
+
+// watch returns StepWatch if something is left that no answer of the source will prompt: a log start that waits for the watermark, or
+// offsets at the source's end from which compaction may have removed all records.
+func (l *Lead) watch(log *Log) Action {
+	a := Action{Step: StepWatch, After: watchEvery, Offset: log.End, Hole: l.config.Compact && l.progress.sourceEnd > log.End}
+	if l.fetch.seam == nil {
+		a.Start = l.fetch.start
+	}
+	if l.fetch.watching || !a.Hole && a.Start <= log.Start {
+		return Action{}
+	}
+	l.fetch.watching = true
+	return l.act(a)
+}
+
+// Watched reports the end of a StepWatch. holeEnd is the source's high watermark if it has no record from a.Offset on, and otherwise 0.
+func (l *Lead) Watched(a Action, holeEnd int64, log Log, now time.Time) Action {
+	if a.Turn != l.turn {
+		return Action{}
+	}
+	switch l.fetch.watching = false; {
+	case holeEnd == 0 || log.End != a.Offset:
+		return l.watch(&log)
+	case l.missesTombstones(&log, now):
+		return l.stopBy(true, staleStop)
+	}
+	l.progress.holeFrom, l.progress.holeEnd = a.Offset, holeEnd
+	return l.stopAt(Stop{})
+}

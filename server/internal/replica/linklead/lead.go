@@ -1,0 +1,236 @@
+package linklead
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// Lead is the state of a replica for as long as it leads a linked partition.
+type Lead struct {
+	role   Role
+	config Config
+	turn   Turn
+
+	stop Stop
+	// byFetch says that an answer to a fetch has caused the stop, so only another such answer ends it.
+	byFetch bool
+	// stale is set once the copy may have missed tombstones. Invariant: it stays set while the state is LinkCopying.
+	stale bool
+	// pause is the last one before a Look.
+	pause time.Duration
+
+	// raise is the leader epoch to ask for, or 0. done is the end of the log after it was opened or emptied, and -1 before.
+	raise int32
+	done  int64
+	// cutIn is the leader epoch of the last cut, and cutAll says that it has left no record.
+	cutIn  int32
+	cutAll bool
+	// doubtUntil is set by doubts, or zero.
+	doubtUntil time.Time
+
+	fetch    fetch
+	progress progress
+	// saving is set from ProposeSave until SaveEnded.
+	saving bool
+}
+
+// Config is what the image says beside the role.
+type Config struct {
+	Stored metadata.Copy
+	// Compact and TombstoneMs are the topic's cleanup.policy and delete.retention.ms, and Cut its link.cut.
+	Compact     bool
+	TombstoneMs int64
+	Cut         int64
+}
+
+// Log is the state of the leader's log at an event.
+type Log struct {
+	Start, End int64
+	// ClientEnd is End without the opened records directly before it.
+	ClientEnd     int64
+	High, Flushed int64
+	LastEpoch     int32
+}
+
+func (g *Log) empty() bool { return g.Start == g.End }
+
+// New returns a leader that has no role yet.
+func New() *Lead { return &Lead{cutIn: kafka.NoEpoch, progress: progress{sourceEnd: -1}} }
+
+// Turn returns the current turn.
+func (l *Lead) Turn() Turn { return l.turn }
+
+// Stop returns why the leader does not advance.
+func (l *Lead) Stop() Stop { return l.stop }
+
+// Image adopts a role and the settings. The zero Role ends the leadership.
+func (l *Lead) Image(role Role, config Config) Action {
+	copying := role.State == metadata.LinkCopying
+	if !copying {
+		role.Link, role.Paused = "", false
+	}
+	wasStale := l.stale
+	l.config, l.stale = config, copying && (l.stale || config.Stored.Stale)
+	if role == l.role && l.stale == wasStale && l.stop.Why <= Waiting { // a changed setting may be what a stopped copy needs
+		return Action{}
+	}
+	l.role, l.pause, l.raise, l.done = role, 0, 0, -1
+	l.nextTurn()
+	switch {
+	case role.State == metadata.LinkNone:
+		return Action{}
+	case !copying:
+		l.stop, l.byFetch, l.progress.sourceEnd = Stop{}, false, -1
+	case role.Paused:
+		l.stop, l.byFetch = Stop{Why: Paused, Reason: "the copy is paused"}, false
+		return Action{}
+	case role.Link == "":
+		return Action{}
+	case l.stale:
+		l.stop = staleStop
+		return Action{}
+	case l.stop.Why <= Waiting:
+		l.stop, l.byFetch = WaitsFor("the source has not answered yet"), false
+	}
+	return l.act(Action{Step: StepLook})
+}
+
+func (l *Lead) nextTurn() {
+	l.turn++
+	l.fetch = fetch{}
+}
+
+func (l *Lead) act(a Action) Action {
+	a.Turn, a.Role = l.turn, l.role
+	return a
+}
+
+// Look decides what is due. agreed says that no in-sync follower has records that the log lacks, and undecided that the log has an open
+// transaction.
+func (l *Lead) Look(turn Turn, log Log, agreed, undecided bool) Action {
+	if turn != l.turn {
+		return Action{}
+	}
+	switch state := l.role.State; {
+	case state == metadata.LinkOpening && l.done < 0:
+		return l.act(Action{Step: StepOpen, Offset: l.progress.reached(log.End)})
+	case state == metadata.LinkOpening:
+		return l.reportIf(min(log.High, log.Flushed) >= l.done, "the in-sync replicas have yet to store the opened record")
+	case state == metadata.LinkRestarting && l.done < 0:
+		return l.shorten(Action{Step: StepEmpty})
+	case state == metadata.LinkRestarting:
+		return l.reportIf(agreed, "the in-sync replicas have yet to delete their records")
+	case state == metadata.LinkClosing && undecided:
+		// A commit is acknowledged before its marker is written, and the other cluster would abort the transaction at its promotion.
+		return l.stopAt(WaitsFor("open transactions have to end"))
+	case state == metadata.LinkClosing:
+		return l.reportIf(log.High >= log.End, "the in-sync replicas have yet to store the last records")
+	case l.cutIn == l.role.Epoch:
+		// In a new epoch, consumers ask whether the records that they have read still exist. A replica that is down may not see from the
+		// epochs that all its records must go, so that needs a new generation.
+		return l.act(Action{Step: StepAsk, Request: Request{Raise: l.role.Epoch + 1, Restart: l.cutAll}})
+	case l.raise > 0:
+		return l.act(Action{Step: StepAsk, Request: Request{Raise: l.raise}})
+	case !agreed:
+		// Followers find records that their leader lacks by leader epochs. This leader appends in the source's epochs, so it would hide
+		// such records if it copied others to their offsets first.
+		return l.stopAt(WaitsFor("an in-sync replica has not caught up with this leader's epoch yet"))
+	}
+	return l.act(Action{Step: StepLookUp})
+}
+
+func (l *Lead) reportIf(ready bool, otherwise string) Action {
+	if !ready {
+		return l.stopAt(WaitsFor("%s", otherwise))
+	}
+	return l.act(Action{Step: StepAsk, Request: Request{Open: true}})
+}
+
+// shorten returns an action that takes records out of the log.
+func (l *Lead) shorten(a Action) Action {
+	l.progress.holeEnd = 0
+	return l.act(a)
+}
+
+// Answered takes the controller's answer to StepAsk. The request is repeated until an image shows its result.
+func (l *Lead) Answered(turn Turn, err error) Action {
+	switch {
+	case turn != l.turn:
+		return Action{}
+	case err != nil:
+		return l.stopAt(WaitsFor("the controller has not changed the partition as its leader asks: %v", err))
+	}
+	l.pause = PauseMax
+	return l.later()
+}
+
+// Done reports that an action was carried out. log is the state after it.
+func (l *Lead) Done(a Action, log Log) Action {
+	switch { // the log has changed, also if the turn is over
+	case a.Step == StepCut:
+		l.cutIn, l.cutAll = a.Role.Epoch, log.empty()
+	case a.Step == StepSkip && a.From > 0:
+		l.progress.missed += a.Offset - a.From
+	}
+	if a.Turn != l.turn {
+		return Action{}
+	}
+	switch a.Step {
+	case StepOpen, StepEmpty:
+		l.done = log.End
+	case StepCut: // it counts as diverged until the source has answered again, so that link.cut stays for what that may show
+		l.pause = 0
+		reason := fmt.Sprintf("%d records were cut, and the copy is about to continue", l.fetch.cutting)
+		return l.stopBy(l.fetch.on, Stop{Why: Diverged, Cut: l.fetch.cutting, Reason: reason})
+	case StepStore:
+		l.stop, l.byFetch, l.pause, l.fetch.offset = Stop{}, false, 0, log.End
+		return l.watch(&log)
+	case StepFollow:
+		return l.watch(&log)
+	}
+	return l.act(Action{Step: StepLook})
+}
+
+// Failed reports that an action could not be carried out, or that the fetcher has lost its broker.
+func (l *Lead) Failed(turn Turn, step Step, s Stop) Action {
+	if turn != l.turn {
+		return Action{}
+	}
+	return l.stopBy(step == StepStore, s)
+}
+
+func (l *Lead) stopAt(s Stop) Action { return l.stopBy(false, s) }
+
+// stopBy records why the copy does not advance. One that needs an operator stays so while the source is away: only the source's answer can
+// show that the cause is gone.
+func (l *Lead) stopBy(fetch bool, s Stop) Action {
+	if s.Why != Waiting || l.stop.Why <= Waiting {
+		l.stop, l.byFetch = s, fetch
+	}
+	l.stale = l.stale || s.Why == Stale
+	return l.later()
+}
+
+// The pauses before a Look.
+const (
+	pauseMin = 10 * time.Millisecond
+	// PauseMax is also the least time between two saves.
+	PauseMax     = time.Second
+	pauseStopped = 2 * time.Second // for a copy that will hardly continue by itself
+)
+
+// later ends the turn. The next one begins after a pause, which is longer each time.
+func (l *Lead) later() Action {
+	if l.nextTurn(); l.stale {
+		return Action{}
+	}
+	limit := PauseMax
+	if l.stop.Why > Waiting {
+		limit = pauseStopped
+	}
+	l.pause = min(max(2*l.pause, pauseMin), limit)
+	return l.act(Action{Step: StepLook, After: l.pause})
+}

@@ -1,0 +1,279 @@
+package linklead
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replication"
+)
+
+var (
+	now     = time.Unix(1_800_000_000, 0)
+	copying = Role{Epoch: 5, State: metadata.LinkCopying, Link: "eu"}
+	// ten is a log with ten committed records, and same a source with the same.
+	ten       = Log{End: 10, ClientEnd: 10, High: 10, Flushed: 10, LastEpoch: 2}
+	same      = Finding{Epoch: 2, High: 10, Common: 10, Compared: true}
+	compacted = Config{Compact: true, TombstoneMs: 80_000}
+)
+
+func leading(role Role, config Config) *Lead {
+	l := New()
+	l.Image(role, config)
+	return l
+}
+
+// says describes an action and the state after it.
+func (l *Lead) says(a Action) string {
+	text := [...]string{"none", "look", "ask", "watch", "look up", "follow", "store", "skip", "cut", "empty", "open"}[a.Step]
+	switch a.Step {
+	case StepAsk:
+		text += fmt.Sprint(" ", a.Request)
+	case StepFollow, StepSkip, StepCut, StepOpen, StepWatch:
+		text += fmt.Sprint(" ", a.Offset)
+	case StepStore:
+		text += fmt.Sprintf(" %t at %d", len(a.Batches) > 0, a.Offset)
+	}
+	if l.stop.Why == Diverged {
+		return fmt.Sprint(text, ", diverged ", l.stop.Cut)
+	}
+	return fmt.Sprint(text, ", ", l.stop.Why)
+}
+
+func (l *Lead) want(t *testing.T, what string, a Action, want string) Action {
+	t.Helper()
+	if got := l.says(a); got != want {
+		t.Errorf("%s: got %q, want %q", what, got, want)
+	}
+	return a
+}
+
+func asks(r Request) string { return fmt.Sprint("ask ", r) }
+
+// answer has one batch of one record.
+func answer(offset int64, epoch int32, value string, end int64) Answer {
+	o := record.NewBuilderOptions()
+	o.BaseOffset, o.LeaderEpoch = offset, epoch
+	b := record.NewBuilder(o)
+	b.Append(record.Record{Timestamp: now.UnixMilli(), Value: []byte(value)})
+	v, err := replication.Vet(b.Build(nil), replication.Source{LeaderEpoch: epoch, High: offset + 1, End: end, LastEpoch: 2})
+	if err != nil {
+		panic(err)
+	}
+	return Answer{Vetted: v, High: offset + 1}
+}
+
+func TestImage(t *testing.T) {
+	for name, c := range map[string]struct {
+		role   Role
+		stored metadata.Copy
+		want   string
+	}{
+		"the same":                {copying, metadata.Copy{}, "none, waiting"},
+		"a new epoch":             {Role{6, metadata.LinkCopying, "eu", false}, metadata.Copy{}, "look, waiting"},
+		"paused":                  {Role{5, metadata.LinkCopying, "eu", true}, metadata.Copy{}, "none, paused"},
+		"before the settings":     {Role{6, metadata.LinkCopying, "", false}, metadata.Copy{}, "none, waiting"},
+		"stale":                   {copying, metadata.Copy{Stale: true}, "none, stale"},
+		"a restart while paused":  {Role{6, metadata.LinkRestarting, "eu", true}, metadata.Copy{}, "look, copying"},
+		"the end of a leadership": {Role{}, metadata.Copy{}, "none, waiting"},
+	} {
+		l := leading(copying, Config{})
+		turn := l.turn
+		l.want(t, name, l.Image(c.role, Config{Stored: c.stored}), c.want)
+		if (l.turn == turn) != (name == "the same") {
+			t.Errorf("%s: the turn %d follows %d", name, l.turn, turn)
+		}
+	}
+}
+
+func TestLook(t *testing.T) {
+	lagging, open := Log{End: 10, High: 9, Flushed: 10}, asks(Request{Open: true})+", copying"
+	for name, c := range map[string]struct {
+		state             metadata.LinkState
+		log               Log
+		agreed, undecided bool
+		// change is the step that must come first.
+		change, want string
+	}{
+		"a copy":                       {metadata.LinkCopying, ten, true, true, "", "look up, waiting"},
+		"a follower may have more":     {metadata.LinkCopying, ten, false, false, "", "look, waiting"},
+		"closed":                       {metadata.LinkClosing, ten, false, false, "", open},
+		"an open transaction":          {metadata.LinkClosing, ten, true, true, "", "look, waiting"},
+		"uncommitted records":          {metadata.LinkClosing, lagging, true, false, "", "look, waiting"},
+		"emptied":                      {metadata.LinkRestarting, Log{}, true, false, "empty, copying", open},
+		"a follower is not empty":      {metadata.LinkRestarting, Log{}, false, false, "empty, copying", "look, waiting"},
+		"opened":                       {metadata.LinkOpening, ten, false, false, "open 10, copying", open},
+		"the opened record is pending": {metadata.LinkOpening, lagging, true, false, "open 10, copying", "look, waiting"},
+		"it is not flushed":            {metadata.LinkOpening, Log{End: 10, High: 10}, true, false, "open 10, copying", "look, waiting"},
+	} {
+		l := leading(Role{Epoch: 5, State: c.state, Link: "eu"}, Config{})
+		if c.change != "" {
+			l.Done(l.want(t, name, l.Look(l.turn, c.log, c.agreed, c.undecided), c.change), c.log)
+		}
+		l.want(t, name, l.Look(l.turn, c.log, c.agreed, c.undecided), c.want)
+	}
+}
+
+func TestFound(t *testing.T) {
+	lacks3 := Finding{Epoch: 3, High: 20, Common: 7, Compared: true}
+	promoted := Log{End: 10, ClientEnd: 9, High: 10, LastEpoch: 2}
+	for name, c := range map[string]struct {
+		config Config
+		log    Log
+		found  Finding
+		want   string
+	}{
+		"the same":                     {Config{}, ten, same, "follow 9, copying"},
+		"the seam is deleted there":    {Config{}, ten, Finding{Epoch: 2, Start: 10, High: 12, Common: 10}, "follow 10, copying"},
+		"more is deleted there":        {Config{}, ten, Finding{Epoch: 2, Start: 11, High: 12, Common: 10}, "skip 11, waiting"},
+		"other records":                {Config{}, ten, lacks3, "look, diverged 3"},
+		"link.cut is too small":        {Config{Cut: 2}, ten, lacks3, "look, diverged 3"},
+		"link.cut allows it":           {Config{Cut: 3}, ten, lacks3, "cut 7, waiting"},
+		"a compacted log":              {Config{Cut: 3, Compact: true}, ten, lacks3, "cut 0, waiting"},
+		"only an opened record":        {compacted, promoted, Finding{Epoch: 2, High: 9, Common: 9}, "cut 9, waiting"},
+		"a shorter log without epochs": {Config{}, ten, Finding{Epoch: -1, High: 8, Common: 10}, "look, diverged 2"},
+		"a planned swap":               {Config{Cut: 3}, ten, Finding{Epoch: 2, High: 7, Common: 7, Ahead: true}, "look, waiting"},
+		"a replaced leader":            {Config{Cut: 3}, ten, Finding{Epoch: 1, High: 7, Common: 7}, "look, waiting"},
+	} {
+		l := leading(copying, c.config)
+		l.want(t, name, l.Found(l.turn, c.found, c.log, Tail{Last: &record.Header{}, Written: now}, now), c.want)
+	}
+}
+
+func TestACutAsksForAnEpochAndAnEmptiedLogForAGeneration(t *testing.T) {
+	for left, want := range map[int64]Request{7: {Raise: 6}, 0: {Raise: 6, Restart: true}} {
+		l := leading(copying, Config{Cut: 10})
+		cut := l.Found(l.turn, Finding{Epoch: 3, High: 20, Common: left, Compared: true}, ten, Tail{}, now)
+		l.Image(Role{5, metadata.LinkCopying, "eu", true}, Config{}) // while the log is cut
+		l.Done(cut, Log{End: left})
+		l.Image(copying, Config{})
+		l.want(t, "after a cut", l.Look(l.turn, Log{End: left}, true, false), asks(want)+", waiting")
+	}
+}
+
+func TestFetched(t *testing.T) {
+	seam := answer(9, 2, "a", 9).First
+	flipped := answer(9, 2, "a", 10)
+	flipped.Batches[len(flipped.Batches)-2] ^= 1
+	for name, c := range map[string]struct {
+		seam  *record.Header
+		got   Answer
+		after time.Duration
+		want  string
+	}{
+		"the next batch":           {nil, answer(10, 2, "a", 10), time.Hour, "store true at -1, copying"},
+		"a later epoch":            {nil, answer(10, 6, "a", 10), 0, "look, waiting"},
+		"the same seam":            {&seam, answer(9, 2, "a", 10), 0, "store false at -1, copying"},
+		"another seam":             {&seam, answer(9, 2, "b", 10), 0, "look, diverged 10"},
+		"a damaged seam":           {&seam, flipped, 0, "look, corrupt"},
+		"no seam yet":              {&seam, Answer{High: 10}, 0, "none, copying"},
+		"an earlier batch":         {nil, answer(8, 2, "a", 10), 0, "look, corrupt"},
+		"a gap within retention":   {nil, answer(15, 2, "a", 10), 80 * time.Second, "store true at -1, copying"},
+		"a gap after a longer lag": {nil, answer(15, 2, "a", 10), 81 * time.Second, "none, stale"},
+	} {
+		l := leading(copying, compacted)
+		l.Found(l.turn, same, ten, Tail{Last: c.seam, Written: now}, now)
+		l.want(t, name, l.Fetched(l.turn, c.got, ten, now.Add(c.after)), c.want)
+	}
+}
+
+// The source has a gap after the log's end.
+func TestSinceWhenANewLeaderIsBehind(t *testing.T) {
+	recent, old := now.Add(-time.Minute), now.Add(-time.Hour)
+	stored := func(at time.Time, end int64) metadata.Copy {
+		return metadata.Copy{CompleteMs: at.UnixMilli(), CompleteEnd: end}
+	}
+	for name, c := range map[string]struct {
+		stored          metadata.Copy
+		record, written time.Time
+		stale           bool
+	}{
+		"complete a moment ago":       {stored(recent, 10), old, old, false},
+		"behind, and moved just now":  {stored(old, 10), recent, now, true},
+		"a log that lacks records":    {stored(recent, 11), old, now, true},
+		"nothing stored":              {metadata.Copy{}, recent, recent, false},
+		"nothing stored, and moved":   {metadata.Copy{}, old, now, true},
+		"a timestamp from the future": {metadata.Copy{}, now.Add(time.Hour), old, true},
+	} {
+		config := compacted
+		config.Stored = c.stored
+		l := leading(copying, config)
+		tail := Tail{Last: &record.Header{MaxTimestamp: c.record.UnixMilli()}, Written: c.written}
+		l.Found(l.turn, Finding{Epoch: 2, High: 16, Common: 10, Compared: true}, ten, tail, now)
+		if l.Fetched(l.turn, answer(15, 2, "a", 10), ten, now); l.stale != c.stale {
+			t.Errorf("%s: stale is %t", name, l.stale)
+		}
+	}
+}
+
+func TestAHoleAtTheSourcesEnd(t *testing.T) {
+	longer := Finding{Epoch: 2, High: 14, Common: 10, Compared: true}
+	for after, want := range map[time.Duration]string{time.Second: "look, copying", time.Hour: "none, stale"} {
+		l := leading(copying, compacted)
+		watch := l.want(t, "a source with more", l.Done(l.Found(l.turn, longer, ten, Tail{Written: now}, now), ten), "watch 10, copying")
+		l.want(t, "no hole yet", l.Watched(watch, 0, ten, now), "watch 10, copying")
+		if l.want(t, "a hole", l.Watched(watch, 14, ten, now.Add(after)), want); !l.stale {
+			l.Image(Role{Epoch: 6, State: metadata.LinkOpening}, compacted)
+			l.want(t, "the promotion", l.Look(l.turn, ten, true, false), "open 14, copying")
+		}
+	}
+}
+
+func TestProposeSave(t *testing.T) {
+	config := compacted
+	config.Stored.CompleteMs = now.UnixMilli()
+	l := leading(copying, config)
+	l.Found(l.turn, same, ten, Tail{}, now)
+	heard := func(after time.Duration) Action {
+		l.Heard(now.Add(after))
+		return l.ProposeSave(10, now.Add(after))
+	}
+	l.want(t, "within an eighth", heard(10*time.Second), "none, copying")
+	l.want(t, "later", heard(11*time.Second), asks(Request{CompleteMs: now.UnixMilli() + 11_000, CompleteEnd: 10})+", copying")
+	l.want(t, "before the answer", heard(12*time.Second), "none, copying")
+	l.SaveEnded()
+	l.Fetched(l.turn, answer(15, 2, "a", 10), ten, now.Add(time.Hour))
+	l.want(t, "stale", l.ProposeSave(10, now), asks(Request{Stale: true})+", stale")
+	config.TombstoneMs = 1 << 40
+	l.want(t, "a longer retention", l.Image(copying, config), "none, stale")
+
+	l = leading(copying, config)
+	l.Found(l.turn, Finding{Epoch: 3, High: 8, Common: 7, Compared: true}, ten, Tail{}, now.Add(time.Hour))
+	if s := l.Status(10, now.Add(time.Hour)); s.BehindFor != time.Hour {
+		t.Errorf("a longer log with other records counts as complete: %+v", s)
+	}
+}
+
+func TestResultsOfAnEarlierTurnAreIgnored(t *testing.T) {
+	l := leading(copying, Config{})
+	turn := l.turn
+	l.Failed(turn, StepLookUp, WaitsFor("away"))
+	before := *l
+	for i, a := range []Action{
+		l.Look(turn, ten, true, false), l.Found(turn, same, ten, Tail{}, now), l.Fetched(turn, answer(10, 2, "a", 10), ten, now),
+		l.Watched(Action{Turn: turn}, 14, ten, now), l.Done(Action{Step: StepStore, Turn: turn}, ten), l.Answered(turn, nil),
+		l.Failed(turn, StepStore, Damaged(errors.New("bad"))),
+	} {
+		if a.Step != StepNone || *l != before {
+			t.Errorf("event %d: %s", i, l.says(a))
+		}
+	}
+}
+
+func TestAStopLastsUntilItsCauseIsSeenToEnd(t *testing.T) {
+	l := leading(copying, Config{})
+	l.Found(l.turn, same, ten, Tail{}, now)
+	l.Failed(l.turn, StepStore, Damaged(errors.New("bad")))
+	var a Action
+	for range 10 {
+		a = l.want(t, "the source is away", l.Failed(l.turn, StepLookUp, WaitsFor("away")), "look, corrupt")
+	}
+	if a.After != pauseStopped {
+		t.Errorf("the pause is %v", a.After)
+	}
+	l.want(t, "the source answers", l.Found(l.turn, same, ten, Tail{}, now), "follow 10, corrupt")
+	l.want(t, "good records", l.Done(l.Fetched(l.turn, answer(10, 2, "a", 10), ten, now), ten), "none, copying")
+}

@@ -1,0 +1,58 @@
+package linklead
+
+import (
+	"fmt"
+
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Why says why a linked partition does not advance. The numbers are sent in DescribeLogDirs.
+type Why int8
+
+// The reasons. After Waiting come those that need an operator.
+const (
+	Runs      Why = iota
+	Paused        // by link.paused
+	Waiting       // for the source, the controller, a follower or the disk; it continues by itself
+	Diverged      // the source lacks records that are here; link.cut deletes them
+	Recreated     // the source's topic has another id
+	Stale         // the source may have removed tombstones that were never copied; a restart copies anew
+	Corrupt       // the source sends bytes that cannot be stored
+)
+
+// String returns one word.
+func (w Why) String() string {
+	words := [...]string{"copying", "paused", "waiting", "diverged", "recreated", "stale", "corrupt"}
+	if w < 0 || int(w) >= len(words) {
+		return "stopped"
+	}
+	return words[w]
+}
+
+// Stop describes why a leader does not advance.
+type Stop struct {
+	Why    Why
+	Cut    int64  // with Diverged, the value that link.cut needs
+	Reason string // for people; "" with Runs
+}
+
+// WaitsFor describes a stop that ends by itself.
+func WaitsFor(format string, args ...any) Stop {
+	return Stop{Why: Waiting, Reason: fmt.Sprintf(format, args...)}
+}
+
+// Refused describes an error in an answer of the source.
+func Refused(err error) Stop {
+	if kafka.CodeOf(err) == kafka.TopicAuthorizationFailed {
+		return WaitsFor("the link's user lacks the right READ on the topic at the source")
+	}
+	return WaitsFor("the source answers: %v", err)
+}
+
+// Damaged describes records of the source that cannot be stored.
+func Damaged(err error) Stop {
+	return Stop{Why: Corrupt, Reason: "the source sends damaged records: " + err.Error()}
+}
+
+var staleStop = Stop{Why: Stale, Reason: "the copy was behind for longer than delete.retention.ms, and may keep keys that the source " +
+	"has deleted: `millrace link restart` copies it anew"}
