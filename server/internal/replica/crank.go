@@ -41,6 +41,7 @@ const (
 	HidesTieredRecords                      // a leader without object storage serves its local log as the whole partition
 	AcksEarlyWhileMoving                    // acks=1 does not wait for the watermark while the only replica of a partition moves
 	KeepsEarlierCopy                        // a replica that missed the restart of a copy keeps its log
+	ForgetsLag                              // the new leader of a copy counts as complete
 )
 
 // Turn hands the manager to the simulator. Call it before Load.

@@ -60,6 +60,9 @@ func (p *Partition) relink(r *role) {
 		p.linked.Store(nil)
 	}
 	config := linklead.Config{Stored: r.copy, Compact: s.log.Compact, TombstoneMs: s.log.TombstoneRetention, Cut: s.link.cut}
+	if m := p.dir.manager; m.broken(ForgetsLag) {
+		config.Stored = metadata.Copy{CompleteMs: m.wall().UnixMilli()}
+	}
 	c.decide(func(time.Time) linklead.Action { return c.lead.Image(role, config) })
 }
 

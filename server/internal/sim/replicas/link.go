@@ -49,7 +49,7 @@ func (k *link) story() {
 	w.boot()
 	w.run(time.Second)
 	source.head.createTopic()
-	k.create()
+	k.create(3, 2, nil)
 	source.chaos, w.chaos = true, true
 	for p := range int32(partitions) {
 		source.produce(p)
@@ -100,16 +100,21 @@ func (k *link) alter(kind kafka.ResourceType, name, key string, value *string) {
 }
 
 // create makes the link and the copy, as the link's coordinator does.
-func (k *link) create() {
+func (k *link) create(factor, minISR int, settings []wire.CreateTopicsRequestConfigs) {
 	k.alter(kafka.ResourceLink, linkName, kafka.LinkServers, config.Value("source:9092"))
-	k.alter(kafka.ResourceLink, linkName, "link.replication.factor", config.Value("3"))
-	t := wire.CreateTopicsRequestTopics{Name: topic, NumPartitions: partitions, ReplicationFactor: -1}
-	t.Link = &wire.CreateTopicsRequestLink{Name: linkName, TopicID: k.source.head.image.Topic(topic).ID}
+	k.alter(kafka.ResourceLink, linkName, "link.replication.factor", config.Value(fmt.Sprint(factor)))
+	k.report(settings)
+	k.alter(kafka.ResourceTopic, topic, "min.insync.replicas", config.Value(fmt.Sprint(minISR)))
+}
+
+// report describes the source's topic to the controller, which creates the copy, or restarts it if a user has asked for that.
+func (k *link) report(settings []wire.CreateTopicsRequestConfigs) {
+	t := wire.CreateTopicsRequestTopics{Name: topic, NumPartitions: partitions, ReplicationFactor: -1, Configs: settings}
+	t.Link = &wire.CreateTopicsRequestLink{Name: linkName, TopicID: k.source.head.image.Topic(topic).ID, Restart: true}
 	response, err := k.copy.head.ask(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{t}})
 	if err != nil || response.(*wire.CreateTopicsResponse).Topics[0].ErrorCode != kafka.None {
 		k.copy.fail("the copy is not created: %+v, %v", response, err)
 	}
-	k.alter(kafka.ResourceTopic, topic, "min.insync.replicas", config.Value("2"))
 }
 
 // promote begins the promotion, and the producers that wait for it. Leaders lose their power before, while or after they write.

@@ -193,7 +193,7 @@ func (n *node) equip(o *replica.Options) {
 		return c
 	}
 	at, stores := n.file.location(), n.w.mix.stores
-	if at == "" {
+	if at == "" || stores == nil {
 		return
 	}
 	if stores[at] == nil {

@@ -29,6 +29,7 @@ type node struct {
 	image       *metadata.Image
 	lease       metadata.Lease
 	deafUntil   time.Duration // no image arrives before
+	downUntil   time.Duration // it does not start before
 	told        bool          // it is on its way to the newest image
 	offline     []kafka.DirectoryID
 	assigns     []assign
@@ -61,6 +62,10 @@ func (n *node) start() {
 		return
 	}
 	w := n.w
+	if w.now < n.downUntil {
+		w.after(n.downUntil-w.now, n.start)
+		return
+	}
 	n.life++
 	n.epoch, n.image, n.told, n.offline, n.assigns, n.assigning, n.fetching = -1, nil, false, nil, nil, false, map[int32]bool{}
 	n.lease = metadata.Lease{}

@@ -49,12 +49,13 @@ const (
 // Report says what a run did. Refused counts the questions about missing records that a leader would not answer, Late the forwarded
 // requests that arrived after their client had given up, Moves the reassignments that began. Copied counts the batches
 // of a copy, Raises the leader epochs that it asked for, and Reopened the partitions that a later leader opened again.
+// Restarts counts how often a copy began anew, and Stale how often that was because it had stopped.
 // Mix names the combination of a drawn run, Actions counts what its operator did, Compacted the records that compaction has
 // removed, and Tiered those that local logs no longer have.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
-	Copied, Raises, Reopened                                                      int
+	Copied, Raises, Reopened, Stale, Restarts                                     int
 	Mix                                                                           string
 	Actions                                                                       [actionKinds]int
 	Compacted, Tiered                                                             int
