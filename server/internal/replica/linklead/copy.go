@@ -60,6 +60,8 @@ func (l *Lead) Found(turn Turn, f Finding, log Log, tail Tail, now time.Time) Ac
 	g.differs = f.Common < log.End && !f.Ahead
 	g.hear(f.High, log.High, now)
 	switch {
+	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.first: // after an unclean election
+		return l.missed(&log)
 	case f.Start > log.End: // the source has deleted all of these records, and the ones that would come next
 		return l.shorten(Action{Step: StepSkip, From: log.End, Offset: f.Start})
 	case f.Common < log.End && f.Ahead:
@@ -157,7 +159,7 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 	case f.seam != nil:
 		return l.watch(&log)
 	case len(a.Batches) > 0 && got.Gaps && l.missesTombstones(&log, now):
-		return l.stopBy(true, staleStop)
+		return l.missed(&log)
 	}
 	f.start = max(f.start, got.Start)
 	a.Start = f.start
@@ -167,7 +169,17 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 // missesTombstones reports whether the source may have removed a tombstone that was never copied, given that it has compacted records after
 // the log's end. The key's old value would stay here for ever. A tombstone lasts for delete.retention.ms after its first compaction.
 func (l *Lead) missesTombstones(log *Log, now time.Time) bool {
-	return l.config.Compact && !log.empty() && now.Sub(l.progress.completeAt).Milliseconds() > l.config.TombstoneMs
+	return l.config.Compact && !(log.empty() && l.first) && now.Sub(l.progress.completeAt).Milliseconds() > l.config.TombstoneMs
+}
+
+// missed handles tombstones that may be missing. An empty log needs none. But a replica outside the ISR may have uncommitted records of an
+// earlier leader, and would keep them, since their epochs are the source's. A new generation removes them.
+func (l *Lead) missed(log *Log) Action {
+	if !log.empty() {
+		return l.stopBy(true, staleStop)
+	}
+	l.cutIn, l.renew, l.first = l.role.Epoch, true, true
+	return l.stopAt(WaitsFor("the copy is empty, and begins anew on all replicas"))
 }
 
 // watchEvery is the pause of StepWatch.
@@ -196,7 +208,7 @@ func (l *Lead) Watched(a Action, holeEnd int64, log Log, now time.Time) Action {
 	case holeEnd == 0 || log.End != a.Offset:
 		return l.watch(&log)
 	case l.missesTombstones(&log, now):
-		return l.stopBy(true, staleStop)
+		return l.missed(&log)
 	}
 	l.progress.holeFrom, l.progress.holeEnd = a.Offset, holeEnd
 	return l.stopAt(Stop{})

@@ -25,9 +25,11 @@ type Lead struct {
 	// raise is the leader epoch to ask for, or 0. done is the end of the log after it was opened or emptied, and -1 before.
 	raise int32
 	done  int64
-	// cutIn is the leader epoch of the last cut, and cutAll says that it has left no record.
-	cutIn  int32
-	cutAll bool
+	// cutIn is the leader epoch of the last cut. renew says that the log is empty, and other replicas must be emptied too.
+	cutIn int32
+	renew bool
+	// first says that this replica has led since the generation began, so that no other one has records that it never had.
+	first bool
 	// doubtUntil is set by doubts, or zero.
 	doubtUntil time.Time
 
@@ -72,6 +74,8 @@ func (l *Lead) Image(role Role, config Config) Action {
 	if !copying {
 		role.Link, role.Paused = "", false
 	}
+	l.renew = l.renew && copying
+	l.first = l.first || role.State == metadata.LinkRestarting || copying && role.Epoch == 0
 	wasStale := l.stale
 	l.config, l.stale = config, copying && (l.stale || config.Stored.Stale)
 	if role == l.role && l.stale == wasStale && l.stop.Why <= Waiting { // a changed setting may be what a stopped copy needs
@@ -128,10 +132,10 @@ func (l *Lead) Look(turn Turn, log Log, agreed, undecided bool) Action {
 		return l.stopAt(WaitsFor("open transactions have to end"))
 	case state == metadata.LinkClosing:
 		return l.reportIf(log.High >= log.End, "the in-sync replicas have yet to store the last records")
-	case l.cutIn == l.role.Epoch:
+	case l.cutIn == l.role.Epoch, l.renew && l.config.Stored.Generation != 0: // without one, the controller may only raise the epoch
 		// In a new epoch, consumers ask whether the records that they have read still exist. A replica that is down may not see from the
 		// epochs that all its records must go, so that needs a new generation.
-		return l.act(Action{Step: StepAsk, Request: Request{Raise: l.role.Epoch + 1, Restart: l.cutAll}})
+		return l.act(Action{Step: StepAsk, Request: Request{Raise: l.role.Epoch + 1, Restart: l.renew}})
 	case l.raise > 0:
 		return l.act(Action{Step: StepAsk, Request: Request{Raise: l.raise}})
 	case !agreed:
@@ -171,7 +175,7 @@ func (l *Lead) Answered(turn Turn, err error) Action {
 func (l *Lead) Done(a Action, log Log) Action {
 	switch { // the log has changed, also if the turn is over
 	case a.Step == StepCut:
-		l.cutIn, l.cutAll = a.Role.Epoch, log.empty()
+		l.cutIn, l.renew = a.Role.Epoch, log.empty()
 	case a.Step == StepSkip && a.From > 0:
 		l.progress.missed += a.Offset - a.From
 	}

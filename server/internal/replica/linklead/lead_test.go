@@ -209,6 +209,38 @@ func TestSinceWhenANewLeaderIsBehind(t *testing.T) {
 	}
 }
 
+// Another replica may have the first records of an earlier leader, and the source has a gap.
+func TestAnEmptyLeaderThatIsBehindAsksForAGeneration(t *testing.T) {
+	restarting, longer := Role{Epoch: 4, State: metadata.LinkRestarting}, Finding{Epoch: 2, High: 16, Compared: true}
+	for name, c := range map[string]struct {
+		before Role
+		behind time.Duration
+		end    int64
+		renews bool
+	}{
+		"within retention":          {copying, time.Minute, 0, false},
+		"later":                     {copying, time.Hour, 0, true},
+		"after an unclean election": {copying, time.Minute, 3, true},
+		"it has emptied all":        {restarting, time.Hour, 0, false},
+		"it is the first leader":    {Role{State: metadata.LinkCopying, Link: "eu"}, time.Hour, 0, false},
+	} {
+		config := compacted
+		config.Stored = metadata.Copy{Generation: 7, CompleteMs: now.Add(-c.behind).UnixMilli(), CompleteEnd: c.end}
+		l := leading(c.before, config)
+		l.Image(copying, config)
+		a := l.Found(l.turn, longer, Log{}, Tail{}, now)
+		if a.Step == StepFollow {
+			a = l.Fetched(l.turn, answer(15, 2, "a", 0), Log{}, now)
+		}
+		if !c.renews {
+			l.want(t, name, a, "store true at -1, copying")
+			continue
+		}
+		l.Image(Role{Epoch: 9, State: metadata.LinkCopying, Link: "eu"}, config) // before the request has arrived
+		l.want(t, name, l.Look(l.turn, Log{}, true, false), asks(Request{Raise: 10, Restart: true})+", waiting")
+	}
+}
+
 func TestAHoleAtTheSourcesEnd(t *testing.T) {
 	longer := Finding{Epoch: 2, High: 14, Common: 10, Compared: true}
 	for after, want := range map[time.Duration]string{time.Second: "look, copying", time.Hour: "none, stale"} {

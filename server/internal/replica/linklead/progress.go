@@ -59,16 +59,16 @@ func (g *progress) hear(sourceEnd, high int64, now time.Time) {
 // Heard reports the time of the fetcher's last response: a partition that was not in it has not changed.
 func (l *Lead) Heard(at time.Time) { advance(&l.progress.heardAt, at) }
 
-// beginProgress sets since when the copy may be behind: an empty one from now on, and one that this leader has taken over since the stored
-// time. Without that, as after a link back or an unclean election, it is the time of the last record.
+// beginProgress sets since when the copy may be behind: one that is empty on all replicas from now on, and one that this leader has taken
+// over since the stored time. Without that, as after a link back or an unclean election, it is the time of the last record.
 func (l *Lead) beginProgress(log *Log, tail Tail, now time.Time) {
 	since, stored := tail.Written, l.config.Stored
 	switch {
-	case log.empty():
+	case log.empty() && (l.first || !l.config.Compact || stored.CompleteMs == 0):
 		since = now
 	case !l.progress.completeAt.IsZero():
 		return
-	case stored.CompleteMs > 0 && log.End >= stored.CompleteEnd:
+	case stored.CompleteMs > 0 && (log.End >= stored.CompleteEnd || log.empty()):
 		since = time.UnixMilli(stored.CompleteMs)
 	case tail.Last != nil && tail.Last.MaxTimestamp >= 0:
 		since = time.UnixMilli(min(tail.Last.MaxTimestamp, since.UnixMilli()))

@@ -1,11 +1,13 @@
 package replicas
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
 
 // TestSeedsWithLinkedTables runs SIM_SEEDS seeds from SIM_SEED on, or a few.
@@ -17,6 +19,9 @@ func TestSeedsWithLinkedTables(t *testing.T) {
 		r, err := RunLinkedTables(seed, 0)
 		if err != nil {
 			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run LinkedTables ./server/internal/sim/replicas", r.Mix, err, seed)
+			if v, ok := errors.AsType[*events.Violation](err); ok && seeds == 1 {
+				t.Log(strings.Join(v.Last, "\n"))
+			}
 		}
 		sum.Crashes, sum.Moves = sum.Crashes+r.Crashes, sum.Moves+r.Moves
 		sum.Stale, sum.Restarts = sum.Stale+r.Stale, sum.Restarts+r.Restarts
