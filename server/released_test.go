@@ -3,6 +3,7 @@ package server
 import (
 	"archive/tar"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -67,6 +69,32 @@ func TestADirectoryOfTheReleasedBuildGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		want = append(want, fmt.Sprintf("%s %s", name, s.node.loader.Image().Topic(name).ID))
+		if err := s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// The first release with links stored no generations. In the archive are a paused copy and a promoted one.
+func TestReleasedCopiesKeepTheirRecords(t *testing.T) {
+	disk := vfs.NewMem()
+	unpack(t, disk, "testdata/released/linked.tar.gz", "/a")
+	for range 2 {
+		s := started(t, on(t, disk, "log.dirs", "/a"))
+		for topic, want := range map[string]string{"running": "12", "promoted": "123"} {
+			if image := s.node.loader.Image(); image.Topic(topic).Linked() != (topic == "running") {
+				t.Errorf("%s has the partition %+v", topic, image.Topic(topic).Partitions[0])
+			}
+			reader, values := newClient(t, s, kgo.ConsumeTopics(topic)), ""
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			for len(values) < len(want) && ctx.Err() == nil {
+				reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values += string(r.Value) })
+			}
+			cancel()
+			if reader.Close(); values != want {
+				t.Errorf("%s has %q, want %q", topic, values, want)
+			}
+		}
 		if err := s.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
