@@ -78,11 +78,11 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	if err := d.saveFoundStarts(found, starts); err != nil {
 		return nil, err
 	}
-	// The new floor has the logs that were found, and those that are missing.
+	// The new floor has the logs that were found, and those that are missing. Logs without an id would share one entry, and get none.
 	err = d.WithReserve(func() error {
 		return floor.rewrite(func(b []byte) []byte {
 			for tp, l := range found {
-				if l.log != nil && l.log.Flushed() > l.log.StartOffset() {
+				if l.log != nil && l.log.Flushed() > l.log.StartOffset() && !l.id.IsZero() {
 					b = appendFloor(b, l.id, tp.Partition, l.log.Flushed())
 				}
 			}
