@@ -36,7 +36,8 @@ var floors = map[string]int{
 	"server/internal/logdir": 4, "server/internal/logdir/...": 4, "server/internal/tiering": 4, "server/internal/replication": 4, "server/internal/fetcher": 4,
 
 	"server/internal/replica/linklead": 5,
-	"server/internal/replica":          5, "server/internal/coordinator": 5, "server/internal/coordinator/memlog": 5, "server/internal/coordinator/stage": 5, "server/internal/auth": 5, "server/internal/login": 5,
+
+	"server/internal/replica": 5, "server/internal/coordinator": 5, "server/internal/coordinator/memlog": 5, "server/internal/coordinator/stage": 5, "server/internal/auth": 5, "server/internal/login": 5,
 
 	"server/internal/controller": 6, "server/internal/link": 6, "server/internal/coordinator/group": 6, "server/internal/coordinator/group/...": 6, "server/internal/coordinator/group/assign": 5, "server/internal/coordinator/group/tasks": 5, "server/internal/coordinator/group/history": 5,
 	"server/internal/coordinator/group/embedded": 5,

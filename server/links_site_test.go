@@ -37,7 +37,8 @@ func newSite(t *testing.T, brokers int, options ...kafkatest.Option) *site {
 	factor := fmt.Sprint(brokers)
 	all := []kafkatest.Option{kafkatest.Brokers(brokers), kafkatest.Property("default.replication.factor", factor),
 		kafkatest.Property("offsets.topic.replication.factor", factor), kafkatest.Property("offsets.topic.num.partitions", "3"),
-		kafkatest.Property("transaction.state.log.num.partitions", "1"), kafkatest.Property("share.coordinator.state.topic.num.partitions", "1"),
+		kafkatest.Property("transaction.state.log.num.partitions", "1"),
+		kafkatest.Property("share.coordinator.state.topic.num.partitions", "1"),
 		kafkatest.Property("share.coordinator.state.topic.replication.factor", "1"),
 		kafkatest.Property("share.coordinator.state.topic.min.isr", "1")}
 	if os.Getenv("MILLRACE_TEST_LOG") != "" {

@@ -124,8 +124,8 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 	if isTrue(v.image.Link(link)[kafka.LinkPaused]) {
 		wanted[kafka.LinkPaused] = "true"
 	}
-	for i, p := range t.Partitions {
-		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, p.Copy())) // which fences appends under way
+	for i, p := range t.Partitions { // the new epoch fences appends under way
+		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, p.Copy()))
 	}
 	if _, left := v.image.Link(link)[kafka.LinkLeft+t.Name]; left {
 		records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+t.Name, nil))

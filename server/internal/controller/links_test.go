@@ -13,7 +13,8 @@ import (
 // joinWithLinks is join for a broker of a release with links.
 func (k *cluster) joinWithLinks(id int32) {
 	r := k.registration(id, 1, "")
-	r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
+	r.Features = append(r.Features,
+		wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
 	k.answer(r)
 	k.beat(id, false, false)
 }

@@ -88,7 +88,8 @@ func (t *sourceTopic) leaderOf(r *linkRun) (*finding, linklead.Stop) {
 	case t.ErrorCode != kafka.None:
 		return nil, linklead.Refused(t.ErrorCode)
 	case !t.TopicID.IsZero() && t.TopicID != r.p.topic.id:
-		return nil, linklead.Stop{Why: linklead.Recreated, Reason: "the source has another topic of this name, with the id " + t.TopicID.String()}
+		reason := "the source has another topic of this name, with the id " + t.TopicID.String()
+		return nil, linklead.Stop{Why: linklead.Recreated, Reason: reason}
 	}
 	part := t.partitions[r.p.index]
 	switch {

@@ -111,7 +111,8 @@ func (a *attachment) take(got *wire.FetchResponsePartitions, wake *wakes) {
 		return
 	}
 	log := c.logState()
-	v, err := replication.Vet(got.Records, replication.Source{LeaderEpoch: a.epoch, High: got.HighWatermark, End: log.End, LastEpoch: log.LastEpoch})
+	source := replication.Source{LeaderEpoch: a.epoch, High: got.HighWatermark, End: log.End, LastEpoch: log.LastEpoch}
+	v, err := replication.Vet(got.Records, source)
 	if err != nil {
 		c.fail(a.turn, linklead.StepStore, linklead.Damaged(err))
 		return

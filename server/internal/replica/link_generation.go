@@ -67,7 +67,8 @@ func (p *Partition) markGeneration(generation int64) {
 	}
 	p.dir.Queue(func() {
 		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
-			p.dir.log.Warn("the generation of a replica could not be stored; after a restart it may be copied anew", "partition", p.tp(), "err", err)
+			p.dir.log.Warn("the generation of a replica could not be stored; after a restart it may be copied anew",
+				"partition", p.tp(), "err", err)
 		}
 	})
 }

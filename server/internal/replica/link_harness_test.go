@@ -331,7 +331,8 @@ func (s *site) awaitCopyOf(source *site) {
 	await(s.t, "the same bytes", func() bool {
 		for _, n := range s.nodes {
 			p, err := n.m.find("t", kafka.TopicID{}, 0)
-			if err != nil || p.high.Load() != theirs.EndOffset() || p.log.StartOffset() != theirs.StartOffset() || !bytes.Equal(n.bytes(), want) {
+			if err != nil || p.high.Load() != theirs.EndOffset() || p.log.StartOffset() != theirs.StartOffset() ||
+				!bytes.Equal(n.bytes(), want) {
 				return false
 			}
 		}

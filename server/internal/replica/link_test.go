@@ -375,7 +375,8 @@ func TestDamagedBytesOfASourceAreNotStored(t *testing.T) {
 			source.write("b")
 			copied.awaitStop(linklead.Corrupt)
 			time.Sleep(time.Second)
-			check(t, "state", []any{copied.status().Why, copied.status().High, copied.partition().LeaderEpoch}, []any{linklead.Corrupt, 1, 0})
+			check(t, "state", []any{copied.status().Why, copied.status().High, copied.partition().LeaderEpoch},
+				[]any{linklead.Corrupt, 1, 0})
 			copied.from.set(func() { copied.from.change = nil })
 			copied.awaitCopyOf(source)
 		})

@@ -9,8 +9,8 @@
 //	           │     └─► StepAsk ──► Answered
 //	           └── every stop and failure, after a pause
 //
-// Each way back to Look begins a new Turn. Results of an earlier turn are ignored, and the fetcher of an earlier turn must stop. A copy that
-// is up to date has no pending action, and so needs no timer.
+// Each way back to Look begins a new Turn. Results of an earlier turn are ignored, and the fetcher of an earlier turn must stop. A copy
+// that is up to date has no pending action, and so needs no timer.
 //
 // What the next leader must know is stored in the metadata (metadata.Copy). ProposeSave says when.
 package linklead

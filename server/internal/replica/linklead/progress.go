@@ -107,8 +107,8 @@ type Status struct {
 	Heard     time.Duration
 	// High is the high watermark here. Where compaction has left the source no record after it, it is the source's.
 	High int64
-	// Behind is how many offsets are not copied, -1 if unknown. BehindFor is the age of the newest state of the source that is all copied. It
-	// is 0 for a running copy that is up to date.
+	// Behind is how many offsets are not copied, -1 if unknown. BehindFor is the age of the newest state of the source that is all copied.
+	// It is 0 for a running copy that is up to date.
 	Behind    int64
 	BehindFor time.Duration
 	// Missed counts the offsets that the source deleted before this leader had copied them.

@@ -38,7 +38,7 @@ type tables struct {
 // RunLinkedTables runs one seed in which a cluster copies a compacted topic whose keys are deleted. Its brokers crash, drain and stay down,
 // and its operator pauses the link and restarts the copy, always when it is stale. The source has one broker, and no faults.
 //
-// No replica ever has a key whose tombstone lies below the end of its log. At the end all replicas on both sides give the same table of keys.
+// No replica ever has a key whose tombstone lies below the end of its log. At the end all replicas on both sides give the same table.
 func RunLinkedTables(seed uint64, broken replica.Broken) (Report, error) {
 	t := new(timeline)
 	source := newWorld(t, seed, Options{Brokers: 1, RecordsOnly: true})
@@ -122,7 +122,8 @@ func (k *tables) write(p int32) {
 	r.Key = []byte(key)
 	b := record.NewBuilder(record.NewBuilderOptions())
 	b.Append(r)
-	n.send(&replica.AppendRequest{Acks: 1, Version: 12, Entries: []replica.AppendEntry{{Topic: topic, Partition: p, Records: b.Build(nil)}}}, nil)
+	entry := replica.AppendEntry{Topic: topic, Partition: p, Records: b.Build(nil)}
+	n.send(&replica.AppendRequest{Acks: 1, Version: 12, Entries: []replica.AppendEntry{entry}}, nil)
 }
 
 // operate has the operator of the copy do something, again and again until the faults end.
@@ -221,7 +222,8 @@ func (k *tables) checkDeleted() {
 			table, end := n.table(p)
 			for _, key := range slices.Sorted(maps.Keys(table)) {
 				if at, deleted := k.deleted[p][key]; deleted && at < end {
-					n.w.fail("partition %d ends at %d on broker %d, and has the key %s, which was deleted at offset %d", p, end, n.id, key, at)
+					n.w.fail("partition %d ends at %d on broker %d, and has the key %s, which was deleted at offset %d",
+						p, end, n.id, key, at)
 				}
 			}
 		}

@@ -18,7 +18,8 @@ func TestSeedsWithLinkedTables(t *testing.T) {
 	for seed := first; seed < first+seeds; seed++ {
 		r, err := RunLinkedTables(seed, 0)
 		if err != nil {
-			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run LinkedTables ./server/internal/sim/replicas", r.Mix, err, seed)
+			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run LinkedTables ./server/internal/sim/replicas",
+				r.Mix, err, seed)
 			if v, ok := errors.AsType[*events.Violation](err); ok && seeds == 1 {
 				t.Log(strings.Join(v.Last, "\n"))
 			}
@@ -40,7 +41,8 @@ func TestPlantedBugsOfCopiesAreFound(t *testing.T) {
 	if !planted.Enabled {
 		t.Skip("needs the build tag planted")
 	}
-	for name, broken := range map[string]replica.Broken{"keeps an earlier copy": replica.KeepsEarlierCopy, "forgets its lag": replica.ForgetsLag} {
+	bugs := map[string]replica.Broken{"keeps an earlier copy": replica.KeepsEarlierCopy, "forgets its lag": replica.ForgetsLag}
+	for name, broken := range bugs {
 		t.Run(name, func(t *testing.T) {
 			for seed := number("SIM_SEED", 1); seed <= 500; seed++ {
 				if _, err := RunLinkedTables(seed, broken); err != nil {

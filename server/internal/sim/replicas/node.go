@@ -83,7 +83,8 @@ func (n *node) start() {
 		n.equip(&o)
 	}
 	n.m = replica.New(o)
-	n.m.Turn(&replica.Crank{Now: func() time.Duration { return w.now }, Begun: firstMoment, Broken: w.Broken, After: func(d time.Duration, f func()) {
+	now := func() time.Duration { return w.now }
+	n.m.Turn(&replica.Crank{Now: now, Begun: firstMoment, Broken: w.Broken, After: func(d time.Duration, f func()) {
 		if d == 0 { // a sync takes its time, and so does whatever waits for a processor
 			d = w.between(50*time.Microsecond, 4*time.Millisecond)
 		}
@@ -170,7 +171,8 @@ func (n *node) beat() {
 			f := metadata.ServedFeatures()[name]
 			r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 		}
-		r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
+		r.Features = append(r.Features,
+			wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
 		response, err := w.head.ask(r)
 		if err != nil || response.(*wire.BrokerRegistrationResponse).ErrorCode != kafka.None || w.lost(0, n.id) {
 			return
