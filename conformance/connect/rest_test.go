@@ -124,13 +124,16 @@ func (w *worker) answer(c call, group, in, out string) string {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if m, ok := v.(map[string]any); ok { // errors.restart is ours alone
+	ours := func(c any) bool { // keys that Apache Kafka lacks
+		return strings.Contains(fmt.Sprint(c), "name:errors.restart") || strings.Contains(fmt.Sprint(c), "name:topics.identity")
+	}
+	if m, ok := v.(map[string]any); ok {
 		if configs, ok := m["configs"].([]any); ok {
-			m["configs"] = slices.DeleteFunc(configs, func(c any) bool { return strings.Contains(fmt.Sprint(c), "name:errors.restart") })
+			m["configs"] = slices.DeleteFunc(configs, ours)
 			b, _ = json.Marshal(m)
 		}
 	} else if definitions, ok := v.([]any); ok && strings.Contains(c.path, "connector-plugins") {
-		definitions = slices.DeleteFunc(definitions, func(c any) bool { return strings.Contains(fmt.Sprint(c), "name:errors.restart") })
+		definitions = slices.DeleteFunc(definitions, ours)
 		// Java has the keys of a sink in another order than those of a source.
 		slices.SortStableFunc(definitions, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 		b, _ = json.Marshal(definitions)

@@ -77,6 +77,13 @@ func TestASinkDoesNotOverwriteWhatItWroteForAnEarlierTopic(t *testing.T) {
 	if err := os.Remove(offsets); err != nil {
 		t.Fatal(err)
 	}
-	start(t, c, props, class).put("upgraded", config)
+	n = start(t, c, props, class)
+	n.put("upgraded", config)
 	await(t, "the plain name", a.has("t+0", "third"))
+
+	// A sink that shares its store with other clusters has the id of that topic, too.
+	a.entries.Clear()
+	config["topics.identity"] = "id"
+	n.put("shared", config)
+	await(t, "the name with the id", a.has(third+"+0", "third"))
 }

@@ -36,6 +36,10 @@ var (
 	Restart        = connect.Optional("errors.restart", "backoff", "What happens to a task that failed: backoff starts it again, after a pause that grows from 1 second to 5 minutes; none leaves it failed, as Apache Kafka does.", group("Error Handling", 9, "SHORT", "Restart of failed tasks"), valid("backoff", "none"))
 	Topics         = connect.Optional[[]string]("topics", nil, "The topics to read.", connect.Importance("HIGH"), group("Common", 4, "LONG", "Topics"))
 	TopicsRegex    = connect.Optional("topics.regex", "", "A regular expression for the names of the topics to read. Either this or topics is set.", connect.Importance("HIGH"), group("Common", 4, "LONG", "Topics regex"), connect.Check(checkRegex))
+	TopicsIdentity = connect.Optional("topics.identity", "name",
+		"What stands for a topic in the ids of documents, the names of files and the keys of rows that are made of offsets. "+
+			"With id it is NAME~ID, so that several clusters can write to one store.",
+		low, group("Common", 15, "SHORT", "Identity of topics"), valid("name", "id"))
 	DeadTopic      = connect.Optional("errors.deadletterqueue.topic.name", "", "The topic for records that could not be handled; by default there is none.", group("Error Handling", 6, "MEDIUM", "Dead Letter Queue Topic Name"))
 	DeadReplicas   = connect.Optional[int16]("errors.deadletterqueue.topic.replication.factor", 3, "The replication factor of that topic, when it has to be created.", group("Error Handling", 7, "MEDIUM", "Dead Letter Queue Topic Replication Factor"))
 	DeadHeaders    = connect.Optional("errors.deadletterqueue.context.headers.enable", false, "Whether headers that begin with __connect.errors. say what was wrong.", group("Error Handling", 8, "MEDIUM", "Enable Error Context Headers"))
@@ -56,7 +60,7 @@ func group(name string, order int, width, title string) connect.Option {
 var (
 	common = connect.ConfigDef{Name, Class, ClassVersion, TasksMax, TasksEnforce, KeyConverter, KeyVersion, ValueConverter, ValueVersion, HeadConverter, HeadVersion, Transforms, Predicates, ReloadAction,
 		RetryTimeout, RetryDelay, Tolerance, LogErrors, LogRecords}
-	sinkKeys   = connect.ConfigDef{Topics, TopicsRegex, DeadTopic, DeadReplicas, DeadHeaders, Restart}
+	sinkKeys   = connect.ConfigDef{Topics, TopicsRegex, DeadTopic, DeadReplicas, DeadHeaders, Restart, TopicsIdentity}
 	sourceKeys = connect.ConfigDef{CreationGroups, ExactlyOnce, Boundary, BoundaryTime, OffsetsTopic, Restart}
 )
 

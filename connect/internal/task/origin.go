@@ -25,16 +25,24 @@ type origin struct {
 // originOf returns the value of Mark.Origin for the records of a topic, or nil if that is the topic's name.
 func (r *sink) originOf(ctx context.Context, o origin) (*string, error) {
 	name, known := r.origins[o]
-	if known || r.FirstIDs == nil || o.id == (kadm.TopicID{}) {
+	if known || r.FirstIDs == nil {
 		return name, nil
+	}
+	if o.id == (kadm.TopicID{}) {
+		if r.origins[o] = nil; r.ByID {
+			r.Events.Add("topics.identity=id does not act, because the brokers give the topic no id", "topic", o.topic)
+		}
+		return nil, nil
 	}
 	id := hex.EncodeToString(o.id[:])
 	first, err := r.FirstIDs(ctx, map[string]string{o.topic: id})
 	if err != nil {
 		return nil, fmt.Errorf("storing the id of topic %s: %w", o.topic, err)
 	}
-	if first[o.topic] != id {
+	if r.ByID || first[o.topic] != id {
 		name = new(o.topic + "~" + id) // no topic has a tilde in its name
+	}
+	if first[o.topic] != id {
 		r.Events.Add(fmt.Sprintf("an earlier topic had the name %s, so names made of topic and offset have %s", o.topic, *name))
 	}
 	r.origins[o] = name

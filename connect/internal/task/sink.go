@@ -29,6 +29,8 @@ type Sink struct {
 	RebalanceTimeout time.Duration
 	// FirstIDs is nil where no names of topics are remembered.
 	FirstIDs FirstIDs
+	// ByID puts the id of every topic into Mark.Origin, also that of the first topic of its name.
+	ByID bool
 }
 
 // sink is a running Sink. Three goroutines meet here: the loop, which owns the task; the reader, which owns the polling of the client; and

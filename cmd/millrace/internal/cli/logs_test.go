@@ -97,7 +97,7 @@ func TestLogsReachAnIndex(t *testing.T) {
 	run(1, "web.conf exists", "connect from-logstash old.conf --name web")
 	run(0, "is configured", "connect create --url "+url+" --file web-in-1.json")
 	run(0, "is configured", "connect create --url "+url+" --file web-out-1.json")
-	bulks.await(t, `{"create":{"_index":"logs-nginx.access-default","_id":"logs-nginx+`, ended)
+	bulks.await(t, `{"create":{"_index":"logs-nginx.access-default","_id":"logs-nginx~`, ended)
 	bulks.await(t, `"status_code":500`, ended)
 	bulks.await(t, `{"index":{"_index":"web-500-2026.10.10"`, ended)
 	run(0, "Following 2 files", add+" nginx b.log")
