@@ -240,6 +240,11 @@ func testSourceSettings(t *testing.T, db *database) {
 	} {
 		db.source(settings).expect(want)
 	}
+	// Only the transactions are read-only: a pooler would hand a setting of the session to other clients.
+	readOnly := "; connection.url=" + db.jdbc() + map[bool]string{true: "?", false: "&"}[db.url.RawQuery == ""] + "readOnly=true"
+	db.source(query + "current_setting('transaction_read_only') || '/' || current_setting('default_transaction_read_only') AS v" + readOnly).
+		expect("on/off")
+	db.source("mode=incrementing; table.whitelist=a; incrementing.column.name=n; query.suffix=LIMIT 1" + readOnly).expect("a1 a2")
 	for settings, warning := range map[string]string{"mode=incrementing": "CACHE 1", "mode=timestamp; timestamp.column.name=at": "allows null"} {
 		s := db.source("table.whitelist=b;" + settings)
 		if s.Poll(1); !s.logged(warning) {

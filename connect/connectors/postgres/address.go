@@ -24,7 +24,7 @@ var renamedParameters = map[string]string{
 	"sslNegotiation": "sslnegotiation", "sslnegotiation": "sslnegotiation", "channelBinding": "channel_binding", "channel_binding": "channel_binding",
 	"connectTimeout": "connect_timeout", "connect_timeout": "connect_timeout", "currentSchema": "search_path", "search_path": "search_path",
 	"ApplicationName": "application_name", "application_name": "application_name",
-	"readOnly": "default_transaction_read_only", "target_session_attrs": "target_session_attrs",
+	"target_session_attrs": "target_session_attrs",
 }
 
 // inertParameters tune or debug the JDBC driver, or ask for what the connectors do anyway: they send values as text without a type, send
@@ -43,7 +43,15 @@ var serverTypes = map[string]string{
 // errAddress replaces the errors of the parsers, which quote the password.
 var errAddress = errors.New("expected an address such as jdbc:postgresql://localhost:5432/shop, with valid parameters and readable files")
 
-func parseAddress(text string) (*pgx.ConnConfig, error) {
+// endpoint is what connection.url says.
+type endpoint struct {
+	*pgx.ConnConfig
+	socketTimeout time.Duration
+	// readOnly is applied to each transaction. A pooler refuses it at the login, and would hand it to other clients as a setting of the session.
+	readOnly bool
+}
+
+func parseAddress(text string) (*endpoint, error) {
 	text = strings.TrimPrefix(strings.TrimSpace(text), "jdbc:")
 	if kind, _, _ := strings.Cut(text, ":"); kind != "postgresql" && kind != "postgres" {
 		return nil, fmt.Errorf("only PostgreSQL is supported, not %q; run Java's connector on a worker of Apache Kafka for other databases", kind)
@@ -52,30 +60,45 @@ func parseAddress(text string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, errAddress
 	}
-	query, silence, err := translateParameters(u.Query())
+	parameters, err := url.ParseQuery(u.RawQuery) // u.Query would drop a malformed parameter, which may be the one that asks for TLS
+	if err != nil {
+		return nil, errAddress
+	}
+	c := &endpoint{}
+	query, err := c.translate(parameters)
 	if err != nil {
 		return nil, err
 	}
 	u.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // for pgx, a plus sign is not a space
-	c, err := pgx.ParseConfig(u.String())
-	if err != nil {
+	if c.ConnConfig, err = pgx.ParseConfig(u.String()); err != nil {
 		return nil, errAddress
 	}
-	if silence > 0 {
+	if c.socketTimeout > 0 {
 		dial := c.DialFunc
 		c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}
-			return timedConn{conn, silence}, nil
+			return timedConn{conn, c.socketTimeout}, nil
 		}
 	}
 	return c, nil
 }
 
-// translateParameters returns the parameters for pgx, and the JDBC driver's socketTimeout, which pgx lacks.
-func translateParameters(jdbc url.Values) (out url.Values, socketTimeout time.Duration, err error) {
+// flagOf reads a boolean parameter in any case. One without a value is true, as ssl is for the JDBC driver.
+func flagOf(name, value string) (bool, error) {
+	switch strings.ToLower(value) {
+	case "", "true":
+		return true, nil
+	case "false":
+		return false, nil
+	}
+	return false, fmt.Errorf("the parameter %s must be true or false", name)
+}
+
+// translate returns the parameters for pgx, and keeps those that pgx lacks.
+func (c *endpoint) translate(jdbc url.Values) (out url.Values, err error) {
 	out = url.Values{}
 	fallback := func(name, value string) {
 		if !out.Has(name) {
@@ -86,44 +109,52 @@ func translateParameters(jdbc url.Values) (out url.Values, socketTimeout time.Du
 	for _, name := range slices.Sorted(maps.Keys(jdbc)) {
 		value := jdbc.Get(name)
 		switch {
+		case name == "sslmode" && value == "": // pgx would take it for prefer, also beside ssl=true
+			return nil, errors.New("the parameter sslmode has no value")
 		case renamedParameters[name] != "":
 			out.Set(renamedParameters[name], value)
 		case slices.Contains(inertParameters, name):
 		case name == "ssl":
-			if value == "true" && jdbc.Get("sslfactory") == nonValidating {
+			if on, err := flagOf(name, value); err != nil {
+				return nil, err
+			} else if on && jdbc.Get("sslfactory") == nonValidating {
 				fallback("sslmode", "require")
-			} else if value == "true" {
+			} else if on {
 				fallback("sslmode", "verify-full")
+			}
+		case name == "readOnly":
+			if c.readOnly, err = flagOf(name, value); err != nil {
+				return nil, err
 			}
 		case name == "sslfactory":
 			if value != nonValidating && value != "org.postgresql.ssl.DefaultJavaSSLFactory" && value != "org.postgresql.ssl.LibPQFactory" {
-				return nil, 0, errors.New("the parameter sslfactory names a Java class; use sslmode, sslrootcert, sslcert and sslkey")
+				return nil, errors.New("the parameter sslfactory names a Java class; use sslmode, sslrootcert, sslcert and sslkey")
 			}
 		case name == "gssEncMode":
-			if value == "require" {
-				return nil, 0, errors.New("gssEncMode=require is not supported; encrypt with sslmode")
+			if strings.EqualFold(value, "require") {
+				return nil, errors.New("gssEncMode=require is not supported; encrypt with sslmode")
 			}
 		case name == "loginTimeout":
 			fallback("connect_timeout", value)
 		case name == "socketTimeout":
 			seconds, err := strconv.ParseUint(value, 10, 31)
 			if err != nil {
-				return nil, 0, errors.New("the parameter socketTimeout must be a number of seconds")
+				return nil, errors.New("the parameter socketTimeout must be a number of seconds")
 			}
-			socketTimeout = time.Duration(seconds) * time.Second
+			c.socketTimeout = time.Duration(seconds) * time.Second
 		case name == "targetServerType":
 			if serverTypes[value] == "" {
-				return nil, 0, errors.New("the parameter targetServerType must be any, primary, secondary or preferSecondary")
+				return nil, errors.New("the parameter targetServerType must be any, primary, secondary or preferSecondary")
 			}
 			out.Set("target_session_attrs", serverTypes[value])
 		case name == "prepareThreshold" && value == "0", name == "preferQueryMode" && value != "extended":
 			out.Set("default_query_exec_mode", "exec") // no named statements, for connection poolers
 		case name == "prepareThreshold", name == "preferQueryMode":
 		default:
-			return nil, 0, fmt.Errorf("the parameter %s is not supported; remove it", name)
+			return nil, fmt.Errorf("the parameter %s is not supported; remove it", name)
 		}
 	}
-	return out, socketTimeout, nil
+	return out, nil
 }
 
 // timedConn closes a connection when a read gets nothing for too long. It sets no deadline, because pgx uses deadlines to cancel calls.
@@ -156,7 +187,7 @@ func dial(ctx context.Context, c connect.Config, application string) (*pgx.Conn,
 	if config.RuntimeParams["application_name"] == "" {
 		config.RuntimeParams["application_name"] = application
 	}
-	return pgx.ConnectConfig(ctx, config)
+	return pgx.ConnectConfig(ctx, config.ConnConfig)
 }
 
 // redial is dial with the retries of connection.attempts.

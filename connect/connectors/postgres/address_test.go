@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 func TestAddresses(t *testing.T) {
+	verifies := func(c *pgx.ConnConfig) bool { return !c.TLSConfig.InsecureSkipVerify && len(c.Fallbacks) == 0 }
 	for parameters, holds := range map[string]func(c *pgx.ConnConfig) bool{
 		"user=u&password=p+%2B&currentSchema=s&ApplicationName=x&sslmode=disable": func(c *pgx.ConnConfig) bool {
 			return c.User == "u" && c.Password == "p +" && c.RuntimeParams["search_path"] == "s" && c.RuntimeParams["application_name"] == "x" && c.TLSConfig == nil
@@ -23,13 +25,17 @@ func TestAddresses(t *testing.T) {
 		"options=-c%20work_mem=8MB":       func(c *pgx.ConnConfig) bool { return c.RuntimeParams["options"] == "-c work_mem=8MB" },
 		"loginTimeout=7":                  func(c *pgx.ConnConfig) bool { return c.ConnectTimeout == 7*time.Second },
 		"loginTimeout=7&connectTimeout=3": func(c *pgx.ConnConfig) bool { return c.ConnectTimeout == 3*time.Second },
-		"ssl=true":                        func(c *pgx.ConnConfig) bool { return !c.TLSConfig.InsecureSkipVerify },
+		"ssl=true":                        verifies,
+		"ssl":                             verifies,
+		"ssl=TRUE":                        verifies,
+		"ssl=False":                       func(c *pgx.ConnConfig) bool { return !verifies(c) },
+		"readOnly=true":                   func(c *pgx.ConnConfig) bool { return len(c.RuntimeParams) == 0 }, // PgBouncer refuses it at the login
 		"ssl=true&sslmode=require":        func(c *pgx.ConnConfig) bool { return c.TLSConfig.InsecureSkipVerify && len(c.Fallbacks) == 0 },
 		"ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory": func(c *pgx.ConnConfig) bool {
 			return c.TLSConfig.InsecureSkipVerify && len(c.Fallbacks) == 0
 		},
 	} {
-		if c, err := parseAddress("jdbc:postgresql://db:5433/shop?" + parameters); err != nil || c.Host != "db" || c.Port != 5433 || c.Database != "shop" || !holds(c) {
+		if c, err := parseAddress("jdbc:postgresql://db:5433/shop?" + parameters); err != nil || c.Host != "db" || c.Port != 5433 || c.Database != "shop" || !holds(c.ConnConfig) {
 			t.Errorf("%s: %+v, %v", parameters, c, err)
 		}
 	}
@@ -39,6 +45,8 @@ func TestAddresses(t *testing.T) {
 	for text, want := range map[string]string{
 		"jdbc:mysql://h/d": `only PostgreSQL is supported, not "mysql"`, "jdbc:postgresql://h/d?foo=1": "the parameter foo", "postgres://u:secret@h:x/d": "expected an address",
 		"jdbc:postgresql://h/d?targetServerType=x": "must be any", "jdbc:postgresql://h/d?gssEncMode=require": "sslmode", "jdbc:postgresql://h/d?sslfactory=my.Factory": "Java class",
+		"jdbc:postgresql://h/d?ssl=yes": "true or false", "jdbc:postgresql://h/d?ssl=true;user=u": "expected an address",
+		"jdbc:postgresql://h/d?ssl=true&sslmode=": "no value", "jdbc:postgresql://h/d?gssEncMode=REQUIRE": "sslmode",
 	} {
 		if _, err := parseAddress(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", text, err)
@@ -61,4 +69,12 @@ func TestSocketTimeout(t *testing.T) {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
+}
+
+func TestTimeoutsOfTheServerAreRetried(t *testing.T) {
+	for _, code := range []string{"57014", "55P03", "57P05", "25P03", "25P04"} {
+		if classify(&pgconn.PgError{Code: code}) != transient {
+			t.Errorf("%s is not retried", code)
+		}
+	}
 }

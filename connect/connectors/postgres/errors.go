@@ -48,6 +48,8 @@ func classify(err error) errorClass {
 		return badRecord
 	case answer.Code == "25006": // read-only: the server is a standby after a failover
 		return transient
+	case answer.Code == "25P03", answer.Code == "25P04": // idle_in_transaction_session_timeout, transaction_timeout
+		return transient
 	}
 	return fatal
 }

@@ -56,12 +56,33 @@ func (o orderColumns) position(row [][]byte) (p position) {
 	return p
 }
 
+// query sends a statement that may have text of the user. With readOnly it runs in a read-only transaction, which endQuery ends.
+func (s *source) query(sql string, args [][]byte) (*pgconn.ResultReader, error) {
+	if s.readOnly {
+		if _, err := s.conn.Exec(s.ctx, "BEGIN READ ONLY"); err != nil {
+			return nil, err
+		}
+	}
+	return s.conn.PgConn().ExecParams(s.ctx, sql, args, nil, nil, nil), nil
+}
+
+func (s *source) endQuery() (err error) {
+	if s.readOnly && s.conn.PgConn().TxStatus() != 'I' {
+		_, err = s.conn.Exec(s.ctx, "COMMIT")
+	}
+	return err
+}
+
 // read sends a query. The rows come in text form, as they are asked for.
 func (s *source) read(t *table, sql string, args [][]byte) (*reading, error) {
 	if text := suffix.Get(s.c); text != "" {
 		sql += " " + text
 	}
-	r := &reading{s: s, table: t, rows: s.conn.PgConn().ExecParams(s.ctx, sql, args, nil, nil, nil)}
+	rows, err := s.query(sql, args)
+	if err != nil {
+		return nil, err
+	}
+	r := &reading{s: s, table: t, rows: rows}
 	if r.fields = r.rows.FieldDescriptions(); len(r.fields) == 0 {
 		_, err := r.rows.Close()
 		return nil, err

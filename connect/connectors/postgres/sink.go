@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,6 +27,9 @@ type sink struct {
 }
 
 func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+	if to, err := parseAddress(address.Get(c)); err == nil && to.readOnly {
+		return nil, errors.New("connection.url has readOnly=true, so the sink cannot write; remove the parameter")
+	}
 	z, err := loadZone(timezone.Get(c))
 	if err != nil {
 		return nil, err

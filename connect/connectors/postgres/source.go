@@ -25,6 +25,8 @@ type source struct {
 	turn    int             // the index of the next table
 	warned  map[string]bool // see warnOnce
 
+	readOnly bool // see endpoint
+
 	conn      *pgx.Conn       // nil: not connected. The fields below belong to the connection.
 	open      *reading        // nil: no query is being read
 	xidsOnly  bool            // the locks of writers can't be seen
@@ -61,6 +63,7 @@ func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext)
 	if err != nil {
 		return nil, err
 	}
+	s.readOnly = config.readOnly
 	if s.zone, err = loadZone(timezone.Get(c)); err != nil {
 		return nil, err
 	}
@@ -203,6 +206,9 @@ func (s *source) poll(t *table) (out []connect.SourceRecord, err error) {
 		}
 	}
 	if !more {
+		if err := s.endQuery(); err != nil {
+			return out, err
+		}
 		s.open, t.failures = nil, 0
 		if t.fence == nil {
 			t.next = time.Now().Add(pollInterval.Get(s.c))
@@ -253,9 +259,16 @@ func (s *source) begin(t *table) (_ *reading, err error) {
 		if !waits {
 			return s.read(t, q.rows(), q.args)
 		}
-		newest := s.conn.PgConn().ExecParams(s.ctx, q.newest(), q.args, nil, nil, nil).Read()
+		rows, err := s.query(q.newest(), q.args)
+		if err != nil {
+			return nil, err
+		}
+		newest := rows.Read()
 		if newest.Err != nil || len(newest.Rows) == 0 {
 			return nil, newest.Err
+		}
+		if err := s.endQuery(); err != nil { // the rows are read with a later snapshot
+			return nil, err
 		}
 		t.fence = newFence(l.orderColumns(newest.FieldDescriptions).position(newest.Rows[0]), time.Now())
 	}
