@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -16,10 +17,12 @@ type bulkAnswer struct {
 	Items  []map[action]struct {
 		Status int    `json:"status"`
 		Error  *cause `json:"error"`
+		// FailureStore is "used" if Elasticsearch has put a document that it refused into the failure store of the data stream.
+		FailureStore string `json:"failure_store"`
 	} `json:"items"`
 }
 
-const bulkPath = "/_bulk?filter_path=errors,items.*.status,items.*.error"
+const bulkPath = "/_bulk?filter_path=errors,items.*.status,items.*.error,items.*.failure_store"
 
 // send sends a request until it is answered, and judges each of its operations.
 func (s *sink) send(ctx context.Context, batch []*operation) error {
@@ -92,6 +95,7 @@ func blamesRecord(err error) bool {
 // outcome sorts the operations of a request by their answers.
 type outcome struct {
 	done, refused, conflicted, again []*operation
+	changed                          []*operation // are sent again at once, in another form
 }
 
 // judge handles the answer for each operation of a request.
@@ -102,9 +106,15 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 	for i, op := range batch {
 		status, problem := 0, (*cause)(nil)
 		for _, item := range answer.Items[i] {
-			status, problem = item.Status, item.Error
+			if status, problem = item.Status, item.Error; item.FailureStore == "used" {
+				status, problem = http.StatusBadRequest, &cause{Type: "failure_store", Reason: "the reason is in " + op.index + "::failures"}
+			}
 		}
 		switch {
+		case op.byOffset && status == http.StatusBadRequest && problem.has(timeSeriesErrors):
+			s.timeSeries.Store(op.index, true)
+			op.dropID()
+			o.changed = append(o.changed, op)
 		case status == http.StatusConflict && op.offsetAt > 0:
 			o.conflicted = append(o.conflicted, op)
 		case status == http.StatusConflict && op.action == doCreate:
@@ -115,18 +125,16 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 			status == http.StatusConflict && op.version >= 0: // external.version.header says that the document is newer
 			s.stored(op)
 			o.done = append(o.done, op)
+		case s.refuses(status, problem):
+			failed = errors.Join(failed, s.malformed(op, problem.error(status)))
+			o.refused = append(o.refused, op)
 		case busy(status), status == http.StatusConflict:
 			o.again = append(o.again, op)
-		case problem.has(malformedTypes), status == http.StatusBadRequest && problem != nil && problem.Type != "index_closed_exception",
-			status == http.StatusNotFound && problem != nil && s.byHeaders: // the record names an index or a document that does not exist
-			failed = errors.Join(failed, s.malformed(op, errors.New(problem.Type+": "+problem.String())))
-			o.refused = append(o.refused, op)
 		default:
-			text := http.StatusText(status)
-			if problem != nil {
-				text = problem.Type + ": " + problem.String()
+			if failed == nil { // the other documents of the request mostly have the same error
+				const text = "the cluster refused document %q of %s with %d: %w; refused.status.codes=%[3]d hands such records to errors.tolerance"
+				failed = fmt.Errorf(text, op.id, op.index, status, problem.error(status))
 			}
-			failed = errors.Join(failed, fmt.Errorf("the cluster refused document %q of %s with %d: %s", op.id, op.index, status, text))
 			o.done = append(o.done, op)
 		}
 	}
@@ -135,6 +143,21 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 	}
 	s.settle(o)
 	return failed
+}
+
+// timeSeriesErrors say that an index makes its ids of dimensions and time, and takes no others. A replay is harmless there, too.
+var timeSeriesErrors = []string{"time_series mode", "time series mode"}
+
+// refuses reports whether the answer for a document is final, and blames that document alone.
+func (s *sink) refuses(status int, problem *cause) bool {
+	switch {
+	case slices.Contains(s.refusedCodes, strconv.Itoa(status)), problem.has(s.refusedTypes):
+		return true
+	case problem == nil, busy(status), status == http.StatusConflict:
+		return false
+	}
+	return problem.has(malformedTypes) || status == http.StatusBadRequest && problem.Type != "index_closed_exception" ||
+		status == http.StatusNotFound && s.byHeaders // the record names an index or a document that does not exist
 }
 
 func (s *sink) stored(op *operation) {
@@ -169,6 +192,9 @@ func (s *sink) settle(o outcome) {
 		s.queue.conflicted(op, now)
 	}
 	s.queue.refused(o.refused, now)
+	if len(o.changed) > 0 {
+		s.queue.again(o.changed)
+	}
 	if len(o.again) > 0 {
 		s.queue.again(o.again)
 		s.senders, s.good = max(s.senders/2, 1), 0

@@ -203,6 +203,14 @@ func (c *cause) String() string {
 	return c.Reason + ": " + c.Cause.String()
 }
 
+// error returns the error of an item with a status. c may be nil.
+func (c *cause) error(status int) error {
+	if c == nil {
+		return errors.New(http.StatusText(status))
+	}
+	return errors.New(c.Type + ": " + c.String())
+}
+
 // has reports whether the error or one of its causes is of one of these types.
 func (c *cause) has(types []string) bool {
 	for ; c != nil; c = c.Cause {

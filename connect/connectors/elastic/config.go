@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -66,6 +67,11 @@ var (
 	onNull      = connect.Optional("behavior.on.null.values", "fail", "What happens to a tombstone: ignore skips it, delete removes the document with its key, fail refuses it.", connect.AnyCase("ignore", "delete", "fail"))
 	onMalformed = connect.Optional("behavior.on.malformed.documents", "fail", "What happens with errors.tolerance=none to a document that the index refuses: ignore, warn, or fail.", connect.AnyCase("ignore", "warn", "fail"))
 
+	refusedCodes = connect.Optional("refused.status.codes", []string(nil),
+		"More statuses for which a document counts as refused, such as 403 for an index with a write block.", connect.Check(checkStatuses))
+	refusedTypes = connect.Optional("refused.error.types", []string(nil),
+		"More types of errors for which a document counts as refused, such as index_closed_exception.")
+
 	streamType      = connect.Optional("data.stream.type", "NONE", "LOGS or METRICS writes to a data stream.", connect.AnyCase("NONE", "LOGS", "METRICS"))
 	streamDataset   = connect.Optional("data.stream.dataset", "", "The second part of the name of the data stream.")
 	streamNamespace = connect.Optional("data.stream.namespace", "${topic}", "The last part of the name. ${topic} is replaced with the topic.")
@@ -79,7 +85,7 @@ var (
 		ssl.Keys(sslPrefix, connect.RefuseIf(storesWithoutSSL)),
 		connect.ConfigDef{batchSize, bulkBytes, linger, inFlight, buffered, retries, backoff, pauseMost,
 			keyIgnore, schemaIgnore, topicKeyIgnore, topicSchema, compactMaps, dropInvalid, writeMethod, ownIDs, versionHeader, onNull, onMalformed,
-			indexCreate, writeHeaders, streamType, streamDataset, streamNamespace, streamTime, targetUse, targetList,
+			refusedCodes, refusedTypes, indexCreate, writeHeaders, streamType, streamDataset, streamNamespace, streamTime, targetUse, targetList,
 
 			connect.Refused("kerberos.user.principal, kerberos.keytab.path", "Log in with connection.username and connection.password, or with a client certificate."),
 			connect.Refused("topic.index.map", "Rename the topic with the transform RegexRouter, or set external.resource.usage and topic.to.external.resource.mapping."),
@@ -129,6 +135,15 @@ func checkAddresses(all []string) error {
 	for _, text := range all {
 		if u, err := url.Parse(address(text)); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 			return fmt.Errorf("%q is not a URL such as http://localhost:9200", text)
+		}
+	}
+	return nil
+}
+
+func checkStatuses(all []string) error {
+	for _, text := range all {
+		if n, err := strconv.Atoi(text); err != nil || n < 400 || n > 599 {
+			return fmt.Errorf("%q is no status from 400 to 599", text)
 		}
 	}
 	return nil

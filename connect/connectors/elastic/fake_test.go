@@ -117,6 +117,13 @@ func (f *fake) bulk(w http.ResponseWriter, r *http.Request) {
 				status, problem = 400, `{"type":"routing_missing_exception","reason":"routing is required"}`
 			case !known && strings.Contains(text, `"doc_as_upsert":false`):
 				status, problem = 404, `{"type":"document_missing_exception","reason":"document missing"}`
+			case h.Index == "blocked":
+				status, problem = 403, `{"type":"cluster_block_exception","reason":"index write"}`
+			case h.Index == "metrics" && h.ID != "":
+				status, problem = 400, `{"type":"document_parsing_exception","reason":"_id must be unset because [metrics] is in time_series mode"}`
+			case h.Index == "metrics":
+				f.documents[target{h.Index, text}] = stored{1, text}
+			case strings.Contains(text, "diverted"): // into the failure store
 			case h.Index == "closed":
 				status, problem = 400, `{"type":"index_closed_exception","reason":"closed"}`
 			case h.Version != nil && known && (was.version > *h.Version || was.version == *h.Version && h.Type == "external"), act == doCreate && known:
@@ -131,6 +138,9 @@ func (f *fake) bulk(w http.ResponseWriter, r *http.Request) {
 			}
 			f.rows++
 			item := fmt.Sprintf(`{"status":%d}`, status)
+			if strings.Contains(text, "diverted") && strings.Contains(r.URL.RawQuery, "items.*.failure_store") {
+				item = `{"status":201,"failure_store":"used"}`
+			}
 			if problem != "" {
 				item, failed = fmt.Sprintf(`{"status":%d,"error":%s}`, status, problem), true
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -33,6 +34,7 @@ type operation struct {
 	version  int64 // from external.version.header; -1: none
 	offsetAt int   // where in lines the offset is given as the version; 0: it is not
 	revoked  int   // how often the partition had been revoked when the record came
+	byOffset bool  // lines has an id that is made of topic, partition and offset
 	diverted bool  // by a routing or an ingest pipeline: its index and id alone do not name the document
 	// replaced is the operation before this one, which need not be sent unless the index refuses this one. Nil: none.
 	replaced *operation
@@ -48,6 +50,11 @@ func (op *operation) dropVersion() int {
 	return to - from
 }
 
+// dropID leaves the id of the document to the cluster. The queue still knows the operation by its id.
+func (op *operation) dropID() {
+	op.lines, op.byOffset = bytes.Replace(op.lines, connect.AppendJSONString([]byte(`,"_id":`), op.id), nil, 1), false
+}
+
 // builder turns records into operations.
 type builder struct {
 	writer
@@ -58,7 +65,8 @@ type builder struct {
 	allKeys, allSchemas     bool            // ignored for every topic
 	onNull, versionHeader   string
 	times                   []string
-	conflicts               int // how often the cluster itself repeats an update
+	conflicts               int      // how often the cluster itself repeats an update
+	timeSeries              sync.Map // the indices that have refused an id
 }
 
 func newBuilder(c connect.Config) *builder {
@@ -107,7 +115,11 @@ func (b *builder) build(r *connect.SinkRecord) (op *operation, err error) {
 	case d.id == "" && (d.action == doUpdate || d.action == doDelete):
 		return nil, fmt.Errorf("the action %s needs the id of a document: the record has no header %s", d.action, idHeader)
 	case d.id == "" && !b.ownIDs:
+		if _, refusesIDs := b.timeSeries.Load(index); refusesIDs {
+			break
+		}
 		tp := r.Mark.TopicPartition()
+		op.byOffset = true
 		op.id = r.Mark.Origin() + "+" + strconv.Itoa(int(tp.Partition)) + "+" + strconv.FormatInt(r.Mark.Offset(), 10)
 	}
 	return op, b.writeLines(op, r, d, keyed)

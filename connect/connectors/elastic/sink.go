@@ -22,6 +22,7 @@ type sink struct {
 	linger, backoff, pauseMost  time.Duration
 	dropInvalid                 bool
 	onMalformed                 string
+	refusedCodes, refusedTypes  []string
 
 	mu      sync.Mutex
 	queue   *queue
@@ -44,6 +45,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 		SinkContext: t, builder: newBuilder(c), client: client,
 		documents: batchSize.Get(c), allowed: inFlight.Get(c), senders: inFlight.Get(c), retries: retries.Get(c), bytes: bulkBytes.Get(c),
 		linger: linger.Get(c), backoff: backoff.Get(c), pauseMost: pauseMost.Get(c), dropInvalid: dropInvalid.Get(c), onMalformed: onMalformed.Get(c),
+		refusedCodes: refusedCodes.Get(c), refusedTypes: refusedTypes.Get(c),
 		queue: newQueue(buffered.Get(c)), wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
 	}
 	if indexCreate.Get(c) == "sink" {

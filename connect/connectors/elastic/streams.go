@@ -43,10 +43,16 @@ func PrepareStreams(ctx context.Context, props map[string]string, name, stream s
 	if err == nil && len(simulated.Template) > 0 {
 		return nil, nil
 	}
-	if err == nil {
-		sentences, err = c.putTemplate(ctx, name, patterns)
+	if e, ok := errors.AsType[*statusError](err); ok && e.kind == "illegal_state_exception" { // of OpenSearch, for a data stream that exists
+		if c.do(ctx, http.MethodGet, "/_data_stream/"+url.PathEscape(stream), nil, nil) == nil {
+			return nil, nil
+		}
 	}
 	if err != nil {
+		const text = "No template was added, because the cluster does not say whether it has one for %s: %v. Without one it guesses the types of fields."
+		return []string{fmt.Sprintf(text, stream, err)}, nil
+	}
+	if sentences, err = c.putTemplate(ctx, name, patterns); err != nil {
 		sentences = append(sentences, fmt.Sprintf("No template was added, so the cluster guesses the types of fields: %v", err))
 	}
 	return sentences, nil

@@ -19,7 +19,9 @@ func TestPrepareStreams(t *testing.T) {
 		{"OpenSearch", `{}`, "nothing", 0, "/_index_template/x /_plugins/_ism/policies/x", "after 30 days"},
 		{"without policies", `{}`, "_ism", 400, "/_index_template/x", "took no policy"},
 		{"without data streams", `{}`, "data_stream", 400, "/_index_template/x", "has no data streams"},
-		{"a user that may only write", `{}`, "_index_template", 403, "", "No template was added"},
+		{"a user that may only write", `{}`, "_index_template", 403, "", "does not say whether it has one"},
+		{"a user that may not put templates", `{}`, "index_patterns", 403, "", "so the cluster guesses"},
+		{"OpenSearch with the data stream", `{}`, "_simulate_index", 500, "", ""},
 		{"a wrong password", `{}`, "/", 401, "", "error: the cluster answered 401"},
 	} {
 		var stored []string
@@ -27,7 +29,9 @@ func TestPrepareStreams(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			switch {
 			case strings.Contains(r.URL.Path+string(body), c.refuses):
-				w.WriteHeader(c.status)
+				if w.WriteHeader(c.status); c.status == 500 {
+					io.WriteString(w, `{"error": {"type": "illegal_state_exception", "reason": "the name is that of a data stream"}}`)
+				}
 			case r.URL.Path == "/_index_template/_simulate_index/logs-x-default":
 				io.WriteString(w, c.simulated)
 			case json.Valid(body) && strings.Contains(string(body), `"index_patterns": ["logs-x-*"]`):
