@@ -21,6 +21,22 @@ func (t *TaskContext) Go(what string, f func(ctx context.Context) error) { t.hos
 // Event notes what happened, for `millrace connect explain`: a sentence, and attributes as for slog.
 func (t *TaskContext) Event(what string, args ...any) { t.host.Event(what, args...) }
 
+// Retrying says why the task repeats an operation by itself, and with nil that the operation has succeeded. The status of the task shows
+// a failure that lasts. An error that the task returns with [Retry] needs no call.
+func (t *TaskContext) Retrying(err error) {
+	if h, ok := t.host.(interface{ Retrying(error) }); ok {
+		h.Retrying(err)
+	}
+}
+
+// Skipped counts records that the task has given up without [SinkContext.Reject], for its status. why is one of a few constant texts,
+// such as "as drop.invalid.message says".
+func (t *TaskContext) Skipped(records int, why string) {
+	if h, ok := t.host.(interface{ Skipped(int, string) }); ok {
+		h.Skipped(records, why)
+	}
+}
+
 // SourceContext is what a source task gets from its worker.
 type SourceContext struct {
 	TaskContext

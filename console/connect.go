@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	connectapi "github.com/millrace-io/millrace/internal/client/service"
 )
 
 func (c *Console) connectRoutes() []route {
@@ -35,7 +37,7 @@ type connectorView struct {
 	Class  string            `json:"class"`
 	State  string            `json:"state"`
 	Worst  string            `json:"worst"` // of its state and those of its tasks
-	Cause  string            `json:"cause"` // of the first failure, in one line
+	Cause  string            `json:"cause"` // of the first task in the worst state, in one line: a failure, retries or skipped records
 	Group  *string           `json:"group"` // of a sink
 	Worker string            `json:"worker"`
 	Trace  *string           `json:"trace"`
@@ -91,12 +93,17 @@ func (r *call) connector(name string, s connectorStatus, i connectorInfo) connec
 	worst, failure := v.State, v.Trace
 	for _, t := range s.Tasks {
 		task := taskLine{t.ID, strings.ToLower(t.State), t.Worker, trace(t.Trace)}
-		if severity(task.State) > severity(worst) {
-			worst = task.State
+		if task.State != "failed" && connectapi.Retrying(t.Trace) {
+			task.State = "retrying"
 		}
-		v.Tasks, failure = append(v.Tasks, task), cmp.Or(failure, task.Trace)
+		if severity(task.State) > severity(worst) {
+			worst, failure = task.State, task.Trace
+		} else if task.State == worst {
+			failure = cmp.Or(failure, task.Trace)
+		}
+		v.Tasks = append(v.Tasks, task)
 	}
-	if v.Worst = worst; failure != nil && worst == "failed" {
+	if v.Worst = worst; failure != nil {
 		v.Cause = causeOf(*failure)
 	}
 	if group := cmp.Or(i.Config["consumer.override.group.id"], "connect-"+name); v.Type == "sink" && r.may(viewGroup, group) {
@@ -107,7 +114,7 @@ func (r *call) connector(name string, s connectorStatus, i connectorInfo) connec
 
 // severity orders the states of connectors and tasks.
 func severity(state string) int {
-	return slices.Index([]string{"running", "paused", "stopped", "restarting", "unassigned", "failed"}, state)
+	return slices.Index([]string{"running", "paused", "stopped", "restarting", "unassigned", "retrying", "failed"}, state)
 }
 
 // withWorker is for operations of a Connect cluster.

@@ -23,6 +23,7 @@ func explainConnector(r *call, w *service) (any, error) {
 		}
 	}
 	if !r.may(manageConnector, name) {
+		e.Summary = withoutSecrets(e.Summary)
 		for _, sentences := range [][]string{e.Findings, e.Events} {
 			for i := range sentences {
 				sentences[i] = withoutSecrets(sentences[i])

@@ -244,3 +244,20 @@ func TestAFailedTaskFailsItsConnector(t *testing.T) {
 		}
 	}
 }
+
+func TestConnectorsThatRetryOrSkip(t *testing.T) {
+	const status = `{"status":{"connector":{"state":"RUNNING"},"tasks":[{"id":0,"state":"RUNNING"},{"id":1,"state":"RUNNING","trace":%q}]}}`
+	worker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"a":`+status+`,"b":`+status+`}`, "retrying since noon: no db://ada:pw@h", "skipped 2 records, why")
+	}))
+	defer worker.Close()
+	s := open(t, console.Config{ReadOnly: true, Connect: []console.Service{{Name: "etl", URL: worker.URL}}})
+	_, answer := s.send("GET", "/api/connect/etl/connectors", "")
+	for _, want := range []string{
+		`"worst":"retrying","cause":"retrying since noon: no db://ada:[hidden]@h"`, `"worst":"running","cause":"skipped 2 records, why"`,
+	} {
+		if !strings.Contains(answer, want) {
+			t.Errorf("got %s, want %s", answer, want)
+		}
+	}
+}

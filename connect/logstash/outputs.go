@@ -67,7 +67,7 @@ func (c *conversion) output() string {
 // sinkOf returns the settings that every sink of logs has.
 func sinkOf(name string) map[string]string {
 	return map[string]string{"name": name, "tasks.max": "4", "key.converter": "ByteArrayConverter", "value.converter": "StringConverter",
-		"topics.identity": "id", // each machine may have a cluster of its own, with the same names and offsets
+		"topics.identity":  "id", // each machine may have a cluster of its own, with the same names and offsets
 		"errors.tolerance": "all", "errors.deadletterqueue.context.headers.enable": "true",
 		"errors.deadletterqueue.topic.name": strings.TrimSuffix(strings.TrimSuffix(name, "-out-1"), "-out") + "-refused"}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/javaregex"
@@ -38,6 +39,7 @@ type clients struct {
 
 type sharedProducer struct {
 	*live.Writer
+	stall task.Stall
 	users int
 }
 
@@ -138,7 +140,7 @@ func (c *clients) limit(props map[string]string) func(context.Context, string) i
 }
 
 // producer returns a producer for these properties, and a function that gives it back.
-func (c *clients) producer(override map[string]string) (*live.Writer, func(), error) {
+func (c *clients) producer(override map[string]string) (*sharedProducer, func(), error) {
 	var id strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(override)) {
 		fmt.Fprintf(&id, "%q=%q ", key, override[key])
@@ -151,18 +153,18 @@ func (c *clients) producer(override map[string]string) (*live.Writer, func(), er
 		if err != nil {
 			return nil, nil, err
 		}
-		made, err := live.NewWriter(live.WriterConfig{Options: opts, Create: true, Wait: true})
+		p = &sharedProducer{}
+		p.Writer, err = live.NewWriter(live.WriterConfig{Options: append(opts, kgo.WithHooks(&p.stall)), Create: true, Wait: true})
 		if err != nil {
 			return nil, nil, err
 		}
-		p = &sharedProducer{Writer: made}
 		if c.producers == nil {
 			c.producers = map[string]*sharedProducer{}
 		}
 		c.producers[id.String()] = p
 	}
 	p.users++
-	return p.Writer, sync.OnceFunc(func() {
+	return p, sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if p.users--; p.users == 0 {

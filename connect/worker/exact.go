@@ -62,6 +62,8 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 	if err != nil {
 		return permanent{err}
 	}
+	s.Health.Producer.Store(&task.Stall{})
+	opts = append(opts, kgo.WithHooks(s.Health.Producer.Load()))
 	client, err := kgo.NewClient(append(opts, kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.TransactionalID(w.transactionalID(r.unit.Connector, r.unit.Task)))...)
 	if err != nil {

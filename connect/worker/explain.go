@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/service"
 )
 
 // Explain implements rest.Worker.
@@ -29,6 +30,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 		out.Findings = append(out.Findings, redact.URLs(fmt.Sprintf(format, args...)))
 	}
 	running := 0
+	var retrying, skipping []string // a clause for each task
 	counts := map[count]int64{}
 	for n := -1; n < tasks; n++ {
 		what := "The connector"
@@ -36,23 +38,38 @@ func (a *api) Explain(connector string) rest.Explanation {
 			what = fmt.Sprintf("Task %d", n)
 		}
 		st, found := a.statuses.Get(store.Unit{Connector: connector, Task: n})
+		h := a.historyOf(herder.Unit{Connector: connector, Task: n})
+		here := h != nil && h.health.Load() != nil
+		if here && st.State == store.Running {
+			st.Trace = h.trouble() // the status may be some seconds old
+		}
+		if st.Trace != "" && st.State != store.Failed {
+			clauses := troubleClauses(st.Trace)
+			if service.Retrying(st.Trace) {
+				retrying = append(retrying, fmt.Sprintf("task %d %s", n, clauses[0]))
+			} else {
+				skipping = append(skipping, fmt.Sprintf("task %d %s", n, clauses[0]))
+			}
+			for _, clause := range clauses {
+				if here { // each worker reports its own tasks
+					find("%s %s.", what, clause)
+				}
+			}
+		}
 		switch {
 		case !found:
 			find("%s has not started yet: it waits for a worker.", what)
 		case st.State == store.Failed:
 			reason, _, _ := strings.Cut(st.Trace, "\n")
 			find("%s has failed on %s: %s", what, st.Worker, reason)
-		case st.State == store.Unassigned:
+		case st.State == store.Unassigned && st.Trace == "":
 			find("%s has no worker: %s was the last. What a worker had waits for its return for scheduled.rebalance.max.delay.ms.", what, st.Worker)
 		case st.State == store.Running && n >= 0:
 			running++
 		}
-		if h := a.historyOf(herder.Unit{Connector: connector, Task: n}); h != nil {
+		if h != nil {
 			if behind := h.stats.Behind(); behind > time.Minute && target == herder.Started {
 				find("%s has a record that is %s old and not stored yet.", what, behind.Round(time.Second))
-			}
-			if skipped := h.stats.Skipped.Load(); skipped > 0 {
-				find("%s has left out %d records, as errors.tolerance=all says.", what, skipped)
 			}
 			addCounts(counts, &h.stats)
 		}
@@ -70,6 +87,10 @@ func (a *api) Explain(connector string) rest.Explanation {
 		out.Summary = fmt.Sprintf("It is stopped; PUT /connectors/%s/resume starts it.", connector)
 	case tasks == 0:
 		out.Summary = "It has no tasks yet."
+	case len(retrying) > 0:
+		out.Summary = redact.URLs(fmt.Sprintf("It does not run as it should: %s.", firstOf(retrying)))
+	case running == tasks && len(skipping) > 0:
+		out.Summary = fmt.Sprintf("It runs, with %d of %d tasks, but %s.", running, tasks, firstOf(skipping))
 	case running == tasks:
 		out.Summary = fmt.Sprintf("It runs, with %d of %d tasks.", running, tasks)
 	default:
@@ -96,10 +117,30 @@ func (a *api) Explain(connector string) rest.Explanation {
 	return out
 }
 
+// troubleClauses returns the lines of a trouble as what follows the name of its task in a sentence.
+func troubleClauses(trace string) (clauses []string) {
+	for line := range strings.SplitSeq(trace, "\n") {
+		if service.Retrying(line) {
+			line = "been " + line
+		}
+		clauses = append(clauses, "has "+strings.TrimSuffix(line, "."))
+	}
+	return clauses
+}
+
+// firstOf returns the clause of one task, and says how many tasks have one.
+func firstOf(clauses []string) string {
+	if len(clauses) == 1 {
+		return clauses[0]
+	}
+	return fmt.Sprintf("%s (the first of %d such tasks)", clauses[0], len(clauses))
+}
+
 // Others implements rest.Worker.
 func (a *api) Others(connector string) (urls []string) {
 	for _, u := range a.statuses.All() {
-		if st, found := a.statuses.Get(u); found && u.Connector == connector && st.Worker != a.id() && st.State != store.Unassigned {
+		if st, found := a.statuses.Get(u); found && u.Connector == connector && st.Worker != a.id() &&
+			(st.State != store.Unassigned || st.Trace != "") {
 			if url := restScheme(a.props) + "://" + st.Worker + "/"; !slices.Contains(urls, url) {
 				urls = append(urls, url)
 			}
@@ -148,6 +189,17 @@ func (a *api) Metrics(w io.Writer) {
 			if u.Task >= 0 {
 				fmt.Fprintf(w, "kafka_connect_%s{connector=%q,task=\"%d\"} %d\n", m.name, u.Connector, u.Task, m.value(&units[u].stats))
 			}
+		}
+	}
+	const retrying = "kafka_connect_task_retrying_seconds"
+	fmt.Fprintf(w, "# HELP %[1]s How long a task has retried without moving data; 0 if it does not.\n# TYPE %[1]s gauge\n", retrying)
+	for _, u := range sorted {
+		seconds := int64(0)
+		if since, err := units[u].stalled(); err != nil {
+			seconds = int64(time.Since(since).Seconds())
+		}
+		if u.Task >= 0 {
+			fmt.Fprintf(w, "%s{connector=%q,task=\"%d\"} %d\n", retrying, u.Connector, u.Task, seconds)
 		}
 	}
 	writeCounts(w, sorted, units)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
@@ -33,9 +34,12 @@ type run struct {
 	done   chan struct{}   // closed when nothing of it runs any more
 	life   context.Context // from a beginning to a failure or a reload; only the goroutine of main uses it
 
+	writing sync.Mutex // is held while a status is chosen and written, and taken before mu
+
 	mu      sync.Mutex
 	target  herder.State
 	state   store.State // as it was written last
+	trace   string
 	changed chan struct{}
 	version string
 }
@@ -44,8 +48,9 @@ type run struct {
 type history struct {
 	events  task.Events
 	stats   task.Stats
-	secrets secrets       // are hidden in errors
-	turn    chan struct{} // has a token while a run has the unit: one that hung when it had to stop keeps it from all after it
+	secrets secrets                     // are hidden in errors
+	health  atomic.Pointer[task.Health] // nil while no task runs
+	turn    chan struct{}               // has a token while a run has the unit: one that hung when it had to stop keeps it from all after it
 }
 
 func (w *Worker) start(e herder.Start) {
@@ -73,6 +78,7 @@ func (w *Worker) start(e herder.Start) {
 			}
 		}
 		defer func() { <-r.turn }()
+		r.stats.Skips.Clear()
 		r.main()
 	})
 }
@@ -161,9 +167,16 @@ func (w *Worker) stopAll() {
 
 // put writes the status of the unit.
 func (r *run) put(state store.State, trace string) {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	r.write(state, trace)
+}
+
+// write is put for a caller that holds r.writing.
+func (r *run) write(state store.State, trace string) {
 	r.mu.Lock()
-	same := r.state == state && trace == ""
-	r.state = state
+	same := r.state == state && r.trace == trace && state != store.Failed
+	r.state, r.trace = state, trace
 	version := r.version
 	r.mu.Unlock()
 	if same {
@@ -195,7 +208,7 @@ func (r *run) running() {
 		r.put(store.Paused, "")
 		return
 	}
-	r.put(store.Running, "")
+	r.put(store.Running, r.trouble())
 }
 
 // Between a failure and the next try.

@@ -26,11 +26,13 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 	}
 	spec := task.Spec{
 		Connector: r.unit.Connector, Task: r.unit.Task, Config: c, Events: &r.events, Stats: &r.stats, Started: r.running,
+		Health:        &task.Health{},
 		Log:           w.log.With("connector", r.unit.Connector, "task", r.unit.Task),
 		FlushInterval: keyFlushInterval.Get(w.settings), FlushTimeout: w.stopTimeout(), MaxBytes: w.share(),
 		Errors: task.Errors{Tolerate: plugin.Tolerance.Get(common) == "all", RetryTimeout: plugin.RetryTimeout.Get(common), RetryMax: plugin.RetryDelay.Get(common),
 			Log: plugin.LogErrors.Get(common), LogRecords: plugin.LogRecords.Get(common)},
 	}
+	defer r.watch(spec.Health)()
 	for key, to := range map[string]struct {
 		use  connect.Use
 		into *connect.Converter
@@ -101,6 +103,7 @@ func (r *run) source(class *connect.Source, spec task.Spec, common connect.Confi
 	}
 	defer release()
 	s.Producer = producer.For(owner)
+	spec.Health.Producer.Store(&producer.stall)
 	if err := r.w.readOffsets(r.life); err != nil {
 		return err
 	}
@@ -129,6 +132,7 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 			return permanent{err}
 		}
 		defer release()
+		spec.Health.Producer.Store(&producer.stall)
 		spec.Errors.DeadLetters = &task.DeadLetters{Topic: topic, Headers: plugin.DeadHeaders.Get(common),
 			Writer: producer.For(live.Owner{Notify: spec.Notify, Create: create, Limit: r.w.clients.limit(props)})}
 	}

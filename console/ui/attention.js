@@ -60,9 +60,11 @@ const failedDirs = broker => broker.dirs.flatMap(dir => {
   return []
 })
 
-const failedConnectors = workers => workers.flatMap(({ worker, connectors }) => (connectors ?? []).filter(c => c.worst === 'failed').map(c => {
+const failedConnectors = workers => workers.flatMap(({ worker, connectors }) => (connectors ?? []).filter(c => c.worst === 'failed' || c.cause).map(c => {
+  const name = ['Connector ', link(path('connectors', worker, c.name), named(c.name)), ': ']
+  if (c.worst !== 'failed') return [c.worst === 'retrying' ? 'bad' : 'warn', ...name, cut(c.cause, 300)]
   const failed = c.tasks.filter(t => t.state === 'failed').length
-  return ['bad', 'Connector ', link(path('connectors', worker, c.name), named(c.name)), ': ',
+  return ['bad', ...name,
     h('strong', c.state === 'failed' ? 'failed' : `${failed} of ${plural(c.tasks.length, 'task')} failed`), c.cause && `: ${cut(c.cause, 300)}`]
 }))
 

@@ -46,6 +46,7 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 		case err == nil:
 			return fmt.Errorf("a bulk request of %d documents was answered for %d", len(batch), len(answer.Items))
 		case errors.As(err, &status) && busy(status.status):
+			s.Retrying(err)
 			s.settle(outcome{again: batch})
 			return nil
 		case errors.As(err, &status) && status.status == http.StatusRequestEntityTooLarge, blamesRecord(err):
@@ -57,6 +58,7 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 			return fmt.Errorf("send %d documents, %d times: %w", len(batch), failures, err)
 		}
 		pause := jitter(min(s.backoff<<min(failures-1, 16), s.pauseMost))
+		s.Retrying(err)
 		s.Log.Warn("retrying a bulk request", "documents", len(batch), "in", pause, "err", err)
 		select {
 		case <-time.After(pause):
@@ -101,7 +103,7 @@ type outcome struct {
 // judge handles the answer for each operation of a request.
 func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 	var o outcome
-	var failed error
+	var failed, delayed error
 	existing := 0
 	for i, op := range batch {
 		status, problem := 0, (*cause)(nil)
@@ -118,7 +120,9 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 		case status == http.StatusConflict && op.offsetAt > 0:
 			o.conflicted = append(o.conflicted, op)
 		case status == http.StatusConflict && op.action == doCreate:
-			existing++
+			if !op.unique {
+				existing++
+			}
 			fallthrough
 		case status < 300 && problem == nil,
 			status == http.StatusNotFound && op.action == doDelete,
@@ -129,7 +133,9 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 			failed = errors.Join(failed, s.malformed(op, problem.error(status)))
 			o.refused = append(o.refused, op)
 		case busy(status), status == http.StatusConflict:
-			o.again = append(o.again, op)
+			if o.again = append(o.again, op); delayed == nil && busy(status) {
+				delayed = fmt.Errorf("index %s answers %d: %w", op.index, status, problem.error(status))
+			}
 		default:
 			if failed == nil { // the other documents of the request mostly have the same error
 				const text = "the cluster refused document %q of %s with %d: %w; refused.status.codes=%[3]d hands such records to errors.tolerance"
@@ -140,7 +146,9 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 	}
 	if existing > 0 {
 		s.Event("skipped records whose ids the data stream has already: they are replayed, or their keys are not unique", "records", existing)
+		s.Skipped(existing, "whose ids the data stream has already")
 	}
+	s.Retrying(delayed)
 	s.settle(o)
 	return failed
 }
@@ -175,6 +183,7 @@ func (s *sink) malformed(op *operation, err error) error {
 	if s.onMalformed == "warn" {
 		s.Log.Warn("skipping a document that the index refused", "record", op.mark, "err", err)
 	}
+	s.Skipped(1, "as behavior.on.malformed.documents says")
 	s.Done(op.mark)
 	return nil
 }

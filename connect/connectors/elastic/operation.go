@@ -35,6 +35,7 @@ type operation struct {
 	offsetAt int   // where in lines the offset is given as the version; 0: it is not
 	revoked  int   // how often the partition had been revoked when the record came
 	byOffset bool  // lines has an id that is made of topic, partition and offset
+	unique   bool  // no other record has its id, in any cluster: a document with that id is this one, sent before
 	diverted bool  // by a routing or an ingest pipeline: its index and id alone do not name the document
 	// replaced is the operation before this one, which need not be sent unless the index refuses this one. Nil: none.
 	replaced *operation
@@ -119,7 +120,7 @@ func (b *builder) build(r *connect.SinkRecord) (op *operation, err error) {
 			break
 		}
 		tp := r.Mark.TopicPartition()
-		op.byOffset = true
+		op.byOffset, op.unique = true, r.Mark.Origin() != tp.Topic
 		op.id = r.Mark.Origin() + "+" + strconv.Itoa(int(tp.Partition)) + "+" + strconv.FormatInt(r.Mark.Offset(), 10)
 	}
 	return op, b.writeLines(op, r, d, keyed)

@@ -101,6 +101,7 @@ func (s *sink) invalid(m connect.Mark, cause error) error {
 		s.Log.Warn("skipping a record that cannot become a document", "record", m, "err", cause)
 	}
 	if err != nil {
+		s.Skipped(1, "as drop.invalid.message says")
 		s.Done(m)
 	}
 	return nil

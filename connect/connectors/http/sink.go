@@ -178,6 +178,7 @@ func (s *sink) reject(m connect.Mark, cause error) error {
 	if err == nil || s.onError == "fail" {
 		return err
 	}
+	s.t.Skipped(1, "as behavior.on.error says")
 	s.t.Done(m)
 	return nil
 }
@@ -209,6 +210,7 @@ func (s *sink) send(ctx context.Context, b *batch) error {
 func (s *sink) deliver(ctx context.Context, b *batch) (refused bool, err error) {
 	const longest = 5 * time.Minute
 	pause := s.backoff
+	defer s.t.Retrying(nil)
 	for failures := 0; ; failures++ {
 		status, wait, err := s.request(ctx, b)
 		if err == nil && status < 300 {
@@ -223,6 +225,7 @@ func (s *sink) deliver(ctx context.Context, b *batch) (refused bool, err error) 
 		if failures >= s.retries {
 			return false, fmt.Errorf("sent %d times: %w", failures+1, err)
 		}
+		s.t.Retrying(err)
 		s.t.Event("retrying a request", "error", err, "try", failures+2)
 		jitter := time.Duration(0)
 		if pause > 0 {

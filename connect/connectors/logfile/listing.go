@@ -81,6 +81,7 @@ func (l *listing) dir(name string) []fs.DirEntry {
 		var err error
 		if entries, err = os.ReadDir(name); err != nil && !isAbsent(err) {
 			l.source.report("cannot list a directory", name, err)
+			l.source.failure = err
 		}
 		l.dirs[name] = entries
 	}

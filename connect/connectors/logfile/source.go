@@ -44,6 +44,7 @@ type source struct {
 	named      int64           // the time in the name of the newest stream
 	files      map[inode]*file // of the last scan
 	reported   map[string]int  // the scan in which a problem was last seen
+	failure    error           // why a file or a directory could not be read since the last scan began
 	scans      int
 	nextScan   time.Time
 	nextCommit time.Time
@@ -127,7 +128,8 @@ func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
 
 // scan finds new and rotated files. It returns records that only store positions.
 func (s *source) scan(now time.Time) (records []connect.SourceRecord) {
-	s.scans++
+	s.Retrying(s.failure)
+	s.scans, s.failure = s.scans+1, nil
 	l := s.list(now)
 	s.place(l, now)
 	s.adopt(l, now)
@@ -221,5 +223,6 @@ func (s *source) report(what, path string, err error) {
 func (s *source) unreadable(path string, err error) {
 	if !isAbsent(err) {
 		s.report("cannot read a file; the task keeps trying", path, err)
+		s.failure = fmt.Errorf("cannot read %s: %w", path, err)
 	}
 }

@@ -191,12 +191,16 @@ func dial(ctx context.Context, c connect.Config, application string) (*pgx.Conn,
 }
 
 // redial is dial with the retries of connection.attempts.
-func redial(ctx context.Context, c connect.Config, application string) (*pgx.Conn, error) {
+func redial(ctx context.Context, t *connect.TaskContext, c connect.Config, application string) (*pgx.Conn, error) {
 	for attempt := 1; ; attempt++ {
 		conn, err := dial(ctx, c, application)
+		if err == nil && attempt > 1 {
+			t.Retrying(nil)
+		}
 		if err == nil || classify(err) != transient || attempt >= dialAttempts.Get(c) {
 			return conn, err
 		}
+		t.Retrying(err)
 		if err := pause(ctx, dialBackoff.Get(c)); err != nil {
 			return nil, err
 		}

@@ -82,6 +82,7 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 
 // write retries a transaction until it commits, or splits it to find the records that the database refuses.
 func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) error {
+	defer s.t.Retrying(nil)
 	for failures := 0; len(rows) > 0; failures++ {
 		err := s.transaction(ctx, rows)
 		if err == nil {
@@ -111,6 +112,7 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 		case failures >= retries.Get(s.c):
 			return fmt.Errorf("tried %d times: %w", failures+1, err)
 		}
+		s.t.Retrying(err)
 		s.t.Event("retrying a transaction", "error", err, "records", len(rows))
 		_ = hangUp(s.conn) // tables may have changed, or another host may be the primary
 		if err := pause(ctx, backoff.Get(s.c)); err != nil {
@@ -122,7 +124,7 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 
 func (s *sink) transaction(ctx context.Context, rows []row) (err error) {
 	if s.conn == nil || s.conn.IsClosed() {
-		if s.conn, err = redial(ctx, s.c, "millrace-jdbc-sink"); err != nil {
+		if s.conn, err = redial(ctx, &s.t.TaskContext, s.c, "millrace-jdbc-sink"); err != nil {
 			return err
 		}
 		clear(s.tables)

@@ -155,7 +155,7 @@ func (s *source) connect() error {
 	if s.conn != nil {
 		return nil
 	}
-	conn, err := redial(s.ctx, s.c, sourceApplication)
+	conn, err := redial(s.ctx, &s.t.TaskContext, s.c, sourceApplication)
 	if err != nil {
 		return err
 	}

@@ -58,6 +58,7 @@ func (s *Spec) attempt(ctx context.Context, stage, class string, f func() error)
 		return nil
 	}
 	start := time.Now()
+	defer s.Health.record.note(nil)
 	for pause := 300 * time.Millisecond; errors.Is(err, connect.ErrRetriable) && ctx.Err() == nil; pause *= 2 {
 		left := s.Errors.RetryTimeout - time.Since(start)
 		if s.Errors.RetryTimeout >= 0 && left <= 0 {
@@ -70,6 +71,7 @@ func (s *Spec) attempt(ctx context.Context, stage, class string, f func() error)
 			pause = min(pause, left)
 		}
 		s.Stats.failed()
+		s.Health.record.note(err)
 		if !sleep(ctx, pause) {
 			break
 		}
@@ -94,7 +96,11 @@ func (s *Spec) tolerated(err error, describe func() []any) error {
 	if !s.Errors.Tolerate {
 		return fmt.Errorf("%s: %w", "Tolerance exceeded in error handler", err) // Kafka's words, which people search for
 	}
-	s.Stats.Skipped.Add(1)
+	why := "as errors.tolerance=all says"
+	if s.Errors.DeadLetters != nil {
+		why += ": see the topic " + s.Errors.DeadLetters.Topic
+	}
+	s.Stats.skipped(1, why)
 	s.Events.Add("a record was left out, as errors.tolerance=all says", append([]any{"error", err}, describe()...)...)
 	return nil
 }
@@ -125,7 +131,9 @@ func (d *DeadLetters) send(ctx context.Context, s *Spec, r *kgo.Record, cause er
 		}
 	}
 	s.Stats.DeadLetters.Add(1)
+	s.Health.sent.Add(1)
 	d.Writer.Produce(ctx, out, func(_ *kgo.Record, err error) {
+		s.Health.acked.Add(1)
 		if err != nil {
 			s.Stats.DeadLetterFails.Add(1)
 			err = fmt.Errorf("writing to the dead-letter queue %s: %w", d.Topic, err)

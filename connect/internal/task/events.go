@@ -1,6 +1,7 @@
 package task
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -68,9 +69,14 @@ func (e *Events) Add(what string, args ...any) {
 // Notify logs an event in the life of a topic, and keeps it among the task's events.
 func (s *Spec) Notify(n live.Notice) {
 	s.Events.Add(n.String())
-	if n.Kind == live.Grown {
+	switch n.Kind {
+	case live.Grown:
 		s.Log.Info(n.String())
 		return
+	case live.Skipped:
+		s.Stats.skipped(n.To-n.From, "which Kafka deleted before they were read")
+	case live.Failing:
+		s.Health.topicFailed(errors.New(n.String()))
 	}
 	s.Log.Warn(n.String())
 }
@@ -94,6 +100,7 @@ type Stats struct {
 	Lag                          atomic.Int64           // of a sink: records behind the ends of its partitions
 	Oldest                       atomic.Int64           // of a sink: time of the oldest record that is not stored, in Unix milliseconds; 0: none
 	Steps                        atomic.Pointer[[]Step] // the transforms of the latest run, for their counts
+	Skips                        Skips                  // the reasons of Skipped, since the task was last started or restarted by a request
 }
 
 // Behind returns how old the oldest record is that a sink has read and not stored.
@@ -102,6 +109,11 @@ func (s *Stats) Behind() time.Duration {
 		return max(time.Since(time.UnixMilli(ms)), 0)
 	}
 	return 0
+}
+
+func (s *Stats) skipped(records int64, why string) {
+	s.Skipped.Add(records)
+	s.Skips.add(records, why)
 }
 
 func (s *Stats) failed() {

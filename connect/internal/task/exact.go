@@ -37,7 +37,7 @@ type transaction struct {
 // RunExact is Run with transactions. Any error ends the task: it is opened again at the positions of the last transaction that was
 // committed, and never continues from the middle of one.
 func (s *Source) RunExact(ctx context.Context, control *Control, x *Exact) error {
-	r := &source{Source: s, host: newHost(ctx, s.Events), wake: make(chan struct{}, 1), parts: map[string]*connect.Partition{}, topics: map[string]bool{}}
+	r := &source{Source: s, host: newHost(ctx, &s.Spec), wake: make(chan struct{}, 1), parts: map[string]*connect.Partition{}, topics: map[string]bool{}}
 	defer r.cancel(nil)
 	h := &exactHost{sourceHost: sourceHost{r}}
 	err := s.stubborn(r.ctx, "Open", func() (err error) {
@@ -158,12 +158,11 @@ func (r *source) transact(control *Control, x *Exact, h *exactHost) (err error) 
 				return err
 			}
 		}
-		switch {
+		switch retry := r.polled(pollErr); {
 		case pollErr == nil || r.ctx.Err() != nil || errors.Is(pollErr, context.Canceled), errors.Is(pollErr, context.DeadlineExceeded):
 		case errors.Is(pollErr, io.EOF):
 			sleep(r.ctx, idlePause)
-		case errors.Is(pollErr, connect.ErrRetriable) && !oversized(pollErr):
-			r.Events.Add("Poll is tried again", "error", pollErr)
+		case retry:
 			sleep(r.ctx, time.Second)
 		default:
 			return pollErr
@@ -236,7 +235,11 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 		if err := r.begin(x, t); err != nil {
 			return err
 		}
-		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) { f.err = err })
+		r.Health.sent.Add(1)
+		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) {
+			f.err = err
+			r.Health.acked.Add(1)
+		})
 	}
 	return nil
 }

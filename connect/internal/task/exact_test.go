@@ -29,6 +29,7 @@ func (texts) Encode(dst []byte, _ string, _ *[]connect.RawHeader, d connect.Datu
 
 func spec() task.Spec {
 	return task.Spec{Log: slog.New(slog.DiscardHandler), Key: texts{}, Value: texts{}, Header: texts{}, Events: &task.Events{}, Stats: &task.Stats{},
+		Health:        &task.Health{},
 		FlushInterval: 10 * time.Millisecond, FlushTimeout: time.Minute, MaxBytes: 1 << 20}
 }
 

@@ -31,6 +31,9 @@ func (r *sink) read(ctx context.Context, control *Control) error {
 		for _, n := range polled.Notices {
 			r.notice(n)
 		}
+		if len(polled.Errors) == 0 && polled.Fetches.NumRecords() > 0 {
+			r.Health.fetch.note(nil)
+		}
 		batch, err := r.convert(ctx, polled.Fetches)
 		if err != nil {
 			return err
@@ -149,6 +152,8 @@ func (r *sink) troubles(errs []kgo.FetchError) error {
 			}
 		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable {
 			return fmt.Errorf("reading %s-%d: %w", e.Topic, e.Partition, e.Err)
+		} else {
+			r.Health.fetch.noteFor(errors.New(live.Notice{Kind: live.Failing, Topic: e.Topic, Err: e.Err}.String()), stallRenewed)
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ const hungPut = 30 * time.Second
 // Run runs the task until ctx ends, or it fails.
 func (s *Sink) Run(ctx context.Context, control *Control) error {
 	r := &sink{
-		Sink: s, host: newHost(context.WithoutCancel(ctx), s.Events), stop: ctx, parts: map[connect.TopicPartition]*part{},
+		Sink: s, host: newHost(context.WithoutCancel(ctx), &s.Spec), stop: ctx, parts: map[connect.TopicPartition]*part{},
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
 		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), topics: map[string]struct{}{}, origins: map[origin]*string{},
 	}
@@ -109,7 +109,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 
 // join makes the task a member of its group.
 func (r *sink) join() (err error) {
-	options := append(r.unpacked(),
+	options := append(r.unpacked(), kgo.WithHooks(&r.Health.consumer),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; client.Skip needs marks
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
 			r.inLoop(func() { r.assigned(added) })
@@ -236,6 +236,9 @@ func (r *sink) put(batch []sinkRecord) error {
 		r.Events.Add("the task does not return from Put", "since", began.Format(time.TimeOnly), "records", len(batch))
 	})
 	defer hung.Stop()
+	r.Health.putting.Store(began.UnixMilli())
+	defer r.Health.putting.Store(0)
+	defer r.Health.call.note(nil)
 	records := make([]connect.SinkRecord, 0, len(batch))
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
 		records = records[:0]
@@ -281,6 +284,7 @@ func (r *sink) put(batch []sinkRecord) error {
 			return fmt.Errorf("%s: %w", "Exiting WorkerSinkTask due to unrecoverable exception.", err) // Kafka's words
 		}
 		r.Stats.Retries.Add(1)
+		r.Health.call.note(err)
 		r.Events.Add("Put is tried again", "records", len(records), "error", err)
 		if !r.follow(pause) {
 			return nil

@@ -83,7 +83,7 @@ type inFlight struct {
 // Run runs the task until ctx ends, or it fails.
 func (s *Source) Run(ctx context.Context, control *Control) error {
 	r := &source{
-		Source: s, host: newHost(ctx, s.Events), wake: make(chan struct{}, 1), parts: map[string]*connect.Partition{},
+		Source: s, host: newHost(ctx, &s.Spec), wake: make(chan struct{}, 1), parts: map[string]*connect.Partition{},
 		progress: map[*connect.Partition]*track.Positions[connect.Fields]{}, topics: map[string]bool{},
 	}
 	defer r.cancel(nil)
@@ -186,13 +186,11 @@ func (r *source) loop(control *Control) error {
 			}
 		}
 		r.obey()
-		switch {
+		switch retry := r.polled(err); {
 		case err == nil || r.ctx.Err() != nil || errors.Is(err, context.Canceled):
 		case errors.Is(err, io.EOF):
 			r.rest(idlePause)
-		case errors.Is(err, connect.ErrRetriable) && !oversized(err):
-			r.Stats.Retries.Add(1)
-			r.Events.Add("Poll is tried again", "error", err)
+		case retry:
 			r.rest(time.Second)
 		default:
 			return err
@@ -290,6 +288,7 @@ func (r *source) produce(records []connect.SourceRecord) error {
 			r.acknowledged(&f.Record, nil)
 			continue
 		}
+		r.Health.sent.Add(1)
 		r.Producer.Produce(r.sending, &f.Record, r.acknowledged)
 	}
 	return nil
@@ -320,7 +319,9 @@ func (r *source) add(f *inFlight) {
 // acknowledged is the promise of the producer.
 func (r *source) acknowledged(rec *kgo.Record, err error) {
 	f := (*inFlight)(unsafe.Pointer(rec)) // rec is its first field
-	f.err = err
+	if f.err = err; !f.drop {
+		r.Health.acked.Add(1)
+	}
 	// Only a fault of the record itself may be tolerated: with any other error, all records would be left out.
 	if f.fatal = err != nil && r.sending.Err() == nil && !(r.Errors.Tolerate && live.Refused(err)); f.fatal {
 		r.abandon() // the records behind it would be written again at each restart

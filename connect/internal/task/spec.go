@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"runtime/debug"
 	"sync"
@@ -35,6 +36,7 @@ type Spec struct {
 
 	Events  *Events
 	Stats   *Stats
+	Health  *Health
 	Started func()                                        // the task is open; may be nil
 	Topic   func(ctx context.Context, topic string) error // before the first record of a topic; may be nil
 }
@@ -79,12 +81,12 @@ func (c *Control) state() (bool, <-chan struct{}) {
 type host struct {
 	ctx    context.Context // of the task
 	cancel context.CancelCauseFunc
-	events *Events
+	spec   *Spec
 	group  sync.WaitGroup
 }
 
-func newHost(ctx context.Context, events *Events) *host {
-	h := &host{events: events}
+func newHost(ctx context.Context, spec *Spec) *host {
+	h := &host{spec: spec}
 	h.ctx, h.cancel = context.WithCancelCause(ctx)
 	return h
 }
@@ -99,7 +101,17 @@ func (h *host) Go(what string, f func(ctx context.Context) error) {
 }
 
 // Event implements connect.TaskHost.
-func (h *host) Event(what string, args ...any) { h.events.Add(what, args...) }
+func (h *host) Event(what string, args ...any) { h.spec.Events.Add(what, args...) }
+
+// Retrying is behind connect.TaskContext.Retrying.
+func (h *host) Retrying(err error) {
+	if h.spec.Health.own.note(err); err != nil {
+		h.spec.Stats.Retries.Add(1)
+	}
+}
+
+// Skipped is behind connect.TaskContext.Skipped.
+func (h *host) Skipped(records int, why string) { h.spec.Stats.skipped(int64(records), why) }
 
 // failure returns what ended the task: nil if it was asked to stop.
 func (h *host) failure() error {
@@ -129,17 +141,33 @@ func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v\n%s", e.Valu
 
 // stubborn calls f until it returns no retriable error, with a growing pause.
 func (s *Spec) stubborn(ctx context.Context, what string, f func() error) error {
+	defer s.Health.call.note(nil)
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
 		err := guard(f)
 		if err == nil || !errors.Is(err, connect.ErrRetriable) || ctx.Err() != nil {
 			return err
 		}
 		s.Stats.Retries.Add(1)
+		s.Health.call.note(err)
 		s.Events.Add(what+" is tried again", "after", pause, "error", err)
 		if !sleep(ctx, pause) {
 			return err
 		}
 	}
+}
+
+// polled notes the error of a source's Poll, and reports whether the task is polled again after a pause.
+func (s *Spec) polled(err error) (retry bool) {
+	switch {
+	case err == nil, errors.Is(err, io.EOF):
+		s.Health.call.note(nil)
+	case errors.Is(err, connect.ErrRetriable) && !oversized(err) && !errors.Is(err, context.Canceled):
+		s.Stats.Retries.Add(1)
+		s.Health.call.noteFor(err, stallRenewed)
+		s.Events.Add("Poll is tried again", "error", err)
+		return true
+	}
+	return false
 }
 
 // sleep waits, and returns false if ctx ended.

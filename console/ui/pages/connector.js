@@ -34,7 +34,7 @@ export default {
     page.memory.failure && problem(page.memory.failure),
     h('div', { role: 'status', class: 'outcome' }, page.memory.outcome),
     page.part('connector', c => [
-      page.data.explanation?.findings.map(sentence => notice(c.worst === 'failed' ? 'bad' : 'warn', worded(sentence))),
+      page.data.explanation?.findings.map(sentence => notice(['failed', 'retrying'].includes(c.worst) ? 'bad' : 'warn', worded(sentence))),
       facts(['State', connectorState(c.worst)], ['Type', c.type], c.group && ['Group', link(path('groups', c.group), named(c.group))],
         c.topics?.length > 0 && ['Topics', c.topics.map((t, i) => [i > 0 && ', ', link(path('topics', t), named(t))])],
         ['Class', named(c.class.split('.').at(-1))], ['Worker', named(c.worker || '–')], ['Connect cluster', named(page.params.worker)]),
@@ -102,7 +102,7 @@ async function restart(page, what) {
   const { worst, cause, tasks } = page.data.connector
   page.memory.outcome = page.failed.connector ? undefined
     : worst === 'running' ? notice('good', `After the restart the connector runs, with ${tasks.length} of ${tasks.length} tasks.`)
-    : worst === 'failed' ? notice('bad', h('strong', 'The restart did not help. '), cause)
+    : ['failed', 'retrying'].includes(worst) ? notice('bad', h('strong', 'The restart did not help. '), cause)
     : notice('warn', `After the restart the connector is ${worst || 'starting'}.`)
   page.load()
 }

@@ -4,7 +4,7 @@ import { get, path } from '../api.js'
 import { known } from '../cluster.js'
 import { createConnector } from '../connector_form.js'
 import { h } from '../dom.js'
-import { plural } from '../format.js'
+import { cut, plural } from '../format.js'
 import { changer, heading, link, named, nothing, problem, state } from '../parts.js'
 import { finder, table } from '../table.js'
 
@@ -59,12 +59,13 @@ function list(page, workers) {
 
 function tasks(c) {
   const failed = c.tasks.filter(t => t.state === 'failed').length
+  if (c.cause && c.worst !== 'failed') return [plural(c.tasks.length, 'task'), ', ', cut(c.cause, 120)]
   return failed > 0 ? h('span', { class: 'bad' }, `${failed} of ${plural(c.tasks.length, 'task')} failed`) : c.tasks.length === 0 ? 'no tasks' : plural(c.tasks.length, 'task')
 }
 
 // short removes the package from the name of a class.
 const short = name => name.split('.').at(-1)
 
-const grades = { running: 'good', failed: 'bad', paused: 'idle', stopped: 'idle' }
+const grades = { running: 'good', retrying: 'bad', failed: 'bad', paused: 'idle', stopped: 'idle' }
 
 export const connectorState = word => state(word || 'starting', grades[word] ?? 'busy')

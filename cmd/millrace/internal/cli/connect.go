@@ -108,11 +108,34 @@ type connectState struct {
 	Worker       string `json:"worker_id"`
 }
 
+// summary returns the worst state of a connector and its tasks, and what the tasks do.
+func (s connectStatus) summary() (state, tasks string) {
+	state = strings.ToLower(s.Connector.State)
+	running, trouble := 0, ""
+	for _, task := range s.Tasks {
+		line, _, _ := strings.Cut(task.Trace, "\n")
+		switch {
+		case task.State == "FAILED": // the connector's own state stays RUNNING
+			state = "failed"
+		case service.Retrying(line):
+			if state == "running" {
+				state, trouble = "retrying", fmt.Sprintf("; task %d is %s", task.ID, line)
+			}
+		case task.State == "RUNNING":
+			if running++; line != "" && trouble == "" {
+				trouble = fmt.Sprintf("; task %d has %s", task.ID, line)
+			}
+		}
+	}
+	return state, fmt.Sprintf("%d of %d run%s", running, len(s.Tasks), trouble)
+}
+
 func (c workerClient) list() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the connectors", Args: arguments(0, 0, "no argument"),
-		Long: `List prints each connector with its state. The state is failed if the connector or any of its tasks has failed;
-"millrace connect explain NAME" says why.`,
+		Long: `List prints each connector with its state. The state is failed if the connector or any of its tasks has failed,
+and retrying if a task moves no data because of an error. Skipped records are named beside the tasks.
+"millrace connect explain NAME" says more.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out, err := c.call(cmd, "GET", "/connectors?expand=status", nil)
 			if err != nil {
@@ -125,16 +148,8 @@ func (c workerClient) list() *cobra.Command {
 			t := newTable("CONNECTOR", "TYPE", "STATE", "TASKS")
 			for _, name := range sortedKeys(all) {
 				s := all[name].Status
-				running, state := 0, s.Connector.State
-				for _, task := range s.Tasks {
-					if task.State == "RUNNING" {
-						running++
-					}
-					if task.State == "FAILED" { // the connector's own state stays RUNNING
-						state = task.State
-					}
-				}
-				t.add(name, s.Type, strings.ToLower(state), fmt.Sprintf("%d of %d run", running, len(s.Tasks)))
+				state, tasks := s.summary()
+				t.add(name, s.Type, state, tasks)
 			}
 			t.print(cmd.OutOrStdout())
 			return nil

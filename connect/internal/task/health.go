@@ -1,0 +1,204 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// stallShown is how long failures last before the status shows them.
+	stallShown = 2 * time.Second
+	// stallEnded is how long a success must last. It is longer than the pause between two calls of Poll, so the status stays steady
+	// while one table or one partition fails and the others work.
+	stallEnded = 3 * time.Second
+	// stallRenewed ends the failures of a wait for records, whose success may take long to show.
+	stallRenewed = time.Minute
+	// ackOverdue is how long Kafka may leave all written records unacknowledged.
+	ackOverdue = 10 * time.Second
+)
+
+// Stall is a series of failures of one operation. As a hook of a client, it has the failures to connect and to log in.
+type Stall struct {
+	mu          sync.Mutex
+	err         error
+	first, last time.Time
+	until       time.Time // zero: it lasts until a success
+}
+
+// note takes the result of an attempt.
+func (s *Stall) note(err error) { s.noteFor(err, 0) }
+
+// noteFor is note for a failure that ends by itself after a time, unless that is 0.
+func (s *Stall) noteFor(err error, lasts time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil && s.err == nil {
+		return
+	}
+	now := time.Now()
+	s.expire(now)
+	if err == nil {
+		if end := now.Add(stallEnded); s.until.IsZero() || end.Before(s.until) {
+			s.until = end
+		}
+		return
+	}
+	if s.err == nil {
+		s.first = now
+	}
+	if s.err, s.last, s.until = err, now, (time.Time{}); lasts > 0 {
+		s.until = now.Add(lasts)
+	}
+}
+
+func (s *Stall) expire(now time.Time) {
+	if !s.until.IsZero() && !now.Before(s.until) {
+		s.err = nil
+	}
+}
+
+// lasting returns the start and the last error of failures that have lasted long enough to be shown.
+func (s *Stall) lasting(now time.Time) (time.Time, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.expire(now); !s.until.IsZero() {
+		now = s.last
+	}
+	if now.Sub(s.first) < stallShown {
+		return time.Time{}, nil
+	}
+	return s.first, s.err
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (s *Stall) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err != nil && !errors.Is(err, context.Canceled) {
+		s.note(fmt.Errorf("connecting to the broker %s: %w", net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)), err))
+	}
+}
+
+// OnBrokerRead implements kgo.HookBrokerRead. A broker answers the requests of a login also when it refuses the login.
+func (s *Stall) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	if k := kmsg.Key(key); err == nil && k != kmsg.ApiVersions && k != kmsg.SASLHandshake && k != kmsg.SASLAuthenticate {
+		s.note(nil)
+	}
+}
+
+// Health says why a task that has not failed moves no data. It lasts from a start of the task to its end.
+type Health struct {
+	// Producer is a hook of the task's producer, which other tasks may share.
+	Producer atomic.Pointer[Stall]
+
+	own      Stall // reported by the connector
+	call     Stall // of a method of the task
+	record   Stall // of a converter or a transform
+	fetch    Stall
+	consumer Stall
+
+	sent, acked atomic.Int64 // records for Kafka
+	putting     atomic.Int64 // when the Put under way began, in Unix milliseconds; 0: none is
+
+	mu       sync.Mutex
+	seen     int64     // acked, at the last look
+	waiting  time.Time // since when acked has stayed below sent; zero: it is not below
+	writeErr error     // the last notice of a topic since then
+}
+
+// Stalled returns since when and why the task retries, or a nil error. It is called about once a second.
+func (h *Health) Stalled(now time.Time) (since time.Time, err error) {
+	since, err = h.unacknowledged(now)
+	if began := h.putting.Load(); err == nil && began != 0 && now.Sub(time.UnixMilli(began)) >= hungPut {
+		since, err = time.UnixMilli(began), errors.New("the connector takes no more records")
+	}
+	for _, s := range []*Stall{&h.fetch, &h.consumer, &h.record, &h.call, &h.own} { // the last is the most specific
+		if first, cause := s.lasting(now); cause != nil {
+			since, err = first, cause
+		}
+	}
+	return since, err
+}
+
+func (h *Health) unacknowledged(now time.Time) (time.Time, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	acked := h.acked.Load()
+	if acked != h.seen {
+		h.seen, h.waiting, h.writeErr = acked, time.Time{}, nil
+	}
+	if acked >= h.sent.Load() {
+		return time.Time{}, nil
+	}
+	if h.waiting.IsZero() {
+		h.waiting = now
+	}
+	cause := h.writeErr
+	if producer := h.Producer.Load(); producer != nil {
+		_, refused := producer.lasting(now)
+		cause = cmp.Or(refused, cause)
+	}
+	const text = "Kafka does not acknowledge records"
+	switch waited := now.Sub(h.waiting); {
+	case cause != nil && waited >= stallShown:
+		return h.waiting, fmt.Errorf(text+": %w", cause)
+	case waited >= ackOverdue:
+		return h.waiting, errors.New(text)
+	}
+	return time.Time{}, nil
+}
+
+// topicFailed keeps the reason for which records may be waiting.
+func (h *Health) topicFailed(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if acked := h.acked.Load(); acked != h.seen {
+		h.seen, h.waiting = acked, time.Time{}
+	}
+	h.writeErr = err
+}
+
+// Skips counts the records that a task has given up, by reason.
+type Skips struct {
+	mu     sync.Mutex
+	counts map[string]int64
+}
+
+func (s *Skips) add(records int64, why string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.counts == nil {
+		s.counts = map[string]int64{}
+	}
+	s.counts[why] += records
+}
+
+// Clear forgets the counts.
+func (s *Skips) Clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts = nil
+}
+
+// Lines returns a line for each reason.
+func (s *Skips) Lines() (lines []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, why := range slices.Sorted(maps.Keys(s.counts)) {
+		noun := "records"
+		if s.counts[why] == 1 {
+			noun = "record"
+		}
+		lines = append(lines, fmt.Sprintf("skipped %d %s, %s", s.counts[why], noun, why))
+	}
+	return lines
+}

@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/service"
+)
+
+// troubleInterval is the least time between two records in the status topic that differ only in the text of a trouble.
+const troubleInterval = 10 * time.Second
+
+// stalled returns since when and why the task retries, or a nil error.
+func (h *history) stalled() (time.Time, error) {
+	if health := h.health.Load(); health != nil {
+		return health.Stalled(time.Now())
+	}
+	return time.Time{}, nil
+}
+
+// trouble returns the trace of a task that has not failed: a line if it retries, and one for each reason of skipped records.
+// Kafka's states have no word for either, and its tools show a trace in any state.
+func (h *history) trouble() string {
+	var lines []string
+	if since, err := h.stalled(); err != nil {
+		reason := strings.Join(strings.Fields(h.secrets.hide(err.Error())), " ")
+		lines = []string{service.RetryingSince + since.UTC().Format(time.RFC3339) + ": " + reason}
+	}
+	return strings.Join(append(lines, h.stats.Skips.Lines()...), "\n")
+}
+
+// watch keeps the trouble of a task in its status, where all workers see it, until stop is called.
+func (r *run) watch(health *task.Health) (stop func()) {
+	r.health.Store(health)
+	ctx, cancel := context.WithCancel(r.life)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		tick := time.NewTicker(time.Second)
+		defer tick.Stop()
+		for written := (time.Time{}); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-tick.C:
+				if r.putTrouble(ctx, !r.w.shared || now.Sub(written) >= troubleInterval) {
+					written = now
+				}
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
+		r.health.Store(nil)
+	}
+}
+
+// putTrouble writes the status if the task has begun or ceased to retry, or with anyChange if its trouble has another text.
+func (r *run) putTrouble(ctx context.Context, anyChange bool) (written bool) {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	r.mu.Lock()
+	state, before := r.state, r.trace
+	r.mu.Unlock()
+	if state == "" { // it retries its Open
+		state = store.Unassigned
+	}
+	trace := r.trouble()
+	if ctx.Err() != nil || state != store.Running && state != store.Unassigned || trace == before ||
+		!anyChange && service.Retrying(trace) == service.Retrying(before) {
+		return false
+	}
+	r.write(state, trace)
+	return true
+}
