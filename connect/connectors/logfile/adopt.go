@@ -28,12 +28,12 @@ func (s *source) adopt(l *listing, now time.Time) {
 func (s *source) writtenSinceStart(f *file) bool { return f.stamp.modified >= s.since.UnixNano() }
 
 // wants reports whether the name and the age of a file make it one to read. Of the files that paths does not match, only those with a
-// number or a date as their suffix count: app-2.log is no rotated file of app.
+// number or a date as their suffix, or a date before their extension, count: app-2.log is no rotated file of app.
 func (s *source) wants(f *file) bool {
 	if f.matched != "" {
 		return true
 	}
-	if !f.rotated() || strings.Trim(strings.TrimSuffix(f.path[len(f.log):], ".gz"), "0123456789.-_:T") != "" {
+	if !f.rotated() || !f.infixed && strings.Trim(strings.TrimSuffix(f.path[len(f.log):], ".gz"), "0123456789.-_:T") != "" {
 		return false
 	}
 	_, carried := s.sincedb.find(f)

@@ -19,8 +19,9 @@ func In(directories []string) connect.Source {
 	within := confine.Directories(directories)
 	return connect.Source{
 		Class: "io.millrace.connect.logs.LogFileSourceConnector", Version: "1.0",
-		Doc:      "Follows log files through their rotations. Each line, or each group of joined lines, becomes an event.",
-		Config:   slices.Concat(connect.ConfigDef{paths, exclude, start, ignoreOlder, sincedbPaths, scanInterval}, lines.EventKeys, lines.TextKeys),
+		Doc: "Follows log files through their rotations. Each line, or each group of joined lines, becomes an event.",
+		Config: slices.Concat(connect.ConfigDef{paths, exclude, start, ignoreOlder, sincedbPaths, scanInterval, lastLine},
+			lines.EventKeys, lines.TextKeys),
 		Validate: func(_ context.Context, c connect.Config) []connect.KeyError { return validate(c, within) },
 		Plan:     lines.Plan,
 		Open: func(_ context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
@@ -43,6 +44,9 @@ var (
 		connect.AtLeast(0))
 	sincedbPaths = connect.Optional[[]string]("sincedb.path", nil,
 		"Sincedb files of Logstash. When the connector first starts, it continues at their positions. Stop Logstash before that.")
+	lastLine = connect.Optional("last.line.timeout.ms", time.Duration(0),
+		"A last line without a line feed becomes an event when its file has not changed for this long. With 0 it waits until the file is rotated.",
+		connect.AtLeast(0))
 	scanInterval = connect.Optional("scan.interval.ms", time.Second, "The time between two searches for new and rotated files.", connect.AtLeast(1))
 )
 

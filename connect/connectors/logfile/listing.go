@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,6 +33,7 @@ type file struct {
 	info    fs.FileInfo
 	inode   inode
 	stamp   stamp
+	infixed bool // it has a date before the extension of its log, as in app-2024-01-31.log.gz
 	taken   bool // it has a stream, or is left to the next scan
 
 	*sample
@@ -46,6 +48,8 @@ type listing struct {
 	dirs    map[string][]fs.DirEntry
 	files   []*file // the oldest first
 	byInode map[inode]*file
+	// compressed has the compressed files that may have lines for the source. The value says that a file has the name of a rotation.
+	compressed map[string]bool
 }
 
 // searchTime is how long a stream that has lost its file is looked for in the whole directory.
@@ -53,7 +57,7 @@ const searchTime = time.Minute
 
 // list finds the files that paths matches, and those that streams may have moved to.
 func (s *source) list(now time.Time) *listing {
-	l := &listing{source: s, dirs: map[string][]fs.DirEntry{}, byInode: map[inode]*file{}}
+	l := &listing{source: s, dirs: map[string][]fs.DirEntry{}, byInode: map[inode]*file{}, compressed: map[string]bool{}}
 	for _, g := range s.globs {
 		found := false
 		walk(g.root, g.parts, l.dir, func(path string) { found = l.addMatch(path) || found })
@@ -93,7 +97,11 @@ func isAbsent(err error) bool {
 }
 
 func (l *listing) addMatch(name string) bool {
-	if rotation.IsCompressed(name) || l.source.excludes(name) {
+	if l.source.excludes(name) {
+		return false
+	}
+	if rotation.IsCompressed(name) {
+		l.compressed[name] = false
 		return false
 	}
 	path := name
@@ -121,17 +129,74 @@ func (l *listing) addRotated() {
 	}
 	for dir := range dirs {
 		for _, e := range l.dir(dir) {
-			for name, i := e.Name(), 1; i < len(name); i++ {
-				if !rotation.IsSuffix(name[i:]) {
-					continue
-				}
-				if log := filepath.Join(dir, name[:i]); logs[log] {
-					if f := l.add(filepath.Join(dir, name)); f != nil {
-						f.log = log
-					}
-					break
-				}
+			if !l.addSuffixed(dir, e.Name(), logs) {
+				l.addInfixed(dir, e.Name(), logs)
 			}
+		}
+	}
+}
+
+// addSuffixed adds a file such as app.log.1, and reports whether it has such a name.
+func (l *listing) addSuffixed(dir, name string, logs map[string]bool) bool {
+	for i := 1; i < len(name); i++ {
+		if !rotation.IsSuffix(name[i:]) {
+			continue
+		}
+		if log := filepath.Join(dir, name[:i]); logs[log] {
+			l.addOf(log, filepath.Join(dir, name))
+			return true
+		}
+	}
+	return false
+}
+
+// addInfixed adds a file such as app-2024-01-31.log.gz. One that paths matches is a log of its own.
+func (l *listing) addInfixed(dir, name string, logs map[string]bool) {
+	path := filepath.Join(dir, name)
+	packed := rotation.IsCompressed(name)
+	if !packed && logs[path] {
+		return
+	}
+	base, dated := rotation.CutInfix(name)
+	switch log := filepath.Join(dir, base); {
+	case base == "" || !logs[log]:
+	case dated:
+		if f := l.addOf(log, path); f != nil {
+			f.infixed = true
+		}
+	case packed:
+		l.compressed[path] = true
+	}
+}
+
+// addOf adds a rotated file of a log.
+func (l *listing) addOf(log, path string) *file {
+	f := l.add(path)
+	if f != nil {
+		f.log = log
+		delete(l.compressed, path)
+	} else if rotation.IsCompressed(path) {
+		l.compressed[path] = true
+	}
+	return f
+}
+
+// reportUnread names the compressed files that no stream reads. Rotations from before the first start are history.
+func (l *listing) reportUnread() {
+	read := map[string]bool{}
+	for _, st := range l.source.streams {
+		if st.file != nil && st.file.packed() {
+			read[st.file.path] = true
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(l.compressed)) {
+		info, err := os.Lstat(path)
+		switch rotated := l.compressed[path]; {
+		case err != nil || read[path]:
+		case !rotated:
+			l.source.report("paths matches a compressed file, which is not read", path, nil)
+		case !info.ModTime().Before(l.source.since):
+			l.source.report("a rotated file is not read, because of its name or its compression; it may have lines that are missing", path, nil)
 		}
 	}
 }

@@ -219,6 +219,17 @@ func TestAnUnfinishedLineWaits(t *testing.T) {
 	})
 }
 
+func TestAnUnfinishedLineWaitsAsLongAsItIsTold(t *testing.T) {
+	inBubble(t, []string{"last.line.timeout.ms", "60000"}, func(l *logs) {
+		l.write("app.log", "one\ntwo")
+		l.expect("one")
+		time.Sleep(time.Minute)
+		l.expect("two")
+		l.Crash()
+		l.expect()
+	})
+}
+
 func TestJoinedLines(t *testing.T) {
 	inBubble(t, []string{"multiline.pattern", `^\s`}, func(l *logs) {
 		trace := "failed" + strings.Repeat("\n\tat "+strings.Repeat("x", 500), 300) // longer than a chunk

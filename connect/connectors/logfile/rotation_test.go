@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/connect/connecttest"
 )
 
 // rotate does what logrotate does with app.log, and calls between after each step.
@@ -218,6 +220,78 @@ func TestTheNamesOfLog4j(t *testing.T) {
 		l.write("app-2000-01-01.log", "three")
 		l.pack("app-2000-01-01.log", "app-2000-01-01.log.gz")
 		l.expect("three")
+	})
+}
+
+func TestSeveralRotationsOfLog4j(t *testing.T) {
+	for _, c := range [][3]string{
+		{"$/*.log", "app-2000-01-01-%d.log", ".gz"}, {"$/app.log", "app.2000-01-0%d.log", ""}, {"$/app*", "app-01-31-2000.%d.log", ".gz"},
+	} {
+		for _, down := range []bool{false, true} {
+			inBubble(t, []string{"paths", c[0]}, func(l *logs) {
+				l.write("app-1999-01-01.log.gz", packed("history\n"))
+				time.Sleep(time.Hour)
+				l.write("app.log", lined(numbered(0, 100)))
+				l.expect(numbered(0, 100)...)
+				l.write("app-2.log.gz", packed("of another program\n"))
+				l.write("app-2-2000-01-01.log.gz", packed("of another program\n"))
+				if down {
+					l.Crash()
+				}
+				for n := 1; n <= 3; n++ {
+					name := fmt.Sprintf(c[1], n)
+					l.write("app.log", lined(numbered(100*n, 100*n+100)))
+					l.rename("app.log", name)
+					if l.write("app.log", ""); !down {
+						l.expect(numbered(100*n, 100*n+100)...)
+					}
+					if c[2] != "" {
+						l.pack(name, name+c[2])
+					}
+					time.Sleep(time.Second)
+				}
+				if down {
+					l.expect(numbered(100, 400)...)
+				}
+				for range 2 {
+					time.Sleep(linger)
+					l.expect()
+					l.Crash()
+					l.expect()
+				}
+			})
+		}
+	}
+}
+
+// eventLog keeps the events of a task.
+type eventLog struct {
+	testing.TB
+	text strings.Builder
+}
+
+func (e *eventLog) Log(args ...any) { fmt.Fprintln(&e.text, args...) }
+
+func TestCompressedFilesThatAreNotReadAreNamed(t *testing.T) {
+	inBubble(t, nil, func(l *logs) {
+		events := &eventLog{TB: l.T}
+		l.Source = connecttest.NewSource(events, Source, l.props("paths", "$/*", "exclude", "unwanted*"))
+		l.write("app.log.9.zst", "history")
+		l.write("app.log", "")
+		time.Sleep(time.Hour)
+		l.expect()
+		l.write("app.log", "one\n")
+		named := map[string]bool{"other.gz": true, "app-1.log.gz": true, "app.log.1.zst": true, "app.log.2.gz": false, "unwanted.gz": false}
+		for name := range named {
+			l.write(name, packed(""))
+		}
+		l.expect("one")
+		named["app.log.9.zst"] = false
+		for name, want := range named {
+			if strings.Contains(events.text.String(), name) != want {
+				t.Errorf("%s is named: %t, in\n%s", name, !want, &events.text)
+			}
+		}
 	})
 }
 

@@ -32,6 +32,7 @@ type source struct {
 	fromEnd      bool
 	ignoreOlder  time.Duration
 	scanInterval time.Duration
+	lastLine     time.Duration
 
 	first   bool                  // the connector has never run, and the first scan is not done
 	sincedb sincedb               // nil except for that scan
@@ -61,7 +62,8 @@ func open(c connect.Config, t *connect.SourceContext, within confine.Directories
 		return nil, err
 	}
 	s := &source{SourceContext: t, selection: selection{exclude: exclude.Get(c)}, within: within, format: format, batch: format.NewBatch(),
-		fromEnd: start.Get(c) == "end", ignoreOlder: ignoreOlder.Get(c), scanInterval: scanInterval.Get(c), reported: map[string]int{}}
+		fromEnd: start.Get(c) == "end", ignoreOlder: ignoreOlder.Get(c), scanInterval: scanInterval.Get(c),
+		lastLine: lastLine.Get(c), reported: map[string]int{}}
 	s.reader = s.batch.NewReader()
 	if s.host, err = os.Hostname(); err != nil {
 		return nil, err
@@ -133,6 +135,7 @@ func (s *source) scan(now time.Time) (records []connect.SourceRecord) {
 	l := s.list(now)
 	s.place(l, now)
 	s.adopt(l, now)
+	l.reportUnread()
 	s.files, s.first, s.sincedb, s.nextScan = l.byInode, false, nil, time.Now().Add(s.scanInterval)
 	slices.SortStableFunc(s.streams, func(a, b *stream) int { return cmp.Or(cmp.Compare(a.log, b.log), cmp.Compare(a.age(), b.age())) })
 	for problem, scan := range s.reported {

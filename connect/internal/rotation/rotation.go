@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc64"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -59,6 +60,22 @@ func (f Fingerprint) Begins(b []byte) bool { return len(b) >= f.Size && Head(b[:
 func IsSuffix(text string) bool {
 	const allowed = "0123456789:_.-abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	return len(text) >= 2 && (text[0] == '.' || text[0] == '-') && text[1] >= '0' && text[1] <= '9' && strings.Trim(text, allowed) == ""
+}
+
+// infixed matches a name with a date or a number before its extension. A date begins with its year, or ends with it.
+var infixed = regexp.MustCompile(`^(.+?)[-._](?:((?:\d{4}-?\d\d-?\d\d|\d\d-\d\d-\d{4})(?:[-._T]?\d+)*)|\d+)(\.[A-Za-z]\w*)$`)
+
+// CutInfix returns the name of the log that Log4j or Logback rotates to a name such as app-2024-01-31-2.log.gz or app.1.log, or "".
+// Without a date the name may as well be that of another log.
+func CutInfix(name string) (log string, dated bool) {
+	if IsCompressed(name) {
+		name = strings.TrimSuffix(name, filepath.Ext(name))
+	}
+	parts := infixed.FindStringSubmatch(name)
+	if parts == nil {
+		return "", false
+	}
+	return parts[1] + parts[3], parts[2] != ""
 }
 
 // IsCompressed reports whether a name ends as that of a compressed file.
