@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
+	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/live"
 )
 
@@ -33,7 +34,14 @@ type replay struct {
 	single    string // the only topic that the connector reads, or ""
 	admin     *kadm.Client
 	producer  *live.Writer
-	counts    map[string]int32 // partitions by topic
+	sinkGroup string
+	topics    map[string]replayTopic
+}
+
+// replayTopic is a topic that records go back to.
+type replayTopic struct {
+	partitions int32
+	deletes    bool // it is known not to be compacted
 }
 
 // Replay implements rest.Worker: it puts the records of a dead-letter queue back to where they came from. How far it came is kept as the offsets of
@@ -47,7 +55,8 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 	if err != nil {
 		return out, badRequest("%v", err)
 	}
-	r := &replay{connector: connector, queue: strings.TrimSpace(plugin.DeadTopic.Get(common)), to: ask.Topic, counts: map[string]int32{}}
+	r := &replay{connector: connector, queue: strings.TrimSpace(plugin.DeadTopic.Get(common)), to: ask.Topic,
+		sinkGroup: groupOf(connector, props), topics: map[string]replayTopic{}}
 	switch {
 	case class.Sink == nil || r.queue == "":
 		return out, badRequest("connector %s has no dead-letter queue: errors.deadletterqueue.topic.name is not set", connector)
@@ -226,7 +235,7 @@ func (r *replay) original(ctx context.Context, dead *kgo.Record) (back *kgo.Reco
 		return nil, false, badRequest("the record at offset %d of %s-%d does not say which topic it came from, as errors.deadletterqueue.context.headers.enable was off: name a topic",
 			dead.Offset, dead.Topic, dead.Partition)
 	}
-	n, known := r.counts[back.Topic]
+	to, known := r.topics[back.Topic]
 	if !known {
 		topics, err := r.admin.ListTopics(ctx, back.Topic)
 		if err == nil {
@@ -238,11 +247,23 @@ func (r *replay) original(ctx context.Context, dead *kgo.Record) (back *kgo.Reco
 		if err != nil {
 			return nil, false, fmt.Errorf("looking for the topic %s: %w", back.Topic, err)
 		}
-		n = int32(len(topics[back.Topic].Partitions))
-		r.counts[back.Topic] = n
+		to = replayTopic{int32(len(topics[back.Topic].Partitions)), r.onlyDeletes(ctx, back.Topic)}
+		r.topics[back.Topic] = to
 	}
-	if partition < int64(n) {
+	if partition < int64(to.partitions) {
 		back.Partition = int32(partition)
 	}
+	// The other sinks have had the record. But compaction replaces it with this copy, and a sink that skipped the copy would lack the key.
+	if r.to == "" && (to.deletes || back.Key == nil) {
+		back.Headers = append(slices.Clip(back.Headers), task.ReplayedFor(back.Topic, r.sinkGroup))
+	}
 	return back, true, nil
+}
+
+// onlyDeletes reports whether the cluster says that a topic is not compacted.
+func (r *replay) onlyDeletes(ctx context.Context, topic string) bool {
+	described, err := r.admin.DescribeTopicConfigs(ctx, topic)
+	return err == nil && len(described) == 1 && slices.ContainsFunc(described[0].Configs, func(c kadm.Config) bool {
+		return c.Key == "cleanup.policy" && c.MaybeValue() == "delete"
+	})
 }

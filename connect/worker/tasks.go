@@ -141,7 +141,8 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		return permanent{err}
 	}
 	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: most,
-		RebalanceTimeout: 30 * time.Second, FirstIDs: r.w.firstIDs(props), ByID: plugin.TopicsIdentity.Get(common) == "id"}
+		Group: groupOf(r.unit.Connector, props), RebalanceTimeout: 30 * time.Second,
+		FirstIDs: r.w.firstIDs(props), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	return s.Run(r.life, r.control)
 }
 

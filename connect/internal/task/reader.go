@@ -243,6 +243,10 @@ func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRe
 		r.mu.Unlock()
 		r.Stats.Read.Add(int64(len(f.Records)))
 		for _, rec := range f.Records {
+			if !r.claim(rec) {
+				sinkHost{r}.Done(connect.NewMark(&p.from, rec.Offset))
+				continue
+			}
 			batch = append(batch, sinkRecord{part: p, epoch: epoch})
 			b := &batch[len(batch)-1]
 			b.Mark = connect.NewMark(&p.from, rec.Offset).WithOrigin(name)

@@ -23,6 +23,7 @@ type Sink struct {
 	Class connect.Sink
 	// Consumer returns a client that is a member of the connector's group, with these options beside its own.
 	Consumer func(more ...kgo.Opt) (*kgo.Client, error)
+	Group    string // the name of that group
 	// MaxPoll is how many records the task gets at most in one Put (max.poll.records); 0 is 500, as in Kafka.
 	MaxPoll int
 	// RebalanceTimeout is how long a rebalance waits for records that the task has taken.
