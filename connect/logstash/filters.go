@@ -18,18 +18,42 @@ const maxDictionary = 64 << 10
 // filters checks the filters, and copies what they read from files into the text, so that workers need no files.
 func (m *mover) filters() {
 	for _, f := range m.files {
-		m.report(pipeline.Check(f.only("filter"), m.settingsOf(f)))
+		m.report(m.missingPatterns(f, pipeline.Check(f.only("filter"), m.settingsOf(f))))
 		for _, plugin := range f.Plugins("filter") {
 			switch {
 			case plugin.Name == "grok" && plugin.Get("patterns_dir") != nil:
 				f.copyPatterns(plugin)
 			case plugin.Name == "translate" && plugin.Get("dictionary_path") != nil:
 				m.copyDictionary(f, plugin)
-			case plugin.Name == "date" && plugin.Get("timezone") == nil && m.Zone != "":
-				m.note("", false, "Times without a zone are read in %s. If Logstash ran in another zone, give --timezone.", m.Zone)
+			case plugin.Name == "date" && needsZone(plugin):
+				m.noteZone()
 			}
 		}
 	}
+}
+
+// missingPatterns replaces the problems of undefined patterns with their cause, if that is a patterns_dir without files.
+func (m *mover) missingPatterns(f *file, problems []pipeline.Problem) []pipeline.Problem {
+	undefined := func(p pipeline.Problem) bool {
+		return strings.Contains(p.Message, "define it with pattern_definitions")
+	}
+	for _, grok := range f.Plugins("filter") {
+		inside := func(p pipeline.Problem) bool { return p.Offset >= grok.Start.Offset && p.Offset < grok.End }
+		dirs := grok.Get("patterns_dir").Texts()
+		if !slices.ContainsFunc(problems, func(p pipeline.Problem) bool { return inside(p) && undefined(p) }) {
+			continue
+		}
+		if dirs == nil {
+			m.note("", false, "If Logstash has the undefined patterns in the directory patterns of its home, name it in patterns_dir.")
+		} else if _, found := f.patternFiles(grok); !found {
+			m.note("", true, "grok: patterns are undefined, because patterns_dir %s has no file. Copy them there, or correct the path.",
+				strings.Join(dirs, ", "))
+			problems = slices.DeleteFunc(problems, func(p pipeline.Problem) bool {
+				return inside(p) && (undefined(p) || !p.Refused && strings.HasPrefix(p.Message, "patterns_dir"))
+			})
+		}
+	}
+	return problems
 }
 
 // patternFiles returns the definitions in the patterns_dir of a grok filter or a multiline codec, and whether it names any file.
@@ -121,6 +145,11 @@ func (m *mover) copyDictionary(f *file, translate *pipeline.Plugin) {
 	if _, missing := os.Stat(path); missing != nil { // the check of the filter has reported it
 		return
 	}
+	if text, _ := os.ReadFile(path); strings.EqualFold(filepath.Ext(path), ".csv") {
+		if first, _, _ := strings.Cut(string(text), "\n"); strings.ContainsAny(first, ";\t") && !strings.Contains(first, ",") {
+			m.note(placeOf(translate.Start), false, "translate: %s has no comma in its first row. Only commas separate keys from values.", path)
+		}
+	}
 	if err != nil || len(hash) > maxDictionary || f.escapes || translate.Get("yaml_load_strategy") != nil {
 		m.note(placeOf(translate.Start), false, "translate: each worker needs the file %s.", path)
 		return
@@ -151,7 +180,10 @@ func (m *mover) chooseECS() {
 	}
 	if m.legacy = reason != ""; m.legacy {
 		m.note("", false, "The pipeline %s %s, so ecs is disabled, as in Logstash 7. --ecs v8 chooses the default of Logstash 8.", m.name, reason)
+		return
 	}
+	m.note("", false, "Nothing sets ecs_compatibility for the pipeline %s, so it is v8, as in Logstash 8: host is an object, "+
+		"and fields and default indices have other names than in Logstash 6 and 7. For a pipeline of these, give --ecs disabled.", m.name)
 }
 
 func (m *mover) refusals(legacy bool) (n int) {
@@ -172,23 +204,35 @@ func (m *mover) legacyField() string {
 	sets := [2]map[string]bool{{}, {}} // by legacy and by ECS
 	for _, f := range m.files {
 		for _, plugin := range slices.Concat(f.Plugins("input"), f.Plugins("filter")) {
-			sets[0]["path"] = sets[0]["path"] || plugin.Name == "file"
+			for _, name := range legacyInputFields[plugin.Name] {
+				sets[0][name] = sets[0][name] || plugin.Get("ecs_compatibility") == nil
+			}
 			if plugin.Name == "grok" && plugin.Get("ecs_compatibility") == nil {
 				f.addCaptures(plugin, sets)
 			}
 		}
 	}
-	found := ""
+	var read []string
 	for _, f := range m.files {
+		if slices.ContainsFunc(f.Plugins("output"), func(p *pipeline.Plugin) bool { return slices.Contains(p.Get("data_stream").Texts(), "true") }) {
+			sets[1]["host"], sets[1]["port"] = true, true // a data stream needs ECS, so these come from the events
+		}
 		for _, section := range f.only("filter", "output").Sections {
-			visitFields(section.Body, func(name string) {
-				if found == "" && sets[0][name] && !sets[1][name] {
-					found = name
-				}
-			})
+			visitFields(section.Body, func(name string) { read = append(read, name) })
 		}
 	}
-	return found
+	for _, name := range read {
+		isMember := func(other string) bool { return strings.HasPrefix(other, name+"][") } // [host][name] says that host is the object of ECS
+		if sets[0][name] && !sets[1][name] && !slices.ContainsFunc(read, isMember) {
+			return name
+		}
+	}
+	return ""
+}
+
+// legacyInputFields are the texts and numbers that inputs set without ECS.
+var legacyInputFields = map[string][]string{
+	"file": {"path", "host"}, "tcp": {"host", "port"}, "udp": {"host"}, "http": {"host"}, "syslog": {"host"},
 }
 
 func (f *file) addCaptures(grok *pipeline.Plugin, sets [2]map[string]bool) {

@@ -46,9 +46,6 @@ func (m *mover) inputs() (sources []*connector, feeds []*feed) {
 
 func (in *input) sources() (all []*connector) {
 	maps.Copy(in.props, sourceOf(in.name, in.source.name))
-	if in.settings["pipeline.workers"] == "1" { // which keeps events in order
-		in.props["topic.creation.default.partitions"] = "1"
-	}
 	var summary string
 	switch in.plugin.Name {
 	case "file":
@@ -59,6 +56,10 @@ func (in *input) sources() (all []*connector) {
 		summary = in.listen()
 	case "stdin":
 		in.say(in.plugin.Start, false, "gives no connector. Pipe the lines into `millrace produce %s`.", in.source.name)
+		in.refuse("type tags add_field", "needs a source. Set the field with a mutate filter, or read a file.")
+		if codec := in.codec("line").plugin; !slices.Contains([]string{"line", "plain", "json", "json_lines"}, codec.Name) || codec.Options != nil {
+			in.refuse("codec", "needs a source. Read the lines with an input file or tcp.")
+		}
 	default:
 		in.say(in.plugin.Start, true, "%s", whyNoInput(in.plugin.Name))
 	}
@@ -84,8 +85,7 @@ func (in *input) sources() (all []*connector) {
 
 // sourceOf returns the settings that every source of logs has.
 func sourceOf(name, topic string) map[string]string {
-	return map[string]string{"name": name, "topic": topic,
-		"topic.creation.default.partitions": "4", "topic.creation.default.replication.factor": "-1"}
+	return map[string]string{"name": name, "topic": topic, partitionsKey: "4", "topic.creation.default.replication.factor": "-1"}
 }
 
 func whyNoInput(name string) string {
@@ -224,7 +224,9 @@ func (in *input) logfile() string {
 	if in.text("mode") == "read" {
 		in.props["start"] = "beginning"
 		in.refuseUnless("file_completed_action", []string{"log"}, "The source never deletes a file.")
-		in.say(in.plugin.Start, false, "mode => read: files are followed like any other. None is deleted or unpacked, and a last line needs its line feed.")
+		in.props["last.line.timeout.ms"] = "10000"
+		in.say(in.plugin.Start, false, "mode => read: files are followed like any other. None is deleted or unpacked, "+
+			"and a last line without a line feed comes when its file has not changed for 10 s.")
 	}
 	in.idle("file_completed_action file_completed_log_path exit_after_read check_archive_validity", "Files are followed, and never completed.")
 	in.copyMillis("ignore.older.ms", "ignore_older", 1)

@@ -128,6 +128,8 @@ func (in *input) syslog() {
 	}
 	if in.option("timezone") != nil {
 		zone = " timezone => " + in.written("timezone")
+	} else {
+		in.noteZone()
 	}
 	labels := `facility_labels => ["kernel", "user-level", "mail", "system", "security/authorization", "syslogd", "line printer", "network news", ` +
 		`"UUCP", "clock", "security/authorization", "FTP", "NTP", "log audit", "log alert", "clock", ` +

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 )
 
@@ -128,8 +129,11 @@ func (c *conversion) kafkaOutput(number int, sources []*connector, feeds []*feed
 		"The worker's producer.* apply; producer.override.* changes them for one connector.")
 	c.refuseUnless("key_serializer value_serializer", []string{"org.apache.kafka.common.serialization.StringSerializer"}, "Records are JSON.")
 	c.jsonCodec("plain")
-	if !alone || len(feeds) != 1 || feeds[0].group != "" {
-		c.say(c.plugin.Start, true, "a source can parse events and write them to a topic only if that is the one output, and no input is kafka. "+
+	if slices.ContainsFunc(feeds, func(f *feed) bool { return f.group != "" }) {
+		c.say(c.plugin.Start, true, "no connector copies from topic to topic through filters. Run the filters in the sinks that read "+
+			"the second topic, and let them read the first; or rewrite the pipeline with the package streams.")
+	} else if !alone || len(feeds) != 1 {
+		c.say(c.plugin.Start, true, "a source can parse events and write them to a topic only if that is the one output. "+
 			"Give the other outputs a pipeline of their own that reads this topic.")
 	}
 	if !c.finish() {

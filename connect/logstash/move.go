@@ -22,6 +22,8 @@ type Options struct {
 	GeoIP    string                           // the database of geoip filters that name none
 	Sincedb  []string                         // Logstash's positions in files, as absolute paths
 	Variable func(name string) (string, bool) // the value of ${NAME}; nil: os.LookupEnv
+
+	ZoneWarning string // of [GuessZone]; it becomes a note if the pipeline uses Zone
 }
 
 // Moved is what became of some pipelines.
@@ -81,6 +83,7 @@ func (m *mover) move() {
 	}
 	m.chooseECS()
 	sources, feeds := m.inputs()
+	m.keepOrder(sources)
 	m.filters()
 	sinks := m.outputs(sources, feeds)
 	text := m.text()

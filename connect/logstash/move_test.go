@@ -157,7 +157,7 @@ func TestMoveKeepsTheFileThatItReads(t *testing.T) {
 	if err := os.WriteFile("web.conf", []byte("\ufeffinput {\r\n file { path => '/x/*' }\r\n}\r\nfilter { drop {} }\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	moved, err := Move("web.conf", Options{Sincedb: []string{"/a", "/b"}})
+	moved, err := Move("web.conf", Options{ECS: "v8", Sincedb: []string{"/a", "/b"}})
 	if err != nil {
 		t.Fatal(err)
 	}

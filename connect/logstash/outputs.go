@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/http"
 	"github.com/millrace-io/millrace/connect/connectors/s3"
 	"github.com/millrace-io/millrace/connect/pipeline"
+	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
 // outputs returns a sink for each output and feed.
@@ -80,6 +81,12 @@ func (c *conversion) sink(number int, from *feed, target string, severalFeeds, a
 	props := sinkOf(name)
 	for _, more := range []map[string]string{c.props, c.transform(number), from.props} {
 		maps.Copy(props, more)
+	}
+	if expr, err := javaregex.Parse(props["topics.regex"]); err == nil && props["topics.regex"] != "" {
+		if loops, _ := expr.Match(props["errors.deadletterqueue.topic.name"]); loops {
+			props["topics.regex"] = "(?!.*-refused$)(?:" + expr.String() + ")"
+			c.note(from.place, false, "kafka: topics_pattern matches the dead-letter queue, so topics that end in -refused are left out.")
+		}
 	}
 	if from.group != "" && alone {
 		props["consumer.override.group.id"] = from.group

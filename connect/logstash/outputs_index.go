@@ -7,8 +7,10 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/millrace-io/millrace/connect/connectors/elastic"
+	"github.com/millrace-io/millrace/connect/pipeline"
 )
 
 // indexOf returns the settings of a sink that leaves names, ids and mappings to the pipeline and the cluster.
@@ -47,9 +49,28 @@ func (c *conversion) elasticsearch() string {
 	}
 	target := map[string]string{"elasticsearch": "Elasticsearch ", "opensearch": "OpenSearch "}[c.plugin.Name] + c.props["connection.url"]
 	if index := c.text("ilm_rollover_alias index"); index != "" {
-		target += ", index " + index
+		return target + ", index " + index
 	}
-	return target
+	return target + c.defaultTarget()
+}
+
+// defaultTarget says where an output without an index writes. It asks the transform, with an empty event.
+func (c *conversion) defaultTarget() string {
+	alone := &pipeline.Tree{Sections: []pipeline.Section{{Kind: "output", Body: []pipeline.Statement{{Plugin: c.plugin}}}}}
+	settings := c.settingsOf(c.file)
+	settings.Output = 1
+	p, err := pipeline.Compile(alone, settings)
+	if err != nil {
+		return ""
+	}
+	defer p.Close()
+	index := p.Run([]byte("{}"), time.Unix(0, 0), pipeline.Origin{}).Index
+	if base, daily := strings.CutSuffix(index, "1970.01.01"); daily {
+		return ", index " + base + "%{+yyyy.MM.dd}"
+	} else if strings.HasSuffix(index, "logstash") {
+		return ", alias " + index
+	}
+	return ", data stream " + index
 }
 
 // indexOptions reviews the options that the transform evaluates, and those that neither it nor the sink has.
@@ -61,7 +82,12 @@ func (c *conversion) indexOptions() {
 	c.idle("sniffing sniffing_delay sniffing_path", "Requests go to the nodes in hosts.")
 	c.idle("document_type", "Indices have had no mapping types since Elasticsearch 7.")
 	c.idle("codec protocol", "Documents are sent as JSON over HTTP.")
-	c.idle("failure_type_logging_whitelist silence_errors_in_log dlq_custom_codes dlq_on_failed_indexname_interpolation drop_error_types",
+	c.copy("refused.status.codes", "dlq_custom_codes")
+	c.copy("refused.error.types", "drop_error_types")
+	c.each("drop_error_types", func(o pipeline.Option) {
+		c.say(o.Start, false, "documents with an error of drop_error_types go to the dead-letter queue.")
+	})
+	c.idle("failure_type_logging_whitelist silence_errors_in_log dlq_on_failed_indexname_interpolation",
 		"A refused document goes to the dead-letter queue.")
 	c.refuse("custom_headers parameters bulk_path", "is not supported. Let a proxy add it.")
 	c.refuse("script_lang script_type script_var_name scripted_upsert", "is not supported. Use the script processor of an ingest pipeline.")
@@ -164,6 +190,10 @@ func (c *conversion) indexLogin() {
 	c.copy(prefix+"cipher.suites", "ssl_cipher_suites")
 	if c.props["elastic.security.protocol"] = "SSL"; mode == "none" || mode == "false" {
 		c.props[prefix+"endpoint.identification.algorithm"] = ""
-		c.say(c.plugin.Start, false, "the cluster's certificate may name any host, but it must be trusted: %struststore.location names its file.", prefix)
+		text := "the cluster's certificate may name any host, but it must be trusted: %struststore.location names its file."
+		if c.props[prefix+"truststore.location"] == "" {
+			text += " Without it, no document reaches a cluster with a certificate of its own."
+		}
+		c.say(c.plugin.Start, false, text, prefix)
 	}
 }

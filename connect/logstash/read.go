@@ -11,8 +11,6 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/millrace-io/millrace/connect/internal/javadate"
 )
 
 // settings are those of logstash.yml, or of one entry of pipelines.yml, by their names with dots.
@@ -217,19 +215,4 @@ func (s settings) add(path, prefix string, tree map[string]any, o Options) (err 
 		}
 	}
 	return err
-}
-
-// MachineZone returns the name of this machine's time zone, or "" if that is UTC or unknown.
-func MachineZone() string {
-	name, set := os.LookupEnv("TZ")
-	if !set {
-		name, _ = os.Readlink("/etc/localtime")
-	}
-	if _, rest, ok := strings.Cut(name, "zoneinfo/"); ok {
-		name = rest
-	}
-	if name = strings.TrimPrefix(name, ":"); strings.HasSuffix(name, "UTC") || javadate.Zone(name) == nil {
-		return ""
-	}
-	return name
 }

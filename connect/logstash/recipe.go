@@ -32,7 +32,8 @@ func Recipes() []Recipe {
 		{"apache", "access logs of Apache httpd in the combined or the common format, and error logs", ".access", ""},
 		{"syslog", "files such as /var/log/syslog, and messages of RFC 3164 and RFC 5424", "", ""},
 		{"json", "one JSON object in each line", "", ""},
-		{"java", "Logback, Log4j, Spring Boot and Tomcat; a stack trace stays with its line", "", `^\[?(?:\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d|\d\d-\w{3}-\d{4})`},
+		{"java", "Logback, Log4j, Spring Boot and Tomcat; a stack trace stays with its line", "",
+			`^\[?(?:\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d|\d\d-\w{3}-\d{4}|[A-Z][a-z]{2} \d\d?, \d{4} )`},
 	}
 }
 

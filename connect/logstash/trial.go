@@ -33,6 +33,7 @@ type Outcome struct {
 	Failures []string          // of the filters that tagged the event
 	Index    string            // where the document goes, if a transform says so
 	Headers  map[string]string // such as elastic.id
+	Unrouted bool              // there is no document, because the event does not reach the connector's output
 }
 
 // TryText prepares a trial of the filters in a file of Logstash's language. Its inputs and outputs are skipped, and its documents have
@@ -107,7 +108,7 @@ func TryConnector(props map[string]string) (*Trial, error) {
 		return nil, err
 	}
 	if len(steps) == 0 {
-		return nil, fmt.Errorf("the connector %s has no transforms to try", props["name"])
+		return nil, fmt.Errorf("the connector %s has no transforms to try; after the file of a source, name that of its sink", props["name"])
 	}
 	topic, _, _ := strings.Cut(cmp.Or(props["topics"], props["topic"], "topic"), ",")
 	c := &chain{values: values, steps: steps, from: connect.TopicPartition{Topic: topic}, failed: map[string]int64{}}
@@ -130,9 +131,11 @@ func (c *chain) run(line []byte, number int64, arrival time.Time) (out Outcome) 
 		if step.If != nil && step.If(&r) == step.Negate {
 			continue
 		}
+		dropped, counts := droppedBy(step)
 		keep, err := step.Apply.Apply(&r)
 		if out.Failures = append(out.Failures, c.newFailures(step)...); err != nil || !keep {
-			out.Err = err
+			after, _ := droppedBy(step)
+			out.Err, out.Unrouted = err, err == nil && counts && after == dropped
 			return out
 		}
 	}
@@ -146,6 +149,14 @@ func (c *chain) run(line []byte, number int64, arrival time.Time) (out Outcome) 
 		out.Headers[h.Key] = h.Value.Text()
 	}
 	return out
+}
+
+// droppedBy returns how many events the filter drop of a pipeline has dropped, and whether the step is a pipeline.
+func droppedBy(step plugin.Step) (n int64, ok bool) {
+	if counter, is := step.Apply.(connect.Counter); is {
+		n, ok = counter.Counts()["dropped"]
+	}
+	return n, ok
 }
 
 func asJSON(d connect.Datum) ([]byte, error) {

@@ -132,7 +132,7 @@ func (s *source) close(st *stream) {
 // that was cut and written again passes for this stream's.
 func (s *source) read(st *stream, now time.Time) error {
 	if st.origin == nil {
-		st.origin = s.originOf(st.path)
+		st.origin = s.format.Origin(lines.FileFields(s.host, st.path)...)
 	}
 	for size := st.tail.Size + chunk; ; size *= 2 {
 		b, err := st.content.read(st.position-int64(st.tail.Size), size, &s.buffer)
@@ -190,12 +190,4 @@ func (s *source) events(st *stream, text, start []byte, atEnd bool, now time.Tim
 		s.report("a compressed file is damaged; its text is read up to the damage", st.path, st.content.ended)
 	}
 	return used - s.reader.Held()
-}
-
-func (s *source) originOf(path string) *lines.Origin {
-	return s.format.Origin(
-		lines.Field{ECS: "[host][name]", Legacy: "host", Value: s.host},
-		lines.Field{ECS: "[log][file][path]", Legacy: "path", Value: path},
-		lines.Field{ECS: "[@metadata][host]", Legacy: "[@metadata][host]", Value: s.host},
-		lines.Field{ECS: "[@metadata][path]", Legacy: "[@metadata][path]", Value: path})
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -32,7 +31,9 @@ It lists what was not moved, with file and line, and then ends with the exit cod
 			if p.Sincedb, err = sincedbFiles(p.Sincedb); err != nil {
 				return err
 			}
-			p.Zone = cmp.Or(p.Zone, logstash.MachineZone())
+			if p.Zone == "" {
+				p.Zone, p.ZoneWarning = logstash.GuessZone()
+			}
 			moved, err := logstash.Move(args[0], p.Options)
 			if err != nil {
 				return err

@@ -51,24 +51,26 @@ type trier struct {
 	pipelineFlags
 	output         outputFlag
 	codec, arrival string
-	connector      bool // the file is that of a connector
+	connector      bool                  // the file is that of a connector
+	source         *logstash.SourceTrial // nil: each line is a record
 }
 
 func connectTryCommand() *cobra.Command {
 	var t trier
 	cmd := &cobra.Command{
-		Use: "try FILE", Short: "Run lines through a pipeline, or through the transforms of a connector, without a cluster",
+		Use: "try [SOURCE] FILE", Short: "Run lines through a pipeline, or through the transforms of a connector, without a cluster",
 		Long: `Try reads lines from the standard input and prints what becomes of each.
 
 FILE is a pipeline in Logstash's language, whose filters run; its relative paths begin beside it, and only a line feed ends a line. With
 -o json each line gives one line: the event with its @metadata, or "dropped".
 
-Or FILE is the configuration of a connector, whose transforms run as in a worker. Then each document comes with its index.`,
-		Example: `  head -3 access.log | millrace connect try web-out-1.json
+Or FILE is the configuration of a connector, whose transforms run as in a worker. Then each document comes with its index.
+SOURCE is the file of a source of logs. It makes events of the lines first, with its codec, type, tags and fields.`,
+		Example: `  head -3 access.log | millrace connect try web-in-1.json web-out-1.json
   millrace connect try filter.conf -o json --ecs v8 --codec plain --arrival 2026-06-15T12:00:00Z <lines.txt`,
-		Args: arguments(1, 1, "the file of a pipeline or of a connector"),
+		Args: arguments(1, 2, "the file of a pipeline or of a connector, and before it that of a source"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			trial, err := t.open(cmd, args[0])
+			trial, err := t.open(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -86,14 +88,17 @@ Or FILE is the configuration of a connector, whose transforms run as in a worker
 	return cmd
 }
 
-func (t *trier) open(cmd *cobra.Command, file string) (*logstash.Trial, error) {
+func (t *trier) open(cmd *cobra.Command, files []string) (*logstash.Trial, error) {
+	file := files[len(files)-1]
 	if err := t.check(); err != nil {
 		return nil, err
 	}
 	if t.codec != "event" && t.codec != "plain" {
 		return nil, usagef("--codec is event or plain, not %q", t.codec)
 	}
-	if t.connector = isConnectorFile(file); !t.connector {
+	if t.connector = isConnectorFile(file); !t.connector && len(files) > 1 {
+		return nil, usagef("after the file of a source comes that of a sink, such as NAME-out-1.json")
+	} else if !t.connector {
 		return logstash.TryText(file, t.codec == "plain", t.Options)
 	}
 	for _, flag := range []string{"ecs", "codec", "timezone", "geoip-database", "support-escapes"} {
@@ -105,7 +110,39 @@ func (t *trier) open(cmd *cobra.Command, file string) (*logstash.Trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	return logstash.TryConnector(props)
+	trial, err := logstash.TryConnector(props)
+	if err != nil {
+		return nil, err
+	}
+	if len(files) > 1 {
+		if props, err = worker.ReadFile(files[0]); err == nil && props["transforms"] != "" {
+			err = usagef("%s has transforms of its own, so try it alone", files[0])
+		}
+	} else if !logstash.IsSource(props) {
+		if sources := sourcesBeside(file); sources != nil {
+			trial.Warnings = append(trial.Warnings, fmt.Sprintf("the lines lack what a source adds, such as its type. "+
+				"For the real result run `millrace connect try %s %s`.", quoted(sources[0]), quoted(file)))
+		}
+		return trial, nil
+	}
+	if err == nil && t.arrival != "" {
+		err = usagef("--arrival does not apply with a source, which gives each event the present time")
+	}
+	if err == nil {
+		t.source, err = logstash.TrySource(props)
+	}
+	if err != nil {
+		return nil, errors.Join(err, trial.Close())
+	}
+	return trial, nil
+}
+
+// sourcesBeside returns the files of the sources that from-logstash has written with the file of a sink.
+func sourcesBeside(sink string) (files []string) {
+	if at := strings.LastIndex(sink, "-out-"); at >= 0 {
+		files, _ = filepath.Glob(sink[:at] + "-in-*.json")
+	}
+	return files
 }
 
 func isConnectorFile(file string) bool {
@@ -133,10 +170,19 @@ func (t *trier) run(cmd *cobra.Command, trial *logstash.Trial) error {
 	}
 	out := bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16)
 	defer out.Flush()
+	began := int64(1) // the first line of the next event
+	try := func(events [][]byte, arrival time.Time) {
+		for _, event := range events {
+			t.print(out, cmd.ErrOrStderr(), began, trial.Run(event, began, arrival))
+		}
+	}
 	for number := int64(1); cmd.Context().Err() == nil; number++ {
 		line, err := lines.text()
 		switch {
 		case err == io.EOF:
+			if t.source != nil {
+				try(t.source.End(), time.Now())
+			}
 			return out.Flush()
 		case errors.Is(err, errTooLong):
 			return fmt.Errorf("line %d has more than %s", number, size(maxTriedLine))
@@ -147,7 +193,15 @@ func (t *trier) run(cmd *cobra.Command, trial *logstash.Trial) error {
 		if t.arrival == "" {
 			arrival = time.Now().Truncate(time.Millisecond)
 		}
-		t.print(out, cmd.ErrOrStderr(), number, trial.Run(line, number, arrival))
+		events, held := [][]byte{line}, false
+		if t.source != nil {
+			events, held = t.source.Read(line)
+		}
+		if try(events, arrival); !held {
+			began = number + 1
+		} else if len(events) > 0 {
+			began = number
+		}
 		if !lines.ready() {
 			if err := out.Flush(); err != nil {
 				return err
@@ -183,6 +237,8 @@ func printOutcome(out io.Writer, number int64, o logstash.Outcome) {
 	switch {
 	case o.Err != nil:
 		fmt.Fprintf(out, " is refused: %v", o.Err)
+	case o.Unrouted:
+		fmt.Fprint(out, " reaches no output of this connector")
 	case o.Document == nil:
 		fmt.Fprint(out, " is dropped")
 	case o.Index != "":

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"cmp"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -109,13 +111,20 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	if err := logstash.CheckZone(a.zone); err != nil {
 		return usagef("--timezone: %v", err)
 	}
-	plan, err := r.Plan(cmp.Or(a.name, r.Name), places, a.to, cmp.Or(a.zone, logstash.MachineZone()))
+	guessed, zoneNote := logstash.GuessZone()
+	plan, err := r.Plan(cmp.Or(a.name, r.Name), places, a.to, cmp.Or(a.zone, guessed))
 	if err != nil {
 		return usageError{err}
 	}
 	if err := a.merge(cmd, plan); err != nil {
 		return err
 	}
+	if a.zone != "" || plan.Sink["transforms.parse.timezone"] != cmp.Or(guessed, "UTC") {
+		zoneNote = ""
+	} else if guessed != "" {
+		zoneNote = cmp.Or(zoneNote, "Times without a zone are read in "+guessed+", the zone of this machine; --timezone names another.")
+	}
+	orderNote := plan.KeepOrder()
 	connectors := append(slices.Clone(plan.Sources), plan.Sink)
 	for _, props := range connectors {
 		if err := a.validate(cmd, props); err != nil {
@@ -125,7 +134,7 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	var sentences []string
 	if !a.noTemplate {
 		if sentences, err = elastic.PrepareStreams(cmd.Context(), plan.Sink, "millrace-"+plan.Topic, plan.Stream, plan.StreamPattern); err != nil {
-			return fmt.Errorf("cannot use the cluster of --to: %w\nNothing was created. If only the worker reaches the cluster, give --no-template", err)
+			return fmt.Errorf("cannot use the cluster of --to: %w\nNothing was created. %s", err, adviceFor(err))
 		}
 	}
 	var names []string
@@ -140,11 +149,28 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 		where = "Documents go to the output of " + plan.Sink["transforms.parse.pipeline.name"] + "."
 	}
 	fmt.Fprintf(out, "%s into topic %s. %s\n", describeSources(cmd, plan.Sources), plan.Topic, where)
-	for _, sentence := range sentences {
-		fmt.Fprintln(out, sentence)
+	for _, sentence := range append(sentences, zoneNote, orderNote) {
+		if sentence != "" {
+			fmt.Fprintln(out, sentence)
+		}
 	}
 	fmt.Fprintf(out, "The connectors are %s; `millrace connect explain NAME` says how one does.\n", strings.Join(names, " and "))
 	return nil
+}
+
+// adviceFor says what to do about an error of the first request to the cluster of --to.
+func adviceFor(err error) string {
+	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
+		return "Name the certificate of the cluster's authority, such as Elasticsearch's http_ca.crt:\n" +
+			"  --set elastic.security.protocol=SSL --set elastic.https.ssl.truststore.location=/PATH/ca.crt"
+	}
+	if _, invalid := errors.AsType[*tls.CertificateVerificationError](err); invalid {
+		return "Use a name that the certificate has, or renew the certificate"
+	}
+	if _, unreached := errors.AsType[*url.Error](err); unreached {
+		return "If only the worker reaches the cluster, give --no-template"
+	}
+	return "Check the login in --to, and the settings of --set"
 }
 
 // merge lays the plan over the connectors that exist, and the flags over both. The files of a source add up.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -28,6 +29,9 @@ func TestConnectTry(t *testing.T) {
 		"c.json": `{"name": "c", "connector.class": "ElasticsearchSinkConnector", "topics": "t",
 			"transforms": "p", "transforms.p.type": "Pipeline", "transforms.p.pipeline": "@f.conf", "transforms.p.ecs": "disabled"}`,
 		"utf16.json": `{"transforms.p.pipeline": "@utf16.conf"}`, "utf16.conf": "\xff\xfef\x00",
+		"w-in-1.json": `{"connector.class": "LogFileSourceConnector", "topic": "t", "paths": "/a.log", "type": "web", "multiline.pattern": "^ "}`,
+		"w-out-1.json": `{"name": "w", "connector.class": "ElasticsearchSinkConnector", "topics": "t", "transforms": "p", "transforms.p.type": "Pipeline",
+			"transforms.p.pipeline": "output { if [type] == 'web' { elasticsearch { index => 'web' } } }"}`,
 		"ruby.conf": "filter {\n ruby { code => '1' } }",
 	})
 	const at = "--arrival=2026-06-15T12:00:00Z"
@@ -43,6 +47,12 @@ func TestConnectTry(t *testing.T) {
 		{"c.json " + at, "\ufeff7\r\nx\n", "line 1 -> n-7", 0},
 		{"c.json -o json " + at, "7\r\n", `"document":{"@timestamp":"2026-06-15T12:00:00.000Z","@version":"1","message":"7"}}`, 0},
 		{"c.json", "a\n", "line 1 is refused: elasticsearch at f.conf:2: the event lacks a field", 0},
+		{"c.json", "x\n", "line 1 is dropped", 0},
+		{"w-out-1.json", "a\n", "try w-in-1.json w-out-1.json`.\nline 1 reaches no output", 0},
+		{"w-in-1.json w-out-1.json", "a\nb\n c\n", "}\nline 2 -> web", 0},
+		{"w-in-1.json w-out-1.json -o json", "a\nb\n c\n", `"message":"b\n c"`, 0},
+		{"w-in-1.json w-out-1.json " + at, "", "--arrival does not apply", 2},
+		{"c.json w-out-1.json", "", "try it alone", 2},
 		{"c.json --ecs v8", "", "applies to the text of a pipeline", 2},
 		{"f.conf --arrival noon", "", "--arrival is a time such as", 2},
 		{"f.conf", "\xff\xfea\x00", "UTF-16", 1},
@@ -102,6 +112,16 @@ func TestLogsReachAnIndex(t *testing.T) {
 	bulks.await(t, `{"index":{"_index":"web-500-2026.10.10"`, ended)
 	run(0, "Following 2 files", add+" nginx b.log")
 	bulks.await(t, `"status_code":404`, ended)
+
+	writeLogsFiles(t, map[string]string{"ids.conf": `output { elasticsearch { index => "i" document_id => "%{message}" } }`})
+	run(0, "the topic logs-ids gets one partition", add+" json none.log --name ids --pipeline ids.conf")
+	t.Setenv("TZ", "CST-8") // Go takes this for UTC
+	run(0, "are read at +08:00", add+" json none.log --name zone")
+	secure := httptest.NewUnstartedServer(nil)
+	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
+	secure.StartTLS()
+	defer secure.Close()
+	run(1, "--set elastic.https.ssl.truststore.location=", "logs add json none.log --url "+url+" --to "+secure.URL)
 
 	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if login := r.Header.Get("Authorization"); login != "" {

@@ -1,0 +1,63 @@
+package logstash
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect/pipeline"
+)
+
+// partitionsKey is the setting of a source for the topic that it creates. Events have no key, so only one partition keeps their order.
+const partitionsKey = "topic.creation.default.partitions"
+
+// needsOrder returns an output whose result depends on the order of events, with the option that says so, or nil.
+func needsOrder(t *pipeline.Tree) (*pipeline.Plugin, string) {
+	for _, output := range t.Plugins("output") {
+		for _, o := range output.Options {
+			switch value := strings.ToLower(o.Value.Text); {
+			case o.Name == "document_id", o.Name == "action" && value != "index" && value != "create",
+				o.Name == "http_method" && slices.Contains([]string{"put", "patch", "delete"}, value):
+				return output, o.Name
+			}
+		}
+	}
+	return nil, ""
+}
+
+func orderNote(output *pipeline.Plugin, option, topic string) string {
+	return fmt.Sprintf("%s: %s makes the order of events matter, so the topic %s gets one partition. "+
+		"If it exists with more, old events can overwrite new ones.", output.Name, option, topic)
+}
+
+// keepOrder gives the topic of the sources one partition if the pipeline relies on the order of events.
+func (m *mover) keepOrder(sources []*connector) {
+	ordered := m.settings["pipeline.workers"] == "1"
+	for _, f := range m.files {
+		if output, option := needsOrder(f.Tree); output != nil && !ordered && len(sources) > 0 {
+			ordered = true
+			m.note(placeOf(output.Start), false, "%s", orderNote(output, option, m.name))
+		}
+	}
+	for _, s := range sources {
+		if ordered {
+			s.props[partitionsKey] = "1"
+		}
+	}
+}
+
+// KeepOrder gives the topic one partition if the sink's pipeline relies on the order of events. It then returns a sentence that says so.
+func (p *Plan) KeepOrder() string {
+	tree, err := pipeline.Parse("", p.Sink["transforms.parse.pipeline"])
+	if err != nil { // the worker refuses it
+		return ""
+	}
+	output, option := needsOrder(tree)
+	if output == nil {
+		return ""
+	}
+	for _, source := range p.Sources {
+		source[partitionsKey] = "1"
+	}
+	return orderNote(output, option, p.Topic)
+}
