@@ -259,6 +259,14 @@ func TestEncodings(t *testing.T) {
 	})
 }
 
+func TestALineThatFitsOnceStaysWhole(t *testing.T) {
+	inBubble(t, []string{"max.event.bytes", "4096"}, func(l *logs) {
+		line := strings.Repeat("x", 3000) // event.original has no room
+		l.write("app.log", line+"\n")
+		l.expect(line)
+	})
+}
+
 func TestALongLineComesInParts(t *testing.T) {
 	inBubble(t, []string{"max.event.bytes", "100000"}, func(l *logs) {
 		long := strings.Repeat("é€", 100_000)

@@ -162,7 +162,7 @@ func (b *Batch) message(o *Origin, text []byte, tags ...[]byte) {
 	const smallest = 64 // a text that is not worth halving
 	if len(text) <= b.format.largest {
 		b.escaped = connect.AppendJSONString(b.escaped[:0], view(text))
-		if b.add(o, nil, b.escaped, b.escaped, tags, len(text) <= smallest) {
+		if b.add(o, nil, b.escaped, b.escaped, tags, len(text) <= smallest) || b.format.ECS && b.add(o, nil, b.escaped, nil, tags, false) {
 			return
 		}
 	}
