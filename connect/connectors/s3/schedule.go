@@ -24,7 +24,7 @@ func (s *sink) rotateOnSchedule(ctx context.Context, interval time.Duration) err
 		s.endAll()
 		for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
 			err := s.storeEnded(ctx)
-			if err == nil || ctx.Err() != nil {
+			if s.t.Retrying(err); err == nil || ctx.Err() != nil {
 				break
 			}
 			if !errors.Is(err, connect.ErrRetriable) {
