@@ -121,6 +121,9 @@ func (c *client) do(ctx context.Context, method, path string, body []byte, out a
 		sender = c.http
 	}
 	answer, err := sender.Do(request)
+	if unreached, ok := errors.AsType[*url.Error](err); ok { // the status of the task quotes it
+		unreached.URL, _, _ = strings.Cut(unreached.URL, "?")
+	}
 	if err != nil {
 		return err
 	}
