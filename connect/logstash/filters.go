@@ -147,7 +147,8 @@ func (m *mover) copyDictionary(f *file, translate *pipeline.Plugin) {
 	}
 	if text, _ := os.ReadFile(path); strings.EqualFold(filepath.Ext(path), ".csv") {
 		if first, _, _ := strings.Cut(string(text), "\n"); strings.ContainsAny(first, ";\t") && !strings.Contains(first, ",") {
-			m.note(placeOf(translate.Start), false, "translate: %s has no comma in its first row. Only commas separate keys from values.", path)
+			m.note(placeOf(translate.Start), false,
+				"translate: %s has no comma in its first row. Only commas separate keys from values.", path)
 		}
 	}
 	if err != nil || len(hash) > maxDictionary || f.escapes || translate.Get("yaml_load_strategy") != nil {
@@ -214,7 +215,8 @@ func (m *mover) legacyField() string {
 	}
 	var read []string
 	for _, f := range m.files {
-		if slices.ContainsFunc(f.Plugins("output"), func(p *pipeline.Plugin) bool { return slices.Contains(p.Get("data_stream").Texts(), "true") }) {
+		toStream := func(p *pipeline.Plugin) bool { return slices.Contains(p.Get("data_stream").Texts(), "true") }
+		if slices.ContainsFunc(f.Plugins("output"), toStream) {
 			sets[1]["host"], sets[1]["port"] = true, true // a data stream needs ECS, so these come from the events
 		}
 		for _, section := range f.only("filter", "output").Sections {
@@ -222,7 +224,8 @@ func (m *mover) legacyField() string {
 		}
 	}
 	for _, name := range read {
-		isMember := func(other string) bool { return strings.HasPrefix(other, name+"][") } // [host][name] says that host is the object of ECS
+		// [host][name] says that host is the object of ECS.
+		isMember := func(other string) bool { return strings.HasPrefix(other, name+"][") }
 		if sets[0][name] && !sets[1][name] && !slices.ContainsFunc(read, isMember) {
 			return name
 		}

@@ -57,7 +57,8 @@ func (in *input) sources() (all []*connector) {
 	case "stdin":
 		in.say(in.plugin.Start, false, "gives no connector. Pipe the lines into `millrace produce %s`.", in.source.name)
 		in.refuse("type tags add_field", "needs a source. Set the field with a mutate filter, or read a file.")
-		if codec := in.codec("line").plugin; !slices.Contains([]string{"line", "plain", "json", "json_lines"}, codec.Name) || codec.Options != nil {
+		codec := in.codec("line").plugin
+		if !slices.Contains([]string{"line", "plain", "json", "json_lines"}, codec.Name) || codec.Options != nil {
 			in.refuse("codec", "needs a source. Read the lines with an input file or tcp.")
 		}
 	default:

@@ -145,7 +145,8 @@ func TestRecordsThatFail(t *testing.T) {
 			back.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 				got++
 				want := dead[string(r.Value)]
-				if want == nil || string(r.Key) != "k" || len(r.Headers) != 2 || r.Headers[0].Key != "h" || r.Timestamp.UnixMilli() != want.Timestamp.UnixMilli() {
+				if want == nil || string(r.Key) != "k" || len(r.Headers) != 2 || r.Headers[0].Key != "h" ||
+					r.Timestamp.UnixMilli() != want.Timestamp.UnixMilli() {
 					t.Errorf("put back: %s %s %v %v", r.Key, r.Value, r.Headers, r.Timestamp)
 				}
 			})

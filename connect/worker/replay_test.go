@@ -42,12 +42,14 @@ func TestAReplayIsForTheSinkThatRefused(t *testing.T) {
 		}}
 	has := func(what string) bool { _, ok := taken.Load(what); return ok }
 	c.CreateTopic("log", 1)
-	if _, err := kadm.NewClient(c.Client()).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table"); err != nil {
+	compacted := map[string]*string{"cleanup.policy": new("compact")}
+	if _, err := kadm.NewClient(c.Client()).CreateTopic(t.Context(), 1, 1, compacted, "table"); err != nil {
 		t.Fatal(err)
 	}
 	write := func(key string) {
 		for _, topic := range []string{"log", "table"} {
-			if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte("v")}).FirstErr(); err != nil {
+			r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte("v")}
+			if err := c.Client().ProduceSync(t.Context(), r).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
 		}

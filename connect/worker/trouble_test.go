@@ -84,22 +84,24 @@ func TestATaskSaysThatItRetriesOrHasSkippedRecords(t *testing.T) {
 	n := start(t, c, map[string]string{"offset.storage.file.filename": filepath.Join(dir, "offsets")}, sink, source)
 
 	index := func(path string, more ...string) []string {
-		return append([]string{"connector.class", "ElasticsearchSinkConnector", "topics", "t", "connection.url", store.URL + path, "key.ignore", "true",
-			"index.create", "cluster", "max.retries", "1000000", "retry.backoff.max.ms", "200"}, more...)
+		return append([]string{"connector.class", "ElasticsearchSinkConnector", "topics", "t", "connection.url", store.URL + path,
+			"key.ignore", "true", "index.create", "cluster", "max.retries", "1000000", "retry.backoff.max.ms", "200"}, more...)
 	}
 	post := func(path string, more ...string) []string {
-		return append([]string{"connector.class", "HttpSinkConnector", "topics", "t", "http.api.url", store.URL + path, "max.retries", "100"}, more...)
+		return append([]string{"connector.class", "HttpSinkConnector", "topics", "t", "http.api.url", store.URL + path,
+			"max.retries", "100"}, more...)
 	}
 	const retrying, skipped = `retrying since [^"]*`, "skipped 1 record, "
 	cases := map[string]struct {
 		props []string
 		want  string
 	}{
-		"Open":      {[]string{"connector.class", sink.Class, "topics", "t"}, retrying + "down in Open"},
-		"Put":       {[]string{"connector.class", sink.Class, "topics", "t"}, retrying + "down in Put"},
-		"Flush":     {[]string{"connector.class", sink.Class, "topics", "t"}, retrying + "down in Flush"},
-		"Poll":      {[]string{"connector.class", source.Class}, retrying + "down in Poll"},
-		"file":      {[]string{"connector.class", "LogFileSourceConnector", "topic", "f", "paths", filepath.Join(dir, "*.log")}, retrying + "cannot read"},
+		"Open":  {[]string{"connector.class", sink.Class, "topics", "t"}, retrying + "down in Open"},
+		"Put":   {[]string{"connector.class", sink.Class, "topics", "t"}, retrying + "down in Put"},
+		"Flush": {[]string{"connector.class", sink.Class, "topics", "t"}, retrying + "down in Flush"},
+		"Poll":  {[]string{"connector.class", source.Class}, retrying + "down in Poll"},
+		"file": {[]string{"connector.class", "LogFileSourceConnector", "topic", "f", "paths", dir + "/*.log"},
+			retrying + "cannot read"},
 		"broken":    {index("/broken"), retrying + "answered 500"},
 		"busy":      {index("/busy"), retrying + "answered 503"},
 		"full":      {index("/full"), retrying + "answers 429"},
@@ -108,7 +110,8 @@ func TestATaskSaysThatItRetriesOrHasSkippedRecords(t *testing.T) {
 		"malformed": {index("/refusing", "behavior.on.malformed.documents", "ignore"), skipped + "as behavior.on.malformed.documents says"},
 		"invalid":   {index("/refusing", "key.ignore", "false", "drop.invalid.message", "true"), skipped + "as drop.invalid.message says"},
 		"known":     {index("/known", "data.stream.type", "LOGS", "data.stream.dataset", "d"), skipped + "whose ids the data stream has"},
-		"ignored":   {post("/refusing", "behavior.on.error", "ignore", "retry.on.status.codes", "500"), skipped + "as behavior.on.error says"},
+		"ignored": {post("/refusing", "behavior.on.error", "ignore", "retry.on.status.codes", "500"),
+			skipped + "as behavior.on.error says"},
 	}
 	says := func(path, want string) {
 		t.Helper()

@@ -138,7 +138,8 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 			}
 		default:
 			if failed == nil { // the other documents of the request mostly have the same error
-				const text = "the cluster refused document %q of %s with %d: %w; refused.status.codes=%[3]d hands such records to errors.tolerance"
+				const text = "the cluster refused document %q of %s with %d: %w; " +
+					"refused.status.codes=%[3]d hands such records to errors.tolerance"
 				failed = fmt.Errorf(text, op.id, op.index, status, problem.error(status))
 			}
 			o.done = append(o.done, op)

@@ -85,7 +85,8 @@ var (
 		ssl.Keys(sslPrefix, connect.RefuseIf(storesWithoutSSL)),
 		connect.ConfigDef{batchSize, bulkBytes, linger, inFlight, buffered, retries, backoff, pauseMost,
 			keyIgnore, schemaIgnore, topicKeyIgnore, topicSchema, compactMaps, dropInvalid, writeMethod, ownIDs, versionHeader, onNull, onMalformed,
-			refusedCodes, refusedTypes, indexCreate, writeHeaders, streamType, streamDataset, streamNamespace, streamTime, targetUse, targetList,
+			refusedCodes, refusedTypes,
+			indexCreate, writeHeaders, streamType, streamDataset, streamNamespace, streamTime, targetUse, targetList,
 
 			connect.Refused("kerberos.user.principal, kerberos.keytab.path", "Log in with connection.username and connection.password, or with a client certificate."),
 			connect.Refused("topic.index.map", "Rename the topic with the transform RegexRouter, or set external.resource.usage and topic.to.external.resource.mapping."),

@@ -120,7 +120,7 @@ func (f *fake) bulk(w http.ResponseWriter, r *http.Request) {
 			case h.Index == "blocked":
 				status, problem = 403, `{"type":"cluster_block_exception","reason":"index write"}`
 			case h.Index == "metrics" && h.ID != "":
-				status, problem = 400, `{"type":"document_parsing_exception","reason":"_id must be unset because [metrics] is in time_series mode"}`
+				status, problem = 400, `{"type":"document_parsing_exception","reason":"no _id: [metrics] is in time_series mode"}`
 			case h.Index == "metrics":
 				f.documents[target{h.Index, text}] = stored{1, text}
 			case strings.Contains(text, "diverted"): // into the failure store

@@ -49,7 +49,8 @@ func PrepareStreams(ctx context.Context, props map[string]string, name, stream s
 		}
 	}
 	if err != nil {
-		const text = "No template was added, because the cluster does not say whether it has one for %s: %v. Without one it guesses the types of fields."
+		const text = "No template was added, because the cluster does not say whether it has one for %s: %v. " +
+			"Without one it guesses the types of fields."
 		return []string{fmt.Sprintf(text, stream, err)}, nil
 	}
 	if sentences, err = c.putTemplate(ctx, name, patterns); err != nil {

@@ -45,7 +45,8 @@ var (
 	sincedbPaths = connect.Optional[[]string]("sincedb.path", nil,
 		"Sincedb files of Logstash. When the connector first starts, it continues at their positions. Stop Logstash before that.")
 	lastLine = connect.Optional("last.line.timeout.ms", time.Duration(0),
-		"A last line without a line feed becomes an event when its file has not changed for this long. With 0 it waits until the file is rotated.",
+		"A last line without a line feed becomes an event when its file has not changed for this long. "+
+			"With 0 it waits until the file is rotated.",
 		connect.AtLeast(0))
 	scanInterval = connect.Optional("scan.interval.ms", time.Second, "The time between two searches for new and rotated files.", connect.AtLeast(1))
 )

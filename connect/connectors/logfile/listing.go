@@ -196,7 +196,7 @@ func (l *listing) reportUnread() {
 		case !rotated:
 			l.source.report("paths matches a compressed file, which is not read", path, nil)
 		case !info.ModTime().Before(l.source.since):
-			l.source.report("a rotated file is not read, because of its name or its compression; it may have lines that are missing", path, nil)
+			l.source.report("a rotated file is not read, because of its name or its compression; lines may be missing", path, nil)
 		}
 	}
 }

@@ -47,7 +47,8 @@ var errAddress = errors.New("expected an address such as jdbc:postgresql://local
 type endpoint struct {
 	*pgx.ConnConfig
 	socketTimeout time.Duration
-	// readOnly is applied to each transaction. A pooler refuses it at the login, and would hand it to other clients as a setting of the session.
+	// readOnly is applied to each transaction. A pooler refuses it at the login, and would hand a setting of the session
+	// to other clients.
 	readOnly bool
 }
 

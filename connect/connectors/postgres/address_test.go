@@ -29,13 +29,14 @@ func TestAddresses(t *testing.T) {
 		"ssl":                             verifies,
 		"ssl=TRUE":                        verifies,
 		"ssl=False":                       func(c *pgx.ConnConfig) bool { return !verifies(c) },
-		"readOnly=true":                   func(c *pgx.ConnConfig) bool { return len(c.RuntimeParams) == 0 }, // PgBouncer refuses it at the login
+		"readOnly=true":                   func(c *pgx.ConnConfig) bool { return len(c.RuntimeParams) == 0 },
 		"ssl=true&sslmode=require":        func(c *pgx.ConnConfig) bool { return c.TLSConfig.InsecureSkipVerify && len(c.Fallbacks) == 0 },
 		"ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory": func(c *pgx.ConnConfig) bool {
 			return c.TLSConfig.InsecureSkipVerify && len(c.Fallbacks) == 0
 		},
 	} {
-		if c, err := parseAddress("jdbc:postgresql://db:5433/shop?" + parameters); err != nil || c.Host != "db" || c.Port != 5433 || c.Database != "shop" || !holds(c.ConnConfig) {
+		if c, err := parseAddress("jdbc:postgresql://db:5433/shop?" + parameters); err != nil || c.Host != "db" || c.Port != 5433 ||
+			c.Database != "shop" || !holds(c.ConnConfig) {
 			t.Errorf("%s: %+v, %v", parameters, c, err)
 		}
 	}

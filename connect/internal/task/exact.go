@@ -37,7 +37,8 @@ type transaction struct {
 // RunExact is Run with transactions. Any error ends the task: it is opened again at the positions of the last transaction that was
 // committed, and never continues from the middle of one.
 func (s *Source) RunExact(ctx context.Context, control *Control, x *Exact) error {
-	r := &source{Source: s, host: newHost(ctx, &s.Spec), wake: make(chan struct{}, 1), parts: map[string]*connect.Partition{}, topics: map[string]bool{}}
+	r := &source{Source: s, host: newHost(ctx, &s.Spec), wake: make(chan struct{}, 1),
+		parts: map[string]*connect.Partition{}, topics: map[string]bool{}}
 	defer r.cancel(nil)
 	h := &exactHost{sourceHost: sourceHost{r}}
 	err := s.stubborn(r.ctx, "Open", func() (err error) {

@@ -29,9 +29,10 @@ func TestConnectTry(t *testing.T) {
 		"c.json": `{"name": "c", "connector.class": "ElasticsearchSinkConnector", "topics": "t",
 			"transforms": "p", "transforms.p.type": "Pipeline", "transforms.p.pipeline": "@f.conf", "transforms.p.ecs": "disabled"}`,
 		"utf16.json": `{"transforms.p.pipeline": "@utf16.conf"}`, "utf16.conf": "\xff\xfef\x00",
-		"w-in-1.json": `{"connector.class": "LogFileSourceConnector", "topic": "t", "paths": "/a.log", "type": "web", "multiline.pattern": "^ "}`,
-		"w-out-1.json": `{"name": "w", "connector.class": "ElasticsearchSinkConnector", "topics": "t", "transforms": "p", "transforms.p.type": "Pipeline",
-			"transforms.p.pipeline": "output { if [type] == 'web' { elasticsearch { index => 'web' } } }"}`,
+		"w-in-1.json": `{"connector.class": "LogFileSourceConnector", "topic": "t", "paths": "/a.log", "type": "web",
+			"multiline.pattern": "^ "}`,
+		"w-out-1.json": `{"name": "w", "connector.class": "ElasticsearchSinkConnector", "topics": "t", "transforms": "p",
+			"transforms.p.type": "Pipeline", "transforms.p.pipeline": "output { if [type] == 'web' { elasticsearch { index => 'web' } } }"}`,
 		"ruby.conf": "filter {\n ruby { code => '1' } }",
 	})
 	const at = "--arrival=2026-06-15T12:00:00Z"
