@@ -21,6 +21,8 @@ import (
 //	mm2-offset-index.ALIAS.internal    key: topic, partition int32, origin, first offset in the source int64
 //	mm2-provenance-index.internal      value: 0 int16, leader epoch int32 (of a flow: its generation), then for each run as varints: offsets since the end of the run before it
 //	                                   in the source, and in the target, and its length
+//
+// Blocks whose origin begins with "gap:" are about records that were not copied; see gapPlace.
 
 // run is a stretch of records that are consecutive in both logs.
 type run struct{ up, down, n int64 }

@@ -2,7 +2,10 @@ package mirror_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -62,21 +65,91 @@ func TestPromoteSkipsNothingOfACopyThatWasCreatedAgain(t *testing.T) {
 	}
 }
 
-func TestAFlowReportsRecordsThatWereDeletedBeforeItCopiedThem(t *testing.T) {
+func trim(t *testing.T, c *kafkatest.Cluster, topic string, start int64) {
+	t.Helper()
+	deleted, err := kadm.NewClient(c.Client()).DeleteRecords(t.Context(), kadm.Offsets{topic: {0: {Topic: topic, At: start}}})
+	if err = errors.Join(err, deleted.Error()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// reportsGaps checks that status and verify report these gaps, and no other difference.
+func reportsGaps(t *testing.T, r *mirror.Runner, when, want string) {
+	t.Helper()
+	flows, err := r.Status(t.Context())
+	if err != nil || flows[0].Err != nil || fmt.Sprint(flows[0].Gaps) != want {
+		t.Errorf("%s the status is %+v (%v), want the gaps %s", when, flows, err, want)
+	}
+	verified, err := r.Verify(t.Context())
+	if err != nil || verified[0].Err != nil || fmt.Sprint(verified[0].Differences) != want {
+		t.Errorf("%s verify finds %+v (%v), want %s", when, verified, err, want)
+	}
+}
+
+func TestRecordsThatWereDeletedBeforeTheyWereCopiedAreReported(t *testing.T) {
+	for copies, flow := range map[string]string{"A.t": plainFlow, "t": provenanceFlow + "\nprovenance.accept.gaps=true"} {
+		t.Run(copies, func(t *testing.T) {
+			t.Parallel()
+			a, b := kafkatest.Start(t), kafkatest.Start(t)
+			a.CreateTopic("t", 1)
+			fill(t, a, 2)
+			r, stop := run(t, a, b, flow)
+			read(t, b, copies, 2)
+			awaitCopied(t, r)
+			stop()
+			fill(t, a, 3)
+			trim(t, a, "t", 5)
+			const gap = "[t-0: offsets 2 to 4 were deleted before they were copied]"
+			reportsGaps(t, r, "before the flow meets the gap", gap)
+
+			fill(t, a, 1)
+			var log lines
+			stop = begin(t, &mirror.Runner{Layout: r.Layout, Client: plain, Log: slog.New(slog.NewTextHandler(&log, nil))})
+			last := read(t, b, copies, 3)[0][2].Offset
+			awaitCopied(t, r)
+			stop()
+			if !log.has("offsets 2 to 4") {
+				t.Error("the log does not name the gap")
+			}
+			reportsGaps(t, r, "after the flow has passed the gap", gap)
+			trim(t, b, copies, last+1)
+			reportsGaps(t, r, "after the target has deleted the records around the gap", "[]")
+		})
+	}
+}
+
+// awaitCopied waits until the first flow has stored that nothing is behind.
+func awaitCopied(t *testing.T, r *mirror.Runner) {
+	t.Helper()
+	await(t, "the position", func() bool {
+		flows, err := r.Status(t.Context())
+		return err == nil && flows[0].Err == nil && flows[0].Records == 0
+	})
+}
+
+func TestADeletedMarkerIsNoGap(t *testing.T) {
 	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
 	a.CreateTopic("t", 1)
-	fill(t, a, 2)
-	_, stop := run(t, a, b, plainFlow)
-	read(t, b, "A.t", 2)
-	stop()
-	fill(t, a, 4)
-	if _, err := kadm.NewClient(a.Client()).DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 5}}}); err != nil {
+	producer := a.Client(kgo.TransactionalID("x"))
+	if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(),
+		producer.EndTransaction(t.Context(), kgo.TryCommit)); err != nil {
 		t.Fatal(err)
 	}
-	var log lines
-	begin(t, &mirror.Runner{Layout: layout(t, a, b, plainFlow), Client: plain, Log: slog.New(slog.NewTextHandler(&log, nil))})
-	await(t, "the warning", func() bool { return log.has("offsets 2 to 4 of t-0 were deleted before they were read") })
+	r, stop := run(t, a, b, plainFlow)
+	positions := b.Client(kgo.ConsumeTopics("mm2-offsets.A.internal"), kgo.MetadataMinAge(50*time.Millisecond))
+	read(t, b, "A.t", 1)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	for passed := false; !passed; {
+		positions.PollFetches(ctx).EachRecord(func(r *kgo.Record) { passed = passed || bytes.Contains(r.Value, []byte(`"offset":1`)) })
+		if ctx.Err() != nil {
+			t.Fatal("the position does not pass the marker")
+		}
+	}
+	stop()
+	trim(t, a, "t", 2)
+	reportsGaps(t, r, "with only a marker deleted", "[]")
 }
 
 func TestARegionTakesSmallRecordsAndIsBehindWhenItsTopicIsCreatedAgain(t *testing.T) {

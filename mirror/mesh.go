@@ -324,6 +324,9 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 				m.log.Error("records were deleted before they were copied; provenance.accept.gaps=true continues without them", "from", u.alias, "topic", tp.Topic, "partition", tp.Partition, "first", at, "last", start.Offset-1)
 				continue
 			}
+			if err := w.accept(ctx, u, Gap{tp, max(at, p.heldBefore(u.key(tp.Topic))), start.Offset - 1}); err != nil {
+				return err
+			}
 			at = start.Offset
 		}
 		if p.first != (provenance.Source{}) && p.first != u.key(tp.Topic) {
@@ -336,6 +339,19 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
 	}
 	u.client, err = m.runner.open(u.alias, "consumer", kgo.ConsumePartitions(begin), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	return err
+}
+
+// accept logs a gap, and stores it with the next transaction. It is empty if other flows have brought its records.
+func (w *writer) accept(ctx context.Context, u *upstream, g Gap) error {
+	if g.First > g.Last {
+		return nil
+	}
+	w.mesh.warn(u.alias+" "+g.String(), g.String()+"; continuing without them", "from", u.alias)
+	record, err := g.record(ctx, w.target.admin, indexTopic, g.Topic, u.cluster, idText(u.topics[g.Topic].ID))
+	if err == nil {
+		w.gaps = append(w.gaps, record)
+	}
 	return err
 }
 

@@ -32,6 +32,7 @@ type writer struct {
 	batches  *live.Batches
 	parts    map[connect.TopicPartition]*part
 	index    blocks
+	gaps     []*kgo.Record                       // for the index, with the next transaction
 	keys     map[connect.TopicPartition][][]byte // of the index as it was; read when a partition needs a new one
 }
 
@@ -116,6 +117,14 @@ func newPart() *part {
 	return &part{Read: map[provenance.Source]provenance.Position{}, Held: provenance.Held{}, Last: -1}
 }
 
+// heldBefore returns the offset after the last record of an origin that the partition has.
+func (p *part) heldBefore(origin provenance.Source) int64 {
+	if last, has := p.Held[origin]; has {
+		return last.Offset + 1
+	}
+	return 0
+}
+
 // record is the state of a partition of a region, for its topic.
 func (p *part) record(tp connect.TopicPartition, of *upstream) *kgo.Record {
 	key, _ := json.Marshal(storedKey(tp))
@@ -141,19 +150,18 @@ func (m *mesh) makeStateTopics(ctx context.Context) error {
 
 // readStates reads what is new in the topic of the states of a region.
 func (t *tail) readStates(ctx context.Context, of *upstream, to map[connect.TopicPartition]*part) error {
-	err := t.read(ctx, func(r *kgo.Record) {
-		var key storedKey
-		if json.Unmarshal(r.Key, &key) != nil {
-			return
-		}
-		if p, id, err := decodePart(r.Value); err == nil && id == of.topics[key.Topic].ID.String() {
-			to[connect.TopicPartition(key)] = p
-		}
-	})
-	if err != nil {
+	if err := t.read(ctx, func(r *kgo.Record) { of.noteState(r, to) }); err != nil {
 		return fmt.Errorf("reading the topic %s: %w", stateTopic, err)
 	}
 	return nil
+}
+
+// noteState takes a record of the region's topic of states, unless it is about a topic that was deleted.
+func (u *upstream) noteState(r *kgo.Record, to map[connect.TopicPartition]*part) {
+	var key storedKey
+	if p, id, err := decodePart(r.Value); err == nil && json.Unmarshal(r.Key, &key) == nil && id == u.topics[key.Topic].ID.String() {
+		to[connect.TopicPartition(key)] = p
+	}
 }
 
 // batches learns the limit of each topic of the region. All topics share a transaction, so one refused batch stops them all.

@@ -90,6 +90,10 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 			w.index.add(c.at, c.origin, c.record.Offset, write)
 		}
 		w.index.flush(write)
+		for _, gap := range w.gaps {
+			write(gap)
+		}
+		w.gaps = nil
 		for tp, p := range touched {
 			if p.first != (provenance.Source{}) && p.Read[p.first].Offset >= p.until {
 				p.first = provenance.Source{}

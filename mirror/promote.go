@@ -30,6 +30,14 @@ func (t *Takeover) Missing() (n int64) {
 	return n
 }
 
+// Lost returns how many offsets the other regions deleted before they were copied. Waiting does not bring them.
+func (t *Takeover) Lost() (n int64) {
+	for _, f := range t.Flows {
+		n += f.Lost()
+	}
+	return n
+}
+
 // Promote prepares a region for clients that worked elsewhere: it waits until the region has the records of the others, at most so long, and
 // commits the offsets of groups. A region that is away is left out, with what was known of its groups.
 func (r *Runner) Promote(ctx context.Context, region string, wait time.Duration) (*Takeover, error) {

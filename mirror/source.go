@@ -221,7 +221,8 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 		}
 	}
 	task.reading = func() (*tail, error) { return k.tail(c, "target", task.index) }
-	if task.consumer, err = kgo.NewClient(append(opts, kgo.ConsumePartitions(begin))...); err != nil {
+	// The position passes the markers of transactions, too. Otherwise their deletion would look like a gap.
+	if task.consumer, err = kgo.NewClient(append(opts, kgo.ConsumePartitions(begin), kgo.KeepControlRecords())...); err != nil {
 		return nil, err
 	}
 	return task, nil
@@ -273,10 +274,15 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 		before := len(records)
 		if len(part.Records) > 0 {
-			p.figure.read(time.Now(), part.Records[0].Timestamp)
-			k.advance(p, part.FetchPartition)
+			k.advance(ctx, p, part.FetchPartition)
+		}
+		if first := slices.IndexFunc(part.Records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() }); first >= 0 {
+			p.figure.read(time.Now(), part.Records[first].Timestamp)
 		}
 		for _, r := range part.Records {
+			if r.Attrs.IsControl() {
+				continue
+			}
 			if k.flow.handler == nil || k.flow.policy.isHeartbeats(r.Topic) {
 				records = append(records, p.record(r, p.remote, connect.NewMark(p.at, r.Offset)))
 				continue
@@ -291,7 +297,7 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			})
 		}
 		if n := len(part.Records); n > 0 {
-			if len(records) == before { // the handler has left out all
+			if len(records) == before { // all were markers, or the handler has left them out
 				records = append(records, connect.SourceRecord{From: p.from})
 			}
 			records[len(records)-1].At = p.position(part.Records[n-1].Offset) // covers those before it
@@ -311,13 +317,30 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 }
 
 // advance moves the position of a partition behind fetched records, and reports those that the source has deleted before them.
-func (k *copier) advance(p *copied, fetched kgo.FetchPartition) {
+func (k *copier) advance(ctx context.Context, p *copied, fetched kgo.FetchPartition) {
 	if first := min(fetched.Records[0].Offset, fetched.LogStartOffset); p.next >= 0 && p.next < first {
 		gap := live.Notice{Kind: live.Skipped, Topic: p.at.Topic, Partition: p.at.Partition, From: p.next, To: first}.String()
 		k.t.Log.Warn(gap+"; the target does not have their records", "flow", k.flow.String())
 		k.t.Event(gap)
+		if err := k.storeGap(ctx, p, Gap{*p.at, p.next, first - 1}); err != nil {
+			k.t.Log.Warn("the gap is not in the offset index, so status and verify will not report it", "topic", p.at.Topic, "error", err)
+		}
 	}
 	p.next = fetched.Records[len(fetched.Records)-1].Offset + 1
+}
+
+// storeGap writes a gap to the index before the position passes it, also while the task is being stopped.
+func (k *copier) storeGap(ctx context.Context, p *copied, g Gap) error {
+	if k.indexer == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	record, err := g.record(ctx, kadm.NewClient(k.indexer), k.index, p.remote, "", p.id)
+	if err != nil {
+		return err
+	}
+	return k.indexer.ProduceSync(ctx, record).FirstErr()
 }
 
 // idText is the id of a topic as positions have it; "" where the source gives topics no ids.
@@ -366,7 +389,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 			begin[tp.Topic] = map[int32]kgo.Offset{}
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
-		p.id, p.next = id, -1
+		p.id, p.next = id, 0
 		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(-1), Record: connect.Record{Mark: connect.NewMark(p.at, -1)}})
 	}
 	if len(begin) > 0 {

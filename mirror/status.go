@@ -23,6 +23,15 @@ type Status struct {
 	Records int64         // that the source has and the target does not
 	Behind  time.Duration // the age of the first of them
 	Err     error         // why the rest is not known
+	Gaps    []Gap         // their records are not among Records
+}
+
+// Lost returns the number of offsets in the gaps.
+func (s Status) Lost() (n int64) {
+	for _, g := range s.Gaps {
+		n += g.Last + 1 - g.First
+	}
+	return n
 }
 
 // Status compares the positions that the flows have stored with the ends of the source's topics.
@@ -48,7 +57,7 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 		return err
 	}
 	defer u.admin.Close()
-	next, err := r.positions(ctx, s.Flow, u)
+	stored, err := r.progress(ctx, s.Flow, u)
 	if err != nil {
 		return err
 	}
@@ -60,12 +69,15 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 	if err != nil {
 		return err
 	}
+	if s.Gaps, err = r.gaps(ctx, s.Flow, u, stored, starts); err != nil {
+		return err
+	}
 	begin, until := map[string]map[int32]kgo.Offset{}, map[connect.TopicPartition]int64{}
 	ends.Each(func(end kadm.ListedOffset) {
 		tp := connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}
 		start, _ := starts.Lookup(tp.Topic, tp.Partition)
-		at := max(next[tp], start.Offset)
-		if next[tp] = at; at >= end.Offset {
+		at := max(stored.next[tp], start.Offset)
+		if at >= end.Offset {
 			return
 		}
 		until[tp] = end.Offset
@@ -74,56 +86,65 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
 	})
-	return r.oldest(ctx, s, begin, next, until)
+	return r.oldest(ctx, s, begin, until)
 }
 
-// positions returns the next offset of each partition that a flow copies. Topics that it does not copy are taken out of u.
-func (r *Runner) positions(ctx context.Context, f Flow, u *upstream) (map[connect.TopicPartition]int64, error) {
-	next := map[connect.TopicPartition]int64{}
+// progress reads what a flow has stored. Topics that it does not copy are taken out of u.
+func (r *Runner) progress(ctx context.Context, f Flow, u *upstream) (p progress, err error) {
 	if f.provenance {
-		target, err := (&mesh{runner: r, target: f.Target, flow: f}).reach(ctx, f.Target)
-		if err != nil {
-			return nil, err
-		}
-		defer target.admin.Close()
-		return next, r.scan(ctx, f.Target, stateTopic, func(rec *kgo.Record) {
-			var key storedKey
-			p, id, err := decodePart(rec.Value)
-			if err == nil && json.Unmarshal(rec.Key, &key) == nil && id == target.topics[key.Topic].ID.String() { // not of a deleted topic
-				next[connect.TopicPartition(key)] = p.Read[u.key(key.Topic)].Offset
-			}
-		})
+		return r.meshProgress(ctx, f, u)
 	}
 	maps.DeleteFunc(u.topics, func(name string, _ kadm.TopicDetail) bool { return !f.copies(name, false) })
+	p.next = map[connect.TopicPartition]int64{}
 	gone := map[connect.TopicPartition]bool{} // the position is one of a topic that was deleted and made again
-	err := r.scan(ctx, f.Target, r.Layout.worker(f.Source, f.Target)["offset.storage.topic"], func(rec *kgo.Record) {
+	err = r.scan(ctx, f.Target, r.Layout.worker(f.Source, f.Target)["offset.storage.topic"], func(rec *kgo.Record) {
 		if tp, ok := positionOf(rec.Key); ok {
-			delete(next, tp)
+			delete(p.next, tp)
 			delete(gone, tp)
 			if at, err := connect.ParseFields(rec.Value); err == nil && at != nil {
-				next[tp] = at.Int("offset") + 1
+				p.next[tp] = at.Int("offset") + 1
 				if id := at.Text("topicID"); id != "" && id != idText(u.topics[tp.Topic].ID) {
-					next[tp], gone[tp] = 0, true
+					p.next[tp], gone[tp] = 0, true
 				}
 			}
 		}
 	})
 	if err != nil {
-		return nil, err
+		return p, err
 	}
-	x, err := r.indexOf(ctx, f) // which is written sooner than positions
-	for p, blocks := range x {
+	p.index, err = r.indexOf(ctx, f.Target, f.policy.offsetIndex(f.Source)) // which is written sooner than positions
+	for at, blocks := range p.index {
 		b := blocks[len(blocks)-1]
-		if b.epoch == generation(idText(u.topics[p.Topic].ID)) || b.epoch == 0 && !gone[p.TopicPartition] {
-			next[p.TopicPartition] = max(next[p.TopicPartition], b.last.up+b.last.n)
+		if b.epoch == generation(idText(u.topics[at.Topic].ID)) || b.epoch == 0 && !gone[at.TopicPartition] {
+			p.next[at.TopicPartition] = max(p.next[at.TopicPartition], b.last.up+b.last.n)
 		}
 	}
-	return next, err
+	return p, err
 }
 
-// indexOf reads the offset index of a flow.
-func (r *Runner) indexOf(ctx context.Context, f Flow) (index, error) {
-	t, err := r.tail(f.Target, f.policy.offsetIndex(f.Source))
+func (r *Runner) meshProgress(ctx context.Context, f Flow, u *upstream) (progress, error) {
+	p := progress{next: map[connect.TopicPartition]int64{}, held: map[connect.TopicPartition]int64{}, cluster: u.cluster}
+	target, err := (&mesh{runner: r, target: f.Target, flow: f}).reach(ctx, f.Target)
+	if err != nil {
+		return p, err
+	}
+	defer target.admin.Close()
+	parts := map[connect.TopicPartition]*part{}
+	if err := r.scan(ctx, f.Target, stateTopic, func(rec *kgo.Record) { target.noteState(rec, parts) }); err != nil {
+		return p, err
+	}
+	for tp, state := range parts {
+		if read, begun := state.Read[u.key(tp.Topic)]; begun {
+			p.next[tp], p.held[tp] = read.Offset, state.heldBefore(u.key(tp.Topic))
+		}
+	}
+	p.index, err = r.indexOf(ctx, f.Target, indexTopic)
+	return p, err
+}
+
+// indexOf reads an offset index.
+func (r *Runner) indexOf(ctx context.Context, alias, topic string) (index, error) {
+	t, err := r.tail(alias, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +193,7 @@ func (r *Runner) Groups(ctx context.Context) (out []GroupStatus, err error) {
 }
 
 // oldest finds the first record of each partition that is behind. A rest of markers of transactions is nothing to copy.
-func (r *Runner) oldest(ctx context.Context, s *Status, begin map[string]map[int32]kgo.Offset, next, until map[connect.TopicPartition]int64) error {
+func (r *Runner) oldest(ctx context.Context, s *Status, begin map[string]map[int32]kgo.Offset, until map[connect.TopicPartition]int64) error {
 	if len(until) == 0 {
 		return nil
 	}

@@ -1,29 +1,38 @@
 package mirror
 
 import (
+	"cmp"
+	"context"
 	"encoding/binary"
+	"errors"
 	"hash/maphash"
+	"maps"
+	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
+// Both sides are compared by content. The index, or the header of a copy, only says which records of the target to add up for a span of
+// the source's offsets, which saves memory. Records without such a hint are matched one by one. So are, in a second reading, all
+// records of a span whose sums differ. A wrong or missing index therefore costs time and memory, and hides no missing record.
+
 // rangeSize is how many offsets of an origin are compared by one hash.
 const rangeSize = 1000
 
-// tallied is what a tally is about.
+// tallied is the records of one origin in one partition.
 type tallied struct {
 	connect.TopicPartition
 	provenance.Source
 }
 
-// tally has the hashes of the records of one origin in one partition of one side.
-type tally struct {
-	first, last int64
-	sums        map[int64]sum // by offset / rangeSize
-	head, end   []one         // the records of the first and the last range, which the other side may have in part
+// span is those of them whose offsets in the origin begin at n*rangeSize.
+type span struct {
+	tallied
+	n int64
 }
 
 type sum struct {
@@ -31,49 +40,200 @@ type sum struct {
 	hash uint64
 }
 
-type one struct {
-	offset int64
-	hash   uint64
+// extent is the lowest and the highest of some offsets.
+type extent struct{ first, last int64 }
+
+func widen[K comparable](extents map[K]extent, key K, offset int64) {
+	e, has := extents[key]
+	if !has {
+		e = extent{offset, offset}
+	}
+	extents[key] = extent{min(e.first, offset), max(e.last, offset)}
 }
 
-func (t *tally) add(offset int64, hash uint64) {
-	at := offset / rangeSize
-	if t.sums == nil {
-		t.sums, t.first, t.last = map[int64]sum{}, offset, offset
-	}
-	if at == t.first/rangeSize {
-		t.head = append(t.head, one{offset, hash})
-	}
-	if at > t.last/rangeSize {
-		t.end = nil
-	}
-	if at >= t.last/rangeSize {
-		t.end = append(t.end, one{offset, hash})
-	}
-	t.last = max(t.last, offset)
-	s := t.sums[at]
-	t.sums[at] = sum{s.n + 1, s.hash + hash}
+// single counts the records of the target with one content that no sum has.
+type single struct {
+	unmatched int64
+	hint      int64 // the offset in the origin of one of them; -1: none is known
+	inSource  bool
 }
 
-// of returns the sum of a range from one offset to another, and false if it is not known.
-func (t *tally) of(at, from, to int64) (s sum, known bool) {
-	if from <= at*rangeSize && to >= at*rangeSize+rangeSize-1 {
-		return t.sums[at], true
-	}
-	records := t.head
-	switch at {
-	case t.first / rangeSize:
-	case t.last / rangeSize:
-		records = t.end
-	default:
-		return s, t.sums[at].n == 0
-	}
-	for _, r := range records {
-		if r.offset >= from && r.offset <= to {
-			s = sum{s.n + 1, s.hash + r.hash}
+// side is what the first reading has seen of a cluster's topic. Later readings stop at the same records.
+type side struct {
+	*upstream
+	last  map[int32]int64 // by partition
+	fixed bool
+}
+
+// tally is one reading of both sides of a topic.
+type tally struct {
+	*verifying
+	topic        string
+	from, to     *side
+	targetStarts kadm.ListedOffsets
+	distrusted   map[span]bool
+
+	appendTime     bool                          // the target sets the times of its records
+	sums           map[span]sum                  // the source's less the target's
+	singles        map[tallied]map[uint64]single // by hash
+	source, target map[tallied]extent            // offsets in the origin
+	begun          map[tallied]bool              // the target has a record of the source, so it must have all later ones
+
+	compared int64
+	wanted   map[span]extent // the records that the target must have
+	counts   map[span]int64  // their number
+	missing  map[span]int64
+}
+
+// ranges compares a topic that is not compacted.
+func (v *verifying) ranges(ctx context.Context, topic string) error {
+	from, to := &side{upstream: v.source, last: map[int32]int64{}}, &side{upstream: v.target, last: map[int32]int64{}}
+	distrusted := map[span]bool{}
+	for readings := 1; ; readings++ {
+		t := &tally{verifying: v, topic: topic, from: from, to: to, distrusted: distrusted,
+			sums: map[span]sum{}, singles: map[tallied]map[uint64]single{}, source: map[tallied]extent{}, target: map[tallied]extent{},
+			begun: map[tallied]bool{}, wanted: map[span]extent{}, counts: map[span]int64{}, missing: map[span]int64{}}
+		err := t.read(ctx, to, t.addCopy) // first, so that the source has all that it has
+		if err == nil {
+			t.targetStarts, _, err = bounds(ctx, v.target.admin, v.remote(topic))
+		}
+		if err == nil {
+			err = t.read(ctx, from, t.addOriginal)
+		}
+		if err != nil {
+			return err
+		}
+		switch {
+		case !t.distrust():
+			t.report()
+			return nil
+		case readings == readingsMost:
+			return errShrinking
 		}
 	}
-	return s, true
+}
+
+// readingsMost bounds the readings of a topic. Two are enough unless retention deletes records meanwhile.
+const readingsMost = 5
+
+var errShrinking = errors.New("retention deletes records faster than they are compared")
+
+// read calls f with the records of a side, as the target should have them.
+func (t *tally) read(ctx context.Context, s *side, f func(key tallied, origin, offset int64, r *kgo.Record)) error {
+	defer func() { s.fixed = true }()
+	return t.each(ctx, s.upstream, t.topic, func(tp connect.TopicPartition, o provenance.Origin, r *kgo.Record) {
+		offset := r.Offset
+		if !s.fixed {
+			s.last[tp.Partition] = offset
+		} else if last, has := s.last[tp.Partition]; !has || offset > last {
+			return
+		}
+		add := func(r *kgo.Record) { f(tallied{tp, o.Source}, o.Offset, offset, r) }
+		if s == t.from || t.provenance {
+			t.handled(s.upstream, o, r, add)
+		} else {
+			add(r)
+		}
+	})
+}
+
+// addCopy takes a record of the target. hint is its offset in the origin, or -1.
+func (t *tally) addCopy(key tallied, hint, _ int64, r *kgo.Record) {
+	t.appendTime = t.appendTime || r.Attrs.TimestampType() == 1
+	before, has := t.target[key]
+	if hint >= 0 {
+		widen(t.target, key, hint)
+		if start, _ := t.starts.Lookup(key.Topic, key.Partition); key.Source == t.from.key(t.topic) && hint < start.Offset {
+			return // the source has deleted it
+		}
+	}
+	at, hash := span{key, hint / rangeSize}, t.of(r, !t.appendTime)
+	if hint >= 0 && !t.distrusted[at] && (!has || hint > before.last) {
+		t.sums[at] = sum{t.sums[at].n - 1, t.sums[at].hash - hash}
+		return
+	}
+	if t.singles[key] == nil {
+		t.singles[key] = map[uint64]single{}
+	}
+	s, has := t.singles[key][hash]
+	if !has || hint >= 0 {
+		s.hint = hint
+	}
+	s.unmatched++
+	t.singles[key][hash] = s
+}
+
+// addOriginal takes a record of the source, with its offsets in its origin and in the source.
+func (t *tally) addOriginal(key tallied, origin, offset int64, r *kgo.Record) {
+	widen(t.source, key, origin)
+	at, hash := span{key, origin / rangeSize}, t.of(r, !t.appendTime)
+	copies, hinted := t.target[key]
+	start, _ := t.targetStarts.Lookup(t.remote(t.topic), key.Partition)
+	kept := start.Offset == 0 || t.begun[key] // the target has not deleted its copy
+	passed := offset < t.progress.next[key.TopicPartition] || hinted && origin <= copies.last
+	_, summed := t.sums[at]
+	summed = summed && origin >= copies.first && origin <= copies.last
+	s, has := t.singles[key][hash]
+	switch {
+	case summed:
+		t.sums[at] = sum{t.sums[at].n + 1, t.sums[at].hash + hash}
+		t.begun[key] = true
+	case s.unmatched > 0:
+		s.unmatched--
+		t.begun[key] = true
+	case kept && passed:
+		t.missing[at]++
+	default:
+		return
+	}
+	if has {
+		s.inSource = true
+		t.singles[key][hash] = s
+	}
+	t.compared++
+	t.counts[at]++
+	widen(t.wanted, at, origin)
+}
+
+// distrust notes the spans whose sums differ, and reports whether there are any.
+func (t *tally) distrust() (some bool) {
+	for at, s := range t.sums {
+		// In a mesh, the target may have records that have not reached the source, or that it has deleted.
+		if s != (sum{}) && (!t.provenance || t.counts[at] > 0) {
+			t.distrusted[at], some = true, true
+		}
+	}
+	return some
+}
+
+// report adds the result of the last reading to that of the flow.
+func (t *tally) report() {
+	t.Records += t.compared
+	extra := map[span]int64{}
+	for key, singles := range t.singles {
+		source, has := t.source[key]
+		for _, s := range singles {
+			placed := has && s.hint >= source.first && s.hint <= source.last
+			switch {
+			case s.inSource:
+				t.Twice += s.unmatched
+			case !placed && !t.provenance:
+				t.Unplaced += s.unmatched
+			}
+			if at := (span{key, s.hint / rangeSize}); placed && s.unmatched > 0 && (!s.inSource || t.provenance) { // a mesh copies once
+				extra[at] += s.unmatched
+				widen(t.wanted, at, s.hint)
+			}
+		}
+	}
+	differing := maps.Clone(extra)
+	maps.Copy(differing, t.missing)
+	for _, at := range slices.SortedFunc(maps.Keys(differing), func(a, b span) int {
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(originText(a.Source), originText(b.Source)), cmp.Compare(a.n, b.n))
+	}) {
+		t.Differences = append(t.Differences, Difference{TopicPartition: at.TopicPartition, Origin: t.region(at.Source),
+			First: t.wanted[at].first, Last: t.wanted[at].last, Source: t.counts[at], Target: t.counts[at] - t.missing[at] + extra[at]})
+	}
 }
 
 // hasher makes the hash of what a mirror must not change.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
@@ -20,7 +21,7 @@ type Verified struct {
 	Flow
 	Records     int64 // that were compared
 	Twice       int64 // that the target has again, as flows of MirrorMaker 2 make them when they are stopped
-	Unplaced    int64 // of the target that were not compared, since the offset index does not say where they come from
+	Unplaced    int64 // of the target that are no copies of what the source has: others wrote them, or the source has deleted them
 	Differences []Difference
 	Err         error // why the rest is not known
 }
@@ -32,10 +33,13 @@ type Difference struct {
 	First, Last            int64  // their offsets there
 	Source, Target         int64  // how many records each side has
 	Key                    string
+	Deleted                bool // the range is a Gap, so neither side has its records
 }
 
 func (d Difference) String() string {
 	switch {
+	case d.Deleted:
+		return Gap{d.TopicPartition, d.First, d.Last}.String()
 	case d.Key != "":
 		return fmt.Sprintf("%s: the key %q has another value", d.TopicPartition, d.Key)
 	case d.Source == d.Target:
@@ -65,8 +69,9 @@ type verifying struct {
 	*Verified
 	hasher
 	source, target *upstream
-	index          index
-	next           map[connect.TopicPartition]int64
+	progress       progress
+	index          index              // of a flow by names: where the records of the target probably come from
+	starts         kadm.ListedOffsets // of the source
 }
 
 func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
@@ -82,20 +87,33 @@ func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
 		return err
 	}
 	defer v.target.admin.Close()
-	if v.next, err = v.positions(ctx, v.Flow, v.source); err != nil {
+	if v.progress, err = v.Runner.progress(ctx, v.Flow, v.source); err != nil {
 		return err
-	}
-	if !v.provenance {
-		if v.index, err = v.indexOf(ctx, v.Flow); err != nil {
-			return err
-		}
-		if err := v.addSyncs(ctx); err != nil {
-			return err
-		}
 	}
 	names := slices.DeleteFunc(v.source.topics.Names(), func(name string) bool { return len(chosen) > 0 && !slices.Contains(chosen, name) })
 	if len(names) == 0 {
 		return errors.New("none of the topics is copied")
+	}
+	if v.starts, _, err = bounds(ctx, v.source.admin, names...); err != nil {
+		return err
+	}
+	gaps, err := v.gaps(ctx, v.Flow, v.source, v.progress, v.starts)
+	if err != nil {
+		return err
+	}
+	for _, g := range gaps {
+		v.Differences = append(v.Differences,
+			Difference{TopicPartition: g.TopicPartition, Origin: v.Flow.Source, First: g.First, Last: g.Last, Deleted: true})
+	}
+	if !v.provenance {
+		v.index = index{}
+		for at, blocks := range v.progress.index {
+			now := generation(idText(v.source.topics[at.Topic].ID))
+			v.index[at] = slices.DeleteFunc(blocks, func(b packed) bool { return b.epoch != now && b.epoch != 0 })
+		}
+		if err := v.addSyncs(ctx); err != nil {
+			return err
+		}
 	}
 	described, err := v.source.admin.DescribeTopicConfigs(ctx, names...)
 	if err != nil {
@@ -200,88 +218,6 @@ func (v *verifying) handled(side *upstream, o provenance.Origin, r *kgo.Record, 
 			f(r)
 		}
 	})
-}
-
-func (v *verifying) ranges(ctx context.Context, topic string) error {
-	sides := [2]map[tallied]*tally{{}, {}} // source, target
-	appendTime := false
-	read := func(i int, side *upstream) error {
-		return v.each(ctx, side, topic, func(tp connect.TopicPartition, o provenance.Origin, r *kgo.Record) {
-			if o.Offset < 0 {
-				v.Unplaced++
-				return
-			}
-			appendTime = appendTime || i == 1 && r.Attrs.TimestampType() == 1
-			key := tallied{tp, o.Source}
-			add := func(r *kgo.Record) {
-				t := sides[i][key]
-				if t == nil {
-					t = &tally{}
-					sides[i][key] = t
-				}
-				if !v.provenance && i == 1 && t.sums != nil && o.Offset <= t.last {
-					v.Twice++
-					return
-				}
-				t.add(o.Offset, v.of(r, !appendTime))
-			}
-			if v.provenance || i == 0 {
-				v.handled(side, o, r, add)
-			} else {
-				add(r)
-			}
-		})
-	}
-	if err := read(1, v.target); err != nil { // first, so that the source has all that it has
-		return err
-	}
-	if err := read(0, v.source); err != nil {
-		return err
-	}
-	starts, _, err := bounds(ctx, v.target.admin, v.remote(topic))
-	if err != nil {
-		return err
-	}
-	for _, key := range slices.SortedFunc(maps.Keys(sides[0]), func(a, b tallied) int {
-		return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
-	}) {
-		a, b := sides[0][key], sides[1][key]
-		from, to := a.first, a.last
-		own := key.Source == v.source.key(topic)
-		if b != nil {
-			from, to = max(a.first, b.first), min(a.last, b.last)
-		}
-		start, _ := starts.Lookup(v.remote(topic), key.Partition)
-		if start.Offset == 0 { // the target has deleted nothing
-			from = a.first
-		}
-		if own { // the target must have all that the flow has passed
-			to = min(a.last, max(to, v.next[key.TopicPartition]-1))
-			if b == nil {
-				to = min(a.last, v.next[key.TopicPartition]-1)
-			}
-		} else if b == nil {
-			continue // on their way
-		}
-		if b == nil {
-			if start.Offset > 0 {
-				continue
-			}
-			b = &tally{first: from, last: to}
-		}
-		for at := from / rangeSize; from <= to && at <= to/rangeSize; at++ {
-			x, known1 := a.of(at, from, to)
-			y, known2 := b.of(at, from, to)
-			if !known1 || !known2 {
-				continue
-			}
-			v.Records += x.n
-			if x != y {
-				v.Differences = append(v.Differences, Difference{TopicPartition: key.TopicPartition, Origin: v.region(key.Source), First: max(from, at*rangeSize), Last: min(to, at*rangeSize+rangeSize-1), Source: x.n, Target: y.n})
-			}
-		}
-	}
-	return nil
 }
 
 // region names the region that a topic belongs to.

@@ -143,8 +143,9 @@ func mirrorStatusCommand() *cobra.Command {
 		Use:   "status FILE",
 		Short: "Show how far each flow is",
 		Long: `Status compares the positions that flows have stored with the ends of the topics that they copy: how many records the target does
-not have yet, and how old the first of them is. Where several regions write to the same topics, their logs interleave differently: a second
-table says how many records a group would read again at most if it went on in another region.`,
+not have yet, and how old the first of them is. LOST counts the offsets that the source deleted before they were copied.
+Where several regions write to the same topics, their logs interleave differently: a second table says how many records a group
+would read again at most if it went on in another region.`,
 		Example: `  millrace mirror status mm2.properties`,
 		Args:    arguments(1, 1, "the path of a properties file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -157,17 +158,18 @@ table says how many records a group would read again at most if it went on in an
 			if err != nil {
 				return err
 			}
-			t := newTable("FLOW", ">TOPICS", ">RECORDS BEHIND", ">TIME BEHIND")
+			t := newTable("FLOW", ">TOPICS", ">RECORDS BEHIND", ">TIME BEHIND", ">LOST")
 			var errs []error
 			for _, f := range flows {
 				if f.Err != nil {
-					t.add(f.Flow, "?", "?", "?")
+					t.add(f.Flow, "?", "?", "?", "?")
 					errs = append(errs, fmt.Errorf("%s: %w", f.Flow, dial.Explain(f.Err)))
 					continue
 				}
-				t.add(f.Flow, f.Topics, f.Records, f.Behind.Round(time.Second))
+				t.add(f.Flow, f.Topics, f.Records, f.Behind.Round(time.Second), f.Lost())
 			}
 			t.print(cmd.OutOrStdout())
+			printGaps(cmd, flows)
 			groups, err := r.Groups(cmd.Context())
 			if err != nil {
 				errs = append(errs, dial.Explain(err))

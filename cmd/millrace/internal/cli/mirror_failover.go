@@ -12,8 +12,11 @@ import (
 	"github.com/millrace-io/millrace/mirror"
 )
 
+const acceptGapsUsage = "succeed although records were deleted before they were copied"
+
 func mirrorPromoteCommand() *cobra.Command {
 	var wait time.Duration
+	var acceptGaps bool
 	cmd := &cobra.Command{
 		Use:   "promote FILE REGION",
 		Short: "Prepare a region for clients that worked in another",
@@ -32,15 +35,17 @@ Nothing is stopped: when the lost region is back, the flows carry on.`,
 					fmt.Fprintf(cmd.ErrOrStderr(), "%s is away, and what it had not sent is missing: %v\n", f.Source, dial.Explain(f.Err))
 				}
 			}
-			return ready(cmd, args[1], t)
+			return ready(cmd, args[1], t, acceptGaps)
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for records on their way")
+	cmd.Flags().BoolVar(&acceptGaps, "accept-gaps", false, acceptGapsUsage)
 	return cmd
 }
 
 func mirrorFailbackCommand() *cobra.Command {
 	var wait time.Duration
+	var acceptGaps bool
 	cmd := &cobra.Command{
 		Use:   "failback FILE REGION",
 		Short: "Prepare the way back to a region that was lost",
@@ -62,10 +67,11 @@ needs flows back to REGION, which copy what was written elsewhere meanwhile.`,
 			if len(away) > 0 {
 				return fmt.Errorf("%s may not have all records yet: %w", args[1], errors.Join(away...))
 			}
-			return ready(cmd, args[1], t)
+			return ready(cmd, args[1], t, acceptGaps)
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for records on their way")
+	cmd.Flags().BoolVar(&acceptGaps, "accept-gaps", false, acceptGapsUsage)
 	return cmd
 }
 
@@ -80,18 +86,36 @@ func takeOver(cmd *cobra.Command, args []string, wait time.Duration) (*mirror.Ta
 }
 
 // ready says what clients find in the region, and fails if records are missing.
-func ready(cmd *cobra.Command, region string, t *mirror.Takeover) error {
+func ready(cmd *cobra.Command, region string, t *mirror.Takeover, acceptGaps bool) error {
 	if len(t.Moved) > 0 {
 		fmt.Fprintf(cmd.OutOrStdout(), "Offsets were committed for %s.\n", strings.Join(t.Moved, ", "))
 	}
 	if len(t.Busy) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "These groups still have members, and what they read from now on is read again: %s.\n", strings.Join(t.Busy, ", "))
 	}
+	printGaps(cmd, t.Flows)
 	if n := t.Missing(); n > 0 {
 		return fmt.Errorf("%s does not have %d records yet: are producers still at work, and does `millrace mirror run` run?", region, n)
 	}
+	if n := t.Lost(); n > 0 && !acceptGaps {
+		return fmt.Errorf("%s will never have the records of %d offsets; all else is ready, and --accept-gaps accepts the loss", region, n)
+	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Clients can go to %s.\n", region)
 	return nil
+}
+
+// listedMost is how many gaps or differences of a flow are printed.
+const listedMost = 10
+
+func printGaps(cmd *cobra.Command, flows []mirror.Status) {
+	for _, f := range flows {
+		for _, g := range f.Gaps[:min(len(f.Gaps), listedMost)] {
+			cmd.PrintErrf("millrace: %s: %s\n", f.Flow, g)
+		}
+		if more := len(f.Gaps) - listedMost; more > 0 {
+			cmd.PrintErrf("millrace: %s: %d more gaps\n", f.Flow, more)
+		}
+	}
 }
 
 func mirrorVerifyCommand() *cobra.Command {
@@ -99,8 +123,9 @@ func mirrorVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Compare what both sides of each flow hold",
-		Long: `Verify reads the topics on both sides and compares hashes of their records, by ranges of the offsets where they were first written. Records
-that are on their way, or that retention has deleted on one side, don't count. Of compacted topics it compares the last value of each key.`,
+		Long: `Verify reads the topics on both sides and compares hashes of their records. Records that are on their way, or that retention has
+deleted on one side after they were copied, don't count. Records that were deleted before they were copied are a difference.
+Of compacted topics it compares the last value of each key.`,
 		Example: `  millrace mirror verify mm2.properties
   millrace mirror verify mm2.properties --topic orders`,
 		Args: arguments(1, 1, "the path of a properties file"),
@@ -122,13 +147,12 @@ that are on their way, or that retention has deleted on one side, don't count. O
 					errs = append(errs, fmt.Errorf("%s: %w", f.Flow, dial.Explain(f.Err)))
 				}
 				if f.Unplaced > 0 {
-					cmd.PrintErrf("millrace: %s: %d records of the target were not compared, since the offset index does not have them; "+
-						"they were copied twice, just before a task ended, or written by others\n", f.Flow, f.Unplaced)
+					cmd.PrintErrf("millrace: %s: %d records of the target are not in the source; "+
+						"others wrote them, or the source has deleted them\n", f.Flow, f.Unplaced)
 				}
-				const most = 10
 				for i, d := range f.Differences {
-					if i == most {
-						errs = append(errs, fmt.Errorf("%s: %d more differences", f.Flow, len(f.Differences)-most))
+					if i == listedMost {
+						errs = append(errs, fmt.Errorf("%s: %d more differences", f.Flow, len(f.Differences)-listedMost))
 						break
 					}
 					errs = append(errs, fmt.Errorf("%s: %s", f.Flow, d))

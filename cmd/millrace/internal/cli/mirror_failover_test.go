@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
@@ -60,6 +61,21 @@ func TestADrill(t *testing.T) {
 	}
 	if out, err := stop(); err != nil {
 		t.Error(err, out)
+	}
+
+	if err := a.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("2")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kadm.NewClient(a.Client()).DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 2}}}); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]int{"status": 0, "verify": 1, "promote B": 1, "promote B --accept-gaps": 0, "failback B": 1} {
+		words := strings.Fields(line)
+		code, out, errs := command(t, append([]string{"mirror", words[0], file}, words[1:]...)...)
+		named := strings.Contains(errs, "A->B: t-0: offsets 1 to 1 were deleted before they were copied")
+		if code != want || !named || code != 0 && strings.Contains(out, "Clients can go") {
+			t.Errorf("%s after a loss: %d %q %q", line, code, out, errs)
+		}
 	}
 }
 
