@@ -30,9 +30,10 @@ type mesh struct {
 	flow   Flow // any of those into the target: they choose the same topics
 	log    *slog.Logger
 
-	started []string        // upstreams that were reported
-	warned  map[string]bool // topics about which something was logged
-	large   live.LargeTopics
+	stateIDs live.IDs        // of the topics of the state and the index
+	started  []string        // upstreams that were reported
+	warned   map[string]bool // topics about which something was logged
+	large    live.LargeTopics
 }
 
 // upstream is a region that a mesh reads.
@@ -53,11 +54,21 @@ func (u *upstream) key(topic string) provenance.Source {
 // errAgain ends a round that was in order: something has changed.
 var errAgain = errors.New("topics or upstreams have changed")
 
-// run mirrors until ctx ends, while this process is the one of its group that has the state topic.
+// run mirrors until ctx ends.
 func (m *mesh) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := m.serve(ctx); err != nil {
+			m.log.Error("the region cannot be written to", "error", err)
+			return
+		}
+	}
+}
+
+// serve mirrors while this process is the one of its group that has the state topic. It returns when ctx ends or the state is lost.
+func (m *mesh) serve(ctx context.Context) error {
 	for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, 10*time.Second) {
-		err := m.makeStateTopics(ctx)
-		if err == nil {
+		var err error
+		if m.stateIDs, err = m.makeStateTopics(ctx); err == nil {
 			break
 		}
 		m.log.Warn("the region cannot be written to yet", "error", err)
@@ -66,6 +77,11 @@ func (m *mesh) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	ctx, unwatch, err := m.runner.whileKept(ctx, m.target, m.stateIDs)
+	if err != nil {
+		return err
+	}
+	defer unwatch()
 	var stop context.CancelFunc
 	var ended chan struct{}
 	leave := func(context.Context, *kgo.Client, map[string][]int32) {
@@ -93,13 +109,13 @@ func (m *mesh) run(ctx context.Context) {
 			}()
 		}))
 	if err != nil {
-		m.log.Error("the region cannot be written to", "error", err)
-		return
+		return err
 	}
 	group.PauseFetchTopics(stateTopic)
 	<-ctx.Done()
 	group.CloseAllowingRebalance()
 	leave(nil, nil, nil)
+	return nil
 }
 
 // write copies until ctx ends.
@@ -225,6 +241,12 @@ func (m *mesh) round(ctx context.Context) (err error) {
 	defer watching.Wait()
 	defer cancel(nil)
 	watching.Go(func() { m.watch(ctx, shapes, young, cancel) })
+	watching.Go(func() {
+		if err := w.ids.AwaitChange(ctx, w.producer); err != nil {
+			m.log.Warn("a topic of the region is lost; it is filled again from the other regions", "error", err)
+			cancel(errAgain)
+		}
+	})
 	for {
 		var batch []arrival
 		records := 0

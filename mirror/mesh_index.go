@@ -78,6 +78,25 @@ func (b *block) record() *kgo.Record {
 	return &kgo.Record{Topic: indexTopic, Key: key, Value: value}
 }
 
+// readKeys reads which blocks the index has of each partition.
+func (w *writer) readKeys(ctx context.Context) error {
+	x, err := w.mesh.runner.tail(w.mesh.target, indexTopic)
+	if err != nil {
+		return err
+	}
+	defer x.client.Close()
+	w.keys = map[connect.TopicPartition][][]byte{}
+	err = x.read(ctx, func(r *kgo.Record) {
+		if at, _, err := decodePlace(r.Key); err == nil && r.Value != nil {
+			w.keys[at.TopicPartition] = append(w.keys[at.TopicPartition], r.Key)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("reading the topic %s: %w", indexTopic, err)
+	}
+	return nil
+}
+
 // remake makes the index of a partition from the headers in its log, and with p nil the state as well. What the topic of the index said of it
 // before is removed.
 func (w *writer) remake(ctx context.Context, tp connect.TopicPartition, p *part, start, end int64) (*part, error) {
@@ -86,22 +105,6 @@ func (w *writer) remake(ctx context.Context, tp connect.TopicPartition, p *part,
 		p = newPart()
 	}
 	p.Indexed = true
-	if w.keys == nil {
-		w.keys = map[connect.TopicPartition][][]byte{}
-		t, err := w.mesh.runner.tail(w.mesh.target, indexTopic)
-		if err != nil {
-			return nil, err
-		}
-		defer t.client.Close()
-		err = t.read(ctx, func(r *kgo.Record) {
-			if at, _, err := decodePlace(r.Key); err == nil && r.Value != nil {
-				w.keys[at.TopicPartition] = append(w.keys[at.TopicPartition], r.Key)
-			}
-		})
-		if err != nil {
-			return nil, fmt.Errorf("reading the topic %s: %w", indexTopic, err)
-		}
-	}
 	if start >= end && len(w.keys[tp]) == 0 {
 		return p, nil
 	}

@@ -2,10 +2,12 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -29,11 +31,12 @@ type writer struct {
 	mesh     *mesh
 	target   *upstream
 	producer *kgo.Client
+	ids      live.IDs // of the topics that it writes
 	batches  *live.Batches
 	parts    map[connect.TopicPartition]*part
 	index    blocks
 	gaps     []*kgo.Record                       // for the index, with the next transaction
-	keys     map[connect.TopicPartition][][]byte // of the index as it was; read when a partition needs a new one
+	keys     map[connect.TopicPartition][][]byte // of the index as it was; only while the states are loaded
 }
 
 // part is the state of a partition of the target.
@@ -131,21 +134,27 @@ func (p *part) record(tp connect.TopicPartition, of *upstream) *kgo.Record {
 	return &kgo.Record{Topic: stateTopic, Key: key, Value: p.encode(of.topics[tp.Topic].ID.String())}
 }
 
-func (m *mesh) makeStateTopics(ctx context.Context) error {
+// makeStateTopics creates the region's topics of the state and the index unless they exist, and returns their ids.
+func (m *mesh) makeStateTopics(ctx context.Context) (live.IDs, error) {
 	client, err := m.runner.open(m.target, "admin")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer client.Close()
 	compact := "compact"
 	replicas := m.runner.Layout.number("offset.storage.replication.factor", 3)
+	ids := live.IDs{}
 	for _, topic := range []string{stateTopic, indexTopic} {
-		_, err = kadm.NewClient(client).CreateTopic(ctx, 1, int16(replicas), map[string]*string{"cleanup.policy": &compact}, topic)
-		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("creating the topic %s, with offset.storage.replication.factor=%d: %w", topic, replicas, err)
+		made, err := kadm.NewClient(client).CreateTopic(ctx, 1, int16(replicas), map[string]*string{"cleanup.policy": &compact}, topic)
+		if ids[topic] = made.ID; err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return nil, fmt.Errorf("creating the topic %s, with offset.storage.replication.factor=%d: %w", topic, replicas, err)
 		}
 	}
-	return nil
+	found, err := live.Describe(ctx, client, stateTopic, indexTopic)
+	for topic, t := range found {
+		ids[topic] = cmp.Or(ids[topic], t.ID)
+	}
+	return ids, err
 }
 
 // readStates reads what is new in the topic of the states of a region.
@@ -190,6 +199,10 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 	if err != nil {
 		return nil, err
 	}
+	ids := maps.Clone(m.stateIDs)
+	for name, t := range target.topics {
+		ids[name] = t.ID
+	}
 	producer, err := m.runner.open(m.target, "producer", kgo.TransactionalID("mm2-provenance"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytesFn(batches.Size))
 	if err != nil {
@@ -199,7 +212,8 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 		producer.Close()
 		return nil, fmt.Errorf("taking over from another process: %w", err)
 	}
-	return &writer{mesh: m, target: target, producer: producer, batches: batches, parts: map[connect.TopicPartition]*part{}}, nil
+	return &writer{mesh: m, target: target, producer: producer, ids: ids, batches: batches,
+		parts: map[connect.TopicPartition]*part{}}, nil
 }
 
 // load reads the states, and makes those anew from the headers in the log that are missing or do not fit it.
@@ -211,6 +225,9 @@ func (w *writer) load(ctx context.Context, ups []*upstream) error {
 	defer states.client.Close()
 	found := map[connect.TopicPartition]*part{}
 	if err := states.readStates(ctx, w.target, found); err != nil {
+		return err
+	}
+	if err := w.readKeys(ctx); err != nil {
 		return err
 	}
 	names := w.target.topics.Names()
@@ -227,7 +244,7 @@ func (w *writer) load(ctx context.Context, ups []*upstream) error {
 			if p != nil && p.Last >= start.Offset && !w.fits(ctx, tp, p, end.Offset) {
 				p = nil
 			}
-			if p == nil || !p.Indexed {
+			if p == nil || !p.Indexed || p.Last >= start.Offset && len(w.keys[tp]) == 0 { // the last: the topic of the index was lost
 				if p, err = w.remake(ctx, tp, p, start.Offset, end.Offset); err != nil {
 					return err
 				}
@@ -244,6 +261,7 @@ func (w *writer) load(ctx context.Context, ups []*upstream) error {
 			}
 		}
 	}
+	w.keys = nil
 	return nil
 }
 

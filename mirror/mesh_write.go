@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -56,7 +57,8 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 				return
 			}
 			o, copied := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
-			if !copied && w.mesh.strange(a.from.alias, r.Topic) || !p.Held.Take(w.target.cluster, o) {
+			// Records that were first written to a deleted topic of the target come back like those of any other origin.
+			if !copied && w.mesh.strange(a.from.alias, r.Topic) || o.Source == p.log.Source || !p.Held.Note(o) {
 				return
 			}
 			add := func(out *kgo.Record) {
@@ -104,6 +106,9 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 			err = failed
 		}
 	}
+	if err == nil && len(copies) > 0 {
+		err = w.unchanged(ctx, touched)
+	}
 	if err != nil {
 		w.abort(ctx)
 		return err
@@ -121,6 +126,21 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 		}
 	}
 	return nil
+}
+
+// unchanged checks before a commit that the copies went to the topics that the states are about. In a new topic of the same name they
+// would count as proof that it has all earlier records, too.
+func (w *writer) unchanged(ctx context.Context, touched map[connect.TopicPartition]*part) error {
+	names := []string{stateTopic, indexTopic}
+	for tp := range touched {
+		names = append(names, tp.Topic)
+	}
+	slices.Sort(names)
+	now, err := live.Describe(ctx, w.producer, slices.Compact(names)...)
+	if err != nil {
+		return err
+	}
+	return w.ids.Replaced(now)
 }
 
 // abort ends a transaction that has failed. If it cannot, the next writer does it.

@@ -85,7 +85,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	for i, pair := range pairs {
 		running.Go(func() {
 			for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
-				if err := r.serve(ctx, pair[0], pair[1], listeners[i]); err != nil && ctx.Err() == nil {
+				if err := r.serve(ctx, pair[0], pair[1], listeners[i]); err == nil {
+					pause = time.Second
+				} else if ctx.Err() == nil {
 					r.log().Error("a flow does not start; the next try comes soon", "flow", pair[0]+"->"+pair[1], "err", err)
 				}
 				select {
@@ -191,7 +193,7 @@ func internal(h http.Handler) *http.ServeMux {
 // metadataAge is how soon producers learn of new partitions.
 const metadataAge = 4 * time.Second
 
-// serve runs the worker of a pair until ctx ends or it does not start.
+// serve runs the worker of a pair until ctx ends, it does not start, or one of its topics is lost.
 func (r *Runner) serve(ctx context.Context, source, target string, l *gate) error {
 	c := worker.Config{Properties: r.Layout.worker(source, target), Plugins: r.connectors.Plugins(), Log: r.log().With("flow", source+"->"+target), Client: r.Client,
 		Kafka: []kgo.Opt{kgo.MetadataMaxAge(metadataAge), kgo.MetadataMinAge(time.Second)}}
@@ -215,6 +217,11 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *gate) erro
 	if err := w.Start(ctx); err != nil {
 		return err
 	}
+	ctx, stop, err := r.whilePairKept(ctx, source, target)
+	if err != nil {
+		return err
+	}
+	defer stop()
 	for _, class := range []connect.Source{r.connectors.source(), r.connectors.heartbeats(), r.connectors.checkpoints()} {
 		name := strings.TrimPrefix(class.Class, javaPackage)
 		for {

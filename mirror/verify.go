@@ -140,11 +140,7 @@ var everything, _ = newFilter([]string{".*"}, nil)
 
 // addSyncs makes up an index from the offset syncs, for partitions that MirrorMaker 2 has copied.
 func (v *verifying) addSyncs(ctx context.Context) error {
-	alias, topic := v.Flow.Source, v.policy.offsetSyncs(v.Flow.Target)
-	if v.Layout.get(v.Flow.Source, v.Flow.Target, "offset-syncs.topic.location", "source") == "target" {
-		alias, topic = v.Flow.Target, v.policy.offsetSyncs(v.Flow.Source)
-	}
-	t, err := v.tail(alias, topic)
+	t, err := v.tail(v.Layout.syncs(v.Flow))
 	if err != nil {
 		return err
 	}

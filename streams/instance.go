@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -49,12 +50,12 @@ type instance struct {
 	disk      *state.Pebble
 	process   string
 	globals   []*globalTask
-	sources   map[string]*node    // by the full name of the topic, without those of global tables
-	internals map[string]string   // the names of changelogs without the application id, by the full name
-	topicIDs  map[string][16]byte // of the sources and the internal topics
-	tasks     []int32             // how many each subtopology has
-	former    map[string]string   // internal topics that have the name of an earlier version
-	stateful  []bool              // by subtopology
+	sources   map[string]*node  // by the full name of the topic, without those of global tables
+	internals map[string]string // the names of changelogs without the application id, by the full name
+	topicIDs  live.IDs          // of the sources and the internal topics
+	tasks     []int32           // how many each subtopology has
+	former    map[string]string // internal topics that have the name of an earlier version
+	stateful  []bool            // by subtopology
 
 	mu      sync.Mutex
 	busy    map[taskID]chan struct{} // tasks whose state is in use; giveBack closes the channel

@@ -94,7 +94,7 @@ func (a *App) once(ctx context.Context) (err error) {
 		c.Commit = 100 * time.Millisecond
 	}
 	c.Threads = max(c.Threads, 1)
-	i := &instance{app: a, top: top, config: c, sources: map[string]*node{}, topicIDs: map[string][16]byte{}, former: map[string]string{},
+	i := &instance{app: a, top: top, config: c, sources: map[string]*node{}, topicIDs: live.IDs{}, former: map[string]string{},
 		busy: map[taskID]chan struct{}{}, shelf: map[taskID]state.DB{}, kept: map[taskID]map[string]int64{}, orders: map[int]ordered{}, internals: map[string]string{},
 		changed: make(chan struct{}, 1), hosts: map[taskID]string{}, live: map[taskID]state.DB{}, working: map[taskID]bool{}, restores: map[*placement]Restoring{}}
 	defer func() { err = errors.Join(err, i.close()) }()
