@@ -17,7 +17,8 @@ import (
 // cmd/millrace/internal/lifetest. A plain client of kgo does not survive a topic that is deleted and created again.
 // These tables have the number of places in each file that open or poll a plain client.
 
-// harmlessClients end with their request, send only administrative requests, or are opened for a live.Reader.
+// harmlessClients end with their request, send only administrative requests, are opened for a live.Reader, or are
+// replaced with their topic.
 var harmlessClients = map[string]int{
 	"cmd/millrace/internal/cli/scripts/consumerperf.go":      1,
 	"cmd/millrace/internal/cli/scripts/shareconsumerperf.go": 1,
@@ -28,7 +29,7 @@ var harmlessClients = map[string]int{
 	"mirror/mesh_groups.go":                                  1,
 	"mirror/mesh_state.go":                                   1,
 	"mirror/status.go":                                       2,
-	"registry/journal.go":                                    1,
+	"registry/journal.go":                                    2,
 	"restproxy/restproxy.go":                                 1,
 	"streams/instance.go":                                    1,
 	"streams/restore.go":                                     2,

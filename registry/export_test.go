@@ -43,7 +43,7 @@ func ClaimBesideALateRecord(ctx context.Context, kafka []kgo.Opt, own bool) (wri
 	if r.log, err = openJournal(ctx, &r.cfg); err != nil {
 		return nil, "", err
 	}
-	defer r.log.reader.Close()
+	defer r.log.close()
 	r.log.mine = r.instance
 	r.leader.Store(&leader{self: true})
 	_, err = r.claim(ctx, state.Leader{})

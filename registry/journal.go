@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,11 @@ type journal struct {
 	snapshot  atomic.Pointer[state.Snapshot]
 	linked    atomic.Pointer[knownLink]
 
+	// Only the writer uses these. A producer serves one log: kgo keeps the topic's id, and its sequence numbers would repeat after a purge.
+	options  []kgo.Opt
+	producer *kgo.Client
+	produces *state.Machine // of that log
+
 	mu      sync.Mutex
 	machine *state.Machine
 	next    int64           // the offset after the last record that was applied
@@ -43,6 +49,9 @@ type journal struct {
 	refused map[int64]error // why records of this instance were not applied, until their writer has looked or has given up
 	stale   []state.Record  // what a former leader wrote too late, until the leader has repaired it
 	mine    string
+	// rewritten has the keys of a topic that has replaced another, until the snapshot of the old one is written back; see restore.go.
+	rewritten    map[string]bool
+	replacements chan struct{} // has a token when that is due
 }
 
 func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
@@ -56,15 +65,15 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(recordMost),
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
 	}, cfg.Kafka...)
-	// A promoted topic ends with a marker, and catchUp must see it. The schemas in memory belong to this topic, so the reader stays.
-	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(append(options, more...)...)
+	// A promoted topic ends with a marker, and catchUp must see it.
+	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
 		return nil, err
 	}
 	reader.Assign(fromStart(cfg.Topic))
-	j := &journal{client: reader.Client(), reader: reader,
+	j := &journal{client: reader.Client(), reader: reader, options: options, replacements: make(chan struct{}, 1),
 		topic: cfg.Topic, clusterID: clusterID, log: cfg.Log, machine: state.NewMachine(), moved: make(chan struct{}), refused: make(map[int64]error)}
 	j.snapshot.Store(j.machine.Snapshot())
 	j.linked.Store(&knownLink{})
@@ -131,10 +140,12 @@ func (j *journal) read(ctx context.Context) {
 		}
 		for _, n := range polled.Notices {
 			switch {
-			case n.Kind == live.Replaced && j.linkNow(ctx) == "":
-				j.log.Error("the topic of the registry was deleted and created again; the schemas are only in memory now, "+
-					"and none can be added: export them, restart the registry and import them", "topic", n.Topic)
-			case n.Kind == live.Failing && (!kerr.IsRetriable(n.Err) || errors.Is(n.Err, kerr.UnknownTopicID) && j.position() > 0):
+			case n.Kind == live.Replaced:
+				j.beginAgain(true)
+			case n.Kind == live.Failing && errors.Is(n.Err, kerr.UnknownTopicID) && j.position() > 0:
+				j.log.Error("the topic of the registry was deleted, and the schemas are only in memory; keep the registry running, "+
+					"and it writes them back when the topic is created again with cleanup.policy=compact", "topic", n.Topic)
+			case n.Kind == live.Failing && !kerr.IsRetriable(n.Err):
 				j.log.Warn("the topic of the registry cannot be read now", "topic", n.Topic, "err", n.Err)
 			}
 		}
@@ -152,6 +163,9 @@ func (j *journal) apply(records []*kgo.Record) {
 			continue
 		}
 		r := recordOf(record)
+		if j.rewritten != nil {
+			j.rewritten[string(r.Key)] = true
+		}
 		if err := j.machine.Apply(r); err != nil {
 			j.log.Warn("a record of the registry is passed over", "offset", record.Offset, "err", err)
 			if r.Leader.Instance == j.mine {
@@ -162,7 +176,9 @@ func (j *journal) apply(records []*kgo.Record) {
 			}
 		}
 	}
-	j.snapshot.Store(j.machine.Snapshot())
+	if j.rewritten == nil {
+		j.snapshot.Store(j.machine.Snapshot())
+	}
 	close(j.moved)
 	j.moved = make(chan struct{})
 }
@@ -254,9 +270,11 @@ func (j *journal) append(ctx context.Context, records []state.Record) error {
 		}
 		batch = append(batch, j.record(r))
 	}
-	results := j.client.ProduceSync(ctx, batch...)
-	if err := results.FirstErr(); err != nil {
+	if err := j.produce(ctx, batch); err != nil {
 		return err
+	}
+	if outdated, _ := j.reader.Outdated(ctx, j.topic); len(outdated) > 0 { // the position is one of the old topic
+		return errors.New("it was deleted and created again")
 	}
 	if err := j.wait(ctx, batch[len(batch)-1].Offset+1); err != nil {
 		return err
@@ -273,8 +291,40 @@ func (j *journal) append(ctx context.Context, records []state.Record) error {
 	return errors.Join(all...)
 }
 
+func (j *journal) produce(ctx context.Context, batch []*kgo.Record) (err error) {
+	j.mu.Lock()
+	machine := j.machine
+	j.mu.Unlock()
+	if j.produces != machine {
+		j.closeProducer()
+		if j.producer, err = kgo.NewClient(j.options...); err != nil {
+			return err
+		}
+		j.produces = machine
+	}
+	if err = j.producer.ProduceSync(ctx, batch...).FirstErr(); errors.Is(err, kerr.UnknownTopicID) {
+		j.closeProducer()
+	}
+	return err
+}
+
+func (j *journal) closeProducer() {
+	if j.producer != nil {
+		j.producer.Close()
+	}
+	j.producer, j.produces = nil, nil
+}
+
+func (j *journal) close() {
+	j.closeProducer()
+	j.reader.Close()
+}
+
 func (j *journal) record(r state.Record) *kgo.Record {
-	record := &kgo.Record{Topic: j.topic, Key: r.Key, Value: r.Value, Headers: []kgo.RecordHeader{{Key: leaderHeader, Value: []byte(r.Leader.String())}}}
+	record := &kgo.Record{Topic: j.topic, Key: r.Key, Value: r.Value}
+	if r.Leader != (state.Leader{}) {
+		record.Headers = []kgo.RecordHeader{{Key: leaderHeader, Value: []byte(r.Leader.String())}}
+	}
 	if r.MaxIDs != nil {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: maxIDsHeader, Value: r.MaxIDs})
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/registry/internal/state"
 )
 
 // The topic may be a linked copy of another cluster's (docs/move/linking.md). The registry of that cluster writes it then, and this one only
@@ -86,8 +85,6 @@ func (j *journal) replaced(ctx context.Context, polled live.Polled) bool {
 func (j *journal) rewind() {
 	j.log.Info("a link has replaced records of the registry's topic; reading it again", "topic", j.topic)
 	j.client.PurgeTopicsFromClient(j.topic)
-	j.mu.Lock()
-	j.machine, j.next, j.stale = state.NewMachine(), 0, nil
-	j.mu.Unlock()
+	j.beginAgain(false)
 	j.reader.Assign(fromStart(j.topic))
 }

@@ -157,7 +157,7 @@ func (r *Registry) Close() error {
 	r.stop()
 	r.done.Wait()
 	if r.log != nil {
-		r.log.reader.Close()
+		r.log.close()
 	}
 	r.forwards.CloseIdleConnections()
 	return nil

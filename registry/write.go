@@ -38,11 +38,29 @@ func (r *Registry) change(ctx context.Context, decide func(*state.Snapshot) ([]s
 // leads to, and written as one batch.
 func (r *Registry) write(ctx context.Context) {
 	var term state.Leader
+	var again <-chan time.Time // after restore has failed
+	restore := func() {
+		ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
+		defer cancel()
+		err := r.restore(ctx)
+		if err != nil && again == nil {
+			r.cfg.Log.Error("the schemas are only in memory; the registry keeps trying to store them", "topic", r.cfg.Topic, "err", err)
+		}
+		if again = nil; err != nil {
+			again = time.After(time.Second)
+		}
+	}
 	for {
 		var batch []*change
 		select {
 		case c := <-r.changes:
 			batch = append(batch, c)
+		case <-r.log.replacements:
+			restore()
+			continue
+		case <-again:
+			restore()
+			continue
 		case <-ctx.Done():
 			return
 		}
@@ -66,6 +84,9 @@ func (r *Registry) writeBatch(ctx context.Context, term state.Leader, batch []*c
 	if link := r.log.link(ctx); link != "" {
 		r.refuseWrites(batch, link)
 		return state.Leader{}
+	}
+	if err := r.restore(ctx); err != nil {
+		return r.failed(batch, err)
 	}
 	term, err := r.claim(ctx, term)
 	if err != nil {
@@ -106,7 +127,10 @@ func (r *Registry) writeBatch(ctx context.Context, term state.Leader, batch []*c
 	for i := range records {
 		records[i].Leader = term
 	}
-	if err := r.log.append(ctx, records); err != nil {
+	if err = r.log.append(ctx, records); err == nil {
+		err = r.restore(ctx) // if the topic was replaced meanwhile, requests do not see the records before this
+	}
+	if err != nil {
 		return r.failed(written, err)
 	}
 	for _, c := range written {

@@ -220,3 +220,34 @@ func FuzzApply(f *testing.F) {
 		}
 	})
 }
+
+func TestRestoreLeavesWhatTheNewTopicSays(t *testing.T) {
+	apply := func(m *Machine, keys map[string]bool, records ...Record) *Machine {
+		for _, r := range records {
+			if keys[string(r.Key)] = true; m.Apply(r) != nil {
+				t.Fatalf("%s was refused", r.Key)
+			}
+		}
+		return m
+	}
+	old := apply(NewMachine(), map[string]bool{}, SetMode("kept", "READONLY"), SetMode("changed", "READONLY"),
+		version("taken id", 1, 1, "a").Record(), version("taken number", 1, 2, "b").Record(), version("removed", 1, 3, "c").Record(),
+		version("kept", 1, 4, "d").Record(), version("last", 1, 9, "e").Record(), ForgetVersion("last", 1)).Snapshot()
+	keys := map[string]bool{}
+	now := apply(NewMachine(), keys, version("taken number", 1, 1, "x").Record(), ForgetVersion("removed", 1), SetMode("changed", "IMPORT"))
+
+	records, displaced := old.Restore(now.Snapshot(), keys)
+	s := apply(now, keys, records...).Snapshot()
+	if s.Len() != 2 || s.ByID(DefaultContext, 1).Text != "x" || s.ByID(DefaultContext, 4).Text != "d" || s.MaxID(DefaultContext) != 9 {
+		t.Errorf("%d versions, and ids up to %d", s.Len(), s.MaxID(DefaultContext))
+	}
+	if s.Mode("kept") != "READONLY" || s.Mode("changed") != "IMPORT" {
+		t.Errorf("the modes are %s and %s", s.Mode("kept"), s.Mode("changed"))
+	}
+	if len(displaced) != 2 || displaced[0].Subject != "taken id" || displaced[1].Subject != "taken number" {
+		t.Errorf("displaced are %v", displaced)
+	}
+	if again, _ := old.Restore(s, keys); len(again) > 0 {
+		t.Errorf("%d records are written a second time", len(again))
+	}
+}

@@ -1,0 +1,36 @@
+package state
+
+import "maps"
+
+// Restore returns the records that bring what s knows into another topic, whose contents are now. That topic has priority: keys has
+// the keys of all its records, also of those that take something back. displaced are the versions of s whose id or number has
+// another schema there.
+func (s *Snapshot) Restore(now *Snapshot, keys map[string]bool) (records []Record, displaced []*Version) {
+	ahead := On(now)
+	add := func(r Record) (applied bool) {
+		if applied = !keys[string(r.Key)] && ahead.Apply(r) == nil; applied {
+			records = append(records, r)
+		}
+		return applied
+	}
+	for context, id := range s.maxIDs {
+		ahead.raise(context, id)
+	}
+	if !maps.Equal(ahead.now.maxIDs, now.maxIDs) { // first, so that no instance gives out one of the ids meanwhile
+		records = append(records, ahead.now.Noop())
+	}
+	s.contexts.Ascend(func(context string) bool { add(SetContext(context, true)); return true })
+	s.configs.Ascend(func(e entry[*Config]) bool { add(SetConfig(e.key, e.value)); return true })
+	s.modes.Ascend(func(e entry[string]) bool { add(SetMode(e.key, e.value)); return true })
+	s.versions.Ascend(func(v *Version) bool {
+		there := now.Version(v.Subject, v.Version)
+		if there == nil && add(v.Record()) {
+			return true
+		}
+		if other := now.ByID(Context(v.Subject), v.ID); other != nil && other.Text != v.Text || there != nil && there.ID != v.ID {
+			displaced = append(displaced, v)
+		}
+		return true
+	})
+	return records, displaced
+}

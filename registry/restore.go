@@ -1,0 +1,86 @@
+package registry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/registry/internal/state"
+)
+
+// When the topic is deleted and created again, the memory of the instances is the last copy of the schemas, and records in other topics
+// still have their ids. So each instance keeps serving its snapshot, reads the new topic, and writes back what that lacks. Followers
+// do so too, since the leader may have started on the empty topic.
+
+// restoreBatch is how many records are written back at once.
+const restoreBatch = 256
+
+// beginAgain forgets the position in a log that was replaced. With keep, the snapshot stays until restore has stored it.
+func (j *journal) beginAgain(keep bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.machine, j.next, j.stale, j.rewritten = state.NewMachine(), 0, nil, nil
+	if keep {
+		j.rewritten = map[string]bool{}
+		select {
+		case j.replacements <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// restore writes back the schemas of a topic that was deleted, if there are any. Only the writer calls it.
+func (r *Registry) restore(ctx context.Context) error {
+	j := r.log
+	j.mu.Lock()
+	machine, due := j.machine, j.rewritten != nil
+	j.mu.Unlock()
+	if !due {
+		return nil
+	}
+	var records []state.Record
+	var displaced []*state.Version
+	if err := j.catchUp(ctx); err != nil {
+		return err
+	}
+	if j.linkNow(ctx) == "" { // otherwise the copy of another cluster's topic takes its place
+		j.mu.Lock()
+		records, displaced = r.now().Restore(machine.Snapshot(), j.rewritten)
+		j.mu.Unlock()
+	}
+	if err := j.appendAll(ctx, records, restoreBatch); err != nil {
+		return fmt.Errorf("writing back the schemas of the deleted topic: %w", err)
+	}
+	for _, v := range displaced {
+		j.log.Error("a schema of the deleted topic is lost, since the new topic has another under its id or version",
+			"subject", v.Subject, "version", v.Version, "id", v.ID, "schema", v.Text)
+	}
+	j.mu.Lock()
+	if j.machine == machine { // or the topic was replaced once more
+		j.rewritten = nil
+		j.snapshot.Store(machine.Snapshot())
+	}
+	j.mu.Unlock()
+	j.log.Warn("the registry uses its new topic", "topic", j.topic, "records written back", len(records))
+	if _, err := prepare(ctx, &r.cfg); err != nil {
+		j.log.Error("the registry will refuse its new topic at the next start", "topic", j.topic, "err", err)
+	}
+	return nil
+}
+
+// appendAll writes records in batches of a size, or one by one if the topic's max.message.bytes refuses a batch.
+func (j *journal) appendAll(ctx context.Context, records []state.Record, size int) error {
+	for batch := range slices.Chunk(records, size) {
+		err := j.append(ctx, batch)
+		if errors.Is(err, kerr.MessageTooLarge) && size > 1 {
+			err = j.appendAll(ctx, batch, 1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
