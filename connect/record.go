@@ -77,15 +77,21 @@ func (tp TopicPartition) String() string { return fmt.Sprintf("%s-%d", tp.Topic,
 type Mark struct {
 	from   *TopicPartition
 	offset int64
-	origin *string // nil: the name of the topic
+	topic  *MarkTopic // nil: only its name is known
+}
+
+// MarkTopic is for workers: it tells a topic from others that have had its name. Many marks share one.
+type MarkTopic struct {
+	Origin *string // what Mark.Origin returns; nil: the name of the topic
+	ID     [16]byte
 }
 
 // NewMark is for workers: all marks of a partition share its from.
 func NewMark(from *TopicPartition, offset int64) Mark { return Mark{from: from, offset: offset} }
 
-// WithOrigin is for workers: it sets what Origin returns. All marks of a topic share the string; nil means the topic's name.
-func (m Mark) WithOrigin(origin *string) Mark {
-	m.origin = origin
+// WithTopic is for workers: it sets what Origin and TopicID return.
+func (m Mark) WithTopic(topic *MarkTopic) Mark {
+	m.topic = topic
 	return m
 }
 
@@ -94,10 +100,18 @@ func (m Mark) WithOrigin(origin *string) Mark {
 // documents or rows by partition and offset puts Origin in place of the topic's name. Otherwise it would overwrite what it wrote before.
 // With topics.identity=id it is always NAME~ID, which no topic of another cluster has.
 func (m Mark) Origin() string {
-	if m.origin != nil {
-		return *m.origin
+	if m.topic != nil && m.topic.Origin != nil {
+		return *m.topic.Origin
 	}
 	return m.TopicPartition().Topic
+}
+
+// TopicID returns the id of the record's topic in hexadecimal digits, as Origin has it, or "" if it is not known.
+func (m Mark) TopicID() string {
+	if m.topic == nil || m.topic.ID == [16]byte{} {
+		return ""
+	}
+	return fmt.Sprintf("%x", m.topic.ID)
 }
 
 // IsZero reports that the record was not read from Kafka.

@@ -22,6 +22,7 @@ type archive struct{ entries sync.Map }
 func (a *archive) Put(_ context.Context, records []connect.SinkRecord) error {
 	for _, r := range records {
 		a.entries.Store(fmt.Sprintf("%s+%d", r.Mark.Origin(), r.Mark.Offset()), r.Value.Str())
+		a.entries.Store("id", r.Mark.TopicID())
 	}
 	return nil
 }
@@ -68,6 +69,7 @@ func TestASinkDoesNotOverwriteWhatItWroteForAnEarlierTopic(t *testing.T) {
 	n = start(t, c, props, class)
 	n.put("another", config)
 	await(t, "the record of the third topic", a.has(third+"+0", "third"))
+	await(t, "its id", a.has("id", strings.TrimPrefix(third, "t~")))
 	if !a.has("t+0", "first")() {
 		t.Error("the first topic's entry was overwritten")
 	}

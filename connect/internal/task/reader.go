@@ -242,6 +242,7 @@ func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRe
 		r.measure()
 		r.mu.Unlock()
 		r.Stats.Read.Add(int64(len(f.Records)))
+		topic := &connect.MarkTopic{Origin: name, ID: ids[f.Topic]}
 		for _, rec := range f.Records {
 			if !r.claim(rec) {
 				sinkHost{r}.Done(connect.NewMark(&p.from, rec.Offset))
@@ -249,7 +250,7 @@ func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRe
 			}
 			batch = append(batch, sinkRecord{part: p, epoch: epoch})
 			b := &batch[len(batch)-1]
-			b.Mark = connect.NewMark(&p.from, rec.Offset).WithOrigin(name)
+			b.Mark = connect.NewMark(&p.from, rec.Offset).WithTopic(topic)
 			b.Partition = &p.from.Partition
 			mark, keep := b.Mark, false
 			failed := r.decode(ctx, rec, &b.SinkRecord)
