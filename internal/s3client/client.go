@@ -110,6 +110,12 @@ func (c *Client) PutPart(ctx context.Context, key, upload string, number int, co
 	return minio.CompletePart{PartNumber: number, ETag: part.ETag}, c.checked(err)
 }
 
+// Head returns the metadata of an object. sse may be nil.
+func (c *Client) Head(ctx context.Context, key string, sse encrypt.ServerSide) (http.Header, error) {
+	info, err := c.StatObject(ctx, c.bucket, key, minio.StatObjectOptions{ServerSideEncryption: sse})
+	return info.Metadata, c.checked(err)
+}
+
 // sums returns Content-MD5, which buckets with Object Lock require, and the SHA-256 that the signature covers.
 func sums(content []byte) (md5Base64, sha256Hex string) {
 	m, s := md5.Sum(content), sha256.Sum256(content)

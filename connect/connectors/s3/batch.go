@@ -25,7 +25,9 @@ type batch struct {
 // file is an object that is being written.
 type file struct {
 	name        string
-	first, last int64 // offsets
+	spare       string // its name if a file of another topic has that one; "": none can
+	topicID     string // "": not known
+	first, last int64  // offsets
 	count       int
 
 	body   bytes.Buffer // what was not uploaded yet

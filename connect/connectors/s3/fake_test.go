@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // fake is a bucket with the few requests of S3 that the sink makes.
@@ -30,10 +31,11 @@ type fake struct {
 
 	requests []*http.Request // that were served
 	tags     map[string]string
+	topicIDs map[string]string // of files and uploads, by name
 }
 
 func newFake(t *testing.T) *fake {
-	f := &fake{files: map[string]string{}, tags: map[string]string{}, uploads: map[string]map[int]string{}}
+	f := &fake{files: map[string]string{}, tags: map[string]string{}, topicIDs: map[string]string{}, uploads: map[string]map[int]string{}}
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
 	f.url = server.URL
@@ -76,7 +78,15 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("ETag", `"tag"`)
 	f.requests = append(f.requests, r)
-	switch {
+	if id := r.Header.Get(topicIDHeader); id != "" {
+		f.topicIDs[name] = id
+	}
+	switch _, exists := f.files[name]; {
+	case r.Method == http.MethodHead && !exists:
+		w.WriteHeader(http.StatusNotFound)
+	case r.Method == http.MethodHead:
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set(topicIDHeader, f.topicIDs[name])
 	case query.Has("tagging"):
 		f.tags[name] = string(body)
 	case r.Method == http.MethodPost && query.Has("uploads"):

@@ -197,10 +197,13 @@ func (s *sink) encode(r *connect.SinkRecord, views []*view) (at time.Time, err e
 // openFiles returns the files in s.dir that begin with a record.
 func (s *sink) openFiles(first connect.Mark, views []*view) (files []*file, err error) {
 	tp, delim := first.TopicPartition(), s.partitioner.delim
-	name := s.prefix + tp.Topic + delim + string(s.dir) + delim +
-		fmt.Sprintf("%s%s%d%s%0*d", first.Origin(), s.fileDelim, tp.Partition, s.fileDelim, s.padWidth, first.Offset())
+	dir, id := s.prefix+tp.Topic+delim+string(s.dir)+delim, first.TopicID()
+	place := fmt.Sprintf("%s%d%s%0*d", s.fileDelim, tp.Partition, s.fileDelim, s.padWidth, first.Offset())
 	for _, v := range views {
-		f := &file{name: name + v.ending, first: first.Offset()}
+		f := &file{name: dir + first.Origin() + place + v.ending, topicID: id, first: first.Offset()}
+		if id != "" && first.Origin() == tp.Topic { // the worker knows no earlier topic, but it may have lost its offsets
+			f.spare = dir + tp.Topic + "~" + id + place + v.ending
+		}
 		if len(f.name) > longestName {
 			return nil, fmt.Errorf("the name of the record's file has %d bytes, and S3 allows %d", len(f.name), longestName)
 		}

@@ -3,6 +3,7 @@ package s3
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -30,6 +31,8 @@ type store struct {
 
 	tags     map[string]string // those of the configuration; nil: files are not tagged
 	mustTags bool              // an error of tagging fails the task
+
+	warned map[string]bool // of these messages
 }
 
 // upload is a multipart upload. Its parts become an object when it is completed.
@@ -39,7 +42,7 @@ type upload struct {
 }
 
 func newStore(c connect.Config, log *slog.Logger) (s *store, err error) {
-	s = &store{log: log, bucket: bucket.Get(c), partSize: partSize.Get(c), mustTags: onTagError.Get(c) == "fail"}
+	s = &store{log: log, bucket: bucket.Get(c), partSize: partSize.Get(c), mustTags: onTagError.Get(c) == "fail", warned: map[string]bool{}}
 	if s.options.ServerSideEncryption, err = newEncryption(c); err != nil {
 		return nil, err
 	}
@@ -112,6 +115,44 @@ func (k kms) Marshal(h http.Header) {
 	}
 }
 
+// topicIDHeader is the metadata of an object that names the topic of its records.
+const topicIDHeader = "X-Amz-Meta-Millrace-Topic-Id"
+
+// begin returns the options for the first request of a file. Before that, it gives the file its spare name if the bucket has a file of
+// an earlier topic under its name. A file without an id is replaced: an earlier release may have written it just before a crash.
+func (s *store) begin(ctx context.Context, f *file) (minio.PutObjectOptions, error) {
+	options := s.options
+	if f.topicID != "" {
+		options.UserMetadata = map[string]string{topicIDHeader: f.topicID}
+		maps.Copy(options.UserMetadata, s.options.UserMetadata)
+	}
+	if f.spare == "" {
+		return options, nil
+	}
+	there, err := s.client.Head(ctx, f.name, s.options.ServerSideEncryption)
+	refusal, answered := errors.AsType[minio.ErrorResponse](err) // with the status 0 if the library cannot read the answer
+	switch id := there.Get(topicIDHeader); {
+	case err == nil && id != "" && id != f.topicID:
+		s.warn("the bucket has files of an earlier topic with this name; files that would replace them get the topic's id", "file", f.spare)
+		f.name, f.spare = f.spare, ""
+	case err == nil || refusal.StatusCode == http.StatusNotFound:
+	case !answered || refusal.StatusCode != 0 && s3client.Temporary(err):
+		return options, err
+	default:
+		s.warn("the sink cannot look for files of an earlier topic with this name; it needs s3:GetObject and s3:ListBucket for that",
+			"file", f.name, "err", err)
+	}
+	return options, nil
+}
+
+// warn logs a message once.
+func (s *store) warn(message string, args ...any) {
+	if !s.warned[message] {
+		s.warned[message] = true
+		s.log.Warn(message, args...)
+	}
+}
+
 // sendParts uploads the full parts that a file has in memory. All parts but the last have the same size, as Cloudflare R2 requires.
 func (s *store) sendParts(ctx context.Context, f *file) error {
 	for f.body.Len() >= s.partSize {
@@ -122,9 +163,13 @@ func (s *store) sendParts(ctx context.Context, f *file) error {
 	return nil
 }
 
-func (s *store) sendPart(ctx context.Context, f *file, size int) (err error) {
+func (s *store) sendPart(ctx context.Context, f *file, size int) error {
 	if f.upload.id == "" {
-		if f.upload.id, err = s.client.NewMultipartUpload(ctx, s.bucket, f.name, s.options); err != nil {
+		options, err := s.begin(ctx, f)
+		if err != nil {
+			return err
+		}
+		if f.upload.id, err = s.client.NewMultipartUpload(ctx, s.bucket, f.name, options); err != nil {
 			return err
 		}
 	}
@@ -161,7 +206,11 @@ func (s *store) finish(ctx context.Context, f *file) error {
 func (s *store) complete(ctx context.Context, f *file) error {
 	f.close()
 	if f.upload.id == "" && f.body.Len() <= s.partSize {
-		return s.client.Put(ctx, f.name, f.body.Bytes(), s.options)
+		options, err := s.begin(ctx, f)
+		if err != nil {
+			return err
+		}
+		return s.client.Put(ctx, f.name, f.body.Bytes(), options)
 	}
 	for f.body.Len() > 0 {
 		if err := s.sendPart(ctx, f, min(f.body.Len(), s.partSize)); err != nil {
