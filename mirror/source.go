@@ -318,11 +318,11 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 
 // advance moves the position of a partition behind fetched records, and reports those that the source has deleted before them.
 func (k *copier) advance(ctx context.Context, p *copied, fetched kgo.FetchPartition) {
-	if first := min(fetched.Records[0].Offset, fetched.LogStartOffset); p.next >= 0 && p.next < first {
-		gap := live.Notice{Kind: live.Skipped, Topic: p.at.Topic, Partition: p.at.Partition, From: p.next, To: first}.String()
+	if n, skipped := live.Skip(p.at.Topic, p.next, fetched); skipped {
+		gap := n.String()
 		k.t.Log.Warn(gap+"; the target does not have their records", "flow", k.flow.String())
 		k.t.Event(gap)
-		if err := k.storeGap(ctx, p, Gap{*p.at, p.next, first - 1}); err != nil {
+		if err := k.storeGap(ctx, p, Gap{*p.at, n.From, n.To - 1}); err != nil {
 			k.t.Log.Warn("the gap is not in the offset index, so status and verify will not report it", "topic", p.at.Topic, "error", err)
 		}
 	}

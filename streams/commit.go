@@ -166,6 +166,7 @@ func (w *worker) join() error {
 		kgo.Balancers(balancer{w}, kgo.RangeBalancer()), kgo.BlockRebalanceOnPoll(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
+		kgo.AdjustFetchOffsetsFn(w.expect),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
 	if w.config.Guarantee == AtLeastOnce {
 		client, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)

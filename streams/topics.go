@@ -21,6 +21,35 @@ func (i *instance) watch(ctx context.Context) error {
 	return nil
 }
 
+// expect notes the committed offsets at which the worker begins to read partitions.
+func (w *worker) expect(_ context.Context, from live.Offsets) (live.Offsets, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for topic, partitions := range from {
+		if w.expected[topic] == nil {
+			w.expected[topic] = map[int32]int64{}
+		}
+		for p, at := range partitions {
+			w.expected[topic][p] = at.EpochOffset().Offset
+		}
+	}
+	return from, nil
+}
+
+// reportSkipped warns if the cluster has deleted records before the fetched ones, of which there is at least one.
+func (w *worker) reportSkipped(fetched kgo.FetchTopicPartition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	next, known := w.expected[fetched.Topic][fetched.Partition]
+	if !known {
+		return
+	}
+	if n, skipped := live.Skip(fetched.Topic, next, fetched.FetchPartition); skipped {
+		w.config.log().Warn("streams: " + n.String())
+	}
+	w.expected[fetched.Topic][fetched.Partition] = fetched.Records[len(fetched.Records)-1].Offset + 1
+}
+
 // resize returns an error if a result that was too large needs a new producer. asked has the topics whose limits are up to date.
 func (w *worker) resize(topic string, asked map[string]bool) error {
 	if w.batches.Outgrown() {

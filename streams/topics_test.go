@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -179,5 +180,23 @@ func TestAStoreOfADeletedChangelogIsDropped(t *testing.T) {
 	count(second, "new=", "new=", "k=", "k=", "k=", "k=", "k=", "k=") // the new changelog is longer than the old one
 	if got := count(first, "old=", "new="); got["old"] != 1 || got["new"] != 3 {
 		t.Errorf("the counts are %v; the changelog gives old:1 and new:3", got)
+	}
+}
+
+func TestRecordsThatWereDeletedUnreadAreLogged(t *testing.T) {
+	l := newLife(t)
+	l.put("in", "a=", "b=", "c=", "d=")
+	admin := kadm.NewClient(l.Client())
+	if err := admin.CommitAllOffsets(t.Context(), "app", kadm.Offsets{"in": {0: {Topic: "in", At: 1, LeaderEpoch: -1}}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := admin.DeleteRecords(t.Context(), kadm.Offsets{"in": {0: {Topic: "in", At: 3}}}); err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	stop, _ := l.run(streams.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, passOn)
+	l.results(1)
+	if stop(); !strings.Contains(log.String(), "offsets 1 to 2 of in-0 were deleted before they were read") {
+		t.Errorf("the log has %q", log.String())
 	}
 }

@@ -39,7 +39,8 @@ type worker struct {
 	assigned map[taskID]bool
 	lost     map[taskID]bool // revoked since the worker looked
 	written  map[string]map[int32]int64
-	refused  []refusal // results that the cluster did not take
+	expected map[string]map[int32]int64 // the next offset of each input, to notice deleted records
+	refused  []refusal                  // results that the cluster did not take
 }
 
 type refusal struct {
@@ -58,7 +59,8 @@ type openedTask struct {
 func (i *instance) thread(ctx context.Context, number int) error {
 	w := &worker{instance: i, number: number, tasks: map[taskID]*running{}, inputs: map[string]map[int32]*input{}, opening: map[taskID]context.CancelFunc{},
 		opened: make(chan openedTask), produce: context.WithoutCancel(ctx), purged: time.Now(), done: map[string]map[int32]int64{},
-		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
+		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{},
+		expected: map[string]map[int32]int64{}}
 	if err := w.join(); err != nil {
 		return err
 	}
@@ -124,6 +126,7 @@ func (w *worker) poll(ctx context.Context, wait time.Duration) error {
 		if in == nil || len(p.Records) == 0 {
 			return
 		}
+		w.reportSkipped(p)
 		in.add(p.Records)
 		if len(in.records) > enough && !in.paused {
 			in.paused = true

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 )
@@ -27,6 +28,15 @@ type Notice struct {
 	Partition int32
 	From, To  int64
 	Err       error
+}
+
+// Skip returns the notice of records that were deleted between the offset that a reader expected next and those it has fetched.
+func Skip(topic string, next int64, fetched kgo.FetchPartition) (n Notice, skipped bool) {
+	if len(fetched.Records) == 0 || next < 0 {
+		return n, false
+	}
+	first := min(fetched.Records[0].Offset, fetched.LogStartOffset) // compaction leaves holes, too, but does not move the start
+	return Notice{Kind: Skipped, Topic: topic, Partition: fetched.Partition, From: next, To: first}, next < first
 }
 
 // String returns a sentence for a log or a terminal.

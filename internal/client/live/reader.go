@@ -261,9 +261,10 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 	for i := range t.Partitions {
 		part := &t.Partitions[i]
 		if n := len(part.Records); n > 0 {
-			first := min(part.Records[0].Offset, part.LogStartOffset)
-			if next, known := in.next[part.Partition]; known && next < first {
-				p.Notices = append(p.Notices, Notice{Kind: Skipped, Topic: t.Topic, Partition: part.Partition, From: next, To: first})
+			if next, known := in.next[part.Partition]; known {
+				if notice, skipped := Skip(t.Topic, next, *part); skipped {
+					p.Notices = append(p.Notices, notice)
+				}
 			}
 			if !r.config.Share { // a member of a share group gets only some of the records
 				in.next[part.Partition] = part.Records[n-1].Offset + 1
