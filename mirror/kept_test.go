@@ -13,12 +13,22 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
+// drop deletes topics, and returns when the broker no longer lists them. The mirror may have created them again by then.
 func drop(t *testing.T, c *kafkatest.Cluster, topics ...string) {
 	t.Helper()
-	deleted, err := kadm.NewClient(c.Client()).DeleteTopics(t.Context(), topics...)
+	client := c.Client()
+	before, err := live.Describe(t.Context(), client, topics...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	deleted, err := kadm.NewClient(client).DeleteTopics(t.Context(), topics...)
 	if err = errors.Join(err, deleted.Error()); err != nil {
 		t.Fatal(err)
 	}
+	await(t, "the deletion", func() bool {
+		now, err := live.Describe(t.Context(), client, topics...)
+		return err == nil && !slices.ContainsFunc(topics, func(name string) bool { return now[name].ID == before[name].ID })
+	})
 }
 
 // The target loses all that the flow has written, as when an empty cluster takes its place.
