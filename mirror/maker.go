@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
 
@@ -51,10 +53,10 @@ func included(text string) (pattern, error) {
 // making is one run of a Maker.
 type making struct {
 	*Maker
-	log      *slog.Logger
-	producer *kgo.Client
-	failed   atomic.Bool // what was read since the last commit must be read again
-	stop     context.CancelCauseFunc
+	log    *slog.Logger
+	writer *live.Writer
+	failed atomic.Bool // what was read since the last commit must be read again
+	stop   context.CancelCauseFunc
 }
 
 // Run copies until ctx ends, and then returns nil, or until it fails.
@@ -69,15 +71,17 @@ func (m *Maker) Run(ctx context.Context) error {
 	if r.log == nil {
 		r.log = slog.New(slog.DiscardHandler)
 	}
-	target := append([]kgo.Opt{kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(client.Chosen(kgo.StickyKeyPartitioner(nil)))}, m.Target...)
-	if r.producer, err = kgo.NewClient(target...); err != nil {
+	target := append([]kgo.Opt{kgo.RecordPartitioner(client.Chosen(kgo.StickyKeyPartitioner(nil)))}, m.Target...)
+	writer, err := live.NewWriter(live.WriterConfig{Options: target, Create: true})
+	if err != nil {
 		return fmt.Errorf("the producer: %w", err)
 	}
-	defer r.producer.Close()
+	defer writer.Close()
+	r.writer = writer.For(live.Owner{Notify: func(n live.Notice) { r.log.Warn(n.String(), "cluster", "target") }})
 	var members sync.WaitGroup
 	for range max(m.Streams, 1) {
 		members.Go(func() {
-			if err := r.member(ctx, topics); err != nil {
+			if err := (&stream{making: r}).run(ctx, topics); err != nil {
 				r.fail(err)
 			}
 		})
@@ -106,47 +110,85 @@ func (r *making) consumer(topics pattern, more ...kgo.Opt) (*kgo.Client, error) 
 	return made, err
 }
 
-// member is one member of the group.
-func (r *making) member(ctx context.Context, topics pattern) error {
+// stream is one member of the group.
+type stream struct {
+	*making
+	reader *live.Reader
+
+	mu       sync.Mutex
+	unstored int           // records that the writer has
+	stored   chan struct{} // closed when it has none; nil before the first
+	replaced []string      // topics whose offsets in the client are those of a deleted topic
+}
+
+func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 	var h *handler.Handler
 	if r.Handler != nil {
-		var err error
 		if h, err = r.Handler(); err != nil {
 			return err
 		}
 	}
-	// Partitions are given away only between polls, when all that was read is with the producer.
+	// Partitions are given away only between polls, when all that was read is with the writer.
 	revoked := func(_ context.Context, c *kgo.Client, _ map[string][]int32) { r.commit(c) }
-	client, err := r.consumer(topics, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsRevoked(revoked))
+	r.mu.Lock()
+	r.reader, err = live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return r.consumer(topics, append(more, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsRevoked(revoked),
+			kgo.KeepRetryableFetchErrors())...) // otherwise kgo hides for many seconds that a topic was replaced
+	}})
+	r.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("the consumer: %w", err)
 	}
-	defer client.CloseAllowingRebalance()
+	defer r.reader.Close()
 	every := r.CommitEvery
 	if every <= 0 {
 		every = time.Minute
 	}
 	for due := time.Now().Add(every); ctx.Err() == nil; {
 		poll, cancel := context.WithDeadline(ctx, due)
-		fetches := client.PollRecords(poll, 10_000)
+		polled := r.reader.Poll(poll, 10_000)
 		cancel()
-		for _, e := range fetches.Errors() {
-			if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) {
-				r.log.Warn("the source cannot be read; the next try comes soon", "topic", e.Topic, "partition", e.Partition, "error", e.Err)
-			}
-		}
-		fetches.EachRecord(func(rec *kgo.Record) {
+		r.note(polled.Notices)
+		polled.Fetches.EachRecord(func(rec *kgo.Record) {
 			out := &kgo.Record{Topic: rec.Topic, Partition: -1, Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: rec.Timestamp}
-			h.Do(out, func(out *kgo.Record) { r.producer.Produce(context.WithoutCancel(ctx), out, r.written) })
+			h.Do(out, func(out *kgo.Record) { r.write(context.WithoutCancel(ctx), out) })
 		})
 		if !time.Now().Before(due) {
-			r.commit(client)
+			r.commit(r.reader.Client())
 			due = time.Now().Add(every)
 		}
-		client.AllowRebalance()
+		r.reader.Client().AllowRebalance()
 	}
-	r.commit(client)
+	r.commit(r.reader.Client())
 	return nil
+}
+
+// note logs the notices of a poll. The reader leaves a replaced topic with the next poll, so only those of this one count.
+func (r *stream) note(notices []live.Notice) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.replaced = nil
+	for _, n := range notices {
+		if r.log.Warn(n.String(), "cluster", "source"); n.Kind == live.Replaced {
+			r.replaced = append(r.replaced, n.Topic)
+		}
+	}
+}
+
+func (r *stream) write(ctx context.Context, rec *kgo.Record) {
+	r.mu.Lock()
+	if r.unstored++; r.unstored == 1 {
+		r.stored = make(chan struct{})
+	}
+	r.mu.Unlock()
+	r.writer.Produce(ctx, rec, func(rec *kgo.Record, err error) {
+		r.written(rec, err)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.unstored--; r.unstored == 0 {
+			close(r.stored)
+		}
+	})
 }
 
 func (r *making) written(rec *kgo.Record, err error) {
@@ -164,17 +206,39 @@ func (r *making) written(rec *kgo.Record, err error) {
 const lastFlush = 30 * time.Second
 
 // commit commits what was read, once it is in the target.
-func (r *making) commit(c *kgo.Client) {
+func (r *stream) commit(c *kgo.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), lastFlush)
 	defer cancel()
-	if r.failed.Load() || len(c.UncommittedOffsets()) == 0 {
+	offsets := c.UncommittedOffsets()
+	if r.failed.Load() || len(offsets) == 0 {
 		return
 	}
-	if err := r.producer.Flush(ctx); err != nil || r.failed.Load() {
-		r.log.Warn("offsets are not committed, since the target does not have all records", "error", err)
+	r.mu.Lock()
+	reader, stored, replaced := r.reader, r.stored, r.replaced
+	r.mu.Unlock()
+	if stored != nil {
+		select {
+		case <-stored:
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() != nil || r.failed.Load() {
+		r.log.Warn("offsets are not committed, since the target does not have all records", "error", ctx.Err())
 		return
 	}
-	if err := c.CommitUncommittedOffsets(ctx); err != nil {
+	outdated, err := reader.Outdated(ctx, slices.Collect(maps.Keys(offsets))...) // the group would skip records of a new topic
+	var last []*kgo.Record
+	for topic, partitions := range offsets {
+		for p, at := range partitions {
+			if !slices.Contains(replaced, topic) && !slices.Contains(outdated, topic) {
+				last = append(last, &kgo.Record{Topic: topic, Partition: p, Offset: at.Offset - 1, LeaderEpoch: at.Epoch})
+			}
+		}
+	}
+	if err == nil {
+		err = c.CommitRecords(ctx, last...)
+	}
+	if err != nil {
 		r.log.Warn("offsets are not committed; the next commit covers them", "error", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,13 +15,17 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/mirror"
+	"github.com/millrace-io/millrace/mirror/handler"
 	"github.com/millrace-io/millrace/restproxy"
 )
 
@@ -30,6 +35,8 @@ var rows = []row{
 	{name: "dead-letter queue", writes: true, realTime: true, start: deadLetters},
 	{name: "REST producer", writes: true, start: restProducer},
 	{name: "console", writes: true, start: consoleProducer},
+	{name: "MirrorMaker 1 into it", writes: true, realTime: true, start: makerInto},
+	{name: "MirrorMaker 1 out of it", realTime: true, start: makerOutOf},
 	{name: "sink", realTime: true, start: sink(settings{"topics": topic})},
 	{name: "sink with the consumer protocol", realTime: true, start: sink(settings{"topics": topic, "consumer.override.group.protocol": "consumer"})},
 	{name: "sink by pattern", realTime: true, start: sink(settings{"topics.regex": "ord.*", "consumer.override.metadata.max.age.ms": "10000"})},
@@ -119,6 +126,50 @@ func sink(more settings) func(*scene) flow {
 	}
 }
 
+// maker copies one topic of the cluster to another, and returns what has ended it. It is started again after it has ended
+// for lack of the right to write.
+func (s *scene) maker(from, to string) (ended func() error) {
+	m := &mirror.Maker{Include: from, Source: append(s.cluster.KafkaOpts(), kgo.ConsumerGroup("g"), kgo.MetadataMinAge(100*time.Millisecond)),
+		Target:  append(s.cluster.KafkaOpts(), kgo.ProducerBatchCompression(kgo.NoCompression())),
+		Handler: func() (*handler.Handler, error) { return handler.Parse("rename", from+"="+to) }}
+	return s.background(func(ctx context.Context) error {
+		for {
+			if err := m.Run(ctx); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+				return err
+			}
+		}
+	})
+}
+
+// background runs a client until the cell ends. ended returns its error if it has ended before.
+func (s *scene) background(run func(context.Context) error) (ended func() error) {
+	ctx, end := context.WithCancelCause(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { end(run(ctx)) })
+	s.Cleanup(func() { end(nil); running.Wait() })
+	return func() error { return context.Cause(ctx) }
+}
+
+func makerInto(s *scene) flow {
+	s.create("input", 1)
+	return flow{ended: s.maker("input", topic), send: func(values []string) []string {
+		s.produce("input", values)
+		return nil
+	}}
+}
+
+func makerOutOf(s *scene) flow {
+	s.create("output", 1)
+	reader := s.cluster.Client(kgo.ConsumeTopics("output"))
+	var values []string
+	return flow{ended: s.maker(topic, "output"), received: func() []string {
+		ctx, cancel := context.WithTimeout(s.Context(), 10*time.Millisecond)
+		defer cancel()
+		reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
+		return values
+	}}
+}
+
 const restJSON, restV2 = "application/vnd.kafka.json.v2+json", "application/vnd.kafka.v2+json"
 
 type restRecord struct {
@@ -195,7 +246,6 @@ func consoleProducer(s *scene) flow {
 type terminal struct {
 	mu   sync.Mutex
 	text strings.Builder
-	err  error
 }
 
 func (t *terminal) Write(b []byte) (int, error) {
@@ -210,27 +260,11 @@ func consume(args ...string) func(*scene) flow {
 		root.SetArgs(append([]string{"consume", topic, "--follow", "-b", strings.Join(s.cluster.Addrs(), ",")}, args...))
 		root.SetOut(out)
 		root.SetErr(s.Output())
-		ctx, cancel := context.WithCancel(context.Background())
-		var running sync.WaitGroup
-		running.Go(func() {
-			err := root.ExecuteContext(ctx)
+		return flow{ended: s.background(root.ExecuteContext), received: func() []string {
 			out.mu.Lock()
 			defer out.mu.Unlock()
-			out.err = err
-		})
-		s.Cleanup(func() { cancel(); running.Wait() })
-		return flow{
-			received: func() []string {
-				out.mu.Lock()
-				defer out.mu.Unlock()
-				return wholeLines(out.text.String())
-			},
-			ended: func() error {
-				out.mu.Lock()
-				defer out.mu.Unlock()
-				return out.err
-			},
-		}
+			return wholeLines(out.text.String())
+		}}
 	}
 }
 
