@@ -3,24 +3,46 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 )
 
-// Gap is a range of offsets that the source deleted before a flow copied them. The target will never have their records.
+// Gap is a range of offsets whose records the target does not have, and that the flow will not copy.
 type Gap struct {
 	connect.TopicPartition // in the source
 	First, Last            int64
+	Copied                 bool // the target has lost the copies; otherwise the source deleted the records before they were copied
 }
 
 func (g Gap) String() string {
+	if g.Copied {
+		return fmt.Sprintf("%s: the target has lost the copies of offsets %d to %d", g.TopicPartition, g.First, g.Last)
+	}
 	return fmt.Sprintf("%s: offsets %d to %d were deleted before they were copied", g.TopicPartition, g.First, g.Last)
+}
+
+// lostPlace is where an index in memory keeps the copies that the target has lost, in the form of gapPlace.
+func lostPlace(tp connect.TopicPartition) place { return place{tp, "lost"} }
+
+// lostFrom returns the offsets of the source whose copies were at or behind an offset of the target. n is 0 if there are none.
+func (x index) lostFrom(p place, down int64) packed {
+	lost := packed{first: run{down: down}}
+	x.each(p, down, func(epoch int32, r run) {
+		if lost.first.n == 0 || epoch != lost.epoch || r.up < lost.first.up {
+			lost.epoch, lost.first.up = epoch, r.up
+		}
+		lost.first.n = r.up + r.n - lost.first.up
+	})
+	lost.last = lost.first
+	return lost
 }
 
 // gapPlace is the place of a partition's gaps in the index. Neither log shows a gap that a flow has passed, so the flow stores it as a
@@ -53,53 +75,67 @@ type progress struct {
 // gaps returns the gaps that a flow has passed, and those that it is about to meet. starts are those of the source. A gap counts until
 // the target has deleted the records around it, too.
 func (r *Runner) gaps(ctx context.Context, f Flow, u *upstream, p progress, starts kadm.ListedOffsets) (gaps []Gap, err error) {
-	type passedGap struct {
-		Gap
-		down int64
+	kept, ends, err := r.copyBounds(ctx, f, u)
+	if err != nil {
+		return nil, err
 	}
-	var passed []passedGap
-	var remotes []string
 	starts.Each(func(start kadm.ListedOffset) {
-		tp := connect.TopicPartition{Topic: start.Topic, Partition: start.Partition}
+		tp, remote := connect.TopicPartition{Topic: start.Topic, Partition: start.Partition}, f.remote(start.Topic)
+		copies := place{TopicPartition: tp} // a mesh has none there: it copies again what its target has lost
 		next, begun := p.next[tp]
-		for _, b := range p.index[gapPlace(tp, p.cluster)] {
-			g := Gap{tp, b.first.up, b.first.up + b.first.n - 1}
-			if b.epoch == generation(idText(u.topics[tp.Topic].ID)) {
-				next = max(next, g.Last+1)
-			}
-			// A task that was killed resumes at its stored position, which may be before records that it has copied.
-			p.index.each(place{TopicPartition: tp}, 0, func(epoch int32, copied run) {
-				if epoch == b.epoch && copied.up <= g.Last {
-					g.First = max(g.First, copied.up+copied.n)
+		for _, at := range []place{gapPlace(tp, p.cluster), lostPlace(tp)} {
+			for _, b := range p.index[at] {
+				g := Gap{tp, b.first.up, b.first.up + b.first.n - 1, at == lostPlace(tp)}
+				if !g.Copied && b.epoch == generation(idText(u.topics[tp.Topic].ID)) {
+					next = max(next, g.Last+1)
 				}
-			})
-			if g.First <= g.Last {
-				passed, remotes = append(passed, passedGap{g, b.first.down}), append(remotes, f.remote(tp.Topic))
+				// A task that was killed resumes at its stored position, which may be before records that it has copied.
+				p.index.each(copies, 0, func(epoch int32, copied run) {
+					if epoch == b.epoch && copied.up <= g.Last {
+						g.First = max(g.First, copied.up+copied.n)
+					}
+				})
+				if first, _ := kept.Lookup(remote, tp.Partition); g.First <= g.Last && first.Offset <= b.first.down {
+					gaps = append(gaps, g)
+				}
 			}
+		}
+		end, has := ends.Lookup(remote, tp.Partition) // a copy that does not exist ends at 0
+		if lost := p.index.lostFrom(copies, end.Offset).first; lost.n > 0 && (!has || end.Err == nil) {
+			gaps = append(gaps, Gap{tp, lost.up, lost.up + lost.n - 1, true})
 		}
 		if next = max(next, p.held[tp]); begun && next < start.Offset {
-			gaps = append(gaps, Gap{tp, next, start.Offset - 1})
+			gaps = append(gaps, Gap{tp, next, start.Offset - 1, false})
 		}
 	})
-	if len(passed) > 0 {
-		client, err := r.open(f.Target, "admin")
-		if err != nil {
-			return nil, err
-		}
-		defer client.Close()
-		slices.Sort(remotes)
-		kept, err := kadm.NewClient(client).ListStartOffsets(ctx, slices.Compact(remotes)...)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Target, err)
-		}
-		for _, g := range passed {
-			if start, _ := kept.Lookup(f.remote(g.Topic), g.Partition); start.Offset <= g.down { // also if the start is not known
-				gaps = append(gaps, g.Gap)
-			}
-		}
-	}
 	slices.SortFunc(gaps, func(a, b Gap) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.First, b.First))
 	})
 	return gaps, nil
+}
+
+// copyBounds lists where the copies of an upstream's topics begin and end. It leaves out those that do not exist.
+func (r *Runner) copyBounds(ctx context.Context, f Flow, u *upstream) (starts, ends kadm.ListedOffsets, err error) {
+	client, err := r.open(f.Target, "admin")
+	if err != nil {
+		return nil, nil, err
+	}
+	defer client.Close()
+	var remotes []string
+	for name := range u.topics {
+		remotes = append(remotes, f.remote(name))
+	}
+	slices.Sort(remotes)
+	remotes = slices.Compact(remotes)
+	starts, err1 := kadm.NewClient(client).ListStartOffsets(ctx, remotes...)
+	ends, err2 := kadm.NewClient(client).ListEndOffsets(ctx, remotes...)
+	for _, listed := range ends {
+		if err := listed[-1].Err; err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // of the whole topic
+			err2 = err
+		}
+	}
+	if err := cmp.Or(err1, err2); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", f.Target, err)
+	}
+	return starts, ends, nil
 }

@@ -169,6 +169,9 @@ func (x index) add(key, value []byte) error {
 	}
 	if n := len(x[p]); n > 0 { // offsets that come twice: the target's topic was created again, or has lost its end
 		if last := x[p][n-1].last; b.first.down < last.down || p.origin == "" && b.first.down < last.down+last.n {
+			if lost := x.lostFrom(p, b.first.down); p.origin == "" && lost.first.n > 0 {
+				x[lostPlace(p.TopicPartition)] = append(x[lostPlace(p.TopicPartition)], lost)
+			}
 			x[p] = nil
 		}
 	}

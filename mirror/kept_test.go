@@ -45,6 +45,10 @@ func TestAFlowFillsATargetThatHasLostItsTopics(t *testing.T) {
 		flows, err := r.Verify(t.Context())
 		return err == nil && flows[0].Err == nil && flows[0].Records == 3 && len(flows[0].Differences) == 0
 	})
+	await(t, "a status without gaps", func() bool {
+		flows, err := r.Status(t.Context())
+		return err == nil && flows[0].Err == nil && len(flows[0].Gaps) == 0
+	})
 }
 
 func TestARegionGetsEachRecordOnceAfterItHasLostATopic(t *testing.T) {

@@ -46,16 +46,25 @@ func TestPromoteSkipsNothingOfACopyThatWasCreatedAgain(t *testing.T) {
 			r, stop := run(t, a, b, flow)
 			read(t, b, "A.t", 10)
 			read(t, b, "A.checkpoints.internal", 1)
+			read(t, b, "mm2-offset-index.A.internal", 1)
 			stop()
 			remake(t, b, "A.t")
 			if refilled {
 				fill(t, a, 20)
 				_, stop = run(t, a, b, flow)
 				read(t, b, "A.t", 20)
+				await(t, "the new copies in the index", func() bool {
+					flows, err := r.Status(t.Context())
+					return err == nil && flows[0].Lost() > 0
+				})
 				stop()
 			}
-			if _, err := r.Promote(t.Context(), "B", time.Minute); err != nil {
+			took, err := r.Promote(t.Context(), "B", time.Minute)
+			if err != nil {
 				t.Fatal(err)
+			}
+			if got := fmt.Sprint(took.Flows[0].Gaps); !strings.HasPrefix(got, "[t-0: the target has lost the copies of offsets 0 to ") {
+				t.Errorf("the gaps are %s", got)
 			}
 			offsets, _ := kadm.NewClient(b.Client()).FetchOffsets(t.Context(), "g") // a group without offsets begins at the start
 			if o, _ := offsets.Lookup("A.t", 0); o.At > 0 {

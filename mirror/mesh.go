@@ -346,7 +346,7 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 				m.log.Error("records were deleted before they were copied; provenance.accept.gaps=true continues without them", "from", u.alias, "topic", tp.Topic, "partition", tp.Partition, "first", at, "last", start.Offset-1)
 				continue
 			}
-			if err := w.accept(ctx, u, Gap{tp, max(at, p.heldBefore(u.key(tp.Topic))), start.Offset - 1}); err != nil {
+			if err := w.accept(ctx, u, Gap{tp, max(at, p.heldBefore(u.key(tp.Topic))), start.Offset - 1, false}); err != nil {
 				return err
 			}
 			at = start.Offset

@@ -30,7 +30,7 @@ func (t *Takeover) Missing() (n int64) {
 	return n
 }
 
-// Lost returns how many offsets the other regions deleted before they were copied. Waiting does not bring them.
+// Lost returns how many offsets are in the gaps of the flows. Waiting does not bring them.
 func (t *Takeover) Lost() (n int64) {
 	for _, f := range t.Flows {
 		n += f.Lost()

@@ -115,6 +115,9 @@ func (r *Runner) progress(ctx context.Context, f Flow, u *upstream) (p progress,
 	p.index, err = r.indexOf(ctx, f.Target, f.policy.offsetIndex(f.Source)) // which is written sooner than positions
 	for at, blocks := range p.index {
 		b := blocks[len(blocks)-1]
+		if at == lostPlace(at.TopicPartition) {
+			continue
+		}
 		if b.epoch == generation(idText(u.topics[at.Topic].ID)) || b.epoch == 0 && !gone[at.TopicPartition] {
 			p.next[at.TopicPartition] = max(p.next[at.TopicPartition], b.last.up+b.last.n)
 		}
@@ -193,7 +196,8 @@ func (r *Runner) Groups(ctx context.Context) (out []GroupStatus, err error) {
 }
 
 // oldest finds the first record of each partition that is behind. A rest of markers of transactions is nothing to copy.
-func (r *Runner) oldest(ctx context.Context, s *Status, begin map[string]map[int32]kgo.Offset, until map[connect.TopicPartition]int64) error {
+func (r *Runner) oldest(ctx context.Context, s *Status, begin map[string]map[int32]kgo.Offset,
+	until map[connect.TopicPartition]int64) error {
 	if len(until) == 0 {
 		return nil
 	}

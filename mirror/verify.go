@@ -39,7 +39,7 @@ type Difference struct {
 func (d Difference) String() string {
 	switch {
 	case d.Deleted:
-		return Gap{d.TopicPartition, d.First, d.Last}.String()
+		return Gap{d.TopicPartition, d.First, d.Last, false}.String()
 	case d.Key != "":
 		return fmt.Sprintf("%s: the key %q has another value", d.TopicPartition, d.Key)
 	case d.Source == d.Target:
@@ -101,7 +101,7 @@ func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, g := range gaps {
+	for _, g := range slices.DeleteFunc(gaps, func(g Gap) bool { return g.Copied }) { // the comparison finds lost copies
 		v.Differences = append(v.Differences,
 			Difference{TopicPartition: g.TopicPartition, Origin: v.Flow.Source, First: g.First, Last: g.Last, Deleted: true})
 	}

@@ -76,7 +76,8 @@ func TestVerifyCountsByContent(t *testing.T) {
 			for _, d := range v.Differences {
 				missing += d.Source - d.Target
 			}
-			if got := fmt.Sprintf("%d compared, %d twice, %d of others, %d missing", v.Records, v.Twice, v.Unplaced, missing); got != c.want {
+			got := fmt.Sprintf("%d compared, %d twice, %d of others, %d missing", v.Records, v.Twice, v.Unplaced, missing)
+			if got != c.want {
 				t.Errorf("%s: %s, want %s", topic, got, c.want)
 			}
 		}

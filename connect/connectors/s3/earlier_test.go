@@ -64,7 +64,8 @@ func TestAFileOfAnEarlierTopicIsNotReplaced(t *testing.T) {
 				connecttest.NewSink(t, class, props).Put(connecttest.Records("t", value)...)
 			}
 			names, content := f.list()
-			if got := strings.ReplaceAll(fmt.Sprint(names), "topics/t/", ""); got != fmt.Sprint(c.want) || len(names) == 2 && content[0] != '0' {
+			got := strings.ReplaceAll(fmt.Sprint(names), "topics/t/", "")
+			if got != fmt.Sprint(c.want) || len(names) == 2 && content[0] != '0' {
 				t.Errorf("the bucket has %s, beginning with %.1q", got, content)
 			}
 		})

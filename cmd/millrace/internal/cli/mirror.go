@@ -143,9 +143,9 @@ func mirrorStatusCommand() *cobra.Command {
 		Use:   "status FILE",
 		Short: "Show how far each flow is",
 		Long: `Status compares the positions that flows have stored with the ends of the topics that they copy: how many records the target does
-not have yet, and how old the first of them is. LOST counts the offsets that the source deleted before they were copied.
-Where several regions write to the same topics, their logs interleave differently: a second table says how many records a group
-would read again at most if it went on in another region.`,
+not have yet, and how old the first of them is. LOST counts the offsets that the source deleted before they were copied,
+and those whose copies the target has lost. Where several regions write to the same topics, their logs interleave differently: a second
+table says how many records a group would read again at most if it went on in another region.`,
 		Example: `  millrace mirror status mm2.properties`,
 		Args:    arguments(1, 1, "the path of a properties file"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/mirror"
 )
 
-const acceptGapsUsage = "succeed although records were deleted before they were copied"
+const acceptGapsUsage = "succeed although records are lost to the region"
 
 func mirrorPromoteCommand() *cobra.Command {
 	var wait time.Duration
@@ -123,9 +123,9 @@ func mirrorVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Compare what both sides of each flow hold",
-		Long: `Verify reads the topics on both sides and compares hashes of their records. Records that are on their way, or that retention has
-deleted on one side after they were copied, don't count. Records that were deleted before they were copied are a difference.
-Of compacted topics it compares the last value of each key.`,
+		Long: `Verify reads the topics on both sides and compares hashes of their records. Records that are on their way, or that
+retention has deleted on one side after they were copied, don't count. Records that were deleted before they were copied are a
+difference. Of compacted topics it compares the last value of each key.`,
 		Example: `  millrace mirror verify mm2.properties
   millrace mirror verify mm2.properties --topic orders`,
 		Args: arguments(1, 1, "the path of a properties file"),

@@ -129,7 +129,8 @@ func sink(more settings) func(*scene) flow {
 // maker copies one topic of the cluster to another, and returns what has ended it. It is started again after it has ended
 // for lack of the right to write.
 func (s *scene) maker(from, to string) (ended func() error) {
-	m := &mirror.Maker{Include: from, Source: append(s.cluster.KafkaOpts(), kgo.ConsumerGroup("g"), kgo.MetadataMinAge(100*time.Millisecond)),
+	m := &mirror.Maker{Include: from,
+		Source:  append(s.cluster.KafkaOpts(), kgo.ConsumerGroup("g"), kgo.MetadataMinAge(100*time.Millisecond)),
 		Target:  append(s.cluster.KafkaOpts(), kgo.ProducerBatchCompression(kgo.NoCompression())),
 		Handler: func() (*handler.Handler, error) { return handler.Parse("rename", from+"="+to) }}
 	return s.background(func(ctx context.Context) error {
