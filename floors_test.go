@@ -22,7 +22,7 @@ var floors = map[string]int{
 
 	"internal/planted": 0,
 
-	"internal/linkproto": 1,
+	"internal/linkproto": 1, "internal/work": 1,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
@@ -93,6 +93,11 @@ var sameFloor = map[[2]string]bool{
 var testsAbove = map[[2]string]bool{
 	{"connect/worker", "mirror"}:        true, // the page of settings and the connector files cover every plugin
 	{"server", "internal/client/moves"}: true, // its tests read the balancer as a client does
+
+	// One table has every source that listens.
+	{"connect/internal/accept", "connect/connectors/beats"}:  true,
+	{"connect/internal/accept", "connect/connectors/listen"}: true,
+	{"connect/internal/accept", "connect/connectors/syslog"}: true,
 }
 
 // generators write code of a room and are built by nobody else; they may read only the room's own parts.

@@ -8,38 +8,15 @@ import (
 	"net/http"
 	"runtime"
 	"strconv"
-	"sync/atomic"
+
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // Memory is what the bodies and answers of HTTP servers may take together.
-type Memory struct {
-	most int64
-	used atomic.Int64
-	from Budget
-}
-
-// Budget is memory that others use, too.
-type Budget interface {
-	TryAcquire(n int64) bool
-	Release(n int64)
-}
+type Memory struct{ *work.Pool }
 
 // NewMemory returns an account of so many bytes. What is taken out of it is taken out of a budget as well; nil: there is none.
-func NewMemory(most int64, from Budget) *Memory { return &Memory{most: most, from: from} }
-
-func (m *Memory) take(n int64) bool {
-	if m.used.Add(n) > m.most || m.from != nil && !m.from.TryAcquire(n) {
-		m.used.Add(-n)
-		return false
-	}
-	return true
-}
-
-func (m *Memory) release(n int64) {
-	if m.used.Add(-n); m.from != nil {
-		m.from.Release(n)
-	}
-}
+func NewMemory(most int64, from work.Budget) *Memory { return &Memory{work.NewPool(most, from)} }
 
 // ErrMemory is the error of a body for which there is no memory now.
 var ErrMemory = errors.New("no memory is left for requests; try again soon")
@@ -62,7 +39,7 @@ func (b *Body) Read(into []byte) (int, error) {
 	if n == 0 {
 		return n, err
 	}
-	if !b.memory.take(copies * int64(n)) {
+	if !b.memory.TryAcquire(copies * int64(n)) {
 		return 0, ErrMemory
 	}
 	b.mine += copies * int64(n)
@@ -74,7 +51,7 @@ func (b *Body) Release() {
 	if under, ok := b.Reader.(interface{ Release() }); ok {
 		under.Release()
 	}
-	b.memory.release(b.mine)
+	b.memory.Release(b.mine)
 	b.mine = 0
 }
 

@@ -47,7 +47,7 @@ func (s *Server) visit(next http.Handler) http.Handler {
 			defer v.body.Release()
 		}
 		defer func() {
-			s.Memory.release(v.held)
+			s.Memory.Release(v.held)
 			v.control.SetWriteDeadline(time.Now().Add(stretchTime)) // for the rest, which the server sends now
 		}()
 		next.ServeHTTP(v, r)
@@ -106,7 +106,7 @@ func (v *visit) WriteHeader(status int) {
 		return
 	}
 	if n, _ := strconv.ParseInt(v.Header().Get("Content-Length"), 10, 64); n > small && !v.begun.Load() {
-		if !v.s.Memory.take(n) {
+		if !v.s.Memory.TryAcquire(n) {
 			v.lack()
 			return
 		}
