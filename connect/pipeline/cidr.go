@@ -53,6 +53,7 @@ func newCIDR(a *arguments) run {
 			all, _ = appendNetworks(all, t.expand(e), ",")
 		}
 		inside := func(text string) bool {
+			e.step(len(fixed) + len(all))
 			address, ok := readNetwork(text)
 			has := func(network netip.Prefix) bool {
 				return network.Bits() <= address.Bits() && network.Contains(address.Addr())

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // compiler continues after a problem, to find all of them. What it makes is run only if none is a refusal.
@@ -20,7 +22,8 @@ type compiler struct {
 
 func compile(t *Tree, s Settings) (*Pipeline, []Problem) {
 	s.Zone = cmp.Or(s.Zone, time.UTC)
-	p := &Pipeline{settings: s}
+	p := &Pipeline{settings: s, bytes: eventBytes, work: eventSteps}
+	p.result.event.account = work.Account{Pool: work.Process().Records, Free: keptBytes}
 	c := &compiler{pipeline: p, settings: &p.settings}
 	p.body = c.sections(t, "filter", c.filter)
 	outputs, chosen := t.Plugins("output"), max(s.Output, 1)

@@ -115,7 +115,7 @@ func (c *compiler) match(left operand, right Literal) condition {
 	}
 	return func(e *event) bool {
 		v := left.of(e)
-		return v.kind == kindText && re.MatchString(v.text)
+		return v.kind == kindText && e.matches(re, v.text)
 	}
 }
 

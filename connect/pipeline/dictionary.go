@@ -92,7 +92,7 @@ func (d *dictionary) find(e *event, key string) (v value, found bool) {
 	case !d.regex:
 		v = d.entries.get(key)
 	default:
-		if i := slices.IndexFunc(d.keys, func(re *pattern.Regexp) bool { return re.MatchString(key) }); i >= 0 {
+		if i := slices.IndexFunc(d.keys, func(re *pattern.Regexp) bool { return e.matches(re, key) }); i >= 0 {
 			v = d.entries.members[i].value
 		}
 	}
@@ -102,12 +102,14 @@ func (d *dictionary) find(e *event, key string) (v value, found bool) {
 func (d *dictionary) replaceKeys(e *event, s string) string {
 	b, done := e.bytes, 0
 	for from := 0; d.keys != nil; {
-		spans := d.keys[0].Find(e.spans, s, from)
+		spans := e.search(d.keys[0], s, from)
 		if spans == nil {
 			break
 		}
-		b = appendRubyText(append(b, s[done:spans[0]]...), d.entries.get(s[spans[0]:spans[1]]))
-		if e.spans, done, from = spans, spans[1], spans[1]; spans[0] == spans[1] {
+		word := d.entries.get(s[spans[0]:spans[1]])
+		e.affordText(b, word, "")
+		b = appendRubyText(append(b, s[done:spans[0]]...), word)
+		if done, from = spans[1], spans[1]; spans[0] == spans[1] {
 			_, size := utf8.DecodeRuneInString(s[from:])
 			from += max(size, 1)
 		}

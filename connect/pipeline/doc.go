@@ -10,5 +10,8 @@
 // step. A filter whose original rescues exceptions turns the fault into its tags. Any other fault stops Logstash's pipeline; here it is the
 // error of one record.
 //
+// An event has an account of memory and steps (limits.go). Nodes, texts and matches charge it, so a filter adds a charge only for a loop of
+// its own. An exhausted account is always the error of the record.
+//
 // Logstash turns values into text by Java's rules in some places and by Ruby's in others. javatext.go and rubytext.go have both.
 package pipeline

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 	"unsafe"
+
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // event is what the filters change. See the package comment for its memory and for faults.
@@ -16,9 +18,11 @@ type event struct {
 	failure string // why the running filter failed; see fail
 	tagged  bool   // by that failure
 	dropped bool
+	account work.Account // see limits.go
 
 	nodes []*node // nodes[:used] belong to this event
 	used  int
+	large bool     // the event has cost more than keptBytes
 	bytes []byte   // texts that were made for this event
 	names []string // paths of fields whose names came from this event
 	spans []int    // offsets of the last match
@@ -33,21 +37,26 @@ const (
 
 func (e *event) reset(arrival time.Time, origin Origin) {
 	e.arrival, e.origin, e.fault, e.dropped = arrival, origin, nil, false
-	if len(e.nodes) > keptNodes || cap(e.bytes) > keptBytes {
-		e.nodes, e.bytes, e.names = nil, nil, nil
-	}
+	e.release()
 	e.used, e.bytes, e.names = 0, e.bytes[:0], e.names[:0]
 	e.data, e.metadata = e.node(), e.node()
 }
 
+// release gives up the memory of a large event, which must not be used afterwards.
+func (e *event) release() {
+	if e.large || len(e.nodes) > keptNodes || cap(e.bytes) > keptBytes {
+		e.nodes, e.bytes, e.names, e.data, e.metadata, e.large = nil, nil, nil, nil, nil, false
+	}
+}
+
 func (e *event) node() *node {
-	if e.used == len(e.nodes) {
-		e.nodes = append(e.nodes, &node{})
+	if e.take(nodeBytes); e.used == len(e.nodes) {
+		e.nodes = append(e.nodes, &node{owner: e})
 	}
 	n := e.nodes[e.used]
 	e.used++
 	if cap(n.members) > keptMembers {
-		*n = node{}
+		*n = node{owner: e}
 	} else if n.index != nil {
 		clear(n.index)
 	}
@@ -88,6 +97,7 @@ func (e *event) clone(v value) value {
 		return v
 	}
 	n := e.node()
+	e.take(len(v.node.members) * memberBytes)
 	for _, m := range v.node.members {
 		n.members = append(n.members, member{m.name, e.clone(m.value)})
 	}
@@ -97,13 +107,17 @@ func (e *event) clone(v value) value {
 // keep makes a text of what was appended to e.bytes: e.keep(append(e.bytes, …)). Nothing else may call keep in between.
 func (e *event) keep(longer []byte) string {
 	text := view(longer[len(e.bytes):])
-	e.bytes = longer
+	e.take(len(text))
+	if e.bytes = longer; len(longer) > keptBytes { // else each larger buffer would copy these texts, while they keep the old one alive
+		e.bytes = longer[len(longer):]
+	}
 	return text
 }
 
 func (e *event) concat(parts ...string) string {
 	b := e.bytes
 	for _, part := range parts {
+		e.afford(len(b) - len(e.bytes) + len(part))
 		b = append(b, part...)
 	}
 	return e.keep(b)

@@ -83,6 +83,7 @@ func (sum hasher) each(e *event, v value) value {
 
 func sortedMembers(e *event, object *node) []member {
 	sorted := e.node()
+	e.take(len(object.members) * memberBytes)
 	sorted.members = append(sorted.members, object.members...)
 	slices.SortFunc(sorted.members, func(a, b member) int { return strings.Compare(a.name, b.name) })
 	return sorted.members
@@ -92,6 +93,7 @@ func sortedMembers(e *event, object *node) []member {
 func concatenate(e *event, members []member) value {
 	b := e.bytes
 	for _, m := range members {
+		e.affordText(b, m.value, "")
 		b = appendCanonical(append(append(append(b, '|'), m.name...), '|'), e, m.value)
 	}
 	return textValue(e.keep(append(b, '|')))
@@ -101,6 +103,7 @@ func canonical(e *event, v value) value {
 	if v.node == nil {
 		return v
 	}
+	e.affordText(e.bytes, v, "")
 	return textValue(e.keep(appendCanonical(e.bytes, e, v)))
 }
 
@@ -149,8 +152,10 @@ func newHasher(a *arguments, method string) hasher {
 		h = hmac.New(digest, []byte(a.text("key")))
 	}
 	return func(e *event, v value) value {
+		text := e.rubyText(v)
+		e.step(len(text))
 		h.Reset()
-		h.Write(bytesOf(e.rubyText(v)))
+		h.Write(bytesOf(text))
 		return textValue(e.keep(encode(e.bytes, h.Sum(room))))
 	}
 }

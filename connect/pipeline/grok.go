@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/pattern"
 )
 
-const noTimeout = "No match takes exponential time."
+const noTimeout = "The steps of each event are limited instead."
 
 var grokFilter = filter{"grok", "Finds named parts of a text.", []option{
 	{"match", aHash, "", "For each field an expression or an array of them. A missing field is matched as an empty text."},
@@ -131,11 +131,10 @@ func (g *grok) match(e *event) (matched bool) {
 func (g *grok) matchText(e *event, source *grokSource, text string) (matched bool) {
 	for i := range source.expressions {
 		x := &source.expressions[i]
-		spans := x.Find(e.spans, text, 0)
+		spans := e.search(x.Regexp, text, 0)
 		if matched = spans != nil; !matched {
 			continue
 		}
-		e.spans = spans
 		for j := range x.captures {
 			switch start, end, found := x.Fields[j].Span(spans); {
 			case found && x.captures[j].convert != nil:

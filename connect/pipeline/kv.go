@@ -136,7 +136,7 @@ func newKVCleaner(a *arguments, part string) kvCleaner {
 
 func (c *kvCleaner) clean(e *event, s string) string {
 	for _, re := range c.removers {
-		s = re.ReplaceAll(s, "")
+		s = e.replaceAll(re, s, "")
 	}
 	if c.recase != "" {
 		return e.recase(s, c.recase)
@@ -155,15 +155,15 @@ func (k *kv) readAll(e *event, texts, into *node) {
 }
 
 func (k *kv) read(e *event, text string, into *node, depth int) {
-	if depth > maxPath || !k.between.MatchString(text) {
+	if depth > maxPath || !e.matches(k.between, text) {
 		return
 	}
 	for from := 0; ; {
-		spans := k.pair.Find(e.spans, text, from)
+		spans := e.search(k.pair, text, from)
 		if spans == nil {
 			return
 		}
-		e.spans, from = spans, spans[1]
+		from = spans[1]
 		key, content := text[max(spans[2], 0):max(spans[3], 0)], ""
 		for groups := spans[4:]; len(groups) > 0; groups = groups[2:] {
 			if groups[0] >= 0 {
@@ -186,8 +186,10 @@ func (k *kv) add(e *event, key, content string, into *node, depth int) {
 		key = e.concat(k.prefix.expand(e), key)
 	}
 	v, old := textValue(k.value.clean(e, content)), into.get(key)
-	if !k.duplicates && includes(old, v) {
-		return
+	if !k.duplicates {
+		if e.step(len(old.text) / 4); includes(old, v) {
+			return
+		}
 	}
 	if k.nested {
 		inner := e.object()

@@ -117,7 +117,7 @@ func newSubstitutions(a *arguments) (steps []mutation) {
 		replacement := a.templateAt(items[2].Start, a.textOf(items[2]))
 		steps = append(steps, changeTexts(a.fieldAt(items[0].Start, a.textOf(items[0])), func(e *event, s string) string {
 			if re := expression(e); re != nil {
-				return re.ReplaceAll(s, replacement.expand(e))
+				return e.replaceAll(re, s, replacement.expand(e))
 			}
 			return s
 		}))
@@ -148,6 +148,7 @@ func newJoin(a *arguments, pair Option) mutation {
 	f, separator := a.fieldAt(pair.Start, pair.Name), a.textOf(pair.Value)
 	return func(e *event) {
 		if v := e.get(f); v.kind == kindArray {
+			e.affordText(e.bytes, v, separator)
 			e.set(f, textValue(e.keep(appendJoined(e.bytes, v, separator, appendRubyText))))
 		}
 	}
@@ -222,6 +223,7 @@ func newConvert(a *arguments, pair Option) mutation {
 		if !ok {
 			e.raise("%s cannot be converted to %s", f, name)
 		}
+		e.take(len(converted.text)) // 1e999 has a thousand digits
 		return converted
 	})
 }

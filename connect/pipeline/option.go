@@ -271,19 +271,22 @@ func (a *arguments) regexpTemplateAt(at Position, t *template) func(e *event) *p
 		re := a.regexpAt(at, t.text)
 		return func(*event) *pattern.Regexp { return re }
 	}
-	const remembered = 64
+	const remembered, bytesPerChar = 64, 128 // of the tree
 	compiled := newCache[string, *pattern.Regexp](remembered)
 	return func(e *event) *pattern.Regexp {
 		expression := t.expand(e)
 		re, found := compiled.get(expression)
 		if !found {
 			var err error
+			e.afford(len(expression) * bytesPerChar)
 			expression = strings.Clone(expression)
 			if re, err = pattern.Compile(expression); err != nil {
 				e.raise("%w", err)
 				return nil
 			}
-			compiled.put(expression, re)
+			if e.take(re.Size()); re.Size() <= keptBytes/4 {
+				compiled.put(expression, re)
+			}
 		}
 		return re
 	}

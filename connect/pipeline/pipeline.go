@@ -27,6 +27,8 @@ type Pipeline struct {
 	routes   bool // the text has an output
 	closers  []func()
 
+	bytes, work int64 // the memory and the steps that an event of any size may take
+
 	result          Result
 	events, dropped atomic.Int64
 }
@@ -49,7 +51,8 @@ type Result struct {
 	ID, Action, Pipeline, Routing string // of an elasticsearch or opensearch output
 	Key                           string // of a kafka output
 
-	event event
+	event   event
+	running *step // nil between filters
 }
 
 // Failure names a filter that could not do its work on an event.
@@ -84,13 +87,23 @@ func Compile(t *Tree, s Settings) (*Pipeline, error) {
 }
 
 // Run makes an event of a text, and runs the pipeline over it. arrival is the default of @timestamp, and the present for the date filter.
+// An event that exceeds its limits of memory or steps has an error. A large event waits while others use up the memory of the process.
 func (p *Pipeline) Run(text []byte, arrival time.Time, origin Origin) *Result {
+	r := p.run(text, arrival, origin)
+	r.event.account.Reset()
+	return r
+}
+
+// run leaves the event charged. The caller resets its account.
+func (p *Pipeline) run(text []byte, arrival time.Time, origin Origin) *Result {
 	r, e := &p.result, &p.result.event
-	r.Failures, r.Routed = r.Failures[:0], !p.routes
+	r.Failures, r.Routed, r.running = r.Failures[:0], !p.routes, nil
 	r.Index, r.ID, r.Action, r.Pipeline, r.Routing, r.Key = "", "", "", "", "", ""
+	e.account.Bytes, e.account.Steps = p.bytes+bytesPerByte*int64(len(text)), p.work+stepsPerByte*int64(len(text))
+	e.account.Reset()
 	e.reset(arrival, origin)
-	e.read(view(text), &p.settings)
-	runAll(p.body, r)
+	p.filter(view(text))
+	e.large = e.account.Used() > keptBytes
 	if r.Dropped, r.Err = e.dropped, e.fault; r.Dropped || r.Err != nil {
 		r.Routed = false
 	}
@@ -98,6 +111,17 @@ func (p *Pipeline) Run(text []byte, arrival time.Time, origin Origin) *Result {
 		p.dropped.Add(1)
 	}
 	return r
+}
+
+func (p *Pipeline) filter(text string) {
+	r, e := &p.result, &p.result.event
+	defer r.stopOverdrawn()
+	e.take(len(text))
+	e.read(text, &p.settings)
+	runAll(p.body, r)
+	if e.account.Used() > smallEvent && !e.dropped && e.fault == nil {
+		e.take(e.weigh(e.data, 0)) // for the document
+	}
 }
 
 // AppendJSON appends the document. With withMetadata it has @metadata, unless that is empty.
@@ -168,11 +192,11 @@ type step struct {
 
 func (s *step) run(r *Result) {
 	e := &r.event
-	e.failure, e.tagged = "", false
+	e.failure, e.tagged, r.running = "", false, s
 	if s.filter(e) && s.common != nil {
 		s.common.apply(e)
 	}
-	if e.fault != nil && s.rescues {
+	if r.running = nil; e.fault != nil && s.rescues {
 		e.fail("failed: "+e.fault.Error(), s.tags)
 		e.fault = nil
 	} else if e.fault != nil {

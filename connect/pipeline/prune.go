@@ -51,15 +51,15 @@ func newPrune(a *arguments) run {
 		}
 		if e.fault == nil {
 			e.data.removeIf(func(m member) bool {
-				return whitelisted && !isNamed(rules, m, true) || isNamed(rules, m, false) || prune(e, rules, m)
+				return whitelisted && !isNamed(e, rules, m, true) || isNamed(e, rules, m, false) || prune(e, rules, m)
 			})
 		}
 		return true
 	}
 }
 
-func isNamed(rules []pruneRule, m member, keeps bool) bool {
-	return slices.ContainsFunc(rules, func(r pruneRule) bool { return r.name == nil && r.keeps == keeps && r.re.MatchString(m.name) })
+func isNamed(e *event, rules []pruneRule, m member, keeps bool) bool {
+	return slices.ContainsFunc(rules, func(r pruneRule) bool { return r.name == nil && r.keeps == keeps && e.matches(r.re, m.name) })
 }
 
 // prune removes the unwanted items of an array, and reports whether the whole field goes.
@@ -68,7 +68,7 @@ func prune(e *event, rules []pruneRule, m member) (goes bool) {
 		if r.name == nil || r.field != m.name || m.isFalse() {
 			continue
 		}
-		unwanted := func(item member) bool { return r.re.MatchString(e.rubyText(item.value)) != r.keeps }
+		unwanted := func(item member) bool { return e.matches(r.re, e.rubyText(item.value)) != r.keeps }
 		if m.kind != kindArray {
 			goes = goes || unwanted(m)
 		} else if len(m.node.members) > 0 {

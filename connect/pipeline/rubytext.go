@@ -18,6 +18,7 @@ func (e *event) rubyText(v value) string {
 	if v.kind == kindText {
 		return v.text
 	}
+	e.affordText(e.bytes, v, "")
 	return e.keep(appendRubyText(e.bytes, v))
 }
 
@@ -106,8 +107,10 @@ func (e *event) recase(s, how string) string {
 	for _, c := range []byte(s) {
 		switch {
 		case c >= utf8.RuneSelf && upper:
+			e.take(len(s))
 			return cases.Upper(language.Und).String(s)
 		case c >= utf8.RuneSelf:
+			e.take(len(s))
 			return cases.Lower(language.Und, cases.HandleFinalSigma(false)).String(s)
 		case isLetter(c) && upper:
 			c &^= 0x20

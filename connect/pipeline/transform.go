@@ -112,7 +112,8 @@ func (t *transform) Apply(record *connect.Record) (keep bool, err error) {
 	if arrival.IsZero() {
 		arrival = time.Now()
 	}
-	r := t.Run(textOf(record.Value.Value), arrival, t.origin(record.Mark))
+	defer t.finish()
+	r := t.run(textOf(record.Value.Value), arrival, t.origin(record.Mark))
 	switch {
 	case r.Err != nil:
 		return false, r.Err
@@ -125,6 +126,16 @@ func (t *transform) Apply(record *connect.Record) (keep bool, err error) {
 	record.Value = connect.Datum{Value: connect.JSONObject(t.own(t.document))}
 	t.route(record, r)
 	return true, nil
+}
+
+// finish returns the memory of a large event before the task waits for its next record.
+func (t *transform) finish() {
+	e := &t.result.event
+	if e.large {
+		t.document, t.chunk = nil, nil
+		e.release()
+	}
+	e.account.Reset()
 }
 
 func textOf(v connect.Value) []byte {

@@ -105,7 +105,7 @@ type agentMatch struct {
 // firstMatch returns what read makes of the first rule that matches and gives a name.
 func firstMatch(rules []agentRule, agent string, read func(r *agentRule, m agentMatch) product) product {
 	for i := range rules {
-		if spans := rules[i].re.Find(nil, agent, 0); spans != nil {
+		if spans := rules[i].re.Find(nil, nil, agent, 0); spans != nil {
 			if p := read(&rules[i], agentMatch{agent, spans}); p[0].kind != kindMissing {
 				return p
 			}

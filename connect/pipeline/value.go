@@ -122,6 +122,7 @@ func (k kind) String() string {
 type node struct {
 	members []member
 	index   map[string]int // of an object with more than indexFrom members, once it is searched
+	owner   *event         // pays for its members and for searches in it; nil for none
 }
 
 type member struct {
@@ -167,6 +168,7 @@ func (n *node) get(name string) value {
 func (n *node) slot(name string) *value {
 	i := n.find(name)
 	if i < 0 {
+		n.owner.take(memberBytes)
 		i = len(n.members)
 		n.members = slices.Grow(n.members, 1)[:i+1]
 		n.members[i] = member{}
@@ -177,13 +179,18 @@ func (n *node) slot(name string) *value {
 
 func (n *node) put(name string, v value) { n.slot(name).assign(v) }
 
-func (n *node) add(v value) { n.members = append(n.members, member{value: v}) }
+func (n *node) add(v value) {
+	n.owner.take(memberBytes)
+	n.members = append(n.members, member{value: v})
+}
 
 func (n *node) contains(v value) bool {
+	n.owner.step(len(n.members) * (2 + len(v.text)/64))
 	return slices.ContainsFunc(n.members, func(m member) bool { return m.equal(v) })
 }
 
 func (n *node) removeAt(i int) {
+	n.owner.step(len(n.members) + 16*len(n.index)) // the next search builds the index again
 	n.members = slices.Delete(n.members, i, i+1)
 	clear(n.index)
 }

@@ -11,7 +11,7 @@ const accessLine = `203.0.113.9 - frank [10/Oct/2026:13:55:36 -0700] "GET /shop/
 
 // captured returns the fields that g finds in s, as name:type=value.
 func captured(g *Grok, s string) string {
-	offsets := g.Find(nil, s, 0)
+	offsets := g.Find(nil, nil, s, 0)
 	if offsets == nil {
 		return "none"
 	}
@@ -95,7 +95,7 @@ func BenchmarkGrok(b *testing.B) {
 				b.ReportAllocs()
 				offsets := make([]int, 64)
 				for b.Loop() {
-					g.Find(offsets, c.line, 0)
+					g.Find(nil, offsets, c.line, 0)
 				}
 			})
 		}

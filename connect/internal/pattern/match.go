@@ -1,6 +1,7 @@
 package pattern
 
 import (
+	"math"
 	"strings"
 	"unicode/utf8"
 )
@@ -21,6 +22,7 @@ type machine struct {
 	text  string
 	from  int // where the search began, for \G
 	steps int // what is left of the budget
+	depth int // the most frames that the stack may have
 	slots []int
 	stack []frame
 	memo  memo
@@ -53,6 +55,7 @@ func (m *machine) attempt(pos int) int {
 		case opLazyRun:
 			pos, ok = m.lazyRun(in, pc, pos)
 		case opSplit:
+			m.steps-- // each turn of a loop passes here, also one that leaves no frame
 			switch in.guard.at(s, pos) {
 			case wayOther:
 				pc = in.other
@@ -102,9 +105,15 @@ func (m *machine) attempt(pos int) int {
 }
 
 func (m *machine) push(pc int32, pos, n int) {
-	m.steps--
-	m.stack = append(m.stack, frame{pc, int32(pos), int32(n)})
+	if m.steps--; len(m.stack) < m.depth {
+		m.stack = append(m.stack, frame{pc, int32(pos), int32(n)})
+	} else {
+		m.steps = tooDeep
+	}
 }
+
+// m.steps is tooDeep or less after a frame had no room. The outcome of that attempt is void.
+const tooDeep = math.MinInt / 2
 
 func (m *machine) pop() frame {
 	f := m.stack[len(m.stack)-1]
@@ -144,6 +153,9 @@ func (m *machine) backtrack() (pc int32, pos int) {
 
 // leave ends an atomic group or a look-around whose body has matched up to pos. Of the body's frames it keeps those that restore slots.
 func (m *machine) leave(in *instruction, pos int) (int, bool) {
+	if m.steps <= tooDeep {
+		return pos, false
+	}
 	enter := len(m.stack) - 1
 	for m.code[m.stack[enter].pc].op != opEnter {
 		enter--

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // A Regexp is a compiled expression. It is safe for concurrent use.
@@ -67,29 +69,39 @@ func QuoteMeta(s string) string {
 // String returns the expression as it was written.
 func (re *Regexp) String() string { return re.source }
 
+// Size returns about how many bytes of memory the compiled expression takes.
+func (re *Regexp) Size() int {
+	const instructionBytes = 512 // with its table of bytes
+	return len(re.source) + len(re.fast.code)*instructionBytes
+}
+
 // Groups returns the names of the groups from 1 on; a group without a name has "". If one group has a name, only those with names count.
 func (re *Regexp) Groups() []string { return re.groups }
 
 // MatchString reports whether s contains a match.
-func (re *Regexp) MatchString(s string) bool {
+func (re *Regexp) MatchString(s string) bool { return re.Match(nil, s) }
+
+// Match is MatchString for a unit of work. Like all methods that take an account, it charges its steps and its memory there, and finds
+// nothing once the account is exhausted. A nil account has no limits.
+func (re *Regexp) Match(a *work.Account, s string) bool {
 	if !re.possible(s) {
 		return false
 	}
 	m := machines.Get().(*machine)
-	found := re.search(m, s, 0)
+	found := re.search(m, a, s, 0)
 	m.release()
 	return found
 }
 
 // Find appends to dst[:0] the start and the end of the first match at or after from, then those of each group.
 // A group that took no part has -1. Find returns nil if there is no match.
-func (re *Regexp) Find(dst []int, s string, from int) []int {
+func (re *Regexp) Find(a *work.Account, dst []int, s string, from int) []int {
 	if from > len(s) || !re.possible(s[from:]) {
 		return nil
 	}
 	m := machines.Get().(*machine)
 	var offsets []int
-	if re.search(m, s, from) {
+	if re.search(m, a, s, from) {
 		offsets = append(dst[:0], m.slots[:2*len(re.groups)+2]...)
 	}
 	m.release()
@@ -107,8 +119,13 @@ func (re *Regexp) possible(s string) bool {
 
 var machines = sync.Pool{New: func() any { return new(machine) }}
 
+const (
+	// keptFrames is the stack that a machine keeps. A search charges only a deeper one.
+	keptFrames = 1 << 14
+	frameBytes = 12
+)
+
 func (m *machine) release() {
-	const keptFrames = 1 << 14
 	if cap(m.stack) > keptFrames {
 		m.stack = nil
 	}
@@ -117,24 +134,44 @@ func (m *machine) release() {
 }
 
 // search leaves the offsets of the first match in m.slots.
-func (re *Regexp) search(m *machine, s string, from int) bool {
-	// A step is a frame or a byte of a run. A line that fits its expression takes about two for each byte.
+func (re *Regexp) search(m *machine, a *work.Account, s string, from int) bool {
+	// A step is a branch, a frame or a byte of a run. A line that fits its expression takes about two for each byte.
 	const stepsAtLeast, stepsPerByte = 4096, 48
-	found := re.searchWith(m, re.fast, s, from, stepsAtLeast+stepsPerByte*min(len(s)-from, math.MaxInt/(2*stepsPerByte)))
-	if found || m.steps >= 0 {
+	found := re.searchWithin(m, a, re.fast, s, from, stepsAtLeast+stepsPerByte*min(len(s)-from, math.MaxInt/(4*stepsPerByte)))
+	if found || m.steps >= 0 || a != nil && a.Err() != nil {
 		return found
 	}
-	return re.searchLinear(m, s, from)
+	return re.searchWithin(m, a, re.linear(), s, from, math.MaxInt/2)
 }
 
-func (re *Regexp) searchLinear(m *machine, s string, from int) bool {
-	p := re.linear()
-	m.memo = newMemo(p.branches)
-	return re.searchWith(m, p, s, from, math.MaxInt)
+// searchWithin runs a program for at most so many steps. When the stack is full, it charges a larger one and begins again.
+func (re *Regexp) searchWithin(m *machine, a *work.Account, p *program, s string, from, steps int) bool {
+	if a == nil {
+		m.depth = math.MaxInt
+		return re.searchWith(m, p, s, from, steps)
+	}
+	steps, m.depth = int(min(int64(steps), a.StepsLeft())), keptFrames
+	found, charged := re.searchWith(m, p, s, from, steps), 0
+	for m.steps <= tooDeep {
+		if m.depth *= 4; !a.Step(m.depth) || !a.Take(m.depth*frameBytes-charged) {
+			return false
+		}
+		m.stack, charged = make([]frame, 0, m.depth), m.depth*frameBytes
+		found = re.searchWith(m, p, s, from, steps)
+	}
+	a.Give(charged)
+	passed := len(s) - from // the positions at which no match begins cost little each
+	if found {
+		passed = m.slots[0] - from
+	}
+	return a.Step(1+steps-m.steps+passed/4) && found
 }
 
 func (re *Regexp) searchWith(m *machine, p *program, s string, from, steps int) bool {
 	m.program, m.text, m.from, m.steps, m.stack = p, s, from, steps, m.stack[:0]
+	if p != re.fast {
+		m.memo = newMemo(p.branches)
+	}
 	if cap(m.slots) < p.slots {
 		m.slots = make([]int, p.slots)
 	}

@@ -28,10 +28,10 @@ func show(s string, offsets []int) string {
 // findLinear is Find with the linear program alone. It also returns the steps that it took.
 func findLinear(re *Regexp, s string) (offsets []int, steps int) {
 	m := new(machine)
-	if re.searchLinear(m, s, 0) {
+	if re.searchWithin(m, nil, re.linear(), s, 0, math.MaxInt/2) {
 		offsets = m.slots[:2*len(re.groups)+2]
 	}
-	return offsets, math.MaxInt - m.steps
+	return offsets, math.MaxInt/2 - m.steps
 }
 
 func TestMatchesAsRuby(t *testing.T) {
@@ -75,7 +75,7 @@ func TestMatchesAsRuby(t *testing.T) {
 	} {
 		re := MustCompile(c[0])
 		linear, _ := findLinear(re, c[1])
-		if got := show(c[1], re.Find(nil, c[1], 0)); got != c[2] || show(c[1], linear) != c[2] {
+		if got := show(c[1], re.Find(nil, nil, c[1], 0)); got != c[2] || show(c[1], linear) != c[2] {
 			t.Errorf("%s on %q: %q, and %q by the linear program; want %q", c[0], c[1], got, show(c[1], linear), c[2])
 		}
 	}
@@ -102,7 +102,7 @@ func TestReplaceAllAndSplit(t *testing.T) {
 		{`x*`, "äxb", "-", "-ä--b-"},
 		{`^`, "a\nb\n", ">", ">a\n>b\n"},
 	} {
-		if got := MustCompile(c[0]).ReplaceAll(c[1], c[2]); got != c[3] {
+		if got := MustCompile(c[0]).ReplaceAll(nil, c[1], c[2]); got != c[3] {
 			t.Errorf("gsub(%s, %s) of %q = %q, want %q", c[0], c[2], c[1], got, c[3])
 		}
 	}
@@ -111,7 +111,7 @@ func TestReplaceAllAndSplit(t *testing.T) {
 			t.Errorf("split(%s) of %q = %q, want %q", c[0], c[1], got, c[2])
 		}
 	}
-	if text := `a.[b]{1}\^$ (#-|*+?)`; MustCompile("(?x)"+QuoteMeta(text)).ReplaceAll(text, "") != "" {
+	if text := `a.[b]{1}\^$ (#-|*+?)`; MustCompile("(?x)"+QuoteMeta(text)).ReplaceAll(nil, text, "") != "" {
 		t.Errorf("%s does not match the text", QuoteMeta(text))
 	}
 }
@@ -154,7 +154,7 @@ func TestRandomExpressions(t *testing.T) {
 		re := MustCompile(expr)
 		for range 8 {
 			s := randomText(r)
-			got := re.Find(nil, s, 0)
+			got := re.Find(nil, nil, s, 0)
 			if linear, _ := findLinear(re, s); !slices.Equal(got, linear) {
 				t.Fatalf("%s on %q: %v, but %v by the linear program", expr, s, got, linear)
 			}
@@ -189,7 +189,7 @@ func TestStepsGrowLinearly(t *testing.T) {
 		if long > 12*short {
 			t.Errorf("%s: %d steps for 400 times %q, and %d for 4,000", c[0], short, c[1], long)
 		}
-		if got := g.Find(nil, s, 0); !slices.Equal(got, want) { // this ends only because the fast program gives up
+		if got := g.Find(nil, nil, s, 0); !slices.Equal(got, want) { // this ends only because the fast program gives up
 			t.Errorf("%s: %v, want %v", c[0], got, want)
 		}
 	}
@@ -205,7 +205,7 @@ func FuzzMatch(f *testing.F) {
 		if err != nil || len(g.fast.code) > 5000 || len(s) > 200 {
 			return
 		}
-		got := g.Find(nil, s, 0)
+		got := g.Find(nil, nil, s, 0)
 		if linear, _ := findLinear(g.Regexp, s); !slices.Equal(got, linear) {
 			t.Fatalf("%v, but %v by the linear program", got, linear)
 		}

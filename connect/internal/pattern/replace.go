@@ -1,25 +1,41 @@
 package pattern
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/work"
+)
 
 // ReplaceAll replaces every match as Ruby's gsub does. In the replacement, \0 and \& are the match, \1 to \9 and \k<name> are
 // groups, \` and \' the text before and after the match, and \\ is a backslash. Without a match it returns s itself.
-func (re *Regexp) ReplaceAll(s, replacement string) string {
+func (re *Regexp) ReplaceAll(a *work.Account, s, replacement string) string {
 	var room [20]int
-	match := re.Find(room[:], s, 0)
+	match := re.Find(a, room[:], s, 0)
 	if match == nil {
 		return s
 	}
-	var out strings.Builder
-	out.Grow(len(s) + len(replacement))
+	out := output{account: a}
+	out.text.Grow(len(s) + len(replacement))
 	done := 0
-	for ; match != nil; match = re.Find(match, s, after(s, match)) {
-		out.WriteString(s[done:match[0]])
+	for ; match != nil; match = re.Find(a, match, s, after(s, match)) {
+		out.write(s[done:match[0]])
 		re.expand(&out, replacement, s, match)
 		done = match[1]
 	}
-	out.WriteString(s[done:])
-	return out.String()
+	out.write(s[done:])
+	return out.text.String()
+}
+
+// output is a text that stops growing when its account is exhausted.
+type output struct {
+	text    strings.Builder
+	account *work.Account
+}
+
+func (o *output) write(s string) {
+	if o.account == nil || o.account.Take(len(s)) {
+		o.text.WriteString(s)
+	}
 }
 
 // after returns where the search goes on after a match.
@@ -30,16 +46,16 @@ func after(s string, match []int) int {
 	return match[1]
 }
 
-func (re *Regexp) expand(out *strings.Builder, replacement, s string, match []int) {
+func (re *Regexp) expand(out *output, replacement, s string, match []int) {
 	for {
 		i := strings.IndexByte(replacement, '\\')
 		if i < 0 || i == len(replacement)-1 {
-			out.WriteString(replacement)
+			out.write(replacement)
 			return
 		}
-		out.WriteString(replacement[:i])
+		out.write(replacement[:i])
 		text, size := re.reference(replacement[i:], s, match)
-		out.WriteString(text)
+		out.write(text)
 		replacement = replacement[i+size:]
 	}
 }
@@ -83,7 +99,7 @@ func (re *Regexp) Split(s string) []string {
 	var parts []string
 	var room [20]int
 	done := 0
-	for match := re.Find(room[:], s, 0); match != nil; match = re.Find(match, s, after(s, match)) {
+	for match := re.Find(nil, room[:], s, 0); match != nil; match = re.Find(nil, match, s, after(s, match)) {
 		if match[1] == done { // an empty separator at the start of a part separates nothing
 			continue
 		}
