@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/sql/syntax"
 )
 
@@ -149,8 +150,8 @@ func (e *evalError) Error() string { return fmt.Sprintf("%.80s: %v", e.expr, e.c
 
 // placed names the expression in the error of a computation.
 func (s scope) placed(e *syntax.Expr, err error) error {
-	if err == nil {
-		return nil
+	if err == nil || err == s.Account.Err() {
+		return err
 	}
 	return &evalError{s.text(e), err}
 }
@@ -160,19 +161,44 @@ func (s scope) strict(e *syntax.Expr, args []node, f func([]Value) (Value, error
 	return s.apply(e, args, true, f)
 }
 
+// smallText is the length up to which texts are not charged. The length of the statement bounds their sum, and the work on them.
+const smallText = 256
+
 func (s scope) apply(e *syntax.Expr, args []node, strict bool, f func([]Value) (Value, error)) node {
-	values := make([]Value, len(args))
+	values, account := make([]Value, len(args)), &s.Account
 	return s.combine(e, args, func(row []Value) (v Value, err error) {
+		size := 0
 		for i := range args {
 			if values[i], err = args[i].eval(row); err != nil || strict && values[i].Kind == Null {
+				clear(values[:i])
 				return Value{}, err
 			}
+			size += len(values[i].s)
 		}
-		if v, err = f(values); err != nil {
+		if size > smallText {
+			v, err = callLarge(account, f, values, size)
+		} else if v, err = f(values); len(v.s) > smallText && !account.Take(len(v.s)) {
+			err = account.Err()
+		}
+		if err != nil {
 			return Value{}, s.placed(e, err)
 		}
 		return v, nil
 	})
+}
+
+// callLarge calls a function whose arguments have size bytes of text. It reserves as much for the result, and then charges what was made.
+func callLarge(account *work.Account, f body, values []Value, size int) (Value, error) {
+	defer clear(values) // or each function of a statement would keep the texts of another row alive
+	first, reserved := values[0].s, min(size, textMost)
+	if !account.Step(size) || !account.Take(reserved) {
+		return Value{}, account.Err()
+	}
+	v, err := f(values)
+	if account.Give(reserved); !isPartOf(v.s, first) && !account.Take(len(v.s)) {
+		return Value{}, account.Err()
+	}
+	return v, err
 }
 
 func (s scope) cast(e *syntax.Expr) node {

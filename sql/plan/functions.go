@@ -221,10 +221,15 @@ func arrayLength(v []Value) (Value, error) {
 }
 
 func arrayContains(v []Value) (Value, error) {
-	found := false
+	found, wanted := false, v[1]
+	if wanted.Kind == JSON { // Compare would make its text again for each element
+		wanted = untyped(wanted.String())
+	}
 	n := v[0].elements(func(_ int64, element string) {
-		if e := fromJSON(element); !found && e.Kind != Null {
-			order, err := Compare(e, v[1])
+		if e := fromJSON(element); !found && e.Kind != Null && v[1].Kind == JSON {
+			found = e.Kind == JSON && e.String() == wanted.s
+		} else if !found && e.Kind != Null {
+			order, err := Compare(e, wanted)
 			found = order == 0 && err == nil
 		}
 	})

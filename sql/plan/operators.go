@@ -3,8 +3,8 @@ package plan
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
+	"unsafe"
 
 	"github.com/millrace-io/millrace/sql/syntax"
 )
@@ -81,6 +81,9 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 		if err != nil || y.Kind == Null {
 			return Value{}, err
 		}
+		if size := len(x.s) + len(y.s); size > smallText && !s.Account.Step(size) {
+			return Value{}, s.Account.Err()
+		}
 		order, err := compare(x, y)
 		if err != nil {
 			return Value{}, s.placed(e, err)
@@ -101,13 +104,65 @@ func (s scope) membership(e *syntax.Expr, args []node) node {
 		}
 		tests = append(tests, s.comparison(e, op, held, a))
 	}
-	test := s.logic(e, tests, e.Text == "in").eval
+	test, set := s.logic(e, tests, e.Text == "in").eval, constantSet(e, args[1:])
 	return s.combine(e, args, func(row []Value) (_ Value, err error) {
 		if subject, err = args[0].eval(row); err != nil {
 			return Value{}, err
 		}
+		if found, decided := set.has(subject); decided {
+			return boolean(found), nil
+		}
 		return test(row)
 	})
+}
+
+// valueSet has the constants of an in: texts, or exact numbers.
+type valueSet struct {
+	texts bool
+	keys  map[string]struct{}
+	key   []byte
+}
+
+// constantSet returns nil for a list whose comparisons may convert a value.
+func constantSet(e *syntax.Expr, list []node) *valueSet {
+	if e.Text != "in" || len(list) < 4 {
+		return nil
+	}
+	set := &valueSet{texts: list[0].constant.Kind == Text, keys: make(map[string]struct{}, len(list))}
+	for _, n := range list {
+		if _, isTime := TimeOf(n.constant.s); n.uses != 0 || isTime || !set.takes(n.constant) {
+			return nil
+		}
+		set.keys[string(set.keyOf(n.constant))] = struct{}{}
+	}
+	return set
+}
+
+func (s *valueSet) takes(v Value) bool {
+	return s.texts && v.Kind == Text || !s.texts && (v.Kind == Int || v.Kind == Decimal)
+}
+
+func (s *valueSet) keyOf(v Value) []byte {
+	if s.texts {
+		return unsafe.Slice(unsafe.StringData(v.s), len(v.s))
+	}
+	s.key = v.AppendKey(s.key[:0])
+	return s.key
+}
+
+// has leaves a value of another type undecided. The set may be nil.
+func (s *valueSet) has(v Value) (found, decided bool) {
+	if s == nil {
+		return false, false
+	}
+	if v.untyped && !s.texts { // such as a key
+		v, _ = fit(v, Decimal)
+	}
+	if !s.takes(v) {
+		return false, false
+	}
+	_, found = s.keys[string(s.keyOf(v))]
+	return found, true
 }
 
 func distinct(v []Value) (Value, error) {
@@ -130,81 +185,6 @@ func (s scope) subscript(e *syntax.Expr, args []node) node {
 		}
 		return untyped(json), nil
 	})
-}
-
-// match is like, or a regular expression. It keeps the last pattern compiled.
-func (s scope) match(e *syntax.Expr, args []node) node {
-	var (
-		pattern string
-		matches func(string) bool
-		err     error
-	)
-	if args[1].constant.Kind == Text {
-		pattern = args[1].constant.s
-		if matches, err = matcher(e.Text, pattern); err != nil {
-			s.fail(e.Args[1], "%v", err)
-		}
-	}
-	return s.strict(e, args, typed(func(v []Value) (Value, error) {
-		if matches == nil || v[1].s != pattern {
-			pattern = strings.Clone(v[1].s)
-			if matches, err = matcher(e.Text, pattern); err != nil {
-				return Value{}, err
-			}
-		}
-		return boolean(matches(v[0].s) != (e.Text[0] == '!')), nil
-	}, asText))
-}
-
-// patternMost is the length of the longest pattern. A match takes time in proportion to the lengths of both the pattern and the text.
-const patternMost = 1000
-
-func matcher(op, pattern string) (func(string) bool, error) {
-	if len(pattern) > patternMost {
-		return nil, fmt.Errorf("the pattern has more than %d bytes", patternMost)
-	}
-	if inner := strings.Trim(pattern, "%"); op == "like" && !strings.ContainsAny(inner, `%_\`) {
-		switch before, after := strings.HasPrefix(pattern, "%"), strings.HasSuffix(pattern, "%"); {
-		case before && after:
-			return func(s string) bool { return strings.Contains(s, inner) }, nil
-		case before:
-			return func(s string) bool { return strings.HasSuffix(s, inner) }, nil
-		case after:
-			return func(s string) bool { return strings.HasPrefix(s, inner) }, nil
-		}
-	}
-	if strings.HasSuffix(op, "like") {
-		pattern = likeAsRegexp(pattern)
-	}
-	flags := "(?s)"
-	if op == "ilike" || strings.HasSuffix(op, "*") {
-		flags = "(?is)"
-	}
-	re, err := regexp.Compile(flags + pattern)
-	if err != nil {
-		return nil, err
-	}
-	return re.MatchString, nil
-}
-
-func likeAsRegexp(pattern string) string {
-	text, escaped := "^", false
-	for _, c := range pattern {
-		switch {
-		case escaped || c != '\\' && c != '%' && c != '_':
-			text, escaped = text+regexp.QuoteMeta(string(c)), false
-		case c == '\\':
-			escaped = true
-		case c == '%':
-			text += ".*"
-		default:
-			text += "."
-		}
-	}
-	if escaped {
-		text += `\\`
-	}
-	return text + "$"
 }
 
 func power(v []Value) (Value, error) { return finite(math.Pow(v[0].float(), v[1].float())) }

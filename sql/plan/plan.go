@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/sql/syntax"
 )
 
@@ -34,6 +35,10 @@ type Plan struct {
 	Order    []Order
 	Offset   int64
 	Limit    int64 // -1: none
+
+	// Account is charged with the texts that the evals make, and with their steps. An eval returns its error when it is exhausted.
+	// It has no limits until the caller sets them; that caller resets it after each row.
+	Account work.Account
 
 	notes []string
 }
@@ -65,6 +70,9 @@ type resolver struct {
 	constants  int            // bytes of the texts that were computed
 }
 
+// compiledMost is the memory for the constants and the patterns of a statement.
+const compiledMost = 4 * textMost
+
 type failure struct{ error }
 
 func (r *resolver) fail(e *syntax.Expr, format string, args ...any) {
@@ -86,6 +94,7 @@ func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error
 	}()
 	r := &resolver{Plan: &Plan{Distinct: s.Distinct, Limit: s.Limit, Offset: s.Offset}, statement: s, sample: sample, now: now,
 		columns: make(map[reference]*column), groupSlots: make(map[string]int)}
+	r.Account.Bytes = compiledMost
 	for side, t := range s.From {
 		r.addSource(side, t)
 	}
@@ -93,6 +102,7 @@ func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error
 	r.filters(s)
 	r.groups(s, items)
 	r.outputs(s, items)
+	r.Account = work.Account{}
 	return r.Plan, nil
 }
 

@@ -16,17 +16,26 @@ func textFunctions() map[string]function {
 	mapped := func(f func(string) string) function {
 		return function{1, 1, typed(func(v []Value) (Value, error) { return TextOf(f(v[0].s)), nil }, asText), false}
 	}
-	trimmer := func(f func(s, set string) string) function {
+	trimmer := func(f func(s, set string) string, byTest func(string, func(rune) bool) string) function {
 		return function{1, 2, typed(func(v []Value) (Value, error) {
 			if len(v) == 1 {
 				return TextOf(f(v[0].s, " ")), nil
 			}
-			return TextOf(f(v[0].s, v[1].s)), nil
+			if len(v[1].s) <= smallText {
+				return TextOf(f(v[0].s, v[1].s)), nil
+			}
+			set := make(map[rune]bool) // f would search the set for each character
+			for _, c := range v[1].s {
+				set[c] = true
+			}
+			return TextOf(byTest(v[0].s, func(c rune) bool { return set[c] })), nil
 		}, asText), false}
 	}
 	return map[string]function{
 		"lower": mapped(strings.ToLower), "upper": mapped(strings.ToUpper),
-		"trim": trimmer(strings.Trim), "ltrim": trimmer(strings.TrimLeft), "rtrim": trimmer(strings.TrimRight),
+		"trim":         trimmer(strings.Trim, strings.TrimFunc),
+		"ltrim":        trimmer(strings.TrimLeft, strings.TrimLeftFunc),
+		"rtrim":        trimmer(strings.TrimRight, strings.TrimRightFunc),
 		"length":       {1, 1, typed(func(v []Value) (Value, error) { return integer(length(v[0].s)), nil }, asText), false},
 		"octet_length": {1, 1, octetLength, false},
 		"starts_with":  {2, 2, typed(func(v []Value) (Value, error) { return boolean(strings.HasPrefix(v[0].s, v[1].s)), nil }, asText), false},

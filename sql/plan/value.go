@@ -74,6 +74,11 @@ func TextOf(s string) Value { return Value{Kind: Text, s: s} }
 // view returns bytes as a string without copying them.
 func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
+// isPartOf reports whether a text lies in the memory of another.
+func isPartOf(part, whole string) bool {
+	return uintptr(unsafe.Pointer(unsafe.StringData(part)))-uintptr(unsafe.Pointer(unsafe.StringData(whole))) < uintptr(len(whole))
+}
+
 // Clone returns the value without a pointer into a record.
 func (v Value) Clone() Value {
 	v.s = strings.Clone(v.s)

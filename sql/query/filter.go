@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -16,9 +17,10 @@ type Filter struct {
 	condition *syntax.Expr
 	row       Row
 	failed    tally
+	slow      *scan.Meter // from when the present record turned out to take long; nil: it has not
 }
 
-// NewFilter prepares what stands behind where. Its errors are those of Prepare.
+// NewFilter prepares what stands behind where. Its errors are those of Prepare. The time and the memory of the budget are for each record.
 func NewFilter(ctx context.Context, cfg Config, topic, text string) (*Filter, error) {
 	condition, err := syntax.ParseCondition(text)
 	if err != nil {
@@ -28,7 +30,14 @@ func NewFilter(ctx context.Context, cfg Config, topic, text string) (*Filter, er
 	if err != nil {
 		return nil, err
 	}
-	return &Filter{in: q.inputs[0], plan: q.plan, condition: condition, row: make(Row, q.plan.Width)}, nil
+	f := &Filter{in: q.inputs[0], plan: q.plan, condition: condition, row: make(Row, q.plan.Width)}
+	q.limitRows(ctx, func() error {
+		if f.slow == nil {
+			f.slow = cfg.Budget.Start()
+		}
+		return f.slow.Late()
+	})
+	return f, nil
 }
 
 // Bounds returns the limits that all matching records keep.
@@ -42,7 +51,8 @@ func (f *Filter) Match(partition int32, r *record.Record) bool {
 	if err == nil {
 		holds, err = in.Filter.Holds(f.row)
 	}
-	if err != nil {
+	f.plan.Account.Reset()
+	if f.slow = nil; err != nil {
 		f.failed.add(place{in, partition, r.Offset}, err)
 	}
 	return holds

@@ -66,7 +66,7 @@ func (g *groups) find(row Row) (n int, err error) {
 	}
 	g.key = g.key[:0]
 	for i, eval := range g.plan.Keys {
-		if g.values[i], err = eval(row); err != nil {
+		if err = g.compute(eval, row, &g.values[i]); err != nil {
 			return 0, g.fail(err)
 		}
 		g.key = g.values[i].AppendKey(g.key)

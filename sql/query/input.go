@@ -78,6 +78,7 @@ func (in *input) problems() []string {
 
 func open(ctx context.Context, cfg Config, topic string) (in *input, err error) {
 	in = &input{topic: &scan.Topic{Client: cfg.Client, Committed: true, Patience: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
+	in.decoder.Account.Bytes = cfg.Budget.Memory
 	if cfg.Admit != nil {
 		if in.mask, err = cfg.Admit(topic); err != nil {
 			return nil, err
@@ -215,7 +216,9 @@ func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) err
 		if !q.fill(in, r, row) {
 			return nil
 		}
-		return next(row)
+		err := next(row)
+		q.plan.Account.Reset()
+		return err
 	})
 }
 

@@ -69,7 +69,7 @@ func (j *joiner) tick() error {
 func (j *joiner) keyOf(side int, row Row) (has bool, err error) {
 	j.key = j.key[:0]
 	for i, eval := range j.plan.Join.Keys[side] {
-		if j.values[i], err = eval(row); err != nil || j.values[i].Kind == plan.Null {
+		if err = j.compute(eval, row, &j.values[i]); err != nil || j.values[i].Kind == plan.Null {
 			return false, j.fail(err)
 		}
 		j.key = j.values[i].AppendJoinKey(j.key)

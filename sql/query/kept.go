@@ -47,10 +47,13 @@ type kept struct {
 func (q *Query) store(k *kept, row Row, slots []int) error {
 	values := make(Row, len(slots))
 	for i, slot := range slots {
-		values[i] = row[slot].Clone()
+		values[i] = row[slot]
 	}
 	if err := q.meter.Keep(rowSize(values) - rowSize(k.values)); err != nil {
 		return err
+	}
+	for i := range values {
+		values[i] = values[i].Clone()
 	}
 	k.values = values
 	return nil

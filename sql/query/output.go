@@ -44,7 +44,7 @@ func newOutput(q *Query, emit func(Row) error) *output {
 
 func (o *output) add(row Row) (err error) {
 	for i, eval := range o.plan.Outputs {
-		if o.row[i], err = eval(row); err != nil {
+		if err = o.compute(eval, row, &o.row[i]); err != nil {
 			return o.fail(err)
 		}
 	}

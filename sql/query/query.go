@@ -7,11 +7,12 @@
 //	groups.go  keys and aggregates
 //	output.go  columns → distinct → order → offset and limit
 //
-// Everything that a step keeps is taken from the budget first. When the reading stops early, the later steps still finish, and the answer says
-// why it is incomplete.
+// Everything that a step keeps is taken from the budget first, and each row and each decoded record has an account of what it may cost.
+// When the reading stops early, the later steps still finish, and the answer says why it is incomplete.
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,6 +140,8 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 	for _, in := range q.inputs {
 		in.flush = flush
 	}
+	q.limitRows(ctx, q.meter.Late)
+	defer q.plan.Account.Reset()
 	if err := q.run(ctx, emit); err != nil {
 		return nil, err
 	}
@@ -149,6 +152,21 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 	a.Notes = append(a.Notes, q.plan.Notes()...)
 	a.Read, a.Bytes, a.Took = q.meter.Read, q.meter.Fetched, time.Since(began)
 	return a, nil
+}
+
+// limitRows bounds each row by the memory of the budget. An expression that takes long ends with the context, or when late fails.
+func (q *Query) limitRows(ctx context.Context, late func() error) {
+	q.plan.Account.Reset()
+	q.plan.Account = decode.NewAccount(ctx, q.cfg.Budget.Memory)
+	q.plan.Account.Check = func() error { return cmp.Or(ctx.Err(), late()) }
+}
+
+// compute evaluates an expression whose value is copied next, into a key or into the answer, and charges that copy to the row.
+func (q *Query) compute(eval plan.Eval, row Row, into *plan.Value) (err error) {
+	if *into, err = eval(row); err == nil && !q.plan.Account.Take(into.Size()) {
+		return q.plan.Account.Err()
+	}
+	return err
 }
 
 // errEnough stops the reading when the answer has all its rows.
@@ -175,6 +193,7 @@ func (q *Query) run(ctx context.Context, emit func(Row) error) error {
 		ctx = context.WithoutCancel(ctx) // an interrupted query shows what it has
 	}
 	q.at = place{}
+	q.limitRows(ctx, q.cfg.Budget.Start().Late) // the time may be over, and the rows that are kept should still be shown
 	if err := q.stopped(ctx, finish(ctx)); err != nil {
 		return err
 	}
@@ -208,19 +227,21 @@ func (q *Query) filter(condition plan.Eval, next func(Row) error) func(Row) erro
 	}
 }
 
-// fail makes a Failure of the error of an expression, with the record at which it came. Nil stays nil.
+// fail makes a Failure of the error of an expression, with the record at which it came. Nil and the end of a budget stay
+// as they are.
 func (q *Query) fail(err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, err == q.plan.Account.Err():
+		return err
 	case q.at.in == nil:
 		return &Failure{err}
 	}
 	return &Failure{fmt.Errorf("%s: %w", q.at, err)}
 }
 
-// tick is called for each step of a loop that reads no records. It returns an error when the context has ended.
+// tick is called for each step of a loop that reads no records. It ends the row, and returns an error when the context has ended.
 func (q *Query) tick(ctx context.Context) error {
+	q.plan.Account.Reset()
 	if q.ticks++; q.ticks%256 != 0 {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // Budget is what a scan may cost. A zero field sets no limit.
@@ -17,14 +18,7 @@ type Budget struct {
 }
 
 // Exhausted is the error of a budget that ran out.
-type Exhausted struct {
-	What  string // time, bytes, records or memory
-	Limit string
-}
-
-func (e *Exhausted) Error() string {
-	return fmt.Sprintf("the budget of %s ran out (%s)", e.What, e.Limit)
-}
+type Exhausted = work.Exhausted
 
 // Meter counts what scans spend of one budget. The zero value has no limits.
 type Meter struct {
@@ -47,9 +41,9 @@ func (b Budget) Start() *Meter {
 func (m *Meter) Check() error {
 	switch {
 	case m.Records > 0 && m.Read >= m.Records:
-		return &Exhausted{"records", fmt.Sprint(m.Records)}
+		return &Exhausted{What: "records", Limit: fmt.Sprint(m.Records)}
 	case m.Bytes > 0 && m.Fetched >= m.Bytes:
-		return &Exhausted{"bytes", amount.Bytes(m.Bytes)}
+		return &Exhausted{What: "bytes", Limit: amount.Bytes(m.Bytes)}
 	}
 	return m.Late()
 }
@@ -57,14 +51,14 @@ func (m *Meter) Check() error {
 // Late returns an *Exhausted if the time is used up.
 func (m *Meter) Late() error {
 	if !m.until.IsZero() && !time.Now().Before(m.until) {
-		return &Exhausted{"time", m.Time.String()}
+		return &Exhausted{What: "time", Limit: m.Time.String()}
 	}
 	return nil
 }
 
 // Within returns a context that ends with the time of the budget.
 func (m *Meter) Within(ctx context.Context) (context.Context, context.CancelFunc) {
-	if m.until.IsZero() {
+	if sooner, has := ctx.Deadline(); m.until.IsZero() || has && !sooner.After(m.until) {
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, m.until)
@@ -74,7 +68,7 @@ func (m *Meter) Within(ctx context.Context) (context.Context, context.CancelFunc
 // garbage collector lets the heap grow to twice of what is in use.
 func (m *Meter) Keep(n int) error {
 	if n > 0 && m.Memory > 0 && m.Kept+2*int64(n) > m.Memory {
-		return &Exhausted{"memory", amount.Bytes(m.Memory)}
+		return &Exhausted{What: "memory", Limit: amount.Bytes(m.Memory)}
 	}
 	m.Kept += 2 * int64(n)
 	return nil

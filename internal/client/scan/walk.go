@@ -45,23 +45,27 @@ type Walker struct {
 // walk is one call of Walk.
 type walk struct {
 	*Walker
-	ctx  context.Context
-	d    *record.Decompressor
-	do   func(*Record) bool
-	next int64
+	ctx    context.Context
+	timely context.Context // also ends with the time of the meter
+	d      *record.Decompressor
+	do     func(*Record) bool
+	next   int64
 }
 
 // errEnough ends a walk whose function has returned false.
 var errEnough = errors.New("the reader has enough")
 
-// Walk hands out the records of a chunk from an offset on, until the function returns false. It returns the offset to go on from.
-// A damaged batch is skipped, and mentioned in Problems. The error is that of the context, or client.ErrFull.
+// Walk hands out the records of a chunk from an offset on, until the function returns false or the time of the meter is over.
+// It returns the offset to continue from. A damaged batch is skipped, and mentioned in Problems.
+// The error is that of the context, or client.ErrFull.
 func (w *Walker) Walk(ctx context.Context, c Chunk, from int64, do func(*Record) bool) (int64, error) {
 	defer takeTurn(ctx)()
 	if ctx.Err() != nil {
 		return from, ctx.Err()
 	}
-	k := walk{Walker: w, ctx: ctx, d: decompressors.Get(), do: do, next: from}
+	timely, cancel := w.Meter.Within(ctx)
+	defer cancel()
+	k := walk{Walker: w, ctx: ctx, timely: timely, d: decompressors.Get(), do: do, next: from}
 	defer decompressors.Put(k.d)
 	w.current.Partition = c.Partition
 	err := k.batches(c)
@@ -137,10 +141,10 @@ func (k *walk) hand(r *record.Record) error {
 	if r.Offset < k.next {
 		return nil
 	}
+	if k.timely.Err() != nil {
+		return cmp.Or(k.ctx.Err(), errEnough)
+	}
 	if k.Meter.Read%64 == 0 {
-		if k.ctx.Err() != nil {
-			return k.ctx.Err()
-		}
 		k.giver.GiveWay()
 	}
 	k.Meter.Read++

@@ -1,6 +1,8 @@
 package decode
 
 import (
+	"cmp"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/big"
@@ -15,14 +17,17 @@ import (
 	"github.com/millrace-io/millrace/sql/plan"
 )
 
-func avroCodec(parsed *avroformat.Schema) codec {
+func (d *Decoder) avroCodec(parsed *avroformat.Schema) codec {
 	schema, err := avro.Parse(parsed.Format("resolved"))
 	if err != nil {
 		return func(_, _ []byte) ([]byte, error) { return nil, err }
 	}
-	root, types := schema.Root(), make(avroTypes)
+	root, types := schema.Root(), avroTypes{make(map[string]*avro.SchemaNode), d}
 	types.add(root)
 	return func(dst, payload []byte) ([]byte, error) {
+		if types.reserve(root, payload, 0); d.Account.Err() != nil {
+			return nil, d.Account.Err()
+		}
 		var v any
 		rest, err := schema.Decode(payload, &v)
 		if err == nil && len(rest) > 0 {
@@ -36,14 +41,17 @@ func avroCodec(parsed *avroformat.Schema) codec {
 }
 
 // avroTypes has the named types of a schema. The schema gives the order of fields and the scale of decimals, which decoded values lack.
-type avroTypes map[string]*avro.SchemaNode
+type avroTypes struct {
+	named map[string]*avro.SchemaNode
+	*Decoder
+}
 
 func (t avroTypes) add(n *avro.SchemaNode) {
 	if n == nil {
 		return
 	}
 	if n.Name != "" {
-		t[n.Name], t[n.Namespace+"."+n.Name] = n, n
+		t.named[n.Name], t.named[n.Namespace+"."+n.Name] = n, n
 	}
 	for i := range n.Fields {
 		t.add(&n.Fields[i].Type)
@@ -55,6 +63,78 @@ func (t avroTypes) add(n *avro.SchemaNode) {
 	t.add(n.Values)
 }
 
+// What package avro allocates for a value in a slice or a map, and for a record or a map itself.
+const valueBytes, recordMapBytes = 48, 320
+
+// reserve charges what Decode will allocate for the value with which b begins: a null or an empty record has no bytes at all.
+// It returns the rest of b. After invalid bytes, which it leaves to Decode, or with an exhausted account, ok is false.
+func (t avroTypes) reserve(n *avro.SchemaNode, b []byte, depth int) (rest []byte, ok bool) {
+	const depthMost = 10_000 // far beyond that of Decode
+	if depth > depthMost || !t.Account.Take(valueBytes) {
+		return nil, false
+	}
+	skip := func(count int64) ([]byte, bool) {
+		return b[min(max(count, 0), int64(len(b))):], uint64(count) <= uint64(len(b))
+	}
+	number := func() (v int64) {
+		v, size := binary.Varint(b)
+		b, ok = b[max(size, 0):], size > 0
+		return v
+	}
+	switch n.Type {
+	case "null":
+		return b, true
+	case "boolean":
+		return skip(1)
+	case "float":
+		return skip(4)
+	case "double":
+		return skip(8)
+	case "fixed":
+		return skip(int64(n.Size))
+	case "int", "long", "enum":
+		number()
+	case "string", "bytes":
+		if length := number(); ok {
+			return skip(length)
+		}
+	case "record", "error":
+		ok = t.Account.Take(recordMapBytes)
+		for i := 0; i < len(n.Fields) && ok; i++ {
+			b, ok = t.reserve(&n.Fields[i].Type, b, depth+1)
+		}
+	case "array", "map":
+		for count := number(); ok && count != 0; {
+			if count < 0 { // the size of the block follows
+				count = -count
+				number()
+			}
+			for ; ok && count > 0; count-- {
+				if n.Values != nil {
+					b, ok = t.reserve(avroKey, b, depth+1)
+				}
+				if ok {
+					b, ok = t.reserve(cmp.Or(n.Items, n.Values), b, depth+1)
+				}
+			}
+			if ok {
+				count = number()
+			}
+		}
+	default:
+		if named := t.named[n.Type]; named != nil && len(n.Branches) == 0 {
+			return t.reserve(named, b, depth+1)
+		}
+		if i := number(); ok && uint64(i) < uint64(len(n.Branches)) {
+			return t.reserve(&n.Branches[i], b, depth+1)
+		}
+		return nil, false
+	}
+	return b, ok
+}
+
+var avroKey = &avro.SchemaNode{Type: "string"}
+
 // branch returns the first type of a union, or the type itself, that fits; an empty one if none does.
 func (t avroTypes) branch(n *avro.SchemaNode, fits func(*avro.SchemaNode) bool) *avro.SchemaNode {
 	if n == nil {
@@ -65,7 +145,7 @@ func (t avroTypes) branch(n *avro.SchemaNode, fits func(*avro.SchemaNode) bool) 
 			return found
 		}
 	}
-	if named := t[n.Type]; named != nil && n.Name == "" {
+	if named := t.named[n.Type]; named != nil && n.Name == "" {
 		n = named
 	}
 	if !fits(n) {
@@ -75,6 +155,9 @@ func (t avroTypes) branch(n *avro.SchemaNode, fits func(*avro.SchemaNode) bool) 
 }
 
 func (t avroTypes) append(b []byte, n *avro.SchemaNode, v any) []byte {
+	if !t.affords(b) {
+		return b
+	}
 	switch v := v.(type) {
 	case nil:
 		return append(b, "null"...)
@@ -127,7 +210,7 @@ func (t avroTypes) appendMembers(b []byte, n *avro.SchemaNode, v map[string]any)
 		return len(n.Fields) == len(v)
 	})
 	if record.Type != "" {
-		for i := range record.Fields {
+		for i := 0; i < len(record.Fields) && t.Account.Err() == nil; i++ {
 			field := &record.Fields[i]
 			b = t.append(appendName(b, field.Name), &field.Type, v[field.Name])
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	avroformat "github.com/millrace-io/millrace/registry/format/avro"
 	"github.com/millrace-io/millrace/registry/format/protobuf"
@@ -41,8 +42,24 @@ const (
 // codec appends the JSON of what follows the id in a record.
 type codec func(dst, payload []byte) ([]byte, error)
 
+const (
+	// recordBytes is the memory for decoding one record, unless the caller sets another limit.
+	recordBytes = 64 << 20
+	// freeBytes is what a row or a record may take without a loan from the process.
+	freeBytes = 1 << 20
+)
+
+// NewAccount returns the account of a row or a record that may take so many bytes; 0 for no limit.
+func NewAccount(ctx context.Context, bytes int64) work.Account {
+	return work.Account{Bytes: bytes, Pool: work.Process().Records, Free: freeBytes, Context: ctx}
+}
+
 // Decoder decodes the keys and values of one reader. One goroutine uses it at a time.
 type Decoder struct {
+	// Account bounds the memory for one key or value: the decoded form, and its JSON.
+	Account work.Account
+
+	written int // bytes of the JSON that are charged
 	ctx     context.Context
 	lookup  Lookup
 	codecs  map[uint32]codec // nil for an id that the registry does not know
@@ -53,7 +70,7 @@ type Decoder struct {
 
 // New returns a decoder. Without a lookup, records with schemas are binary.
 func New(ctx context.Context, lookup Lookup) *Decoder {
-	return &Decoder{ctx: ctx, lookup: lookup, codecs: make(map[uint32]codec)}
+	return &Decoder{Account: NewAccount(ctx, recordBytes), ctx: ctx, lookup: lookup, codecs: make(map[uint32]codec)}
 }
 
 // Open decodes a key or a value. Text is not copied.
@@ -106,7 +123,12 @@ func (d *Decoder) bySchema(b []byte) ([]byte, error) {
 		}
 		return nil, err
 	}
+	defer d.Account.Reset()
+	d.written = 0
 	json, err := c(make([]byte, 0, 2*len(b)+64), b[5:])
+	if d.Account.Err() != nil {
+		return nil, fmt.Errorf("decoding it by its schema %d: %w", id, d.Account.Err())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("it does not fit its schema %d: %w", id, err)
 	}
@@ -134,16 +156,23 @@ func (d *Decoder) codec(id uint32) (codec, error) {
 		d.away, d.awayAt = fmt.Errorf("the schema registry cannot be asked: %w", err), time.Now()
 		return nil, d.away
 	}
-	d.codecs[id] = codecOf(parsed)
+	d.codecs[id] = d.codecOf(parsed)
 	return d.codecs[id], nil
 }
 
-func codecOf(parsed format.Parsed) codec {
+// affords charges what the JSON has grown by, with as much room for the slice, and reports whether it may grow further.
+func (d *Decoder) affords(json []byte) bool {
+	grown := len(json) - d.written
+	d.written = len(json)
+	return d.Account.Take(2 * grown)
+}
+
+func (d *Decoder) codecOf(parsed format.Parsed) codec {
 	switch schema := parsed.(type) {
 	case *avroformat.Schema:
-		return avroCodec(schema)
+		return d.avroCodec(schema)
 	case *protobuf.Schema:
-		return protobufCodec(schema)
+		return d.protobufCodec(schema)
 	}
 	return func(dst, payload []byte) ([]byte, error) { return append(dst, payload...), nil }
 }

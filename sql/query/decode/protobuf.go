@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -19,8 +20,8 @@ import (
 	"github.com/millrace-io/millrace/sql/plan"
 )
 
-func protobufCodec(schema *protobuf.Schema) codec {
-	types := protobufTypes{dynamicpb.NewTypes(schema.Files())}
+func (d *Decoder) protobufCodec(schema *protobuf.Schema) codec {
+	types := protobufTypes{dynamicpb.NewTypes(schema.Files()), d}
 	return func(dst, payload []byte) ([]byte, error) {
 		index, payload, err := new(sr.ConfluentHeader).DecodeIndex(payload, format.MaxDepth)
 		if err != nil {
@@ -39,6 +40,9 @@ func protobufCodec(schema *protobuf.Schema) codec {
 		if descriptor == nil {
 			return nil, fmt.Errorf("the schema has no message at %v", index)
 		}
+		if !types.reserve(descriptor, payload, 0) {
+			return nil, d.Account.Err()
+		}
 		m := dynamicpb.NewMessage(descriptor)
 		if err := (proto.UnmarshalOptions{Resolver: types.Types, RecursionLimit: format.MaxDepth}).Unmarshal(payload, m); err != nil {
 			return nil, err
@@ -47,7 +51,76 @@ func protobufCodec(schema *protobuf.Schema) codec {
 	}
 }
 
-type protobufTypes struct{ *dynamicpb.Types }
+type protobufTypes struct {
+	*dynamicpb.Types
+	*Decoder
+}
+
+// What package dynamicpb allocates for a message, for the value of a field, and for a number in a packed list.
+const messageBytes, fieldBytes, packedBytes = 512, 96, 48
+
+// reserve charges what Unmarshal will allocate, which can be hundreds of times the payload. It leaves invalid bytes to Unmarshal.
+func (t protobufTypes) reserve(message protoreflect.MessageDescriptor, payload []byte, depth int) bool {
+	if !t.Account.Take(messageBytes) {
+		return false
+	}
+	var packed protoreflect.MessageDescriptor // of an Any, which protojson unpacks
+	for isAny := message.FullName() == "google.protobuf.Any"; len(payload) > 0 && depth <= format.MaxDepth; {
+		number, kind, size := protowire.ConsumeField(payload)
+		if size < 0 {
+			break
+		}
+		_, _, tag := protowire.ConsumeTag(payload)
+		content, cost := payload[tag:size], fieldBytes
+		if payload = payload[size:]; kind == protowire.BytesType {
+			content, _ = protowire.ConsumeBytes(content)
+		}
+		var inner protoreflect.MessageDescriptor
+		switch field := t.field(message, number); {
+		case field == nil || kind != protowire.BytesType && kind != protowire.StartGroupType:
+		case isAny && number == 1:
+			if named, err := t.FindMessageByURL(string(content)); err == nil {
+				packed = named.Descriptor()
+			}
+		case isAny && packed == nil: // the type may follow
+			cost += len(content) * messageBytes / 2
+		case isAny:
+			inner = packed
+		case field.Message() != nil:
+			inner = field.Message()
+		case field.Kind() == protoreflect.StringKind || field.Kind() == protoreflect.BytesKind:
+			cost += len(content)
+		default:
+			cost += len(content) / packedWidth(field.Kind()) * packedBytes
+		}
+		if !t.Account.Take(cost) || inner != nil && !t.reserve(inner, content, depth+1) {
+			return false
+		}
+	}
+	return true
+}
+
+// packedWidth returns the fewest bytes that a number of a kind has.
+func packedWidth(kind protoreflect.Kind) int {
+	switch kind {
+	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
+		return 8
+	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
+		return 4
+	}
+	return 1
+}
+
+// field returns a field or an extension of a message, or nil.
+func (t protobufTypes) field(message protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
+	if field := message.Fields().ByNumber(number); field != nil || !message.ExtensionRanges().Has(number) {
+		return field
+	}
+	if extension, err := t.FindExtensionByNumber(message.FullName(), number); err == nil {
+		return extension.TypeDescriptor()
+	}
+	return nil
+}
 
 func (t protobufTypes) appendMessage(b []byte, m protoreflect.Message) []byte {
 	fields := m.Descriptor().Fields()
@@ -98,6 +171,9 @@ func (t protobufTypes) appendField(b []byte, field protoreflect.FieldDescriptor,
 }
 
 func (t protobufTypes) appendValue(b []byte, field protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+	if !t.affords(b) {
+		return b
+	}
 	switch field.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return t.appendMessage(b, v.Message())
