@@ -216,7 +216,7 @@ func (s *search) advance(ctx context.Context, lanes []*lane) error {
 		switch {
 		case err != nil:
 			return err
-		case !on && p.First: // a broker always sends the first batch whole
+		case !on && p.First && s.Meter.Late() == nil: // a broker always sends the first batch whole
 			return fmt.Errorf("the leader of partition %d sends only a part of a batch", l.partition)
 		}
 		l.empty = !on
