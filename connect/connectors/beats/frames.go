@@ -29,6 +29,7 @@ const (
 type frames struct {
 	in    *bufio.Reader
 	event func(object []byte) error // the bytes are valid during the call
+	grows func() error              // is called before text gets more bytes; may be nil
 
 	left, size int    // events that the window still lacks, and the bytes of those that it has
 	sequence   uint32 // of the last event
@@ -128,7 +129,7 @@ func (f *frames) json(kind byte, in io.Reader) (err error) {
 	}
 	f.text.Reset()
 	f.limited = io.LimitedReader{R: in, N: int64(length)}
-	if _, err := f.text.ReadFrom(&f.limited); err != nil || f.limited.N > 0 {
+	if _, err := f.text.ReadFrom((*eventReader)(f)); err != nil || f.limited.N > 0 {
 		return errors.Join(io.ErrUnexpectedEOF, err)
 	}
 	object, err := checked(f.text.Bytes())
@@ -137,6 +138,18 @@ func (f *frames) json(kind byte, in io.Reader) (err error) {
 	}
 	f.left--
 	return f.event(object)
+}
+
+// eventReader reads the text of an event, which may be a thousand times what the connection has brought.
+type eventReader frames
+
+func (r *eventReader) Read(into []byte) (int, error) {
+	if r.grows != nil && r.limited.N > 0 {
+		if err := r.grows(); err != nil {
+			return 0, err
+		}
+	}
+	return r.limited.Read(into)
 }
 
 // checked returns an event if it is a JSON object. Bytes that are not UTF-8 become U+FFFD.

@@ -80,7 +80,10 @@ func (s *source) serve(ctx context.Context, conn *accept.Conn) error {
 func (s *source) read(ctx context.Context, conn *accept.Conn, windows chan<- *window) error {
 	ip, _ := conn.Sender()
 	origin := s.format.Origin(lines.Field{ECS: "[@metadata][input][beats][host][ip]", Legacy: "[@metadata][ip_address]", Value: ip})
-	f := frames{in: bufio.NewReader(conn)}
+	f, batch := frames{in: bufio.NewReader(conn), grows: conn.Charge}, s.format.NewBatch()
+	conn.Measure(func(trim bool) int {
+		return f.text.Cap() + lines.Copies*f.text.Len() + batch.Memory(trim || f.left == 0)
+	})
 	for {
 		if err := f.window(); err != nil {
 			return err
@@ -91,16 +94,15 @@ func (s *source) read(ctx context.Context, conn *accept.Conn, windows chan<- *wi
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if err := s.batch(ctx, &f, origin, w); err != nil {
+		if err := s.batch(ctx, &f, batch, origin, w); err != nil {
 			return err
 		}
 	}
 }
 
 // batch queues the events of a window.
-func (s *source) batch(ctx context.Context, f *frames, origin *lines.Origin, w *window) (err error) {
+func (s *source) batch(ctx context.Context, f *frames, batch *lines.Batch, origin *lines.Origin, w *window) (err error) {
 	defer close(w.read)
-	batch := s.format.NewBatch()
 	f.event = func(object []byte) error {
 		if batch.Event(origin, object); batch.Full() {
 			return s.Put(ctx, batch.Take(nil)...)

@@ -19,12 +19,12 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/accept"
 	"github.com/millrace-io/millrace/connect/internal/lines"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 const (
 	maxBody    = 16 << 20 // unpacked
 	maxHeaders = 32 << 10 // each event has a copy of them
-	bodyMemory = 128 << 20
 )
 
 // httpSource answers a request when its events are in Kafka.
@@ -37,13 +37,15 @@ type httpSource struct {
 }
 
 func (s *source) serveHTTP(ctx context.Context, c connect.Config, t *connect.SourceContext, e accept.Endpoint) (connect.SourceTask, error) {
-	l, err := e.Listen(ctx)
+	l, err := e.Listen(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	h := &httpSource{source: s, memory: front.NewMemory(bodyMemory, nil)}
+	shared := work.Process()
+	h := &httpSource{source: s, memory: &front.Memory{Pool: shared.Senders}}
 	h.ended, h.end = context.WithCancel(context.Background())
-	settings := front.Config{Name: "listen source", Places: e.Places, Memory: h.memory, Log: t.Log}
+	places := int(min(int64(e.Places), shared.Connections.Size()*3/4)) // so that the server closes idle ones before senders wait
+	settings := front.Config{Name: "listen source", Places: places, Memory: h.memory, Log: t.Log}
 	if name := user.Get(c); name != "" {
 		settings.Login = &front.Login{Realm: c.Name(), Users: map[string]front.User{name: {Password: string(password.Get(c))}}}
 	}

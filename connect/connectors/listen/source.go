@@ -76,6 +76,9 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 	}
 	const chunk = 16 << 10
 	var unread []byte
+	conn.Measure(func(trim bool) int {
+		return max(0, cap(unread)-2*chunk) + lines.Copies*len(unread) + reader.Memory(trim)
+	})
 	for begun := false; ; {
 		unread = slices.Grow(unread, chunk)
 		n, err := conn.Read(unread[len(unread):cap(unread)])
@@ -91,11 +94,10 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 		if failed := send(); failed != nil || err != nil {
 			return err
 		}
-		if used == len(unread) && cap(unread) > 4*chunk { // a long line has grown it
-			unread, used = nil, 0
-		}
-		if used > 0 {
-			unread = unread[:copy(unread, unread[used:])]
+		if rest := unread[used:]; cap(unread) > 2*chunk && len(rest) < cap(unread)/4 && used > 0 { // a long line has grown it
+			unread = append(make([]byte, 0, len(rest)+chunk), rest...)
+		} else if used > 0 {
+			unread = unread[:copy(unread, rest)]
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+	"slices"
 )
 
 // frames splits a stream into messages (RFC 6587). A message ends with a line feed or a zero byte, or it has its length before it:
@@ -12,29 +13,36 @@ import (
 type frames struct {
 	in      *bufio.Reader
 	largest int
-	counted bool // the sender has sent a length
+	counted bool   // the sender has sent a length
+	raw     []byte // the message that is being read
 }
 
 // read returns the next message, and whether its end is missing. It may return a message together with an error.
 func (f *frames) read() (raw []byte, cut bool, err error) {
+	f.raw = nil
 	if length := f.length(); length > 0 {
-		raw = make([]byte, min(length, f.largest))
-		if n, err := io.ReadFull(f.in, raw); err != nil {
-			return raw[:n], true, err
+		const chunk = 16 << 10 // memory follows the bytes that have come, whatever the length claims
+		for wanted := min(length, f.largest); len(f.raw) < wanted; {
+			have, more := len(f.raw), min(wanted-len(f.raw), chunk)
+			f.raw = slices.Grow(f.raw, more)
+			n, err := io.ReadFull(f.in, f.raw[have:have+more])
+			if f.raw = f.raw[:have+n]; err != nil {
+				return f.raw, true, err
+			}
 		}
-		_, err = f.in.Discard(length - len(raw))
-		return raw, length > f.largest, err
+		_, err = f.in.Discard(length - len(f.raw))
+		return f.raw, length > f.largest, err
 	}
 	for {
 		b, err := f.in.ReadByte()
 		if err != nil || b == '\n' || b == 0 {
-			return bytes.TrimSuffix(raw, []byte("\r")), cut, err
+			return bytes.TrimSuffix(f.raw, []byte("\r")), cut, err
 		}
-		if len(raw) == f.largest {
+		if len(f.raw) == f.largest {
 			cut = true
 			continue
 		}
-		raw = append(raw, b)
+		f.raw = append(f.raw, b)
 	}
 }
 

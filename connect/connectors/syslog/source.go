@@ -38,7 +38,7 @@ func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (conn
 		return nil, err
 	}
 	s := &source{SourceContext: t, topic: topic.Get(c), zone: location, largest: largest.Get(c), reverse: reverse.Get(c),
-		Queue: accept.NewQueue(waiting.Get(c), batchSize.Get(c), func(*connect.SourceRecord) int { return 1 })}
+		Queue: newQueue(waiting.Get(c), batchSize.Get(c))}
 	if s.joining, err = lines.JoiningOf(c); err != nil {
 		return nil, err
 	}
@@ -59,6 +59,18 @@ func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (conn
 		return nil, err
 	}
 	return s, nil
+}
+
+// queueBytes bounds the text of the messages that wait, unless syslog.queue.size allows more than that at 1 KiB each.
+const queueBytes = 16 << 20
+
+// newQueue returns a queue for so many messages. One that is longer than its share of queueBytes counts as several.
+func newQueue(messages, batch int) *accept.Queue {
+	share := max(queueBytes/messages, 1024)
+	return accept.NewQueue(messages, batch, func(r *connect.SourceRecord) int {
+		raw, _ := r.Value.Field("rawMessage")
+		return 1 + len(raw.Str())/share
+	})
 }
 
 func endpointOf(c connect.Config) (e accept.Endpoint, err error) {
@@ -82,6 +94,7 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 	if s.joining != nil {
 		conn.OnPause(s.joining.Timeout, joiner.Flush)
 	}
+	conn.Measure(func(trim bool) int { return cap(in.raw) + lines.Copies*len(in.raw) + joiner.Memory(trim) })
 	defer joiner.Flush()
 	for ctx.Err() == nil {
 		raw, cut, err := in.read()

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // Endpoint is where a source listens, and how.
@@ -30,19 +30,23 @@ const (
 )
 
 // Listen listens for connections, without TLS. Its error is retriable, since an earlier task may still have the port.
-func (e Endpoint) Listen(ctx context.Context) (net.Listener, error) {
+// Each connection takes one of those that the sources of the process share.
+func (e Endpoint) Listen(ctx context.Context, t *connect.SourceContext) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", e.Address)
-	return l, connect.Retry(err)
+	if err != nil {
+		return nil, connect.Retry(err)
+	}
+	return newEntrance(l, work.Process().Connections, t), nil
 }
 
 // Streams calls read for each connection, in a goroutine of the task. An error of read is logged, and ends only that connection.
 // The result closes the listener; the end of the task closes the connections.
 func (e Endpoint) Streams(ctx context.Context, t *connect.SourceContext, read func(context.Context, *Conn) error) (io.Closer, error) {
-	l, err := e.Listen(ctx)
+	l, err := e.Listen(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	s := &server{Endpoint: e, task: t, read: read}
+	s := &server{Endpoint: e, task: t, read: read, memory: work.Process().Senders}
 	t.Go("accept connections", func(ctx context.Context) error { return s.accept(ctx, l) })
 	return closer{l}, nil
 }
@@ -61,6 +65,7 @@ type server struct {
 	Endpoint
 	task    *connect.SourceContext
 	read    func(context.Context, *Conn) error
+	memory  *work.Pool
 	open    atomic.Int64
 	refused losses
 }
@@ -108,39 +113,9 @@ func (s *server) serve(ctx context.Context, socket net.Conn) error {
 		defer secure.CloseWrite()
 		conn = secure
 	}
-	return s.read(ctx, &Conn{Conn: conn, idle: s.Idle})
-}
-
-// Conn is the connection of a sender.
-type Conn struct {
-	net.Conn
-	idle   time.Duration
-	pause  time.Duration
-	paused func()
-}
-
-// OnPause has Read call f once whenever the sender has sent nothing for a while. Read then goes on waiting.
-func (c *Conn) OnPause(after time.Duration, f func()) { c.pause, c.paused = after, f }
-
-// Read fails when the connection has been idle for too long.
-func (c *Conn) Read(into []byte) (int, error) {
-	began := time.Now()
-	if c.paused != nil && c.pause < c.idle {
-		c.SetReadDeadline(began.Add(c.pause))
-		if n, err := c.Conn.Read(into); n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
-			return n, err
-		}
-		c.paused()
-		began = time.Now().Add(-c.pause) // the time in which the source waited for Kafka does not count
-	}
-	c.SetReadDeadline(began.Add(c.idle))
-	return c.Conn.Read(into)
-}
-
-// Sender returns the IP address and the port of the sender.
-func (c *Conn) Sender() (ip string, port int) {
-	from := c.RemoteAddr().(*net.TCPAddr)
-	return from.AddrPort().Addr().Unmap().String(), from.Port
+	c := newConn(ctx, conn, s.Idle, s.memory)
+	defer c.account.Reset()
+	return s.read(ctx, c)
 }
 
 // losses counts what a source cannot take, and reports it now and then. It belongs to one goroutine.

@@ -95,6 +95,9 @@ const (
 	// fullBatch is the size at which a batch should be taken.
 	fullBatch = 128 << 10
 
+	// Copies is how many times a text is in memory beside its own buffer while it becomes an event.
+	Copies = 3
+
 	tooLarge = `"_event_too_large"`
 	notJSON  = `"_jsonparsefailure"`
 )
@@ -121,6 +124,14 @@ func (b *Batch) Len() int { return len(b.ends) }
 
 // Full reports whether the batch should be taken.
 func (b *Batch) Full() bool { return len(b.text) >= fullBatch }
+
+// Memory returns the size of the buffers, and of the copy that Take will make. With trim, an empty batch first gives them up.
+func (b *Batch) Memory(trim bool) int {
+	if trim && len(b.ends) == 0 {
+		b.text, b.ends, b.escaped, b.first = nil, nil, nil, nil
+	}
+	return cap(b.text) + len(b.text) + 8*cap(b.ends) + cap(b.escaped) + cap(b.first)
+}
 
 // Take empties the batch, and appends its records to dst. They share one allocation for their text.
 func (b *Batch) Take(dst []connect.SourceRecord) []connect.SourceRecord {

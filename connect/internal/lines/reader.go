@@ -96,6 +96,18 @@ func (r *Reader) Held() int {
 	return r.joiner.Held()
 }
 
+// Memory returns what the reader and its batch need. With trim, they first give up the buffers that they can.
+func (r *Reader) Memory(trim bool) int {
+	if trim {
+		r.decoded = nil
+	}
+	size := cap(r.decoded) + r.batch.Memory(trim)
+	if r.joiner != nil {
+		size += r.joiner.Memory(trim)
+	}
+	return size
+}
+
 // Flush makes an event of the lines that are held.
 func (r *Reader) Flush() {
 	if r.joiner != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/server"
 )
 
@@ -56,6 +57,7 @@ type doors struct {
 	observers []string                // the URLs of their HTTP ports
 	by        *safe
 	memory    *front.Memory
+	unshare   func()   // restores the pools of the process; nil before serve
 	files     []string // where connectors may open files; see file.connectors.directories
 	log       logger
 }
@@ -79,6 +81,7 @@ func listenDoors(warn io.Writer, log logger, o upOptions) (*doors, error) {
 // serve lets requests in. The guests are clients of the nodes, which all run at this time.
 func (all *doors) serve(nodes func() []*server.Server, memory *front.Memory) {
 	all.nodes, all.memory = nodes, memory
+	all.unshare = work.SetProcess(guestPools(memory))
 	for _, s := range nodes() {
 		all.brokers = append(all.brokers, clientAddress(s, all.by))
 		if address := s.HTTPAddr(); address != nil {
@@ -112,15 +115,43 @@ func (all *doors) Close() {
 		all.of[g.flag].Close(all.log)
 		delete(all.of, g.flag)
 	}
+	if all.unshare != nil {
+		all.unshare()
+		all.unshare = nil
+	}
 }
 
 // guestPlaces is how many connections each guest may have: of few file descriptors the most are for Kafka's clients and for logs.
-func guestPlaces() int {
+func guestPlaces() int { return min(max(openFiles()/16, 16), 256) }
+
+// senderPlaces is how many connections the sources of Connect may have together.
+func senderPlaces() int { return max(openFiles()/8, 16) }
+
+// spareDescriptors is how many file descriptors the nodes leave to the guests.
+func (all *doors) spareDescriptors() int {
+	if all.of["connect"] == nil {
+		return len(all.of) * guestPlaces()
+	}
+	return len(all.of)*guestPlaces() + senderPlaces()
+}
+
+// openFiles returns how many files the process may have open.
+func openFiles() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
-		return 64
+		return 1024
 	}
-	return int(min(max(limit.Cur/16, 16), 256))
+	return int(min(limit.Cur, 1<<30))
+}
+
+// guestPools gives records and senders as much of the node's budget as the HTTP servers of the guests have.
+func guestPools(memory *front.Memory) work.Pools {
+	const sendersLeast = 40 << 20 // the largest body of an HTTP source, which cannot wait, fits
+	pools := work.Pools{Records: memory.Sibling(), Senders: memory.Sibling(), Connections: work.NewPool(int64(senderPlaces()), nil)}
+	if memory.Size() < sendersLeast {
+		pools.Senders = work.NewPool(sendersLeast, nil)
+	}
+	return pools
 }
 
 // door is the port of a guest. While the guest is away it costs a socket and one goroutine, and has no timer.

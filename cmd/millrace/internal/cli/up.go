@@ -112,7 +112,7 @@ func up(cmd *cobra.Command, o upOptions) error {
 		return err
 	}
 	cfg.Inert = nil // the user wrote none of the keys
-	options := []server.Option{server.AutoFormat(), server.SpareDescriptors(len(guests.of) * guestPlaces())}
+	options := []server.Option{server.AutoFormat(), server.SpareDescriptors(guests.spareDescriptors())}
 	err = run(cmd, cfg, log, options, func(s *server.Server) (leave func()) {
 		o.started(cmd, &notes, dir)
 		guests.serve(func() []*server.Server { return []*server.Server{s} }, s.GuestMemory())

@@ -71,7 +71,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	}
 	budget := configs[0].MemoryBudget * int64(len(configs))
 	limitMemory(budget)
-	spare := len(guests.of) * guestPlaces()
+	spare := guests.spareDescriptors()
 	local := newLocalCluster(configs, func(cfg *server.Config) []server.Option {
 		return []server.Option{server.AutoFormat(), server.ForCluster(cluster), server.SpareDescriptors(spare),
 			server.WithLogger(log.With("node", cfg.NodeID))}
