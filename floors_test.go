@@ -20,7 +20,7 @@ var floors = map[string]int{
 
 	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0, "internal/yield": 0,
 
-	"internal/planted": 0,
+	"internal/planted": 0, "internal/smallfile": 0, "internal/redact": 0,
 
 	"internal/linkproto": 1, "internal/work": 1,
 
@@ -51,7 +51,7 @@ var floors = map[string]int{
 
 	// Guests, from the SDKs that users import up to the programs that run them.
 	"internal/client": 10, "internal/client/...": 10, "internal/client/streamsgroups": 11, "internal/client/service": 11, "internal/client/moves": 11, "internal/client/groups": 12, "internal/client/links": 12, "connect": 10, "registry/format": 10, "streams/state": 10, "streams/codec": 10,
-	"connect/connecttest": 11, "connect/internal/track": 11, "connect/internal/redact": 11, "connect/internal/ssl": 11, "registry/format/...": 11, "streams/internal/...": 11,
+	"connect/connecttest": 11, "connect/internal/track": 11, "connect/internal/ssl": 11, "registry/format/...": 11, "streams/internal/...": 11,
 	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10,
 	"connect/internal/lines": 11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
 	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,

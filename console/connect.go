@@ -3,12 +3,12 @@ package console
 import (
 	"cmp"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	connectapi "github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 func (c *Console) connectRoutes() []route {
@@ -82,7 +82,7 @@ func (r *call) connector(name string, s connectorStatus, i connectorInfo) connec
 			return nil
 		}
 		if !r.may(manageConnector, name) {
-			text = withoutSecrets(text)
+			text = redact.Text(text)
 		}
 		return &text
 	}
@@ -183,22 +183,6 @@ func connectorConfig(r *call, w *service) (any, error) {
 	return map[string]any{"config": config}, err
 }
 
-// hiddenValue stands for a secret.
-const hiddenValue = "[hidden]"
-
-var (
-	// secretNames are the names of settings that hold secrets, in connectors, converters and transforms.
-	secretNames = regexp.MustCompile(`(?i)(password|passphrase|secret|token|credentials|\.key|api[._-]?key|jaas\.config|user\.info)$`)
-	// secretParts are secrets within other values and in errors: in addresses, in their parameters, and in headers.
-	secretParts = regexp.MustCompile(`(?i)(://[^/@:\s]*:)[^/@\s]*(@)|(\b(?:[\w.-]*(?:password|secret|token|api[_-]?key|signature)|sig)=)[^&;\s"]*()|(\bauthorization\s*:\s*(?:(?:basic|bearer)\s+)?)[^|,\s"]*()`)
-	// variable is a reference to a value outside of the configuration, such as ${file:/etc/secrets:password}.
-	variable = regexp.MustCompile(`^\$\{[^{}]*\}$`)
-)
-
-func withoutSecrets(text string) string {
-	return secretParts.ReplaceAllString(text, "${1}${3}${5}"+hiddenValue+"${2}${4}${6}")
-}
-
 // hideSecrets removes secrets from the configuration of a connector for users who cannot change it: values whose key names a secret, and
 // values that the plugin declares as one. Users who can change it need the secrets, since they write the whole configuration back.
 func hideSecrets(r *call, w *service, config map[string]string) error {
@@ -217,13 +201,7 @@ func hideSecrets(r *call, w *service, config map[string]string) error {
 		declared[s.Name] = s.Type == "PASSWORD"
 	}
 	for name, value := range config {
-		switch {
-		case value == "" || variable.MatchString(value):
-		case declared[name] || secretNames.MatchString(name):
-			config[name] = hiddenValue
-		default:
-			config[name] = withoutSecrets(value)
-		}
+		config[name] = redact.Setting(name, value, declared[name])
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package console
 import (
 	"fmt"
 	"strings"
+
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // connectorExplanation is what a Millrace worker says of a connector, as `connect explain` prints it.
@@ -23,10 +25,10 @@ func explainConnector(r *call, w *service) (any, error) {
 		}
 	}
 	if !r.may(manageConnector, name) {
-		e.Summary = withoutSecrets(e.Summary)
+		e.Summary = redact.Text(e.Summary)
 		for _, sentences := range [][]string{e.Findings, e.Events} {
 			for i := range sentences {
-				sentences[i] = withoutSecrets(sentences[i])
+				sentences[i] = redact.Text(sentences[i])
 			}
 		}
 	}

@@ -254,8 +254,8 @@ func TestAViewerSeesNoSecretsOfConnectors(t *testing.T) {
 	config.ReadOnly = true
 	viewer := open(t, config)
 	for path, want := range map[string]string{
-		"/api/connect/etl/connectors":   `https://ada:[hidden]@h/x?access_token=[hidden]&a=b`,
-		"/api/connect/etl/connectors/a": `"headers":"Authorization:Bearer [hidden]|A:b","http.api.url":"https://h/x?sig=[hidden]&a=b"`,
+		"/api/connect/etl/connectors":   `https://[hidden]@h/x?access_token=[hidden]&a=b`,
+		"/api/connect/etl/connectors/a": `"headers":"[hidden]","http.api.url":"https://h/x?sig=[hidden]&a=[hidden]"`,
 		"/api/topics/configs/records":   "STARTED",
 	} {
 		if status, all := editor.send("GET", path, ""); status != 200 || !strings.Contains(all, "honey") {

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/redact"
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // Explain implements rest.Worker.
@@ -27,7 +27,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 		}
 	})
 	find := func(format string, args ...any) {
-		out.Findings = append(out.Findings, redact.URLs(fmt.Sprintf(format, args...)))
+		out.Findings = append(out.Findings, redact.Text(fmt.Sprintf(format, args...)))
 	}
 	running := 0
 	var retrying, skipping []string // a clause for each task
@@ -88,7 +88,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 	case tasks == 0:
 		out.Summary = "It has no tasks yet."
 	case len(retrying) > 0:
-		out.Summary = redact.URLs(fmt.Sprintf("It does not run as it should: %s.", firstOf(retrying)))
+		out.Summary = redact.Text(fmt.Sprintf("It does not run as it should: %s.", firstOf(retrying)))
 	case running == tasks && len(skipping) > 0:
 		out.Summary = fmt.Sprintf("It runs, with %d of %d tasks, but %s.", running, tasks, firstOf(skipping))
 	case running == tasks:
@@ -112,7 +112,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 	a.runsMu.Unlock()
 	slices.SortStableFunc(events, func(x, y event) int { return x.Time.Compare(y.Time) })
 	for _, e := range events[max(len(events)-50, 0):] {
-		out.Events = append(out.Events, redact.URLs(fmt.Sprintf("%s %s: %s", e.Time.UTC().Format(time.RFC3339), e.unit, e.Event)))
+		out.Events = append(out.Events, redact.Text(fmt.Sprintf("%s %s: %s", e.Time.UTC().Format(time.RFC3339), e.unit, e.Event)))
 	}
 	return out
 }

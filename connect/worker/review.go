@@ -5,7 +5,6 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/redact"
 )
 
 // logFindings logs the settings that don't act as written. The connector, or the worker, runs all the same.
@@ -15,7 +14,7 @@ func (w *Worker) logFindings(found []connect.Finding, hidden *secrets, args ...a
 		if f.Refused {
 			what = "running with a setting that is refused in new configurations"
 		}
-		w.log.With(args...).Warn(what, "key", f.Key, "reason", redact.URLs(hidden.hide(f.Message)))
+		w.log.With(args...).Warn(what, "key", f.Key, "reason", hidden.hide(f.Message))
 	}
 }
 

@@ -71,9 +71,6 @@ func (s *secrets) learn(providers []string, props, expanded map[string]string) {
 	s.known = slices.Delete(s.known, 0, max(len(s.known)-keptSecrets, 0))
 }
 
-// passwordKey matches the settings of a worker whose values are secrets. Other values from config providers, such as a host name, stay visible.
-var passwordKey = regexp.MustCompile(`(?i)(password|secret|token|credentials|\.key|jaas\.config|user\.info)$`)
-
 // quoted is a value within another, as the password in sasl.jaas.config.
 var quoted = regexp.MustCompile(`"([^"]+)"`)
 

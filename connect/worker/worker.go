@@ -25,6 +25,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // Config is what a worker is made of.
@@ -141,9 +142,9 @@ func New(c Config) (*Worker, error) {
 		w.props["bootstrap.servers"] = keyBootstrap.Get(parsed)
 	}
 	passwords := maps.Clone(c.Properties)
-	maps.DeleteFunc(passwords, func(key, _ string) bool { return !passwordKey.MatchString(key) })
+	maps.DeleteFunc(passwords, func(key, _ string) bool { return !redact.IsSecret(key) }) // others, such as a host name, stay visible
 	w.own.learn(elsewhere, passwords, props)
-	w.log = slog.New(leveled{c.Log.Handler(), &w.levels.level})
+	w.log = slog.New(leveled{redact.Log{Handler: c.Log.Handler()}, &w.levels.level})
 	w.clients.w = w
 	w.queue.posted = make(chan struct{}, 1)
 	w.herder = herder.New(keyMaxDelay.Get(parsed))

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/redact"
 	"github.com/millrace-io/millrace/connect/internal/ssl"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 type sink struct {

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/redact"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // State is what a connector or task does.
@@ -83,7 +83,7 @@ func field(name string, s *connect.Schema) connect.Field { return connect.Field{
 
 // Put stores a status.
 func (s *Statuses) Put(u Unit, st Status) {
-	s.Write(keyOf(u), connect.StructValue(statusSchema, connect.StringValue(string(st.State)), optional(redact.URLs(st.Trace)), connect.StringValue(st.Worker),
+	s.Write(keyOf(u), connect.StructValue(statusSchema, connect.StringValue(string(st.State)), optional(redact.Text(st.Trace)), connect.StringValue(st.Worker),
 		connect.Int32Value(st.Generation), optional(st.Version)).AppendJSON(nil))
 }
 
