@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // openUsers opens a file of users, which needs a user at first. Later it may lose its last one.
@@ -51,7 +51,7 @@ func ReadPasswords(file string) (map[string]User, error) {
 }
 
 func readUsers(file string, parse func(name, value string) (User, error)) (map[string]User, error) {
-	text, err := os.ReadFile(file)
+	text, err := smallfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	krb5 "github.com/jcmturner/gokrb5/v8/config"
 
 	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // loadConfig reads krb5.conf as MIT Kerberos does. The library reads one file with each section once, so the files are merged
@@ -54,7 +55,7 @@ func (p *profile) read(path string) error {
 	if p.files++; p.files > filesMax {
 		return fmt.Errorf("%s: more than %d files are included; does one include itself?", path, filesMax)
 	}
-	text, err := os.ReadFile(path)
+	text, err := smallfile.Read(path)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // Login is how a client gets tickets for the nodes of a cluster.
@@ -115,7 +117,7 @@ func (l *Login) client(cfg *krb5.Config) (*client.Client, error) {
 }
 
 func (l *Login) cached(cfg *krb5.Config) (*client.Client, error) {
-	b, err := os.ReadFile(l.cache)
+	b, err := smallfile.Read(l.cache)
 	if err != nil {
 		return nil, err
 	}

@@ -14,11 +14,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // Get returns a setting, and whether it is set.
@@ -207,22 +208,12 @@ func (r Reader) trust() (t trust, err error) {
 	return trust{roots, poolOf(roots...)}, nil
 }
 
-// storeMax is the size of the largest store that is read.
-const storeMax = 16 << 20
-
 var errPassword = errors.New("the password is wrong, or the file is damaged")
 
 // readStore reads the file of ssl.keystore or ssl.truststore. Without a password the integrity of a trust store is not checked,
 // as in Java.
 func readStore(prefix, kind, path, password string, forKeys bool) (what string, store contents, err error) {
-	info, err := os.Stat(path)
-	if err == nil && info.Size() > storeMax {
-		err = fmt.Errorf("%s has %d bytes, too many for a key store", path, info.Size())
-	}
-	var data []byte
-	if err == nil {
-		data, err = os.ReadFile(path)
-	}
+	data, err := smallfile.Read(path)
 	if err != nil {
 		return "", store, fmt.Errorf("%s.location: %w", prefix, err)
 	}

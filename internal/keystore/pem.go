@@ -6,10 +6,11 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // pemBlock finds blocks also where a properties file has all of the text on one line.
@@ -63,7 +64,7 @@ func privateKey(kind string, der []byte, password string) (crypto.PrivateKey, er
 
 // PrivateKey reads the first private key of a PEM file, which may be encrypted with a password.
 func PrivateKey(path, password string) (crypto.PrivateKey, error) {
-	text, err := os.ReadFile(path)
+	text, err := smallfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

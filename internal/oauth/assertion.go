@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 const assertionFileKey = "sasl.oauthbearer.assertion.file"
@@ -24,7 +24,7 @@ func assertion(get Get) (func() (string, error), error) {
 	key := func(name string) string { return get.text("sasl.oauthbearer.assertion." + name) }
 	if file := get.text(assertionFileKey); file != "" {
 		return func() (string, error) {
-			b, err := os.ReadFile(file)
+			b, err := smallfile.Read(file)
 			if err != nil {
 				return "", fmt.Errorf("%s: %w", assertionFileKey, err)
 			}
@@ -101,7 +101,7 @@ func assertion(get Get) (func() (string, error), error) {
 func template(file string) (header, payload map[string]any, err error) {
 	var both struct{ Header, Payload map[string]any }
 	if file != "" {
-		b, err := os.ReadFile(file)
+		b, err := smallfile.Read(file)
 		if err == nil {
 			err = json.Unmarshal(b, &both)
 		}

@@ -11,12 +11,13 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // Get returns a setting, and whether it is set.
@@ -207,7 +208,7 @@ func expiry(token string) (until time.Time, err error) {
 }
 
 func readToken(path string) (string, error) {
-	b, err := os.ReadFile(path)
+	b, err := smallfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", EndpointKey, err)
 	}

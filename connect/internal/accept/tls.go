@@ -6,9 +6,9 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 
 	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // Certificates names the PEM files of a server.
@@ -35,7 +35,7 @@ func (c Certificates) Load() (*tls.Config, error) {
 		t.ClientAuth = tls.VerifyClientCertIfGiven
 	}
 	for _, file := range c.Authorities {
-		text, err := os.ReadFile(file)
+		text, err := smallfile.Read(file)
 		if err == nil && !t.ClientCAs.AppendCertsFromPEM(text) {
 			err = fmt.Errorf("%s has no certificate in PEM", file)
 		}
@@ -47,7 +47,7 @@ func (c Certificates) Load() (*tls.Config, error) {
 }
 
 func (c Certificates) keyPair() (pair tls.Certificate, err error) {
-	chain, err := os.ReadFile(c.Chain)
+	chain, err := smallfile.Read(c.Chain)
 	if err != nil {
 		return pair, err
 	}

@@ -5,11 +5,11 @@ import (
 	"bytes"
 	"crypto/tls"
 	"fmt"
-	"os"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // Keys returns the keys for a prefix such as "https.". The options apply to the keys that name a file.
@@ -56,7 +56,7 @@ func Config(c connect.Config, prefix string) (*tls.Config, error) {
 		}
 	}
 	for _, store := range []string{"ssl.truststore.", "ssl.keystore."} {
-		if text, err := os.ReadFile(settings[store+"location"]); err == nil && settings[store+"type"] == "" && bytes.Contains(text, []byte("-----BEGIN ")) {
+		if text, err := smallfile.Read(settings[store+"location"]); err == nil && settings[store+"type"] == "" && bytes.Contains(text, []byte("-----BEGIN ")) {
 			settings[store+"type"] = "PEM"
 		}
 	}

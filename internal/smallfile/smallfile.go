@@ -1,0 +1,26 @@
+// Package smallfile reads a file that a setting names, such as a key or a token. A wrong path must not use up the memory of the process.
+package smallfile
+
+import (
+	"fmt"
+	"io"
+	"os"
+)
+
+// most is the size of the largest file that is read.
+const most = 16 << 20
+
+// Read is os.ReadFile for a file of at most 16 MiB. The limit also holds for a device or a pipe, which has no size.
+func Read(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || info.Size() <= most {
+		if content, err := io.ReadAll(io.LimitReader(f, most+1)); err != nil || len(content) <= most {
+			return content, err
+		}
+	}
+	return nil, fmt.Errorf("%s has more than %d MiB, too many for a file that a setting names", path, most>>20)
+}
