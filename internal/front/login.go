@@ -90,18 +90,18 @@ func (l *Login) Guard(c Config, next http.Handler) http.Handler {
 		client, _, _ := net.SplitHostPort(r.RemoteAddr)
 		var id Identity
 		if given {
-			if !l.wrong.admits(client) {
+			if !l.wrong.admits(attempt{client, name}) {
 				w.Header().Set("Retry-After", "5")
-				c.Refuse(w, r, Refusal{http.StatusTooManyRequests, "BUSY", "Too many logins from this address have failed; try again soon."})
+				c.Refuse(w, r, Refusal{http.StatusTooManyRequests, "BUSY", "Too many logins of this user have failed; try again soon."})
 				return
 			}
 			if id, given = l.identify(r, c.Log, name, password); !given {
-				total, pause := l.wrong.add(client)
+				total, pause := l.wrong.add(attempt{client, name})
 				countFailure(c.Name)
 				if c.Log != nil {
 					c.Log.Warn("a login failed", "server", c.Name, "user", fmt.Sprintf("%.100q", name), "client", client, "failures", total)
 				}
-				l.wrong.wait(r, client, pause)
+				l.wrong.wait(r, attempt{client, name}, pause)
 			}
 		}
 		switch {
@@ -123,7 +123,8 @@ func pathMatches(spec, path string) bool {
 
 const (
 	firstPause, lastPause = 50 * time.Millisecond, 3 * time.Second
-	// waitingMost is how many failed logins of one address wait for their answers. While there are so many, no password of it is looked at.
+	// waitingMost is how many failed logins of one name and address wait for their answers. While there are so many, no password of that
+	// name is checked. Other users at the address, such as that of a proxy, still get in.
 	waitingMost = 8
 	// failuresLast is how long an address is known for its failures.
 	failuresLast = 10 * time.Minute
@@ -133,49 +134,52 @@ const (
 
 // failures are the failed logins of each address. Every further one is answered later than the one before.
 type failures struct {
-	mu sync.Mutex
-	of map[string]*failed
+	mu      sync.Mutex
+	of      map[string]*failed
+	waiting map[attempt]int // answers that are held back
 }
 
 type failed struct {
-	total, waiting int
-	last           time.Time
+	total int
+	last  time.Time
 }
 
-func (f *failures) admits(client string) bool {
+// attempt is who tries to log in.
+type attempt struct{ client, name string }
+
+func (f *failures) admits(by attempt) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	one := f.of[client]
-	return one == nil || one.waiting < waitingMost
+	return f.waiting[by] < waitingMost
 }
 
-func (f *failures) add(client string) (total int, pause time.Duration) {
+func (f *failures) add(by attempt) (total int, pause time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
 	if f.of == nil {
-		f.of = map[string]*failed{}
+		f.of, f.waiting = map[string]*failed{}, map[attempt]int{}
 	}
 	if len(f.of) >= addressesMost {
 		for other, one := range f.of {
-			if one.waiting == 0 && (now.Sub(one.last) > failuresLast || len(f.of) >= addressesMost) {
+			if now.Sub(one.last) > failuresLast || len(f.of) >= addressesMost {
 				delete(f.of, other)
 			}
 		}
 	}
-	one := f.of[client]
-	if one == nil || one.waiting == 0 && now.Sub(one.last) > failuresLast {
+	one := f.of[by.client]
+	if one == nil || now.Sub(one.last) > failuresLast {
 		one = &failed{}
-		f.of[client] = one
+		f.of[by.client] = one
 	}
 	one.total++
-	one.waiting++
 	one.last = now
+	f.waiting[by]++
 	return one.total, min(firstPause<<min(one.total-1, 10), lastPause)
 }
 
 // wait holds an answer back, unless the client leaves.
-func (f *failures) wait(r *http.Request, client string, pause time.Duration) {
+func (f *failures) wait(r *http.Request, by attempt, pause time.Duration) {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	select {
@@ -184,8 +188,8 @@ func (f *failures) wait(r *http.Request, client string, pause time.Duration) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if one := f.of[client]; one != nil {
-		one.waiting--
+	if f.waiting[by]--; f.waiting[by] == 0 {
+		delete(f.waiting, by)
 	}
 }
 

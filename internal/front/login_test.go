@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 )
 
 // The users' file and the JAAS file are those that Confluent's registry takes.
@@ -71,4 +73,28 @@ func TestLoginOfConfluentsServers(t *testing.T) {
 	if _, err := ReadLogin(p); err == nil || !strings.Contains(err.Error(), "NONE or BASIC") {
 		t.Errorf("the error of another method is %v", err)
 	}
+}
+
+func TestWrongPasswordsOfOneUserDoNotLockOutAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &Login{Users: map[string]User{"ada": {Password: "tea"}, "bob": {Password: "new"}}}
+		api := l.Guard(Config{Name: "proxied"}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		status := func(name, password string) int {
+			r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
+			r.SetBasicAuth(name, password)
+			api.ServeHTTP(w, r)
+			return w.Code
+		}
+		var stale sync.WaitGroup
+		for range waitingMost {
+			stale.Go(func() { status("bob", "old") })
+		}
+		synctest.Wait()
+		if ada, bob := status("ada", "tea"), status("bob", "new"); ada != 200 || bob != 429 {
+			t.Errorf("ada gets %d, and bob %d", ada, bob)
+		}
+		if stale.Wait(); status("bob", "new") != 200 || len(l.wrong.waiting) > 0 {
+			t.Error("bob stays locked out")
+		}
+	})
 }
