@@ -135,15 +135,19 @@ func (a *arguments) watchText(option string, seconds float64, load func(text str
 // filesIn returns the files of a directory that match a glob, or those that the name matches. As in Ruby, * skips hidden files.
 func (a *arguments) filesIn(option, name, glob string) (files []string) {
 	path := a.settings.resolve(name)
-	if err := confine.Directories(a.settings.Within).Check(path); err != nil {
+	within := confine.Directories(a.settings.Within)
+	if within.Check(path) == nil && isDirectory(path) {
+		path = filepath.Join(path, glob)
+	}
+	if err := within.Check(path); err != nil {
 		a.reject(a.at(option), "%s: %v.", option, err)
 		return nil
 	}
-	if isDirectory(path) {
-		path = filepath.Join(path, glob)
-	}
 	found, err := filepath.Glob(path)
 	for _, file := range found {
+		if within.Check(filepath.Dir(file)) != nil { // a wildcard has matched a link to another directory, whose names are not to be shown
+			continue
+		}
 		if !isDirectory(file) && (filepath.Base(file)[0] != '.' || filepath.Base(path)[0] == '.') {
 			files = append(files, file)
 		}

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -132,6 +133,26 @@ func TestLargeObjectsAndBadBytes(t *testing.T) {
 	for range 2 {
 		if got := fieldsOf(p, pairs.String()+"k2=\xe9", "%{k0} %{k1} %{k2} %{k699} %{k700}"); got != "%{k0} %{k1} 2,\ufffd 699 1" {
 			t.Error(got)
+		}
+	}
+}
+
+func TestNoProblemNamesAFileOutsideTheDirectories(t *testing.T) {
+	allowed, private := t.TempDir(), t.TempDir()
+	if err := errors.Join(os.WriteFile(filepath.Join(private, "merger"), nil, 0o600), os.Symlink(private, filepath.Join(allowed, "link"))); err != nil {
+		t.Fatal(err)
+	}
+	for _, glob := range []string{"../" + filepath.Base(private) + "/*", "../*/*", "link/*", "*/*"} {
+		tree, err := Parse("", `filter { grok { patterns_dir => "`+allowed+`" patterns_files_glob => "`+glob+`" } }`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		problems := ""
+		for _, p := range Check(tree, Settings{Within: []string{allowed}}) {
+			problems += p.Error()
+		}
+		if !strings.Contains(problems, "patterns_dir") || strings.Contains(problems, "merger") {
+			t.Errorf("%s: %s", glob, problems)
 		}
 	}
 }
