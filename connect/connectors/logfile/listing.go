@@ -82,8 +82,11 @@ func (s *source) list(now time.Time) *listing {
 func (l *listing) dir(name string) []fs.DirEntry {
 	entries, known := l.dirs[name]
 	if !known {
-		var err error
-		if entries, err = os.ReadDir(name); err != nil && !isAbsent(err) {
+		err := l.source.within.Check(name) // a link may lead to a directory whose names are not to be shown
+		if err == nil {
+			entries, err = os.ReadDir(name)
+		}
+		if err != nil && !isAbsent(err) {
 			l.source.report("cannot list a directory", name, err)
 			l.source.failure = err
 		}
