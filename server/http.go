@@ -85,7 +85,7 @@ func (s *Server) newObserver(l net.Listener, certificate *tls.Config, figures *p
 
 const observerName = "node's HTTP port"
 
-// metrics answers scrapes. The names of groups are left out where a node has users and the request is of none of them.
+// metrics answers scrapes. The names of groups and topics are left out where a node has users and the request is of none of them.
 func (s *Server) metrics(all *prometheus.Registry, users *front.Login) http.Handler {
 	answer := func(from prometheus.Gatherer) http.Handler {
 		return promhttp.HandlerFor(from, promhttp.HandlerOpts{
@@ -100,7 +100,7 @@ func (s *Server) metrics(all *prometheus.Registry, users *front.Login) http.Hand
 	whole = users.Guard(front.Config{Name: observerName, Log: s.log}, whole)
 	rest := answer(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		families, err := all.Gather()
-		return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return strings.HasPrefix(f.GetName(), namesGroups) }), err
+		return withoutNames(families), err
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, _, given := r.BasicAuth(); given {
