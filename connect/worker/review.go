@@ -18,8 +18,11 @@ func (w *Worker) logFindings(found []connect.Finding, hidden *secrets, args ...a
 	}
 }
 
-// storedFindings returns a sentence for each setting of a stored connector that does not act as written.
+// storedFindings says why a stored connector is held back, and which of its settings do not act as written.
 func (a *api) storedFindings(connector string) (sentences []string) {
+	if reason := a.crashes.reason(connector); reason != "" {
+		sentences = append(sentences, reason)
+	}
 	var props map[string]string
 	a.View(func(c *herder.Configs) {
 		if k := c.Get(connector); k != nil {

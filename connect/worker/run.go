@@ -79,6 +79,7 @@ func (w *Worker) start(e herder.Start) {
 		}
 		defer func() { <-r.turn }()
 		r.stats.Skips.Clear()
+		r.awaitAdmission()
 		r.main()
 	})
 }

@@ -44,6 +44,9 @@ type Config struct {
 	Address string
 	// Metrics writes more lines for GET /metrics, in the format of Prometheus: those of plugins. May be nil.
 	Metrics func(io.Writer)
+	// CrashFile is where a worker that runs alone in its group counts crashes of the process. A connector that was running at
+	// several in a row starts paused. "": none are counted.
+	CrashFile string
 }
 
 // Worker runs connectors.
@@ -59,6 +62,7 @@ type Worker struct {
 	overrides plugin.Policy // what connectors may change of their clients
 	own       secrets       // passwords that the worker's file takes from config providers
 
+	crashes  *crashes
 	statuses *store.Statuses
 	offsets  *store.Offsets
 	topics   *store.Topics // nil: a worker alone
@@ -145,7 +149,7 @@ func New(c Config) (*Worker, error) {
 	maps.DeleteFunc(passwords, func(key, _ string) bool { return !redact.IsSecret(key) }) // others, such as a host name, stay visible
 	w.own.learn(elsewhere, passwords, props)
 	w.log = slog.New(leveled{redact.Log{Handler: c.Log.Handler()}, &w.levels.level})
-	w.clients.w = w
+	w.clients.w, w.crashes = w, openCrashes(c.CrashFile, w.log)
 	w.queue.posted = make(chan struct{}, 1)
 	w.herder = herder.New(keyMaxDelay.Get(parsed))
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -223,6 +227,7 @@ func (w *Worker) Busy() bool {
 // Close stops all that runs here, with the time that task.shutdown.graceful.timeout.ms gives, and leaves the group.
 func (w *Worker) Close() error {
 	w.stopAll()
+	w.crashes.close()
 	if w.group != nil {
 		w.group.Close()
 	}

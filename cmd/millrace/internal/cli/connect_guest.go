@@ -56,7 +56,7 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		}
 		mirrors := &mirror.Connectors{Client: connectClient, Log: all.log}
 		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Kafka: all.inside(),
-			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics})
+			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json")})
 		if err != nil {
 			return nil, err
 		}

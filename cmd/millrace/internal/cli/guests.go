@@ -59,12 +59,13 @@ type doors struct {
 	memory    *front.Memory
 	unshare   func()   // restores the pools of the process; nil before serve
 	files     []string // where connectors may open files; see file.connectors.directories
+	dir       string   // the data directory
 	log       logger
 }
 
 // listenDoors binds the ports of all guests.
-func listenDoors(warn io.Writer, log logger, o upOptions) (*doors, error) {
-	all := &doors{of: map[string]*door{}, files: o.files, log: log}
+func listenDoors(warn io.Writer, log logger, o upOptions, dir string) (*doors, error) {
+	all := &doors{of: map[string]*door{}, files: o.files, dir: dir, log: log}
 	for _, g := range upGuests {
 		d, err := listenDoor(warn, g, *o.guests[g.flag])
 		if err != nil {

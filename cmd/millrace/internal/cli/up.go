@@ -95,7 +95,7 @@ func up(cmd *cobra.Command, o upOptions) error {
 		return err
 	}
 	log := newLogger(cmd.ErrOrStderr(), level)
-	guests, err := listenDoors(&notes, log, o)
+	guests, err := listenDoors(&notes, log, o, dir)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	var notes bytes.Buffer
 	o.skipBusyHTTP(cmd, &notes)
 	log := newLogger(cmd.ErrOrStderr(), level)
-	guests, err := listenDoors(&notes, log, o)
+	guests, err := listenDoors(&notes, log, o, dir)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,176 @@
+package worker
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/connect/internal/store"
+)
+
+const (
+	// crashesMost is how many crashes in a row a connector may be running at before it starts paused.
+	crashesMost = 3
+	// probation is how long a connector must run for a later crash not to count.
+	probation = time.Minute
+)
+
+// crashes counts, for each connector, the starts in a row after which the process ended within probation and without Close.
+// A start is counted in advance, since a process that runs out of memory writes nothing more. The file is a JSON object of these counts:
+//
+//	{"logs-sink": 2}
+//
+// A nil *crashes counts nothing.
+type crashes struct {
+	file string
+	log  *slog.Logger
+
+	mu      sync.Mutex
+	counts  map[string]int
+	started map[string]*time.Timer // the connectors that this process has started, and the ends of their probation
+	paused  map[string]bool        // those that are held back, and were seen paused
+	closed  bool
+}
+
+// openCrashes takes a file that is missing or damaged for an empty one: it must not keep the worker from starting.
+func openCrashes(file string, log *slog.Logger) *crashes {
+	if file == "" {
+		return nil
+	}
+	c := &crashes{file: file, log: log, started: map[string]*time.Timer{}, paused: map[string]bool{}}
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(text, &c.counts)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("ignoring the counts of crashes", "file", file, "err", err)
+	}
+	if err != nil || c.counts == nil {
+		c.counts = map[string]int{}
+	}
+	return c
+}
+
+// admit reports whether a connector may open, and counts its start. One that is held back may open when it was paused and is now resumed.
+func (c *crashes) admit(connector string, target herder.State) bool {
+	if c == nil {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.started[connector] != nil || c.closed {
+		return !c.closed
+	}
+	if c.counts[connector] >= crashesMost {
+		if target != herder.Started || !c.paused[connector] {
+			c.paused[connector] = target != herder.Started
+			return false
+		}
+		c.counts[connector] = 0
+	}
+	c.counts[connector]++
+	c.started[connector] = time.AfterFunc(probation, func() { c.forget(connector) })
+	c.save()
+	return true
+}
+
+// forget removes the count of a connector, and lets one that is created under its name begin anew.
+func (c *crashes) forget(connector string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		delete(c.counts, connector)
+		delete(c.paused, connector)
+		c.save()
+	}
+}
+
+// reason says why a connector is held back; "" if it is not.
+func (c *crashes) reason(connector string) string {
+	if c == nil {
+		return ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.started[connector] != nil || c.counts[connector] < crashesMost {
+		return ""
+	}
+	return fmt.Sprintf("It was paused because the process crashed or was killed %d times in a row, each time within a minute after "+
+		"this connector had started. It may be the cause, or only have run beside it. Resume such connectors one at a time.", crashesMost)
+}
+
+// close ends the process without a crash.
+func (c *crashes) close() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for connector, timer := range c.started {
+		timer.Stop()
+		delete(c.counts, connector)
+	}
+	if !c.closed {
+		c.save()
+	}
+	c.closed = true
+}
+
+// save needs no sync: the file has to outlive the process, and not the machine. The caller has the lock.
+func (c *crashes) save() {
+	text, err := json.Marshal(c.counts)
+	if len(c.counts) == 0 {
+		err = os.Remove(c.file)
+	} else if err == nil {
+		if err = os.WriteFile(c.file+".new", text, 0o600); err == nil {
+			err = os.Rename(c.file+".new", c.file)
+		}
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.log.Warn("cannot write the counts of crashes", "file", c.file, "err", err)
+	}
+}
+
+// awaitAdmission pauses a connector that was running at repeated crashes, and waits until it is resumed or the run ends.
+// Unlike another paused connector it is not opened meanwhile, since that may be what crashes.
+func (r *run) awaitAdmission() {
+	w, name := r.w, r.unit.Connector
+	for told := false; ; told = true {
+		r.mu.Lock()
+		changed := r.changed
+		r.mu.Unlock()
+		w.mu.Lock()
+		configured, target := w.herder.Configs.Get(name), herder.Stopped
+		if configured != nil {
+			target = configured.Target
+		}
+		w.mu.Unlock()
+		if r.ctx.Err() != nil && configured == nil && w.crashes.reason(name) != "" {
+			w.crashes.forget(name)
+		}
+		if r.ctx.Err() != nil || w.crashes.admit(name, target) {
+			return
+		}
+		if !told && r.unit.Task < 0 {
+			w.log.Error("a connector starts paused", "connector", name, "reason", w.crashes.reason(name))
+		}
+		var again <-chan time.Time
+		if target == herder.Paused {
+			r.put(store.Paused, "")
+		} else if again = time.After(time.Second); target == herder.Started && r.unit.Task < 0 {
+			// The outcome shows in the target. A request that is refused during a rebalance is made again.
+			_, _ = w.do(r.ctx, herder.Request{Op: herder.Aimed, Connector: name, Target: herder.Paused})
+		}
+		select {
+		case <-changed:
+		case <-again:
+		case <-r.ctx.Done():
+		}
+	}
+}
