@@ -29,7 +29,7 @@ type provider struct {
 	mu        sync.Mutex
 	key       jose.JSONWebKey
 	user      map[string]any // claims of the ID token; nil removes one
-	info      map[string]any // claims of the userinfo endpoint
+	info      map[string]any // claims of the userinfo endpoint; nil: it refuses
 	discovery map[string]any // replaces members of the document
 	sign      func(claims map[string]any) string
 	status    int // of the token endpoint; 0: it works
@@ -92,7 +92,9 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/token":
 		p.token(w, r)
 	case "/info":
-		if r.Header.Get("Authorization") == "Bearer access" {
+		if p.info == nil {
+			w.WriteHeader(http.StatusUnauthorized)
+		} else if r.Header.Get("Authorization") == "Bearer access" {
 			out.Encode(p.info)
 		}
 	case "/end":

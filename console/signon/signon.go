@@ -142,14 +142,18 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name, groups, err := g.userOf(proof.Claims)
+	why := g.whyMissing(proof)
+	if why != "" {
+		g.site.Log.Warn("a sign-on lacks claims", "user", name, "reason", why)
+	}
 	if err != nil {
 		g.fail(w, r, err)
 		return
 	}
 	if !g.site.Admits(name, groups) {
 		g.site.Log.Warn("a user without rights signed on", "user", name, "groups", strings.Join(groups, ","), "client", r.RemoteAddr)
-		g.site.Notice(w, http.StatusForbidden, "No access", fmt.Sprintf("The user %s has no rights in this console.", name),
-			"Sign in as another user", againPath)
+		message := strings.TrimSpace(fmt.Sprintf("The user %s has no rights in this console. %s", name, why))
+		g.site.Notice(w, http.StatusForbidden, "No access", message, "Sign in as another user", againPath)
 		return
 	}
 	g.sessions.take(g.sessionID(r))
@@ -179,6 +183,19 @@ func (g *Gate) userOf(claims oauth.Claims) (name string, groups []string, err er
 		}
 	}
 	return name, groups, nil
+}
+
+// whyMissing explains claims that the provider has and did not send; "" if there are none.
+func (g *Gate) whyMissing(proof oauth.Proof) string {
+	elsewhere, _ := proof.Claims["_claim_names"].(map[string]any)
+	switch {
+	case proof.Claims.Get(g.cfg.GroupsClaim) == nil && elsewhere[g.cfg.GroupsClaim] != nil:
+		return "The identity provider has left out the groups, as Entra ID does for a user with too many groups. " +
+			"Let it send only the groups that are assigned to the application, or use app roles with oidc.groups.claim=roles."
+	case proof.Denied != nil:
+		return fmt.Sprintf("Only the claims of the ID token count, because %v.", proof.Denied)
+	}
+	return ""
 }
 
 // Has reports whether a request has a session.

@@ -334,3 +334,16 @@ func TestSessionsFollowTheProviderAndEnd(t *testing.T) {
 	g.Pass(time.Hour)
 	b.gets(api, 401, "")
 }
+
+func TestMicrosoftsProviders(t *testing.T) {
+	p := startProvider(t)
+	_, site := startGate(t, p.config(), "http")
+	p.set(func() { p.user["groups"], p.info = nil, nil })
+	newBrowser(t).gets(site, 200, "ada@example.com[]")
+
+	console := startConsole(t, p.config(), false)
+	p.set(func() {
+		p.user = map[string]any{"email": "eve@example.com", "_claim_names": map[string]any{"groups": "src1"}}
+	})
+	newBrowser(t).gets(console+"/", 403, "has left out the groups")
+}

@@ -95,10 +95,17 @@ func (p *Provider) get(ctx context.Context, address, token string, into any) err
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", request.URL.Redacted(), response.Status)
+		err := fmt.Errorf("%s answers %s", request.URL.Redacted(), response.Status)
+		if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
+			return denied{err}
+		}
+		return err
 	}
 	if err := json.NewDecoder(io.LimitReader(response.Body, answerMax)).Decode(into); err != nil {
 		return fmt.Errorf("the answer of %s cannot be read: %w", request.URL.Redacted(), err)
 	}
 	return nil
 }
+
+// denied is the error of an endpoint that does not take the token.
+type denied struct{ error }

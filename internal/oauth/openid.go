@@ -68,6 +68,7 @@ type Proof struct {
 	Claims  Claims
 	Expiry  time.Time // of the ID token
 	Token   string    // the ID token
+	Denied  error     // why the userinfo endpoint refused to add the claims that the ID token lacks; nil if it did not
 	refresh string
 }
 
@@ -103,6 +104,12 @@ func (p *Provider) Begin(ctx context.Context, a Attempt, again bool) (string, er
 	}
 	if again {
 		query.Set("prompt", "login")
+	}
+	// Google refuses the standard scope for refresh tokens. It has a parameter instead, which acts only when the user consents.
+	if i := slices.Index(p.Scopes, "offline_access"); i >= 0 && p.Issuer == "https://accounts.google.com" {
+		query.Set("scope", strings.Join(slices.Delete(slices.Clone(p.Scopes), i, i+1), " "))
+		query.Set("access_type", "offline")
+		query.Set("prompt", "consent")
 	}
 	return withQuery(d.Authorization, query), nil
 }
@@ -158,7 +165,12 @@ func (p *Provider) End(ctx context.Context, proof Proof, then string) string {
 	if err != nil || d.EndSession == "" {
 		return ""
 	}
-	return withQuery(d.EndSession, url.Values{"client_id": {p.ID}, "id_token_hint": {proof.Token}, "post_logout_redirect_uri": {then}})
+	const addressMost = 2000 // Entra ID refuses a longer one, and a token with many groups makes it so
+	query := url.Values{"client_id": {p.ID}, "id_token_hint": {proof.Token}, "post_logout_redirect_uri": {then}}
+	if len(withQuery(d.EndSession, query)) > addressMost {
+		query.Del("id_token_hint")
+	}
+	return withQuery(d.EndSession, query)
 }
 
 // exchange sends a grant to the token endpoint, with the login of the client.
@@ -206,18 +218,24 @@ func (p *Provider) prove(ctx context.Context, d *discovery, answer tokens, claim
 	if err != nil {
 		return Proof{}, fmt.Errorf("%w: the ID token is invalid: %w", ErrRefused, err)
 	}
+	proof := Proof{Claims: all, Expiry: known.Expiry.Time(), Token: answer.ID, refresh: answer.Refresh}
 	if d.UserInfo != "" && slices.ContainsFunc(p.Claims, func(name string) bool { return all.Get(name) == nil }) {
 		more := Claims{}
-		if err := p.get(ctx, d.UserInfo, answer.Access, &more); err != nil {
+		err := p.get(ctx, d.UserInfo, answer.Access, &more)
+		if _, is := errors.AsType[denied](err); is { // as AD FS does with every token for an application
+			proof.Denied = err
+			return proof, nil
+		}
+		if err != nil {
 			return Proof{}, err
 		}
 		if more["sub"] != known.Subject {
 			return Proof{}, fmt.Errorf("%w: the userinfo endpoint describes another user", ErrRefused)
 		}
 		maps.Copy(more, all)
-		all = more
+		proof.Claims = more
 	}
-	return Proof{Claims: all, Expiry: known.Expiry.Time(), Token: answer.ID, refresh: answer.Refresh}, nil
+	return proof, nil
 }
 
 // verify checks a signature. The token comes from the provider and not from a browser, so a failure is reason enough to read the keys
