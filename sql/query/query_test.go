@@ -295,6 +295,7 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 	live := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()
+		runtime.GC() // a sync.Pool keeps its content through one collection
 		runtime.ReadMemStats(&stats)
 		return int64(stats.HeapAlloc)
 	}
