@@ -139,7 +139,8 @@ func TestLargeObjectsAndBadBytes(t *testing.T) {
 
 func TestNoProblemNamesAFileOutsideTheDirectories(t *testing.T) {
 	allowed, private := t.TempDir(), t.TempDir()
-	if err := errors.Join(os.WriteFile(filepath.Join(private, "merger"), nil, 0o600), os.Symlink(private, filepath.Join(allowed, "link"))); err != nil {
+	err := errors.Join(os.WriteFile(filepath.Join(private, "merger"), nil, 0o600), os.Symlink(private, filepath.Join(allowed, "link")))
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, glob := range []string{"../" + filepath.Base(private) + "/*", "../*/*", "link/*", "*/*"} {

@@ -33,7 +33,7 @@ func (e *event) step(steps int) {
 	}
 }
 
-// afford ends the event unless it has room for so many more bytes. It is for a text that is being made, which keep charges when it is whole.
+// afford ends the event unless it has room for so many more bytes. It is for an unfinished text, which keep charges later.
 func (e *event) afford(bytes int) {
 	e.take(bytes)
 	e.account.Give(bytes)

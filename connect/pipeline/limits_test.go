@@ -25,12 +25,13 @@ func TestACostlyEventIsAnErrorAndTheNextOneIsNot(t *testing.T) {
 	for name, c := range map[string]struct{ filters, text, budget string }{
 		"gaps in an array": {`json { source => "message" }`,
 			string(connect.AppendJSONString(nil, `{"a":[]`+numbered(100, `,"[a][%d000]":1`)+`}`)), "memory"},
-		"a text that doubles":    {strings.Repeat(`mutate { replace => { "message" => "%{message}%{message}" } }`, 12), long, "memory"},
-		"an array that doubles":  {strings.Repeat(`mutate { merge => { "list" => "list" } }`, 10), items + `"b":1}`, "memory"},
-		"copies of one text":     {numbered(400, `mutate { copy => { "message" => "c%d" } }`), long, "memory"},
-		"the rest in gsub":       {`mutate { gsub => [ "message", "a", "\` + "`" + `" ] }`, long, "memory"},
-		"a separator":            {`mutate { join => { "list" => "` + long + `" } }`, items + `"b":1}`, "memory"},
-		"a word of a dictionary": {`translate { source => "message" exact => false dictionary => { "a" => "` + long + `" } }`, long, "memory"},
+		"a text that doubles":   {strings.Repeat(`mutate { replace => { "message" => "%{message}%{message}" } }`, 12), long, "memory"},
+		"an array that doubles": {strings.Repeat(`mutate { merge => { "list" => "list" } }`, 10), items + `"b":1}`, "memory"},
+		"copies of one text":    {numbered(400, `mutate { copy => { "message" => "c%d" } }`), long, "memory"},
+		"the rest in gsub":      {`mutate { gsub => [ "message", "a", "\` + "`" + `" ] }`, long, "memory"},
+		"a separator":           {`mutate { join => { "list" => "` + long + `" } }`, items + `"b":1}`, "memory"},
+		"a word of a dictionary": {`translate { source => "message" exact => false dictionary => { "a" => "` + long + `" } }`,
+			long, "memory"},
 		"a word for each item": {`translate { source => "list" iterate_on => "list" dictionary => { "a" => "` + long + `" } }`,
 			items + `"b":1}`, "memory"},
 		"large numbers": {`mutate { convert => { "n" => "integer" } remove_field => "n" }`,
@@ -110,7 +111,8 @@ func TestALargeEventBorrowsFromTheProcessUntilItsDocumentIsWritten(t *testing.T)
 		if keep, err := tr.Apply(&connect.Record{Value: connect.String(strings.Repeat("a", size))}); !keep {
 			t.Fatal(err)
 		}
-		if (lent.total > 2<<20) != (size > 100) || pool.Used() != 0 || cap(tr.document) > keptBytes || cap(tr.result.event.bytes) > keptBytes {
+		kept := max(cap(tr.document), cap(tr.result.event.bytes))
+		if (lent.total > 2<<20) != (size > 100) || pool.Used() != 0 || kept > keptBytes {
 			t.Errorf("a record of %d bytes borrowed %d, and has not returned %d", size, lent.total, pool.Used())
 		}
 	}

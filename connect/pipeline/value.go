@@ -168,7 +168,9 @@ func (n *node) get(name string) value {
 func (n *node) slot(name string) *value {
 	i := n.find(name)
 	if i < 0 {
-		n.owner.take(memberBytes)
+		if e := n.owner; e != nil && !e.account.Take(memberBytes) { // take, without the cost of a call
+			panic(overdrawn{})
+		}
 		i = len(n.members)
 		n.members = slices.Grow(n.members, 1)[:i+1]
 		n.members[i] = member{}

@@ -23,8 +23,10 @@ func TestALongTokenStaysOutOfTheAddressOfTheSignOut(t *testing.T) {
 
 func TestGoogleIsAskedForARefreshTokenInItsOwnWay(t *testing.T) {
 	for issuer, google := range map[string]bool{"https://accounts.google.com": true, "https://a.invalid": false} {
-		address, err := discovered(Registration{Issuer: issuer, Scopes: []string{"openid", "offline_access"}}).Begin(t.Context(), Attempt{}, false)
-		if err != nil || strings.Contains(address, "access_type=offline") != google || strings.Contains(address, "offline_access") == google {
+		p := discovered(Registration{Issuer: issuer, Scopes: []string{"openid", "offline_access"}})
+		address, err := p.Begin(t.Context(), Attempt{}, false)
+		parameter := strings.Contains(address, "access_type=offline")
+		if err != nil || parameter != google || strings.Contains(address, "offline_access") == google {
 			t.Errorf("%s: %s, %v", issuer, address, err)
 		}
 	}

@@ -18,12 +18,13 @@ var (
 	parameter = regexp.MustCompile(`(?i)([?&;#](?:[^=&;#]*(?:token|secret|passw|signature|credential|api-?_?key|access-?_?key)[^=&;#]*|` +
 		`(?:[^=&;#]*[-_.])?(?:key|sig|auth|authorization|pass|pwd|code|jwt))=)[^&;#]+`)
 	// assignment is a secret outside an address: in a connection string, in JAAS, or in a header.
-	assignment = regexp.MustCompile(`(?i)(\b(?:[\w.-]*(?:password|secret|token|api[_-]?key|signature)|sig|pwd)=)(?:"[^"]*"|'[^']*'|[^&;\s"]+)|` +
+	assignment = regexp.MustCompile(`(?i)(\b(?:[\w.-]*(?:password|secret|token|api[_-]?key|signature)|sig|pwd)=)` +
+		`(?:"[^"]*"|'[^']*'|[^&;\s"]+)|` +
 		`(\b(?:authorization|cookie|x-[\w-]*(?:key|token))\s*:\s*(?:(?:basic|bearer|apikey)\s+)?)[^|,\s"]+`)
 
 	// secretName also matches headers and the text of a pipeline, since any part of them may be a secret.
-	secretName = regexp.MustCompile(`(?i)(password|passwd|pwd|passphrase|secret|token|credentials?|[._]key|api-?key|jaas\.config|user\.info|` +
-		`authorization|cloud[._]auth|^headers|(http|request|custom)[._]headers|^transforms\..*\.pipeline)$`)
+	secretName = regexp.MustCompile(`(?i)(password|passwd|pwd|passphrase|secret|token|credentials?|[._]key|api-?key|` +
+		`jaas\.config|user\.info|authorization|cloud[._]auth|^headers|(http|request|custom)[._]headers|^transforms\..*\.pipeline)$`)
 	// reference stands for a value outside the configuration, such as ${file:/etc/secrets:password}.
 	reference = regexp.MustCompile(`^\$\{[^{}]*\}$`)
 	// mayBeSecret are the parts of an address that no name marks: a login with any characters, the value of each parameter, and a long

@@ -38,7 +38,8 @@ func TestSetting(t *testing.T) {
 		{"transforms.p.pipeline", `filter { fingerprint { key => "tea" } }`, Hidden},
 		{"url", "http://tea@h/a?b=tea&c=tea", "http://[hidden]@h/a?b=[hidden]&c=[hidden]"},
 		{"url", "http://u:t/e#a@ss@h:1,http://u:tea@i:2", "http://[hidden]@h:1,http://[hidden]@i:2"},
-		{"url", "https://hooks.a-rather-long-host.example/services/teateateateateateatea", "https://hooks.a-rather-long-host.example/services/[hidden]"},
+		{"url", "https://hooks.a-rather-long-host.example/services/teateateateateateatea",
+			"https://hooks.a-rather-long-host.example/services/[hidden]"},
 	} {
 		if got := Setting(c[0], c[1], false); got != c[2] {
 			t.Errorf("%s=%s is shown as %s, want %s", c[0], c[1], got, c[2])

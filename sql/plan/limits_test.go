@@ -26,7 +26,8 @@ func spend(t *testing.T, expr, value string, limits work.Account) (Value, *work.
 }
 
 func TestEachFunctionAndOperatorChargesALongText(t *testing.T) {
-	exprs := []string{"a || a", "a = a", "a < a", "a in (a, a)", "a between a and a", "a is distinct from a", "a like '%b%'", "a ~ 'b'", "a::text"}
+	exprs := []string{"a || a", "a = a", "a < a", "a in (a, a)", "a between a and a", "a is distinct from a",
+		"a like '%b%'", "a ~ 'b'", "a::text"}
 	for name, f := range functions() {
 		if f.body != nil && name != "extract" { // now and coalesce read no text; extract is date_part with a syntax of its own
 			exprs = append(exprs, name+"(a"+strings.Repeat(", a", f.least-1)+")")
@@ -53,19 +54,19 @@ func TestOnlyTextsThatAreMadeStayCharged(t *testing.T) {
 
 func TestALongMatchIsInterrupted(t *testing.T) {
 	late := errors.New("late")
-	_, account, err := spend(t, "a ~ '[a-z]{1000}x'", `{"a":"`+strings.Repeat("a", 200_000)+`"}`, work.Account{Check: func() func() error {
-		checks := 0
-		return func() error {
-			if checks++; checks < 3 {
-				return nil
-			}
-			return late
+	checks := 0
+	check := func() error {
+		if checks++; checks < 3 {
+			return nil
 		}
-	}()})
+		return late
+	}
+	_, account, err := spend(t, "a ~ '[a-z]{1000}x'", `{"a":"`+strings.Repeat("a", 200_000)+`"}`, work.Account{Check: check})
 	if err != late || account.Stepped() > 1<<20 {
 		t.Errorf("%v after %d steps", err, account.Stepped())
 	}
-	if v, _, err := spend(t, "a ~ '^b{1000}é*$'", `{"a":"`+strings.Repeat("b", 1000)+strings.Repeat("é", 20_000)+`"}`, work.Account{}); v.n != 1 {
+	long := strings.Repeat("b", 1000) + strings.Repeat("é", 20_000)
+	if v, _, err := spend(t, "a ~ '^b{1000}é*$'", `{"a":"`+long+`"}`, work.Account{}); v.n != 1 {
 		t.Errorf("a long text does not match: %v", err)
 	}
 }
@@ -87,7 +88,9 @@ func TestInFindsAConstantWithoutComparingAll(t *testing.T) {
 		t.Errorf("%v after %d steps: %v", v, account.Stepped(), err)
 	}
 	// The set gives what the comparisons give.
-	for _, list := range [][]string{{"1", "2.50", "-3", "100", "0"}, {"'1'", "'x'", "''", "'2.5'"}, {"1", "2", "3", "null"}, {"1", "'2.5'", "3", "4"}} {
+	for _, list := range [][]string{
+		{"1", "2.50", "-3", "100", "0"}, {"'1'", "'x'", "''", "'2.5'"}, {"1", "2", "3", "null"}, {"1", "'2.5'", "3", "4"},
+	} {
 		for _, subject := range []string{"1", "1.00", "2.5", "1e2", "-0.0", "7", `"1"`, `"x"`, `""`, "null", "true"} {
 			for _, a := range []string{"a", "(value->>'a')"} {
 				value := `{"a":` + subject + `}`

@@ -35,7 +35,8 @@ type Conn struct {
 }
 
 func newConn(ctx context.Context, conn net.Conn, idle time.Duration, memory *work.Pool) *Conn {
-	return &Conn{Conn: conn, idle: idle, account: work.Account{Pool: memory, Free: freeBytes, Context: ctx}, measure: func(bool) int { return 0 }}
+	account := work.Account{Pool: memory, Free: freeBytes, Context: ctx}
+	return &Conn{Conn: conn, idle: idle, account: account, measure: func(bool) int { return 0 }}
 }
 
 // OnPause has Read call f once whenever the sender has sent nothing for a while. Read then continues to wait.

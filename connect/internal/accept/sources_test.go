@@ -53,10 +53,12 @@ func TestEachSourceChargesItsConnectionsAndUnfinishedEvents(t *testing.T) {
 		source         connect.Source
 		settings, sent string
 	}{
-		"beats":          {beats.Source, "port=", "2W" + number(1) + "2C" + number(size) + packed.String()},
-		"a line":         {listen.Source, "protocol=tcp port=", long},
-		"joined lines":   {listen.Source, "protocol=tcp multiline.pattern=^a multiline.what=previous port=", strings.Repeat(long[:999]+"\n", size/1000)},
-		"http":           {listen.Source, "protocol=http port=", fmt.Sprintf("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", 2*size, long)},
+		"beats":  {beats.Source, "port=", "2W" + number(1) + "2C" + number(size) + packed.String()},
+		"a line": {listen.Source, "protocol=tcp port=", long},
+		"joined lines": {listen.Source, "protocol=tcp multiline.pattern=^a multiline.what=previous port=",
+			strings.Repeat(long[:999]+"\n", size/1000)},
+		"http": {listen.Source, "protocol=http port=",
+			fmt.Sprintf("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", 2*size, long)},
 		"syslog":         {syslog.Source, overSyslog, long},
 		"counted syslog": {syslog.Source, overSyslog, "999999 <13>" + long},
 	} {

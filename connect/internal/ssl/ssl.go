@@ -56,7 +56,8 @@ func Config(c connect.Config, prefix string) (*tls.Config, error) {
 		}
 	}
 	for _, store := range []string{"ssl.truststore.", "ssl.keystore."} {
-		if text, err := smallfile.Read(settings[store+"location"]); err == nil && settings[store+"type"] == "" && bytes.Contains(text, []byte("-----BEGIN ")) {
+		text, err := smallfile.Read(settings[store+"location"])
+		if err == nil && settings[store+"type"] == "" && bytes.Contains(text, []byte("-----BEGIN ")) {
 			settings[store+"type"] = "PEM"
 		}
 	}

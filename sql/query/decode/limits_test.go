@@ -45,7 +45,8 @@ func TestARecordThatGrowsEndsAtItsBudget(t *testing.T) {
 		payload func(n int) string
 		many    int
 	}{
-		"Protobuf's defaults": {ofProtobuf(`message O { repeated I a = 1; } message I {` + fields("string field_%[1]d = %[1]d;") + `}`), empty, 1500},
+		"Protobuf's defaults": {ofProtobuf(`message O { repeated I a = 1; } message I {` + fields("string field_%[1]d = %[1]d;") + `}`),
+			empty, 1500},
 		"Protobuf's messages": {ofProtobuf(`message O { repeated O a = 1; }`), empty, 200_000},
 		"a packed list": {ofProtobuf(`message O { repeated int32 a = 1; }`),
 			func(n int) string { return "\x00" + delimited(0x0a, strings.Repeat("\x01", n)) }, 500_000},
