@@ -210,7 +210,7 @@ func TestConnectors(t *testing.T) {
 			t.Errorf("an editor gets %s", all)
 		}
 		_, some := looking.send("GET", path, "")
-		for _, want := range []string{`"db.pass":"[hidden]"`, `"ssl.key.password":"[hidden]"`, `"basic.auth.user.info":"[hidden]"`, `"url":"jdbc:x://ada:[hidden]@h/d?password=[hidden]&a=b"`, `"api.token":"${file:/x:honey}"`, `"topics":"t"`} {
+		for _, want := range []string{`"db.pass":"[hidden]"`, `"ssl.key.password":"[hidden]"`, `"basic.auth.user.info":"[hidden]"`, `"url":"jdbc:x://[hidden]@h/d?password=[hidden]&a=[hidden]"`, `"api.token":"${file:/x:honey}"`, `"topics":"t"`} {
 			if !strings.Contains(some, want) || strings.Count(some, "honey") != 1 {
 				t.Errorf("a viewer gets %s, want %s", some, want)
 			}

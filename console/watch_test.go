@@ -236,8 +236,8 @@ func TestAFailedTaskFailsItsConnector(t *testing.T) {
 	defer worker.Close()
 	s := open(t, console.Config{ReadOnly: true, Connect: []console.Service{{Name: "etl", URL: worker.URL}}})
 	for path, want := range map[string]string{
-		"":            `"state":"running","worst":"failed","cause":"SQLException: no db://ada:[hidden]@h","group":"connect-db"`,
-		"/db/explain": `"findings":["Task 1 has failed: SQLException: no db://ada:[hidden]@h"]`,
+		"":            `"state":"running","worst":"failed","cause":"SQLException: no db://[hidden]@h","group":"connect-db"`,
+		"/db/explain": `"findings":["Task 1 has failed: SQLException: no db://[hidden]@h"]`,
 	} {
 		if _, answer := s.send("GET", "/api/connect/etl/connectors"+path, ""); !strings.Contains(answer, want) {
 			t.Errorf("got %s, want %s", answer, want)
