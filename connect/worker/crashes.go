@@ -150,11 +150,13 @@ func (r *run) awaitAdmission() {
 		if configured != nil {
 			target = configured.Target
 		}
+		// The lock is still held, since a target from before the pause would look like a resume.
+		admitted := r.ctx.Err() == nil && w.crashes.admit(name, target)
 		w.mu.Unlock()
 		if r.ctx.Err() != nil && configured == nil && w.crashes.reason(name) != "" {
 			w.crashes.forget(name)
 		}
-		if r.ctx.Err() != nil || w.crashes.admit(name, target) {
+		if admitted || r.ctx.Err() != nil {
 			return
 		}
 		if !told && r.unit.Task < 0 {

@@ -48,7 +48,10 @@ func TestAConnectorThatRanAtRepeatedCrashesStartsPaused(t *testing.T) {
 	if _, explained := n.call("GET", "/connectors/a/explain", ""); !strings.Contains(explained, why) || !log.has(why) || opened.Load() != 3 {
 		t.Fatalf("it was opened %d times, and explain says %s", opened.Load(), explained)
 	}
-	n.call("PUT", "/connectors/a/resume", "")
+	await(t, "the resume", func() bool {
+		status, _ := n.call("PUT", "/connectors/a/resume", "")
+		return status < 300
+	})
 	await(t, "the resumed task", func() bool { return opened.Load() == 4 })
 	if _, explained := n.call("GET", "/connectors/a/explain", ""); strings.Contains(explained, why) {
 		t.Errorf("after the resume: %s", explained)
