@@ -113,8 +113,7 @@ func (c *conversion) kafkaClient(prefix string) {
 		}
 	}
 	if servers := c.text("bootstrap_servers"); servers != "" {
-		c.say(c.plugin.Start, false, "the connector uses the cluster at %s, except in the worker of `millrace up`, "+
-			"which always uses its own. For another worker's own, remove %sbootstrap.servers.", servers, prefix)
+		c.say(c.plugin.Start, false, "the connector uses the cluster at %s. For the worker's own, remove %sbootstrap.servers.", servers, prefix)
 	}
 	c.refuse("jaas_path kerberos_config", "is not supported. Write the entry of the file in sasl_jaas_config.")
 	c.idle("client_id client_dns_lookup connections_max_idle_ms metadata_max_age_ms receive_buffer_bytes send_buffer_bytes "+

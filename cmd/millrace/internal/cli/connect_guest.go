@@ -9,12 +9,14 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/mirror"
@@ -37,6 +39,26 @@ var upWorker = map[string]string{
 	"scheduled.rebalance.max.delay.ms": "0",
 }
 
+// workerClient connects a client of the worker to this cluster, unless a connector overrides bootstrap.servers with another one. That
+// one never gets the worker's login.
+func (all *doors) workerClient(properties map[string]string) ([]kgo.Opt, error) {
+	options, err := connectClient(properties)
+	if slices.ContainsFunc(config.ParseList(properties["bootstrap.servers"]), all.isOwn) {
+		options = append(options, all.inside()...)
+	}
+	return options, err
+}
+
+// isOwn reports whether an entry of bootstrap.servers is a node of this process: by its own address, or by localhost.
+func (all *doors) isOwn(server string) bool {
+	if _, address, hasProtocol := strings.Cut(server, "://"); hasProtocol {
+		server = address
+	}
+	host, port, _ := net.SplitHostPort(server)
+	local := host == "localhost" || net.ParseIP(host).IsLoopback()
+	return slices.ContainsFunc(all.brokers, func(own string) bool { return own == server || local && strings.HasSuffix(own, ":"+port) })
+}
+
 // connectGuest returns what starts the worker of `up`. Its connectors for files work in the directories of --connect-files, or not at all with "none"; without any
 // they open every file that the process may: they are there to be tried.
 func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
@@ -49,13 +71,14 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		if err != nil {
 			return nil, err
 		}
+		properties["bootstrap.servers"] = strings.Join(all.brokers, ",")
 		if len(all.brokers) > 1 { // the worker must survive the stop of a node
 			for _, topic := range []string{"config", "offset", "status"} {
 				properties[topic+".storage.replication.factor"] = "3"
 			}
 		}
 		mirrors := &mirror.Connectors{Client: connectClient, Log: all.log}
-		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Kafka: all.inside(),
+		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
 			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json")})
 		if err != nil {
 			return nil, err
