@@ -23,12 +23,15 @@ func (r *role) electable(node int32) bool {
 
 func (p follower) electable() bool { return p.currentRole().electable(p.dir.manager.nodeID) }
 
-// endsInGap reports whether a follower's log ends in a gap of this one, and the next epoch seems to begin right after that gap. A
-// copy of a compacted log has its epochs from the batches, so that epoch may have begun anywhere in the gap, and the follower's
-// last records may have diverged.
+// endsInGap reports whether a follower's log ends in a gap of this one that reaches the start of the next epoch. A copy of a
+// compacted log has its epochs from the batches, so that epoch may have begun anywhere in the gap, and the follower's last records
+// may have diverged. Only the start of this leader's own epoch is certain.
 func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	start, end := p.log.Bounds()
 	if followerEnd <= start || followerEnd > nextEpoch || nextEpoch >= end || !p.LogConfig().Compact {
+		return false
+	}
+	if r := p.currentRole(); !r.copies() && p.log.EpochAt(nextEpoch) == r.epoch {
 		return false
 	}
 	s, err := p.log.Read(followerEnd-1, 1, end, true)
@@ -38,7 +41,7 @@ func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	defer s.Range.Release()
 	var base [8]byte
 	n, _ := s.Range.ReadAt(base[:], 0)
-	return n == len(base) && int64(binary.BigEndian.Uint64(base[:])) == nextEpoch
+	return n == len(base) && int64(binary.BigEndian.Uint64(base[:])) >= nextEpoch
 }
 
 // noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the

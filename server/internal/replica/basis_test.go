@@ -182,7 +182,7 @@ func (p peersFrom) Fetch(ctx context.Context, to int32, n, lane int, r *wire.Fet
 // Node 1 has a record at offset 1 that no other replica got. The next leader's record at that offset is compacted away, and its epoch
 // seems to begin at 2 to whoever looks at the batches alone: a start after a crash, or a new replica.
 func TestDivergenceInAGap(t *testing.T) {
-	for _, next := range []string{"the same leader", "a crashed leader", "a new replica"} {
+	for _, next := range []string{"the same leader", "a crashed leader", "a new replica", "a new replica that compacts"} {
 		t.Run(next, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := cliqueOf(t, 3, func(*Options) {})
@@ -219,14 +219,20 @@ func TestDivergenceInAGap(t *testing.T) {
 					check(t, "forget the recovery point", disk.Remove("d1/recovery-point-offset-checkpoint"), nil)
 					c.nodes[2].close()
 					c.start(2, disk, func(*Options) {})
-				case "a new replica":
+				case "a new replica", "a new replica that compacts":
 					cut(1)
 					time.Sleep(time.Minute)
 					elect(3)
 				}
+				if next == "a new replica that compacts" { // the batch at 2 goes too
+					for range 20 {
+						c.nodes[3].put(0, "b", "kept")
+					}
+					time.Sleep(time.Minute)
+				}
 				cut()
 				time.Sleep(time.Minute)
-				check(t, "only that record is cut", strings.Contains(c.nodes[1].logs.String(), "from=2 to=1"), next != "a new replica")
+				check(t, "only that record is cut", strings.Contains(c.nodes[1].logs.String(), "from=2 to=1"), !strings.Contains(next, "new"))
 				elect(1)
 				time.Sleep(time.Minute)
 				table, _ := c.nodes[1].table(0)
@@ -234,4 +240,34 @@ func TestDivergenceInAGap(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Node 1 is away while its last record is compacted away. The leader knows where its own epoch began, so node 1 keeps its log.
+func TestAFollowerThatEndsInAGapKeepsItsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := cliqueOf(t, 2, func(*Options) {})
+		defer c.close()
+		cut := func(is bool) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.cut[1] = is
+		}
+		c.apply(topicRecords("t", idT, 0, compactedTopic...)...)
+		c.apply(partitionRecord(idT, 0, 0, 1, 2))
+		c.nodes[1].put(0, "first", "kept")
+		c.nodes[1].put(0, "a", "replaced")
+		cut(true)
+		change := wire.NewPartitionChangeRecord()
+		change.TopicID, change.PartitionID, change.Leader, change.Isr = idT, 0, 2, []int32{2}
+		c.apply(change)
+		c.nodes[2].put(0, "b", "kept")
+		for range 20 {
+			c.nodes[2].put(0, "a", "kept")
+		}
+		time.Sleep(time.Minute)
+		cut(false)
+		time.Sleep(time.Minute)
+		check(t, "ISR", c.isr("t", 0), []int32{1, 2})
+		check(t, "the copy began again", strings.Contains(c.nodes[1].logs.String(), "emptied a replica"), false)
+	})
 }
