@@ -31,6 +31,9 @@ type Login struct {
 	File, Profile                      string // in the format of ~/.aws/credentials, and a section of it
 	Provider                           Provider
 	Optional                           bool // without a key in the environment or a file, requests are anonymous
+
+	// STS carries the requests for the role of a web identity token. nil is http.DefaultTransport.
+	STS http.RoundTripper
 }
 
 // Keys returns the source of the key. It sends no request. region is that of STS, "" for its global endpoint.
@@ -45,7 +48,7 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 	case l.Provider != Local:
 		return l.Provider.role()
 	case os.Getenv("AWS_ACCESS_KEY_ID") == "" && os.Getenv(webTokenVariable) != "":
-		sts := &credentials.IAM{Region: region, Endpoint: os.Getenv(stsVariable), Client: &http.Client{Timeout: askTimeout}}
+		sts := &credentials.IAM{Region: region, Endpoint: os.Getenv(stsVariable), Client: &http.Client{Timeout: askTimeout, Transport: l.STS}}
 		sts.EKSIdentity.RoleSessionName = sessionName
 		return credentials.New(named{sts, "the role of " + webTokenVariable}), nil // with a token file the provider asks only STS
 	default:

@@ -50,6 +50,7 @@ func New(s Settings) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{bucket: s.Bucket, transport: newTransport(s.Proxy)}
+	s.Login.STS = c.transport
 	if c.keys, err = s.Login.Keys(at.region); err != nil {
 		return nil, err
 	}

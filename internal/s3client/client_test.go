@@ -171,3 +171,25 @@ func TestAnExpiredKeyIsReadAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestTheKeyOfAPodIsAskedForThroughTheProxy(t *testing.T) {
+	refuse := func(w http.ResponseWriter) { w.WriteHeader(http.StatusForbidden) }
+	proxy, proxied := serve(t, refuse)
+	sts, direct := serve(t, refuse)
+	token := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(token, []byte("t"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", token)
+	t.Setenv("AWS_ENDPOINT_URL_STS", sts.String())
+	connect(t, Settings{Bucket: "bucket", Endpoint: proxy.String(), Proxy: proxy}).Head(t.Context(), "k", nil)
+	select {
+	case <-direct:
+		t.Error("STS was asked without the proxy")
+	case r := <-proxied:
+		if r.Host != sts.Host {
+			t.Errorf("the first request went to %s", r.Host)
+		}
+	}
+}
