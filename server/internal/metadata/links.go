@@ -68,15 +68,28 @@ func (c Copy) Put(r *wire.PartitionRecord) {
 //
 // A log has the generation 0 if an earlier release made it, or a crash took its mark. The controller then decides: a restart ends only
 // when the ISR has emptied its logs, and it clears the ELR. So every replica that may be elected cleanly has the current generation.
+// The same holds for any mark while the records are this cluster's own.
 func (p *Partition) Outdated(broker int32, generation int64) bool {
 	switch current := p.Copy().Generation; {
 	case current == 0 || current == generation:
 		return false
-	case p.Link == LinkRestarting, p.Link != LinkNone && generation != 0:
+	case p.Link == LinkRestarting, (p.Link == LinkCopying || p.Link == LinkOpening) && generation != 0:
 		return true
 	}
-	electable := slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker) || slices.Contains(p.LastKnownELR, broker)
-	return !electable && len(p.Replicas) > 1
+	return !p.electable(broker) && len(p.Replicas) > 1
+}
+
+// Disposable reports whether an outdated log may be deleted. Any other may have the last good records, because its mark may be wrong: a
+// crash can take the mark, and an earlier release copies anew without changing it.
+func (p *Partition) Disposable(broker int32, generation int64) bool {
+	if generation > p.Copy().Generation {
+		return false
+	}
+	return p.Link == LinkRestarting || p.Link == LinkCopying && generation != 0 && p.Leader != kafka.NoNode && !p.electable(broker)
+}
+
+func (p *Partition) electable(broker int32) bool {
+	return slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker) || slices.Contains(p.LastKnownELR, broker)
 }
 
 // Link returns the settings of a link, nil if there is no such link.

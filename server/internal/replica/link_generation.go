@@ -40,18 +40,18 @@ func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 	return part.Outdated(m.nodeID, p.generation) && !m.broken(KeepsEarlierCopy)
 }
 
-// replaceLog removes an outdated log, and returns a replica that has none yet. In a promoted partition the log is set aside instead of
-// deleted: no source can give its records back if only its mark was missing.
+// replaceLog removes an outdated log, and returns a replica that has none yet. A log that may have the last good records is set aside
+// instead of deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
-	if part.Link != metadata.LinkNone {
+	if part.Disposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.flawed() {
 		m.log.Info("deleting a replica of an earlier copy; it is copied anew", "partition", p.tp())
 		m.deleteLog(p)
 		return newPartition(p.topic, p.index)
 	}
 	m.removeLog(p, func() {
 		if dir, ok := p.disk.Rename(commitlog.StrayDirName(p.tp())); ok {
-			m.log.Warn("a replica of an earlier copy was set aside, and is rebuilt from its leader; delete the directory when it is in sync",
-				"partition", p.tp(), "dir", dir)
+			m.log.Warn("a replica that may be of an earlier copy was set aside, and begins empty; "+
+				"delete the directory once the partition has all its records", "partition", p.tp(), "dir", dir)
 		}
 	})
 	return newPartition(p.topic, p.index)

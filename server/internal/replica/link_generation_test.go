@@ -34,11 +34,11 @@ func TestAReplicaThatMissesARestart(t *testing.T) {
 			copied.awaitCopyOf(twin)
 			return copied, twin, disk
 		}
-		inBubble(t, "deletes a log "+name, func(t *testing.T) {
+		inBubble(t, "replaces a log "+name, func(t *testing.T) {
 			copied, twin, disk := restarted(t)
 			copied.start(3, disk, copied.change)
 			copied.awaitCopyOf(twin)
-			check(t, "strays", len(copied.nodes[3].strays()), 0)
+			check(t, "it is set aside", len(copied.nodes[3].strays()) > 0, generation == 0)
 			marked, err := copied.crash(3).replica().log.CopyGeneration()
 			check(t, "the generation after a power cut", []any{marked, err}, []any{generation + 1, nil})
 			copied.whole()
@@ -62,6 +62,59 @@ func TestAReplicaThatMissesARestart(t *testing.T) {
 		copied.start(3, disk, copied.change)
 		copied.awaitCopyOf(other)
 	})
+}
+
+func TestACutOfAllRecordsSurvivesACrashBeforeTheNewGeneration(t *testing.T) {
+	for name, generation := range map[string]int64{"with a generation": 7, "of a release without generations": 0} {
+		inBubble(t, name, func(t *testing.T) {
+			copied, _ := twinCopy(t, generation)
+			other := sourceSite(t)
+			other.write("A", "B", "C")
+			disk := copied.powerOff(3)
+			copied.from.set(func() { copied.from.node = other.leader() })
+			copied.alterState(func(r *wire.PartitionRecord) { r.Isr = []int32{1, 2} })
+			copied.awaitStop(linklead.Diverged)
+			copied.start(1, copied.powerOff(1), func(o *Options) { copied.change(o); o.Cluster = noController{o.Cluster} })
+			copied.apply(setting(kafka.TopicLinkCut, "2"))
+			await(t, "the saved records", func() bool { return len(copied.nodes[1].strays()) > 0 })
+			time.Sleep(2 * time.Second)
+			copied.crash(1)
+			copied.elect(1)
+			copied.awaitCopyOf(other)
+			copied.start(3, disk, copied.change)
+			copied.awaitCopyOf(other)
+		})
+	}
+}
+
+// The source is lost, and node 3 may have the last records. An earlier release stores no mark, and leaves an old one in place.
+func TestALogThatMayBeTheLastIsNotDeleted(t *testing.T) {
+	for name, c := range map[string]struct {
+		mark   int64
+		state  metadata.LinkState
+		leader int32
+		kept   bool // in its place, and not as a stray
+	}{
+		"without a mark":                  {0, metadata.LinkCopying, 1, false},
+		"with an old mark, as the leader": {5, metadata.LinkCopying, 3, false},
+		"with an old mark, and no leader": {5, metadata.LinkCopying, kafka.NoNode, false},
+		"that is newer than the metadata": {9, metadata.LinkCopying, 1, false},
+		"while it is linked back":         {5, metadata.LinkClosing, 3, true},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			copied, _ := twinCopy(t, c.mark)
+			copied.from.set(func() { copied.from.away = true })
+			disk := copied.powerOff(3)
+			copied.powerOff(2)
+			copied.isolate(3, true)
+			copied.alterState(func(r *wire.PartitionRecord) {
+				r.Link, r.LinkGeneration, r.Leader, r.Isr = int8(c.state), 7, c.leader, []int32{max(c.leader, 1)}
+			})
+			n := copied.start(3, disk, copied.change)
+			synctest.Wait()
+			check(t, "in its place, set aside", []bool{len(n.bytes()) > 0, len(n.strays()) > 0}, []bool{c.kept, !c.kept})
+		})
+	}
 }
 
 func TestALogWithoutAGenerationIsKept(t *testing.T) {

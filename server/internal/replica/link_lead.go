@@ -226,7 +226,7 @@ func (c *linkLead) perform(a linklead.Action, found *finding, wake *wakes) {
 			c.p.dir.log.Warn("the source of a linked partition has deleted records before they were copied",
 				"partition", c.p.tp(), "link", a.Role.Link, "from", a.From, "to", a.Offset)
 		}
-	case linklead.StepCut:
+	case linklead.StepCut, linklead.StepSave:
 		err = c.cut(&a, wake)
 	case linklead.StepEmpty:
 		if err = c.restartAt(&a, wake); err == nil {
@@ -294,7 +294,7 @@ func (p *Partition) shortened(wake *wakes) {
 	p.wakeFetches(wake)
 }
 
-// cut deletes records, after it has saved those that the source lacks.
+// cut deletes records, after it has saved those that the source lacks. With StepSave, the next generation deletes them.
 func (c *linkLead) cut(a *linklead.Action, wake *wakes) (err error) {
 	p, was, saved := c.p, c.p.log.EndOffset(), ""
 	if p.log.StartOffset() < was {
@@ -302,14 +302,16 @@ func (c *linkLead) cut(a *linklead.Action, wake *wakes) (err error) {
 			return fmt.Errorf("save the records before they are cut: %w", err)
 		}
 	}
-	if a.Offset <= p.log.StartOffset() {
+	switch {
+	case a.Step == linklead.StepSave:
+	case a.Offset <= p.log.StartOffset():
 		err = c.restartAt(a, wake)
-	} else {
+	default:
 		err = p.truncateLog(p.log.Link(a.Role.Epoch), a.Offset, func() { p.shortened(wake) })
 	}
 	if err == nil {
 		p.dir.log.Warn("cut the records of a linked partition that its source lacks; delete the saved ones when they are not needed",
-			"partition", p.tp(), "from", was, "to", p.log.EndOffset(), "saved", saved)
+			"partition", p.tp(), "from", was, "to", min(a.Offset, p.log.EndOffset()), "saved", saved)
 	}
 	return err
 }

@@ -32,6 +32,7 @@ const (
 	StepStore       // restart the log at Offset unless that is -1, append Batches, and move the log start to Start; Done
 	StepSkip        // empty the log, which ends at From and continues at Offset; Done
 	StepCut         // save the records from From on, and cut the log at Offset; Done
+	StepSave        // save the records from From on, before a new generation empties the log; Done
 	StepEmpty       // empty the log; Done
 	StepOpen        // abort open transactions, and append the opened record at Offset; Done
 )

@@ -18,7 +18,7 @@ type fetch struct {
 	// seam is the last batch of the log until the source has sent the same. Nothing is changed before.
 	seam     *record.Header
 	watching bool
-	// cutting is the number of records in a StepCut.
+	// cutting is the number of records in a StepCut or StepSave.
 	cutting int64
 }
 
@@ -100,6 +100,9 @@ func (l *Lead) doubts(theirs, ours int32, now time.Time) bool {
 // diverge handles a log that agrees with the source's only below an offset. A copy may have the last records that exist, so it cuts no more
 // than link.cut allows. A compacted log is emptied: the cleaner of any replica may have removed an earlier value of a key because of a
 // record that goes now.
+//
+// The controller empties a log, by a new generation: after a crash, nothing else would tell a replica that is down. Only if the controller
+// is of an earlier release, and has merely raised the epoch, does the leader cut all records itself.
 func (l *Lead) diverge(common int64, how string, log *Log) Action {
 	from := max(common, log.Start)
 	n := max(1, log.ClientEnd-from)
@@ -113,6 +116,9 @@ func (l *Lead) diverge(common int64, how string, log *Log) Action {
 	a := Action{Step: StepCut, From: common, Offset: common}
 	if l.fetch.cutting = n; l.config.Compact && common < log.ClientEnd {
 		a.Offset = 0
+	}
+	if a.Offset <= log.Start && !l.renew {
+		a.Step = StepSave
 	}
 	return l.shorten(a)
 }

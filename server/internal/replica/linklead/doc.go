@@ -4,7 +4,7 @@
 // The leader is one more follower of the source's partition, with the rights of a consumer:
 //
 //	Image ──► Look ──┬─► StepLookUp ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
-//	           ▲     │                          └─► StepSkip, StepCut
+//	           ▲     │                          └─► StepSkip, StepCut, StepSave
 //	           │     ├─► StepOpen, StepEmpty
 //	           │     └─► StepAsk ──► Answered
 //	           └── every stop and failure, after a pause

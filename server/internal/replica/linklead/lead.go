@@ -25,7 +25,7 @@ type Lead struct {
 	// raise is the leader epoch to ask for, or 0. done is the end of the log after it was opened or emptied, and -1 before.
 	raise int32
 	done  int64
-	// cutIn is the leader epoch of the last cut. renew says that the log is empty, and other replicas must be emptied too.
+	// cutIn is the leader epoch of the last cut. renew says that all replicas must be emptied.
 	cutIn int32
 	renew bool
 	// first says that this replica has led since the generation began, so that no other one has records that it never had.
@@ -174,8 +174,8 @@ func (l *Lead) Answered(turn Turn, err error) Action {
 // Done reports that an action was carried out. log is the state after it.
 func (l *Lead) Done(a Action, log Log) Action {
 	switch { // the log has changed, also if the turn is over
-	case a.Step == StepCut:
-		l.cutIn, l.renew = a.Role.Epoch, log.empty()
+	case a.Step == StepCut, a.Step == StepSave:
+		l.cutIn, l.renew = a.Role.Epoch, a.Step == StepSave || log.empty()
 	case a.Step == StepSkip && a.From > 0:
 		l.progress.missed += a.Offset - a.From
 	}
@@ -185,7 +185,7 @@ func (l *Lead) Done(a Action, log Log) Action {
 	switch a.Step {
 	case StepOpen, StepEmpty:
 		l.done = log.End
-	case StepCut: // it counts as diverged until the source has answered again, so that link.cut stays for what that may show
+	case StepCut, StepSave: // it counts as diverged until the source has answered again, so that link.cut stays for what that may show
 		l.pause = 0
 		reason := fmt.Sprintf("%d records were cut, and the copy is about to continue", l.fetch.cutting)
 		return l.stopBy(l.fetch.on, Stop{Why: Diverged, Cut: l.fetch.cutting, Reason: reason})

@@ -28,7 +28,7 @@ func leading(role Role, config Config) *Lead {
 
 // says describes an action and the state after it.
 func (l *Lead) says(a Action) string {
-	text := [...]string{"none", "look", "ask", "watch", "look up", "follow", "store", "skip", "cut", "empty", "open"}[a.Step]
+	text := [...]string{"none", "look", "ask", "watch", "look up", "follow", "store", "skip", "cut", "save", "empty", "open"}[a.Step]
 	switch a.Step {
 	case StepAsk:
 		text += fmt.Sprint(" ", a.Request)
@@ -132,7 +132,7 @@ func TestFound(t *testing.T) {
 		"other records":                {Config{}, ten, lacks3, "look, diverged 3"},
 		"link.cut is too small":        {Config{Cut: 2}, ten, lacks3, "look, diverged 3"},
 		"link.cut allows it":           {Config{Cut: 3}, ten, lacks3, "cut 7, waiting"},
-		"a compacted log":              {Config{Cut: 3, Compact: true}, ten, lacks3, "cut 0, waiting"},
+		"a compacted log":              {Config{Cut: 3, Compact: true}, ten, lacks3, "save, waiting"},
 		"only an opened record":        {compacted, promoted, Finding{Epoch: 2, High: 9, Common: 9}, "cut 9, waiting"},
 		"a shorter log without epochs": {Config{}, ten, Finding{Epoch: -1, High: 8, Common: 10}, "look, diverged 2"},
 		"a planned swap":               {Config{Cut: 3}, ten, Finding{Epoch: 2, High: 7, Common: 7, Ahead: true}, "look, waiting"},
@@ -152,6 +152,15 @@ func TestACutAsksForAnEpochAndAnEmptiedLogForAGeneration(t *testing.T) {
 		l.Image(copying, Config{})
 		l.want(t, "after a cut", l.Look(l.turn, Log{End: left}, true, false), asks(want)+", waiting")
 	}
+}
+
+func TestTheLeaderCutsAllRecordsIfTheControllerOnlyRaisesTheEpoch(t *testing.T) {
+	config, other := Config{Cut: 10}, Finding{Epoch: 3, High: 20, Compared: true}
+	l := leading(copying, config)
+	l.Done(l.want(t, "first", l.Found(l.turn, other, ten, Tail{}, now), "save, waiting"), ten)
+	l.Image(Role{Epoch: 64, State: metadata.LinkCopying, Link: "eu"}, config)
+	l.want(t, "in the new epoch", l.Look(l.turn, ten, true, false), "look up, diverged 10")
+	l.want(t, "again", l.Found(l.turn, other, ten, Tail{}, now), "cut 0, diverged 10")
 }
 
 func TestFetched(t *testing.T) {
