@@ -48,7 +48,8 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 	case l.Provider != Local:
 		return l.Provider.role()
 	case os.Getenv("AWS_ACCESS_KEY_ID") == "" && os.Getenv(webTokenVariable) != "":
-		sts := &credentials.IAM{Region: region, Endpoint: os.Getenv(stsVariable), Client: &http.Client{Timeout: askTimeout, Transport: l.STS}}
+		client := &http.Client{Timeout: askTimeout, Transport: l.STS}
+		sts := &credentials.IAM{Region: region, Endpoint: os.Getenv(stsVariable), Client: client}
 		sts.EKSIdentity.RoleSessionName = sessionName
 		return credentials.New(named{sts, "the role of " + webTokenVariable}), nil // with a token file the provider asks only STS
 	default:
