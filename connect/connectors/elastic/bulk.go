@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -113,7 +114,7 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 			}
 		}
 		switch {
-		case op.byOffset && status == http.StatusBadRequest && problem.has(timeSeriesErrors):
+		case op.byOffset && status == http.StatusBadRequest && problem.ofTimeSeries():
 			s.timeSeries.Store(op.index, true)
 			op.dropID()
 			o.changed = append(o.changed, op)
@@ -154,8 +155,12 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 	return failed
 }
 
-// timeSeriesErrors say that an index makes its ids of dimensions and time, and takes no others. A replay is harmless there, too.
-var timeSeriesErrors = []string{"time_series mode", "time series mode"}
+// ofTimeSeries reports whether an index makes its ids of dimensions and time, and takes no others. A replay is harmless there, too.
+// Only the end of a reason counts, since other errors quote the document.
+func (c *cause) ofTimeSeries() bool {
+	return c != nil && (strings.HasSuffix(c.Reason, "] is in time_series mode") ||
+		strings.HasSuffix(c.Reason, "] is in time series mode") || c.Cause.ofTimeSeries())
+}
 
 // refuses reports whether the answer for a document is final, and blames that document alone.
 func (s *sink) refuses(status int, problem *cause) bool {

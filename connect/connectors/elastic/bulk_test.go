@@ -39,3 +39,13 @@ func TestATimeSeriesGetsNoIDs(t *testing.T) {
 		t.Errorf("%d items were sent, of which only the first metric twice; refused: %v", f.rows, s.Rejected())
 	}
 }
+
+func TestAnErrorThatQuotesADocumentMakesNoTimeSeries(t *testing.T) {
+	f := newFake(t, 1)
+	s := newSink(t, f, "key.ignore", "true")
+	for _, text := range []string{"quoted: [metrics] is in time_series mode", "next"} {
+		s.Put(record("logs", "", connect.Free(map[string]any{"n": text})))
+		s.Flush()
+	}
+	same(t, f.texts("logs"), map[string]string{"logs+0+1": `{"n":"next"}`})
+}
