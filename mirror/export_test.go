@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
@@ -11,6 +13,22 @@ var (
 	Bounds     = bounds
 	CreateCopy = createCopy
 )
+
+// PruneIndex removes old blocks from the index of the first flow, as its connector does when it starts.
+func PruneIndex(ctx context.Context, r *Runner) error {
+	flows, _ := r.Layout.Flows()
+	k, f := &Connectors{Client: r.Client}, flows[0]
+	c, err := k.source().Config.Parse(r.Layout.connector(f.Source, f.Target, "MirrorSourceConnector"))
+	if err != nil {
+		return err
+	}
+	a, err := k.admins(c)
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	return k.pruneIndex(ctx, a, f, c)
+}
 
 // IndexRecord says in the index of the source A that n records of a topic's first partition were copied from up to down.
 func IndexRecord(topic string, up, down, n int64) *kgo.Record {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -90,12 +91,20 @@ func (r *Runner) gaps(ctx context.Context, f Flow, u *upstream, p progress, star
 					next = max(next, g.Last+1)
 				}
 				// A task that was killed resumes at its stored position, which may be before records that it has copied.
+				again := false
 				p.index.each(copies, 0, func(epoch int32, copied run) {
-					if epoch == b.epoch && copied.up <= g.Last {
+					switch {
+					case epoch != b.epoch || copied.up > g.Last:
+					case g.Copied: // it copies the lost records from there on, and not those before
+						g.Last, again = copied.up-1, true
+					default:
 						g.First = max(g.First, copied.up+copied.n)
 					}
 				})
-				if first, _ := kept.Lookup(remote, tp.Partition); g.First <= g.Last && first.Offset <= b.first.down {
+				if first, _ := kept.Lookup(remote, tp.Partition); g.First > g.Last || first.Offset > b.first.down {
+					continue
+				}
+				if !again || g.First < start.Offset || !r.compactedAway(ctx, f, g) {
 					gaps = append(gaps, g)
 				}
 			}
@@ -108,10 +117,25 @@ func (r *Runner) gaps(ctx context.Context, f Flow, u *upstream, p progress, star
 			gaps = append(gaps, Gap{tp, next, start.Offset - 1, false})
 		}
 	})
+	gaps = slices.DeleteFunc(gaps, func(g Gap) bool { return g.Copied && f.rerouted }) // the index has offsets of other topics
 	slices.SortFunc(gaps, func(a, b Gap) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.First, b.First))
 	})
 	return gaps, nil
+}
+
+// compactedAway reports whether the source is known to have no record in a gap behind its start.
+func (r *Runner) compactedAway(ctx context.Context, f Flow, g Gap) bool {
+	from := map[string]map[int32]kgo.Offset{g.Topic: {g.Partition: kgo.NewOffset().At(g.First)}}
+	client, err := r.open(f.Source, "consumer", kgo.ConsumePartitions(from))
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	next := client.PollRecords(ctx, 1).Records()
+	return len(next) > 0 && next[0].Offset > g.Last
 }
 
 // copyBounds lists where the copies of an upstream's topics begin and end. It leaves out those that do not exist.

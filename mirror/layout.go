@@ -62,6 +62,7 @@ type Flow struct {
 	policy         policy
 	provenance     bool // by headers: topics keep their names, see package provenance
 	handler        *handler.Handler
+	rerouted       bool // a transform chooses the topics of the copies, so their names are not known
 }
 
 func (f Flow) String() string { return f.Source + "->" + f.Target }
@@ -154,6 +155,9 @@ func (l *Layout) Flows() (flows []Flow, err error) {
 				f.policy.identity = true
 			}
 			f.handler, handlerErr = parseHandler(get("message.handler", ""), get("message.handler.args", ""))
+			f.rerouted = !f.provenance && slices.ContainsFunc(list(get("transforms", "")), func(name string) bool {
+				return strings.Contains(get("transforms."+name+".type", ""), "Router")
+			})
 			if f.provenance && f.handler.Moves() {
 				handlerErr = errors.New("message.handler: with provenance, topics have the same names in all regions; rename and route change them")
 			}

@@ -360,7 +360,8 @@ func (m *mesh) followGroups(ctx context.Context) {
 		}
 		if g := f.regions[m.target]; g != nil && time.Since(pruned) > pruneSeconds*time.Second {
 			if t, opening := m.runner.tail(m.target, indexTopic); opening == nil {
-				err = errors.Join(err, t.prune(turn, g.admin, func(topic string) string { return topic }))
+				same, none := func(topic string) string { return topic }, func(string) bool { return false }
+				err = errors.Join(err, t.prune(turn, g.admin, same, none))
 				t.client.Close()
 			}
 			pruned = time.Now()

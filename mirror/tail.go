@@ -78,11 +78,16 @@ func (k *Connectors) pruneIndex(ctx context.Context, a admins, f Flow, c connect
 	}
 	defer t.client.Close()
 	t.optional = true
-	return t.prune(ctx, a.target, f.remote)
+	originals, err := a.source.ListTopics(ctx)
+	if err != nil {
+		return err
+	}
+	return t.prune(ctx, a.target, f.remote, func(topic string) bool { return originals.Has(topic) && f.copies(topic, false) })
 }
 
 // prune reads the index to its end and removes what is old. target returns the name that a topic of the index has in the cluster.
-func (t *tail) prune(ctx context.Context, admin *kadm.Client, target func(string) string) error {
+// The blocks of a deleted copy stay while its topic is wanted, since only they say what was lost.
+func (t *tail) prune(ctx context.Context, admin *kadm.Client, target func(string) string, wanted func(string) bool) error {
 	x := index{}
 	if err := t.readIndex(ctx, x); err != nil || len(x) == 0 {
 		return err
@@ -94,7 +99,7 @@ func (t *tail) prune(ctx context.Context, admin *kadm.Client, target func(string
 	var gone []*kgo.Record
 	for _, key := range x.old(func(p place) (int64, bool) {
 		start, is := starts.Lookup(target(p.Topic), p.Partition)
-		return start.Offset, is
+		return start.Offset, is || wanted(p.Topic)
 	}) {
 		gone = append(gone, &kgo.Record{Topic: t.topic, Key: key})
 	}

@@ -34,12 +34,13 @@ type Difference struct {
 	Source, Target         int64  // how many records each side has
 	Key                    string
 	Deleted                bool // the range is a Gap, so neither side has its records
+	Copied                 bool // of that Gap
 }
 
 func (d Difference) String() string {
 	switch {
 	case d.Deleted:
-		return Gap{d.TopicPartition, d.First, d.Last, false}.String()
+		return Gap{d.TopicPartition, d.First, d.Last, d.Copied}.String()
 	case d.Key != "":
 		return fmt.Sprintf("%s: the key %q has another value", d.TopicPartition, d.Key)
 	case d.Source == d.Target:
@@ -78,6 +79,9 @@ func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
 	if err := v.runnable(); err != nil {
 		return err
 	}
+	if v.rerouted {
+		return errors.New("a transform chooses the topics of the copies, so they cannot be compared")
+	}
 	m := mesh{runner: v.Runner, target: v.Flow.Target, flow: v.Flow}
 	if v.source, err = m.reach(ctx, v.Flow.Source); err != nil {
 		return err
@@ -101,9 +105,14 @@ func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, g := range slices.DeleteFunc(gaps, func(g Gap) bool { return g.Copied }) { // the comparison finds lost copies
-		v.Differences = append(v.Differences,
-			Difference{TopicPartition: g.TopicPartition, Origin: v.Flow.Source, First: g.First, Last: g.Last, Deleted: true})
+	for _, g := range gaps {
+		if start, _ := v.starts.Lookup(g.Topic, g.Partition); g.Copied { // the comparison finds those that the source still has
+			g.Last = min(g.Last, start.Offset-1)
+		}
+		if g.First <= g.Last {
+			v.Differences = append(v.Differences, Difference{TopicPartition: g.TopicPartition, Origin: v.Flow.Source,
+				First: g.First, Last: g.Last, Deleted: true, Copied: g.Copied})
+		}
 	}
 	if !v.provenance {
 		v.index = index{}
