@@ -127,15 +127,10 @@ func (r *Runner) gaps(ctx context.Context, f Flow, u *upstream, p progress, star
 // compactedAway reports whether the source is known to have no record in a gap behind its start.
 func (r *Runner) compactedAway(ctx context.Context, f Flow, g Gap) bool {
 	from := map[string]map[int32]kgo.Offset{g.Topic: {g.Partition: kgo.NewOffset().At(g.First)}}
-	client, err := r.open(f.Source, "consumer", kgo.ConsumePartitions(from))
-	if err != nil {
-		return false
-	}
-	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	next := client.PollRecords(ctx, 1).Records()
-	return len(next) > 0 && next[0].Offset > g.Last
+	rest := Status{Flow: f}
+	return r.oldest(ctx, &rest, from, map[connect.TopicPartition]int64{g.TopicPartition: g.Last + 1}) == nil && rest.Records <= 0
 }
 
 // copyBounds lists where the copies of an upstream's topics begin and end. It leaves out those that do not exist.
