@@ -114,7 +114,7 @@ func (f *fake) bulk(w http.ResponseWriter, r *http.Request) {
 			case strings.Contains(text, "poison"):
 				status, problem = 400, `{"type":"mapper_parsing_exception","reason":"failed to parse","caused_by":{"type":"x","reason":"poison"}}`
 			case strings.Contains(text, "quoted"):
-				status, problem = 400, fmt.Sprintf(`{"type":"document_parsing_exception","reason":%q}`, "Preview of field's value: '"+text+"'")
+				status, problem = 400, fmt.Sprintf(`{"type":"document_parsing_exception","reason":%q}`, "bad value: '"+text+"'")
 			case strings.Contains(text, "unrouted"):
 				status, problem = 400, `{"type":"routing_missing_exception","reason":"routing is required"}`
 			case !known && strings.Contains(text, `"doc_as_upsert":false`):
