@@ -75,6 +75,32 @@ func TestASilentSenderReturnsItsBuffersAndStays(t *testing.T) {
 	})
 }
 
+func TestSourcesThatAreBlockedDoNotBlockAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		all := work.NewPool(8*size, nil)
+		charge := func(source *work.Pool) <-chan error { // a sender that then waits for room in the queue of its source
+			c, charged := newConn(t.Context(), nil, time.Hour, source), make(chan error, 1)
+			c.Measure(func(bool) int { return size + freeBytes })
+			go func() { charged <- c.Charge() }()
+			synctest.Wait()
+			return charged
+		}
+		for paused := range 3 {
+			source := shareOf(all)
+			if len(charge(source)) == 0 {
+				t.Fatalf("a sender waits for %d other sources", paused)
+			}
+			for range 10 {
+				charge(source)
+			}
+			if paused == 0 && all.Used() >= all.Size() {
+				t.Error("one source has left no memory for HTTP sources, which cannot wait")
+			}
+		}
+	})
+}
+
 // arrivals is a listener that always has a connection.
 type arrivals struct{ net.Listener }
 

@@ -39,6 +39,10 @@ func (e Endpoint) Listen(ctx context.Context, t *connect.SourceContext) (net.Lis
 	return newEntrance(l, work.Process().Connections, t), nil
 }
 
+// shareOf returns the part of the senders' memory that one source may take. The senders of a source that is paused, or cannot write,
+// keep their memory for as long as that lasts. So each source leaves some to the others, and has its own overdraft.
+func shareOf(senders *work.Pool) *work.Pool { return work.NewPool(senders.Size()/4*3, senders) }
+
 // Streams calls read for each connection, in a goroutine of the task. An error of read is logged, and ends only that connection.
 // The result closes the listener; the end of the task closes the connections.
 func (e Endpoint) Streams(ctx context.Context, t *connect.SourceContext, read func(context.Context, *Conn) error) (io.Closer, error) {
@@ -46,7 +50,7 @@ func (e Endpoint) Streams(ctx context.Context, t *connect.SourceContext, read fu
 	if err != nil {
 		return nil, err
 	}
-	s := &server{Endpoint: e, task: t, read: read, memory: work.Process().Senders}
+	s := &server{Endpoint: e, task: t, read: read, memory: shareOf(work.Process().Senders)}
 	t.Go("accept connections", func(ctx context.Context) error { return s.accept(ctx, l) })
 	return closer{l}, nil
 }
