@@ -8,26 +8,28 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// withoutNames returns the figures for a client without a login. It leaves out those of groups, and merges those of topics and
-// partitions, so that rates and alerts of the whole node still work.
+// withoutNames returns the figures for a client without a login. It leaves out those of consumer groups, and merges those of
+// topics, partitions and share groups, so that rates and alerts of the whole node still work.
 func withoutNames(families []*dto.MetricFamily) []*dto.MetricFamily {
 	families = slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return strings.HasPrefix(f.GetName(), namesGroups) })
 	for _, f := range families {
-		if slices.ContainsFunc(f.Metric, func(m *dto.Metric) bool { return slices.ContainsFunc(m.Label, namesTopic) }) {
-			mergeTopics(f)
+		if slices.ContainsFunc(f.Metric, func(m *dto.Metric) bool { return slices.ContainsFunc(m.Label, isName) }) {
+			mergeNamed(f)
 		}
 	}
 	return families
 }
 
-func namesTopic(l *dto.LabelPair) bool { return l.GetName() == "topic" || l.GetName() == "partition" }
+func isName(l *dto.LabelPair) bool {
+	return l.GetName() == "topic" || l.GetName() == "partition" || l.GetName() == "group"
+}
 
-// mergeTopics adds up the counters or the gauges of a family by their other labels. Of a gauge of seconds it takes the largest.
-func mergeTopics(f *dto.MetricFamily) {
+// mergeNamed adds up the counters or the gauges of a family by their other labels. Of a gauge of seconds it takes the largest.
+func mergeNamed(f *dto.MetricFamily) {
 	all, merged := f.Metric, map[string]*float64{}
 	f.Metric = nil
 	for _, m := range all {
-		labels, key := slices.DeleteFunc(slices.Clone(m.Label), namesTopic), ""
+		labels, key := slices.DeleteFunc(slices.Clone(m.Label), isName), ""
 		for _, l := range labels {
 			key += fmt.Sprintf("%q", l.GetValue())
 		}
