@@ -9,7 +9,7 @@ import (
 // The limits of an event depend only on the size of its record, so a record that is read again has the same outcome.
 const (
 	eventBytes, bytesPerByte = 64 << 20, 4
-	eventSteps, stepsPerByte = 32 << 20, 256
+	eventSteps, stepsPerByte = 256 << 20, 256 // a step takes about 5 ns
 
 	// What a node and a member cost, with the room of a slice that has grown.
 	nodeBytes, memberBytes = 64, 96

@@ -60,6 +60,14 @@ func TestACostlyEventIsAnErrorAndTheNextOneIsNot(t *testing.T) {
 	}
 }
 
+func TestALargeDictionaryOfExpressionsTakesALongLine(t *testing.T) {
+	words := numbered(1000, `"(?i).*error.*code%d.*" => "x" `)
+	p := mustCompile(t, `filter { translate { source => "message" regex => true dictionary => {`+words+`} } }`, Settings{Plain: true})
+	if r := p.Run([]byte(numbered(500, "error code of %d ")), time.Unix(0, 0), Origin{}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 // Each filter has a large ordinary input here. Ten times the input may cost about ten times the memory and the steps.
 func TestFiltersGrowLinearly(t *testing.T) {
 	inputs := map[string]struct{ options, part string }{
