@@ -14,16 +14,18 @@ const Hidden = "[hidden]"
 var (
 	address = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9+.-]*://[^\s"<>]+`)
 	login   = regexp.MustCompile(`^([^:]+://)[^/?#]*@`)
+	// password is a login whose password has characters that would end an address, or its host.
+	password = regexp.MustCompile(`://[^/@:\s]*:[^/\s]*@`)
 	// A name has one of the long words anywhere, or ends in one of the short ones.
 	parameter = regexp.MustCompile(`(?i)([?&;#](?:[^=&;#]*(?:token|secret|passw|signature|credential|api-?_?key|access-?_?key)[^=&;#]*|` +
 		`(?:[^=&;#]*[-_.])?(?:key|sig|auth|authorization|pass|pwd|code|jwt))=)[^&;#]+`)
-	// assignment is a secret outside an address: in a connection string, in JAAS, or in a header.
-	assignment = regexp.MustCompile(`(?i)(\b(?:[\w.-]*(?:password|secret|token|api[_-]?key|signature)|sig|pwd)=)` +
-		`(?:"[^"]*"|'[^']*'|[^&;\s"]+)|` +
-		`(\b(?:authorization|cookie|x-[\w-]*(?:key|token))\s*:\s*(?:(?:basic|bearer|apikey)\s+)?)[^|,\s"]+`)
+	// assignment is a secret outside an address: in a connection string, in JAAS, in JSON, or in a header.
+	assignment = regexp.MustCompile(`(?i)(\b(?:[\w.-]*(?:password|secret|token|api[_-]?key|signature)|sig|pwd)(?:=|\s+=\s*|"\s*:\s*))` +
+		`(?:"(?:[^"\\]|\\.)*"|"[^"]*"|'[^']*'|[^&;\s"]+)|` +
+		`(\b(?:authorization|cookie|x-[\w-]*(?:key|token))\s*:\s*(?:(?:basic|bearer|apikey|token|splunk|ssws|key|geniekey)\s+)?)[^|,\s"]+`)
 
 	// secretName also matches headers and the text of a pipeline, since any part of them may be a secret.
-	secretName = regexp.MustCompile(`(?i)(password|passwd|pwd|passphrase|secret|token|credentials?|[._]key|api-?key|` +
+	secretName = regexp.MustCompile(`(?i)(password|passwd|pwd|passphrase|secret|token|credentials?|[._]key|(api|secret|private)-?key|` +
 		`jaas\.config|user\.info|authorization|cloud[._]auth|^headers|(http|request|custom)[._]headers|^transforms\..*\.pipeline)$`)
 	// reference stands for a value outside the configuration, such as ${file:/etc/secrets:password}.
 	reference = regexp.MustCompile(`^\$\{[^{}]*\}$`)
@@ -37,10 +39,14 @@ func Text(text string) string {
 	if !strings.ContainsAny(text, ":=") {
 		return text
 	}
-	text = address.ReplaceAllStringFunc(text, func(url string) string {
+	text = address.ReplaceAllStringFunc(withoutPasswords(text), func(url string) string {
 		return parameter.ReplaceAllString(login.ReplaceAllString(url, "${1}"+Hidden+"@"), "${1}"+Hidden)
 	})
 	return assignment.ReplaceAllString(text, "${1}${2}"+Hidden)
+}
+
+func withoutPasswords(text string) string {
+	return password.ReplaceAllLiteralString(text, "://"+Hidden+"@")
 }
 
 // IsSecret reports whether the name of a setting says that its value may be a secret.
@@ -55,7 +61,7 @@ func Setting(name, value string, declared bool) string {
 	case declared || IsSecret(name):
 		return Hidden
 	}
-	return Text(address.ReplaceAllStringFunc(value, func(url string) string {
+	return Text(address.ReplaceAllStringFunc(withoutPasswords(value), func(url string) string {
 		return mayBeSecret.ReplaceAllStringFunc(url, func(part string) string {
 			groups := mayBeSecret.FindStringSubmatch(part)
 			if host := groups[4]; host != "" {
