@@ -107,6 +107,15 @@ func TestNamesOfThisMachine(t *testing.T) {
 	}
 }
 
+func TestAProbeThatLeavesFreesNoPlace(t *testing.T) {
+	p := newPlaces(1)
+	p.all[&place{state: http.StateActive}], p.all[&place{state: http.StateIdle, standing: true}] = true, true
+	next := &place{of: p}
+	if _, ok := p.admit(next); !ok || !next.standing {
+		t.Errorf("beside a busy connection, the next is admitted: %t; it has a place: %t", ok, !next.standing)
+	}
+}
+
 // Idle connections leave when their places are wanted, and while all places are busy, probes are answered and others refused at once.
 func TestPlaces(t *testing.T) {
 	release, working := make(chan struct{}), make(chan struct{}, 10)

@@ -84,7 +84,7 @@ func (p *places) admit(one *place) (leaves *place, ok bool) {
 		leaves = p.oldest(func(o *place) bool {
 			return o.state == http.StateIdle || o.state != http.StateActive && time.Since(o.since) > firstRequest
 		})
-		one.standing = leaves == nil
+		one.standing = leaves == nil || leaves.standing
 	}
 	if leaves == nil && len(p.all) >= p.most+standing {
 		if leaves = p.oldest(func(o *place) bool { return o.standing && o.queued }); leaves == nil {
