@@ -149,7 +149,10 @@ func checkKeys(table *config.Table, properties config.Properties) (inert []strin
 		inert = append(inert, p.Key)
 	}
 	if wrong == nil {
-		_, wrong = tier.ParseSettings(get)
+		var tiering tier.Settings
+		if tiering, wrong = tier.ParseSettings(get); tiering.Inert != "" {
+			inert = append(inert, tiering.Inert)
+		}
 	}
 	return inert, wrong
 }

@@ -128,6 +128,8 @@ type Settings struct {
 	Prefix     string // of names
 	CacheBytes int64  // 0: not set
 	Limits
+
+	Inert string // a key that is set and has no effect, or ""
 }
 
 // Limits are the settings that can change while a node runs.
@@ -211,12 +213,14 @@ func ParseSettings(get func(key string) string) (Settings, error) {
 			style := text == "true"
 			s.S3.PathStyle = &style
 		}
-		s.S3.Provider, err = aws.ParseProvider(of(providerKey))
+		// Another class, or a role beside a key, is no error: nodes have started with such files of Kafka's plugins.
+		provider, unknown := aws.ParseProvider(of(providerKey))
+		if unknown != nil || provider != aws.Local && (s.S3.AccessKey != "" || s.S3.CredentialsFile != "") {
+			s.Inert = prefix + providerKey
+		} else {
+			s.S3.Provider = provider
+		}
 		switch {
-		case err != nil:
-			r.fail("%s%s: %v", prefix, providerKey, err)
-		case s.S3.Provider != aws.Local && (s.S3.AccessKey != "" || s.S3.CredentialsFile != ""):
-			r.fail("%s%s names a role, so remove %s%s and %s%s", prefix, providerKey, prefix, accessKeyKey, prefix, credentialsKey)
 		case s.S3.Bucket == "":
 			r.fail("%s is true, and nothing says where segments are to lie: set %s%s to a bucket of S3, or %s%s to a directory that all brokers share", enableKey, prefix, bucketKey, prefix, rootKey)
 		case s.S3.Region == "" && s.S3.Endpoint == "":

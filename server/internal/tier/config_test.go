@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/aws"
 )
 
 func parse(t *testing.T, text string) (Settings, error) {
@@ -67,9 +68,6 @@ func TestSettingsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                    "rsm.config.storage.s3.bucket.name",
 		"rsm.config.storage.s3.bucket.name=b": "rsm.config.storage.s3.region",
-		"rsm.config.storage.aws.credentials.provider.class=com.example.Vault":                                                       "Java code",
-		"rsm.config.storage.aws.credentials.provider.class=ContainerCredentialsProvider\nrsm.config.storage.aws.credentials.file=f": "names a role",
-
 		"rsm.config.storage.s3.bucket.name=b\nrsm.config.storage.s3.region=r\nrsm.config.storage.aws.access.key.id=me":            "belong together",
 		"rsm.config.storage.s3.bucket.name=b\nrsm.config.storage.s3.endpoint.url=minio:9000":                                      "http://localhost:9000",
 		"rsm.config.storage.backend.class=io.aiven.kafka.tieredstorage.storage.gcs.GcsStorage":                                    "S3Storage",
@@ -92,6 +90,21 @@ func TestReads(t *testing.T) {
 	for key, want := range map[string]bool{"my.storage.root": true, "my.chunk.size": false, "other.storage.root": false} {
 		if Reads(get, key) != want {
 			t.Errorf("%s is read: %v", key, !want)
+		}
+	}
+}
+
+func TestAProviderThatCannotActIsNamed(t *testing.T) {
+	const key = defaultPrefix + providerKey
+	for _, c := range []struct{ class, file, inert string }{
+		{aws.ContainerClass, "", ""}, {aws.ContainerClass, "keys", key}, {"com.example.Vault", "", key},
+	} {
+		s, err := ParseSettings(func(name string) string {
+			return map[string]string{enableKey: "true", defaultPrefix + bucketKey: "b", defaultPrefix + regionKey: "r",
+				key: c.class, defaultPrefix + credentialsKey: c.file}[name]
+		})
+		if err != nil || s.Inert != c.inert || (s.S3.Provider == aws.Local) != (c.inert != "") {
+			t.Errorf("%+v: %+v, %v", c, s, err)
 		}
 	}
 }
