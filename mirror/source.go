@@ -322,6 +322,7 @@ func (k *copier) advance(ctx context.Context, p *copied, fetched kgo.FetchPartit
 		gap := n.String()
 		k.t.Log.Warn(gap+"; the target does not have their records", "flow", k.flow.String())
 		k.t.Event(gap)
+		k.t.Skipped(int(n.To-n.From), "which the source deleted before they were copied")
 		if err := k.storeGap(ctx, p, Gap{*p.at, n.From, n.To - 1, false}); err != nil {
 			k.t.Log.Warn("the gap is not in the offset index, so status and verify will not report it", "topic", p.at.Topic, "error", err)
 		}
