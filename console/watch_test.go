@@ -254,7 +254,7 @@ func TestConnectorsThatRetryOrSkip(t *testing.T) {
 	s := open(t, console.Config{ReadOnly: true, Connect: []console.Service{{Name: "etl", URL: worker.URL}}})
 	_, answer := s.send("GET", "/api/connect/etl/connectors", "")
 	for _, want := range []string{
-		`"worst":"retrying","cause":"retrying since noon: no db://ada:[hidden]@h"`, `"worst":"running","cause":"skipped 2 records, why"`,
+		`"worst":"retrying","cause":"retrying since noon: no db://[hidden]@h"`, `"worst":"running","cause":"skipped 2 records, why"`,
 	} {
 		if !strings.Contains(answer, want) {
 			t.Errorf("got %s, want %s", answer, want)

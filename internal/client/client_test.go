@@ -43,7 +43,7 @@ func TestWhatCannotBe(t *testing.T) {
 		{"sasl.mechanism is GSSAPI: sasl.kerberos.service.name is not set", Properties{"security.protocol": "SASL_PLAINTEXT", "sasl.jaas.config": "M required useTicketCache=true;"}},
 		{"sasl.mechanism is OAUTHBEARER: the login module names no user", Properties{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER", "sasl.jaas.config": "M required;"}},
 		{"names no username", Properties{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.jaas.config": "M required;"}},
-		{"ssl.truststore.location: stat x.jks", Properties{"security.protocol": "SSL", "ssl.truststore.location": "x.jks"}},
+		{"ssl.truststore.location: open x.jks", Properties{"security.protocol": "SSL", "ssl.truststore.location": "x.jks"}},
 		{"there is no trusted certificate in it", Properties{"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": empty}},
 		{"one of them is missing", Properties{"security.protocol": "SSL", "ssl.keystore.certificate.chain": "nothing"}},
 		{"there is no private key in it", Properties{"security.protocol": "SSL", "ssl.keystore.type": "PEM", "ssl.keystore.location": empty}},

@@ -174,7 +174,7 @@ func TestSettingsThatCannotBe(t *testing.T) {
 		{"ssl.keystore.location", "/x", "ssl.keystore.location and ssl.keystore.key are both set"},
 		{"ssl.client.auth", "required", "ssl.client.auth is required, which needs"},
 		{"ssl.client.auth", "requested", "ssl.client.auth is requested, which needs"},
-		{"ssl.truststore.location", "/nowhere/at/all", "ssl.truststore.location: stat /nowhere/at/all"},
+		{"ssl.truststore.location", "/nowhere/at/all", "ssl.truststore.location: open /nowhere/at/all"},
 		{"ssl.enabled.protocols", "TLSv1.1", "ssl.enabled.protocols has TLSv1.1"},
 		{"ssl.enabled.protocols", "", "ssl.enabled.protocols is empty"},
 		{"ssl.cipher.suites", "TLS_RSA_WITH_RC4_128_SHA", "ssl.cipher.suites has TLS_RSA_WITH_RC4_128_SHA"},
