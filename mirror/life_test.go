@@ -228,3 +228,17 @@ func TestARegionsLimitIsForCompressedBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestAPartitionThatWasEmptyHasAGapToo(t *testing.T) {
+	t.Parallel()
+	a, b := kafkatest.Start(t), kafkatest.Start(t)
+	a.CreateTopic("t", 1)
+	a.CreateTopic("busy", 1)
+	produce(t, a, &kgo.Record{Topic: "busy", Value: []byte("x")})
+	r, stop := run(t, a, b, "A->B.enabled=true\ntopics=t,busy\ntasks.max=1")
+	read(t, b, "A.busy", 1) // the positions of empty partitions come before any record
+	stop()
+	fill(t, a, 3)
+	trim(t, a, "t", 3)
+	reportsGaps(t, r, "while the flow is stopped", "[t-0: offsets 0 to 2 were deleted before they were copied]")
+}

@@ -201,8 +201,8 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 			if p.id = stored.Text("topicID"); p.id == "" {
 				p.stored = stored.Int("offset")
 			}
-			task.suspects[tp.Topic] = true
 		}
+		task.suspects[tp.Topic] = true
 	}
 	if keySyncs.Get(c) {
 		side := keySyncsAt.Get(c)
@@ -361,6 +361,29 @@ func (p *copied) position(offset int64) connect.Fields {
 	return at
 }
 
+// emptyAt returns the starts of the partitions that have no position and no record. They get a position, so that records which are
+// written and deleted while the flow is stopped count as a gap. It leaves out those for which the source does not answer in time.
+func (k *copier) emptyAt(ctx context.Context) map[connect.TopicPartition]int64 {
+	topics := map[string]bool{}
+	for tp, p := range k.parts {
+		if p.id == "" && p.next < 0 {
+			topics[tp.Topic] = true
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	starts, ends, _ := bounds(ctx, kadm.NewClient(k.consumer), slices.Collect(maps.Keys(topics))...)
+	empty := map[connect.TopicPartition]int64{}
+	for tp, p := range k.parts {
+		start, hasStart := starts.Lookup(tp.Topic, tp.Partition)
+		end, hasEnd := ends.Lookup(tp.Topic, tp.Partition)
+		if hasStart && hasEnd && start.Err == nil && end.Err == nil && start.Offset == end.Offset && p.next < 0 {
+			empty[tp] = start.Offset
+		}
+	}
+	return empty
+}
+
 // beginAnew looks which of the suspects were deleted and made again, and reads those from their start, which a client never does by itself. It
 // returns the new positions, which have no records. A position without an id gets one at once, since a topic at rest may be made anew as well.
 func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecord, err error) {
@@ -373,7 +396,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 	if err != nil {
 		return nil, fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Source, err)
 	}
-	begin := map[string]map[int32]kgo.Offset{}
+	begin, empty := map[string]map[int32]kgo.Offset{}, k.emptyAt(ctx)
 	for tp, p := range k.parts {
 		now := found[tp.Topic]
 		id := idText(now.ID)
@@ -383,6 +406,9 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 		if p.id == "" {
 			if p.id = id; p.stored >= 0 {
 				positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(p.stored)})
+			} else if start, is := empty[tp]; is {
+				p.next = start
+				positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(start - 1)})
 			}
 			continue
 		}
