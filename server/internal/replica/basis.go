@@ -28,7 +28,10 @@ func (p follower) electable() bool { return p.currentRole().electable(p.dir.mana
 // may have diverged. Only the start of this leader's own epoch is certain.
 func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	start, end := p.log.Bounds()
-	if followerEnd <= start || followerEnd > nextEpoch || nextEpoch >= end || !p.LogConfig().Compact {
+	if followerEnd <= start || followerEnd > nextEpoch || nextEpoch >= end {
+		return false
+	}
+	if !p.LogConfig().Compact && p.disk.Basis().Offset == 0 { // copied gaps outlast a change of cleanup.policy
 		return false
 	}
 	if r := p.currentRole(); !r.copies() && p.log.EpochAt(nextEpoch) == r.epoch {

@@ -182,7 +182,9 @@ func (p peersFrom) Fetch(ctx context.Context, to int32, n, lane int, r *wire.Fet
 // Node 1 has a record at offset 1 that no other replica got. The next leader's record at that offset is compacted away, and its epoch
 // seems to begin at 2 to whoever looks at the batches alone: a start after a crash, or a new replica.
 func TestDivergenceInAGap(t *testing.T) {
-	for _, next := range []string{"the same leader", "a crashed leader", "a new replica", "a new replica that compacts"} {
+	for _, next := range []string{
+		"the same leader", "a crashed leader", "a new replica", "a new replica that compacts", "a new replica, and compaction ends",
+	} {
 		t.Run(next, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := cliqueOf(t, 3, func(*Options) {})
@@ -219,7 +221,7 @@ func TestDivergenceInAGap(t *testing.T) {
 					check(t, "forget the recovery point", disk.Remove("d1/recovery-point-offset-checkpoint"), nil)
 					c.nodes[2].close()
 					c.start(2, disk, func(*Options) {})
-				case "a new replica", "a new replica that compacts":
+				case "a new replica", "a new replica that compacts", "a new replica, and compaction ends":
 					cut(1)
 					time.Sleep(time.Minute)
 					elect(3)
@@ -229,6 +231,9 @@ func TestDivergenceInAGap(t *testing.T) {
 						c.nodes[3].put(0, "b", "kept")
 					}
 					time.Sleep(time.Minute)
+				}
+				if next == "a new replica, and compaction ends" {
+					c.apply(setting("cleanup.policy", "delete"))
 				}
 				cut()
 				time.Sleep(time.Minute)
