@@ -80,7 +80,7 @@ func TestReleasedCopiesKeepTheirRecords(t *testing.T) {
 	disk := vfs.NewMem()
 	unpack(t, disk, "testdata/released/linked.tar.gz", "/a")
 	for range 2 {
-		s := started(t, on(t, disk, "log.dirs", "/a"))
+		s := started(t, on(t, disk, "log.dirs", "/a", "log.retention.ms", "-1")) // the records of the archive grow old
 		for topic, want := range map[string]string{"running": "12", "promoted": "123"} {
 			if image := s.node.loader.Image(); image.Topic(topic).Linked() != (topic == "running") {
 				t.Errorf("%s has the partition %+v", topic, image.Topic(topic).Partitions[0])
