@@ -688,9 +688,10 @@ func (c *cluster) topic(ctx context.Context, name string) (kadm.TopicDetail, err
 	switch {
 	case ok && detail.Err == nil:
 		return detail, nil
-	case ok:
+	case ok && !errors.Is(detail.Err, kerr.UnknownTopicOrPartition): // the client's cache has that of a topic that was just deleted
 		return detail, fmt.Errorf("topic %s: %w", name, dial.Explain(detail.Err))
 	}
+	delete(all, name)
 	return detail, &unknownTopic{name, config.Nearest(name, maps.Keys(all)), c.from.suggest("topic", "list")}
 }
 
