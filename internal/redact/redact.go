@@ -45,7 +45,16 @@ func Text(text string) string {
 	return assignment.ReplaceAllString(text, "${1}${2}"+Hidden)
 }
 
+// withoutPasswords hides logins that have a password. An @ in a secret parameter may also end a login, so both sides of it are hidden.
 func withoutPasswords(text string) string {
+	text = address.ReplaceAllStringFunc(text, func(url string) string {
+		return parameter.ReplaceAllStringFunc(url, func(pair string) string {
+			if name, value, _ := strings.Cut(pair, "="); strings.Contains(value, "@") {
+				return name + "=" + Hidden + "@" + Hidden
+			}
+			return pair
+		})
+	})
 	return password.ReplaceAllLiteralString(text, "://"+Hidden+"@")
 }
 

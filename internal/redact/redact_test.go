@@ -55,6 +55,18 @@ func TestSetting(t *testing.T) {
 	}
 }
 
+// An @ in the value of a parameter looks like the end of a login.
+func TestNoPartOfAParameterWithAnAtSignShows(t *testing.T) {
+	for _, url := range []string{
+		"jdbc:postgresql://db:5432/shop?user=ada&password=tea@tea&ssl=true", "jdbc:sqlserver://db:1433;user=ada;password=tea@tea@tea",
+		"http://h:1?token=tea@tea", "http://u:tea@h?token=tea@tea", "http://u:tea#key=tea@h/in",
+	} {
+		if shown := Text(url) + " and " + Setting("url", url, false); strings.Contains(shown, "tea") {
+			t.Errorf("%s is shown as %s", url, shown)
+		}
+	}
+}
+
 func TestLog(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(Log{slog.NewTextHandler(&out, nil)}).With("url", "http://u:tea@h").WithGroup("g")
