@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -233,11 +234,16 @@ func TestAPartitionThatWasEmptyHasAGapToo(t *testing.T) {
 	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
 	a.CreateTopic("t", 1)
-	a.CreateTopic("busy", 1)
-	produce(t, a, &kgo.Record{Topic: "busy", Value: []byte("x")})
-	r, stop := run(t, a, b, "A->B.enabled=true\ntopics=t,busy\ntasks.max=1")
-	read(t, b, "A.busy", 1) // the positions of empty partitions come before any record
+	r, stop := run(t, a, b, plainFlow)
+	awaitTopic(t, b, "mm2-offsets.A.internal")
+	stored := read(t, b, "mm2-offsets.A.internal", 1)[0][0]
 	stop()
+	position, _ := connect.ParseFields(stored.Value)
+	partition := connect.NewPartition(connect.Fields{"cluster": "A", "topic": "t", "partition": int64(0)}, nil)
+	source := new(mirror.Connectors).Plugins()[0].(connect.Source)
+	if err := source.CheckOffsets(connect.Config{}, map[*connect.Partition]connect.Fields{partition: position}); err != nil {
+		t.Errorf("the stored position cannot be set again: %v", err)
+	}
 	fill(t, a, 3)
 	trim(t, a, "t", 3)
 	reportsGaps(t, r, "while the flow is stopped", "[t-0: offsets 0 to 2 were deleted before they were copied]")

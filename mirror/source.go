@@ -30,8 +30,8 @@ func (k *Connectors) source() connect.Source {
 				if f.Text("cluster") == "" || f.Text("topic") == "" || f["partition"] == nil || f.Int("partition") < 0 {
 					return fmt.Errorf("the partition is %s; it has cluster, topic and partition", f.JSON())
 				}
-				if n, is := position["offset"].(int64); position != nil && (!is || n < 0) {
-					return fmt.Errorf("the offset is %s; it is a number from 0 on, under 'offset'", position.JSON())
+				if n, is := position["offset"].(int64); position != nil && (!is || n < -1) { // -1 is before the first record
+					return fmt.Errorf("the offset is %s; it is a number from -1 on, under 'offset'", position.JSON())
 				}
 			}
 			return nil
