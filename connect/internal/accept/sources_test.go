@@ -55,7 +55,7 @@ func TestEachSourceChargesItsConnectionsAndUnfinishedEvents(t *testing.T) {
 	}{
 		"beats":  {beats.Source, "port=", "2W" + number(1) + "2C" + number(size) + packed.String()},
 		"a line": {listen.Source, "protocol=tcp port=", long},
-		"joined lines": {listen.Source, "protocol=tcp multiline.pattern=^a multiline.what=previous port=",
+		"joined lines": {listen.Source, "protocol=tcp multiline.pattern=^a multiline.what=previous multiline.timeout.ms=3600000 port=",
 			strings.Repeat(long[:999]+"\n", size/1000)},
 		"http": {listen.Source, "protocol=http port=",
 			fmt.Sprintf("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", 2*size, long)},
