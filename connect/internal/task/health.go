@@ -147,7 +147,7 @@ func (h *Health) unacknowledged(now time.Time) (time.Time, error) {
 		_, refused := producer.lasting(now)
 		cause = cmp.Or(refused, cause)
 	}
-	const text = "Kafka does not acknowledge records"
+	const text = "the brokers do not acknowledge records"
 	switch waited := now.Sub(h.waiting); {
 	case cause != nil && waited >= stallShown:
 		return h.waiting, fmt.Errorf(text+": %w", cause)
