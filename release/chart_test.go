@@ -99,8 +99,9 @@ func TestEachChartValueHasAPlaceAndIsDocumented(t *testing.T) {
 	}
 	defaults := chartFile(t, files, "values.yaml")
 	for _, v := range values {
-		// The nodes have votes, so their number is fixed.
-		if missing := defaults.json(strings.Replace(v.name, ".", "/", 1)) == "null"; missing != (v.name == "nodes.replicas") {
+		// The nodes have votes, so their number is fixed. So is their account, to which a role is bound.
+		fixed := v.name == "nodes.replicas" || v.name == "nodes.serviceAccountName"
+		if missing := defaults.json(strings.Replace(v.name, ".", "/", 1)) == "null"; missing != fixed {
 			t.Errorf("%s is missing from values.yaml: %v", v.name, missing)
 		}
 		if _, key, _ := strings.Cut(v.name, "."); !bytes.Contains(page, []byte("`"+v.name+"`")) && !bytes.Contains(page, []byte("`."+key+"`")) {

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -65,11 +66,23 @@ func TestWhatPagesCompute(t *testing.T) {
 	}
 }
 
+// quietOverview is what the overview says about a healthy node. This machine's disk may be nearly full, which needs attention.
+func quietOverview(t *testing.T) string {
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(t.TempDir(), &disk); err != nil {
+		t.Fatal(err)
+	}
+	if 10*disk.Bavail < disk.Blocks {
+		return " free of "
+	}
+	return "All partitions are in sync"
+}
+
 func TestTopicFromCreationToDeletion(t *testing.T) {
 	kafka, web, _ := up(t)
 	p := open(t, web)
 	p.visit("/")
-	p.see("Needs attention", "All partitions are in sync")
+	p.see("Needs attention", quietOverview(t))
 	p.click("Topics")
 	p.see("There are no topics.")
 
