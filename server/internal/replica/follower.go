@@ -82,6 +82,7 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 	}
 	a, epoch, got := answer.Response, answer.Epoch, fetchAnswer(answer)
 	got.CompactedTo = p.compactedTo(answer)
+	got.Behind = got.Diverging.Epoch >= 0 && !p.electable()
 	do := replication.Follow(got, p.log)
 	switch do.Step {
 	case replication.StepWait:

@@ -25,6 +25,8 @@ type FetchAnswer struct {
 	Records bool
 	// CompactedTo is the follower's own: the offset below which its log may be compacted, 0 if the topic is not.
 	CompactedTo int64
+	// Behind is the follower's own, too: it is neither in sync nor eligible, so it need not keep the committed records.
+	Behind bool
 }
 
 // Ends is the part of the follower's log that the rules read.
@@ -89,7 +91,7 @@ func Follow(a FetchAnswer, log Ends) Action {
 		case a.Start >= 0 && to < a.CompactedTo:
 			// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
 			return Action{StepRestart, a.Start}
-		case to < log.StartOffset():
+		case to < log.StartOffset(), a.Behind && to == log.StartOffset() && 0 <= a.Start && a.Start < to:
 			// The logs may part anywhere below this one's start. In a tiered topic, object storage has the old records from there on,
 			// which only the leader's local ones replace.
 			if a.Start < 0 {

@@ -29,3 +29,14 @@ func TestAFollowerKeepsOnlyWhatItCanTrust(t *testing.T) {
 		}
 	}
 }
+
+// A follower knows no epochs before its start, so logs that seem to part there may part earlier. In a tiered topic it would then take
+// object storage's records of its old branch for the leader's.
+func TestLogsThatPartAtTheFollowersStart(t *testing.T) {
+	for behind, want := range map[bool]Action{true: {StepRestart, 10}, false: {StepTruncate, 20}} {
+		a := FetchAnswer{LeaderEpoch: 1, Diverging: EpochEnd{0, 20}, Start: 10, Behind: behind}
+		if got := Follow(a, oneEpoch{20, 50}); got != want {
+			t.Errorf("behind: %t: %+v, want %+v", behind, got, want)
+		}
+	}
+}
