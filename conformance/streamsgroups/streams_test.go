@@ -220,4 +220,8 @@ func TestApplication(t *testing.T) {
 	letters := follow(t, addr, "modern.letters")
 	first.start(t, "a", "modern", "letters", modern...)
 	letters.are(t, x.letters)
+
+	// The restarted nodes are cleaned up first, and an instance cannot close without them.
+	first.stop(t, "a")
+	first.stop(t, "c")
 }
