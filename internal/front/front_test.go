@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // serve runs a server on loopback.
@@ -212,8 +214,13 @@ func TestMemory(t *testing.T) {
 		}
 	}))
 	url := "http://" + address
+	returned := func() { // the server returns the memory of a request after the client has its answer
+		testrun.Await(t, time.Minute, "the whole budget", func() bool { return budget.TryAcquire(1 << 20) })
+		budget.Release(1 << 20)
+	}
 	post := func(n int) (int, string) {
 		t.Helper()
+		defer returned()
 		answer, err := http.Post(url, "application/json", bytes.NewReader(make([]byte, n)))
 		if err != nil {
 			t.Fatal(err)
@@ -240,6 +247,7 @@ func TestMemory(t *testing.T) {
 	if code := get(); code != 200 {
 		t.Errorf("an answer that fits is %d", code)
 	}
+	returned()
 	budget.TryAcquire(900 << 10)
 	if code := get(); code != 503 {
 		t.Errorf("an answer without memory is %d", code)
