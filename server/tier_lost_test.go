@@ -1,11 +1,13 @@
 package server_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -48,8 +50,10 @@ func TestABrokerLosesTheOnlyReplicaOfATieredTopic(t *testing.T) {
 	}
 	c.StartNode(1)
 	await(t, "a leader, though none is in sync", func() bool {
-		kadm.NewClient(client).ElectLeaders(t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{"t": {0: {}}})
-		return partition(t, client, "t").Leader == 1
+		// The client's metadata would not tell: it may still have the leader from before the stop.
+		elected, _ := kadm.NewClient(client).ElectLeaders(t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{"t": {0: {}}})
+		result, answered := elected["t"][0]
+		return answered && (result.Err == nil || errors.Is(result.Err, kerr.ElectionNotNeeded))
 	})
 	produce(copied, copied+10)
 	readWhole(t, c, "t", copied+10)
