@@ -144,7 +144,7 @@ type failed struct {
 	last  time.Time
 }
 
-// attempt is who tries to log in.
+// attempt has the address of a client, and the user name that it has sent.
 type attempt struct{ client, name string }
 
 func (f *failures) admits(by attempt) bool {

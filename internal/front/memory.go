@@ -15,7 +15,7 @@ import (
 // Memory is what the bodies and answers of HTTP servers may take together.
 type Memory struct{ *work.Pool }
 
-// NewMemory returns an account of so many bytes. What is taken out of it is taken out of a budget as well; nil: there is none.
+// NewMemory returns a limit of most bytes. It also charges each request to from, unless from is nil.
 func NewMemory(most int64, from work.Budget) *Memory { return &Memory{work.NewPool(most, from)} }
 
 // ErrMemory is the error of a body for which there is no memory now.

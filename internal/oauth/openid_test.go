@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// discovered returns a provider that asks nobody.
+// discovered returns a provider that already knows its endpoints, so it sends no request.
 func discovered(r Registration) *Provider {
 	known := &discovery{Authorization: "https://a.invalid/in", EndSession: "https://a.invalid/out"}
 	return &Provider{Registration: r, known: known, fresh: time.Now().Add(time.Hour)}

@@ -27,7 +27,7 @@ var (
 	// secretName also matches headers and the text of a pipeline, since any part of them may be a secret.
 	secretName = regexp.MustCompile(`(?i)(password|passwd|pwd|passphrase|secret|token|credentials?|[._]key|(api|secret|private)-?key|` +
 		`jaas\.config|user\.info|authorization|cloud[._]auth|^headers|(http|request|custom)[._]headers|^transforms\..*\.pipeline)$`)
-	// reference stands for a value outside the configuration, such as ${file:/etc/secrets:password}.
+	// reference matches a variable of a config provider, such as ${file:/etc/secrets:password}.
 	reference = regexp.MustCompile(`^\$\{[^{}]*\}$`)
 	// mayBeSecret are the parts of an address that no name marks: a login with any characters, the value of each parameter, and a long
 	// segment of the path, such as a webhook has.
@@ -61,7 +61,7 @@ func withoutPasswords(text string) string {
 // IsSecret reports whether the name of a setting says that its value may be a secret.
 func IsSecret(name string) bool { return secretName.MatchString(name) }
 
-// Setting returns a value for a reader who may not see secrets. It hides more than Text: all that may be one.
+// Setting hides every part of a setting's value that may be a secret. It hides more than Text does.
 // declared says that the plugin declares the setting as a password.
 func Setting(name, value string, declared bool) string {
 	switch {

@@ -30,7 +30,7 @@ type Pool struct {
 	released  chan struct{} // wakes the first waiter
 }
 
-// NewPool returns a pool of a size. What is taken out of it is taken out of a budget as well; nil: there is none.
+// NewPool returns a pool with the given size. The pool also charges each acquisition to from, unless from is nil.
 func NewPool(size int64, from Budget) *Pool {
 	token := func() chan struct{} { return make(chan struct{}, 1) }
 	return &Pool{size: size, from: from, first: token(), overdraft: token(), released: token()}

@@ -180,7 +180,7 @@ func (p peersFrom) Fetch(ctx context.Context, to int32, n, lane int, r *wire.Fet
 }
 
 // Node 1 has a record at offset 1 that no other replica got. The next leader's record at that offset is compacted away, and its epoch
-// seems to begin at 2 to whoever looks at the batches alone: a start after a crash, or a new replica.
+// seems to begin at 2 in the batches. A broker that starts after a crash reads its epochs from them, and so does a new replica.
 func TestDivergenceInAGap(t *testing.T) {
 	for _, next := range []string{
 		"the same leader", "a crashed leader", "a new replica", "a new replica that compacts", "a new replica, and compaction ends",
