@@ -60,9 +60,12 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 	if brokerChanged {
 		m.throttle(image)
 		m.defaults = m.settingsOf(image, "")
-		for _, t := range m.topics.all() {
-			m.configure(image, t, wake)
-		}
+	}
+	// One delta can change both the role of a partition and min.insync.replicas. The watermark must not rise by the new value of one and
+	// the old value of the other, so the higher minimum holds until all roles are current.
+	changes := m.changedSettings(image, delta, brokerChanged)
+	for _, c := range changes {
+		c.topic.raiseMinISR(c.settings.MinISR)
 	}
 	for old, now := range delta.ChangedTopics() {
 		if old != nil && (now == nil || now.ID != old.ID) {
@@ -72,14 +75,37 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 			m.applyTopic(image, now, wake)
 		}
 	}
-	for c := range delta.ChangedConfigs() {
-		if c.Type == kafka.ResourceTopic {
-			if t := m.topics.byName(c.Name); t != nil {
-				m.configure(image, t, wake)
-			}
-		}
+	for _, c := range changes {
+		m.configure(c.topic, c.settings, wake)
 	}
 	m.cureAll(image, wake)
+}
+
+// settingsChange is a topic with the settings that it will get.
+type settingsChange struct {
+	topic    *topic
+	settings *settings
+}
+
+// changedSettings returns the topics on this node whose settings a delta changes, or all of them.
+func (m *Manager) changedSettings(image *metadata.Image, delta *metadata.Delta, all bool) (changes []settingsChange) {
+	add := func(t *topic) {
+		if t != nil && image.TopicByID(t.id) != nil {
+			changes = append(changes, settingsChange{t, m.settingsOf(image, t.name)})
+		}
+	}
+	if all {
+		for _, t := range m.topics.all() {
+			add(t)
+		}
+		return changes
+	}
+	for c := range delta.ChangedConfigs() {
+		if c.Type == kafka.ResourceTopic {
+			add(m.topics.byName(c.Name))
+		}
+	}
+	return changes
 }
 
 // settingsOf returns the effective settings of a topic. Topics whose settings are the defaults share one
@@ -110,8 +136,7 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 }
 
 // configure applies a topic's settings. When the class becomes disk, what was acknowledged from the cache is flushed now.
-func (m *Manager) configure(image *metadata.Image, t *topic, wake *wakes) {
-	s := m.settingsOf(image, t.name)
+func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 	old := t.settings.Swap(s)
 	if old == s {
 		return

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -98,6 +99,45 @@ func TestStrictMinISR(t *testing.T) {
 		check(t, "high watermark with a lower minimum", req.Responses[0].HighWatermark, 1)
 		check(t, "values with a lower minimum", values(t, &req.Responses[0]), []string{"x"})
 	})
+}
+
+// A broker that is behind applies several changes of the metadata as one. Replica 2 lacks the record, and may be elected after each of these.
+func TestAChangeOfRoleAndOfMinISRAtOnceCommitsNothing(t *testing.T) {
+	change := func(leader int32, isr ...int32) wire.Message {
+		c := &wire.PartitionChangeRecord{}
+		c.SetDefaults()
+		c.TopicID, c.PartitionID, c.Leader, c.Isr = idT, 0, leader, isr
+		return c
+	}
+	minimum := func(n string) wire.Message { return topicRecords("t", idT, 0, "min.insync.replicas", n)[1] }
+	const sameLeader = -2
+	for name, c := range map[string]struct {
+		minimum string
+		isr     []int32
+		changes []wire.Message
+	}{
+		"the leader goes, then the minimum falls":     {"2", []int32{1}, []wire.Message{change(2, 2), minimum("1")}},
+		"the minimum rises, then the follower leaves": {"1", []int32{1, 2}, []wire.Message{minimum("2"), change(sameLeader, 1)}},
+	} {
+		off := "off"
+		ofBrokers := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), Name: "balance.mode", Value: &off}
+		for also, more := range map[string][]wire.Message{"alone": nil, "with a setting of the brokers": {ofBrokers}} {
+			t.Run(name+"/"+also, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					n := newNode(t, vfs.NewMem(), nil).load()
+					defer n.close()
+					n.apply(topicRecords("t", idT, 0, "min.insync.replicas", c.minimum)...)
+					r := partitionRecord(idT, 0, 0, 1, 2)
+					r.Isr = c.isr
+					n.apply(r)
+					check(t, "acks=1", n.append("t", 0, 1, "x").Err, nil)
+					n.apply(slices.Concat(more, c.changes)...)
+					synctest.Wait()
+					check(t, "high watermark", n.m.topics.byName("t").partition(0).high.Load(), 0)
+				})
+			})
+		}
+	}
 }
 
 // TestWaitsForTheDisk: nothing is acknowledged or shown before its sync returns; what the sync's end reaches is.

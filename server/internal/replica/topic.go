@@ -43,6 +43,14 @@ type settings struct {
 	link linkSettings
 }
 
+// raiseMinISR makes min.insync.replicas at least n, and keeps the other settings.
+func (t *topic) raiseMinISR(n int32) {
+	if raised := *t.settings.Load(); raised.MinISR < n {
+		raised.MinISR = n
+		t.settings.Store(&raised)
+	}
+}
+
 // partition returns the replica with that number, nil when it is not on this node.
 func (t *topic) partition(n int32) *Partition {
 	list := t.partitions.Load()
