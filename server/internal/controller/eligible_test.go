@@ -32,3 +32,25 @@ func TestAnUncleanElectionLeavesNoReplicaEligible(t *testing.T) {
 		t.Errorf("leader %d, ELR %#v", change.Leader, elr)
 	}
 }
+
+// A partition with one replica moves from broker 1, and gets another target while broker 3 leads it. Then only broker 1 is alive.
+func TestAMoveOfOneReplicaLeavesNoStaleCopyToElect(t *testing.T) {
+	for name, c := range map[string]struct {
+		state      metadata.Unsettled
+		byOperator bool
+		leader     int32
+	}{
+		"broker 3 is down":             {state: metadata.Unsettled{ELR: []int32{3}}, leader: kafka.NoNode},
+		"broker 3 starts after a kill": {state: metadata.Unsettled{LastKnownELR: []int32{3}}, leader: kafka.NoNode},
+		"broker 3 has lost its disk":   {leader: 1},
+		"the operator gives it up":     {state: metadata.Unsettled{ELR: []int32{3}}, byOperator: true, leader: 1},
+	} {
+		c.state.Adding, c.state.Removing = []int32{2, 3}, []int32{1, 3}
+		p := &metadata.Partition{Replicas: []int32{2, 1, 3}, Leader: kafka.NoNode, Unsettled: &c.state}
+		change := partitionChange{Partition: p, minISR: 1, elr: true, election: electUnclean, arriving: c.byOperator,
+			mayLead: func(id int32) bool { return id == 1 }}
+		if leader, _, _ := change.elect(assignmentOf(p), nil, p.ELR); leader != c.leader {
+			t.Errorf("%s: the leader is %d, want %d", name, leader, c.leader)
+		}
+	}
+}
