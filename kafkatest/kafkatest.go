@@ -107,6 +107,9 @@ const (
 	controllerListener = "CONTROLLER"
 )
 
+// anyPort is the address of a node before its first start.
+const anyPort = "127.0.0.1:0"
+
 // Start runs a cluster until the test ends. It fails the test when the cluster does not come up.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
@@ -121,7 +124,7 @@ func Start(t testing.TB, options ...Option) *Cluster {
 		c.log = slog.New(slog.NewTextHandler(&testWriter{t: t}, &slog.HandlerOptions{Level: c.set.logLevel}))
 	}
 	for i := range c.set.brokers + c.set.controllers {
-		n := &node{id: i + 1, disk: server.NewMemoryDisk(), address: "127.0.0.1:0", broker: i < c.set.brokers, controller: i >= c.set.brokers || c.set.controllers == 0}
+		n := &node{id: i + 1, disk: server.NewMemoryDisk(), address: anyPort, broker: i < c.set.brokers, controller: i >= c.set.brokers || c.set.controllers == 0}
 		if c.set.inMemory && c.set.brokers+c.set.controllers > 1 { // nothing is bound, so each needs a port of its own
 			n.address = fmt.Sprintf("127.0.0.1:%d", 9092+100*i)
 		}
@@ -152,6 +155,12 @@ func (c *Cluster) startNode(n *node) error {
 	c.mu.Unlock()
 	if gone != nil {
 		<-gone
+	}
+	if address == anyPort && n.broker && !c.set.inMemory {
+		var err error
+		if address, err = reservePort(c.t); err != nil {
+			return fmt.Errorf("reserve a port for node %d: %w", n.id, err)
+		}
 	}
 	properties := config.PropertiesOf(
 		"process.roles", "broker,controller",
@@ -373,7 +382,7 @@ func (c *Cluster) AddBroker() int {
 	if len(c.nodes) == 1 {
 		c.t.Fatal("kafkatest: AddBroker: a node that was started alone has no listener for others; start the cluster with Brokers or Controllers")
 	}
-	n := &node{id: len(c.nodes) + 1, disk: server.NewMemoryDisk(), address: "127.0.0.1:0", broker: true}
+	n := &node{id: len(c.nodes) + 1, disk: server.NewMemoryDisk(), address: anyPort, broker: true}
 	if c.set.inMemory {
 		n.address = fmt.Sprintf("127.0.0.1:%d", 9092+100*len(c.nodes))
 	}
