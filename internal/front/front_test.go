@@ -294,7 +294,7 @@ func TestFailedLoginsAreSlow(t *testing.T) {
 			h.ServeHTTP(w, r)
 			return w.Code, time.Since(began)
 		}
-		last := time.Duration(0)
+		last, before := time.Duration(0), FailedLogins()["slow logins"] // the counter is the process's
 		for range 5 {
 			code, took := login("coffee")
 			if code != 401 || took <= last {
@@ -305,7 +305,7 @@ func TestFailedLoginsAreSlow(t *testing.T) {
 		if code, took := login("tea"); code != 200 || took != 0 {
 			t.Errorf("a right login is %d after %v", code, took)
 		}
-		if n := FailedLogins()["slow logins"]; n != 5 {
+		if n := FailedLogins()["slow logins"] - before; n != 5 {
 			t.Errorf("%d failures were counted", n)
 		}
 		var waiting sync.WaitGroup
