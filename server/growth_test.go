@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"reflect"
@@ -34,17 +35,33 @@ func TestRequestsGrowInProportion(t *testing.T) {
 	if testrun.Long() {
 		few = 1_000
 	}
+	// The order of goroutines adds work to some rows: it decides how many saves of a checkpoint the partitions of DeleteRecords share.
+	// A quadratic loop costs the same every time, so a row fails if it is too large in every measurement.
+	excess := excessGrowth(t, few)
+	for again := 0; again < 3 && len(excess) > 0 && !t.Failed(); again++ {
+		next := excessGrowth(t, few)
+		maps.DeleteFunc(excess, func(row int, _ string) bool { return next[row] == "" })
+	}
+	for _, row := range slices.Sorted(maps.Keys(excess)) {
+		t.Error(excess[row])
+	}
+}
+
+// excessGrowth measures both clusters once, and describes the rows that grow faster than their items, by index.
+func excessGrowth(t *testing.T, few int) map[int]string {
 	var small, large []growthCost
 	synctest.Test(t, func(t *testing.T) { small = measureGrowth(t, few) })
 	synctest.Test(t, func(t *testing.T) { large = measureGrowth(t, 10*few) })
+	excess := map[int]string{}
 	for i := range min(len(small), len(large)) {
 		s, l := small[i], large[i]
 		t.Logf("%-45s %7d KiB %7d KiB %8v %8v", s.name, s.bytes>>10, l.bytes>>10, s.cpu, l.cpu)
 		// Slices and maps that double can take twice as much for an item at one size as at another. A square takes ten times as much.
 		if l.bytes > 25*s.bytes+1<<20 {
-			t.Errorf("%s allocates %d KiB for %d items, and %d KiB for %d", s.name, s.bytes>>10, few, l.bytes>>10, 10*few)
+			excess[i] = fmt.Sprintf("%s allocates %d KiB for %d items, and %d KiB for %d", s.name, s.bytes>>10, few, l.bytes>>10, 10*few)
 		}
 	}
+	return excess
 }
 
 // TestEveryRequestWithAListHasARowOfGrowth keeps a new request type from being left out.
