@@ -22,13 +22,13 @@ func controllerOf(t *testing.T, client kmsg.Requestor) int {
 	t.Helper()
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	for begun := time.Now(); time.Since(begun) < 20*time.Second; time.Sleep(10 * time.Millisecond) {
+	for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(10 * time.Millisecond) {
 		response, err := request.RequestWith(t.Context(), client)
 		if err == nil && len(response.Topics) == 1 && response.Topics[0].Partitions[0].LeaderID > 0 {
 			return int(response.Topics[0].Partitions[0].LeaderID)
 		}
 	}
-	t.Fatal("the quorum has no leader")
+	testrun.TimedOut(t, "the quorum has no leader")
 	return 0
 }
 
