@@ -19,16 +19,16 @@ import (
 )
 
 // serve runs a server on loopback.
-func serve(t *testing.T, c Config, h http.Handler) (address string) {
+func serve(t *testing.T, c Config, h http.Handler) (s *Server, address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(c, h)
+	s = New(c, h)
 	s.Serve(l, nil)
 	t.Cleanup(func() { s.Close(time.Second) })
-	return l.Addr().String()
+	return s, l.Addr().String()
 }
 
 func reply(text string) http.Handler {
@@ -121,7 +121,7 @@ func TestAProbeThatLeavesFreesNoPlace(t *testing.T) {
 // Idle connections leave when their places are wanted, and while all places are busy, probes are answered and others refused at once.
 func TestPlaces(t *testing.T) {
 	release, working := make(chan struct{}), make(chan struct{}, 10)
-	address := serve(t, Config{Name: "registry", Places: 2, Probes: []string{"/healthz"}}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s, address := serve(t, Config{Name: "registry", Places: 2, Probes: []string{"/healthz"}}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/work" {
 			working <- struct{}{}
 			<-release
@@ -154,6 +154,11 @@ func TestPlaces(t *testing.T) {
 			t.Fatalf("a connection beside idle ones gets %d", got)
 		}
 		idle = append(idle, from)
+		testrun.Await(t, time.Minute, "idle connections", func() bool { // the server notes that after the client has its answer
+			s.places.mu.Lock()
+			defer s.places.mu.Unlock()
+			return s.places.oldest(func(o *place) bool { return o.state != http.StateIdle }) == nil
+		})
 	}
 	if _, err := idle[0].ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("the longest idle connection is open: %v", err)
@@ -202,7 +207,7 @@ func TestAProbeOutlastsACrowd(t *testing.T) {
 func TestMemory(t *testing.T) {
 	budget := &purse{left: 1 << 20}
 	text := strings.Repeat("x", 300<<10)
-	address := serve(t, Config{Name: "registry", Memory: NewMemory(10<<20, budget)}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	_, address := serve(t, Config{Name: "registry", Memory: NewMemory(10<<20, budget)}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			http.Error(w, "the handler's own words", http.StatusBadRequest)
