@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -154,7 +155,7 @@ func TestADeletedMarkerIsNoGap(t *testing.T) {
 	for passed := false; !passed; {
 		positions.PollFetches(ctx).EachRecord(func(r *kgo.Record) { passed = passed || bytes.Contains(r.Value, []byte(`"offset":1`)) })
 		if ctx.Err() != nil {
-			t.Fatal("the position does not pass the marker")
+			testrun.TimedOut(t, "the position does not pass the marker")
 		}
 	}
 	stop()

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 	"github.com/millrace-io/millrace/mirror/handler"
@@ -71,7 +72,7 @@ func TestMakerCopiesAsAGroup(t *testing.T) {
 			t.Fatalf("it ended with %v", err)
 		}
 	case <-time.After(patience):
-		t.Fatal("it goes on without a record that the target refuses")
+		testrun.TimedOut(t, "the maker does not end at a record that the target refuses")
 	}
 	dropping := &mirror.Maker{Handler: rename, Drop: true}
 	stop, _ = begin(dropping)

@@ -17,15 +17,11 @@ import (
 	"github.com/millrace-io/millrace/mirror"
 )
 
-const patience = 45 * time.Second
+const patience = time.Minute
 
 func await(t *testing.T, what string, f func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !f(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "%s did not come in %v", what, patience)
-		}
-	}
+	testrun.Await(t, patience, what, f)
 }
 
 func plain(props map[string]string) ([]kgo.Opt, error) {

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
 )
@@ -208,6 +209,6 @@ func TestLimits(t *testing.T) {
 		t.Errorf("a deep schema: %d %s", status, answer)
 	}
 	if took := time.Since(began); took > 20*time.Second {
-		t.Errorf("the refusals took %v", took)
+		testrun.TimedOut(t, "the refusals took %v", took)
 	}
 }

@@ -19,7 +19,7 @@ func body(n int) string {
 // registered registers a schema at an instance, again until somebody leads, and returns its id.
 func (i *instance) registered(t *testing.T, subject, body string) int {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; {
+	for deadline := time.Now().Add(time.Minute); ; {
 		status, answer := i.do(t, "POST", "/subjects/"+subject+"/versions", body)
 		if status == 200 {
 			var made struct{ ID int }

@@ -1,6 +1,7 @@
 package restproxy_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -20,8 +21,8 @@ func TestAnOffsetOfADeletedTopicIsNotCommittedForTheNewOne(t *testing.T) {
 			p.expect("POST", "/topics/t", text, `{"records":[{"value":1},{"value":2}]}`, "200 .*")
 			p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.offset.reset":"earliest"}`, "200 .*")
 			p.exactly("POST", a+how, v2, choice, "204")
-			if got := p.read(a, text); got == "200 []" {
-				t.Fatal("no record was read")
+			if got := p.read(a, text); !strings.HasPrefix(got, "200 [{") {
+				t.Fatalf("no record was read: %s", got)
 			}
 			if _, err := admin.DeleteTopic(t.Context(), "t"); err != nil {
 				t.Fatal(err)

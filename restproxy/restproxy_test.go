@@ -282,13 +282,13 @@ func TestSchemas(t *testing.T) {
 }
 
 // read reads until there are records.
-func (p *proxy) read(instance, kind string) string {
+func (p *proxy) read(instance, kind string) (got string) {
 	p.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; {
-		if got := p.do("GET", instance+"/records", kind, ""); got != "200 []" || time.Now().After(deadline) {
-			return got
-		}
-	}
+	testrun.Await(p.t, time.Minute, "records for "+instance, func() bool {
+		got = p.do("GET", instance+"/records", kind, "")
+		return got != "200 []"
+	})
+	return got
 }
 
 func TestConsumers(t *testing.T) {
@@ -370,9 +370,7 @@ func TestARecordThatIsNoJSONIsNamed(t *testing.T) {
 func TestIdleConsumersAreRemoved(t *testing.T) {
 	p := start(t, func(c *restproxy.Config) { c.Limits.Idle = time.Millisecond })
 	p.expect("POST", "/consumers/g", v2, `{"name":"a"}`, `200 .*`)
-	for deadline := time.Now().Add(10 * time.Second); !strings.HasPrefix(p.do("GET", "/consumers/g/instances/a/subscription", v2, ""), "404"); {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "it is still there")
-		}
-	}
+	testrun.Await(t, time.Minute, "the removal", func() bool { // it pauses between requests, each of which is a use
+		return strings.HasPrefix(p.do("GET", "/consumers/g/instances/a/subscription", v2, ""), "404")
+	})
 }

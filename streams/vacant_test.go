@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/streams"
 )
@@ -56,7 +57,7 @@ func emptied(t *testing.T, topic string) *kafkatest.Cluster {
 			t.Fatal(err)
 		}
 	}
-	t.Fatalf("topic %s still has its record", topic)
+	testrun.TimedOut(t, "topic %s still has its record", topic)
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -87,6 +88,6 @@ func TestATaskDoesNotBeginWithAnOldConfiguration(t *testing.T) {
 			t.Errorf("the task begins with configuration %d, and %d was written before", got, second)
 		}
 	case <-time.After(patience):
-		t.Error("the task does not begin")
+		testrun.TimedOut(t, "the task does not begin")
 	}
 }

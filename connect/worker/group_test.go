@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -50,6 +51,18 @@ func (c *counter) class() connect.Source {
 		},
 		ExactlyOnce: func(connect.Config) bool { return true },
 	}
+}
+
+// ended reports whether each task was closed as often as it was opened.
+func (c *counter) ended() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.running {
+		if n != 0 {
+			return false
+		}
+	}
+	return true
 }
 
 type counterTask struct {
@@ -153,23 +166,27 @@ func TestWorkersShareTasksAndTakeThemOver(t *testing.T) {
 		n.put(fmt.Sprint("sink", i), map[string]string{"connector.class": "FileStreamSink", "topics": "numbers", "file": out + strconv.Itoa(i)})
 	}
 	for i := range nodes {
-		await(t, "all numbers", func() bool { return strings.Count(read(out+strconv.Itoa(i)), "\n") >= 600 })
+		await(t, "the last number of each task", func() bool { // a task that moves may repeat numbers, so lines cannot be counted
+			last := map[string]bool{}
+			for line := range strings.Lines(read(out + strconv.Itoa(i))) {
+				if strings.HasSuffix(line, " 99\n") {
+					last[line] = true
+				}
+			}
+			return len(last) == 6
+		})
 	}
 	nodes[2].Close()
 	await(t, "the tasks of a worker that left", even(2))
 	if code, text := nodes[1].call("DELETE", "/connectors/numbers", ""); code != 204 {
 		t.Errorf("DELETE: %d %s", code, text)
 	}
-	await(t, "the end of the tasks", func() bool { return len(nodes[0].status("numbers").Tasks) == 0 })
+	await(t, "the end of the statuses", func() bool { return len(nodes[0].status("numbers").Tasks) == 0 })
+	await(t, "the end of the tasks", count.ended) // the statuses go with the configuration, before the tasks have stopped
 	count.mu.Lock()
 	defer count.mu.Unlock()
 	if count.most > 1 {
 		t.Errorf("a task ran %d times at once", count.most)
-	}
-	for id, n := range count.running {
-		if n != 0 {
-			t.Errorf("%s still runs", id)
-		}
 	}
 	for i := range nodes {
 		seen := map[string]bool{}
@@ -206,7 +223,8 @@ func TestExactlyOnceSource(t *testing.T) {
 	for total < 3*limit {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("%d of %d numbers came: %v\n%s", total, 3*limit, next, func() string { _, s := first.call("GET", "/connectors/numbers/explain", ""); return s }())
+			_, explained := first.call("GET", "/connectors/numbers/explain", "")
+			testrun.TimedOut(t, "%d of %d numbers came: %v\n%s", total, 3*limit, next, explained)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			var task string

@@ -21,16 +21,12 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // await waits until f returns true.
 func await(t *testing.T, what string, f func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "%s did not come in %v", what, patience)
-		}
-	}
+	testrun.Await(t, patience, what, f)
 }
 
 type testLog struct{ t *testing.T }

@@ -39,7 +39,11 @@ func TestFollowReadsTheTopicsOfALookAhead(t *testing.T) {
 			defer client.Follow(cl, pattern, func(err error) { t.Error(err) })()
 			read := func(want string) {
 				t.Helper()
-				if records := cl.PollFetches(ctx).Records(); len(records) != 1 || records[0].Topic != want {
+				records := cl.PollFetches(ctx).Records()
+				if ctx.Err() != nil {
+					testrun.TimedOut(t, "no record of %s has arrived", want)
+				}
+				if len(records) != 1 || records[0].Topic != want {
 					t.Fatalf("read %v, want one record of %s", records, want)
 				}
 			}

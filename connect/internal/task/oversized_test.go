@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -32,11 +33,23 @@ func (s *shelf) Put(_ context.Context, records []connect.SinkRecord) error {
 // large is a batch of its own that unpacks to more than the clients of these tests allow.
 func large(t *testing.T, c *kafkatest.Cluster, topic string) {
 	t.Helper()
-	producer := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.GzipCompression()))
-	if err := producer.ProduceSync(t.Context(), &kgo.Record{Value: bytes.Repeat([]byte{'x'}, 100_000)}, kgo.StringRecord("beside it")).FirstErr(); err != nil {
+	batched := make(partitioned, 2)
+	producer := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.GzipCompression()), kgo.ManualFlushing(),
+		kgo.WithHooks(batched))
+	written := kgo.AbortingFirstErrPromise(producer)
+	for _, value := range [][]byte{bytes.Repeat([]byte{'x'}, 100_000), []byte("beside it")} {
+		producer.Produce(t.Context(), kgo.SliceRecord(value), written.Promise())
+		<-batched // an earlier flush could send the first record alone
+	}
+	if err := errors.Join(producer.Flush(t.Context()), written.Err()); err != nil {
 		t.Fatal(err)
 	}
 }
+
+// partitioned receives a value for each record that a producer has put into a batch.
+type partitioned chan struct{}
+
+func (p partitioned) OnProduceRecordPartitioned(*kgo.Record, int32) { p <- struct{}{} }
 
 func oversized(c *kafkatest.Cluster, topic string, s *shelf, spec task.Spec) *task.Sink {
 	return &task.Sink{Spec: spec, RebalanceTimeout: time.Minute,
@@ -169,12 +182,11 @@ func TestASinkPassesOverABatchThatIsTooLarge(t *testing.T) {
 			places = append(places, fmt.Sprintf("%s-%s@%s", place["topic"], place["partition"], place["offset"]))
 		})
 	}
-	for want := int64(8); ; { // the position is behind the last batch
-		committed, err := kadm.NewClient(admin).FetchOffsets(t.Context(), "sink")
-		if at, found := committed.Lookup("words", 0); err != nil || found && at.At == want {
-			break
-		}
-	}
+	testrun.Await(t, time.Minute, "the position behind the last batch", func() bool {
+		committed, _ := kadm.NewClient(admin).FetchOffsets(t.Context(), "sink")
+		at, _ := committed.Lookup("words", 0)
+		return at.At == 8
+	})
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

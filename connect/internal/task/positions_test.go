@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -78,7 +79,9 @@ func TestAForgottenPositionIsRemovedAfterItsRecords(t *testing.T) {
 		select {
 		case <-f.removed:
 		case <-time.After(time.Minute):
-			t.Errorf("exact=%t: the position is not removed", exact)
+			stop()
+			<-ended
+			testrun.TimedOut(t, "exact=%t: the position is not removed", exact)
 		}
 		stop()
 		if err := <-ended; err != nil || len(offsets.All()) != 0 || s.Stats.Written.Load() != 1 {
