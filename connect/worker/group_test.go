@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -197,7 +196,6 @@ func TestWorkersShareTasksAndTakeThemOver(t *testing.T) {
 			t.Errorf("%d different numbers", len(seen))
 		}
 	}
-	os.RemoveAll(dir)
 }
 
 // A source with exactly-once writes each number once, while the broker goes away, a worker comes and the tasks are replaced.

@@ -46,6 +46,7 @@ type node struct {
 // start starts a worker. A function among the plugins changes what it is made of.
 func start(t *testing.T, c *kafkatest.Cluster, props map[string]string, plugins ...any) *node {
 	t.Helper()
+	t.TempDir() // the first call registers the removal of all directories, which must follow the end of the tasks that write there
 	all := map[string]string{
 		"bootstrap.servers": strings.Join(c.Addrs(), ","), "offset.flush.interval.ms": "100",
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
