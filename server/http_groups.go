@@ -22,7 +22,8 @@ import (
 //	                             "tookMs"?, "waitedMs"?, "wholeMs"?}
 //	  member                    {"id", "instanceId"?, "clientId", "host"}
 //	errors                      {"error", "code", "known"?}: 404 when there is no such group; 503 when this node is not its
-//	                            coordinator, is loading it, or waits for a disk; known are the groups of a list with gaps
+//	                            coordinator, or still loads it or waits for a disk after groupPatience; known are the groups of
+//	                            a list with gaps
 //
 // The name is one segment of the path: a slash in it is %2F. events are the last ones, the oldest first; text is the
 // event in a sentence, event its name for programs (history.Kind), and since from when on the coordinator knows.

@@ -15,6 +15,7 @@ import (
 // load replays the log and makes the shard active. It runs on its own goroutine, which has the machine to itself while the shard is
 // loading. If the shard ends meanwhile, load stops soon and changes nothing more.
 func (s *shard[M]) load() {
+	defer s.markTried()
 	begun := s.runtime.o.Now()
 	var log Log
 	var end int64

@@ -259,6 +259,7 @@ func notHere(partition int32) error {
 
 // Ask is Do for a caller that only reads and waits no longer than ctx: it returns at once, and the answer may come late or never. A
 // shard whose log hangs stays locked. Only one such caller at a time waits for that lock, so that goroutines do not pile up.
+// Ask also waits for a shard that is loading, since its callers serve HTTP, and those clients do not retry as Kafka's do.
 func (r *Runtime[M]) Ask(ctx context.Context, partition int32, decide func(m M, now time.Time) Result, refuse func(error)) {
 	r.mu.Lock()
 	s := r.shards[partition]
@@ -272,6 +273,11 @@ func (r *Runtime[M]) Ask(ctx context.Context, partition int32, decide func(m M, 
 	}
 	r.o.Go(func() {
 		defer r.loads.Done()
+		select {
+		case <-s.tried:
+		case <-ctx.Done():
+			return
+		}
 		select {
 		case s.asked <- struct{}{}:
 			defer func() { <-s.asked }()

@@ -28,6 +28,9 @@ type shard[M Machine] struct {
 	queued atomic.Int32
 	// asked holds a token while a caller of Runtime.Ask waits for mu, or has it.
 	asked chan struct{}
+	// tried is closed, by markTried, when the first load has succeeded or failed, or the shard has ended.
+	tried     chan struct{}
+	markTried func()
 	// ticking is true while a goroutine waits for mu to tick the shard (Runtime.tickAside).
 	ticking atomic.Bool
 
@@ -55,7 +58,8 @@ type shard[M Machine] struct {
 }
 
 func (r *Runtime[M]) newShard(partition, epoch int32) *shard[M] {
-	s := &shard[M]{runtime: r, partition: partition, epoch: epoch, asked: make(chan struct{}, 1)}
+	s := &shard[M]{runtime: r, partition: partition, epoch: epoch, asked: make(chan struct{}, 1), tried: make(chan struct{})}
+	s.markTried = sync.OnceFunc(func() { close(s.tried) })
 	s.empty()
 	return s
 }
@@ -214,6 +218,7 @@ func (s *shard[M]) stop(why error) {
 	}
 	was := s.state
 	s.state, s.why = ended, why
+	s.markTried()
 	for _, then := range s.batch.then {
 		s.after = append(s.after, func() { then(why) })
 	}

@@ -45,7 +45,7 @@ func (c *Coordinator) ListGroups(request *wire.ListGroupsRequest, done func([]wi
 }
 
 // ErrSilent is the error for a partition whose coordinator has not answered in time.
-var ErrSilent = kafka.CoordinatorNotAvailable.Errorf("the coordinator does not answer; the disk that its log is written to may hang")
+var ErrSilent = kafka.CoordinatorNotAvailable.Errorf("the coordinator does not answer; it is still loading its log, or the disk of that log hangs")
 
 // KnownGroups lists the groups of the partitions that answer until ctx ends. The error says whose are missing, and why.
 func (c *Coordinator) KnownGroups(ctx context.Context) (list []wire.ListGroupsResponseGroups, err error) {
