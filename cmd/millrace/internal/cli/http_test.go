@@ -105,8 +105,12 @@ func edges(t *testing.T, logins bool) []edge {
 		{"a worker", "connect/worker/listeners.go", worker, connectors, connectors, workerLog, user, password},
 	}
 	all = append(all, listenSource(t, all[len(all)-1]))
-	for all[0].send(t, "GET", all[0].read, "").StatusCode == http.StatusServiceUnavailable { // the group coordinator loads
-	}
+	// The worker of up starts with its first request. Once its group exists, __consumer_offsets does, and can be awaited.
+	all[3].serves(t)
+	testrun.Await(t, time.Minute, "the node lists the group of the worker", func() bool {
+		return all[0].send(t, "GET", "/groups/connect-cluster/explain", "").StatusCode == http.StatusOK &&
+			all[0].send(t, "GET", all[0].read, "").StatusCode == http.StatusOK
+	})
 	if logins {
 		return all // a mirror has no users: one port has figures alone, and the other takes signed requests alone
 	}
@@ -258,7 +262,7 @@ var visitors = []struct {
 		select {
 		case <-enough:
 		case <-time.After(30 * time.Second): // less than the idle time of a connection
-			t.Errorf("the server has closed %d connections, and keeps more than it has places", closed.Load())
+			testrun.TimedOut(t, "the server has closed %d connections, and keeps more than it has places", closed.Load())
 		}
 		e.serves(t)
 	}},
