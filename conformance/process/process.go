@@ -145,19 +145,36 @@ func init() { lastPort.Store(rand.Uint32N(ports)) }
 
 const firstPort, ports = 12_000, 18_000
 
-// FreeAddr returns a loopback address with a free port, for a server whose port must stand in its settings. It returns no port twice, and no
-// port from the range that the kernel gives to clients and to listeners on port 0.
+// FreeAddr returns a loopback address with a free port, for a server whose port must stand in its settings. It returns no port that it
+// has returned in a process that still runs, and no port from the range that the kernel gives to clients and to listeners on port 0.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	for range ports {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", firstPort+lastPort.Add(1)%ports))
-		if err == nil {
+		addr := fmt.Sprint("127.0.0.1:", firstPort+lastPort.Add(1)%ports)
+		if !reserve(t, addr) {
+			continue
+		}
+		if l, err := net.Listen("tcp", addr); err == nil {
 			l.Close()
-			return l.Addr().String()
+			return addr
 		}
 	}
 	t.Fatal("no port is free")
 	return ""
+}
+
+// reserve reports whether this process is the first to claim an address. The port is unbound before its server starts and during a
+// restart, and the tests of another package must not take it then. The claim is an abstract socket, which ends with the process.
+func reserve(t testing.TB, addr string) bool {
+	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatalf("reserve %s: %v", addr, err)
+	}
+	if syscall.Bind(fd, &syscall.SockaddrUnix{Name: "@millrace-conformance/" + addr}) != nil {
+		syscall.Close(fd)
+		return false
+	}
+	return true
 }
 
 // Run runs a command to its end within a time limit and returns what it printed.
