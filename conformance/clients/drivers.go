@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"crypto/sha256"
 	"embed"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/process"
 )
@@ -44,40 +44,10 @@ func newDriver(name string, pins []string, install func(files, installed string)
 			}
 			wanted = append(wanted, b...)
 		}
-		if installed, err = cached(name, wanted); err != nil {
-			return "", "", err
-		}
-		done := installed + ".done"
-		if _, err := os.Stat(done); err == nil {
-			return files, installed, nil
-		}
-		if err := os.RemoveAll(installed); err != nil {
-			return "", "", err
-		}
-		if err := os.MkdirAll(installed, 0o755); err != nil {
-			return "", "", err
-		}
-		if err := install(files, installed); err != nil {
-			return "", "", fmt.Errorf("install %s: %w", name, err)
-		}
-		return files, installed, os.WriteFile(done, nil, 0o644)
-	}
-	var once sync.Once
-	var files, installed string
-	var err error
-	return &driver{command: command, place: func() (string, string, error) {
-		once.Do(func() { files, installed, err = place() })
+		installed, err = cache.Dir("drivers/"+name, wanted, func(dir string) error { return install(files, dir) })
 		return files, installed, err
-	}}
-}
-
-// cached is a path in the user's cache for what belongs to the content.
-func cached(name string, content []byte) (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
 	}
-	return filepath.Join(cache, "millrace-conformance", "drivers", fmt.Sprintf("%s-%x", name, sha256.Sum256(content))[:len(name)+17]), nil
+	return &driver{command: command, place: place}
 }
 
 // unpacked puts the drivers' files where their programs find them, and returns the folder.
@@ -98,18 +68,7 @@ var unpacked = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := cached("files", content)
-	if err != nil {
-		return "", err
-	}
-	if _, err := os.Stat(dir); err == nil {
-		return dir, nil
-	}
-	partial := fmt.Sprintf("%s.%d", dir, os.Getpid())
-	if err := os.CopyFS(partial, files); err != nil {
-		return "", err
-	}
-	return dir, os.Rename(partial, dir)
+	return cache.Dir("drivers/sources", content, func(dir string) error { return os.CopyFS(dir, files) })
 })
 
 func must(out, errOut string, err error) error {

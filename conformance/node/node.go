@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/process"
 )
@@ -19,17 +20,16 @@ import (
 // binary builds the binary once for all tests of a package. Packages that run side by side each put the same file
 // in the same place; another checkout has a place of its own.
 var binary = sync.OnceValues(func() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
 	// The product is built in its own module, with its own dependencies.
 	out, errOut, err := process.Run(time.Minute, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/millrace-io/millrace")
 	if err != nil {
 		return "", fmt.Errorf("find the module of millrace: %v\n%s", err, errOut)
 	}
 	root := strings.TrimSpace(out)
-	path := filepath.Join(cache, "millrace-conformance", "bin", fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:16], "millrace")
+	path, err := cache.Path(filepath.Join("bin", fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:16], "millrace"))
+	if err != nil {
+		return "", err
+	}
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	_ = os.Link(path, partial) // if an earlier package has left the same binary, go build does not link it again
 	defer os.Remove(partial)   // renaming a file to another of its names keeps both

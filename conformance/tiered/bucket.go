@@ -1,7 +1,6 @@
 package tiered
 
 import (
-	"crypto/sha256"
 	_ "embed"
 	"encoding/xml"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/process"
 )
 
@@ -25,25 +25,23 @@ type bucket struct{ server, name string }
 // startBucket starts a store with an empty bucket.
 func startBucket(t *testing.T) *bucket {
 	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	env := filepath.Join(cache, "millrace-conformance", fmt.Sprintf("moto-%x", sha256.Sum256(requirements))[:21])
-	if _, err := os.Stat(env + ".done"); err != nil {
-		os.RemoveAll(env)
+	env, err := cache.Dir("moto", requirements, func(env string) error {
 		pins := filepath.Join(t.TempDir(), "requirements.txt")
 		if err := os.WriteFile(pins, requirements, 0o644); err != nil {
-			t.Fatal(err)
+			return err
 		}
-		for _, line := range [][]string{{"python3", "-m", "venv", env}, {filepath.Join(env, "bin", "pip"), "-q", "--disable-pip-version-check", "install", "--no-deps", "-r", pins}} {
+		for _, line := range [][]string{
+			{"python3", "-m", "venv", env},
+			{filepath.Join(env, "bin", "pip"), "-q", "--disable-pip-version-check", "install", "--no-deps", "-r", pins},
+		} {
 			if out, errOut, err := process.Run(10*time.Minute, line[0], line[1:]...); err != nil {
-				t.Fatalf("%v: %v\n%s%s", line, err, out, errOut)
+				return fmt.Errorf("%v: %w\n%s%s", line, err, out, errOut)
 			}
 		}
-		if err := os.WriteFile(env+".done", nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	addr := process.FreeAddr(t)
 	host, port := addr[:len("127.0.0.1")], addr[len("127.0.0.1:"):]

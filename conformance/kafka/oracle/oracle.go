@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
@@ -39,15 +40,14 @@ var jars = map[string]func() (string, error){
 }
 
 func resolve(what string) (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
 	pom, err := poms.ReadFile(what + ".pom.xml")
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(cache, "millrace-conformance", "apache-kafka-"+what)
+	dir, err := cache.Path("apache-kafka-" + what)
+	if err != nil {
+		return "", err
+	}
 	// The folder gets this name when it is whole.
 	complete := func() bool {
 		have, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
@@ -56,9 +56,13 @@ func resolve(what string) (string, error) {
 	if complete() {
 		return dir, nil
 	}
-	// Packages whose tests run side by side may all come here: each works in a folder of its own.
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+	unlock, err := cache.Lock("maven") // mvn does not lock its local repository
+	if err != nil {
 		return "", err
+	}
+	defer unlock()
+	if complete() {
+		return dir, nil
 	}
 	fresh, err := os.MkdirTemp(filepath.Dir(dir), filepath.Base(dir)+".")
 	if err != nil {
@@ -74,16 +78,10 @@ func resolve(what string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("mvn could not resolve Apache Kafka: %v\n%s%s", err, out, errOut)
 	}
-	if complete() { // somebody was faster, and may be using it by now
-		return dir, nil
-	}
 	if err := os.RemoveAll(dir); err != nil {
 		return "", err
 	}
-	if err := os.Rename(fresh, dir); err != nil && !complete() {
-		return "", err
-	}
-	return dir, nil
+	return dir, os.Rename(fresh, dir)
 }
 
 // small are the options of a JVM that starts fast and takes little; how fast it runs then is not what counts.
