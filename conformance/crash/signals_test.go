@@ -61,6 +61,10 @@ func TestNohup(t *testing.T) {
 
 // TestASecondSignalEndsAtOnce: who has stopped a producer that waits for a node, and does not want to wait, says so again.
 func TestASecondSignalEndsAtOnce(t *testing.T) {
+	// A shell starts a background job with SIGINT ignored. A child inherits that, unless this process catches the signal.
+	caught := make(chan os.Signal, 1)
+	signal.Notify(caught, syscall.SIGINT)
+	defer signal.Stop(caught)
 	n := node.Start(t, nil)
 	if _, errOut, err := node.Run(t, "", "topic", "create", "t", "--bootstrap-server", n.Addr); err != nil {
 		t.Fatal(err, errOut)
