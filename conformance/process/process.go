@@ -90,12 +90,17 @@ func (p *Process) Await(t testing.TB, within time.Duration) error {
 	case <-p.done:
 		return p.err
 	case <-time.After(within):
-		p.cmd.Process.Signal(syscall.SIGQUIT) // both Go and Java print their threads
-		<-time.After(time.Second)
-		p.Kill()
+		p.quit()
 		testrun.TimedOut(t, "%s did not end within %v of being told to:\n%s", p.Name, within, p.out)
 		return nil
 	}
+}
+
+// quit ends a process that hangs. Both Go and Java print their threads first.
+func (p *Process) quit() {
+	p.cmd.Process.Signal(syscall.SIGQUIT)
+	<-time.After(time.Second)
+	p.Kill()
 }
 
 // Exited reports whether the process has ended.
@@ -133,6 +138,7 @@ func (p *Process) AwaitPort(t testing.TB, addr string, within time.Duration) {
 		case <-time.After(5 * time.Millisecond): // a port has no event to wait for
 		}
 		if time.Now().After(deadline) {
+			p.quit()
 			testrun.TimedOut(t, "%s does not listen on %s after %v:\n%s", p.Name, addr, within, p.out)
 		}
 	}
