@@ -332,9 +332,8 @@ func TestAStalledSync(t *testing.T) {
 			n.create(t, 6)
 			n.write(t, n.writers, 20)
 			said(t, n.Process, "serving")
-			if code, text := n.readiness(t); code != http.StatusOK {
-				t.Fatalf("/readyz: %d %s", code, text)
-			}
+			// On a busy disk a real sync may count as stalled for a moment.
+			eventually(t, "the node is ready", func() bool { code, _ := n.readiness(t); return code == http.StatusOK })
 
 			met := disk.Stall(n.dirs[1])
 			hung := n.inDir(n.dirs[1])

@@ -81,11 +81,11 @@ func TestMoreConsumersThanPartitions(t *testing.T) {
 		}
 		g.shared(t, 0, members...)
 		g.await(t, "a group of three", described(3))
-		g.shared(t, 0, members...)
-		g.mu.Lock()
-		owned := g.history.owned()
-		g.mu.Unlock()
-		busy := slices.IndexFunc(members, func(m string) bool { return len(owned[m]) > 0 })
+		busy := -1
+		g.await(t, "a member with a partition", func(h history) bool {
+			busy = slices.IndexFunc(members, func(m string) bool { return len(h.owned()[m]) > 0 })
+			return busy >= 0
+		})
 		g.leave(t, members[busy])
 		left := slices.Delete(slices.Clone(members), busy, busy+1)
 		g.shared(t, 1, left...)
@@ -102,15 +102,16 @@ func TestTheDeadAreReplaced(t *testing.T) {
 		top.write(t, 50)
 		g := newGroup(t, top, "dies."+library, spec{assignor: "range", session: session})
 		a, b := library+"/a", library+"/b"
-		g.join(t, a, b)
-		g.shared(t, 1, a, b)
+		g.join(t, a)
+		g.shared(t, 2, a)
 		g.readAll(t)
-		died := time.Now()
+		alive := time.Now() // the first member rejoins after this, so its session lasts from here at least
+		g.join(t, b)
+		g.shared(t, 1, a, b)
 		g.kill(t, a)
 		top.write(t, 50)
 		g.shared(t, 2, b)
-		// Its last heartbeat was at most one interval before it died.
-		if took := time.Since(died); took < session-g.spec.heartbeat-200*time.Millisecond {
+		if took := time.Since(alive); took < session {
 			t.Errorf("its partition moved after %v, before its session of %v was over", took, session)
 		}
 		g.finish(t, b)

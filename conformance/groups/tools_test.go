@@ -103,7 +103,7 @@ func (g *group) describes(t *testing.T, members, each int) {
 			return
 		}
 	}
-	t.Fatalf("%s: not %d members with %d partitions each, but %s", g.id, members, each, said)
+	testrun.TimedOut(t, "%s: not %d members with %d partitions each, but %s", g.id, members, each, said)
 }
 
 func kcatMember(t *testing.T, g *group) []string {

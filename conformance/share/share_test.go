@@ -30,9 +30,10 @@ var member []byte
 // within bounds each wait: a Java program takes long to start on a busy machine.
 const within = 3 * time.Minute
 
-// server starts what the members talk to, which locks records for no longer than two seconds.
-func server(t *testing.T) *node.Node {
-	settings := map[string]string{"group.share.min.record.lock.duration.ms": "1000", "group.share.record.lock.duration.ms": "2000", "group.share.min.heartbeat.interval.ms": "500", "group.share.heartbeat.interval.ms": "500"}
+// server starts what the members talk to, which locks records for the time given.
+func server(t *testing.T, lock time.Duration) *node.Node {
+	settings := map[string]string{"group.share.min.record.lock.duration.ms": "1000", "group.share.record.lock.duration.ms": fmt.Sprint(lock.Milliseconds()),
+		"group.share.min.heartbeat.interval.ms": "500", "group.share.heartbeat.interval.ms": "500"}
 	if os.Getenv("SHARE_SERVER") == "kafka" {
 		k := oracle.StartNodes(t, settings)
 		return &node.Node{Addr: k.Addr, Process: k.Process}
@@ -314,7 +315,7 @@ func (q *queue) trickle(t *testing.T, what string, holds func() bool) {
 
 // TestQueue lets members of two clients take the records of a topic: each goes to one of them, unless that one releases it.
 func TestQueue(t *testing.T) {
-	q := newQueue(t, server(t).Addr, "queue", 3)
+	q := newQueue(t, server(t, time.Minute).Addr, "queue", 3) // a lock that expires would add a delivery
 	q.java(t, "java 1")
 	q.java(t, "java 2")
 	leave := q.franz(t, "franz")
@@ -348,7 +349,7 @@ func TestQueue(t *testing.T) {
 
 // TestAMemberThatDies holds a record: another member gets it.
 func TestAMemberThatDies(t *testing.T) {
-	q := newQueue(t, server(t).Addr, "dies", 1)
+	q := newQueue(t, server(t, 2*time.Second).Addr, "dies", 1)
 	_, kill := q.java(t, "first")
 	q.write(t, "hold", 5)
 	q.await(t, "a record held", func() bool { return len(q.got) > 0 })
@@ -359,7 +360,7 @@ func TestAMemberThatDies(t *testing.T) {
 
 // TestAServerThatDies keeps what was acknowledged, and gives out again what was not.
 func TestAServerThatDies(t *testing.T) {
-	n := server(t)
+	n := server(t, 2*time.Second)
 	if os.Getenv("SHARE_SERVER") == "kafka" {
 		t.Skip("a Kafka that is killed is not started again here")
 	}

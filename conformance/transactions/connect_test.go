@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // connectWorker is a worker of Apache Kafka's Connect.
@@ -121,7 +122,7 @@ func TestConnectWorkers(t *testing.T) {
 		t.Helper()
 		for deadline := time.Now().Add(patience); !done(); {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: not in %v; %d lines of %d came", what, patience, len(reader.lines), len(written))
+				testrun.TimedOut(t, "%s: not in %v; %d lines of %d came", what, patience, len(reader.lines), len(written))
 			}
 			for range 20 {
 				written = append(written, fmt.Sprintf("line %d", len(written)))

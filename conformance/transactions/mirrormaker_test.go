@@ -79,7 +79,7 @@ func TestMirrorMaker(t *testing.T) {
 		wanted := []int{len(committed[0]), len(committed[1])}
 		for deadline := time.Now().Add(patience); len(came[0]) < wanted[0] || len(came[1]) < wanted[1]; {
 			if mirror.Exited() || time.Now().After(deadline) {
-				t.Fatalf("%s: of %v records came %d and %d", what, wanted, len(came[0]), len(came[1]))
+				mirror.GiveUp(t, "%s: of %v records came %d and %d", what, wanted, len(came[0]), len(came[1]))
 			}
 			if writing {
 				transact()
