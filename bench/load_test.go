@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/bench/load"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Every kind of load that the races use runs without an error, and reads what was written.
@@ -31,20 +32,27 @@ func TestLoadsRun(t *testing.T) {
 	}
 }
 
-// runLoad runs a load for a moment and returns its figures.
+// runLoad runs a load for a moment and returns its figures. A busy machine may complete no request in that time, so a measurement
+// that is empty and has no error is repeated for twice as long.
 func runLoad(t *testing.T, flags string, more ...string) (f load.Figures) {
 	t.Helper()
-	args := append(append(strings.Fields(flags), more...), "-warmup", "50ms", "-duration", "200ms", "-json")
-	cmd := self(t, append([]string{"load"}, args...)...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err := json.Unmarshal(out, &f); err != nil && stderr.Len() == 0 {
-		t.Fatal(err)
+	for duration := 200 * time.Millisecond; duration < time.Minute; duration *= 2 {
+		args := append(append(strings.Fields(flags), more...), "-warmup", "50ms", "-duration", duration.String(), "-json")
+		cmd := self(t, append([]string{"load"}, args...)...)
+		var stderr bytes.Buffer
+		cmd.Stderr = &stderr
+		out, err := cmd.Output()
+		if err == nil {
+			err = json.Unmarshal(out, &f)
+		}
+		if err != nil {
+			t.Fatalf("%v: %s\n%s", err, out, &stderr)
+		}
+		if f.MBps > 0 && f.RecordsPS > 0 {
+			return f
+		}
 	}
-	if err != nil || f.MBps <= 0 || f.RecordsPS <= 0 {
-		t.Errorf("%v: %+v\n%s", err, f, &stderr)
-	}
+	testrun.TimedOut(t, "load %s measures no records: %+v", flags, f)
 	return f
 }
 

@@ -60,9 +60,11 @@ func run(ctx context.Context, o options) (Figures, error) {
 		"e2e":     func(ctx context.Context) error { return endToEnd(ctx, o, m) },
 	}[o.mode]
 	ended := make(chan error, 1)
-	go func() { ended <- work(ctx) }()
+	start := func() { ended <- work(ctx) }
 
-	if o.mode != "consume" { // what is read once is measured from its first byte
+	warms := o.mode != "consume" // what is read once is measured from its first byte
+	if warms {
+		go start()
 		select {
 		case <-time.After(o.warmup):
 		case err := <-ended:
@@ -74,6 +76,9 @@ func run(ctx context.Context, o options) (Figures, error) {
 		return Figures{}, err
 	}
 	m.begin()
+	if !warms {
+		go start()
+	}
 	select {
 	case <-time.After(o.duration):
 	case err = <-ended:
