@@ -197,7 +197,8 @@ func TestPagesFollowRightsAndClusters(t *testing.T) {
 	write(t, c, order(1), &kgo.Record{Topic: "salaries", Value: []byte("1")})
 	create(t, c, "eu.heartbeats", 1, nil)
 	create(t, c, "eu.checkpoints.internal", 1, nil)
-	write(t, c, &kgo.Record{Topic: "eu.heartbeats", Timestamp: time.Now().Add(-10 * time.Minute)})
+	beat := time.Now().Add(-10 * time.Minute)
+	write(t, c, &kgo.Record{Topic: "eu.heartbeats", Timestamp: beat})
 	rights := save(t, "rights", "role.shop.users=ada\nrole.shop.clusters=eu\nrole.shop.read=topic:orders\nrole.ops.users=ada\nrole.ops.clusters=us\nrole.ops.manage=*\n")
 	web := beside(t, fmt.Sprintf("clusters=eu,us\ncluster.eu.kafka.bootstrap.servers=%s\ncluster.us.kafka.bootstrap.servers=%[1]s\ncluster.us.name=America\n"+
 		"authentication.method=BASIC\nauthentication.file=%s\nrights.file=%s\n", n.Addr, save(t, "users", "ada: secret\n"), rights))
@@ -214,5 +215,9 @@ func TestPagesFollowRightsAndClusters(t *testing.T) {
 	p.see("salaries", "Create topic")
 	p.click("Mirror")
 	p.see("No heartbeat of eu has arrived")
-	until[bool](p, "the picture", `document.querySelector('svg[aria-label="eu to America: delay 10 min"] .arrow.bad') !== null`)
+	label := until[string](p, "the picture", `document.querySelector('svg .arrow.bad')?.closest('svg').getAttribute('aria-label')`)
+	var minutes float64
+	if _, err := fmt.Sscanf(label, "eu to America: delay %f min", &minutes); err != nil || minutes < 10 || minutes > time.Since(beat).Minutes()+1 {
+		t.Errorf("the picture says %q, and the heartbeat is %v old", label, time.Since(beat))
+	}
 }

@@ -5,6 +5,7 @@ package console
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,10 +15,12 @@ import (
 
 	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // patience is the time limit of each step, long enough for a busy machine.
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // tab is a tab of a browser. An error of a script in it fails the test.
 type tab struct {
@@ -27,11 +30,24 @@ type tab struct {
 	patience time.Duration
 }
 
+// profile returns a directory for a browser. Chromium's child processes may still write there after it has ended, which fails the
+// cleanup of t.TempDir.
+func profile(t testing.TB) string {
+	dir, err := os.MkdirTemp("", "chromium")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		testrun.Await(t, patience, "the removal of "+dir, func() bool { return os.RemoveAll(dir) == nil })
+	})
+	return dir
+}
+
 // open starts a browser for a console.
 func open(t testing.TB, base string) *tab {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
-		chromedp.Flag("lang", "en-US"), chromedp.Env("TZ=UTC"), chromedp.WindowSize(1280, 900), chromedp.StartTimeout(patience), chromedp.UserDataDir(t.TempDir()))
+		chromedp.Flag("lang", "en-US"), chromedp.Env("TZ=UTC"), chromedp.WindowSize(1280, 900), chromedp.StartTimeout(patience), chromedp.UserDataDir(profile(t)))
 	if os.Geteuid() == 0 { // Chromium does not start as root with its sandbox
 		options = append(options, chromedp.NoSandbox)
 	}
@@ -99,11 +115,14 @@ return { page: location.href + '\n' + text() }
 		Found *T
 		Page  string
 	}](script, chromedp.EvalAwaitPromise))
+	if errors.Is(err, context.DeadlineExceeded) {
+		testrun.TimedOut(p, "%s: the browser does not answer", what)
+	}
 	if err != nil {
 		p.Fatalf("%s: %v", what, err)
 	}
 	if answer.Found == nil {
-		p.Fatalf("%s: not within %v. The page:\n%s", what, p.patience, answer.Page)
+		testrun.TimedOut(p, "%s: not within %v. The page:\n%s", what, p.patience, answer.Page)
 	}
 	return *answer.Found
 }
@@ -136,18 +155,32 @@ func (p *tab) click(name string) {
 	p.press(name, fmt.Sprintf("act(%s)", quote(name)))
 }
 
+// press clicks an element with the mouse. Data that arrives meanwhile may move or replace the element, so a click that misses it is
+// cancelled and repeated.
 func (p *tab) press(name, element string) {
 	p.Helper()
-	at := until[[]float64](p, "click "+name, fmt.Sprintf(`(() => {
+	testrun.Await(p, 2*p.patience, "a click that hits "+name, func() bool {
+		at := until[[]float64](p, "click "+name, fmt.Sprintf(`(() => {
   const e = %s
   if (!e) return null
   e.scrollIntoView({ block: 'center', behavior: 'instant' })
   const r = e.getClientRects()[0], x = r.x + r.width / 2, y = r.y + r.height / 2, hit = document.elementFromPoint(x, y)
-  return hit && (e.contains(hit) || hit.contains(e)) && [x, y] // otherwise something covers it
+  if (!hit || !e.contains(hit) && !hit.contains(e)) return null // something covers it
+  removeEventListener('click', window.checkClick, true)
+  window.missed = true
+  window.checkClick = click => {
+    window.missed = click.target !== hit && !(%[1]s)?.contains(click.target)
+    if (missed) { click.preventDefault(); click.stopImmediatePropagation() }
+  }
+  addEventListener('click', checkClick, { capture: true, once: true })
+  return [x, y]
 })()`, element))
-	if err := chromedp.Do(p.ctx, chromedp.MouseClickXY(at[0], at[1])); err != nil {
-		p.Fatalf("click %s: %v", name, err)
-	}
+		if err := chromedp.Do(p.ctx, chromedp.MouseClickXY(at[0], at[1])); err != nil {
+			p.Fatalf("click %s: %v", name, err)
+		}
+		missed, err := chromedp.Run(p.ctx, chromedp.Evaluate[bool]("window.missed === true"))
+		return err != nil || !missed // an error: the click has loaded another document
+	})
 }
 
 // tick clicks a checkbox.
@@ -180,7 +213,7 @@ func (p *tab) await(path string) {
 			return
 		}
 	}
-	p.Fatalf("the page has not gone to %s", path)
+	testrun.TimedOut(p, "the page has not gone to %s", path)
 }
 
 // save clicks a button that saves a file and returns its content.
