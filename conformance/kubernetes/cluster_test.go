@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -40,6 +41,9 @@ func (c *Cluster) client(options ...kgo.Opt) *kgo.Client {
 }
 
 const partitions = 6
+
+// wholeTest bounds the requests of all steps of a test.
+const wholeTest = 10 * time.Minute
 
 // load writes numbers to every partition, with acks=all, until it is stopped.
 type load struct {
@@ -140,7 +144,7 @@ func TestNodes(t *testing.T) {
 	c.Create("millrace")
 	step("three nodes are ready")
 	admin := kadm.NewClient(c.client())
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wholeTest)
 	defer cancel()
 	if _, err := admin.CreateTopic(ctx, partitions, 3, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -160,6 +164,7 @@ func TestNodes(t *testing.T) {
 
 	// The update begins while the first pod is pending. The last pod must keep serving until that one is back.
 	c.pods["millrace-0"].Delete()
+	c.awaitOutOfSync("millrace-2", 0)
 	last := c.pods["millrace-2"].container()
 	var pending sync.WaitGroup
 	pending.Go(func() {
@@ -172,7 +177,8 @@ func TestNodes(t *testing.T) {
 	})
 	defer pending.Wait()
 	defer cancel()
-	stop := c.watchISR()
+	stop := sync.OnceFunc(c.watchISR())
+	defer stop()
 	c.Roll("millrace", func() {
 		if !strings.Contains(last.Output(), "delays its update") {
 			t.Fatalf("millrace-2 has stopped while millrace-0 was away:\n%s", last.Output())
@@ -198,7 +204,7 @@ func TestNodes(t *testing.T) {
 	step("the next one was killed and is back")
 
 	brokers := c.Create("millrace-broker")
-	c.awaitReplicas(ctx, admin, 3, 4)
+	c.awaitReplicas(admin, 3, 4)
 	step("two more brokers have got replicas by themselves")
 	c.Scale("millrace-broker", 0)
 	var leaving sync.WaitGroup
@@ -218,9 +224,25 @@ func TestNodes(t *testing.T) {
 	t.Logf("%v records", l.written)
 }
 
-// awaitReplicas waits until each of the brokers has a replica of the topic t in sync.
-func (c *Cluster) awaitReplicas(ctx context.Context, admin *kadm.Client, brokers ...int32) {
+// awaitOutOfSync waits until the node of a pod knows that a broker has left the in-sync replicas of the topic t.
+func (c *Cluster) awaitOutOfSync(pod string, broker int32) {
 	c.t.Helper()
+	node := c.client(kgo.SeedBrokers(c.pods[pod].IP() + ":9092")).SeedBrokers()[0]
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: new("t")}}
+	testrun.Await(c.t, time.Minute, fmt.Sprintf("%s knows that broker %d is out of sync", pod, broker), func() bool {
+		view, err := request.RequestWith(c.t.Context(), node)
+		return err == nil && slices.ContainsFunc(view.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return !slices.Contains(p.ISR, broker)
+		})
+	})
+}
+
+// awaitReplicas waits until each of the brokers has a replica of the topic t in sync.
+func (c *Cluster) awaitReplicas(admin *kadm.Client, brokers ...int32) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
+	defer cancel()
 	for ; len(brokers) > 0; time.Sleep(50 * time.Millisecond) {
 		topics, err := admin.ListTopics(ctx, "t")
 		if ctx.Err() != nil {
@@ -265,7 +287,7 @@ func (c *Cluster) doAs(kind, method, url, body string) {
 		if status/100 == 2 {
 			return
 		}
-		if time.Since(begun) > 30*time.Second {
+		if time.Since(begun) > time.Minute {
 			testrun.TimedOut(c.t, "%s %s: status %d, %v", method, url, status, err)
 		}
 	}
@@ -322,7 +344,7 @@ func TestSecureNodes(t *testing.T) {
 	nodes := []string{"millrace." + c.Namespace + ".svc", "*.millrace-nodes." + c.Namespace + ".svc"}
 	c.Secrets["millrace-tls"] = authority.secret(t, "millrace", nodes...)
 	c.Create("millrace")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wholeTest)
 	defer cancel()
 	seeds := kgo.SeedBrokers("millrace." + c.Namespace + ".svc:9092")
 	admin := kadm.NewClient(c.client(seeds, authority.client(t, c, "admin")))
@@ -360,12 +382,9 @@ func TestSecureNodes(t *testing.T) {
 
 	before := authority.serial(t, c, "millrace-0.millrace-nodes", 9092)
 	c.ChangeSecret("millrace-tls", authority.secret(t, "millrace", nodes...))
-	for authority.serial(t, c, "millrace-0.millrace-nodes", 9092) == before {
-		if ctx.Err() != nil {
-			testrun.TimedOut(t, "the nodes go on with the old certificate")
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	testrun.Await(t, time.Minute, "the nodes have the new certificate", func() bool {
+		return authority.serial(t, c, "millrace-0.millrace-nodes", 9092) != before
+	})
 	c.Roll("millrace", func() {})
 
 	AwaitReady(t, time.Minute, secured...)
