@@ -93,15 +93,15 @@ func (s *search) proxy() *search {
 }
 
 // within calls f in the middle of the next bulk request, and returns when f has.
-func (s *search) within(middle *atomic.Pointer[func()], f func()) {
-	s.t.Helper()
+func (s *search) within(t testing.TB, middle *atomic.Pointer[func()], f func()) {
+	t.Helper()
 	done := make(chan struct{})
 	once := func() { f(); close(done) }
 	middle.Store(&once)
 	select {
 	case <-done:
 	case <-time.After(patience):
-		testrun.TimedOut(s.t, "no bulk request came")
+		testrun.TimedOut(t, "no bulk request came")
 	}
 }
 

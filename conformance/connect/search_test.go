@@ -51,7 +51,8 @@ func (s *search) walkThrough(t *testing.T, page, words string) {
 	}
 
 	rest, syslog, dir := process.FreeAddr(t), process.FreeAddr(t), t.TempDir()
-	up := process.Start(t, "millrace up", exec.Command(node.Binary(t), "up", "--listen", process.FreeAddr(t), "--http", "off", "--registry", "off", "--connect", rest, "--data-dir", filepath.Join(dir, "data")))
+	up := process.Start(t, "millrace up", exec.Command(node.Binary(t), "up", "--listen", process.FreeAddr(t), "--http", "off",
+		"--registry", "off", "--rest-proxy", "off", "--console", "off", "--connect", rest, "--data-dir", filepath.Join(dir, "data")))
 	up.AwaitPort(t, rest, patience)
 	script := fmt.Sprintf("#!/bin/sh\nexec %s \"$@\" --url http://%s\n", node.Binary(t), rest)
 	if err := os.WriteFile(filepath.Join(dir, "millrace"), []byte(script), 0o755); err != nil {
@@ -143,7 +144,7 @@ func (s *search) kills(t *testing.T) {
 	}
 	for i := range number(t, "CONNECT_KILLS", 4) {
 		middle := []*atomic.Pointer[func()]{&s.stored, &s.arrived}[i%2]
-		s.within(middle, w.Kill)
+		s.within(t, middle, w.Kill)
 		w = start(t, false, broker.Addr, "kills", quick...)
 	}
 	close(stop)

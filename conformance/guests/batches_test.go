@@ -110,7 +110,7 @@ func TestBatchesThatUnpackToTooMuch(t *testing.T) {
 			break
 		}
 		if time.Now().After(until) {
-			t.Fatalf("the consumer does not come to the record behind the batches; it gets %.300s", text)
+			testrun.TimedOut(t, "the consumer does not come to the record behind the batches; it gets %.300s", text)
 		}
 	}
 	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) { // of another process

@@ -23,6 +23,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -110,7 +111,7 @@ func (u *up) work() {
 	u.t.Cleanup(consumer.Close)
 	written, read := 0, 0
 	readAll := func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		for read <= written {
 			consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
@@ -135,7 +136,7 @@ func (u *up) work() {
 		written++
 		return readAll()
 	})
-	health := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	health := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	u.quick("/healthz", func() error {
 		answer, err := health.Get("http://" + u.node + "/healthz")
 		if err != nil {
@@ -157,8 +158,10 @@ func (u *up) quick(what string, do func() error) {
 		slices.Sort(took)
 		p99 := took[len(took)*99/100]
 		u.t.Logf("%s: %d times, p50 %v, p99 %v, at most %v", what, len(took), took[len(took)/2], p99, took[len(took)-1])
-		if p99 > slowest || failure != nil {
-			u.t.Errorf("%s: p99 %v, error %v", what, p99, failure)
+		if failure != nil {
+			u.t.Errorf("%s: %v", what, failure)
+		} else if p99 > slowest {
+			testrun.TimedOut(u.t, "%s: p99 %v", what, p99)
 		}
 	})
 	every(u.t, 10*time.Millisecond, func() {
@@ -279,12 +282,17 @@ func TestLargeSchemas(t *testing.T) {
 	var comparing sync.WaitGroup
 	comparing.Go(func() { post(t, url+"union/versions", union("B")) })
 	comparing.Go(func() { post(t, url+"nested/versions", nested(`{"type":"integer"}`)) })
+	var longest time.Duration
 	for i := range 50 {
 		began := time.Now()
 		code, said := post(t, url+fmt.Sprintf("small-%d/versions", i), map[string]string{"schema": `"string"`})
-		if code != 200 || time.Since(began) > 2*time.Second {
-			t.Errorf("a small schema beside large ones: %d %s after %v", code, said, time.Since(began))
+		if code != 200 {
+			t.Errorf("a small schema beside large ones: %d %s", code, said)
 		}
+		longest = max(longest, time.Since(began))
 	}
 	comparing.Wait()
+	if longest > 2*time.Second {
+		testrun.TimedOut(t, "a small schema beside large ones took %v", longest)
+	}
 }

@@ -38,7 +38,14 @@ func Jars(t testing.TB, name string, pom []byte) string {
 	if err := os.WriteFile(file, pom, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out, errOut, err := process.Run(10*time.Minute, "mvn", "-q", "-B", "-f", file, "dependency:copy-dependencies", "-DoutputDirectory="+fresh, "-DincludeScope=runtime")
+	var out, errOut string
+	for range 3 { // a download may fail, also because another package fills Maven's repository at the same time
+		out, errOut, err = process.Run(10*time.Minute, "mvn", "-q", "-B", "-U", "-f", file, "dependency:copy-dependencies",
+			"-DoutputDirectory="+fresh, "-DincludeScope=runtime")
+		if err == nil {
+			break
+		}
+	}
 	if err != nil {
 		t.Fatalf("mvn could not resolve %s: %v\n%s%s", name, err, out, errOut)
 	}

@@ -93,7 +93,8 @@ func nodejs(t *testing.T) []string {
 func up(t *testing.T) string {
 	t.Helper()
 	kafka, registry := process.FreeAddr(t), process.FreeAddr(t)
-	p := process.Start(t, "millrace", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--listen", kafka, "--http", "off", "--connect", "off", "--registry", registry))
+	p := process.Start(t, "millrace", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--listen", kafka, "--http", "off",
+		"--connect", "off", "--rest-proxy", "off", "--console", "off", "--registry", registry))
 	p.AwaitPort(t, registry, 30*time.Second)
 	return "http://" + registry
 }

@@ -195,9 +195,9 @@ func consumed(t *testing.T, admin *kadm.Client, groups []string) {
 			still, waiting = 0, []string{err.Error()}
 		}
 		for _, g := range lags.Sorted() {
-			if g.State != "Stable" || g.Lag.Total() > 0 {
+			if g.Error() != nil || g.State != "Stable" || g.Lag.Total() > 0 {
 				still = 0
-				waiting = append(waiting, fmt.Sprint(g.Group, " ", g.State, " ", g.Lag.Total()))
+				waiting = append(waiting, fmt.Sprint(g.Group, " ", g.State, " ", g.Lag.Total(), " ", g.Error()))
 			}
 		}
 		if time.Now().After(deadline) {

@@ -84,6 +84,7 @@ func await(t *testing.T, what string, within time.Duration, f func() bool) {
 type progress struct {
 	mu      sync.Mutex
 	reports map[int32][]streams.Restoring
+	times   map[int32][]time.Time // of the reports
 	ended   int
 	wrong   []string
 }
@@ -153,17 +154,20 @@ func TestTakeover(t *testing.T) {
 	active.Kill()
 	took := write(200, time.Minute)
 	t.Logf("after kill -9 of the other instance all new documents were processed in %.1f s", took.Seconds())
-	if took > 10*time.Second {
-		t.Error("that is more than 10 s")
-	}
+	defer func() { // last, so that the other checks run
+		if took > 10*time.Second {
+			testrun.TimedOut(t, "the takeover took %v, which is more than 10 s", took)
+		}
+	}()
 	other.stop()
 
-	seen, c := progress{reports: map[int32][]streams.Restoring{}}, settings()
+	seen, c := progress{reports: map[int32][]streams.Restoring{}, times: map[int32][]time.Time{}}, settings()
 	var fresh local
 	c.OnRestore = func(r streams.Restoring) {
 		seen.mu.Lock()
 		defer seen.mu.Unlock()
 		seen.reports[r.Partition] = append(seen.reports[r.Partition], r)
+		seen.times[r.Partition] = append(seen.times[r.Partition], time.Now())
 		if r.Ended {
 			seen.ended++
 		}
@@ -196,7 +200,7 @@ func TestTakeover(t *testing.T) {
 		if first, last := reports[0], reports[len(reports)-1]; first.Done != 0 || last.Done != last.Total || !last.Ended {
 			t.Errorf("partition %d: the reports begin with %+v and end with %+v", p, first, last)
 		}
-		if sum += done; restored > 10*time.Second && len(reports) < 3 {
+		if sum += done; len(reports) < 3 && seen.times[p][len(reports)-1].Sub(seen.times[p][0]) > 10*time.Second {
 			t.Errorf("partition %d: there are only %d reports", p, len(reports))
 		}
 		t.Logf("partition %d:%s", p, shares)

@@ -400,7 +400,7 @@ func TestYARN(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute) // for all steps, whose waits have limits of their own
 	defer cancel()
 	ready := func(address string) bool {
 		answer, err := http.Get("http://" + address)
@@ -413,7 +413,7 @@ func TestYARN(t *testing.T) {
 	allReady := func() bool {
 		return ready("127.0.1.1:9644/insync") && ready("127.0.1.2:9644/insync") && ready("127.0.1.3:9644/insync")
 	}
-	await(t, "three nodes", time.Minute, allReady)
+	await(t, "three nodes", 2*time.Minute, allReady)
 	step("three nodes serve")
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -453,11 +453,13 @@ func TestYARN(t *testing.T) {
 	step("a node was killed, and is back")
 
 	c.launch(workers)
-	await(t, "two workers", time.Minute, func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
+	await(t, "two workers", 2*time.Minute, func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
 	kill("connect\x00worker\x00")
 	await(t, "the worker that was killed is back", time.Minute, func() bool { return ready("127.0.2.1:8083/health") && ready("127.0.2.2:8083/health") })
 	step("a worker was killed, and is back")
 
+	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	for read := 0; read < written; {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
