@@ -12,6 +12,7 @@
 // Two kinds of HTML comments, which readers do not see, steer the test:
 //
 //	<!-- test: COMMANDS -->    does what the prose asks of the reader. $BLOCK is the text of the block above, $REPO the clone, and
-//	                           `up FLAGS` starts `millrace up` and waits for it; `down` stops it, and `stop` the last command that keeps running
+//	                           `up FLAGS` starts `millrace up` and waits for it; `down` stops it, and `stop` the last command that keeps running;
+//	                           `printed TEXT` waits until that command has printed the text
 //	<!-- untested: REASON -->  the next block cannot run here
 package documents

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // binary is built outside of the namespaces, where modules can be had; the test inside finds it by this variable.
@@ -57,7 +59,9 @@ func follow(t *testing.T, page string, adjust func(*shell)) error {
 	defer s.close()
 	adjust(s)
 	for _, c := range steps {
-		if err := s.run(c); err != nil {
+		if err := s.run(c); errors.Is(err, errHangs) {
+			testrun.TimedOut(t, "line %d: %s\n%v", c.line, c.command, err)
+		} else if err != nil {
 			return fmt.Errorf("line %d: %s\n%w", c.line, c.command, err)
 		}
 	}

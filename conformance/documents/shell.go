@@ -2,6 +2,7 @@ package documents
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -24,7 +25,11 @@ up() {
 	until grep -qs 'Ctrl-C stops' ~/.up; do kill -0 $UP || { cat ~/.up; return 1; }; sleep 0.02; done
 }
 down() { kill $UP; wait $UP; rm ~/.up; }
-stop() { kill $(cat /proc/$LAST/task/*/children) $LAST; wait $LAST || true; }
+printed() { until grep -qs "$1" $OUTPUT; do kill -0 $LAST || return 1; sleep 0.02; done; }
+stop() { # $LAST is a subshell, which ends after its command
+	local commands=$(cat /proc/$LAST/task/*/children)
+	kill ${commands:-$LAST}; wait $LAST || true
+}
 `
 
 // lasting matches the commands that run until the reader stops them.
@@ -32,6 +37,12 @@ var lasting = regexp.MustCompile(`millrace (up|server|console|registry|rest-prox
 
 // nodeOfUp matches the subcommands of up, which end by themselves.
 var nodeOfUp = regexp.MustCompile(`millrace up (stop|start)-node `)
+
+// startsUp matches the lasting commands that report when they are ready.
+var startsUp = regexp.MustCompile(`millrace up( |$)`)
+
+// errHangs is the error of a command that does not end in time.
+var errHangs = errors.New("the command hangs")
 
 // shell is the reader's terminal.
 type shell struct {
@@ -44,7 +55,7 @@ type shell struct {
 
 // newShell starts a shell in home. It keeps its own files in dir.
 func newShell(dir string, env ...string) (*shell, error) {
-	s := &shell{bash: exec.Command("bash", "--norc", "-o", "pipefail"), dir: dir, patience: 30 * time.Second}
+	s := &shell{bash: exec.Command("bash", "--norc", "-o", "pipefail"), dir: dir, patience: time.Minute}
 	s.bash.Dir, s.bash.Env = home, append(append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME=", "XDG_DATA_HOME="), env...)
 	s.bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	var err error
@@ -76,12 +87,14 @@ func (s *shell) close() {
 
 // send runs a line and returns its exit status.
 func (s *shell) send(line string) (int, error) {
-	hangs := time.AfterFunc(2*time.Minute, func() { s.bash.Process.Kill() })
-	defer hangs.Stop()
+	hangs := time.AfterFunc(2*time.Minute, func() { syscall.Kill(-s.bash.Process.Pid, syscall.SIGKILL) }) // subshells hold the pipe too
 	fmt.Fprintf(s.input, "%s\necho $?\n", line)
 	status, err := s.statuses.ReadString('\n')
+	if !hangs.Stop() {
+		return 0, errHangs
+	}
 	if err != nil {
-		return 0, fmt.Errorf("the command hangs, or has ended the shell: %w", err)
+		return 0, fmt.Errorf("the command has ended the shell: %w", err)
 	}
 	return strconv.Atoi(strings.TrimSpace(status))
 }
@@ -102,10 +115,13 @@ func (s *shell) run(c step) error {
 	}
 	line := fmt.Sprintf("BLOCK=$(cat %[1]s.block); . %[1]s >%[2]s 2>&1 </dev/null", script, output)
 	if lasts {
-		if _, err := s.send(line + " & LAST=$!"); err != nil {
+		if _, err := s.send(line + " & LAST=$! OUTPUT=" + output); err != nil {
 			return err
 		}
 		line = "sleep 0.5; kill -0 $LAST" // with a wrong flag it has ended by then
+		if startsUp.MatchString(command) {
+			line = "printed 'Ctrl-C stops'"
+		}
 	}
 	for deadline := time.Now().Add(s.patience); ; time.Sleep(200 * time.Millisecond) {
 		status, err := s.send(line)
