@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -30,6 +31,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server"
 )
@@ -156,11 +158,12 @@ func (c *Cluster) startNode(n *node) error {
 	if gone != nil {
 		<-gone
 	}
-	if address == anyPort && n.broker && !c.set.inMemory {
-		var err error
-		if address, err = reservePort(c.t); err != nil {
-			return fmt.Errorf("reserve a port for node %d: %w", n.id, err)
+	if address == anyPort && n.broker && !c.set.inMemory && runtime.GOOS == "linux" { // a stopped node keeps its port
+		reserved, err := testrun.ReservePorts(c.t, 1)
+		if err != nil {
+			return fmt.Errorf("node %d: %w", n.id, err)
 		}
+		address = reserved[0]
 	}
 	properties := config.PropertiesOf(
 		"process.roles", "broker,controller",

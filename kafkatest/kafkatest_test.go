@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -141,18 +142,25 @@ func TestAClusterInABubble(t *testing.T) {
 	})
 }
 
-// Start is for every test: it must not cost more than the test. On a machine that is busy with something else it may take a few
-// tries to see that.
+// Start is for every test: it must not cost more than the test. It waits for no long timer, and uses little of the processor.
 func TestStartTakesMilliseconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		kafkatest.Start(t, kafkatest.InMemory())
+		if waited := time.Since(begun); waited > 100*time.Millisecond {
+			t.Errorf("a start waited for %v", waited)
+		}
+	})
+	const most = 100 * time.Millisecond
 	best := time.Hour
-	for tries := 0; best > 100*time.Millisecond && tries < 50; tries++ {
+	for tries := 0; best > most && tries < 50; tries++ {
 		t.Run("start", func(t *testing.T) {
-			begun := time.Now()
+			begun := testrun.CPU()
 			kafkatest.Start(t)
-			best = min(best, time.Since(begun))
+			best = min(best, testrun.CPU()-begun)
 		})
 	}
-	if best > 100*time.Millisecond {
-		t.Errorf("the fastest of fifty starts took %v", best)
+	if best > most {
+		t.Errorf("the cheapest of fifty starts took %v of processor time", best)
 	}
 }

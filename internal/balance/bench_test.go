@@ -3,16 +3,10 @@
 package balance
 
 import (
-	"syscall"
 	"testing"
-	"time"
-)
 
-func cpuTime() time.Duration {
-	var used syscall.Rusage
-	syscall.Getrusage(syscall.RUSAGE_SELF, &used)
-	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
-}
+	"github.com/millrace-io/millrace/internal/testrun"
+)
 
 // BenchmarkDecide measures one decision for 50,000 partitions.
 func BenchmarkDecide(b *testing.B) {
@@ -36,11 +30,11 @@ func BenchmarkDecide(b *testing.B) {
 		b.Run(kind.name, func(b *testing.B) {
 			c := kind.cluster(1)
 			kind.change(&c)
-			began := cpuTime()
+			began := testrun.CPU()
 			for b.Loop() {
 				new(Decider).Decide(c, noon)
 			}
-			b.ReportMetric((cpuTime()-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
+			b.ReportMetric((testrun.CPU()-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
 		})
 	}
 }

@@ -1,4 +1,4 @@
-// Package testrun is what tests and .ci/run agree on: the seed of a run, its size, and which failure may be repeated.
+// Package testrun is what tests and .ci/run agree on: the seed of a run, its size, its ports, and which failure may be repeated.
 package testrun
 
 import (

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/wire/definitions"
 )
@@ -128,9 +129,9 @@ func decodeCost(t *testing.T, schema *definitions.Message, version int16, b []by
 	if made := after.TotalAlloc - before.TotalAlloc; made > uint64(2*limit+1<<20) {
 		t.Errorf("%s version %d: %d bytes made %d bytes of memory, more than twice %d", schema.Name, version, len(b), made, limit)
 	}
-	// A step takes some nanoseconds; the slack is for a busy machine. What this finds is a loop that nothing bounds.
+	// A step takes some nanoseconds; the slack is for the garbage collector. What this finds is a loop that nothing bounds.
 	most := time.Duration(len(b)*wire.DecodeStepsPerByte)*250 + 500*time.Millisecond
-	for try := 0; took > most && try < 3; try++ { // something else may have had the processor
+	for try := 0; took > most && try < 3; try++ { // a collection may have run meanwhile
 		took = timeOf(func() { wire.NewMessage(schema.Name).Decode(wire.NewReader(b), version) })
 	}
 	if took > most {
@@ -139,9 +140,9 @@ func decodeCost(t *testing.T, schema *definitions.Message, version int16, b []by
 }
 
 func timeOf(f func()) time.Duration {
-	start := time.Now()
+	start := testrun.CPU()
 	f()
-	return time.Since(start)
+	return testrun.CPU() - start
 }
 
 // Bytes that mean harm: counts and lengths of up to 2^32, tags without end, arrays in arrays.
@@ -234,7 +235,7 @@ func contains(f, target *definitions.Field) bool {
 
 // The bombs of which kmsg dies: a tag section and an array that claim to be long.
 func TestBombs(t *testing.T) {
-	start := time.Now()
+	start := testrun.CPU()
 	tags := binary.AppendUvarint([]byte{0, 0, 1, 0, 0, 0, 0, 1}, 1<<32-1)
 	if err := wire.Decode(new(wire.ProduceRequest), 9, tags); err == nil {
 		t.Error("2^32 tags in 13 bytes are taken")
@@ -252,7 +253,7 @@ func TestBombs(t *testing.T) {
 	if r.Err() == nil || r.Charged() > 10_000 {
 		t.Errorf("an array that claims 2^20 elements costs %d bytes, error %v", r.Charged(), r.Err())
 	}
-	if took := time.Since(start); took > time.Second {
+	if took := testrun.CPU() - start; took > time.Second {
 		t.Errorf("bombs took %v", took)
 	}
 }
