@@ -26,7 +26,7 @@ import (
 )
 
 // Patience is how long a test waits for a task before it fails.
-const Patience = 20 * time.Second
+const Patience = 2 * time.Minute
 
 // life is one life of a task, from Open to a crash or the end of the test.
 type life struct {

@@ -3,9 +3,12 @@ package connecttest
 import (
 	"net"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // FreeAddress returns an address of loopback that was free a moment ago, for a source that listens. network is tcp or udp.
+// On Linux a TCP port stays reserved for that source until the test ends.
 func FreeAddress(t testing.TB, network string) string {
 	t.Helper()
 	if network == "udp" {
@@ -16,10 +19,5 @@ func FreeAddress(t testing.TB, network string) string {
 		defer socket.Close()
 		return socket.LocalAddr().String()
 	}
-	l, err := net.Listen(network, "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
+	return testrun.Address(t)
 }

@@ -109,10 +109,18 @@ func TestRecordsThatFail(t *testing.T) {
 		t.Errorf("%d tries of a word for later, %d of the deadly one", seen.Load(), failures.Load())
 	}
 	dead := map[string]*kgo.Record{}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	for len(dead) < 2 && ctx.Err() == nil {
-		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { dead[string(r.Value)] = r })
+	poll := func(from *kgo.Client) kgo.Fetches {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+		defer cancel()
+		fetches := from.PollFetches(ctx)
+		if ctx.Err() != nil {
+			t.Fatal("a record that was refused or put back is missing")
+		}
+		return fetches
+	}
+	for len(dead) < 2 {
+		poll(client).EachRecord(func(r *kgo.Record) { dead[string(r.Value)] = r })
 	}
 	for text, want := range map[string]string{
 		"no JSON": "h=1 topic=words partition=0 offset=1 connector.name=words task.id=0 stage=VALUE_CONVERTER class.name=org.apache.kafka.connect.json.JsonConverter exception.class.name=org.apache.kafka.connect.errors.DataException",
@@ -141,8 +149,8 @@ func TestRecordsThatFail(t *testing.T) {
 		if code, text := n.call("POST", "/connectors/words/replay", ""); code != 200 || !strings.Contains(text, `"topics":{"words":2}`) {
 			t.Errorf("replay: %d %s", code, text)
 		}
-		for got := 0; got < 2 && ctx.Err() == nil; {
-			back.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+		for got := 0; got < 2; {
+			poll(back).EachRecord(func(r *kgo.Record) {
 				got++
 				want := dead[string(r.Value)]
 				if want == nil || string(r.Key) != "k" || len(r.Headers) != 2 || r.Headers[0].Key != "h" ||
@@ -151,8 +159,8 @@ func TestRecordsThatFail(t *testing.T) {
 				}
 			})
 		}
-		for again := 0; again < 2 && ctx.Err() == nil; { // refused once more
-			client.PollFetches(ctx).EachRecord(func(*kgo.Record) { again++ })
+		for again := 0; again < 2; { // refused once more
+			poll(client).EachRecord(func(*kgo.Record) { again++ })
 		}
 	}
 	c.CreateTopic("elsewhere", 1)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
@@ -138,23 +139,25 @@ func TestSourceFollowsRotation(t *testing.T) {
 
 // A program may write to its file a little longer after the file was renamed, also when no task ran meanwhile.
 func TestARotatedFileStillGrowsWhenTheTaskBegins(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "log")
-	write(t, name, "one\n")
-	s := source1(t, name)
-	s.Poll(1)
-	s.Commit()
-	s.Crash()
-	write(t, name, "two\nunfi")
-	if err := os.Rename(name, name+".1"); err != nil {
-		t.Fatal(err)
-	}
-	write(t, name, "new\n")
-	got := texts(s.Quiet())
-	write(t, name+".1", "nished\nlast\n")
-	got = append(got, texts(s.Poll(4-len(got)))...)
-	if want := []string{"two", "unfinished", "last", "new"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		name := filepath.Join(t.TempDir(), "log")
+		write(t, name, "one\n")
+		s := source1(t, name)
+		s.Poll(1)
+		s.Commit()
+		s.Crash()
+		write(t, name, "two\nunfi")
+		if err := os.Rename(name, name+".1"); err != nil {
+			t.Fatal(err)
+		}
+		write(t, name, "new\n")
+		got := texts(s.Quiet())
+		write(t, name+".1", "nished\nlast\n")
+		got = append(got, texts(s.Poll(4-len(got)))...)
+		if want := []string{"two", "unfinished", "last", "new"}; !slices.Equal(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	})
 }
 
 func TestSourceWaitsForItsFile(t *testing.T) {
