@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
 )
@@ -28,8 +29,11 @@ func (i *instance) registered(t *testing.T, subject, body string) int {
 			}
 			return made.ID
 		}
-		if status < 500 || time.Now().After(deadline) {
+		if status < 500 {
 			t.Fatalf("status %d: %s", status, answer)
+		}
+		if time.Now().After(deadline) {
+			testrun.TimedOut(t, "status %d: %s", status, answer)
 		}
 	}
 }

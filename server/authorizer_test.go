@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -109,23 +110,27 @@ func TestNothingIsAllowedAtFirst(t *testing.T) {
 
 // What clients did just before a node stops is in the log of decisions, too.
 func TestTheLastDecisions(t *testing.T) {
-	c := kafkatest.Start(t, standardAuthorizer, kafkatest.Property("super.users", "User:ANONYMOUS"), kafkatest.Property("audit.topic", "audit"))
-	c.CreateTopic("audit", 1)
-	c.CreateTopic("orders", 1)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	if err := c.Client().ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("v")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	c.Restart()
-	reader := c.Client(kgo.ConsumeTopics("audit"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	for found := false; !found; {
-		fetches := reader.PollFetches(ctx)
-		if ctx.Err() != nil {
-			t.Fatal("the log of decisions has no record of what a client wrote")
+	synctest.Test(t, func(t *testing.T) {
+		// The broker writes the log through its own port, which only a cluster of several nodes has in memory.
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Controllers(1), standardAuthorizer,
+			kafkatest.Property("super.users", "User:ANONYMOUS"), kafkatest.Property("audit.topic", "audit"))
+		c.CreateTopic("audit", 1)
+		c.CreateTopic("orders", 1)
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		defer cancel()
+		if err := c.Client().ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("v")}).FirstErr(); err != nil {
+			t.Fatal(err)
 		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			found = found || bytes.Contains(r.Value, []byte(`"operation":"WRITE","resource":"TOPIC","name":"orders"`))
-		})
-	}
+		c.Restart()
+		reader := c.Client(kgo.ConsumeTopics("audit"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+		for found := false; !found; {
+			fetches := reader.PollFetches(ctx)
+			if ctx.Err() != nil {
+				t.Fatal("the log of decisions has no record of what a client wrote")
+			}
+			fetches.EachRecord(func(r *kgo.Record) {
+				found = found || bytes.Contains(r.Value, []byte(`"operation":"WRITE","resource":"TOPIC","name":"orders"`))
+			})
+		}
+	})
 }

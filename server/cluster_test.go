@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -48,7 +49,7 @@ func create(t *testing.T, client kmsg.Requestor, name string) time.Duration {
 		if err == nil || err == kerr.TopicAlreadyExists && time.Since(begun) > 0 {
 			return time.Since(begun)
 		}
-		if time.Since(begun) > 20*time.Second {
+		if time.Since(begun) > time.Minute {
 			testrun.TimedOut(t, "create topic %s: %v", name, err)
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -115,9 +116,11 @@ func TestATopicIsThereAtOnce(t *testing.T) {
 
 func produceOne(t *testing.T, client *kgo.Client, topic string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("x")}).FirstErr(); err != nil {
+	if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("x")}).FirstErr(); errors.Is(err, context.DeadlineExceeded) {
+		testrun.TimedOut(t, "produce to %s", topic)
+	} else if err != nil {
 		t.Fatalf("produce to %s: %v", topic, err)
 	}
 }

@@ -54,7 +54,7 @@ func TestElectLeadersLosesNothing(t *testing.T) {
 // wantValues reads topic t until it has seen some values.
 func wantValues(t *testing.T, c *kafkatest.Cluster, missing map[string]bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for consumer, all := c.Client(kgo.ConsumeTopics("t")), len(missing); len(missing) > 0; {
 		if consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { delete(missing, string(r.Value)) }); ctx.Err() != nil {

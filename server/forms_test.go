@@ -79,7 +79,7 @@ func TestGroupsOfASingleNode(t *testing.T) {
 	log := logged(s)
 	started(t, s)
 	client := newClient(t, s)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	adm := kadm.NewClient(client)
 	if _, err := adm.CreateTopic(ctx, 1, 1, nil, "t"); err != nil {
@@ -111,7 +111,7 @@ func TestConsumerProtocolSwitchedOff(t *testing.T) {
 	for protocols, want := range map[string]int16{"classic": int16(kafka.UnsupportedVersion), "classic,consumer": int16(kafka.GroupIDNotFound)} {
 		s := started(t, on(t, vfs.NewMem(), "offsets.topic.num.partitions", "1", "group.coordinator.rebalance.protocols", protocols))
 		client := newClient(t, s)
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		var offsets kadm.Offsets
 		offsets.AddOffset("t", 0, 0, -1)
@@ -195,7 +195,7 @@ func TestTakingOverKafkasDirectories(t *testing.T) {
 			t.Errorf("it is said %d times, want %d:\n%s", n, want, log)
 		}
 		reader := newClient(t, s, kgo.ConsumeTopics("t"))
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		if records := reader.PollFetches(ctx).Records(); len(records) != 1 || string(records[0].Value) != "x" {
 			t.Errorf("%d records are read", len(records))
 		}

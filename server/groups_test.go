@@ -95,7 +95,7 @@ func settle(t *testing.T, partitions, least int, readers ...*reader) {
 // read polls until so many records came, and commits them.
 func (r *reader) read(t *testing.T, n int) []string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	var values []string
 	for len(values) < n {

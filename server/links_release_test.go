@@ -2,7 +2,6 @@ package server_test
 
 import (
 	"context"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server"
 )
@@ -24,12 +24,7 @@ func TestALinkWaitsForTheUpgradeOfControllers(t *testing.T) {
 	if program == "" {
 		t.Skip("MILLRACE_WITHOUT_LINKS does not name the program of an earlier release")
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	free.Close()
-	dir, id, address := t.TempDir(), kafka.NewUUID().String(), free.Addr().String()
+	dir, id, address := t.TempDir(), kafka.NewUUID().String(), testrun.Address(t)
 	file := filepath.Join(dir, "controller.properties")
 	lines := []string{"process.roles=controller", "node.id=9", "listeners=CONTROLLER://" + address, "controller.listener.names=CONTROLLER",
 		"controller.quorum.voters=9@" + address, "log.dirs=" + filepath.Join(dir, "data")}

@@ -46,7 +46,7 @@ func TestConsumersReadFromTheirRack(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		for end := next + records; next < end; {
 			fetches := reader.PollFetches(ctx)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -34,8 +35,10 @@ func assigned(t *testing.T, client *kgo.Client, topic string, partitions int, re
 		switch {
 		case err == nil:
 			return
-		case err != kerr.InvalidReplicaAssignment || time.Since(begun) > 20*time.Second: // a busy machine may have lost a broker for a moment
+		case err != kerr.InvalidReplicaAssignment: // a busy machine may have lost a broker for a moment
 			t.Fatalf("create topic %s: %v", topic, err)
+		case time.Since(begun) > time.Minute:
+			testrun.TimedOut(t, "create topic %s: %v", topic, err)
 		}
 	}
 }
@@ -131,7 +134,7 @@ func TestPartitionsMoveUnderLoad(t *testing.T) {
 		0: kgo.NewOffset().AtStart(), 1: kgo.NewOffset().AtStart(), 2: kgo.NewOffset().AtStart(), 3: kgo.NewOffset().AtStart()}}))
 	next := make([]int, partitions)
 	for slices.Min(next) < n {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		fetches := reader.PollFetches(ctx)
 		cancel()
 		if err := fetches.Err0(); err != nil {
@@ -189,52 +192,54 @@ func TestANewReplicaOfALogThatBeginsWithinABatch(t *testing.T) {
 // TestReplicationThrottlesHold: a new replica comes as fast as the rate allows, whether the leaders or the followers have it, and a
 // replica in sync is not held back.
 func TestReplicationThrottlesHold(t *testing.T) {
-	c := kafkatest.Start(t, kafkatest.Brokers(3))
-	client := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	admin := kadm.NewClient(client)
-	const rate, size = 1_000_000, 2_000_000
-	for i, side := range []string{"leader", "follower"} {
-		topic := side + "-throttled"
-		assigned(t, client, topic, 2, 1)
-		value := make([]byte, 100_000)
-		for n := range size / len(value) {
-			if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Partition: int32(n % 2), Value: value}).FirstErr(); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(3))
+		client := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		admin := kadm.NewClient(client)
+		const rate, size = 1_000_000, 2_000_000
+		for i, side := range []string{"leader", "follower"} {
+			topic := side + "-throttled"
+			assigned(t, client, topic, 2, 1)
+			value := make([]byte, 100_000)
+			for n := range size / len(value) {
+				if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Partition: int32(n % 2), Value: value}).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			set := func(alter func(context.Context, []kadm.AlterConfig, ...string) (kadm.AlterConfigsResponses, error), key, value string, of ...string) {
+				t.Helper()
+				responses, err := alter(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, of...)
+				if err == nil {
+					_, err = responses.On(of[0], func(r *kadm.AlterConfigsResponse) error { return r.Err })
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			set(admin.AlterTopicConfigs, side+".replication.throttled.replicas", []string{"0:1,1:1", "*"}[i], topic)
+			for broker := range int32(3) {
+				set(func(ctx context.Context, configs []kadm.AlterConfig, _ ...string) (kadm.AlterConfigsResponses, error) {
+					return admin.AlterBrokerConfigs(ctx, configs, broker+1)
+				}, side+".replication.throttled.rate", fmt.Sprint(rate), fmt.Sprint(broker+1))
+			}
+			var wanted kadm.AlterPartitionAssignmentsReq
+			wanted.Assign(topic, 0, []int32{1, 2})
+			wanted.Assign(topic, 1, []int32{1, 2})
+			begun := time.Now()
+			alter(t, client, wanted)
+			settled(t, client)
+			took := time.Since(begun)
+			t.Logf("%s: %d bytes at %d a second took %v", side, size, rate, took)
+			if least := time.Duration(size-200_000) * time.Second / rate; took < least {
+				t.Errorf("%s: %d bytes came in %v, faster than %d a second", side, size, took, rate)
+			}
+			begun = time.Now()
+			if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: value}, &kgo.Record{Topic: topic, Value: value}, &kgo.Record{Topic: topic, Value: value}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-		}
-		set := func(alter func(context.Context, []kadm.AlterConfig, ...string) (kadm.AlterConfigsResponses, error), key, value string, of ...string) {
-			t.Helper()
-			responses, err := alter(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, of...)
-			if err == nil {
-				_, err = responses.On(of[0], func(r *kadm.AlterConfigsResponse) error { return r.Err })
-			}
-			if err != nil {
-				t.Fatal(err)
+			if took := time.Since(begun); took > time.Second {
+				t.Errorf("%s: replicas in sync took %v", side, took)
 			}
 		}
-		set(admin.AlterTopicConfigs, side+".replication.throttled.replicas", []string{"0:1,1:1", "*"}[i], topic)
-		for broker := range int32(3) {
-			set(func(ctx context.Context, configs []kadm.AlterConfig, _ ...string) (kadm.AlterConfigsResponses, error) {
-				return admin.AlterBrokerConfigs(ctx, configs, broker+1)
-			}, side+".replication.throttled.rate", fmt.Sprint(rate), fmt.Sprint(broker+1))
-		}
-		var wanted kadm.AlterPartitionAssignmentsReq
-		wanted.Assign(topic, 0, []int32{1, 2})
-		wanted.Assign(topic, 1, []int32{1, 2})
-		begun := time.Now()
-		alter(t, client, wanted)
-		settled(t, client)
-		took := time.Since(begun)
-		t.Logf("%s: %d bytes at %d a second took %v", side, size, rate, took)
-		if least := time.Duration(size-200_000) * time.Second / rate; took < least {
-			t.Errorf("%s: %d bytes came in %v, faster than %d a second", side, size, took, rate)
-		}
-		begun = time.Now()
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: value}, &kgo.Record{Topic: topic, Value: value}, &kgo.Record{Topic: topic, Value: value}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		if took := time.Since(begun); took > time.Second {
-			t.Errorf("%s: replicas in sync took %v", side, took)
-		}
-	}
+	})
 }

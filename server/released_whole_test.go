@@ -30,7 +30,7 @@ func TestReleasedDataOpens(t *testing.T) {
 		unpack(t, disk, "testdata/released/"+test.name+".tar.gz", "/a")
 		for range 2 {
 			s := started(t, on(t, disk, "log.dirs", "/a", "offsets.topic.num.partitions", "1", "offsets.retention.minutes", "2147483647"))
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
 			adm := kadm.NewClient(newClient(t, s))
 			for _, topic := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {

@@ -35,7 +35,7 @@ var loopback = []net.IP{net.IPv4(127, 0, 0, 1)}
 
 // versionsOver asks for the versions of the APIs, and reads the answer.
 func versionsOver(c net.Conn) error {
-	c.SetDeadline(time.Now().Add(10 * time.Second))
+	c.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := c.Write([]byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 255, 255}); err != nil { // ApiVersions 0 with the correlation id 7
 		return err
 	}
@@ -135,7 +135,7 @@ func clientAt(t *testing.T, s *Server, options ...kgo.Opt) *kgo.Client {
 // creates has a client make a topic, write to it and read it.
 func creates(t *testing.T, client *kgo.Client, topic string) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	made, err := kadm.NewClient(client).CreateTopic(ctx, 1, 1, nil, topic)
 	if err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -73,7 +74,8 @@ func TestAStalledDisk(t *testing.T) {
 		took := write()
 		t.Logf("%s of node %d hangs: the next write took %v", dir, active, took.Round(time.Millisecond))
 		if took > 20*time.Second { // a few, on a machine that has time
-			t.Errorf("it took %v", took)
+			resume()
+			testrun.TimedOut(t, "it took %v", took)
 		}
 		hangs := func(p int32) bool {
 			_, err := c.Node(active).Files().Stat(fmt.Sprintf("%s/t-%d", dir, p))

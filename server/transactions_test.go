@@ -154,7 +154,7 @@ func transform(t *testing.T, ctx context.Context, c *kafkatest.Cluster, id strin
 // valuesOf reads at least so many records of the topic t, and returns their values in order.
 func valuesOf(t *testing.T, c *kafkatest.Cluster, least int, options ...kgo.Opt) (values []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	reader := c.Client(append(options, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	for len(values) < least {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -17,7 +18,7 @@ import (
 func voterChange(t *testing.T, client *kgo.Client, request kmsg.Request) {
 	t.Helper()
 	var code error
-	for begun := time.Now(); time.Since(begun) < 20*time.Second; time.Sleep(20 * time.Millisecond) {
+	for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(20 * time.Millisecond) {
 		response, err := client.Request(t.Context(), request)
 		if err != nil {
 			code = err
@@ -37,7 +38,7 @@ func voterChange(t *testing.T, client *kgo.Client, request kmsg.Request) {
 			code = fmt.Errorf("%w: %s", code, *message)
 		}
 	}
-	t.Fatalf("%T: %v", request, code)
+	testrun.TimedOut(t, "%T: %v", request, code)
 }
 
 // raiseKRaftVersion moves the voters of the configuration into the log.

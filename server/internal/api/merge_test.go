@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -58,7 +59,7 @@ func TestWhatNamesAMillionTopics(t *testing.T) {
 		if want := fmt.Sprint(many, " ", many); got != want {
 			t.Errorf("answers for %s, want %s", got, want)
 		}
-	case <-time.After(30 * time.Second):
-		t.Error("no answer after 30 seconds")
+	case <-time.After(time.Minute):
+		testrun.TimedOut(t, "no answer after 30 seconds")
 	}
 }

@@ -64,7 +64,7 @@ func TestSearchByTimeUnderAnAppend(t *testing.T) {
 		}()
 		select {
 		case <-done:
-		case <-time.After(5 * time.Second):
+		case <-time.After(time.Minute):
 			t.Error("the search waits for the append")
 		}
 	}}

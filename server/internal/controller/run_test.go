@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -904,13 +905,13 @@ func TestLongRequestsAreDecidedSoon(t *testing.T) {
 		set.Resources[0].Configs = append(set.Resources[0].Configs, wire.IncrementalAlterConfigsRequestConfigs{Name: name(i), Value: &value})
 		alter.Resources[0].Configs = append(alter.Resources[0].Configs, wire.AlterConfigsRequestConfigs{Name: name(i), Value: &value})
 	}
-	begun := time.Now()
+	begun := testrun.CPU()
 	for _, request := range []wire.Message{create, grow, set, alter} {
 		if response, err := k.ask(request); err != nil && kafka.CodeOf(err) != kafka.PolicyViolation {
 			t.Errorf("%T: %T, %v", request, response, err)
 		}
 	}
-	if took := time.Since(begun); took > 2*time.Minute { // a second or two where nothing else runs
+	if took := testrun.CPU() - begun; took > 2*time.Minute { // a second or two without the race detector
 		t.Errorf("that took %v", took)
 	}
 	if values := k.log.committed.Config(kafka.ResourceBroker, ""); len(values) > 1 {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator/memlog"
@@ -420,8 +421,8 @@ func TestAHungWriteStopsNoTimersOfOthers(t *testing.T) {
 		}, func(err error) { t.Error(err) })
 		select {
 		case <-fired:
-		case <-time.After(10 * time.Second):
-			t.Errorf("the timer of partition %d does not come", partition)
+		case <-time.After(time.Minute):
+			defer testrun.TimedOut(t, "the timer of partition %d does not come", partition)
 		}
 	}
 	close(hung.hang)

@@ -61,7 +61,7 @@ func FuzzFrames(f *testing.F) {
 			drained := make(chan struct{})
 			go func() {
 				defer close(drained)
-				c.SetReadDeadline(time.Now().Add(10 * time.Second))
+				c.SetReadDeadline(time.Now().Add(patience))
 				if _, err := new(bytes.Buffer).ReadFrom(c); timedOut(err) {
 					t.Errorf("tcp %v: the listener does not go on", tcp)
 				}

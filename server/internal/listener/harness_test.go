@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/budget"
 )
@@ -77,7 +78,7 @@ func (n *node) serveOn(socket net.Listener) {
 }
 
 func (n *node) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := n.Close(ctx); err != nil {
 		n.t.Errorf("Close: %v", err)
@@ -118,14 +119,19 @@ func (c *client) send(frames ...[]byte) {
 func (c *client) next() (id int32, body []byte) {
 	c.t.Helper()
 	id, body, err := c.read()
-	if err != nil {
+	if timedOut(err) {
+		testrun.TimedOut(c.t, "no answer came")
+	} else if err != nil {
 		c.t.Fatal(err)
 	}
 	return id, body
 }
 
+// patience is the limit of a wait. It is below stallTimeout, whose end would close a connection that a test expects to see closed.
+const patience = stallTimeout - 5*time.Second
+
 func (c *client) read() (id int32, body []byte, err error) {
-	c.SetReadDeadline(time.Now().Add(10 * time.Second))
+	c.SetReadDeadline(time.Now().Add(patience))
 	var head [8]byte
 	if _, err := io.ReadFull(c, head[:]); err != nil {
 		return 0, nil, err
@@ -151,7 +157,7 @@ func (c *client) wantClosed() {
 	if id, _, err := c.read(); err == nil {
 		c.t.Fatalf("answer %d came, want the end of the connection", id)
 	} else if timedOut(err) {
-		c.t.Fatal("the connection is still open")
+		testrun.TimedOut(c.t, "the connection is still open")
 	}
 }
 
@@ -265,9 +271,9 @@ func rangeAnswer(r *Request, body wire.Range) wire.Response {
 // eventually waits for what another goroutine is about to do, where there is no event to wait for.
 func eventually(t testing.TB, what string, is func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !is(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(patience); !is(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("not in time: " + what)
+			testrun.TimedOut(t, "%s", what)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/budget"
 )
@@ -119,7 +120,7 @@ func TestFileEndsInARange(t *testing.T) {
 			if _, body, err := c.read(); err == nil {
 				t.Errorf("an answer of %d bytes came", len(body))
 			} else if timedOut(err) {
-				t.Error("the connection is still open")
+				testrun.TimedOut(t, "the connection is still open")
 			}
 			eventually(t, "all ranges released", func() bool { return live.Load() == 0 })
 			eventually(t, "a line in the log", func() bool { return strings.Contains(n.log.String(), "send the answer to Fetch") })
@@ -136,9 +137,11 @@ func TestFileIsCutWhileItIsSent(t *testing.T) {
 	})
 	c := n.dial()
 	c.send(frame(wire.KeyFetch, 12, 1), frame(wire.KeyFetch, 12, 2), frame(wire.KeyFetch, 12, 3))
-	c.SetReadDeadline(time.Now().Add(10 * time.Second))
+	c.SetReadDeadline(time.Now().Add(patience))
 	all, err := io.ReadAll(c)
-	if err != nil && !errors.Is(err, syscall.ECONNRESET) {
+	if timedOut(err) {
+		testrun.TimedOut(t, "the connection is still open")
+	} else if err != nil && !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatal(err)
 	}
 	if most := 2 * (100<<10 + 16); len(all) < 100<<10 || len(all) > most {

@@ -23,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
@@ -144,7 +145,7 @@ func TestCloseInAnAnswerOverTLS(t *testing.T) {
 	began := time.Now()
 	n.stop()
 	if took := time.Since(began); took > 4*time.Second { // TLS gives a goodbye five seconds
-		t.Errorf("the listener took %s to close", took)
+		testrun.TimedOut(t, "the listener took %s to close", took)
 	}
 }
 

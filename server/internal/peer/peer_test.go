@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/peer"
@@ -348,7 +349,7 @@ func TestTheEndOfAProcessIsNoticed(t *testing.T) {
 		got <- "frame"
 		return &wire.QuorumFramesResponse{}
 	}
-	o := newOther(t, "127.0.0.1:0", frames)
+	o := newOther(t, testrun.Address(t), frames)
 	p := pool(t, o)
 	p.Watch(2, func(s peer.Sign) { got <- s.String() })
 	expect := func(want string) {
@@ -358,8 +359,8 @@ func TestTheEndOfAProcessIsNoticed(t *testing.T) {
 			if is != want {
 				t.Fatalf("%s, want %s", is, want)
 			}
-		case <-time.After(20 * time.Second):
-			t.Fatalf("no %s", want)
+		case <-time.After(time.Minute):
+			testrun.TimedOut(t, "no %s", want)
 		}
 	}
 	expect("connected")

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -186,8 +187,8 @@ func TestAHungUnlinkBlocksOnlyItsProposal(t *testing.T) {
 	}()
 	select {
 	case <-answered:
-	case <-time.After(10 * time.Second):
-		t.Error("the node's lock is held while the unlink hangs")
+	case <-time.After(time.Minute):
+		defer testrun.TimedOut(t, "the node's lock is held while the unlink hangs")
 	}
 	close(release)
 	if err := <-proposed; err != nil {

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -229,7 +231,13 @@ func (n *node) serve(ctx context.Context, r *wire.FetchRequest) *wire.FetchRespo
 // until waits for a condition.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	testrun.Await(t, time.Minute, what, ok)
+}
+
+// untilStored is until for records that were acknowledged. Its end may show a loss, so it is not a time-out.
+func untilStored(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("never: %s", what)
 		}
@@ -315,22 +323,24 @@ func TestAFollowerLeavesAndReturns(t *testing.T) {
 
 // TestOtherReplicasHaveTheTimeOfTheRequest: a client that waits for them is told in its own time that they have not answered.
 func TestOtherReplicasHaveTheTimeOfTheRequest(t *testing.T) {
-	c := cliqueOf(t, 3, nil)
-	defer c.close()
-	c.apply(topicRecords("t", idT, 0, "min.insync.replicas", "2")...)
-	c.apply(partitionRecord(idT, 0, 0, 1, 2, 3))
-	check(t, "append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
-	c.mu.Lock()
-	c.cut[2], c.cut[3] = true, true
-	c.mu.Unlock()
-	begun, answered := time.Now(), make(chan error, 1)
-	request := &AppendRequest{Acks: -1, Timeout: 50 * time.Millisecond, Version: 12, Done: func(r *AppendRequest) { answered <- r.Entries[0].Err }}
-	request.Entries = []AppendEntry{{Topic: "t", Records: batchOf("b")}}
-	c.nodes[1].m.Append(request)
-	check(t, "answer", <-answered, kafka.RequestTimedOut)
-	if took := time.Since(begun); took > 2*time.Second {
-		t.Errorf("it came after %v", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := cliqueOf(t, 3, nil)
+		defer c.close()
+		c.apply(topicRecords("t", idT, 0, "min.insync.replicas", "2")...)
+		c.apply(partitionRecord(idT, 0, 0, 1, 2, 3))
+		check(t, "append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
+		c.mu.Lock()
+		c.cut[2], c.cut[3] = true, true
+		c.mu.Unlock()
+		begun, answered := time.Now(), make(chan error, 1)
+		request := &AppendRequest{Acks: -1, Timeout: 50 * time.Millisecond, Version: 12, Done: func(r *AppendRequest) { answered <- r.Entries[0].Err }}
+		request.Entries = []AppendEntry{{Topic: "t", Records: batchOf("b")}}
+		c.nodes[1].m.Append(request)
+		check(t, "answer", <-answered, kafka.RequestTimedOut)
+		if took := time.Since(begun); took > 2*time.Second {
+			t.Errorf("it came after %v", took)
+		}
+	})
 }
 
 // TestALeaderThatWasReplacedCutsItsTail: what it had appended alone goes, and what was acknowledged stays.

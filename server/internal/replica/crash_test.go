@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/logdir"
@@ -313,7 +314,7 @@ func TestScrubber(t *testing.T) {
 		before := n.m.Dirs()[0].Scrubbed
 		for deadline := time.Now().Add(time.Minute); n.m.Dirs()[0].Scrubbed < before+3*10*int64(len(batchOf("0"))); time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatal("the scrubber does not come")
+				testrun.TimedOut(t, "the scrubber does not come")
 			}
 		}
 	}

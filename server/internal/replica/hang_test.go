@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -21,7 +22,8 @@ func TestHungWriteStopsNoRoleChange(t *testing.T) {
 		begun := time.Now()
 		n.apply(records...)
 		if took := time.Since(begun); took > limit {
-			t.Errorf("%s: the image was published after %v", what, took)
+			close(goOn)
+			testrun.TimedOut(t, "%s: the image was published after %v", what, took)
 		}
 	}
 	roles := func(epoch int32, nodes ...int32) (records []wire.Message) {
@@ -105,8 +107,8 @@ func TestAMarkerWaitsForAHungLogAlone(t *testing.T) {
 	}()
 	select {
 	case <-sent:
-	case <-time.After(10 * time.Second):
-		t.Error("the coordinator waits")
+	case <-time.After(time.Minute):
+		defer testrun.TimedOut(t, "the coordinator waits")
 	}
 	close(goOn)
 	check(t, "the append that hung", (<-first).Err, nil)

@@ -82,7 +82,7 @@ func TestAFlippedBitInAnEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(2, disk, nil)
-	until(t, "the follower has what its leader has", func() bool {
+	untilStored(t, "the follower has what its leader has", func() bool {
 		return slices.Equal(c.nodes[2].stored("t", 0), []string{"a", "b", "c"}) && c.nodes[2].m.topics.byID(idT).partition(0).log.LastEpoch() == 0
 	})
 }

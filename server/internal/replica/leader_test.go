@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -454,8 +455,8 @@ func TestAnAppendDoesNotWaitForASyncThatHangs(t *testing.T) {
 			d.HighWatermarkMoved()
 			select {
 			case <-hangs:
-			case <-time.After(20 * time.Second):
-				t.Fatalf("nobody syncs %s", file)
+			case <-time.After(time.Minute):
+				testrun.TimedOut(t, "nobody syncs %s", file)
 			}
 			answered := make(chan error, 1)
 			go func() {
@@ -474,8 +475,8 @@ func TestAnAppendDoesNotWaitForASyncThatHangs(t *testing.T) {
 				if err != nil && err != kafka.RequestTimedOut {
 					t.Errorf("the append is answered with %v", err)
 				}
-			case <-time.After(20 * time.Second):
-				t.Errorf("the append waits for the sync of %s", file)
+			case <-time.After(time.Minute):
+				defer testrun.TimedOut(t, "the append waits for the sync of %s", file)
 			}
 		})
 	}

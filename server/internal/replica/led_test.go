@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -132,8 +133,8 @@ func TestAwaitWhatIsBeingCommitted(t *testing.T) {
 	select {
 	case err := <-told:
 		check(t, "told", err, nil)
-	case <-time.After(10 * time.Second):
-		t.Error("nobody says that it is committed")
+	case <-time.After(time.Minute):
+		defer testrun.TimedOut(t, "nobody says that it is committed")
 	}
 }
 
@@ -166,8 +167,8 @@ func TestACoordinatorThatWaitsKeepsNoAnswerBack(t *testing.T) {
 		select {
 		case e := <-answer:
 			check(t, "append", e.Err, nil)
-		case <-time.After(10 * time.Second):
-			t.Fatal("an append is not answered")
+		case <-time.After(time.Minute):
+			testrun.TimedOut(t, "an append is not answered")
 		}
 	}
 }

@@ -5,11 +5,11 @@ package replica
 import (
 	"context"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/replica/linklead"
@@ -62,12 +62,6 @@ func (f *feed) answer(ctx context.Context, r *wire.FetchRequest) *wire.FetchResp
 	return response
 }
 
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // fedNode has a real disk, and copies from a feed.
 func fedNode(b *testing.B, f *feed, partitions int) *node {
 	source := newNode(b, vfs.NewMem(), nil).load()
@@ -94,7 +88,7 @@ func BenchmarkCopying(b *testing.B) {
 				for range batches {
 					f.records = append(f.records, batchOf(strings.Repeat("x", size.bytes-70))...)
 				}
-				n, begun := fedNode(b, f, 1), cpuTime()
+				n, begun := fedNode(b, f, 1), testrun.CPU()
 				if role == "linked" {
 					n.apply(linkedTopic(1)...)
 				} else {
@@ -103,7 +97,7 @@ func BenchmarkCopying(b *testing.B) {
 				for p := n.replica(); p.log.Flushed() < f.end; {
 					time.Sleep(20 * time.Millisecond)
 				}
-				b.ReportMetric((cpuTime()-begun).Seconds()*1e9/float64(b.N*len(f.records)), "CPU-s/GB")
+				b.ReportMetric((testrun.CPU()-begun).Seconds()*1e9/float64(b.N*len(f.records)), "CPU-s/GB")
 			})
 		}
 	}
@@ -119,9 +113,9 @@ func BenchmarkIdleLinkedPartitions(b *testing.B) {
 		until(b, "a copy that runs", func() bool { return p.linkStatus().Why == linklead.Runs })
 	}
 	time.Sleep(2 * time.Second)
-	begun := cpuTime()
+	begun := testrun.CPU()
 	for b.Loop() {
 		time.Sleep(time.Second)
 	}
-	b.ReportMetric(100*(cpuTime()-begun).Seconds()/b.Elapsed().Seconds(), "%core")
+	b.ReportMetric(100*(testrun.CPU()-begun).Seconds()/b.Elapsed().Seconds(), "%core")
 }

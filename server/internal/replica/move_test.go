@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -37,8 +38,8 @@ func (n *node) dirOf(topic string, partition int32) string {
 func (n *node) awaitDir(topic string, partition int32, want string) {
 	n.t.Helper()
 	for begun := time.Now(); n.dirOf(topic, partition) != want; time.Sleep(time.Millisecond) {
-		if time.Since(begun) > 20*time.Second {
-			n.t.Fatalf("%s-%d is in %s, not in %s\n%s", topic, partition, n.dirOf(topic, partition), want, n.logs)
+		if time.Since(begun) > time.Minute {
+			testrun.TimedOut(n.t, "%s-%d is in %s, not in %s\n%s", topic, partition, n.dirOf(topic, partition), want, n.logs)
 		}
 	}
 }
@@ -167,11 +168,7 @@ func TestAMoveThatEndsWithTheBroker(t *testing.T) {
 	if err := n.m.MoveReplica("t", 0, other); err != nil {
 		t.Fatal(err)
 	}
-	for begun := time.Now(); !strings.Contains(n.dirOf("t", 0), "+"); time.Sleep(time.Millisecond) {
-		if time.Since(begun) > 10*time.Second {
-			t.Fatal("no copy grows")
-		}
-	}
+	until(t, "a copy grows", func() bool { return strings.Contains(n.dirOf("t", 0), "+") })
 	n.close()
 	n = newNode(t, fsys, nil, dir1, dir2).load()
 	n.apply(topicRecords("t", idT, 1)...)

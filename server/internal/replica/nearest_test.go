@@ -92,11 +92,7 @@ func TestALeaderThatDoesNotAnswerIsUnreachable(t *testing.T) {
 	}, dir1).load()
 	await := func(what string, want bool) {
 		t.Helper()
-		for begun := time.Now(); n.m.Unreachable(2) != want; time.Sleep(time.Millisecond) {
-			if time.Since(begun) > 10*time.Second {
-				t.Fatalf("%s: unreachable is not %v", what, want)
-			}
-		}
+		until(t, what, func() bool { return n.m.Unreachable(2) == want })
 	}
 	n.apply(&wire.TopicRecord{Name: "t", TopicID: idT}, partitionRecord(idT, 0, 0, 2, 1, 3))
 	await("no answer", true)

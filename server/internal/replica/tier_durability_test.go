@@ -106,7 +106,7 @@ func TestUncleanElectionOfATieredPartition(t *testing.T) {
 	old, next := c.nodes[1], c.nodes[2]
 	old.fill("t", 0, 21)
 	old.copied("t")
-	until(t, "the follower has all, and deletes what its leader has deleted", func() bool {
+	untilStored(t, "the follower has all, and deletes what its leader has deleted", func() bool {
 		p := next.partition("t")
 		return p.log.EndOffset() == 21 && p.log.StartOffset() == old.partition("t").log.StartOffset()
 	})

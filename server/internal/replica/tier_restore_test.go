@@ -125,7 +125,7 @@ func TestAllReplicasOfATieredPartitionAreNew(t *testing.T) {
 	p.mu.Unlock()
 	away(2, false)
 	leader.fill("t", int(end), 30)
-	until(t, "the follower has the same log", func() bool {
+	untilStored(t, "the follower has the same log", func() bool {
 		p := follower.partition("t")
 		return p.log.StartOffset() == end && p.log.EndOffset() == 30
 	})
@@ -133,7 +133,7 @@ func TestAllReplicasOfATieredPartitionAreNew(t *testing.T) {
 	change := wire.NewPartitionChangeRecord()
 	change.TopicID, change.PartitionID, change.Leader = idT, 0, 2
 	c.apply(change)
-	until(t, "the next leader knows what is committed", func() bool { return follower.partition("t").high.Load() == 30 })
+	untilStored(t, "the next leader knows what is committed", func() bool { return follower.partition("t").high.Load() == 30 })
 	follower.checkAll("t", 30)
 }
 

@@ -428,7 +428,7 @@ func TestLeadershipOfATieredPartitionMoves(t *testing.T) {
 		change.TopicID, change.PartitionID, change.Leader = idT, 0, int32(2-round%2)
 		c.apply(change)
 		check(t, "the old leader copies no more", leader.partition("t").tiering.Load() == nil, true)
-		until(t, "the new leader's watermark reaches the end", func() bool { return follower.partition("t").high.Load() == int64(count) })
+		untilStored(t, "the new leader's watermark reaches the end", func() bool { return follower.partition("t").high.Load() == int64(count) })
 		follower.checkAll("t", count)
 	}
 }
