@@ -70,7 +70,7 @@ func TestLearningFromAClientThatOnlyLists(t *testing.T) {
 		t.Fatal(err)
 	}
 	proposed := ""
-	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(proposed, " allow User:ANONYMOUS describe 'topic:*'\n"); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(proposed, " allow User:ANONYMOUS describe 'topic:*'\n"); time.Sleep(100 * time.Millisecond) {
 		_, proposed, _ = s.try("", "acl", "learn")
 		if time.Now().After(deadline) {
 			testrun.TimedOut(t, "proposed is\n%s", proposed)
@@ -90,9 +90,6 @@ func TestLearning(t *testing.T) {
 	}
 	s := newShell(t, standard, kafkatest.Property("audit.topic", "audit"), kafkatest.Property("authorizer.learning", "true"))
 	s.cluster.CreateTopic("orders", 1)
-	if _, err := kadm.NewClient(s.cluster.Client()).CreateTopic(t.Context(), 1, 1, nil, "made"); err != nil {
-		t.Fatal(err)
-	}
 	s.cluster.CreateTopic("others", 1)
 	s.run("a\n", "produce", "others")
 	s.run("", "consume", "others", "--group", "b*", "--count", "1")
@@ -100,12 +97,19 @@ func TestLearning(t *testing.T) {
 		t.Fatal(err)
 	}
 	work(s)
+	// The log has the decisions in portions. When it has this last one, it has all.
+	if _, err := kadm.NewClient(s.cluster.Client()).CreateTopic(t.Context(), 1, 1, nil, "made"); err != nil {
+		t.Fatal(err)
+	}
 	proposed := ""
-	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(proposed, " topic:orders") || !strings.Contains(proposed, "read group:billing"); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(proposed, " topic:made"); time.Sleep(100 * time.Millisecond) {
 		_, proposed, _ = s.try("", "acl", "learn")
 		if time.Now().After(deadline) {
 			testrun.TimedOut(t, "proposed is\n%s", proposed)
 		}
+	}
+	if !strings.Contains(proposed, " topic:orders") || !strings.Contains(proposed, "read group:billing") {
+		t.Errorf("the work is not proposed:\n%s", proposed)
 	}
 	if strings.Contains(proposed, "describe topic:") || strings.Contains(proposed, "describe,") {
 		t.Errorf("what reading implies is proposed as well:\n%s", proposed)

@@ -3,21 +3,16 @@ package cli
 import (
 	"context"
 	"io"
-	"net"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // `kafka-topics --list` is how scripts wait for a cluster that is about to start.
 func TestKafkasToolsWaitForTheCluster(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := free.Addr().String()
-	free.Close()
+	address := testrun.Address(t)
 	said, printed, ended := newOutput(), newOutput(), make(chan error, 1)
 	go func() {
 		code := runTool(t.Context(), printed, said, "kafka-topics", "--bootstrap-server", address, "--list")

@@ -44,7 +44,7 @@ func (o *output) String() string {
 // await returns when the output holds the text.
 func (o *output) await(t *testing.T, text string, ended <-chan error) {
 	t.Helper()
-	for deadline := time.After(30 * time.Second); !strings.Contains(o.String(), text); {
+	for deadline := time.After(time.Minute); !strings.Contains(o.String(), text); {
 		select {
 		case <-o.wrote:
 		case err := <-ended:

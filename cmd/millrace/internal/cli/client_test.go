@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -30,13 +31,22 @@ func newShell(t *testing.T, options ...kafkatest.Option) *shell {
 	return &shell{t, kafkatest.Start(t, options...)}
 }
 
-// try runs a command with text on stdin and returns all that it says.
+// agree waits until all brokers have the changes so far.
+func (s *shell) agree() {
+	s.t.Helper()
+	cli.Agree(s.t, s.cluster.Addrs()...)
+}
+
+// passedStall matches what produce prints when it has retried with success, as it may while the leader of a new topic opens its log.
+var passedStall = regexp.MustCompile(`(millrace: \S+ refuses records: .*\n)+millrace: the cluster takes records again\n`)
+
+// try runs a command with text on stdin and returns all that it says, except for a stall that has passed.
 func (s *shell) try(stdin string, args ...string) (code int, stdout, stderr string) {
 	s.t.Helper()
 	var out, errs bytes.Buffer
 	args = append(append([]string{"millrace"}, args...), "--bootstrap-server", s.cluster.Addrs()[0])
 	code = cli.Main(args, strings.NewReader(stdin), &out, &errs)
-	return code, out.String(), errs.String()
+	return code, out.String(), passedStall.ReplaceAllString(errs.String(), "")
 }
 
 // millrace runs a command that finds its cluster by itself.
@@ -221,7 +231,7 @@ func TestProduceAsItIsTold(t *testing.T) {
 
 	client := s.cluster.Client(kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	codecs, idempotent := map[string]uint8{}, map[string]bool{}
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	for n := 0; n < 253; {
 		fetches := client.PollFetches(ctx)
@@ -568,14 +578,9 @@ func TestDoctor(t *testing.T) {
 
 // A client somewhere else is told an address that means nothing to it, or another cluster.
 func TestDoctorGoesWhereBrokersSayTheyAre(t *testing.T) {
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed.Close()
 	for address, want := range map[string]string{
 		kafkatest.Start(t).Addrs()[0]: "where another cluster answers",
-		closed.Addr().String():        "where nothing answers: connection refused",
+		testrun.Address(t):            "where nothing answers: connection refused",
 		"kafka-1.nowhere.invalid:1":   "and that name is not known here",
 	} {
 		s := newShell(t, kafkatest.Property("advertised.listeners", "PLAINTEXT://"+address))

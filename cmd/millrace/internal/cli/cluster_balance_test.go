@@ -4,14 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -27,9 +22,8 @@ func lopsided(t *testing.T) *shell {
 	t.Parallel()
 	s := newShell(t, kafkatest.Brokers(3), kafkatest.Property("balance.mode", "off"))
 	s.run("", "topic", "create", "t", "--assignment", strings.Repeat("1:2,", 11)+"1:2")
-	if code, _, stderr := s.try("one\ntwo\n", "produce", "t"); code != 0 { // a broker that has not heard of the topic yet makes it print a note
-		t.Fatal(stderr)
-	}
+	s.agree()
+	s.run("one\ntwo\n", "produce", "t")
 	if strings.Contains(s.run("", "cluster", "balance", "--plan"), "no disk that could take") {
 		t.Skip("the disk of this machine is too full to take replicas")
 	}
@@ -60,6 +54,7 @@ func TestAPlanIsShownWrittenAndCarriedOut(t *testing.T) {
 	s.matches(s.run("", "cluster", "balance", "--execute"), `Reassigned \d+ partitions`)
 	s.until(`(?s)\n +3 +- +100 → 100 %.*Nothing to move`, "cluster", "balance", "--plan")
 	s.until(`t are:\n$`, "kafka-configs", "--describe", "--topic", "t") // no throttle is left
+	s.agree()
 	s.run("", "cluster", "balance", "--execute", "--without", "1", "--throttle", "off")
 	s.until(`\n +1 +broker,controller +up .* 0 +0\n`, "cluster", "status")
 	s.is(s.run("", "consume", "t"), "one\ntwo\n")
@@ -77,6 +72,7 @@ func TestDrainAndMode(t *testing.T) {
 		t.Fatalf("code %d: %s", code, stderr)
 	}
 	s.matches(stderr, `^Node 1 is one of only 3 voters: .* process.roles=controller`)
+	s.agree()
 	s.fails(1, "12 of its partitions have up to 2 replicas, and the brokers that would remain are 1", "", "cluster", "drain", "2")
 
 	s.matches(s.run("", "cluster", "balance", "--mode", "needed"), `^Balancing is on \(needed\)`)
@@ -88,13 +84,7 @@ func TestDrainAndMode(t *testing.T) {
 func TestRollRefuses(t *testing.T) {
 	s := lopsided(t)
 	s.run("", "topic", "create", "single", "--assignment", "2")
-	client := s.cluster.Client()
-	for id := 1; id <= 3; id++ { // the roll asks any of them
-		testrun.Await(t, time.Minute, "every broker knows the topic", func() bool {
-			r, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client.Broker(id))
-			return err == nil && slices.ContainsFunc(r.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "single" })
-		})
-	}
+	s.agree()
 	roll := func(want int, pattern string, args ...string) {
 		t.Helper()
 		code, stdout, stderr := millrace(t, append([]string{"cluster", "roll", "-b", s.cluster.Addrs()[0]}, args...)...)

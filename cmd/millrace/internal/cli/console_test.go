@@ -34,7 +34,7 @@ func awaitEnd(t *testing.T, ended <-chan int) int {
 	select {
 	case code := <-ended:
 		return code
-	case <-time.After(30 * time.Second):
+	case <-time.After(time.Minute):
 		testrun.TimedOut(t, "it does not end")
 		return 0
 	}

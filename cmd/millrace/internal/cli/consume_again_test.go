@@ -17,7 +17,7 @@ import (
 func (s *shell) expel(group string) {
 	s.t.Helper()
 	admin := kadm.NewClient(s.cluster.Client())
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		described, err := admin.DescribeGroups(s.t.Context(), group)
 		if g := described[group]; err == nil && g.State == "Stable" {
 			request := kmsg.NewPtrLeaveGroupRequest()

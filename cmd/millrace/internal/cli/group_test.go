@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -201,16 +202,11 @@ func explains(t *testing.T, s *shell) {
 	})}
 	go other.Serve(taken)
 	t.Cleanup(func() { other.Close() })
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	gone.Close()
 	for _, c := range []struct{ group, http, want string }{
 		{"h/1", node, "millrace: Group h/1 not found.\n"},
 		{"g", taken.Addr().String(), "is it the HTTP port of a Millrace node?"},
 		{"moved", taken.Addr().String(), "--http has to be a port of the group's coordinator, which `millrace group list` shows"},
-		{"g", gone.Addr().String(), "does not answer: "},
+		{"g", testrun.Address(t), "does not answer: "},
 	} {
 		if code, out, stderr := explain(c.group, "--http", c.http); code != 1 || out != "" || !strings.Contains(stderr, c.want) {
 			t.Errorf("%+v: code %d, %q, %q", c, code, out, stderr)

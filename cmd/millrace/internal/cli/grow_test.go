@@ -7,16 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 )
 
 // A node that was alone becomes the first of three while it serves, and goes then: what the other two have is the cluster.
 func TestOneNodeBecomesThree(t *testing.T) {
 	base, cluster := t.TempDir(), kafka.NewUUID().String()
-	free, err := ports("", "127.0.0.1:0", 6)
-	if err != nil {
-		t.Fatal(err)
-	}
+	free := testrun.Addresses(t, 6)
 	file := func(node int) string { return filepath.Join(base, fmt.Sprint(node, ".properties")) }
 	var stops [4]func() error
 	join := func(node int, flag string) {

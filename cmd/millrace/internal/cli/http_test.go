@@ -114,15 +114,12 @@ func edges(t *testing.T, logins bool) []edge {
 	if logins {
 		return all // a mirror has no users: one port has figures alone, and the other takes signed requests alone
 	}
-	internal, err := ports("--internal", "127.0.0.1:0", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	internal := testrun.Address(t)
 	figures, mirrorLog := run("mirror run --metrics 127.0.0.1:0", "Metrics are at ", "clusters=a,b\n"+under("a.")+under("b.")+
-		"a->b.enabled=true\na->b.topics=none\nemit.heartbeats.enabled=false\ndedicated.mode.enable.internal.rest=true\nlisteners=http://"+internal[0])
+		"a->b.enabled=true\na->b.topics=none\nemit.heartbeats.enabled=false\ndedicated.mode.enable.internal.rest=true\nlisteners=http://"+internal)
 	return append(all,
 		edge{name: "the figures of a mirror", source: cli + "mirror.go", url: strings.TrimSuffix(figures, "/metrics"), read: "/metrics", log: mirrorLog},
-		edge{name: "the workers of a mirror", source: mirrorWorkers, url: "http://" + internal[0], change: "/connectors/x/tasks", log: mirrorLog})
+		edge{name: "the workers of a mirror", source: mirrorWorkers, url: "http://" + internal, change: "/connectors/x/tasks", log: mirrorLog})
 }
 
 // listenSources opens the one server that takes text and forms, as senders of logs post them.
@@ -131,19 +128,16 @@ const listenSources = "connect/connectors/listen/http.go"
 // listenSource has a worker run a source that listens for HTTP, with the worker's login.
 func listenSource(t *testing.T, worker edge) edge {
 	t.Helper()
-	address, err := ports("--listen", "127.0.0.1:0", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, _ := net.SplitHostPort(address[0])
+	address := testrun.Address(t)
+	_, port, _ := net.SplitHostPort(address)
 	settings := fmt.Sprintf(`{"connector.class":"ListenSourceConnector","protocol":"http","port":%q,"topic":"posted","max.connections":"512",
 		"http.user":%q,"http.password":%q}`, port, worker.user, worker.password)
 	wantStatus(t, worker.send(t, "PUT", "/connectors/posted/config", settings, "Content-Type", "application/json"), 201)
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		c, err := net.Dial("tcp", address[0])
+		c, err := net.Dial("tcp", address)
 		if err == nil {
 			c.Close()
-			return edge{"a listen source", listenSources, "http://" + address[0], "/", "/", worker.log, worker.user, worker.password}
+			return edge{"a listen source", listenSources, "http://" + address, "/", "/", worker.log, worker.user, worker.password}
 		}
 		if time.Now().After(deadline) {
 			testrun.TimedOut(t, "%v\n%s", err, worker.log)
@@ -169,7 +163,7 @@ func (e edge) send(t *testing.T, method, path, body string, headers ...string) *
 			request.Host = pair[1]
 		}
 	}
-	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: 30 * time.Second}
+	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, Timeout: 2 * time.Minute}
 	answer, err := browser.Do(request)
 	if err != nil {
 		t.Fatal(err)

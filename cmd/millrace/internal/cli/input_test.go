@@ -46,7 +46,6 @@ func TestProduceReadsFilesAsPeopleSaveThem(t *testing.T) {
 	} {
 		topic := "t" + string(rune('a'+i))
 		s.cluster.CreateTopic(topic, 1)
-		s.run("", "consume", topic) // waits for the leader, about which produce would print a notice
 		for _, source := range []string{"-", saved(t, "input", c.text)} {
 			code, _, said := s.try(c.text, append([]string{"produce", topic, source}, strings.Fields(c.flags)...)...)
 			if code != c.code || !strings.Contains(said, c.says) || c.says == "" && said != "" {

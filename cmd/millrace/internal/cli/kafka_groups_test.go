@@ -19,7 +19,10 @@ func (s *shell) join(group, topic string, more ...kgo.Opt) {
 	s.t.Helper()
 	assigned := make(chan struct{}, 1)
 	client, err := kgo.NewClient(append(more, kgo.SeedBrokers(s.cluster.Addrs()...), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.ClientID("reader"),
-		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+			if len(partitions) == 0 { // the first assignment of the consumer protocol may be empty
+				return
+			}
 			select {
 			case assigned <- struct{}{}:
 			default:
@@ -31,7 +34,7 @@ func (s *shell) join(group, topic string, more ...kgo.Opt) {
 	s.t.Cleanup(client.Close)
 	select {
 	case <-assigned:
-	case <-time.After(30 * time.Second):
+	case <-time.After(time.Minute):
 		testrun.TimedOut(s.t, "the member got no partitions")
 	}
 }

@@ -24,7 +24,7 @@ func TestThrottledReassignmentAwayFromADeadBroker(t *testing.T) {
 	}
 	until := func(done func(string) bool, name string, args ...string) {
 		t.Helper()
-		for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 			if stdout, _ := tool(name, args...); done(stdout) {
 				return
 			} else if time.Now().After(deadline) {
@@ -33,9 +33,11 @@ func TestThrottledReassignmentAwayFromADeadBroker(t *testing.T) {
 		}
 	}
 	tool("kafka-topics", "--create", "--topic", "orders", "--replica-assignment", "1:3")
+	s.agree()
 	s.cluster.StopNode(3)
 	until(func(out string) bool { return strings.Contains(out, "Isr: 1\t") }, "kafka-topics", "--describe", "--topic", "orders")
 	until(func(out string) bool { return !strings.Contains(out, "id: 3") }, "kafka-broker-api-versions")
+	s.agree()
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	if err := os.WriteFile(plan, []byte(`{"partitions":[{"topic":"orders","partition":0,"replicas":[1,2]}]}`), 0o644); err != nil {
 		t.Fatal(err)

@@ -41,6 +41,7 @@ func TestEveryLinkCommandNamesWhatChanges(t *testing.T) {
 			s.ends(0, command)
 		}
 	}
+	source.agree()
 	for _, command := range []string{"link create eu --topics orders --groups .* --from " + source.cluster.Addrs()[0],
 		"link verify eu", "link promote eu --all --plan", "link promote eu --all"} {
 		out := s.ends(0, command,
@@ -62,11 +63,13 @@ func TestACopyGetsTheReplicasOfItsSource(t *testing.T) {
 	two := []kafkatest.Option{kafkatest.Brokers(2), kafkatest.Controllers(1), kafkatest.Property("default.replication.factor", "1")}
 	source, s := newShell(t, two...), newShell(t, two...)
 	source.ends(0, "topic create orders --assignment 1:2 --config min.insync.replicas=2")
+	source.agree()
 	create := "link create eu --topics orders --from " + source.cluster.Addrs()[0]
 	s.ends(1, create+" --replication-factor 3", "this cluster has 2 brokers")
 	if out := s.ends(0, create, "Linked 1 topic", "copies no offsets"); strings.Contains(out, "replicas") {
 		t.Errorf("the copy differs:\n%s", out)
 	}
+	s.agree()
 	s.ends(0, "topic describe orders", `Replicas +2`, `min.insync.replicas[ =]+2`)
 	s.ends(0, "topic alter orders --config retention.ms=604800000") // the value that it has
 	s.ends(1, "topic alter orders --config retention.ms=1", "follows the source")

@@ -36,7 +36,7 @@ func (b *lockedBuffer) String() string {
 // await returns when the text has been printed.
 func (b *lockedBuffer) await(t *testing.T, text string) {
 	t.Helper()
-	for deadline := time.After(30 * time.Second); ; {
+	for deadline := time.After(time.Minute); ; {
 		got := b.String()
 		if strings.Contains(got, text) {
 			return

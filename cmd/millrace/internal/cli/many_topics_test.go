@@ -10,14 +10,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/restproxy"
 )
@@ -119,11 +118,11 @@ func BenchmarkManyTopics(b *testing.B) {
 		{"console groups", fresh("/api/groups")},
 	} {
 		b.Run(row.name, func(b *testing.B) {
-			began, size := cpu(), int64(0)
+			began, size := testrun.CPU(), int64(0)
 			for b.Loop() {
 				size = row.do()
 			}
-			b.ReportMetric((cpu()-began).Seconds()/float64(b.N), "cpu-s/op")
+			b.ReportMetric((testrun.CPU()-began).Seconds()/float64(b.N), "cpu-s/op")
 			b.ReportMetric(float64(size)/1e6, "MB")
 		})
 	}
@@ -135,11 +134,4 @@ type counter int64
 func (c *counter) Write(text []byte) (int, error) {
 	*c += counter(len(text))
 	return len(text), nil
-}
-
-// cpu is the time that this process has had of the processors.
-func cpu() time.Duration {
-	var u syscall.Rusage
-	syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

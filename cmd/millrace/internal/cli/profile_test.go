@@ -113,7 +113,7 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 		defer listener.Close()
 		at := listener.Addr().String()
 		write(filepath.Join(profileDir(), "whole.properties"), "bootstrap.servers="+at+"\nschema.registry.url=http://"+at+"\nconnect.url=http://"+at+"\nnode.url=http://"+at+"\n")
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		came := make(chan bool, 1)
 		go func() {

@@ -9,7 +9,8 @@ import (
 )
 
 func TestSchemas(t *testing.T) {
-	out, ended, stop := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "127.0.0.1:0", "--console", "off")
+	out, ended, stop := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "127.0.0.1:0",
+		"--connect", "off", "--console", "off")
 	out.await(t, "Ctrl-C stops it.", ended)
 	after := func(word string) string {
 		_, rest, _ := strings.Cut(out.String(), word)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // after is what a command printed between a text and the end of that line.
@@ -165,10 +166,7 @@ func TestRegistriesOfASecureCluster(t *testing.T) {
 	if err := os.WriteFile(client, []byte("basic.auth.user.info=ada:tea\nschema.registry.ssl.truststore.type=PEM\nschema.registry.ssl.truststore.location="+filepath.Join(dir, trustFile)+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	free, err := ports("", "127.0.0.1:0", 2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	free := testrun.Addresses(t, 2)
 	for _, address := range free {
 		file := filepath.Join(t.TempDir(), "schema-registry.properties")
 		text := "listeners=https://" + address + "\nhost.name=127.0.0.1\nkafkastore.bootstrap.servers=" + after(out, "Kafka clients  ") + "\nauthentication.method=BASIC\nauthentication.file=" + users +
@@ -204,7 +202,8 @@ func TestRegistriesOfASecureCluster(t *testing.T) {
 
 func TestNodesOfASecureClusterTrustEachOther(t *testing.T) {
 	dir := t.TempDir()
-	out, ended, stop := start(t, "up", "--secure", "--nodes", "3", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "127.0.0.1:0", "--connect", "off", "--console", "off", "--memory", "64MiB")
+	out, ended, stop := start(t, "up", "--secure", "--nodes", "3", "--data-dir", dir, "--listen", testrun.Addresses(t, 6)[0], "--http", "off",
+		"--registry", "127.0.0.1:0", "--connect", "off", "--console", "off", "--memory", "64MiB")
 	out.await(t, "Ctrl-C stops them.", ended)
 	client := filepath.Join(dir, clientFile)
 	if code, _, said := millrace(t, "topic", "create", "orders", "--replication-factor", "3", "-b", after(out, "Kafka clients  "), "--command-config", client); code != 0 {

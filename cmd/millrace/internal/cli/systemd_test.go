@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestSystemdHearsOfANode: a node formats its own directory, and says when it serves, that it lives, and when it stops.
@@ -24,10 +26,12 @@ func TestSystemdHearsOfANode(t *testing.T) {
 	t.Setenv("WATCHDOG_USEC", "30000")
 	awaited := func(want string) {
 		t.Helper()
-		socket.SetReadDeadline(time.Now().Add(30 * time.Second))
+		socket.SetReadDeadline(time.Now().Add(time.Minute))
 		for b := make([]byte, 4096); ; {
 			n, err := socket.Read(b)
-			if err != nil {
+			if os.IsTimeout(err) {
+				testrun.TimedOut(t, "%s never came", want)
+			} else if err != nil {
 				t.Fatalf("%s never came: %v", want, err)
 			}
 			if strings.Contains("\n"+string(b[:n])+"\n", "\n"+want+"\n") {

@@ -29,7 +29,7 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 		})
 	}
 	says(1, "no `millrace up --nodes 3` runs on "+dir, "up", "stop-node", "1", "--data-dir", dir)
-	out, ended, stop := start(t, "up", "--nodes", "3", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off",
+	out, ended, stop := start(t, "up", "--nodes", "3", "--data-dir", dir, "--listen", testrun.Addresses(t, 6)[0], "--http", "off",
 		"--registry", "127.0.0.1:0", "--connect", "127.0.0.1:0", "--console", "off", "--memory", "64MiB")
 	out.await(t, "Ctrl-C stops them.", ended)
 	if !strings.Contains(out.String(), " up stop-node 2 --data-dir "+dir+"\n") {
@@ -49,9 +49,7 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 
 	says(1, "there is no node 4", "up", "stop-node", "4", "--data-dir", dir)
 	eventually("Created", "topic", "create", "single", "--assignment", "1", "-b", brokers)
-	for broker := range strings.SplitSeq(brokers, ",") {
-		eventually("single", "topic", "list", "-b", broker)
-	}
+	Agree(t, strings.Split(brokers, ",")...)
 	says(0, "Node 1 is stopped. 2 of 3 nodes run.\nNode 1 has the only replica of partitions of single.",
 		"up", "stop-node", "1", "--data-dir", dir)
 	says(0, "Node 1 is already stopped.", "up", "stop-node", "1", "--data-dir", dir)

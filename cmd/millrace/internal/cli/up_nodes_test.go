@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Three nodes in one command: a cluster whose data is there again after a stop, and whose state one command shows.
@@ -12,7 +14,8 @@ func TestUpWithThreeNodes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	up := func() (bootstrap, cluster string, stop func() error) {
 		t.Helper()
-		out, ended, stop := start(t, "up", "--nodes", "3", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "off", "--console", "off", "--memory", "64MiB")
+		out, ended, stop := start(t, "up", "--nodes", "3", "--data-dir", dir, "--listen", testrun.Addresses(t, 6)[0], "--http", "off",
+			"--registry", "off", "--connect", "off", "--console", "off", "--memory", "64MiB")
 		out.await(t, "Ctrl-C stops them.", ended)
 		if strings.Contains(out.String(), "WARN") { // nothing of it can be reached from elsewhere
 			t.Errorf("it warns:\n%s", out)
@@ -31,12 +34,11 @@ func TestUpWithThreeNodes(t *testing.T) {
 	if code, _, said := millrace(t, "topic", "create", "kept", "--partitions", "2", "--bootstrap-server", bootstrap); code != 0 {
 		t.Fatal(said)
 	}
+	Agree(t, strings.Split(bootstrap, ",")...)
 	var status clusterStatus
-	for status.Partitions == 0 && t.Context().Err() == nil { // a broker that has not heard of the topic yet may be asked
-		code, text, said := millrace(t, "cluster", "status", "--json", "--bootstrap-server", bootstrap)
-		if err := json.Unmarshal([]byte(text), &status); code != 0 || err != nil {
-			t.Fatalf("code %d, %q, %q: %v", code, text, said, err)
-		}
+	code, text, said := millrace(t, "cluster", "status", "--json", "--bootstrap-server", bootstrap)
+	if err := json.Unmarshal([]byte(text), &status); code != 0 || err != nil {
+		t.Fatalf("code %d, %q, %q: %v", code, text, said, err)
 	}
 	if status.ID != cluster || status.Leader < 1 || len(status.Nodes) != 3 || status.Partitions != 2 || len(status.Leaderless)+len(status.OfflineDirs) != 0 {
 		t.Errorf("%+v", status)

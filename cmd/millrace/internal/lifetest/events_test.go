@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 var columns = []column{
@@ -55,6 +57,9 @@ var columns = []column{
 			s.send(10)
 			s.idle(500 * time.Millisecond)
 		}
+		if _, ends := s.row.endsOn["right revoked"]; ends { // a slow client may not have asked yet
+			testrun.Await(s, time.Minute, "the end of the client", func() bool { return s.flow.ended() != nil })
+		}
 		_, err := s.admin.DeleteACLs(s.Context(), deny)
 		s.must(err)
 	}},
@@ -69,7 +74,12 @@ var columns = []column{
 
 func (s *scene) delete() {
 	if s.row.writes {
-		s.earlier = append(s.earlier, s.contents()...)
+		var values []string
+		s.await("the records of the topic", func() bool {
+			values = s.contents()
+			return len(s.earlier)+len(values) >= s.count
+		})
+		s.earlier = append(s.earlier, values...)
 	}
 	_, err := s.admin.DeleteTopic(s.Context(), topic)
 	s.must(err)

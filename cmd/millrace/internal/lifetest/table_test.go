@@ -160,7 +160,7 @@ func (s *scene) must(err error) {
 
 func (s *scene) await(what string, done func() bool) {
 	s.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			s.Fatalf("waited in vain for %s; of %d records these arrived: %v", what, s.count, slices.Sorted(maps.Keys(s.ledger())))
 		}

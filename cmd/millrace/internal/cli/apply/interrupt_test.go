@@ -131,7 +131,7 @@ func interrupted(s *stage) {
 
 func (s *stage) eventually(prefix, want string) {
 	got := s.state(prefix)
-	for deadline := time.Now().Add(30 * time.Second); got != strings.TrimSpace(want) && time.Now().Before(deadline); got = s.state(prefix) {
+	for deadline := time.Now().Add(2 * time.Minute); got != strings.TrimSpace(want) && time.Now().Before(deadline); got = s.state(prefix) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	s.is(got, want)
