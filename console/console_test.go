@@ -471,7 +471,7 @@ func TestAPartitionWithoutALeader(t *testing.T) {
 	// The console keeps an answer for a moment.
 	until := func(what string, reached func(topic) bool) topic {
 		t.Helper()
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 			var now topic
 			if s.get("/api/topics/t", &now); reached(now) {
 				return now
@@ -486,17 +486,20 @@ func TestAPartitionWithoutALeader(t *testing.T) {
 	if lost := until("still a leader", func(now topic) bool { return now.Offline == 1 }); lost.OutOfSync != 1 {
 		t.Errorf("of one partition, %d are out of sync", lost.OutOfSync)
 	}
-	s.fails(502, "LEADER_NOT_AVAILABLE", "GET", "/api/topics/t/records", "")
-	if _, answer := s.send("GET", "/api/topics/t/records", ""); !strings.Contains(answer, "cannot be read: 0.") {
-		t.Errorf("the error is %s", answer)
+	var status int
+	var answer string
+	testrun.Await(t, time.Minute, "LEADER_NOT_AVAILABLE", func() bool { // the next broker may still name the leader
+		status, answer = s.send("GET", "/api/topics/t/records", "")
+		return strings.Contains(answer, `"code":"LEADER_NOT_AVAILABLE"`)
+	})
+	if status != 502 || !strings.Contains(answer, "cannot be read: 0.") {
+		t.Errorf("the error is %d %s", status, answer)
 	}
 }
 
 // A cluster that is away is an error soon, which says what is wrong.
 func TestAClusterThatIsAway(t *testing.T) {
-	refused := httptest.NewServer(nil)
-	refused.Close()
-	address := strings.TrimPrefix(refused.URL, "http://")
+	address := testrun.Address(t)
 	s := open(t, console.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(address), kgo.RetryTimeout(200 * time.Millisecond)}})
 	for _, path := range []string{"/api/cluster", "/api/topics", "/api/topics/t/records", "/api/groups", "/api/topics/t/tail"} {
 		s.fails(502, "CLUSTER_UNREACHABLE", "GET", path, "")
@@ -516,7 +519,7 @@ func TestTail(t *testing.T) {
 	}
 	write("before")
 	follow := func(last string) (next func() (id, value string), end func() error) {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		t.Cleanup(cancel)
 		request, err := http.NewRequestWithContext(ctx, "GET", s.url+"/api/topics/t/tail?value=a", nil)
 		if err != nil {

@@ -5,13 +5,16 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
 )
@@ -37,9 +40,8 @@ func startRegistry(t *testing.T, c *kafkatest.Cluster) string {
 func TestSchemas(t *testing.T) {
 	c := kafkatest.Start(t)
 	c.CreateTopic("orders", 1)
-	away := httptest.NewServer(nil)
-	away.Close()
-	s := open(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: away.URL + ", " + startRegistry(t, c)}})
+	away := "http://" + testrun.Address(t)
+	s := open(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: away + ", " + startRegistry(t, c)}})
 	order := func(more string) string {
 		return `{"schema": "{\"type\":\"record\",\"name\":\"Order\",\"fields\":[{\"name\":\"item\",\"type\":\"string\"}` + more + `]}"}`
 	}
@@ -115,7 +117,7 @@ func TestSchemas(t *testing.T) {
 		t.Errorf("after a deletion the subjects are %+v", list)
 	}
 
-	alone := open(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: away.URL}})
+	alone := open(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: away}})
 	alone.fails(502, "REGISTRY_UNREACHABLE", "GET", "/api/subjects", "")
 	alone.fails(502, "REGISTRY_UNREACHABLE", "POST", "/api/topics/orders/records", `{"value": "{}", "valueSchema": 1}`)
 	if alone.get("/api/topics/orders/records", &p); len(p.Records) != 2 {
@@ -371,9 +373,7 @@ func TestMoves(t *testing.T) {
 	if answer.Accepted != 1 || len(answer.Failed) != 1 || answer.Failed[0].Code != "UNKNOWN_TOPIC_OR_PARTITION" {
 		t.Errorf("the moves are %+v", answer)
 	}
-	for after := before; after[0] != third || len(after) != 2; { // the test's own deadline ends it, if they do not move
-		after = replicas()
-	}
+	testrun.Await(t, time.Minute, "the move", func() bool { return slices.Equal(replicas(), []int32{third, before[0]}) })
 	var moves struct{ Reassignments []any }
 	if s.get("/api/reassignments", &moves); len(moves.Reassignments) != 0 {
 		t.Errorf("still on the move: %v", moves)
