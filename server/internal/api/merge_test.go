@@ -60,6 +60,6 @@ func TestWhatNamesAMillionTopics(t *testing.T) {
 			t.Errorf("answers for %s, want %s", got, want)
 		}
 	case <-time.After(time.Minute):
-		testrun.TimedOut(t, "no answer after 30 seconds")
+		testrun.TimedOut(t, "no answer came")
 	}
 }
