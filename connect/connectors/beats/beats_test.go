@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"compress/zlib"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -94,7 +93,7 @@ func TestABatchIsAcknowledgedWhenKafkaHasIt(t *testing.T) {
 
 func TestTheBatchesBeforeABrokenOneAreAcknowledged(t *testing.T) {
 	s, conn := start(t)
-	io.WriteString(conn, windowOf(1)+event(7, "{}")+windowOf(1)+event(1, "{"))
+	io.WriteString(conn, windowOf(1)+event(7, "{}")+windowOf(1)+windowOf(1))
 	s.Poll(1)
 	s.Commit()
 	if first, second := nextOfABatch(t, conn), nextOfABatch(t, conn); first != 7 || second != -1 {
@@ -105,6 +104,7 @@ func TestTheBatchesBeforeABrokenOneAreAcknowledged(t *testing.T) {
 // decode reads batches until the first error.
 func decode(stream string) (events int, err error) {
 	f := frames{in: bufio.NewReader(strings.NewReader(stream)), event: func([]byte) error { events++; return nil }}
+	f.other = func(text []byte, _ bool) error { return f.event(text) }
 	for err == nil {
 		if err = f.window(); err == nil {
 			_, err = f.batch()
@@ -119,11 +119,9 @@ var refused = map[string]string{
 	"GET / HTTP/1.1":        "does not speak Lumberjack",
 	event(1, "{}"):          "not with a window",
 	windowOf(maxWindow + 1): "bulk_max_size",
-	windowOf(1) + "2J" + number(1) + number(maxEvent+1):     "at most 16777216",
+	windowOf(1) + "2J" + number(1) + number(maxEvent+1):     "unexpected EOF",
 	windowOf(1) + "2J" + number(1) + number(maxEvent):       "unexpected EOF",
 	windowOf(2) + event(1, "{}"):                            "unexpected EOF",
-	windowOf(1) + event(1, "[]"):                            "not a JSON object",
-	windowOf(1) + event(1, `{"a"}`):                         "a colon",
 	windowOf(1) + compressed(compressed(event(1, "{}"))):    "frame 'C' stands where",
 	windowOf(1) + compressed(event(1, "{}")+event(2, "{}")): "more events than its window",
 	windowOf(1) + "2C" + number(2) + "no":                   "zlib",
@@ -134,10 +132,6 @@ func TestRefusals(t *testing.T) {
 		if _, err := decode(stream); !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", stream, err, want)
 		}
-	}
-	f := frames{in: bufio.NewReader(strings.NewReader(event(1, "{}"))), left: 1, size: maxBatch - 1}
-	if _, err := f.batch(); !strings.Contains(fmt.Sprint(err), "a batch has more than") {
-		t.Errorf("a batch that is too large: %v", err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"io"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/lines"
 )
 
 // Version 2 of Lumberjack. Numbers are big-endian. A window announces the events of a batch, which follow as JSON frames, often inside one
@@ -21,26 +22,28 @@ import (
 //	ack         '2' 'A'  sequence:u32
 const (
 	maxWindow = 10_000
-	maxEvent  = 16 << 20
-	maxBatch  = 64 << 20 // unpacked
+	maxEvent  = 16 << 20 // a larger one is read in parts
+	maxPart   = 128 << 10
 )
 
 // frames reads the batches of one connection. It allocates in proportion to the bytes that have come, whatever a frame claims.
+// It refuses no event for its size or its content, because a Beat repeats a batch until it is acknowledged.
 type frames struct {
 	in    *bufio.Reader
-	event func(object []byte) error // the bytes are valid during the call
-	grows func() error              // is called before text gets more bytes; may be nil
+	event func(object []byte) error          // the bytes are valid during the call
+	other func(text []byte, part bool) error // as event, for a part of an event, or for a whole one that is no JSON object
+	grows func() error                       // is called before text gets more bytes; may be nil
 
-	left, size int    // events that the window still lacks, and the bytes of those that it has
-	sequence   uint32 // of the last event
-	text       bytes.Buffer
-	limited    io.LimitedReader
-	numbers    [4]byte
+	left     int    // events that the window still lacks
+	sequence uint32 // of the last event
+	text     bytes.Buffer
+	limited  io.LimitedReader
+	numbers  [4]byte
 }
 
 // window waits for the next batch that has events.
 func (f *frames) window() error {
-	for f.left, f.size = 0, 0; f.left == 0; {
+	for f.left = 0; f.left == 0; {
 		kind, err := f.kind(f.in)
 		if err != nil {
 			return err
@@ -121,23 +124,39 @@ func (f *frames) json(kind byte, in io.Reader) (err error) {
 	if err != nil {
 		return err
 	}
-	if length > maxEvent {
-		return fmt.Errorf("an event has %d bytes; at most %d are accepted", length, maxEvent)
-	}
-	if f.size += int(length); f.size > maxBatch {
-		return fmt.Errorf("a batch has more than %d bytes: lower bulk_max_size of the Beat", maxBatch)
-	}
 	f.text.Reset()
 	f.limited = io.LimitedReader{R: in, N: int64(length)}
+	for length > maxEvent && f.limited.N > maxPart {
+		if _, err := io.CopyN(&f.text, (*eventReader)(f), maxPart); err != nil {
+			return err
+		}
+		if err := f.parts(maxPart); err != nil { // the last character may be incomplete
+			return err
+		}
+	}
 	if _, err := f.text.ReadFrom((*eventReader)(f)); err != nil || f.limited.N > 0 {
 		return errors.Join(io.ErrUnexpectedEOF, err)
 	}
-	object, err := checked(f.text.Bytes())
-	if err != nil {
-		return fmt.Errorf("event %d: %w", f.sequence, err)
-	}
 	f.left--
-	return f.event(object)
+	if length <= maxEvent {
+		if object, ok := checked(f.text.Bytes()); ok {
+			return f.event(object)
+		}
+	}
+	if length <= maxPart {
+		return f.other(f.text.Bytes(), false)
+	}
+	return f.parts(0)
+}
+
+// parts passes on the text until at most keep bytes remain. It cuts between characters.
+func (f *frames) parts(keep int) error {
+	for f.text.Len() > keep {
+		if err := f.other(f.text.Next(lines.PartLength(f.text.Bytes(), maxPart)), true); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // eventReader reads the text of an event, which may be a thousand times what the connection has brought.
@@ -153,15 +172,15 @@ func (r *eventReader) Read(into []byte) (int, error) {
 }
 
 // checked returns an event if it is a JSON object. Bytes that are not UTF-8 become U+FFFD.
-func checked(text []byte) ([]byte, error) {
+func checked(text []byte) (object []byte, ok bool) {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-		return nil, errors.New("it is not a JSON object")
+		return nil, false
 	}
 	if connect.CheckJSON(text) == nil {
-		return text, nil
+		return text, true
 	}
 	text = bytes.ToValidUTF8(text, []byte("\uFFFD"))
-	return text, connect.CheckJSON(text)
+	return text, connect.CheckJSON(text) == nil
 }
 
 // kind reads the version and the type of a frame. It returns io.EOF if no frame follows.

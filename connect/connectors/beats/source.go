@@ -103,13 +103,21 @@ func (s *source) read(ctx context.Context, conn *accept.Conn, windows chan<- *wi
 // batch queues the events of a window.
 func (s *source) batch(ctx context.Context, f *frames, batch *lines.Batch, origin *lines.Origin, w *window) (err error) {
 	defer close(w.read)
-	f.event = func(object []byte) error {
-		if batch.Event(origin, object); batch.Full() {
+	spill := func() error {
+		if batch.Full() {
 			return s.Put(ctx, batch.Take(nil)...)
 		}
 		return nil
 	}
-	defer func() { f.event = nil }()
+	f.event = func(object []byte) error {
+		batch.Event(origin, object)
+		return spill()
+	}
+	f.other = func(text []byte, part bool) error {
+		batch.Unparsed(origin, text, part)
+		return spill()
+	}
+	defer func() { f.event, f.other = nil, nil }()
 	if w.last, err = f.batch(); err != nil {
 		return err
 	}

@@ -168,6 +168,23 @@ func (b *Batch) Event(o *Origin, object []byte) {
 	b.object(o, object, text)
 }
 
+// Unparsed adds a message with a text that should have been a JSON object. Its tag says whether it is a part of a large one, or malformed.
+func (b *Batch) Unparsed(o *Origin, text []byte, part bool) {
+	tag := notJSON
+	if part {
+		tag = tooLarge
+	}
+	b.message(o, text, []byte(tag))
+}
+
+// PartLength returns the length of the first part of a text in UTF-8: whole characters of at most limit bytes. limit is at least 4.
+func PartLength(text []byte, limit int) int {
+	if len(text) <= limit {
+		return len(text)
+	}
+	return inUTF8.boundary(text, limit)
+}
+
 // message adds an event of a text in UTF-8. The tags are JSON; those that are nil are left out.
 func (b *Batch) message(o *Origin, text []byte, tags ...[]byte) {
 	const smallest = 64 // a text that is not worth halving
