@@ -104,16 +104,19 @@ func (m *mover) count(kind string) (n int) {
 // kafkaSecrets are the options of kafka that are removed from the moved text.
 const kafkaSecrets = "sasl_jaas_config ssl_truststore_password ssl_keystore_password ssl_key_password"
 
-// kafkaClient converts the options that say how to reach a cluster.
-func (c *conversion) kafkaClient(prefix string) {
+// kafkaClient converts the options that say how to reach a cluster, for each client that has one of the prefixes.
+func (c *conversion) kafkaClient(prefixes ...string) {
 	for name := range strings.FieldsSeq("bootstrap_servers security_protocol sasl_mechanism sasl_kerberos_service_name " + kafkaSecrets +
 		" ssl_truststore_location ssl_truststore_type ssl_keystore_location ssl_keystore_type ssl_endpoint_identification_algorithm") {
-		if c.option(name) != nil {
-			c.props[prefix+strings.ReplaceAll(name, "_", ".")] = c.text(name)
+		for _, prefix := range prefixes {
+			if c.option(name) != nil {
+				c.props[prefix+strings.ReplaceAll(name, "_", ".")] = c.text(name)
+			}
 		}
 	}
 	if servers := c.text("bootstrap_servers"); servers != "" {
-		c.say(c.plugin.Start, false, "the connector uses the cluster at %s. For the worker's own, remove %sbootstrap.servers.", servers, prefix)
+		c.say(c.plugin.Start, false, "the connector uses the cluster at %s. For the worker's own, remove %sbootstrap.servers.",
+			servers, strings.Join(prefixes, "bootstrap.servers and "))
 	}
 	c.refuse("jaas_path kerberos_config", "is not supported. Write the entry of the file in sasl_jaas_config.")
 	c.idle("client_id client_dns_lookup connections_max_idle_ms metadata_max_age_ms receive_buffer_bytes send_buffer_bytes "+
@@ -123,7 +126,7 @@ func (c *conversion) kafkaClient(prefix string) {
 // kafkaOutput lets the sources run the filters and write to the output's topic.
 func (c *conversion) kafkaOutput(number int, sources []*connector, feeds []*feed, alone bool) {
 	c.accept("topic_id message_key")
-	c.kafkaClient("producer.override.")
+	c.kafkaClient("producer.override.", "admin.override.") // the admin client creates the topic, and reads its limit of size
 	c.copy("producer.override.compression.type", "compression_type")
 	c.idle("acks retries batch_size linger_ms buffer_memory max_request_size metadata_fetch_timeout_ms partitioner workers",
 		"The worker's producer.* apply; producer.override.* changes them for one connector.")

@@ -258,5 +258,10 @@ func ensureTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) { // a login that may only write gets this for an existing topic, too
+		if topics, listErr := admin.ListTopics(ctx, topic); listErr == nil && topics.Has(topic) && topics[topic].Err == nil {
+			return nil
+		}
+	}
 	return err
 }

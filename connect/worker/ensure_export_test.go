@@ -1,0 +1,4 @@
+package worker
+
+// EnsureTopic creates a topic unless it exists.
+var EnsureTopic = ensureTopic
