@@ -10,6 +10,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 
@@ -115,6 +116,12 @@ func (c *Client) PutPart(ctx context.Context, key, upload string, number int, co
 func (c *Client) Head(ctx context.Context, key string, sse encrypt.ServerSide) (http.Header, error) {
 	info, err := c.StatObject(ctx, c.bucket, key, minio.StatObjectOptions{ServerSideEncryption: sse})
 	return info.Metadata, c.checked(err)
+}
+
+// Get returns the content of an object. The caller closes it.
+func (c *Client) Get(ctx context.Context, key string, sse encrypt.ServerSide) (io.ReadCloser, error) {
+	content, _, _, err := c.Core.GetObject(ctx, c.bucket, key, minio.GetObjectOptions{ServerSideEncryption: sse})
+	return content, c.checked(err)
 }
 
 // sums returns Content-MD5, which buckets with Object Lock require, and the SHA-256 that the signature covers.

@@ -29,8 +29,11 @@ type file struct {
 	topicID     string // "": not known
 	first, last int64  // offsets
 	count       int
+	siblings    []*file // the views of the same records, with this one
 
 	body   bytes.Buffer // what was not uploaded yet
+	zipped bool
+	closed bool // body has the end of the file
 	gzip   *gzip.Writer
 	upload upload
 	stored bool // only its tags are missing
@@ -47,8 +50,18 @@ func (f *file) write(offset int64, entry []byte) {
 	}
 }
 
+// takeSpare gives the spare name to the file, and to its siblings whose upload has not begun, so that they stay beside it.
+func (f *file) takeSpare() {
+	for _, one := range f.siblings {
+		if one.spare != "" && one.upload.id == "" && !one.stored {
+			one.name, one.spare = one.spare, ""
+		}
+	}
+}
+
 // close puts the rest of the file into body.
 func (f *file) close() {
+	f.closed = true
 	if f.gzip != nil {
 		_ = f.gzip.Close()
 		f.gzip = nil

@@ -37,7 +37,7 @@ func TestAFileOfAnEarlierTopicIsNotReplaced(t *testing.T) {
 		{name: "in parts", firstID: 1, long: true, want: []string{plain, spare}},
 		{name: "the store is busy", firstID: 1, heads: []int{0, http.StatusServiceUnavailable}, want: []string{plain, spare}},
 		{name: "the same topic", firstID: 2, want: []string{plain}},
-		{name: "no id", want: []string{plain}},
+		{name: "no id", want: []string{plain, spare}},
 		{name: "no right to look", firstID: 2, heads: []int{http.StatusForbidden, http.StatusForbidden}, want: []string{plain}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

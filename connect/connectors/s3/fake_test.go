@@ -87,6 +87,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodHead:
 		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 		w.Header().Set(topicIDHeader, f.topicIDs[name])
+	case r.Method == http.MethodGet && exists:
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set("Content-Length", strconv.Itoa(len(f.files[name])))
+		io.WriteString(w, f.files[name])
 	case query.Has("tagging"):
 		f.tags[name] = string(body)
 	case r.Method == http.MethodPost && query.Has("uploads"):

@@ -200,7 +200,7 @@ func (s *sink) openFiles(first connect.Mark, views []*view) (files []*file, err 
 	dir, id := s.prefix+tp.Topic+delim+string(s.dir)+delim, first.TopicID()
 	place := fmt.Sprintf("%s%d%s%0*d", s.fileDelim, tp.Partition, s.fileDelim, s.padWidth, first.Offset())
 	for _, v := range views {
-		f := &file{name: dir + first.Origin() + place + v.ending, topicID: id, first: first.Offset()}
+		f := &file{name: dir + first.Origin() + place + v.ending, topicID: id, first: first.Offset(), zipped: s.gzip}
 		if id != "" && first.Origin() == tp.Topic { // the worker knows no earlier topic, but it may have lost its offsets
 			f.spare = dir + tp.Topic + "~" + id + place + v.ending
 		}
@@ -213,6 +213,9 @@ func (s *sink) openFiles(first connect.Mark, views []*view) (files []*file, err 
 			}
 		}
 		files = append(files, f)
+	}
+	for _, f := range files {
+		f.siblings = files
 	}
 	return files, nil
 }

@@ -119,7 +119,7 @@ func (k kms) Marshal(h http.Header) {
 const topicIDHeader = "X-Amz-Meta-Millrace-Topic-Id"
 
 // begin returns the options for the first request of a file. Before that, it gives the file its spare name if the bucket has a file of
-// an earlier topic under its name. A file without an id is replaced: an earlier release may have written it just before a crash.
+// an earlier topic under its name. A file without an id is replaced only if the new one repeats it, as after a crash of an earlier release.
 func (s *store) begin(ctx context.Context, f *file) (minio.PutObjectOptions, error) {
 	options := s.options
 	if f.topicID != "" {
@@ -134,7 +134,17 @@ func (s *store) begin(ctx context.Context, f *file) (minio.PutObjectOptions, err
 	switch id := there.Get(topicIDHeader); {
 	case err == nil && id != "" && id != f.topicID:
 		s.warn("the bucket has files of an earlier topic with this name; files that would replace them get the topic's id", "file", f.spare)
-		f.name, f.spare = f.spare, ""
+		f.takeSpare()
+	case err == nil && id == "":
+		repeats, err := s.repeats(ctx, f)
+		if err != nil {
+			return options, err
+		}
+		if !repeats {
+			s.warn("the bucket has files without a topic id that may have other records; files that would replace them get the topic's id",
+				"file", f.spare)
+			f.takeSpare()
+		}
 	case err == nil || refusal.StatusCode == http.StatusNotFound:
 	case !answered || refusal.StatusCode != 0 && s3client.Temporary(err):
 		return options, err
