@@ -19,8 +19,8 @@ type filter struct {
 type run func(e *event) (matched bool)
 
 var filters = []*filter{
-	&cidrFilter, &csvFilter, &dateFilter, &dissectFilter, &dropFilter, &fingerprintFilter, &geoipFilter, &grokFilter, &jsonFilter, &kvFilter,
-	&mutateFilter, &pruneFilter, &syslogPriFilter, &translateFilter, &urldecodeFilter, &useragentFilter, &uuidFilter,
+	&cidrFilter, &csvFilter, &dateFilter, &deDotFilter, &dissectFilter, &dropFilter, &fingerprintFilter, &geoipFilter, &grokFilter,
+	&jsonFilter, &kvFilter, &mutateFilter, &pruneFilter, &syslogPriFilter, &translateFilter, &urldecodeFilter, &useragentFilter, &uuidFilter,
 }
 
 // refusedFilters says what to do about Logstash's other filters.
@@ -33,7 +33,6 @@ var refusedFilters = []struct{ names, instead string }{
 	{"split clone", "One record gives one document. Send a record for each event, or run a second sink on the same topic."},
 	{"xml", "The filter is not built. Take single values with grok or dissect."},
 	{"tld", "The filter is not built. Use the registered_domain processor of an ingest pipeline."},
-	{"de_dot", "The filter is not built. Rename the fields with mutate, or use the dot_expander processor of an ingest pipeline."},
 	{"anonymize checksum", "The filter is not built. Use fingerprint."},
 	{"truncate", "The filter is not built. Cut the text with gsub of mutate."},
 	{"sleep", "The filter is not built. Remove it: the topic holds the records while the index is slow."},

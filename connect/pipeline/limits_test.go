@@ -74,6 +74,7 @@ func TestFiltersGrowLinearly(t *testing.T) {
 		"cidr":        {`address => "%{message}" network => "10.0.0.0/8"`, "%d."},
 		"csv":         {``, `"a""%d",`},
 		"date":        {`match => [ "message", "ISO8601" ]`, "%d"},
+		"de_dot":      {`nested => true recursive => true`, "%d."},
 		"dissect":     {`mapping => { "message" => "%{a} %{+a} %{b}" }`, "%d "},
 		"drop":        {``, "%d"},
 		"fingerprint": {`concatenate_all_fields => true`, "%d"},
