@@ -35,25 +35,28 @@ func (c *conversion) kafkaInput(number int) []*feed {
 		"Remove it, and set value.converter of the sink to the format of the topic.")
 	c.refuse("schema_registry_url", "is not supported. Remove it, and set value.converter of the sink to AvroConverter.")
 	c.idle("ecs_compatibility", "That of the pipeline applies.")
-	if c.accept("decorate_events"); c.mentions("[@metadata][kafka]") {
-		c.refuseUnless("decorate_events", []string{"false", "none"}, "Events have no [@metadata][kafka]. Write an input with a type for each topic.")
-	}
+	group := cmp.Or(c.text("group_id"), "logstash")
+	c.kafkaMetadata(group)
 	c.decorate()
 	f := &feed{c.props, fmt.Sprintf("-kafka-%d", number), "topic " + cmp.Or(c.props["topics"], c.props["topics.regex"]),
-		cmp.Or(c.text("group_id"), "logstash"), placeOf(c.plugin.Start)}
+		group, placeOf(c.plugin.Start)}
 	if !c.finish() {
 		return nil
 	}
 	return []*feed{f}
 }
 
-func (m *mover) mentions(text string) bool {
-	for _, f := range m.files {
-		if strings.Contains(f.text, text) {
-			return true
-		}
+// kafkaMetadata converts decorate_events, which fills [@metadata][kafka].
+func (c *conversion) kafkaMetadata(group string) {
+	c.refuseUnless("decorate_events", []string{"none", "false", "basic", "true", "extended"}, "Write none, basic or extended.")
+	switch mode := c.text("decorate_events"); mode {
+	case "extended":
+		c.props["header.converter"] = "ByteArrayConverter" // the default one would read 007 as a number
+		fallthrough
+	case "basic", "true":
+		c.props["transforms.parse.decorate.events"] = strings.Replace(mode, "true", "basic", 1)
+		c.props["transforms.parse.decorate.group"] = group
 	}
-	return false
 }
 
 // decorate converts the codec, type, tags and add_field of an input kafka. The last three need a transform before that of the text.

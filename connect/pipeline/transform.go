@@ -50,14 +50,19 @@ func In(within []string) connect.TransformClass {
 	}))
 	return connect.TransformClass{
 		Class: "io.millrace.connect.transforms.Pipeline", Aliases: []string{"Pipeline"}, Version: "1.0",
-		Doc:    "Runs the filters and outputs of a Logstash pipeline.",
-		Config: connect.ConfigDef{text, keyName, keyECS, keyCodec, keyOutput, keyFailures, keyZone, keyGeoIP, keyEscapes, keyDirectory},
+		Doc: "Runs the filters and outputs of a Logstash pipeline.",
+		Config: connect.ConfigDef{text, keyName, keyECS, keyCodec, keyOutput, keyFailures, keyZone, keyGeoIP, keyEscapes, keyDirectory,
+			keyDecorate, keyGroup},
 		New: func(c connect.Config) (connect.Transform, error) {
 			p, err := fromConfig(c, within)
 			if err != nil {
 				return nil, err
 			}
-			return &transform{Pipeline: p, rejects: keyFailures.Get(c) == "reject", unstored: Origin{Topic: rand.Text()}}, nil
+			t := &transform{Pipeline: p, rejects: keyFailures.Get(c) == "reject", unstored: Origin{Topic: rand.Text()}}
+			if t.decoration = decorationOf(c); t.decoration != nil {
+				p.body = slices.Insert(p.body, 0, t.decoration.apply)
+			}
+			return t, nil
 		},
 	}
 }
@@ -83,6 +88,8 @@ func fromConfig(c connect.Config, within []string) (*Pipeline, error) {
 // transform belongs to one task.
 type transform struct {
 	*Pipeline
+	decoration *decoration // nil: none
+
 	rejects  bool
 	unstored Origin // of the last record in a source, which has no offset yet
 	index    string // of the last record
@@ -112,6 +119,9 @@ func (t *transform) Apply(record *connect.Record) (keep bool, err error) {
 	if arrival.IsZero() {
 		arrival = time.Now()
 	}
+	if t.decoration != nil {
+		t.decoration.record = record
+	}
 	defer t.finish()
 	r := t.run(textOf(record.Value.Value), arrival, t.origin(record.Mark))
 	switch {
@@ -130,6 +140,9 @@ func (t *transform) Apply(record *connect.Record) (keep bool, err error) {
 
 // finish returns the memory of a large event before the task waits for its next record.
 func (t *transform) finish() {
+	if t.decoration != nil {
+		t.decoration.record = nil
+	}
 	e := &t.result.event
 	if e.large {
 		t.document, t.chunk = nil, nil
