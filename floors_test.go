@@ -129,7 +129,7 @@ var libraries = map[string][]string{
 	"github.com/twmb/murmur3":                  {"streams", "connect/pipeline"},
 	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},
 	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/cli/apply/manifest"},
-	"golang.org/x/text":                        {"connect/pipeline"},
+	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines"},
 	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener"},
 	"github.com/twmb/franz-go":                 franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,

@@ -2,6 +2,7 @@ package lines
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -15,6 +16,7 @@ const (
 	inWindows1252
 	inUTF16LE
 	inUTF16BE
+	inTable // the first row of tabled; the others follow
 )
 
 func charsetOf(name string) charset {
@@ -27,6 +29,11 @@ func charsetOf(name string) charset {
 		return inUTF16LE
 	case "UTF-16BE":
 		return inUTF16BE
+	}
+	for i, row := range tabled {
+		if slices.Contains(strings.Fields(strings.ToUpper(row.names)), strings.ToUpper(name)) {
+			return inTable + charset(i)
+		}
 	}
 	return inUTF8
 }
@@ -66,6 +73,8 @@ func (c charset) toUTF8(text []byte, buffer *[]byte) []byte {
 	out := (*buffer)[:0]
 	if e := c.ends(); e != LineFeed {
 		out = appendUTF16(out, text, e)
+	} else if c >= inTable {
+		out = c.appendTabled(out, text)
 	} else {
 		for _, b := range text {
 			r := rune(b)
@@ -97,6 +106,9 @@ func appendUTF16(out, text []byte, order Ends) []byte {
 
 // boundary returns the start of the character that has byte n of text. n is at least 4.
 func (c charset) boundary(text []byte, n int) int {
+	if c >= inTable {
+		return c.wholeTabled(text[:n])
+	}
 	switch c {
 	case inUTF16LE, inUTF16BE:
 		if n &^= 1; c.ends().unit(text[n-2:])&0xfc00 == 0xd800 {

@@ -39,8 +39,9 @@ var (
 	Codec = connect.Optional("codec", CodecLine,
 		"line: each line is a message. json: each line is an event as JSON, or an array of events. plain: as line, but a datagram or the body of a request is one message.",
 		connect.AnyCase(CodecLine, CodecJSON, CodecPlain))
-	encoding = connect.Optional("charset", "UTF-8", "The encoding of the text: UTF-8, ISO-8859-1, windows-1252, UTF-16LE or UTF-16BE. A byte order mark overrides it.",
-		connect.AnyCase("UTF-8", "ISO-8859-1", "windows-1252", "UTF-16LE", "UTF-16BE", "CP1252", "ASCII", "US-ASCII"))
+	encoding = connect.Optional("charset", "UTF-8",
+		"The encoding of the text, such as UTF-16LE, ISO-8859-1, windows-1251, GBK or Shift_JIS. A byte order mark overrides it.",
+		connect.AnyCase(charsetNames()...))
 	joinTag = connect.Optional("multiline.tag", "multiline", "The tag of an event of several lines. If it is empty, there is none.", needsPattern("multiline.tag"))
 
 	// TextKeys are the keys of a source that reads lines, with [JoinKeys].
