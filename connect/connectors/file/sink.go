@@ -29,12 +29,20 @@ type sink struct {
 
 func openSink(c connect.Config, within confine.Directories) (connect.SinkTask, error) {
 	s := &sink{within: within, name: sinkFile.Get(c), file: os.Stdout}
-	return s, s.open()
+	if err := s.open(); err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
-func (s *sink) open() (err error) {
-	if s.name != "" {
-		s.file, err = s.within.Open(s.name, os.O_CREATE|os.O_APPEND|os.O_WRONLY)
+// open keeps the earlier file if it fails.
+func (s *sink) open() error {
+	if s.name == "" {
+		return nil
+	}
+	file, err := s.within.Open(s.name, os.O_CREATE|os.O_APPEND|os.O_WRONLY)
+	if err == nil {
+		s.file = file
 	}
 	return err
 }
