@@ -69,9 +69,7 @@ func (d deDot) members(e *event, reference string, object *node) {
 	moved := 0
 	for i := 0; i < len(object.members) && e.fault == nil; i++ {
 		if m := object.members[i]; strings.Contains(m.name, ".") {
-			e.afford(len(m.name) + strings.Count(m.name, ".")*len(d.separator))
-			to := e.field(e.concat(reference, "[", strings.ReplaceAll(m.name, ".", d.separator), "]"))
-			if setOrRaise(e, &to, m.value); e.fault == nil {
+			if d.setRenamed(e, reference, object, m); e.fault == nil {
 				moved++
 			}
 		}
@@ -89,6 +87,21 @@ func (d deDot) members(e *event, reference string, object *node) {
 			d.members(e, e.concat(reference, "[", m.name, "]"), m.node)
 		}
 	}
+}
+
+// setRenamed sets a member of an object under its new name.
+func (d deDot) setRenamed(e *event, reference string, object *node, m member) {
+	defer func(kept int) { e.names = e.names[:kept] }(len(e.names))
+	if reference != "" {
+		parent := e.field(reference)
+		if e.step(len(parent.path) * indexFrom); e.get(&parent).node != object { // brackets in a name lead to another object
+			e.raise("%.100q is no valid name of a field", reference)
+		}
+	}
+	e.afford(len(m.name) + strings.Count(m.name, ".")*len(d.separator))
+	to := e.field(e.concat(reference, "[", strings.ReplaceAll(m.name, ".", d.separator), "]"))
+	e.step(2 * len(to.path) * indexFrom)
+	setOrRaise(e, &to, m.value)
 }
 
 // setOrRaise raises a fault for a name below an array, which set ignores.
