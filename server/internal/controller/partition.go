@@ -193,7 +193,7 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 			return last[0], false, true
 		}
 	}
-	if c.election == electUnclean && (c.arriving || !c.awaitsOnlyCopy(to, elr)) {
+	if c.election == electUnclean && (c.arriving || !c.awaitsOnlyCopy(to)) {
 		candidates := to.original()
 		if c.arriving {
 			candidates = append(candidates, to.adding...)
@@ -209,8 +209,12 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 
 // awaitsOnlyCopy reports whether a partition with one replica is moving, and the replica that led last may return. Without the move the
 // partition would wait for that replica, too, so the copy that the move has left behind is no reason to lose records.
-func (c *partitionChange) awaitsOnlyCopy(to *assignment, elr []int32) bool {
-	return to.moving() && len(to.original()) == 1 && len(to.target()) == 1 && len(elr)+len(to.keep(c.lastKnown())) > 0
+func (c *partitionChange) awaitsOnlyCopy(to *assignment) bool {
+	latest := to.keep(slices.Concat(c.ISR, c.ELR, c.LastKnownELR))
+	if c.emptied {
+		latest = without(latest, c.lost...)
+	}
+	return to.moving() && len(to.original()) == 1 && len(to.target()) == 1 && len(latest) > 0
 }
 
 // lastKnown is the last known leader, unless it has lost its log.
