@@ -36,6 +36,7 @@ type owned struct {
 }
 
 type touched struct {
+	removed     map[kafka.TopicID]struct{}
 	configs     map[ConfigResource]struct{}
 	brokers     map[int32]struct{}
 	controllers map[int32]struct{}
@@ -154,14 +155,17 @@ func (d *Delta) Replay(m wire.Message) error {
 }
 
 // ChangedTopics returns old and new state of the topics that changed, by name: old is nil for one that was created, new
-// for one that was removed. A topic recreated under its name is two: first the removal, then the creation. A partition
-// that did not change is the same pointer in both.
+// for one that was removed. A topic recreated under its name is two: first the removal, then the creation. That holds
+// for a copy that has the id of the removed topic, too, except in a delta made by Between. A partition that did not change is the same
+// pointer in both.
 func (d *Delta) ChangedTopics() iter.Seq2[*Topic, *Topic] {
 	type change struct{ old, new *Topic }
 	var changes []change
 	for id := range d.topics {
 		c := change{d.base.TopicByID(id), d.result().TopicByID(id)}
-		if c.old != c.new {
+		if _, removed := d.sets.removed[id]; removed && c.old != nil && c.new != nil {
+			changes = append(changes, change{old: c.old}, change{new: c.new})
+		} else if c.old != c.new {
 			changes = append(changes, c)
 		}
 	}
@@ -288,6 +292,7 @@ func (d *Delta) touchAll(other *Delta) {
 	for id := range other.topics {
 		mark(&d.topics, id, nil)
 	}
+	union(&d.sets.removed, other.sets.removed)
 	union(&d.sets.configs, other.sets.configs)
 	union(&d.sets.brokers, other.sets.brokers)
 	union(&d.sets.controllers, other.sets.controllers)

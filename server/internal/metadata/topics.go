@@ -65,6 +65,7 @@ func (d *Delta) replayRemoveTopic(m *wire.RemoveTopicRecord) error {
 	d.next.topicsByID.b.Delete(t)
 	d.next.partitions -= len(t.Partitions)
 	mark(&d.topics, t.ID, nil)
+	touch(&d.sets.removed, t.ID)
 	d.removeConfigs(ConfigResource{kafka.ResourceTopic, t.Name}) // a topic takes its configs along
 	return nil
 }
