@@ -61,11 +61,10 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 		m.throttle(image)
 		m.defaults = m.settingsOf(image, "")
 	}
-	// One delta can change both the role of a partition and min.insync.replicas. The watermark must not rise by the new value of one and
-	// the old value of the other, so the higher minimum holds until all roles are current.
+	// One delta can change both the role of a partition and the settings of its topic, which cannot be applied at the same instant.
 	changes := m.changedSettings(image, delta, brokerChanged)
 	for _, c := range changes {
-		c.topic.raiseMinISR(c.settings.MinISR)
+		c.topic.prepare(c.settings)
 	}
 	for old, now := range delta.ChangedTopics() {
 		if old != nil && (now == nil || now.ID != old.ID) {
@@ -233,7 +232,7 @@ func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakes) {
 		tiered := p.tiering.Load() != nil
 		m.remove(p, wake)
 		if tiered {
-			m.tiers.Remove(p.tp(), t.id)
+			m.tiers.Remove(p.tp(), t.id, func() bool { return true })
 		}
 	}
 	m.topics.remove(t)

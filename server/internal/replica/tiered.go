@@ -55,7 +55,11 @@ func (p *Partition) retier(r *role, changed bool) {
 		p.tiering.Store(t)
 		t.Load()
 	case !c.Enabled && c.DeleteOnDisable && changed:
-		s.Remove(p.tp(), p.topic.id)
+		// If the topic is tiered again, this leadership waits for the deletion. Any other may have stored new objects.
+		s.Remove(p.tp(), p.topic.id, func() bool {
+			now := p.role.Load()
+			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
+		})
 	}
 }
 

@@ -43,11 +43,19 @@ type settings struct {
 	link linkSettings
 }
 
-// raiseMinISR makes min.insync.replicas at least n, and keeps the other settings.
-func (t *topic) raiseMinISR(n int32) {
-	if raised := *t.settings.Load(); raised.MinISR < n {
-		raised.MinISR = n
-		t.settings.Store(&raised)
+// prepare stores settings that are safe with the old roles and the new ones, until next takes their place. The watermark must not rise
+// by a minimum that never applied to that ISR, and a new leader must not delete the objects of a topic that is tiered again.
+func (t *topic) prepare(next *settings) {
+	old := t.settings.Load()
+	both := *old
+	both.MinISR = max(old.MinISR, next.MinISR)
+	if next.Tier.Enabled {
+		both.Tier = next.Tier
+	} else {
+		both.Tier.DeleteOnDisable = old.Tier.DeleteOnDisable && next.Tier.DeleteOnDisable
+	}
+	if both != *old {
+		t.settings.Store(&both)
 	}
 }
 

@@ -91,7 +91,7 @@ func (t *Partition) load() {
 		return
 	}
 	s.mu.Lock()
-	removing := s.removing[kafka.TopicIDPartition{TopicID: t.id, Partition: t.name.Partition}]
+	_, removing := s.removing[kafka.TopicIDPartition{TopicID: t.id, Partition: t.name.Partition}]
 	s.mu.Unlock()
 	if removing { // the objects from before tiered storage was turned off are still being deleted
 		s.later(removePause, &s.loads, t.load)

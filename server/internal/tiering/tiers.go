@@ -54,16 +54,16 @@ type Tiers struct {
 	armed  bool // there is a timer for the next round
 	// loads asks object storage what it has, and deletes; readers wait for that. copies copies and expires segments.
 	loads, copies lane
-	// removing are the partitions whose objects are being deleted.
-	removing map[kafka.TopicIDPartition]bool
+	// removing are the partitions whose objects are being deleted, each with the argument wanted of Remove.
+	removing map[kafka.TopicIDPartition]func() bool
 
 	failing atomic.Bool // object storage has failed, and logFailures has not yet seen it recover
 }
 
 // New returns the tiered storage of a broker.
 func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
-	s := &Tiers{tier: t, settings: settings, log: log, begun: time.Now(), led: map[*Partition]struct{}{}, removing: map[kafka.TopicIDPartition]bool{},
-		loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
+	s := &Tiers{tier: t, settings: settings, log: log, begun: time.Now(), led: map[*Partition]struct{}{},
+		removing: map[kafka.TopicIDPartition]func() bool{}, loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -201,12 +201,13 @@ const (
 	removePatience = time.Hour // then tier.Sweep finds what is left of a deleted topic
 )
 
-// Remove deletes the objects of a partition: its topic was deleted, or is not tiered any more. It does not wait.
-func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID) {
+// Remove deletes the objects of a partition: its topic was deleted, or is not tiered any more. It does not wait. It asks wanted,
+// which must not block, before each attempt.
+func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, wanted func() bool) {
 	key := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
 	s.mu.Lock()
-	known := s.removing[key]
-	s.removing[key] = true
+	_, known := s.removing[key]
+	s.removing[key] = wanted
 	s.mu.Unlock()
 	if known {
 		return
@@ -214,6 +215,13 @@ func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID) {
 	stored, pause, begun := s.tier.Partition(tp, id), removePause, time.Now()
 	var try func()
 	try = func() {
+		s.mu.Lock()
+		if !s.removing[key]() {
+			delete(s.removing, key)
+			s.mu.Unlock()
+			return
+		}
+		s.mu.Unlock()
 		err := stored.Delete(s.ctx)
 		if err != nil && time.Since(begun) < removePatience {
 			if pause == removePause {

@@ -1,0 +1,108 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/tier"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+func settingsOfT(pairs ...string) []wire.Message { return topicRecords("t", idT, 0, pairs...)[1:] }
+
+var untieredSettings = []string{"remote.storage.enable", "false", "remote.log.delete.on.disable", "true"}
+
+// tierElsewhere has another broker lead t in an epoch, and copy records to the store.
+func tierElsewhere(t *testing.T, store tier.Store, epoch int32) {
+	other := tieredNode(t, vfs.NewMem(), store, nil)
+	defer other.close()
+	other.apply(append(topicRecords("t", idT, 0, tieredSettings...), partitionRecord(idT, 0, epoch, 1))...)
+	synctest.Wait()
+	other.fill("t", 0, 20)
+	other.copied("t")
+}
+
+func storedKeys(t *testing.T, store tier.Store) (keys []string) {
+	check(t, "list", store.List(t.Context(), "cluster/t-", func(o tier.Object) error {
+		keys = append(keys, o.Key)
+		return nil
+	}), nil)
+	return keys
+}
+
+// Tiered storage was off, and is on again. A broker that is behind learns that together with its election.
+func TestANewLeaderKeepsTheObjectsOfATopicThatIsTieredAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := tier.NewMemory()
+		n := tieredNode(t, vfs.NewMem(), store, nil)
+		defer n.close()
+		n.apply(append(topicRecords("t", idT, 0, untieredSettings...), partitionRecord(idT, 0, 0, 2, 1))...)
+		tierElsewhere(t, store, 0)
+		want := storedKeys(t, store)
+		n.apply(append(settingsOfT(tieredSettings...), partitionRecord(idT, 0, 1, 1, 2))...)
+		synctest.Wait()
+		check(t, "objects", len(storedKeys(t, store)), len(want))
+	})
+}
+
+// A leader cannot reach object storage when tiered storage is turned off, and retries the deletion.
+func TestARetriedDeletionOfObjects(t *testing.T) {
+	tieredOn := func(nodes ...int32) []wire.Message {
+		return append(settingsOfT(tieredSettings...), partitionRecord(idT, 0, 1, nodes...))
+	}
+	for name, c := range map[string]struct {
+		then []wire.Message
+		kept bool
+	}{
+		"continues while the topic is not tiered":  {then: []wire.Message{partitionRecord(idT, 0, 1, 2, 1)}},
+		"continues before this leader tiers again": {then: settingsOfT(tieredSettings...)},
+		"ends when another leader tiers again":     {then: tieredOn(2, 1), kept: true},
+		"ends when the replica has moved away":     {then: tieredOn(2), kept: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var reachable atomic.Bool
+				store := tier.NewMemory()
+				n := tieredNode(t, vfs.NewMem(), &tier.Fail{Store: store, Rule: func(string, string) error {
+					if reachable.Load() {
+						return nil
+					}
+					return errors.New("no route")
+				}}, nil)
+				defer n.close()
+				n.apply(append(topicRecords("t", idT, 0, untieredSettings...), partitionRecord(idT, 0, 0, 1, 2))...)
+				synctest.Wait()
+				n.apply(c.then...)
+				tierElsewhere(t, store, 1)
+				reachable.Store(true)
+				time.Sleep(2 * time.Minute)
+				check(t, "objects are left", len(storedKeys(t, store)) > 0, c.kept)
+			})
+		})
+	}
+}
+
+// A link creates a copy with the topic id of its source, which a topic that was deleted here may have had, too.
+func TestATopicIsDeletedAndCopiedWithItsIDInOneDelta(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, vfs.NewMem(), nil).load()
+		defer n.close()
+		n.apply(topicRecords("t", idT, 2)...)
+		n.fill("t", 0, 3)
+		copied := partitionRecord(idT, 0, 0, 1)
+		copied.Link, copied.LinkGeneration = int8(metadata.LinkCopying), 7
+		created := append(topicRecords("t", idT, 0, kafka.TopicLink, "back"), copied)
+		n.apply(slices.Insert(created, 0, removeTopic(idT))...)
+		synctest.Wait()
+		check(t, "records of the deleted topic", n.partition("t").log.EndOffset(), 0)
+		check(t, "a write to the copy", n.append("t", 0, -1, "x").Err, ErrLinked)
+		check(t, "a write to a deleted partition", n.append("t", 1, -1, "x").Err, kafka.UnknownTopicOrPartition)
+	})
+}
