@@ -181,7 +181,7 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 			m.remove(p, wake)
 		case !mine:
 		case m.making[kafka.TopicIDPartition{TopicID: now.ID, Partition: int32(n)}]:
-		case p != nil && m.outdated(p, part):
+		case p != nil && (m.outdated(p, part) || p.becameCopy(part)):
 			m.retire(p, wake)
 			fresh = append(fresh, m.replaceLog(p, part))
 		case p != nil:

@@ -102,11 +102,12 @@ func (m *Manager) appear(parts []*Partition) {
 	defer wake.run()
 	m.shape.Lock()
 	defer m.shape.Unlock()
-	now := m.image.Load().TopicByID(parts[0].topic.id)
+	image, t := m.image.Load(), parts[0].topic
+	now, deleted := image.TopicByID(t.id), m.topics.byID(t.id) != t
 	var here []*Partition
 	for _, p := range parts {
 		delete(m.making, p.key())
-		if part := now.Partition(p.index); part == nil || !part.HasReplica(m.nodeID) {
+		if part := now.Partition(p.index); deleted || part == nil || !part.HasReplica(m.nodeID) {
 			m.deleteLog(p)
 			continue
 		}
@@ -117,6 +118,9 @@ func (m *Manager) appear(parts []*Partition) {
 	}
 	if len(here) > 0 {
 		m.publish(here, now, wake)
+	}
+	if deleted && now != nil { // a copy has the id of the deleted topic, and its replicas have waited for these
+		m.applyTopic(image, now, wake)
 	}
 }
 

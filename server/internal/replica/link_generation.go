@@ -40,6 +40,13 @@ func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 	return part.Outdated(m.nodeID, p.generation) && !m.broken(KeepsEarlierCopy)
 }
 
+// becameCopy reports whether a copy has begun from nothing since this replica's last role, in which it had the cluster's own records. A
+// snapshot shows no more than that of a topic that was deleted and then copied with its id.
+func (p *Partition) becameCopy(part *metadata.Partition) bool {
+	r := p.currentRole()
+	return r.link == metadata.LinkNone && r.copy.Generation == 0 && part.Copy().Generation != 0
+}
+
 // replaceLog removes an outdated log, and returns a replica that has none yet. A log that may have the last good records is set aside
 // instead of deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
