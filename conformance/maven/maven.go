@@ -3,59 +3,69 @@ package maven
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/process"
 )
 
-// Jars returns a folder with all that a pom depends on. The folder gets its name when it is whole.
-func Jars(t testing.TB, name string, pom []byte) string {
-	t.Helper()
-	cache, err := os.UserCacheDir()
+// Run runs mvn on a pom, up to three times because a download may fail. Maven does not lock its local repository, so Run does.
+func Run(pomFile string, args ...string) error {
+	unlock, err := cache.Lock("maven")
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
-	dir := filepath.Join(cache, "millrace-conformance", name)
-	complete := func() bool {
-		have, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
-		return err == nil && bytes.Equal(have, pom)
+	defer unlock()
+	var out, errOut string
+	for range 3 {
+		if out, errOut, err = process.Run(10*time.Minute, "mvn", append([]string{"-q", "-B", "-U", "-f", pomFile}, args...)...); err == nil {
+			return nil
+		}
 	}
-	if complete() {
-		return dir
+	return fmt.Errorf("mvn -f %s: %w\n%s%s", pomFile, err, out, errOut)
+}
+
+// Resolve returns a folder with all that a pom depends on. The folder gets its name when it is whole.
+func Resolve(name string, pom []byte) (string, error) {
+	dir, err := cache.Path(name)
+	if err != nil {
+		return "", err
 	}
-	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		t.Fatal(err)
+	unlock, err := cache.Lock("jars-" + name)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	if have, err := os.ReadFile(filepath.Join(dir, "pom.xml")); err == nil && bytes.Equal(have, pom) {
+		return dir, nil
 	}
 	fresh, err := os.MkdirTemp(filepath.Dir(dir), name+".")
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
 	defer os.RemoveAll(fresh)
 	file := filepath.Join(fresh, "pom.xml")
 	if err := os.WriteFile(file, pom, 0o644); err != nil {
-		t.Fatal(err)
+		return "", err
 	}
-	var out, errOut string
-	for range 3 { // a download may fail, also because another package fills Maven's repository at the same time
-		out, errOut, err = process.Run(10*time.Minute, "mvn", "-q", "-B", "-U", "-f", file, "dependency:copy-dependencies",
-			"-DoutputDirectory="+fresh, "-DincludeScope=runtime")
-		if err == nil {
-			break
-		}
-	}
-	if err != nil {
-		t.Fatalf("mvn could not resolve %s: %v\n%s%s", name, err, out, errOut)
-	}
-	if complete() { // another package was faster
-		return dir
+	if err := Run(file, "dependency:copy-dependencies", "-DoutputDirectory="+fresh, "-DincludeScope=runtime"); err != nil {
+		return "", err
 	}
 	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
+		return "", err
 	}
-	if err := os.Rename(fresh, dir); err != nil && !complete() {
+	return dir, os.Rename(fresh, dir)
+}
+
+// Jars is Resolve for a test, which fails on an error.
+func Jars(t testing.TB, name string, pom []byte) string {
+	t.Helper()
+	dir, err := Resolve(name, pom)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return dir

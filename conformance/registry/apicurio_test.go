@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -17,8 +18,8 @@ import (
 // when the schema has the same id in both: ours takes it in mode IMPORT.
 func TestApicurioReadsOurBytes(t *testing.T) {
 	theirs := reference(t)
-	dir := installed(t, "java", []string{"pom.xml", "Driver.java"}, func(dir string) [][]string {
-		return [][]string{{"mvn", "-q", "-B", "-f", filepath.Join(dir, "pom.xml"), "dependency:build-classpath", "-Dmdep.outputFile=" + filepath.Join(dir, "classpath")}}
+	dir := installed(t, "java", []string{"pom.xml", "Driver.java"}, func(dir string) error {
+		return maven.Run(filepath.Join(dir, "pom.xml"), "dependency:build-classpath", "-Dmdep.outputFile="+filepath.Join(dir, "classpath"))
 	})
 	classpath, err := os.ReadFile(filepath.Join(dir, "classpath"))
 	if err != nil {

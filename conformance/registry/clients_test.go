@@ -3,7 +3,6 @@ package registry
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"embed"
 	"encoding/hex"
 	"encoding/json"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/conformance/cache"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/registry/serde"
@@ -30,38 +30,28 @@ import (
 var driverFiles embed.FS
 
 // installed puts a driver with what its files pin into the user's cache, once.
-func installed(t *testing.T, name string, pins []string, install func(dir string) [][]string) string {
+func installed(t *testing.T, name string, pins []string, install func(dir string) error) string {
 	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	hash := sha256.New()
-	for _, pin := range pins {
-		b, err := driverFiles.ReadFile("drivers/" + name + "/" + pin)
-		if err != nil {
-			t.Fatal(err)
-		}
-		hash.Write(b)
-	}
-	dir := filepath.Join(cache, "millrace-conformance", "registry", fmt.Sprintf("%s-%x", name, hash.Sum(nil)[:8]))
 	files, err := fs.Sub(driverFiles, "drivers/"+name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(dir + ".done"); err != nil {
-		os.RemoveAll(dir)
+	var pinned []byte
+	for _, pin := range pins {
+		b, err := fs.ReadFile(files, pin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pinned = append(pinned, b...)
+	}
+	dir, err := cache.Dir("registry/"+name, pinned, func(dir string) error {
 		if err := os.CopyFS(dir, files); err != nil {
-			t.Fatal(err)
+			return err
 		}
-		for _, line := range install(dir) {
-			if out, errOut, err := process.Run(10*time.Minute, line[0], line[1:]...); err != nil {
-				t.Fatalf("%v: %v\n%s%s", line, err, out, errOut)
-			}
-		}
-		if err := os.WriteFile(dir+".done", nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		return install(dir)
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	// The driver itself may be newer than what it needs.
 	for _, file := range []string{"driver.py", "driver.js"} {
@@ -74,17 +64,29 @@ func installed(t *testing.T, name string, pins []string, install func(dir string
 	return dir
 }
 
+// installer runs a command of an installation.
+func installer(name string, args ...string) error {
+	if out, errOut, err := process.Run(10*time.Minute, name, args...); err != nil {
+		return fmt.Errorf("%s %v: %w\n%s%s", name, args, err, out, errOut)
+	}
+	return nil
+}
+
 func python(t *testing.T) []string {
-	dir := installed(t, "python", []string{"requirements.txt"}, func(dir string) [][]string {
+	dir := installed(t, "python", []string{"requirements.txt"}, func(dir string) error {
 		env := filepath.Join(dir, "env")
-		return [][]string{{"python3", "-m", "venv", env}, {filepath.Join(env, "bin", "pip"), "-q", "--disable-pip-version-check", "install", "--no-deps", "-r", filepath.Join(dir, "requirements.txt")}}
+		if err := installer("python3", "-m", "venv", env); err != nil {
+			return err
+		}
+		return installer(filepath.Join(env, "bin", "pip"), "-q", "--disable-pip-version-check", "install", "--no-deps",
+			"-r", filepath.Join(dir, "requirements.txt"))
 	})
 	return []string{filepath.Join(dir, "env", "bin", "python"), "-B", filepath.Join(dir, "driver.py")}
 }
 
 func nodejs(t *testing.T) []string {
-	dir := installed(t, "node", []string{"package.json", "package-lock.json"}, func(dir string) [][]string {
-		return [][]string{{"npm", "ci", "--silent", "--no-audit", "--no-fund", "--prefix", dir}}
+	dir := installed(t, "node", []string{"package.json", "package-lock.json"}, func(dir string) error {
+		return installer("npm", "ci", "--silent", "--no-audit", "--no-fund", "--prefix", dir)
 	})
 	return []string{"node", filepath.Join(dir, "driver.js")}
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/conformance/cache"
+	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
@@ -44,44 +44,7 @@ func resolve(what string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := cache.Path("apache-kafka-" + what)
-	if err != nil {
-		return "", err
-	}
-	// The folder gets this name when it is whole.
-	complete := func() bool {
-		have, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
-		return err == nil && string(have) == string(pom)
-	}
-	if complete() {
-		return dir, nil
-	}
-	unlock, err := cache.Lock("maven") // mvn does not lock its local repository
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	if complete() {
-		return dir, nil
-	}
-	fresh, err := os.MkdirTemp(filepath.Dir(dir), filepath.Base(dir)+".")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(fresh)
-	pomFile := filepath.Join(fresh, "pom.xml")
-	if err := os.WriteFile(pomFile, pom, 0o644); err != nil {
-		return "", err
-	}
-	out, errOut, err := process.Run(10*time.Minute, "mvn", "-q", "-B", "-f", pomFile, "dependency:copy-dependencies",
-		"-DoutputDirectory="+fresh, "-DincludeScope=runtime")
-	if err != nil {
-		return "", fmt.Errorf("mvn could not resolve Apache Kafka: %v\n%s%s", err, out, errOut)
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		return "", err
-	}
-	return dir, os.Rename(fresh, dir)
+	return maven.Resolve("apache-kafka-"+what, pom)
 }
 
 // small are the options of a JVM that starts fast and takes little; how fast it runs then is not what counts.
