@@ -1,15 +1,15 @@
 // A member of a share group: see doc.go for the command line and what it prints.
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Properties;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.KafkaException;
-import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 public class Member {
@@ -47,7 +47,7 @@ public class Member {
 
     static void step(KafkaShareConsumer<String, String> consumer) throws Exception {
         ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(500));
-        StringBuilder done = new StringBuilder();
+        Map<ConsumerRecord<String, String>, AcknowledgeType> sent = new LinkedHashMap<>();
         for (ConsumerRecord<String, String> r : records) {
             System.out.println("got " + r.partition() + " " + r.offset() + " " + r.deliveryCount().get() + " " + r.value());
             AcknowledgeType type = AcknowledgeType.ACCEPT;
@@ -63,18 +63,15 @@ public class Member {
                     break;
             }
             consumer.acknowledge(r, type);
-            done.append("done ").append(r.partition()).append(' ').append(r.offset()).append(' ').append(type.toString().toLowerCase()).append('\n');
+            sent.put(r, type);
         }
-        check(consumer.commitSync());
-        System.out.print(done);
+        Map<Integer, KafkaException> failures = new HashMap<>();
+        consumer.commitSync().forEach((partition, result) -> result.ifPresent(e -> failures.put(partition.partition(), e)));
+        sent.forEach((r, type) -> {
+            KafkaException e = failures.get(r.partition());
+            String place = r.partition() + " " + r.offset() + " ";
+            System.out.println(e == null ? "done " + place + type.toString().toLowerCase() : "failed " + place + e.getClass().getName());
+        });
         System.out.flush();
-    }
-
-    static void check(Map<TopicIdPartition, Optional<KafkaException>> results) {
-        for (Map.Entry<TopicIdPartition, Optional<KafkaException>> e : results.entrySet()) {
-            if (e.getValue().isPresent()) {
-                throw e.getValue().get();
-            }
-        }
     }
 }

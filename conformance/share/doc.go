@@ -10,6 +10,7 @@
 //
 //	got PARTITION OFFSET DELIVERIES VALUE
 //	done PARTITION OFFSET accept|release|reject     the broker has confirmed it
+//	failed PARTITION OFFSET EXCEPTION               the broker has refused the acknowledgement, or has not answered
 //
 // SHARE_SERVER=kafka runs all of it against Apache Kafka.
 package share

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // rawMember sends requests of one member of a share group.
@@ -135,7 +136,7 @@ func (m *rawMember) join() {
 			}
 		}
 	}
-	m.t.Fatal("no assignment")
+	testrun.TimedOut(m.t, "%s has no assignment", m.name)
 }
 
 // TestRequests checks the responses to ShareFetch and ShareAcknowledge. Those of Apache Kafka 4.4 are the same.

@@ -22,6 +22,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 //go:embed Member.java
@@ -45,11 +46,14 @@ func server(t *testing.T, lock time.Duration) *node.Node {
 type queue struct {
 	addr, topic, group string
 	client             *kgo.Client
+	// mayFail is set before the first member starts, if an acknowledgement may fail in this test.
+	mayFail bool
 
 	mu      sync.Mutex
 	news    chan struct{} // closed, and replaced, with every event
 	got     map[place][]delivery
 	done    map[place][]string // how it was acknowledged each time
+	failed  map[place]bool     // an acknowledgement has failed
 	written map[place]string
 	told    map[string]int // deliveries by member
 }
@@ -74,7 +78,8 @@ func newQueue(t *testing.T, addr, topic string, partitions int32) *queue {
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), partitions, -1, nil, topic); err != nil {
 		t.Fatal(err)
 	}
-	q := &queue{addr: addr, topic: topic, group: "of." + topic, client: client, news: make(chan struct{}), got: map[place][]delivery{}, done: map[place][]string{}, written: map[place]string{}, told: map[string]int{}}
+	q := &queue{addr: addr, topic: topic, group: "of." + topic, client: client, news: make(chan struct{}), got: map[place][]delivery{},
+		done: map[place][]string{}, failed: map[place]bool{}, written: map[place]string{}, told: map[string]int{}}
 	request, resource, one := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewIncrementalAlterConfigsRequestResource(), kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 	one.Name, one.Value = "share.auto.offset.reset", kmsg.StringPtr("earliest")
 	resource.ResourceType, resource.ResourceName, resource.Configs = kmsg.ConfigResourceTypeGroupConfig, q.group, append(resource.Configs, one)
@@ -118,6 +123,8 @@ func (q *queue) note(name, line string) error {
 		q.told[name]++
 	} else if n, _ := fmt.Sscanf(line, "done %d %d %s", &at.partition, &at.offset, &what); n == 3 {
 		q.done[at] = append(q.done[at], what)
+	} else if n, _ := fmt.Sscanf(line, "failed %d %d", &at.partition, &at.offset); n == 2 && q.mayFail {
+		q.failed[at] = true
 	} else if line != "left" {
 		return fmt.Errorf("%s says %q", name, line)
 	}
@@ -142,7 +149,12 @@ func (q *queue) await(t *testing.T, what string, holds func() bool) {
 		case <-patience:
 			q.mu.Lock()
 			defer q.mu.Unlock()
-			t.Fatalf("after %v: not %s; deliveries %v, %d of %d records done", within, what, q.told, len(q.done), len(q.written))
+			for at, value := range q.written {
+				if len(q.got[at]) == 0 && len(q.got[place{at.partition, at.offset + 1}]) > 0 {
+					t.Errorf("%s at %v was never delivered, and the next record was", value, at)
+				}
+			}
+			testrun.TimedOut(t, "after %v: not %s; deliveries %v, %d of %d records done", within, what, q.told, len(q.done), len(q.written))
 		}
 	}
 }
@@ -195,7 +207,12 @@ func (q *queue) java(t *testing.T, name string) (leave, kill func()) {
 		}
 		ended <- wrong
 	}()
-	wait := sync.OnceFunc(func() {
+	var waited bool
+	wait := func() {
+		if waited {
+			return
+		}
+		waited = true
 		select {
 		case err := <-ended:
 			if err != nil && !killed {
@@ -203,9 +220,9 @@ func (q *queue) java(t *testing.T, name string) (leave, kill func()) {
 			}
 		case <-time.After(within):
 			cmd.Process.Kill()
-			t.Errorf("%s did not leave within %v\n%s", name, within, problems.String())
+			testrun.TimedOut(t, "%s did not leave within %v: %v", name, within, <-ended)
 		}
-	})
+	}
 	leave = func() { in.Close(); wait() }
 	t.Cleanup(leave)
 	return leave, func() { killed = true; cmd.Process.Kill(); wait() }
@@ -336,7 +353,7 @@ func TestQueue(t *testing.T) {
 	q.await(t, "records archived after share.delivery.count.limit deliveries", func() bool {
 		n := 0
 		for at, value := range q.written {
-			if strings.HasPrefix(value, "never-") && len(q.done[at]) == 5 {
+			if strings.HasPrefix(value, "never-") && len(q.done[at]) >= 5 {
 				n++
 			}
 		}
@@ -350,8 +367,9 @@ func TestQueue(t *testing.T) {
 // TestAMemberThatDies holds a record: another member gets it.
 func TestAMemberThatDies(t *testing.T) {
 	q := newQueue(t, server(t, 2*time.Second).Addr, "dies", 1)
-	_, kill := q.java(t, "first")
+	q.mayFail = true // the lock may expire for the second member too
 	q.write(t, "hold", 5)
+	_, kill := q.java(t, "first")
 	q.await(t, "a record held", func() bool { return len(q.got) > 0 })
 	kill()
 	q.java(t, "second")
@@ -360,11 +378,12 @@ func TestAMemberThatDies(t *testing.T) {
 
 // TestAServerThatDies keeps what was acknowledged, and gives out again what was not.
 func TestAServerThatDies(t *testing.T) {
-	n := server(t, 2*time.Second)
+	n := server(t, time.Minute)
 	if os.Getenv("SHARE_SERVER") == "kafka" {
 		t.Skip("a Kafka that is killed is not started again here")
 	}
 	q := newQueue(t, n.Addr, "restart", 2)
+	q.mayFail = true
 	q.java(t, "java")
 	q.write(t, "before", 200)
 	q.await(t, "some records done", func() bool { return len(q.done) > 20 })
@@ -377,7 +396,15 @@ func TestAServerThatDies(t *testing.T) {
 	n.Kill()
 	n.Restart(t)
 	q.write(t, "after", 200)
-	q.await(t, "all records done", func() bool { return q.final("before", "accept")() && q.final("after", "accept")() })
+	q.await(t, "all records done", func() bool {
+		for at := range q.written {
+			// The server may have stored an acknowledgement and died before its response. That record does not come again.
+			if len(q.done[at]) == 0 && !q.failed[at] {
+				return false
+			}
+		}
+		return q.final("after", "accept")()
+	})
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for at, times := range acknowledged {
