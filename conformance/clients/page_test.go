@@ -84,7 +84,7 @@ func TestThePageOnClients(t *testing.T) {
 			if secure {
 				up, reach = append(up, "--secure"), append(reach, "--command-config", filepath.Join(data, "client.properties"))
 			}
-			process.Start(t, "millrace", exec.Command(node.Binary(t), up...)).AwaitPort(t, addr, time.Minute)
+			process.Start(t, "millrace", exec.Command(node.Binary(t), up...)).AwaitOutput(t, node.Ready, time.Minute)
 			for client, e := range examples {
 				t.Run(client, func(t *testing.T) {
 					if len(blocks[client]) != 2 {

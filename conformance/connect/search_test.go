@@ -53,7 +53,7 @@ func (s *search) walkThrough(t *testing.T, page, words string) {
 	rest, syslog, dir := process.FreeAddr(t), process.FreeAddr(t), t.TempDir()
 	up := process.Start(t, "millrace up", exec.Command(node.Binary(t), "up", "--listen", process.FreeAddr(t), "--http", "off",
 		"--registry", "off", "--rest-proxy", "off", "--console", "off", "--connect", rest, "--data-dir", filepath.Join(dir, "data")))
-	up.AwaitPort(t, rest, patience)
+	up.AwaitOutput(t, node.Ready, patience)
 	script := fmt.Sprintf("#!/bin/sh\nexec %s \"$@\" --url http://%s\n", node.Binary(t), rest)
 	if err := os.WriteFile(filepath.Join(dir, "millrace"), []byte(script), 0o755); err != nil {
 		t.Fatal(err)

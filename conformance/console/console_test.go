@@ -18,7 +18,6 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // up starts `millrace up` and returns the addresses of the broker and of the console.
@@ -30,8 +29,7 @@ func up(t testing.TB, flags ...string) (kafka, web string, p *process.Process) {
 	web = process.FreeAddr(t)
 	p = process.Start(t, "millrace up", exec.Command(node.Binary(t), append([]string{"up", "--data-dir", t.TempDir(), "--http", "off", "--rest-proxy", "off",
 		"--listen", kafka, "--console", web, "--registry", process.FreeAddr(t), "--connect", process.FreeAddr(t)}, flags...)...))
-	// The ports are open before all nodes have joined.
-	testrun.Await(t, patience, "millrace up", func() bool { return p.Exited() || strings.Contains(p.Output(), "Ctrl-C stops") })
+	p.AwaitOutput(t, node.Ready, patience)
 	p.AwaitPort(t, web, patience)
 	return kafka, "http://" + web, p
 }

@@ -65,7 +65,7 @@ func (n *disks) startOn(t *testing.T) *faults.Disk {
 func (n *disks) restart(t *testing.T) {
 	t.Helper()
 	n.Restart(t)
-	said(t, n.Process, "serving")
+	n.AwaitOutput(t, "serving", time.Minute)
 	for p, leader := range n.leaders(t) {
 		if leader != 1 {
 			t.Errorf("the node serves again and the leader of %s-%d is %d", diskTopic, p, leader)
@@ -278,7 +278,7 @@ func TestADirectoryFails(t *testing.T) {
 			keeping.Wait()
 			n.write(t, kept, 20)
 
-			said(t, n.Process, "log directory failed and is offline")
+			n.AwaitOutput(t, "log directory failed and is offline", time.Minute)
 			eventually(t, "the partitions in it have no leader, the others have", func() bool {
 				leaders := n.leaders(t)
 				for p, dir := range n.in {
@@ -331,7 +331,7 @@ func TestAStalledSync(t *testing.T) {
 			disk := n.startOn(t)
 			n.create(t, 6)
 			n.write(t, n.writers, 20)
-			said(t, n.Process, "serving")
+			n.AwaitOutput(t, "serving", time.Minute)
 			// On a busy disk a real sync may count as stalled for a moment.
 			eventually(t, "the node is ready", func() bool { code, _ := n.readiness(t); return code == http.StatusOK })
 
@@ -347,7 +347,7 @@ func TestAStalledSync(t *testing.T) {
 			case <-time.After(time.Minute):
 				testrun.TimedOut(t, "records are written, and no sync was asked for within a minute")
 			}
-			said(t, n.Process, "a sync of the disk hangs")
+			n.AwaitOutput(t, "a sync of the disk hangs", time.Minute)
 			eventually(t, "/readyz says so", func() bool {
 				code, text := n.readiness(t)
 				return code == http.StatusServiceUnavailable && strings.Contains(text, "the disk of "+n.dirs[1]+" does not answer")
@@ -373,7 +373,7 @@ func TestAStalledSync(t *testing.T) {
 				if err := disk.Resume(); err != nil {
 					t.Fatal(err)
 				}
-				said(t, n.Process, "the sync that hung has returned")
+				n.AwaitOutput(t, "the sync that hung has returned", time.Minute)
 				eventually(t, "/readyz says so", func() bool { code, _ := n.readiness(t); return code == http.StatusOK })
 			}
 			n.write(t, n.writers, 20)

@@ -29,7 +29,7 @@ func TestSignalsEndANodeInOrder(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		t.Run(fmt.Sprint(s), func(t *testing.T) {
 			n := node.Start(t, nil)
-			said(t, n.Process, "serving") // its port is open before
+			n.AwaitOutput(t, "serving", time.Minute) // its port is open before
 			if err := n.Signal(s); err != nil {
 				t.Fatal(err)
 			}
@@ -47,7 +47,7 @@ func TestSignalsEndANodeInOrder(t *testing.T) {
 func TestNohup(t *testing.T) {
 	n := node.Format(t, nil)
 	n.Process = process.Start(t, "millrace", exec.Command("nohup", node.Binary(t), "server", n.Properties))
-	said(t, n.Process, "serving")
+	n.AwaitOutput(t, "serving", time.Minute)
 	if err := n.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
@@ -95,23 +95,13 @@ func TestASecondSignalEndsAtOnce(t *testing.T) {
 	if err := producer.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	said(t, producer, "Ctrl-C again")
+	producer.AwaitOutput(t, "Ctrl-C again", time.Minute)
 	if err := producer.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	var how *exec.ExitError
 	if err := producer.Await(t, time.Minute); !errors.As(err, &how) || how.Sys().(syscall.WaitStatus).Signal() != syscall.SIGINT {
 		t.Errorf("it ended with %v, want by the signal", err)
-	}
-}
-
-// said waits until a process has said something.
-func said(t *testing.T, p *process.Process, what string) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(p.Output(), what); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) || p.Exited() {
-			p.GiveUp(t, "%s does not say %q:\n%s", p.Name, what, p.Output())
-		}
 	}
 }
 

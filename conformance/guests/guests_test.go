@@ -44,8 +44,7 @@ func start(t *testing.T) *up {
 	u := &up{t: t, kafka: process.FreeAddr(t), node: process.FreeAddr(t), registry: process.FreeAddr(t), rest: process.FreeAddr(t), connect: process.FreeAddr(t), web: process.FreeAddr(t)}
 	u.Process = process.Start(t, "millrace up", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--memory", memory, "--listen", u.kafka, "--http", u.node,
 		"--registry", u.registry, "--rest-proxy", u.rest, "--connect", u.connect, "--console", u.web))
-	u.AwaitPort(t, u.web, time.Minute)
-	u.AwaitPort(t, u.kafka, time.Minute)
+	u.AwaitOutput(t, node.Ready, time.Minute)
 	u.watch()
 	return u
 }

@@ -50,6 +50,9 @@ func Binary(t testing.TB) string {
 	return path
 }
 
+// Ready is what `millrace up` prints last. Its ports open before that.
+const Ready = "Ctrl-C stops"
+
 // Run runs a millrace command to its end.
 func Run(t testing.TB, input string, args ...string) (stdout, stderr string, err error) {
 	t.Helper()

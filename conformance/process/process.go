@@ -144,6 +144,20 @@ func (p *Process) AwaitPort(t testing.TB, addr string, within time.Duration) {
 	}
 }
 
+// AwaitOutput waits until the process has printed a text.
+func (p *Process) AwaitOutput(t testing.TB, text string, within time.Duration) {
+	t.Helper()
+	for deadline := time.Now().Add(within); ; time.Sleep(5 * time.Millisecond) {
+		over := p.Exited() || time.Now().After(deadline)
+		if strings.Contains(p.Output(), text) {
+			return
+		}
+		if over {
+			p.GiveUp(t, "%s has not printed %q within %v:\n%s", p.Name, text, within, p.out)
+		}
+	}
+}
+
 // lastPort counts the ports that FreeAddr has tried, from one of its own in each process.
 var lastPort atomic.Uint32
 

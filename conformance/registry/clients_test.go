@@ -97,7 +97,7 @@ func up(t *testing.T) string {
 	kafka, registry := process.FreeAddr(t), process.FreeAddr(t)
 	p := process.Start(t, "millrace", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--listen", kafka, "--http", "off",
 		"--connect", "off", "--rest-proxy", "off", "--console", "off", "--registry", registry))
-	p.AwaitPort(t, registry, 30*time.Second)
+	p.AwaitOutput(t, node.Ready, time.Minute)
 	return "http://" + registry
 }
 

@@ -27,7 +27,7 @@ func TestPythonClient(t *testing.T) {
 	proxy := process.FreeAddr(t)
 	p := process.Start(t, "millrace", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--listen", process.FreeAddr(t), "--http", "off",
 		"--registry", "off", "--connect", "off", "--console", "off", "--rest-proxy", proxy))
-	p.AwaitPort(t, proxy, 30*time.Second)
+	p.AwaitOutput(t, node.Ready, time.Minute)
 	os.Unsetenv("KAFKA_CLUSTER_ID") // which the client would take for the cluster's
 	out, errOut, err := process.Run(2*time.Minute, filepath.Join(env, "bin", "python"), "-B", "driver/driver.py", "http://"+proxy)
 	if err != nil || strings.TrimSpace(out) != "ok" {

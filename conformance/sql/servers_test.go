@@ -24,13 +24,10 @@ type mill struct{ kafka, registry, console string }
 
 func up(t testing.TB) mill {
 	m := mill{kafka: process.FreeAddr(t)}
-	process.FreeAddr(t) // the controller takes the next port
 	m.registry, m.console = process.FreeAddr(t), process.FreeAddr(t)
 	p := process.Start(t, "millrace up", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--http", "off", "--connect", "off", "--rest-proxy", "off",
 		"--listen", m.kafka, "--registry", m.registry, "--console", m.console))
-	for _, addr := range []string{m.kafka, m.registry, m.console} {
-		p.AwaitPort(t, addr, patience)
-	}
+	p.AwaitOutput(t, node.Ready, patience)
 	return m
 }
 
