@@ -79,6 +79,9 @@ func (w *world) run(t *testing.T, n int, seed uint64) {
 		if !t.Run(fmt.Sprintf("kill-%d", i+1), func(t *testing.T) { w.cycle(t, i, whole) }) {
 			t.Fatalf("SEED=%d", seed)
 		}
+		if w.probe.acked == 0 {
+			testrun.TimedOut(t, "the node did not start in time, so there are no topics")
+		}
 	}
 	t.Run("after all kills", func(t *testing.T) {
 		w.start(t)
@@ -157,8 +160,8 @@ func (w *world) start(t *testing.T) {
 		if err := w.probe.write(w.node.Addr, 1); err != nil {
 			t.Fatal(err)
 		}
-		if time.Since(begun) > servingWithin {
-			testrun.TimedOut(t, "no record was acknowledged within %v of the start:\n%s", servingWithin, w.node.Output())
+		if time.Since(begun) > time.Minute {
+			w.node.GiveUp(t, "no record was acknowledged within a minute of the start:\n%s", w.node.Output())
 		}
 	}
 	w.serving = append(w.serving, time.Since(begun))
@@ -255,16 +258,22 @@ func (w *world) verify(t *testing.T, whole bool) {
 
 // load has all writers write, and topics be created, until the node is killed at a random moment.
 func (w *world) load(t *testing.T, i int) {
-	errs := make(chan error, len(w.writers)+1)
 	var all sync.WaitGroup
-	for _, one := range w.writers {
-		all.Go(func() {
-			if err := one.write(w.node.Addr, 1<<30); err != nil && !w.power.explains(err) {
-				errs <- err
-			}
-		})
+	write := func(batches int) {
+		for _, one := range w.writers {
+			all.Go(func() {
+				if err := one.write(w.node.Addr, batches); err != nil && !w.power.explains(err) {
+					t.Error(err)
+				}
+			})
+		}
 	}
 	c := w.dial(t)
+	if i == 0 { // on a slow disk, every kill may come before a writer's first response
+		write(inFlight)
+		all.Wait()
+	}
+	write(1 << 30)
 	all.Go(func() {
 		name := fmt.Sprintf("made-%d", i)
 		switch err := create(c, name, 2, nil); err.(type) {
@@ -274,17 +283,13 @@ func (w *world) load(t *testing.T, i int) {
 			}
 		case refusal:
 			if !w.power.explains(err) {
-				errs <- err
+				t.Error(err)
 			}
 		}
 	})
 	time.Sleep(20*time.Millisecond + time.Duration(w.dice.IntN(int(500*time.Millisecond)))) // the moment is the point
 	w.kill(t, w.node.Process)
 	all.Wait()
-	close(errs)
-	for err := range errs {
-		t.Error(err)
-	}
 	if t.Failed() {
 		t.Fatalf("last output of the node:\n%s", w.node.Output())
 	}
@@ -298,10 +303,16 @@ func (w *world) report(t *testing.T, n int) {
 			idle++
 		}
 	}
+	if len(w.serving) == 0 {
+		testrun.TimedOut(t, "the node never served again in time")
+	}
 	slices.Sort(w.serving)
 	t.Logf("%d kills under load and %d during a start: %d records acknowledged, %d batches sent again, %d topics made; serving again after %v (median), %v (max); stated: %v",
 		n, w.early, acked, resent, len(w.made), w.serving[len(w.serving)/2].Round(time.Millisecond), w.serving[len(w.serving)-1].Round(time.Millisecond), servingWithin)
 	if idle > 0 || resent == 0 {
 		t.Errorf("%d writers were never answered, %d batches were sent again: the kills hit nothing", idle, resent)
+	}
+	if slowest := slices.Max(w.serving); slowest > servingWithin {
+		testrun.TimedOut(t, "the node acknowledged its first record %v after a start, want at most %v", slowest, servingWithin)
 	}
 }
