@@ -295,7 +295,9 @@ func (b *bystander) served(within time.Duration) {
 	longest := b.took[len(b.took)-1]
 	b.v.t.Logf("the bystander wrote and read %d times, in %v (median), %v (max), and lost its connection %d times (%v)", len(b.took), b.took[len(b.took)/2].Round(time.Microsecond), longest.Round(time.Millisecond), b.lost, b.why)
 	if longest > within {
-		testrun.TimedOut(b.v.t, "the bystander waited %v for a round of writing and reading, want at most %v", longest, within)
+		b.v.t.Cleanup(func() { // last, so that the other checks run
+			testrun.TimedOut(b.v.t, "the bystander waited %v for a round of writing and reading, want at most %v", longest, within)
+		})
 	}
 }
 

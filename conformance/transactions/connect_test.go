@@ -122,6 +122,9 @@ func TestConnectWorkers(t *testing.T) {
 		t.Helper()
 		for deadline := time.Now().Add(patience); !done(); {
 			if time.Now().After(deadline) {
+				if len(reader.lines) > len(written) || !slices.Equal(reader.lines, written[:len(reader.lines)]) {
+					t.Error("a line is lost, doubled or out of order")
+				}
 				testrun.TimedOut(t, "%s: not in %v; %d lines of %d came", what, patience, len(reader.lines), len(written))
 			}
 			for range 20 {

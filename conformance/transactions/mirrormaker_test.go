@@ -79,6 +79,11 @@ func TestMirrorMaker(t *testing.T) {
 		wanted := []int{len(committed[0]), len(committed[1])}
 		for deadline := time.Now().Add(patience); len(came[0]) < wanted[0] || len(came[1]) < wanted[1]; {
 			if mirror.Exited() || time.Now().After(deadline) {
+				for p, records := range came {
+					if len(records) > len(committed[p]) || !slices.Equal(records, committed[p][:len(records)]) {
+						t.Errorf("partition %d: a record is lost, doubled or out of order", p)
+					}
+				}
 				mirror.GiveUp(t, "%s: of %v records came %d and %d", what, wanted, len(came[0]), len(came[1]))
 			}
 			if writing {
