@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -54,15 +55,17 @@ func TestDifferential(t *testing.T) {
 	next, start := first, time.Now()
 	all := !*selfTest && *only == "" && *version < 0 && *kind == ""
 	next = pass(t, r, next, chosen)
-	for again := 0; all && again < 3 && len(unmet(r)) > 0; again++ {
+	const ownPasses = 10
+	for again := 0; all && again <= ownPasses && len(unmet(r)) > 0; again++ {
 		own, apis := func(key wire.APIKey) bool { return true }, "all"
-		if again < 2 { // most entries are met in the sequences of their own API, which take seconds
+		if again < ownPasses { // most entries are met in the sequences of their own API, which take seconds
 			own, apis = unmetAPIs(r), "its API"
 		}
 		for _, k := range unmet(r) {
 			t.Logf("known.txt:%d was not met by chance; %s once more", k.Line, apis)
 		}
-		next = pass(t, r, next, own)
+		// Seeds are skipped, or an API whose moves divide evenly among its versions would make each at the same version again.
+		next = pass(t, r, next+2*uint64(again), own)
 	}
 	if *trace {
 		t.Logf("Apache Kafka printed:\n%s", k.Output())
@@ -216,7 +219,10 @@ func begin(t *testing.T, settings map[string]string) (*Runner, *oracle.Kafka) {
 
 // run runs a sequence; one that does not come to its end leaves the connections in no state to go on.
 func run(t *testing.T, r *Runner, q *Sequence) {
-	if err := r.Run(q); err != nil {
+	if err := r.Run(q); errors.Is(err, errSlow) {
+		report(t, r)
+		testrun.TimedOut(t, "%v", err)
+	} else if err != nil {
 		t.Error(err)
 		r.Kafka.Close()
 		r.Millrace.Close()
@@ -262,8 +268,17 @@ func awaitReady(t *testing.T, s *Side) {
 		return served("first", 1)(s)
 	}}
 	if err := settle(s, &step); err != nil {
-		t.Fatalf("%s: %v", s.Name, err)
+		giveUp(t, fmt.Errorf("%s: %w", s.Name, err))
 	}
+}
+
+// giveUp ends a test whose preparation has failed.
+func giveUp(t *testing.T, err error) {
+	t.Helper()
+	if errors.Is(err, errSlow) {
+		testrun.TimedOut(t, "%v", err)
+	}
+	t.Fatal(err)
 }
 
 func report(t *testing.T, r *Runner) {

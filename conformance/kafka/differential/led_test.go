@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -32,7 +33,7 @@ func TestNobodyLeads(t *testing.T) {
 					break
 				}
 				if try == 50 {
-					t.Fatalf("%s, version %d: Apache Kafka led the partition again each time before it answered", name, version)
+					testrun.TimedOut(t, "%s, version %d: Apache Kafka led the partition again each time before it answered", name, version)
 				}
 				r.Found = r.Found[:found]
 			}

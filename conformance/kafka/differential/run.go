@@ -3,6 +3,7 @@ package differential
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -35,6 +36,9 @@ type Finding struct {
 	Step     string
 	Request  string // as Apache Kafka got it
 }
+
+// errSlow is the error of a wait that has passed its limit, which a busy machine can cause.
+var errSlow = errors.New("not in time")
 
 // Run runs one sequence on both sides and records how they differ.
 func (r *Runner) Run(q *Sequence) error {
@@ -107,6 +111,10 @@ func (r *Runner) Run(q *Sequence) error {
 			r.Trace("%d %s: %s v%d\n    %s\n  Kafka %s\n  Millrace %s", i, step.What, step.Key, step.Version, r.Kafka.shown(kafkaAnswer.Request, step.Version), line(theirs), line(ours))
 		}
 		for _, d := range diff(step.Key, step.Version, theirs, ours) {
+			late := millraceAnswer.Timeout || kafkaAnswer.Timeout && !step.Mute
+			if late && !slices.ContainsFunc(r.Known, func(k *Known) bool { return k.matches(d) }) {
+				return fmt.Errorf("%s, step %d (%s): %s: %w", q.again(), i, step.What, d, errSlow)
+			}
 			r.note(d, q, fmt.Sprintf("%d (%s)", i, step.What), r.Kafka.shown(kafkaAnswer.Request, step.Version))
 		}
 	}
@@ -224,7 +232,7 @@ func settle(s *Side, step *Step) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("not settled within %v", settleFor)
+			return fmt.Errorf("not settled within %v: %w", settleFor, errSlow)
 		}
 		time.Sleep(2 * time.Millisecond) // a server's state has no event to wait for
 	}

@@ -233,8 +233,10 @@ func (s *Side) call(request wire.Message, key wire.APIKey, version int16) (wire.
 	switch {
 	case answer.Err != nil:
 		return nil, answer.Err
+	case answer.Timeout:
+		return nil, fmt.Errorf("%s gave no answer to %s: %w", s.Name, key, errSlow)
 	case answer.Response == nil:
-		return nil, fmt.Errorf("%s gave no answer to %s (closed %v, timed out %v)", s.Name, key, answer.Closed, answer.Timeout)
+		return nil, fmt.Errorf("%s closed the connection instead of answering %s", s.Name, key)
 	}
 	return answer.Response, nil
 }

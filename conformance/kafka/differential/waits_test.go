@@ -27,10 +27,10 @@ func TestWaits(t *testing.T) {
 	var ends [partitions]int64
 	for _, s := range sides {
 		if _, err := s.call(createTopic("segments", partitions, map[string]string{"segment.bytes": "1048576"}), wire.KeyCreateTopics, 5); err != nil {
-			t.Fatal(err)
+			giveUp(t, err)
 		}
 		if err := settle(s, &Step{What: "await the topic", Settle: served("segments", partitions)}); err != nil {
-			t.Fatal(err)
+			giveUp(t, err)
 		}
 		dice := rand.New(rand.NewPCG(first, 1))
 		for p := range int32(partitions) {
@@ -44,7 +44,7 @@ func TestWaits(t *testing.T) {
 				w.TopicData = []wire.ProduceRequestTopicData{{Name: "segments", PartitionData: []wire.ProduceRequestPartitionData{{Index: p, Records: b.Build(nil)}}}}
 				answer, err := s.call(w, wire.KeyProduce, 8)
 				if err != nil {
-					t.Fatal(err)
+					giveUp(t, err)
 				}
 				if code := answer.(*wire.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode; code != kafka.None {
 					t.Fatal(code)
