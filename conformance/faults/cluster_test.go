@@ -3,7 +3,6 @@ package faults_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -105,6 +104,7 @@ func (c *cluster) options(more ...kgo.Opt) []kgo.Opt {
 	seeds := []string{address(1) + ":9092", address(2) + ":9092", address(3) + ":9092"}
 	return append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
 		kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
+		kgo.UnknownTopicRetries(-1),    // a node may learn of a new topic late
 		kgo.AlwaysRetryEOF()}, more...) // a node that ends before its first answer is no sign of a missing login here
 }
 
@@ -310,7 +310,10 @@ func (c *cluster) work() *work {
 		stopReading()
 		w.readers.Wait()
 	}
-	c.t.Cleanup(w.stop)
+	c.t.Cleanup(func() {
+		w.stop()
+		reportLeft(c.t, w.errs)
+	})
 	for p := range partitions {
 		w.writers.Go(func() {
 			client := c.client(kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -320,7 +323,9 @@ func (c *cluster) work() *work {
 				n := w.next[p].Load()
 				record := &kgo.Record{Partition: int32(p), Value: fmt.Appendf(nil, "%d %0100d", n, n)}
 				if err := client.ProduceSync(context.Background(), record).FirstErr(); err != nil {
-					w.errs <- fmt.Errorf("partition %d, record %d: %w", p, n, err)
+					if c.t.Context().Err() == nil {
+						w.errs <- fmt.Errorf("partition %d, record %d: %w", p, n, err)
+					}
 					return
 				}
 				if record.Offset != n {
@@ -345,6 +350,13 @@ func (c *cluster) work() *work {
 		}
 	})
 	return w
+}
+
+// reportLeft fails a test with the errors that it has not read, as after a time-out.
+func reportLeft(t *testing.T, errs chan error) {
+	for len(errs) > 0 {
+		t.Error(<-errs)
+	}
 }
 
 func numberOf(r *kgo.Record) int64 {
@@ -379,14 +391,7 @@ func (w *work) goesOn(t *testing.T) {
 
 func (w *work) end(t *testing.T) {
 	w.stop()
-	close(w.errs)
-	var errs []error
-	for err := range w.errs {
-		errs = append(errs, err)
-	}
-	if err := errors.Join(errs...); err != nil {
-		t.Error(err)
-	}
+	reportLeft(t, w.errs)
 }
 
 // check reads everything: each number is there, once and in order.

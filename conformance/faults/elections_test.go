@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -80,6 +81,7 @@ type electorate struct {
 	replicas []int32 // of the topic and of the groups
 	admin    *kgo.Client
 	starters []starter
+	epochs   map[string]int32 // the leader epoch of each topic after the start
 	// groups have committed startsFrom, and have had no member yet.
 	groups chan string
 }
@@ -125,6 +127,7 @@ func newElectorate(t *testing.T, voterRoles string, replicas ...int32) *electora
 	t.Cleanup(c.admin.Close)
 	c.fill()
 	c.settle()
+	c.epochs = c.leaderEpochs()
 	c.consume("a healthy cluster", func() {})
 	return c
 }
@@ -204,6 +207,26 @@ func (c *electorate) partitions() (all []kmsg.MetadataResponseTopicPartition) {
 		}
 	}
 	return all
+}
+
+// leaderEpochs returns the leader epoch of each topic's only partition, or -1 if another broker than leaderNode leads it.
+func (c *electorate) leaderEpochs() map[string]int32 {
+	epochs := map[string]int32{}
+	testrun.Await(c.t, time.Minute, "the metadata of both topics", func() bool {
+		r, err := kmsg.NewPtrMetadataRequest().RequestWith(c.t.Context(), c.leader())
+		if err != nil {
+			return false
+		}
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				if epochs[*t.Topic] = p.LeaderEpoch; p.Leader != leaderNode {
+					epochs[*t.Topic] = -1
+				}
+			}
+		}
+		return len(epochs) == 2
+	})
+	return epochs
 }
 
 // settle waits until all voters have the metadata and all replicas are in sync, and returns the active controller and its epoch.
@@ -324,8 +347,10 @@ func (c *electorate) consume(event string, do func()) {
 		}
 		s.mu.Unlock()
 	}
-	if slices.ContainsFunc(c.partitions(), func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != leaderNode }) {
-		testrun.TimedOut(t, "%s: the session of broker %d has ended, so clients have seen a failover", event, leaderNode)
+	// After a failover the broker may lead again, in a later epoch.
+	if now := c.leaderEpochs(); !maps.Equal(now, c.epochs) || now[topic] < 0 || now["__consumer_offsets"] < 0 {
+		testrun.TimedOut(t, "%s: the session of broker %d has ended, so clients have seen a failover; the leader epochs were %v and are %v",
+			event, leaderNode, c.epochs, now)
 	}
 	if seen != nil {
 		t.Errorf("%s: clients have seen errors:\n%v", event, seen)

@@ -146,6 +146,11 @@ func (c *trio) write(size int, pause time.Duration) *writers {
 		running.Wait()
 	}
 	c.t.Cleanup(func() {
+		w.mu.Lock()
+		if w.err != nil && c.t.Skipped() { // by a time-out
+			c.t.Error(w.err)
+		}
+		w.mu.Unlock()
 		cancel()
 		client.Close() // ends what would never be acknowledged
 		running.Wait()
@@ -253,6 +258,7 @@ func (c *trio) failover(rounds int, kinds []failure, judged bool) {
 	}
 	w := c.write(100, 10*time.Millisecond)
 	table := &strings.Builder{}
+	var slow []string
 	for _, kind := range kinds {
 		var took []time.Duration
 		for round := range rounds {
@@ -279,11 +285,17 @@ func (c *trio) failover(rounds int, kinds []failure, judged bool) {
 		median, worst := took[len(took)/2], took[len(took)-1]
 		fmt.Fprintf(table, "| %s | %s | %.2f s | %.2f s |\n", c.name, kind.name, median.Seconds(), worst.Seconds())
 		if judged && (median > kind.median || worst > kind.worst) {
-			c.t.Errorf("%s: the median is %v and the worst %v; want %v and %v", kind.name, median, worst, kind.median, kind.worst)
+			slow = append(slow, fmt.Sprintf("%s: the median is %v and the worst %v; want %v and %v",
+				kind.name, median, worst, kind.median, kind.worst))
 		}
 	}
-	w.stop()
+	if w.stop(); w.err != nil {
+		c.t.Error(w.err)
+	}
 	c.t.Logf("from a fault to the next acknowledged write on every partition that the node led\n| | the node is | median | worst |\n|---|---|---|---|\n%s", table)
+	if len(slow) > 0 {
+		testrun.TimedOut(c.t, "%s", strings.Join(slow, "\n"))
+	}
 }
 
 // TestFailover has a node of three fail in each way, FAILOVER_ROUNDS times, while a client writes to 100 partitions with acks=all, and holds

@@ -70,6 +70,11 @@ func TestNoLateRequestHarmsANewTopic(t *testing.T) {
 	}
 	whole()
 	time.Sleep(2 * time.Second) // for TCP to send again what a cut has kept
+	// A node that was cut off may list three brokers because its metadata is from before the cut.
+	newest := c.createVia(1, "newest")
+	for id := 1; id <= nodes; id++ {
+		c.awaitTopic(id, "newest", newest)
+	}
 	details, err := admin.ListTopics(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -79,10 +84,15 @@ func TestNoLateRequestHarmsANewTopic(t *testing.T) {
 			t.Errorf("topic %s was created as %s with one partition, and is %s with %d", name, id, d.ID, len(d.Partitions))
 			continue
 		}
-		await(t, name+" has its record", func() bool {
+		var end kadm.ListedOffset
+		await(t, "the end of "+name, func() (found bool) {
 			ends, err := admin.ListEndOffsets(t.Context(), name)
-			return err == nil && ends[name][0].Offset > 0
+			end, found = ends.Lookup(name, 0)
+			return err == nil && found && end.Err == nil
 		})
+		if end.Offset == 0 {
+			t.Errorf("topic %s has lost its record", name)
+		}
 		configs, err := admin.DescribeTopicConfigs(t.Context(), name)
 		if err != nil {
 			t.Fatal(err)

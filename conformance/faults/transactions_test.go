@@ -35,7 +35,10 @@ func (c *cluster) copy(seed uint64) *copies {
 		x.copiers.Wait()
 		x.reader.Wait()
 	}
-	c.t.Cleanup(x.stop)
+	c.t.Cleanup(func() {
+		x.stop()
+		reportLeft(c.t, x.errs)
+	})
 	for i := range 2 {
 		dice := rand.New(rand.NewPCG(seed, uint64(2+i)))
 		x.copiers.Go(func() {
