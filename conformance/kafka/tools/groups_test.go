@@ -46,7 +46,7 @@ func TestOursDescribeActiveGroupsAsKafkas(t *testing.T) {
 	// The group "empty" is in partition 39 of 50.
 	const records = "--bootstrap-server {b} --topic __consumer_offsets --partition 39 --offset earliest --timeout-ms 2000 --formatter org.apache.kafka.tools.consumer."
 	calls = append(calls,
-		call{tool: "kafka-console-consumer", args: records + "OffsetsMessageFormatter"},
+		call{tool: "kafka-console-consumer", args: records + "OffsetsMessageFormatter", prints: true},
 		call{tool: "kafka-console-consumer", args: records + "GroupMetadataMessageFormatter"},
 		consumerGroups("--list").unordered(), consumerGroups("--list --state").unordered(), consumerGroups("--list --state --type").unordered(),
 		consumerGroups("--list --state stable").unordered(), consumerGroups("--list --state empty,Dead --type classic").unordered(), consumerGroups("--list --type consumer").unordered(),

@@ -1,6 +1,7 @@
 package tools
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -46,14 +47,22 @@ func TestCommandsForPeopleOnKafka(t *testing.T) {
 			t.Errorf("%v: %v\nprinted %s\nwant %s\nstderr %s", args, err, out, want, errOut)
 		}
 	}
+	// Kafka's broker applies a change some time after its controller has answered.
 	contains := func(want string, args ...string) {
 		t.Helper()
-		out, errOut, err := node.Run(t, "", append(args, "--bootstrap-server", k.Addr, "--command-config", right)...)
-		if err != nil || !strings.Contains(out, want) {
-			t.Errorf("%v: %v\nprinted %s\nwant %s\nstderr %s", args, err, out, want, errOut)
-		}
+		node.Await(t, fmt.Sprintf("%v prints %q", args, want), func() error {
+			out, errOut, err := node.Run(t, "", append(args, "--bootstrap-server", k.Addr, "--command-config", right)...)
+			if err != nil {
+				t.Fatalf("%v: %v\n%s%s", args, err, out, errOut)
+			}
+			if !strings.Contains(out, want) {
+				return fmt.Errorf("it prints %s%s", out, errOut)
+			}
+			return nil
+		})
 	}
 	is("Created topic orders with 3 partitions of 1 replica.\n", "", "topic", "create", "orders", "-p", "3", "-c", "retention.ms=3600000")
+	contains("orders", "topic", "list")
 	is("", "k:v\nl:\n", "produce", "orders", "-K", ":", "-p", "1", "-z", "zstd", "-H", "h=1")
 	is("1/0 k=v (h=1)\n1/1 l= (h=1)\n", "", "consume", "orders", "-F", `%p/%o %k=%v (%h)\n`)
 	is("l\n", "", "consume", "orders", "-p", "1", "--from", "-1", "-F", `%k\n`, "--isolation", "read_committed")

@@ -12,6 +12,7 @@ type call struct {
 	unsorts bool   // Kafka prints lines in the order of a hash map
 	figures bool   // numbers are of this run: only where they stand is compared
 	alone   bool   // Kafka's tool ends its process whatever anybody does about it
+	prints  bool   // it only reads, and gives up soon: it is repeated while it prints nothing
 	differs string // why the output is not compared, only the exit code
 }
 
@@ -71,6 +72,7 @@ func consumerPerf(args string) call {
 func (c call) naming(text string) call   { c.names = text; return c }
 func (c call) unordered() call           { c.unsorts = true; return c }
 func (c call) measured() call            { c.figures = true; return c }
+func (c call) printing() call            { c.prints = true; return c }
 func (c call) standsAlone() call         { c.alone = true; return c }
 func (c call) differing(why string) call { c.differs = why; return c }
 
@@ -491,7 +493,7 @@ var scenarios = []scenario{
 		{tool: "kafka-console-producer", args: ""},
 
 		consume("--from-beginning --max-messages 3"),
-		consume("--from-beginning --timeout-ms 1500"),
+		consume("--from-beginning --timeout-ms 1500").printing(),
 		consume("--offset 3 --max-messages 2"),
 		consume("--offset earliest --max-messages 1"),
 		consume("--offset latest --timeout-ms 300"),
@@ -525,7 +527,7 @@ var scenarios = []scenario{
 		{tool: "kafka-console-consumer", args: "--topic x"},
 		{tool: "kafka-console-consumer", args: ""},
 		{tool: "kafka-console-consumer", args: "--bootstrap-server {b} --topic {p}t --from-beginning --max-messages 4"},
-		{tool: "kafka-console-consumer", args: "--bootstrap-server {b} --include {p}[t] --from-beginning --timeout-ms 2000"},
+		{tool: "kafka-console-consumer", args: "--bootstrap-server {b} --include {p}[t] --from-beginning --timeout-ms 2000", prints: true},
 		{tool: "kafka-console-consumer", args: "--bootstrap-server {b} --topic {p}t --group {p}g --from-beginning --max-messages 4"},
 		{tool: "kafka-console-consumer", args: "--bootstrap-server {b} --topic {p}t --group {p}g --max-messages 2"},
 		topics("--delete --topic {p}t"),

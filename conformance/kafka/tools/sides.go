@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // result is how a tool ended and what it printed.
@@ -69,6 +71,8 @@ type java struct {
 	in  *bufio.Writer
 	out *bufio.Reader
 	cmd *exec.Cmd
+	// late is set when a call has passed its limit. That ends the process, so the calls of later subtests fail too.
+	late atomic.Bool
 }
 
 // callTimeout bounds one call of a tool.
@@ -100,14 +104,17 @@ func startJava(t testing.TB) *java {
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	return &java{bufio.NewWriter(in), bufio.NewReader(out), cmd}
+	return &java{in: bufio.NewWriter(in), out: bufio.NewReader(out), cmd: cmd}
 }
 
 func (j *java) run(t testing.TB, stdin, tool string, args []string) result {
 	t.Helper()
-	watch := time.AfterFunc(callTimeout, func() { j.cmd.Process.Kill() })
+	watch := time.AfterFunc(callTimeout, func() { j.late.Store(true); j.cmd.Process.Kill() })
 	defer watch.Stop()
 	r, err := j.call(stdin, classes[tool], args)
+	if err != nil && j.late.Load() {
+		testrun.TimedOut(t, "Kafka's %s %q, or a tool before it, did not end within %v", tool, args, callTimeout)
+	}
 	if err != nil {
 		t.Fatalf("Kafka's %s %q did not end: %v", tool, args, err)
 	}

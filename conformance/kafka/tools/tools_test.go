@@ -82,7 +82,11 @@ func (s scenario) run(t *testing.T, at place, on side, prefix string) []result {
 		if _, shared := on.(*java); shared && c.alone {
 			on = javaAlone{}
 		}
-		r := on.run(t, c.stdin, c.tool, args)
+		var r result
+		testrun.Await(t, time.Minute, "output of "+c.tool+" "+c.args, func() bool {
+			r = on.run(t, c.stdin, c.tool, args)
+			return !c.prints || r.stdout != "" || r.code != 0
+		})
 		r.stdout, r.stderr = normalize(trace.ReplaceAllString(r.stdout, ""), prefix, dir), normalize(r.stderr, prefix, dir)
 		results[i] = r
 		if c.tool == "kafka-topics" && r.code == 0 && slices.Contains(args, "--delete") {
