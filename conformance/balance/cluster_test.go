@@ -159,6 +159,7 @@ func (c *cluster) must(err error) {
 func (c *cluster) newClient(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.nodes[1].addr, c.nodes[2].addr, c.nodes[3].addr), kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(20 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
+		kgo.UnknownTopicRetries(-1), // a node may learn of the topic later than the default of four retries allows
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression())}, options...)...)
 	c.must(err)
 	c.t.Cleanup(client.Close)

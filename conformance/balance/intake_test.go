@@ -37,9 +37,11 @@ func (l *load) measureIntake(ids ...int32) (stop func() intake) {
 		var previousAt time.Time
 		var held, idle intake // the newest interval with growth, and those without growth since
 		for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
+			asked := time.Now()
 			sizes, now := l.c.sizesOn(ctx, ids), time.Now()
 			senders := l.c.senders(ctx)
-			if len(sizes) == 0 || l.phase.Load() != moving {
+			late := now.Sub(asked) > 250*time.Millisecond // the sizes may be from long before now
+			if len(sizes) == 0 || late || l.phase.Load() != moving {
 				previous, idle = nil, intake{}
 				continue
 			}

@@ -193,7 +193,11 @@ func kcatLogins(t *testing.T, s stores, ways []way) []string {
 	var all sync.WaitGroup
 	for i, w := range ways {
 		all.Go(func() {
-			args := []string{"-L", "-m", "5", "-b", w.addr, "-X", "security.protocol=" + w.protocol}
+			seconds := "5" // kcat retries wrong credentials until its time is over
+			if w.good {
+				seconds = "50"
+			}
+			args := []string{"-L", "-m", seconds, "-b", w.addr, "-X", "security.protocol=" + w.protocol}
 			if w.encrypted() {
 				args = append(args, "-X", "ssl.ca.location="+s.authority)
 			}

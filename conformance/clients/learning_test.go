@@ -30,6 +30,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // guests are clients, and what each does on a node as the user of its name: with the topic NAME and the group NAME, and in
@@ -426,13 +427,14 @@ func TestLearning(t *testing.T) {
 		t.Fatal(err)
 	}
 	proposed := ""
-	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(proposed, "User:"+last); time.Sleep(100 * time.Millisecond) {
-		var errOut string
-		var err error
-		if proposed, errOut, err = node.Run(t, "", "acl", "learn", "--bootstrap-server", learning.Addr); err != nil || time.Now().After(deadline) {
-			t.Fatalf("%v\n%s%s", err, proposed, errOut)
+	testrun.Await(t, visitBound, "a proposal for the last guest", func() bool {
+		out, errOut, err := node.Run(t, "", "acl", "learn", "--bootstrap-server", learning.Addr)
+		if err != nil {
+			t.Fatal(must(out, errOut, err))
 		}
-	}
+		proposed = out
+		return strings.Contains(proposed, "User:"+last)
+	})
 	learning.Stop(t, time.Minute)
 	for line := range strings.Lines(proposed) {
 		_, rest, _ := strings.Cut(line, " acl allow User:")

@@ -81,7 +81,7 @@ func killInTurns(t *testing.T, written *ledger, sides ...*cluster) (disturbed []
 		for i, c := range sides {
 			c.awaitInSync((turn + i) % len(c.nodes))
 		}
-		written.awaitMore(t, 50)
+		written.awaitMore(t, 70) // up to 24 are from before the kill, and javaReadsOn needs six newer ones in one partition
 		disturbed = append(disturbed, span{killed, time.Now().Add(settling)})
 	}
 	<-time.After(time.Until(began.Add(lasts)))
