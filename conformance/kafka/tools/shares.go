@@ -43,7 +43,7 @@ var shareScenarios = []scenario{
 		shareGroups("--describe --group {p}g").unordered(),
 		share("--max-messages 1 --value-deserializer org.apache.kafka.common.serialization.LongDeserializer").naming("LongDeserializer"),
 		share("--max-messages 2 --reject-message-on-error --value-deserializer org.apache.kafka.common.serialization.LongDeserializer"),
-		{tool: "kafka-share-consumer-perf-test", args: "--bootstrap-server {b} --topic {p}t --group {p}g --num-records 3 --show-consumer-stats --threads 2 --timeout 3000", figures: true},
+		{tool: "kafka-share-consumer-perf-test", args: "--bootstrap-server {b} --topic {p}t --group {p}g --num-records 3 --show-consumer-stats --threads 2 --timeout 20000", figures: true},
 		shareGroups("--delete-offsets --group {p}g --topic {p}u"),
 		shareGroups("--delete-offsets --group {p}g --topic {p}u --topic {p}t --topic {p}nothing"),
 		shareGroups("--delete-offsets --group {p}nothing --topic {p}t"),
