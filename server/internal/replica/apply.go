@@ -232,7 +232,7 @@ func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakes) {
 		tiered := p.tiering.Load() != nil
 		m.remove(p, wake)
 		if tiered {
-			m.tiers.Remove(p.tp(), t.id, func() bool { return true })
+			m.tiers.Remove(p.tp(), t.id, p.currentRole().epoch, func() bool { return true })
 		}
 	}
 	m.topics.remove(t)

@@ -80,7 +80,7 @@ func TestARetriedDeletionOfObjects(t *testing.T) {
 				n.apply(append(topicRecords("t", idT, 0, untieredSettings...), partitionRecord(idT, 0, 0, 1, 2))...)
 				synctest.Wait()
 				n.apply(c.then...)
-				tierElsewhere(t, store, 1)
+				tierElsewhere(t, store, 0)
 				reachable.Store(true)
 				time.Sleep(2 * time.Minute)
 				check(t, "objects are left", len(storedKeys(t, store)) > 0, c.kept)

@@ -56,7 +56,7 @@ func (p *Partition) retier(r *role, changed bool) {
 		t.Load()
 	case !c.Enabled && c.DeleteOnDisable && changed:
 		// If the topic is tiered again, this leadership waits for the deletion. Any other may have stored new objects.
-		s.Remove(p.tp(), p.topic.id, func() bool {
+		s.Remove(p.tp(), p.topic.id, r.epoch, func() bool {
 			now := p.role.Load()
 			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
 		})

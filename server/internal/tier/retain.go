@@ -185,8 +185,9 @@ func (p *Partition) clean(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// Delete deletes all that the store has of the partition, loaded or not.
-func (p *Partition) Delete(ctx context.Context) error {
+// Delete deletes all that the store has of the partition, loaded or not, for the leader of an epoch. It deletes nothing if a later
+// leader has stored a segment: that one has tiered the partition again, and may rely on the older objects, too.
+func (p *Partition) Delete(ctx context.Context, epoch int32) error {
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
@@ -195,7 +196,17 @@ func (p *Partition) Delete(ctx context.Context) error {
 		p.view.Store(newView(nil, nil, 0))
 	}
 	p.segments, p.starts = nil, nil
-	if err := p.t.deleteAll(ctx, p.dir); err != nil {
+	var keys []string
+	later := false
+	err := p.t.options.Store.List(ctx, p.dir, func(o Object) error {
+		s, _, ok := parseKey(p.dir, strings.TrimPrefix(o.Key, p.dir))
+		keys, later = append(keys, o.Key), later || ok && s.copied > epoch
+		return nil
+	})
+	if err == nil && !later {
+		err = p.t.deleteKeys(ctx, keys)
+	}
+	if err != nil {
 		return p.fail("delete the tiered segments of", err)
 	}
 	return nil
@@ -205,21 +216,26 @@ func (p *Partition) Delete(ctx context.Context) error {
 func (t *Tier) deleteAll(ctx context.Context, prefix string) error {
 	const atOnce = 1000
 	var keys []string
-	flush := func() error {
-		// What makes segments count goes first: a partition that is half gone may be loaded.
-		indexes := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !strings.HasSuffix(key, indexSuffix) })
-		others := slices.DeleteFunc(keys, func(key string) bool { return strings.HasSuffix(key, indexSuffix) })
-		keys = nil
-		return errors.Join(t.options.Store.Delete(ctx, indexes...), t.options.Store.Delete(ctx, others...))
-	}
 	err := t.options.Store.List(ctx, prefix, func(o Object) error {
 		if keys = append(keys, o.Key); len(keys) >= atOnce {
-			return flush()
+			full := keys
+			keys = nil
+			return t.deleteKeys(ctx, full)
 		}
 		return nil
 	})
-	if err != nil || len(keys) == 0 {
+	if err != nil {
 		return err
 	}
-	return flush()
+	return t.deleteKeys(ctx, keys)
+}
+
+// deleteKeys deletes objects, first those that make segments count: a partition that is half gone may be loaded. It changes keys.
+func (t *Tier) deleteKeys(ctx context.Context, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	indexes := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !strings.HasSuffix(key, indexSuffix) })
+	others := slices.DeleteFunc(keys, func(key string) bool { return strings.HasSuffix(key, indexSuffix) })
+	return errors.Join(t.options.Store.Delete(ctx, indexes...), t.options.Store.Delete(ctx, others...))
 }

@@ -54,8 +54,8 @@ type Tiers struct {
 	armed  bool // there is a timer for the next round
 	// loads asks object storage what it has, and deletes; readers wait for that. copies copies and expires segments.
 	loads, copies lane
-	// removing are the partitions whose objects are being deleted, each with the argument wanted of Remove.
-	removing map[kafka.TopicIDPartition]func() bool
+	// removing are the partitions whose objects are being deleted, each with the latest arguments of Remove.
+	removing map[kafka.TopicIDPartition]removal
 
 	failing atomic.Bool // object storage has failed, and logFailures has not yet seen it recover
 }
@@ -63,7 +63,7 @@ type Tiers struct {
 // New returns the tiered storage of a broker.
 func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 	s := &Tiers{tier: t, settings: settings, log: log, begun: time.Now(), led: map[*Partition]struct{}{},
-		removing: map[kafka.TopicIDPartition]func() bool{}, loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
+		removing: map[kafka.TopicIDPartition]removal{}, loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -201,13 +201,18 @@ const (
 	removePatience = time.Hour // then tier.Sweep finds what is left of a deleted topic
 )
 
+type removal struct {
+	epoch  int32
+	wanted func() bool
+}
+
 // Remove deletes the objects of a partition: its topic was deleted, or is not tiered any more. It does not wait. It asks wanted,
-// which must not block, before each attempt.
-func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, wanted func() bool) {
+// which must not block, before each attempt. epoch is the leader epoch of the caller.
+func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, epoch int32, wanted func() bool) {
 	key := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
 	s.mu.Lock()
 	_, known := s.removing[key]
-	s.removing[key] = wanted
+	s.removing[key] = removal{epoch, wanted}
 	s.mu.Unlock()
 	if known {
 		return
@@ -216,13 +221,14 @@ func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, wanted func() 
 	var try func()
 	try = func() {
 		s.mu.Lock()
-		if !s.removing[key]() {
+		r := s.removing[key]
+		if !r.wanted() {
 			delete(s.removing, key)
 			s.mu.Unlock()
 			return
 		}
 		s.mu.Unlock()
-		err := stored.Delete(s.ctx)
+		err := stored.Delete(s.ctx, r.epoch)
 		if err != nil && time.Since(begun) < removePatience {
 			if pause == removePause {
 				s.log.Warn("the objects of a partition could not be deleted; will retry", "partition", tp, "err", err)
