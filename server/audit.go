@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -53,6 +55,8 @@ const (
 	noteLook  = time.Second
 	// notesMost is how many decisions are kept apart; more are counted and left out.
 	notesMost = 50_000
+	// notesInBatch is how many decisions one request writes.
+	notesInBatch = 1000
 )
 
 func newNotes(topic string) *notes { return &notes{topic: topic, of: make(map[decision]*note)} }
@@ -75,14 +79,15 @@ func (n *notes) add(d decision) {
 	one.count++
 }
 
-// due returns what is to be written now, at most a thousand of them, and forgets what has not happened for long.
-func (n *notes) due(now time.Time) (due map[decision]int, dropped int) {
+// due returns the decisions to write now, at most a batch, and forgets what has not happened for long. With all, it returns every
+// decision that has a count.
+func (n *notes) due(now time.Time, all bool) (due map[decision]int, dropped int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	due = make(map[decision]int)
 	for d, one := range n.of {
 		switch idle := now.Sub(one.written); {
-		case idle < noteEvery || len(due) == 1000:
+		case !all && (idle < noteEvery || len(due) == notesInBatch):
 		case one.count > 0:
 			due[d] = one.count
 			one.count, one.written = 0, now
@@ -118,7 +123,7 @@ func (s *Server) audit(n *node) {
 			select {
 			case now := <-ticker.C:
 				if s.phaseNow() == serving && n.authorizer != nil {
-					s.writeNotes(ctx, n, now)
+					s.writeNotes(ctx, n, now, false)
 				}
 			case <-ctx.Done():
 				return
@@ -127,17 +132,26 @@ func (s *Server) audit(n *node) {
 	}()
 }
 
-func (s *Server) writeNotes(ctx context.Context, n *node, now time.Time) {
+// writeNotes writes the decisions that are due, or all that are not written yet. It logs how many it cannot write.
+func (s *Server) writeNotes(ctx context.Context, n *node, now time.Time, all bool) {
 	notes := n.authorizer.notes
-	due, dropped := notes.due(now)
+	due, dropped := notes.due(now, all)
 	if dropped > 0 {
 		s.log.Warn("decisions are missing in the log of them: there were too many different ones", "missing", dropped)
 	}
-	if len(due) == 0 {
-		return
+	left := len(due)
+	for some := range slices.Chunk(slices.Collect(maps.Keys(due)), notesInBatch) {
+		if err := s.writePatiently(ctx, n, notes.topic, s.batchOfDecisions(some, due, now)); err != nil {
+			s.log.Error("decisions cannot be written to their log", "topic", notes.topic, "decisions", left, "err", err)
+			return
+		}
+		left -= len(some)
 	}
+}
+
+func (s *Server) batchOfDecisions(decisions []decision, counts map[decision]int, now time.Time) []byte {
 	b := record.NewBuilder(record.NewBuilderOptions())
-	for d, count := range due {
+	for _, d := range decisions {
 		value, err := json.Marshal(struct {
 			Time      time.Time `json:"time"`
 			Principal string    `json:"principal"`
@@ -150,22 +164,22 @@ func (s *Server) writeNotes(ctx context.Context, n *node, now time.Time) {
 			Super     bool      `json:"super,omitempty"`
 			Count     int       `json:"count"`
 			Node      int32     `json:"node"`
-		}{now.UTC().Round(time.Millisecond), d.principal, d.host, operationNames[d.operation], resourceNames[d.resource], d.name, d.all, d.allowed, d.super, count, s.cfg.NodeID})
+		}{now.UTC().Round(time.Millisecond), d.principal, d.host, operationNames[d.operation], resourceNames[d.resource],
+			d.name, d.all, d.allowed, d.super, counts[d], s.cfg.NodeID})
 		if err == nil {
 			b.Append(record.Record{Timestamp: now.UnixMilli(), Key: []byte(d.principal), Value: value})
 		}
 	}
-	batch := b.Build(nil)
+	return b.Build(nil)
+}
+
+// writePatiently is writeBatch with retries.
+func (s *Server) writePatiently(ctx context.Context, n *node, topic string, batch []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for try := 0; ; try++ {
-		err := s.writeBatch(ctx, n, notes.topic, batch)
-		if err == nil {
-			return
-		}
-		if try == 20 || ctx.Err() != nil {
-			s.log.Error("decisions cannot be written to their log", "topic", notes.topic, "decisions", len(due), "err", err)
-			return
+		if err := s.writeBatch(ctx, n, topic, batch); err == nil || try == 20 || ctx.Err() != nil {
+			return err
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):

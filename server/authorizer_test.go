@@ -3,7 +3,10 @@ package server_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -130,6 +133,47 @@ func TestTheLastDecisions(t *testing.T) {
 			}
 			fetches.EachRecord(func(r *kgo.Record) {
 				found = found || bytes.Contains(r.Value, []byte(`"operation":"WRITE","resource":"TOPIC","name":"orders"`))
+			})
+		}
+	})
+}
+
+// A stop writes the counts of repeated decisions, and more new decisions than one batch takes.
+func TestAStopWritesEveryDecision(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Controllers(1), standardAuthorizer,
+			kafkatest.Property("super.users", "User:ANONYMOUS"), kafkatest.Property("audit.topic", "audit"))
+		c.CreateTopic("audit", 1)
+		client, asked := c.Client(), 0
+		describe := func(topics int) {
+			request := kmsg.NewPtrMetadataRequest()
+			for i := range topics {
+				request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: new(fmt.Sprint("missing-", i))})
+			}
+			if _, err := request.RequestWith(t.Context(), client); err != nil {
+				t.Fatal(err)
+			}
+			asked += topics
+		}
+		describe(10)
+		time.Sleep(5 * time.Second) // these are written now, and their repeats are counted
+		describe(2500)
+		c.Restart()
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		for reader, counted := c.Client(kgo.ConsumeTopics("audit")), 0; counted != asked; {
+			fetches := reader.PollFetches(ctx)
+			if ctx.Err() != nil {
+				t.Fatalf("the log counts %d of %d decisions", counted, asked)
+			}
+			fetches.EachRecord(func(r *kgo.Record) {
+				var d struct {
+					Name  string
+					Count int
+				}
+				if json.Unmarshal(r.Value, &d) == nil && strings.HasPrefix(d.Name, "missing-") {
+					counted += d.Count
+				}
 			})
 		}
 	})

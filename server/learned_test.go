@@ -30,7 +30,7 @@ func TestWhatIsLearned(t *testing.T) {
 				t.Errorf("%s may not create a topic while the node learns", who)
 			}
 		}
-		due, _ := a.notes.due(time.Now())
+		due, _ := a.notes.due(time.Now(), false)
 		if len(due) != 2 {
 			t.Errorf("%d decisions are noted, want one of each: %v", len(due), due)
 		}

@@ -576,7 +576,7 @@ func (s *Server) leaveFirst(n *node) {
 		s.onClose("the last decisions", func(ctx context.Context) error {
 			writing, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			s.writeNotes(writing, n, time.Now())
+			s.writeNotes(writing, n, time.Now(), true)
 			return nil
 		})
 	}
