@@ -196,7 +196,7 @@ func (m *Manager) fetchable(f *parkedFetch) bool {
 			if enough {
 				return true
 			}
-			w.found, w.seen = n, limit
+			w.found, w.seen = min(n, int64(w.maxBytes)), limit // a response has at most one batch beyond its partition's limit
 		}
 		if bytes += w.found; bytes >= int64(f.minBytes) {
 			return true
@@ -334,10 +334,10 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 		if r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode {
 			answer = true
 		}
-		n, enough := found(&r.Slice, maxBytes)
-		bytes += n
-		answer = answer || enough
 		if r.Slice.Range != nil {
+			n, enough := found(&r.Slice, maxBytes)
+			bytes += n
+			answer = answer || enough
 			left = max(0, left-int64(r.Slice.Range.Len()))
 			first = false
 		}

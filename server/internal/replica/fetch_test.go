@@ -284,6 +284,8 @@ func TestMinBytesOfABacklog(t *testing.T) {
 		}{
 			{"as much as one may give and the other has", 8, 3*one + 1, 2*one + 1, "0:[08 09] 1:[10] ", 0},
 			{"more than that", 8, 5 * one, 2*one + 1, "0:[08 09] 1:[10] ", time.Minute},
+			{"a batch beyond the limit, of the first partition", 8, one, 1, "0:[08] 1:[] ", 0},
+			{"such a batch of each partition", 8, one + 1, 1, "0:[08] 1:[] ", time.Minute},
 			{"an older segment", 0, 100 * one, 2*one + 1, "0:[00 01] 1:[10] ", 0},
 			{"the end of an older segment", 6, 100 * one, 1 << 20, "0:[06 07] 1:[10] ", 0},
 			{"the end of the log", 10, 100 * one, 1 << 20, "0:[10 11] 1:[10] ", time.Minute},
