@@ -102,8 +102,8 @@ func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, 
 			full += "." + c.Namespace + ".svc"
 		}
 		found, _ := c.resolve(full + ".cluster.local")
-		if len(found) == 0 {
-			return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+		if len(found) == 0 { // the error of net.Dialer: franz-go retries that, and fails a record on a bare DNSError
+			return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}}
 		}
 		host = found[int(time.Now().UnixNano()/1000)%len(found)].String()
 	}
