@@ -253,23 +253,33 @@ func (c *clique) isr(topic string, partition int32) []int32 {
 	return isr
 }
 
-// log returns all values of a replica, read from its log.
+// stored returns all values of a replica, read from its log.
 func (n *node) stored(topic string, partition int32) []string {
-	p, err := n.m.find(topic, kafka.TopicID{}, partition)
+	all, err := n.readStored(topic, partition)
 	if err != nil {
 		n.t.Fatal(err)
+	}
+	return all
+}
+
+// readStored is stored for a log that may be truncated meanwhile, which fails the read.
+func (n *node) readStored(topic string, partition int32) ([]string, error) {
+	p, err := n.m.find(topic, kafka.TopicID{}, partition)
+	if err != nil {
+		return nil, err
 	}
 	var all []string
 	for offset := p.log.StartOffset(); ; {
 		s, err := p.log.Read(offset, 1<<20, p.log.EndOffset(), true)
-		if err != nil {
-			n.t.Fatal(err)
+		if err != nil || s.Range == nil {
+			return all, err
 		}
-		if s.Range == nil {
-			return all
+		batches := make([]byte, s.Range.Len())
+		read, err := s.Range.ReadAt(batches, 0)
+		if s.Range.Release(); read < len(batches) {
+			return nil, err
 		}
-		offset = s.NextOffset
-		all = append(all, values(n.t, &FetchedPartition{Slice: s})...)
+		offset, all = s.NextOffset, append(all, valuesIn(batches)...)
 	}
 }
 

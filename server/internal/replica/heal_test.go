@@ -83,7 +83,8 @@ func TestAFlippedBitInAnEpoch(t *testing.T) {
 	}
 	c.start(2, disk, nil)
 	untilStored(t, "the follower has what its leader has", func() bool {
-		return slices.Equal(c.nodes[2].stored("t", 0), []string{"a", "b", "c"}) && c.nodes[2].m.topics.byID(idT).partition(0).log.LastEpoch() == 0
+		all, err := c.nodes[2].readStored("t", 0)
+		return err == nil && slices.Equal(all, []string{"a", "b", "c"}) && c.nodes[2].m.topics.byID(idT).partition(0).log.LastEpoch() == 0
 	})
 }
 

@@ -300,6 +300,11 @@ func values(t testing.TB, r *FetchedPartition) []string {
 	if n, err := r.Slice.Range.ReadAt(b, 0); n < len(b) {
 		t.Fatal(err)
 	}
+	return valuesIn(b)
+}
+
+// valuesIn returns the values of the records in whole batches.
+func valuesIn(b []byte) []string {
 	var out []string
 	for len(b) >= 61 {
 		size := 12 + int(binary.BigEndian.Uint32(b[8:]))
