@@ -165,8 +165,8 @@ func init() { lastPort.Store(rand.Uint32N(ports)) }
 
 const firstPort, ports = 12_000, 18_000
 
-// FreeAddr returns a loopback address with a free port, for a server whose port must stand in its settings. It returns no port that it
-// has returned in a process that still runs, and no port from the range that the kernel gives to clients and to listeners on port 0.
+// FreeAddr returns a loopback address with a free port, which the caller writes into a server's settings. The port stays reserved until
+// this process ends. It is outside the range that the kernel uses for clients and for listeners on port 0.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	for range ports {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// reserve binds a port, or any port for 0, until the test ends. The socket does not listen: Linux lets a listener share its port, and
-// refuses clients while there is none.
+// reserve binds a port, or any port for 0, until the test ends. The socket does not listen, so a server can still bind the port.
+// A client gets "connection refused" until a server listens.
 func reserve(t testing.TB, port int) (int, error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

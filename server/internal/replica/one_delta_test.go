@@ -68,14 +68,7 @@ func TestARetriedDeletionOfObjects(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var reachable atomic.Bool
-				store := tier.NewMemory()
-				n := tieredNode(t, vfs.NewMem(), &tier.Fail{Store: store, Rule: func(string, string) error {
-					if reachable.Load() {
-						return nil
-					}
-					return errors.New("no route")
-				}}, nil)
+				n, store, reachable := nodeWithoutItsStore(t)
 				defer n.close()
 				n.apply(append(topicRecords("t", idT, 0, untieredSettings...), partitionRecord(idT, 0, 0, 1, 2))...)
 				synctest.Wait()
@@ -87,6 +80,20 @@ func TestARetriedDeletionOfObjects(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A former leader gets no more metadata, so it does not know that the topic is tiered again.
+func TestADeletionSparesTheObjectsOfALaterLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, store, reachable := nodeWithoutItsStore(t)
+		defer n.close()
+		n.apply(append(topicRecords("t", idT, 0, untieredSettings...), partitionRecord(idT, 0, 0, 1, 2))...)
+		tierElsewhere(t, store, 1)
+		want := len(storedKeys(t, store))
+		reachable.Store(true)
+		time.Sleep(2 * time.Minute)
+		check(t, "objects", len(storedKeys(t, store)), want)
+	})
 }
 
 // A link creates a copy with the topic id of its source, which a topic that was deleted here may have had, too.
@@ -105,4 +112,16 @@ func TestATopicIsDeletedAndCopiedWithItsIDInOneDelta(t *testing.T) {
 		check(t, "a write to the copy", n.append("t", 0, -1, "x").Err, ErrLinked)
 		check(t, "a write to a deleted partition", n.append("t", 1, -1, "x").Err, kafka.UnknownTopicOrPartition)
 	})
+}
+
+// nodeWithoutItsStore returns a node whose requests to object storage fail until the caller sets reachable.
+func nodeWithoutItsStore(t *testing.T) (n *node, store *tier.Memory, reachable *atomic.Bool) {
+	store, reachable = tier.NewMemory(), new(atomic.Bool)
+	n = tieredNode(t, vfs.NewMem(), &tier.Fail{Store: store, Rule: func(string, string) error {
+		if reachable.Load() {
+			return nil
+		}
+		return errors.New("no route")
+	}}, nil)
+	return n, store, reachable
 }
