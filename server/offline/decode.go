@@ -176,7 +176,8 @@ func javaString(b []byte) string {
 	return s.String()
 }
 
-// brokenRune returns the length of the incomplete character at the start of b.
+// brokenRune returns the length of the incomplete character at the start of b. Java, unlike the Unicode standard, takes the
+// bytes of a surrogate (0xed, then 0xa0 or above) as one character.
 func brokenRune(b []byte) int {
 	low, high, more := byte(0x80), byte(0xbf), 0
 	switch c := b[0]; {
@@ -185,8 +186,6 @@ func brokenRune(b []byte) int {
 	case c >= 0xe0 && c <= 0xef:
 		if more = 2; c == 0xe0 {
 			low = 0xa0
-		} else if c == 0xed {
-			high = 0x9f
 		}
 	case c >= 0xf0 && c <= 0xf4:
 		if more = 3; c == 0xf0 {
