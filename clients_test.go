@@ -20,37 +20,30 @@ import (
 // harmlessClients end with their request, send only administrative requests, are opened for a live.Reader, or are
 // replaced with their topic.
 var harmlessClients = map[string]int{
-	"cmd/millrace/internal/cli/scripts/consumerperf.go":      1,
-	"cmd/millrace/internal/cli/scripts/shareconsumerperf.go": 1,
-	"connect/worker/clients.go":                              4,
-	"connect/worker/replay.go":                               2,
-	"console/console.go":                                     1,
-	"console/group_explain.go":                               1,
-	"mirror/maker.go":                                        2,
-	"mirror/mesh_groups.go":                                  1,
-	"mirror/mesh_state.go":                                   1,
-	"mirror/status.go":                                       2,
-	"registry/journal.go":                                    2,
-	"restproxy/restproxy.go":                                 1,
-	"streams/instance.go":                                    1,
-	"streams/restore.go":                                     2,
+	"cmd/millrace/internal/access/acl_learn.go":                         1,
+	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go":      1,
+	"cmd/millrace/internal/kafkatools/recordtools/shareconsumerperf.go": 1,
+	"connect/worker/clients.go":                                         4,
+	"connect/worker/replay.go":                                          2,
+	"console/console.go":                                                1,
+	"console/group_explain.go":                                          1,
+	"mirror/keys.go":                                                    1,
+	"mirror/maker.go":                                                   2,
+	"mirror/mesh.go":                                                    1,
+	"mirror/mesh_groups.go":                                             1,
+	"mirror/mesh_state.go":                                              1,
+	"mirror/status.go":                                                  2,
+	"mirror/tail.go":                                                    1,
+	"registry/journal.go":                                               2,
+	"restproxy/restproxy.go":                                            1,
+	"streams/instance.go":                                               1,
+	"streams/restore.go":                                                2,
 }
 
-// clientsToMove are long-lived, and not on the reader or the writer yet. This table may only shrink.
-var clientsToMove = map[string]int{
-	"cmd/millrace/internal/cli/acl_learn.go":               1,
-	"cmd/millrace/internal/cli/scripts/consoleconsumer.go": 1,
-	"connect/worker/exact.go":                              1,
-	"connect/worker/leader.go":                             1,
-	"mirror/keys.go":                                       1,
-	"mirror/mesh.go":                                       2,
-	"mirror/reader.go":                                     2,
-	"mirror/source.go":                                     2,
-	"mirror/tail.go":                                       2,
-	"streams/commit.go":                                    2,
-	"streams/copies.go":                                    2,
-	"streams/globals.go":                                   3,
-	"streams/worker.go":                                    1,
+// transactionalClients cannot be replaced within a transaction, so they are no live.Writer. Their owners open another after an error.
+var transactionalClients = map[string]int{
+	"connect/worker/exact.go":  1,
+	"connect/worker/leader.go": 1,
 }
 
 func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
@@ -73,9 +66,9 @@ func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
 	}
 	all := maps.Clone(found)
 	maps.Copy(all, harmlessClients)
-	maps.Copy(all, clientsToMove)
+	maps.Copy(all, transactionalClients)
 	for _, path := range slices.Sorted(maps.Keys(all)) {
-		if listed := harmlessClients[path] + clientsToMove[path]; found[path] > listed {
+		if listed := harmlessClients[path] + transactionalClients[path]; found[path] > listed {
 			t.Errorf("%s opens or polls a plain client in %d places, and %d are listed: use internal/client/live", path, found[path], listed)
 		} else if found[path] < listed {
 			t.Errorf("%s opens or polls a plain client in only %d places, and %d are listed: correct the table", path, found[path], listed)

@@ -16,13 +16,13 @@ const module = "github.com/millrace-io/millrace"
 // floors is the table of ARCHITECTURE.md. A room may import rooms on lower floors; on its own floor only
 // its own parts (folders below it). A key ending in "/..." covers every folder below it.
 var floors = map[string]int{
-	"internal/testrun": -1, // any test may import it
+	"internal/testrun": -1, "internal/testrun/...": -1, // any test may import them
 
 	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0, "internal/yield": 0,
 
-	"internal/planted": 0, "internal/smallfile": 0, "internal/redact": 0,
+	"internal/retry": 0, "internal/planted": 0, "internal/smallfile": 0, "internal/redact": 0, "internal/metrics": 0, "internal/work": 0,
 
-	"internal/linkproto": 1, "internal/work": 1,
+	"internal/linkproto": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
@@ -53,7 +53,8 @@ var floors = map[string]int{
 	"internal/client": 10, "internal/client/...": 10, "internal/client/streamsgroups": 11, "internal/client/service": 11, "internal/client/moves": 11, "internal/client/groups": 12, "internal/client/links": 12, "connect": 10, "registry/format": 10, "streams/state": 10, "streams/codec": 10,
 	"connect/connecttest": 11, "connect/internal/track": 11, "connect/internal/ssl": 11, "registry/format/...": 11, "streams/internal/...": 11,
 	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10,
-	"connect/internal/lines": 11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
+	"connect/internal/skiptest": 11,
+	"connect/internal/lines":    11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
 	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,
 	"connect/convert": 13, "connect/transform": 13, "connect/internal/group": 13, "connect/internal/rest": 13,
 	"registry": 13, "streams/...": 13, "streams/examples/...": 14, "restproxy": 13, "console": 13, "console/...": 13,
@@ -61,8 +62,19 @@ var floors = map[string]int{
 	"internal/client/live": 11, "internal/client/access": 11, "internal/client/subjects": 11, "internal/client/scan": 11,
 	"internal/client/health": 11, "sql/syntax": 10, "sql/plan": 11, "sql/query": 12, "sql/query/decode": 12,
 	"mirror": 15, "mirror/...": 15, "client": 15,
-	"kafkatest": 16, "cmd/millrace": 16, "cmd/millrace/...": 16, "cmd/millrace/internal/cli/scripts/dial": 15,
+	"kafkatest": 16,
+
+	"internal/client/offsets": 11, "internal/client/configs": 11, "internal/client/topics": 11,
+	"internal/client/producer": 11, "internal/client/txns": 11,
+
+	// The command line. Kafka's tools are above the nouns, so only cli imports them.
+	"cmd/millrace/internal/textfile": 14, "cmd/millrace/internal/dial": 15, "cmd/millrace/internal/command": 17, "cmd/millrace/...": nouns,
+	"cmd/millrace/internal/kafkatools/tool": 19, "cmd/millrace/internal/kafkatools/...": 20, "cmd/millrace/internal/kafkatools": 20,
+	"cmd/millrace/internal/cli": 21, "cmd/millrace/internal/lifetest": 22, "cmd/millrace": 22,
 }
+
+// nouns is the floor of the packages of commands. They may import each other.
+const nouns = 18
 
 // gates may import each other: api implements listener.Handler, so it names listener's types.
 // The same holds of the node, whose offline work is a part of it.
@@ -70,6 +82,8 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/api", "server/internal/listener"}: true,
 	{"server", "server/offline"}:                        true,
 	{"config", "internal/javaregex"}:                    true, // for allowlist.pattern
+	{"internal/javaregex", "internal/work"}:             true,
+	{"internal/work", "internal/amount"}:                true,
 	{"kafkatest", "server"}:                             true,
 	// s3 implements tier.Store, and tiertest tests those that do, so they name its types.
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
@@ -78,7 +92,10 @@ var sameFloor = map[[2]string]bool{
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
-	{"cmd/millrace/internal/cli", "kafkatest"}:                              true, // in its tests
+	// These build on the basic operations.
+	{"internal/client/scan", "internal/client/offsets"}:  true,
+	{"internal/client/moves", "internal/client/offsets"}: true,
+	{"internal/client/moves", "internal/client/configs"}: true,
 	// These work on the logs of a directory, so they name its types.
 	{"server/internal/logdir/retention", "server/internal/logdir"}: true,
 	{"server/internal/logdir/cleaner", "server/internal/logdir"}:   true,
@@ -93,6 +110,7 @@ var sameFloor = map[[2]string]bool{
 var testsAbove = map[[2]string]bool{
 	{"connect/worker", "mirror"}:        true, // the page of settings and the connector files cover every plugin
 	{"server", "internal/client/moves"}: true, // its tests read the balancer as a client does
+	{"server", "internal/client/links"}: true, // and promote links as the commands do
 
 	// One table has every source that listens.
 	{"connect/internal/accept", "connect/connectors/beats"}:  true,
@@ -112,29 +130,30 @@ var guestsOfServer = []string{"cmd/millrace/...", "kafkatest"}
 // heavy libraries and the rooms that may link them; everything else on floors 0 to 6 needs the standard
 // library, golang.org/x/sys and what is named here.
 var libraries = map[string][]string{
-	"github.com/klauspost/compress":            {"internal/record"},
-	"github.com/dlclark/regexp2/v2":            {"internal/javaregex"},
-	"github.com/pierrec/lz4":                   {"internal/record"},
-	"github.com/pavlo-v-chernykh/keystore-go":  {"internal/keystore"},
-	"github.com/youmark/pkcs8":                 {"internal/keystore"},
-	"github.com/go-jose/go-jose/v4":            {"server/internal/login", "internal/oauth"},
-	"github.com/jcmturner/gokrb5/v8":           {"server/internal/login", "internal/gssapi", "internal/gssapi/..."},
-	"software.sslmate.com/src/go-pkcs12":       {"internal/keystore"},
-	"go.etcd.io/raft":                          {"server/internal/quorum"},
-	"google.golang.org/protobuf":               {"server/internal/quorum", "registry/...", "connect/convert", "sql/query/decode"},
+	"github.com/klauspost/compress":           {"internal/record"},
+	"github.com/dlclark/regexp2/v2":           {"internal/javaregex"},
+	"github.com/pierrec/lz4":                  {"internal/record"},
+	"github.com/pavlo-v-chernykh/keystore-go": {"internal/keystore"},
+	"github.com/youmark/pkcs8":                {"internal/keystore"},
+	"github.com/go-jose/go-jose/v4":           {"server/internal/login", "internal/oauth"},
+	"github.com/jcmturner/gokrb5/v8":          {"server/internal/login", "internal/gssapi", "internal/gssapi/..."},
+	"software.sslmate.com/src/go-pkcs12":      {"internal/keystore"},
+	"go.etcd.io/raft":                         {"server/internal/quorum"},
+	"google.golang.org/protobuf": {"server/internal/quorum", "registry/...", "connect/convert", "sql/query/decode", "internal/footprint",
+		"console/internal/example"},
 	"github.com/bufbuild/protocompile":         {"registry/format/protobuf"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"registry/format/jsonschema"},
 	"github.com/google/btree":                  {"server/internal/metadata", "server/internal/controller", "registry/internal/state", "streams/state"},
 	"github.com/cockroachdb/pebble":            {"streams/state"},
 	"github.com/twmb/murmur3":                  {"streams", "connect/pipeline"},
 	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},
-	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/cli/apply/manifest"},
+	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/apply/manifest"},
 	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines"},
 	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener"},
 	"github.com/twmb/franz-go":                 franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,
-	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode"},
+	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
 	"github.com/jackc/pgx/v5":                  {"connect/connectors/postgres"},
 	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},
@@ -142,7 +161,8 @@ var libraries = map[string][]string{
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
 	"github.com/spf13/pflag":                   {"cmd/millrace/..."},
 	"github.com/prometheus/client_golang":      {"server"},
-	"github.com/prometheus/client_model":       {"server"},
+	"github.com/prometheus/client_model":       {"server", "internal/metrics"},
+	"github.com/prometheus/common":             {"internal/metrics"},
 }
 
 // franzGo are the rooms that are clients.
@@ -173,6 +193,7 @@ func TestFloors(t *testing.T) {
 			switch {
 			case generator(room) && strings.HasPrefix(other, parent(room)),
 				otherFloor < floor,
+				floor == nouns && otherFloor == nouns,
 				strings.HasPrefix(other, room+"/"),
 				sameFloor[[2]string{room, other}]:
 			default:

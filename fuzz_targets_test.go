@@ -39,7 +39,7 @@ var reachedThrough = map[string]string{
 	"server/internal/listener.Serve":                    "FuzzFrames: a listener is served any bytes",
 	"connect.decodeJSON":                                "FuzzParseJSON: by AppendJSON, which looks inside",
 	"connect.decodeFloat":                               "FuzzParseJSON: by ParseJSONExact",
-	"cmd/millrace/internal/cli.parseJSONRecord":         "encoding/json: the command's own user writes it",
+	"cmd/millrace/internal/records.parseJSONRecord":     "encoding/json: the command's own user writes it",
 }
 
 // TestDecodersAreFuzzed finds the functions that make something of bytes from outside the process, and holds that a fuzz

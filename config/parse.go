@@ -23,6 +23,9 @@ func ParseBool(s string) (bool, error) {
 	return false, errors.New(`want "true" or "false"`)
 }
 
+// IsTrue reports whether ParseBool reads a value as true. It is for stored settings, which are valid or not set.
+func IsTrue(s string) bool { return strings.EqualFold(trim(s), "true") }
+
 // ParseInt16 reads a whole number of 16 bits.
 func ParseInt16(s string) (int16, error) {
 	n, err := strconv.ParseInt(trim(s), 10, 16)

@@ -39,6 +39,9 @@ type KeyInfo struct {
 	Harmless    []string // the values of an unsupported key that pass
 	Former      []string // older names, which are read if Name is not set
 
+	// SinksOnly marks a key of a transform that cannot act in a source. A source that sets it to another than its default is refused.
+	SinksOnly bool
+
 	lenient  bool
 	refusals []func(Config) error
 	checks   []func(v any) error

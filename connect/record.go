@@ -114,6 +114,11 @@ func (m Mark) TopicID() string {
 	return fmt.Sprintf("%x", m.topic.ID)
 }
 
+// OfOtherTopic is for workers: it reports whether the record is known to be of another topic than the one with this id.
+func (m Mark) OfOtherTopic(id [16]byte) bool {
+	return m.topic != nil && m.topic.ID != id && m.topic.ID != [16]byte{} && id != [16]byte{}
+}
+
 // IsZero reports that the record was not read from Kafka.
 func (m Mark) IsZero() bool { return m.from == nil }
 

@@ -148,16 +148,24 @@ func (s *Schema) WithDoc(doc string) *Schema {
 }
 
 // WithParam returns the schema with one more parameter, or another value for one that it has.
-func (s *Schema) WithParam(key, value string) *Schema {
+func (s *Schema) WithParam(key, value string) *Schema { return s.WithParams(Param{key, value}) }
+
+// WithParams is [Schema.WithParam] for many parameters. It copies the schema only once.
+func (s *Schema) WithParams(params ...Param) *Schema {
+	if len(params) == 0 {
+		return s
+	}
 	return s.with(func(c *schemaContent) {
-		c.params = slices.Clone(c.params)
-		for i := range c.params {
-			if c.params[i].Key == key {
-				c.params[i].Value = value
-				return
+		places := map[string]int{}
+		c.params = nil
+		for _, p := range slices.Concat(s.s.params, params) {
+			if at, found := places[p.Key]; found {
+				c.params[at] = p
+				continue
 			}
+			places[p.Key] = len(c.params)
+			c.params = append(c.params, p)
 		}
-		c.params = append(c.params, Param{key, value})
 	})
 }
 
@@ -259,6 +267,8 @@ func (s *Schema) Cached(key any, make func() any) any {
 func (s *Schema) Check(v Value) error { return s.check("value", v) }
 
 func (s *Schema) check(where string, v Value) error {
+	const whereMost = 1000 // each inner value copies it
+	where = where[:min(len(where), whereMost)]
 	if v.IsNull() {
 		if s.s.optional || s.s.hasDef {
 			return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/access"
 )
 
 func (c *Console) accessRoutes() []route {
@@ -35,46 +35,31 @@ type aclLine struct {
 	PatternType  string `json:"patternType"` // LITERAL or PREFIXED
 }
 
-// parsed are the numbers behind the words.
-type parsedACL struct {
-	operation  kmsg.ACLOperation
-	permission kmsg.ACLPermissionType
-	resource   kmsg.ACLResourceType
-	pattern    kmsg.ACLResourcePatternType
-}
-
-func (a *aclLine) parse() (p parsedACL, err error) {
-	if p.operation, err = kmsg.ParseACLOperation(a.Operation); err != nil || p.operation <= kmsg.ACLOperationAny {
+func (a *aclLine) parse() (p access.Rule, err error) {
+	p.Principal, p.Host, p.Name = a.Principal, cmp.Or(a.Host, "*"), a.ResourceName
+	if p.Operation, err = kmsg.ParseACLOperation(a.Operation); err != nil || p.Operation <= kmsg.ACLOperationAny {
 		return p, errInvalid.with("operation is %q; it is one of %s.", a.Operation, strings.Join(kmsg.ACLOperationStrings()[1:], ", "))
 	}
-	if p.permission, err = kmsg.ParseACLPermissionType(a.Permission); err != nil || p.permission <= kmsg.ACLPermissionTypeAny {
+	if p.Permission, err = kmsg.ParseACLPermissionType(a.Permission); err != nil || p.Permission <= kmsg.ACLPermissionTypeAny {
 		return p, errInvalid.with("permission is %q; it is ALLOW or DENY.", a.Permission)
 	}
-	if p.resource, err = kmsg.ParseACLResourceType(a.ResourceType); err != nil || p.resource <= kmsg.ACLResourceTypeAny {
+	if p.Kind, err = kmsg.ParseACLResourceType(a.ResourceType); err != nil || p.Kind <= kmsg.ACLResourceTypeAny {
 		return p, errInvalid.with("resourceType is %q; it is one of %s.", a.ResourceType, strings.Join(kmsg.ACLResourceTypeStrings()[1:], ", "))
 	}
-	if p.pattern, err = kmsg.ParseACLResourcePatternType(a.PatternType); err != nil || p.pattern < kmsg.ACLResourcePatternTypeLiteral {
+	if p.Pattern, err = kmsg.ParseACLResourcePatternType(a.PatternType); err != nil || p.Pattern < kmsg.ACLResourcePatternTypeLiteral {
 		return p, errInvalid.with("patternType is %q; it is LITERAL or PREFIXED.", a.PatternType)
 	}
 	return p, nil
 }
 
 func (c *Console) listACLs(r *call) (any, error) {
-	request := kmsg.NewPtrDescribeACLsRequest()
-	request.ResourceType, request.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	request.Operation, request.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err == nil {
-		err = faults.Code(answer.ErrorCode, answer.ErrorMessage)
-	}
+	rules, err := access.Rules(r.ctx, c.client, nil)
 	if err != nil {
 		return nil, err
 	}
 	list := []aclLine{}
-	for _, resource := range answer.Resources {
-		for _, a := range resource.ACLs {
-			list = append(list, aclLine{a.Principal, a.Host, a.Operation.String(), a.PermissionType.String(), resource.ResourceType.String(), resource.ResourceName, resource.ResourcePatternType.String()})
-		}
+	for _, a := range rules {
+		list = append(list, aclLine{a.Principal, a.Host, a.Operation.String(), a.Permission.String(), a.Kind.String(), a.Name, a.Pattern.String()})
 	}
 	slices.SortFunc(list, func(a, b aclLine) int {
 		return cmp.Or(strings.Compare(a.Principal, b.Principal), strings.Compare(a.ResourceType, b.ResourceType), strings.Compare(a.ResourceName, b.ResourceName), strings.Compare(a.Operation, b.Operation))
@@ -83,84 +68,47 @@ func (c *Console) listACLs(r *call) (any, error) {
 }
 
 // acls reads the entries of a request.
-func (r *call) acls() ([]aclLine, []parsedACL, error) {
+func (r *call) acls() ([]access.Rule, error) {
 	var ask struct {
 		ACLs []aclLine `json:"acls"`
 	}
 	if err := r.decode(&ask); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(ask.ACLs) == 0 {
-		return nil, nil, errInvalid.with("The request has no acls.")
+		return nil, errInvalid.with("The request has no acls.")
 	}
-	var all []parsedACL
+	var all []access.Rule
 	for i := range ask.ACLs {
 		p, err := ask.ACLs[i].parse()
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		all = append(all, p)
 	}
-	return ask.ACLs, all, nil
+	return all, nil
 }
 
 func (c *Console) createACLs(r *call) (any, error) {
-	lines, parsed, err := r.acls()
+	rules, err := r.acls()
 	if err != nil {
 		return nil, err
 	}
-	request := kmsg.NewPtrCreateACLsRequest()
-	for i, a := range lines {
-		entry := kmsg.NewCreateACLsRequestCreation()
-		entry.Principal, entry.Host, entry.ResourceName = a.Principal, cmp.Or(a.Host, "*"), a.ResourceName
-		entry.Operation, entry.PermissionType, entry.ResourceType, entry.ResourcePatternType = parsed[i].operation, parsed[i].permission, parsed[i].resource, parsed[i].pattern
-		request.Creations = append(request.Creations, entry)
-	}
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err != nil {
-		return nil, err
-	}
-	for _, result := range answer.Results {
-		if err := faults.Code(result.ErrorCode, result.ErrorMessage); err != nil {
-			return nil, err
-		}
-	}
-	return done{}, nil
+	return done{}, access.AddRules(r.ctx, c.client, rules)
 }
 
 // deleteACLs deletes the entries that a request names whole, and answers how many there were.
 func (c *Console) deleteACLs(r *call) (any, error) {
-	lines, parsed, err := r.acls()
+	rules, err := r.acls()
 	if err != nil {
 		return nil, err
 	}
-	request := kmsg.NewPtrDeleteACLsRequest()
-	for i, a := range lines {
-		host := cmp.Or(a.Host, "*")
-		entry := kmsg.NewDeleteACLsRequestFilter()
-		entry.Principal, entry.Host, entry.ResourceName = &a.Principal, &host, &a.ResourceName
-		entry.Operation, entry.PermissionType, entry.ResourceType, entry.ResourcePatternType = parsed[i].operation, parsed[i].permission, parsed[i].resource, parsed[i].pattern
-		request.Filters = append(request.Filters, entry)
-	}
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err != nil {
-		return nil, err
-	}
-	deleted := 0
-	for _, result := range answer.Results {
-		if err := faults.Code(result.ErrorCode, result.ErrorMessage); err != nil {
-			return nil, err
-		}
-		deleted += len(result.MatchingACLs)
-	}
-	return map[string]int{"deleted": deleted}, nil
+	removed, err := access.RemoveRules(r.ctx, c.client, rules)
+	return map[string]int{"deleted": len(removed)}, err
 }
 
 // mechanisms are those that a user logs in by.
 var mechanisms = []kadm.ScramMechanism{kadm.ScramSha512, kadm.ScramSha256}
-
-// scramIterations is what a guess at a stolen credential costs.
-const scramIterations = 8192
 
 func (c *Console) listUsers(r *call) (any, error) {
 	all, err := c.admin.DescribeUserSCRAMs(r.ctx)
@@ -196,18 +144,7 @@ func (c *Console) putUser(r *call) (any, error) {
 	if ask.Password == "" {
 		return nil, errInvalid.with("The password is empty.")
 	}
-	for _, m := range mechanisms { // a request may name a user once
-		altered, err := c.admin.AlterUserSCRAMs(r.ctx, nil, []kadm.UpsertSCRAM{{User: r.PathValue("user"), Mechanism: m, Iterations: scramIterations, Password: ask.Password}})
-		if err != nil {
-			return nil, err
-		}
-		for _, a := range altered {
-			if a.Err != nil {
-				return nil, withMessage(a.Err, a.ErrMessage)
-			}
-		}
-	}
-	return done{}, nil
+	return done{}, access.SetPassword(r.ctx, c.admin, r.PathValue("user"), ask.Password, mechanisms...)
 }
 
 func (c *Console) deleteUser(r *call) (any, error) {
@@ -220,14 +157,8 @@ func (c *Console) deleteUser(r *call) (any, error) {
 		return nil, withMessage(u.Err, u.ErrMessage)
 	}
 	for _, by := range users[name].CredInfos {
-		altered, err := c.admin.AlterUserSCRAMs(r.ctx, []kadm.DeleteSCRAM{{User: name, Mechanism: by.Mechanism}}, nil)
-		if err != nil {
+		if err := access.RemovePassword(r.ctx, c.admin, name, by.Mechanism); err != nil {
 			return nil, err
-		}
-		for _, a := range altered {
-			if a.Err != nil {
-				return nil, withMessage(a.Err, a.ErrMessage)
-			}
 		}
 	}
 	return done{}, nil
@@ -245,7 +176,7 @@ type quotaPart struct {
 }
 
 func (c *Console) listQuotas(r *call) (any, error) {
-	all, err := c.admin.DescribeClientQuotas(r.ctx, false, nil)
+	all, err := access.Quotas(r.ctx, c.client)
 	if err != nil {
 		return nil, err
 	}
@@ -295,14 +226,5 @@ func (c *Console) putQuota(r *call) (any, error) {
 		}
 		entry.Ops = append(entry.Ops, op)
 	}
-	altered, err := c.admin.AlterClientQuotas(r.ctx, []kadm.AlterClientQuotaEntry{entry})
-	if err != nil {
-		return nil, err
-	}
-	for _, a := range altered {
-		if a.Err != nil {
-			return nil, withMessage(a.Err, a.ErrMessage)
-		}
-	}
-	return done{}, nil
+	return done{}, access.AlterQuotas(r.ctx, c.client, entry.Entity, entry.Ops, false)
 }

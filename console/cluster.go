@@ -18,6 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/client/moves"
 )
 
 func (c *Console) clusterRoutes() []route {
@@ -40,6 +41,8 @@ type clusterView struct {
 	Brokers    []brokerLine `json:"brokers"`
 	Topics     int          `json:"topics"`
 	Partitions int          `json:"partitions"`
+
+	InternalTopics int `json:"internalTopics"` // among the topics
 
 	Stale           *string `json:"stale"`           // why the metadata may be out of date
 	AsOf            *int64  `json:"asOf"`            // with stale: since when, if that is known
@@ -95,7 +98,7 @@ func (c *Console) showCluster(r *call) (any, error) {
 		v.Connect = append(v.Connect, s.Name)
 	}
 	var (
-		disks  kadm.DescribedAllLogDirs
+		disks  []moves.Dir
 		asking sync.WaitGroup
 	)
 	asking.Go(func() { // it needs a permission of its own, and waits for brokers that are down; unknown sizes are null
@@ -116,7 +119,8 @@ func (c *Console) showCluster(r *call) (any, error) {
 		if seen, is := c.watch.broker(b.ID); is {
 			b.Host, b.Port, b.Rack = &seen.Host, &seen.Port, seen.Rack
 		}
-		if dirs, known := disks[b.ID]; known && b.Online {
+		dirs := slices.DeleteFunc(slices.Clone(disks), func(d moves.Dir) bool { return d.Broker != b.ID })
+		if len(dirs) > 0 && b.Online {
 			b.measure(dirs)
 			b.Rate = c.watch.recent(brokerBytes, strconv.Itoa(int(b.ID)))
 		}
@@ -168,6 +172,9 @@ func (v *clusterView) count(m kadm.Metadata) {
 		return brokers[id]
 	}
 	for _, t := range m.Topics.Sorted() {
+		if t.IsInternal || isInternal(t.Topic) {
+			v.InternalTopics++
+		}
 		for _, p := range t.Partitions.Sorted() {
 			v.Partitions++
 			for _, id := range p.Replicas {
@@ -206,10 +213,10 @@ func leaderOf(p kadm.PartitionDetail) *int32 {
 }
 
 // measure adds the log directories of the broker.
-func (b *brokerLine) measure(dirs kadm.DescribedLogDirs) {
+func (b *brokerLine) measure(dirs []moves.Dir) {
 	b.Size = new(int64)
-	for _, d := range dirs.Sorted() {
-		line := dirLine{Path: d.Dir, Size: d.Size(), Total: known(d.TotalBytes), Usable: known(d.UsableBytes)}
+	for _, d := range dirs {
+		line := dirLine{Path: d.Path, Size: d.Size(), Total: known(d.Total), Usable: known(d.Free)}
 		if d.Err != nil {
 			text := faults.Explain(d.Err).Error()
 			line.Error = &text
@@ -267,19 +274,20 @@ func (c *Console) clusterNow(ctx context.Context, topics ...string) (m kadm.Meta
 }
 
 // disk returns the log directories of the brokers.
-func (c *Console) disk(ctx context.Context) (kadm.DescribedAllLogDirs, error) {
-	return c.disks.get(ctx, c.asks, func(ctx context.Context) (kadm.DescribedAllLogDirs, error) {
+func (c *Console) disk(ctx context.Context) ([]moves.Dir, error) {
+	return c.disks.get(ctx, c.asks, func(ctx context.Context) ([]moves.Dir, error) {
 		ctx, cancel := context.WithTimeout(ctx, partTimeout)
 		defer cancel()
 		m, err := c.cluster(ctx)
 		if err != nil {
 			return nil, err
 		}
-		disks, err := partly(c.admin.DescribeAllLogDirs(ctx, nil))
-		if err == nil {
-			c.watch.sawDisks(m.Topics, disks, time.Now())
+		disks, err := moves.Logs(ctx, c.client, nil)
+		if len(disks) == 0 {
+			return nil, err
 		}
-		return disks, err
+		c.watch.sawDisks(m.Topics, disks, time.Now())
+		return disks, nil
 	})
 }
 

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"html"
 	"maps"
@@ -11,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/configs"
 )
 
 func (c *Console) configRoutes() []route {
@@ -90,29 +91,18 @@ func (c *Console) showConfigs(r *call, of func(*call) (owner, error)) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = o.kind, o.name
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	request.IncludeSynonyms, request.IncludeDocumentation = true, true
-	request.Resources = append(request.Resources, resource)
-	answer, err := request.RequestWith(r.ctx, c.client)
+	entries, err := configs.Query{Kind: o.kind, Synonyms: true, Docs: true}.Of(r.ctx, c.client, o.name)
 	if err != nil {
 		return nil, err
 	}
 	list := []configLine{}
-	for _, resource := range answer.Resources {
-		if err := faults.Code(resource.ErrorCode, resource.ErrorMessage); err != nil {
-			return nil, err
-		}
-		for _, entry := range resource.Configs {
-			list = append(list, newConfigLine(entry, o.kind))
-		}
+	for _, entry := range entries {
+		list = append(list, newConfigLine(entry, o.kind))
 	}
-	slices.SortFunc(list, func(a, b configLine) int { return strings.Compare(a.Name, b.Name) })
 	return map[string]any{"configs": list}, nil
 }
 
-func newConfigLine(entry kmsg.DescribeConfigsResponseResourceConfig, of kmsg.ConfigResourceType) configLine {
+func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
 	line := configLine{Name: entry.Name, Value: entry.Value, Source: sources[entry.Source], ReadOnly: entry.ReadOnly, Sensitive: entry.IsSensitive,
 		Type: strings.ToLower(entry.ConfigType.String()), Values: choices[entry.Name]}
 	if entry.Documentation != nil {
@@ -152,32 +142,8 @@ func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, er
 	if err != nil {
 		return nil, err
 	}
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = o.kind, o.name
-	add := func(name string, op kmsg.IncrementalAlterConfigOp, value *string) {
-		change := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		change.Name, change.Op, change.Value = name, op, value
-		resource.Configs = append(resource.Configs, change)
-	}
-	for name, value := range ask.Set {
-		add(name, kmsg.IncrementalAlterConfigOpSet, &value)
-	}
-	for _, name := range ask.Reset {
-		add(name, kmsg.IncrementalAlterConfigOpDelete, nil)
-	}
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.Resources = append(request.Resources, resource)
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err != nil {
-		return nil, err
-	}
-	c.changed()
-	for _, resource := range answer.Resources {
-		if err := faults.Code(resource.ErrorCode, resource.ErrorMessage); err != nil {
-			return nil, err
-		}
-	}
-	return done{}, nil
+	defer c.changed()
+	return done{}, configs.Editor{To: c.client, Kind: o.kind}.Alter(r.ctx, o.name, configs.Changes(ask.Set, ask.Reset)...)
 }
 
 // retention is how long a topic keeps its records, for lists.
@@ -197,34 +163,14 @@ func (c *Console) askRetention(ctx context.Context) (map[string]retention, error
 }
 
 func (c *Console) retentionOf(ctx context.Context, topics []string) (map[string]retention, error) {
-	all := make(map[string]retention, len(topics))
-	if len(topics) == 0 {
-		return all, nil
-	}
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range topics {
-		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeTopic, name, []string{"cleanup.policy", "retention.ms"}
-		request.Resources = append(request.Resources, resource)
-	}
-	answer, err := request.RequestWith(ctx, c.client)
-	if err != nil {
-		return nil, err
-	}
-	for _, resource := range answer.Resources {
-		var r retention
-		for _, entry := range resource.Configs {
-			switch {
-			case entry.Value == nil:
-			case entry.Name == "cleanup.policy":
-				r.cleanup = entry.Value
-			case entry.Name == "retention.ms":
-				if ms, err := strconv.ParseInt(*entry.Value, 10, 64); err == nil {
-					r.ms = &ms
-				}
-			}
+	described, err := configs.Query{Kind: configs.Topic, Keys: []string{"cleanup.policy", "retention.ms"}}.Describe(ctx, c.client, topics...)
+	all := make(map[string]retention, len(described))
+	for name, d := range described {
+		r := retention{cleanup: d.Value("cleanup.policy")}
+		if ms, err := strconv.ParseInt(*cmp.Or(d.Value("retention.ms"), new("")), 10, 64); err == nil {
+			r.ms = &ms
 		}
-		all[resource.ResourceName] = r
+		all[name] = r
 	}
-	return all, nil
+	return all, err
 }

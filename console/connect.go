@@ -82,7 +82,7 @@ func (r *call) connector(name string, s connectorStatus, i connectorInfo) connec
 			return nil
 		}
 		if !r.may(manageConnector, name) {
-			text = redact.Text(text)
+			text = redact.Text(text, redact.Secrets(i.Config)...)
 		}
 		return &text
 	}
@@ -183,8 +183,8 @@ func connectorConfig(r *call, w *service) (any, error) {
 	return map[string]any{"config": config}, err
 }
 
-// hideSecrets removes secrets from the configuration of a connector for users who cannot change it: values whose key names a secret, and
-// values that the plugin declares as one. Users who can change it need the secrets, since they write the whole configuration back.
+// hideSecrets removes what may be a secret from the configuration of a connector, for users who cannot change it.
+// Users who can change it need the secrets, since they write the whole configuration back.
 func hideSecrets(r *call, w *service, config map[string]string) error {
 	if !r.readOnly {
 		return nil
@@ -196,9 +196,9 @@ func hideSecrets(r *call, w *service, config map[string]string) error {
 			return err
 		}
 	}
-	declared := make(map[string]bool)
+	declared := make(map[string]string)
 	for _, s := range settings {
-		declared[s.Name] = s.Type == "PASSWORD"
+		declared[s.Name] = s.Type
 	}
 	for name, value := range config {
 		config[name] = redact.Setting(name, value, declared[name])

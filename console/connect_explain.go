@@ -24,11 +24,16 @@ func explainConnector(r *call, w *service) (any, error) {
 			e.Findings = status.failures()
 		}
 	}
-	if !r.may(manageConnector, name) {
-		e.Summary = redact.Text(e.Summary)
+	if err == nil && !r.may(manageConnector, name) {
+		var config map[string]string
+		if err := w.call(r.ctx, "GET", pathOf("connectors", name, "config"), nil, &config); err != nil && !missing(err) {
+			return nil, err
+		}
+		known := redact.Secrets(config)
+		e.Summary = redact.Text(e.Summary, known...)
 		for _, sentences := range [][]string{e.Findings, e.Events} {
 			for i := range sentences {
-				sentences[i] = redact.Text(sentences[i])
+				sentences[i] = redact.Text(sentences[i], known...)
 			}
 		}
 	}

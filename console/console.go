@@ -23,6 +23,7 @@ import (
 
 	"github.com/millrace-io/millrace/console/signon"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
@@ -124,8 +125,8 @@ type Console struct {
 	calls, searches, tails chan struct{}
 
 	metadata  cached[kadm.Metadata]
-	offsets   cached[*offsets]
-	disks     cached[kadm.DescribedAllLogDirs]
+	offsets   cached[*logBounds]
+	disks     cached[[]moves.Dir]
 	retention cached[map[string]retention]
 	groups    cached[[]*group]
 	quorum    cached[quorum]

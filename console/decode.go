@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 	"github.com/millrace-io/millrace/sql/query/decode"
@@ -150,9 +151,11 @@ func (d *decoder) readSchema(c *content) bool {
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, schemaTimeout)
 	defer cancel()
-	text, in, err := d.schemas.DecodeText(ctx, c.raw)
+	text, in, err := d.schemas.DecodePlain(ctx, c.raw)
 	if err != nil {
-		d.failed[id] = true
+		if _, costly := errors.AsType[*work.Exhausted](err); !costly { // the next record of this schema may be small
+			d.failed[id] = true
+		}
 		if _, answered := errors.AsType[*sr.ResponseError](err); !answered && ctx.Err() != nil {
 			d.schemas = nil // it is away
 		}

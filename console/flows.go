@@ -128,7 +128,7 @@ func (c *Console) flowsByHeartbeats(ctx context.Context) ([]Flow, error) {
 			}
 		}
 		if at, read := times[kafka.TopicPartition{Topic: topic}]; read {
-			f.Behind = max(0, time.Since(at))
+			f.Behind = max(0, time.Since(at.Time))
 		} else {
 			f.Err = fmt.Errorf("%s has no heartbeat that can be read", topic)
 		}

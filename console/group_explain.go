@@ -24,6 +24,9 @@ type groupExplanation struct {
 	Findings []string     `json:"findings"`
 	Events   []groupEvent `json:"events"`   // the newest first
 	NoEvents string       `json:"noEvents"` // why the events are unknown
+
+	// Finding replaces "up to date" if the last offset of a partition turns out to be an unread record.
+	Finding *groups.Finding `json:"finding"`
 }
 
 type groupEvent struct {
@@ -50,6 +53,9 @@ func (c *Console) explainGroup(r *call) (any, error) {
 	e, err := c.eventsOf(ctx, g.Name)
 	asking.Wait()
 	v.Findings = append(v.Findings, open...)
+	if f := c.watch.pace(g).Finding; f != nil && f.Condition == groups.UpToDate && v.Oldest != nil {
+		v.Finding = groups.LastRecordWaits(g.Group)
+	}
 	if err != nil {
 		v.NoEvents = err.Error()
 		return v, nil
@@ -84,16 +90,18 @@ func (c *Console) oldestWaiting(ctx context.Context, g backlog) *int64 {
 		next[l.TopicPartition] = max(*l.Start, *cmp.Or(l.At, l.Start))
 	}
 	var oldest time.Time
-	for _, at := range c.timestampsAt(ctx, next) {
-		if oldest.IsZero() || at.Before(oldest) {
-			oldest = at
+	stamps := c.timestampsAt(ctx, next)
+	for _, l := range waiting {
+		at, read := stamps[l.TopicPartition]
+		if read && (!at.Marker || *l.Retained > 1) && (oldest.IsZero() || at.Before(oldest)) {
+			oldest = at.Time
 		}
 	}
 	return millis(oldest)
 }
 
 // timestampsAt is groups.TimestampsAt with a consumer of its own.
-func (c *Console) timestampsAt(ctx context.Context, offsets map[kafka.TopicPartition]int64) map[kafka.TopicPartition]time.Time {
+func (c *Console) timestampsAt(ctx context.Context, offsets map[kafka.TopicPartition]int64) map[kafka.TopicPartition]groups.Stamp {
 	if len(offsets) == 0 {
 		return nil
 	}

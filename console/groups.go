@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -256,12 +259,8 @@ func byTopic(partitions []kafka.TopicPartition) []topicPartitions {
 
 func (c *Console) deleteGroup(r *call) (any, error) {
 	name := r.PathValue("group")
-	deleted, err := c.admin.DeleteGroup(r.ctx, name)
-	c.changed()
-	if err != nil {
-		return nil, err
-	}
-	return done{}, deleted.Err
+	defer c.changed()
+	return done{}, groups.Delete(r.ctx, c.client, name)[name]
 }
 
 // deleteGroupOffsets deletes the committed offsets of a topic.
@@ -337,7 +336,7 @@ func (c *Console) resetGroup(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if g.State != "Empty" && g.State != "Dead" && !ask.DryRun {
+	if !g.Idle() && !ask.DryRun {
 		return nil, &problem{409, "NON_EMPTY_GROUP", fmt.Sprintf("Group %s has members (its state is %s); stop them, then reset it.", name, g.State)}
 	}
 	if g.Type == groups.Streams && ask.Topics == nil { // for its internal topics
@@ -352,24 +351,17 @@ func (c *Console) resetGroup(r *call) (any, error) {
 			return nil, err
 		}
 	}
-	lines, err := c.planReset(r.ctx, ask, g)
+	plan, err := c.planReset(r.ctx, ask, g)
+	lines := []resetLine{}
+	for _, s := range plan {
+		lines = append(lines, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After})
+	}
 	if err != nil || ask.DryRun {
 		return map[string]any{"offsets": lines}, err
 	}
-	plan := make(kadm.Offsets)
-	for _, l := range lines {
-		plan.AddOffset(l.Topic, l.Partition, l.After, -1)
-	}
-	if g.Type == groups.Share {
-		var answers kadm.AlterShareGroupOffsetsResponses
-		if answers, err = c.admin.AlterShareGroupOffsets(r.ctx, name, plan); err == nil {
-			err = answers.Error()
-		}
-	} else {
-		var answers kadm.OffsetResponses
-		if answers, err = c.admin.CommitOffsets(r.ctx, name, plan); err == nil {
-			err = answers.Error()
-		}
+	refused, err := groups.Commit(r.ctx, c.admin, g, plan.Offsets())
+	if len(refused) > 0 {
+		err = refused[0].Err
 	}
 	c.changed()
 	if err != nil {
@@ -379,7 +371,7 @@ func (c *Console) resetGroup(r *call) (any, error) {
 }
 
 // planReset returns the new offsets. Where no topics are named, internal ones are left out.
-func (c *Console) planReset(ctx context.Context, ask resetAsk, g *groups.Group) ([]resetLine, error) {
+func (c *Console) planReset(ctx context.Context, ask resetAsk, g *groups.Group) (groups.Plan, error) {
 	m, err := c.clusterNow(ctx)
 	if err != nil {
 		return nil, err
@@ -394,56 +386,33 @@ func (c *Console) planReset(ctx context.Context, ask resetAsk, g *groups.Group) 
 			return nil, errInvalid.with("The group has committed no offsets; set topics to the topics to reset.")
 		}
 	}
-	only := make(kadm.TopicDetails)
-	for i, t := range ask.Topics {
+	var scope []kafka.TopicPartition
+	for _, t := range ask.Topics {
 		detail, exists := m.Topics[t.Topic]
 		if !exists {
 			return nil, errNoTopic.with("There is no topic %s.", t.Topic)
 		}
 		if len(t.Partitions) == 0 {
-			ask.Topics[i].Partitions = detail.Partitions.Numbers()
+			t.Partitions = detail.Partitions.Numbers()
 		}
-		only[t.Topic] = detail
-	}
-	o, err := c.offsetsOf(ctx, only)
-	if err != nil {
-		return nil, err
-	}
-	var then map[kafka.TopicPartition]int64
-	if ask.To == "time" {
-		if then, err = c.offsetsAt(ctx, only, max(0, *ask.Value), false); err != nil {
-			return nil, err
-		}
-	}
-	lines := []resetLine{}
-	for _, t := range ask.Topics {
 		for _, p := range t.Partitions {
-			tp := kafka.TopicPartition{Topic: t.Topic, Partition: p}
-			if _, exists := only[t.Topic].Partitions[p]; !exists {
+			if _, exists := detail.Partitions[p]; !exists {
 				return nil, errNoTopic.with("Topic %s has no partition %d.", t.Topic, p)
 			}
-			start, end := o.start(tp), o.end(tp)
-			if start == nil || end == nil {
-				return nil, errCluster.with("The leader of partition %d of %s does not answer.", p, t.Topic)
-			}
-			line := resetLine{Topic: t.Topic, Partition: p, Before: g.Offsets[tp].At, Start: *start}
-			switch ask.To {
-			case "earliest":
-				line.After = *start
-			case "latest":
-				line.After = *end
-			case "offset":
-				line.After = *ask.Value
-			case "time":
-				if line.After = *end; then[tp] >= 0 {
-					line.After = then[tp]
-				}
-			case "shift":
-				line.After = *cmp.Or(line.Before, start) + *ask.Value
-			}
-			line.After = min(max(line.After, *start), *end)
-			lines = append(lines, line)
 		}
+		scope = append(scope, offsets.Partitions(t.Topic, t.Partitions...)...)
 	}
-	return lines, nil
+	plan, err := g.PlanReset(ctx, offsets.Leaders{Client: c.client}, scope, ask.target())
+	if silent, ok := errors.AsType[*offsets.Error](err); ok && faults.Starting(err) {
+		return nil, errCluster.with("The leader of partition %d of %s does not answer.", silent.Partition, silent.Topic)
+	}
+	return plan, err
+}
+
+func (ask *resetAsk) target() groups.Target {
+	if ask.To == "shift" { // the console counts a partition without an offset as unread
+		return groups.Target{Shift: ask.Value, Uncommitted: &offsets.Position{Kind: offsets.Start}}
+	}
+	kinds := map[string]offsets.Kind{"earliest": offsets.Start, "latest": offsets.End, "offset": offsets.Offset, "time": offsets.Time}
+	return groups.Target{To: offsets.Position{Kind: kinds[ask.To], N: *cmp.Or(ask.Value, new(int64))}}
 }

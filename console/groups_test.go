@@ -83,6 +83,7 @@ func TestGroups(t *testing.T) {
 		{`{"to": "latest", "dryRun": true}`, "t/0 5-5 t/1 2-5 "},
 		{`{"to": "shift", "value": -1, "dryRun": true}`, "t/0 5-4 t/1 2-1 "},
 		{`{"to": "shift", "value": -100, "topics": [{"topic": "t"}], "dryRun": true}`, "t/0 5-0 t/1 2-0 "},
+		{`{"to": "shift", "value": 9223372036854775807, "dryRun": true}`, "t/0 5-5 t/1 2-5 "},
 		{`{"to": "time", "value": 0, "dryRun": true, "topics": [{"topic": "t", "partitions": [0]}]}`, "t/0 5-0 "},
 		{`{"to": "time", "value": 9999999999999, "dryRun": true, "topics": [{"topic": "t", "partitions": [0]}]}`, "t/0 5-5 "},
 		{`{"to": "offset", "value": 3, "topics": [{"topic": "t", "partitions": [1]}]}`, "t/1 2-3 "},

@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"context"
+	"sync"
 
 	"github.com/millrace-io/millrace/console/rights"
 	"github.com/millrace-io/millrace/internal/record"
@@ -14,7 +15,8 @@ import (
 // applies it first, before it decodes, filters or shows: so a condition cannot probe a hidden field.
 //
 // The function replaces the key, the value and the headers of the record, and writes to none of their bytes. What it puts there is valid
-// until its next call. It is for one goroutine. The context bounds its requests to the schema registry.
+// until its next call. It is for one goroutine. The context bounds its requests to the schema registry. When it ends,
+// the fields that have never matched are logged.
 func (c *Console) masker(ctx context.Context, r *call, topic string) func(*record.Record) {
 	fields, secrets := permitOf(r.Request).access.Masker(topic), !r.may(manageConnector, "")
 	if fields == nil && !secrets {
@@ -23,6 +25,18 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 	d := decode.New(ctx, c.queryConfig(ctx, r).Schemas)
 	hidden := []byte(rights.Hidden)
 	var headers []record.RecordHeader
+	var mu sync.Mutex // the report may come while the reader is still at work
+	records := 0
+	if fields != nil {
+		context.AfterFunc(ctx, func() {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, u := range fields.Unmatched(records) {
+				c.cfg.Log.Warn("a field of a mask has matched in no record so far; check its spelling and its path",
+					"mask", u.Mask, "field", u.Text, "topic", topic, "records", u.Records)
+			}
+		})
+	}
 	return func(r *record.Record) {
 		if secrets && hasConnectSecrets(r) {
 			r.Value = hidden
@@ -30,6 +44,9 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 		if fields == nil {
 			return
 		}
+		mu.Lock()
+		defer mu.Unlock()
+		records++
 		if fields.InKey() {
 			r.Key = fields.Key(readable(d, r.Key))
 		}
@@ -43,6 +60,16 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 			}
 		}
 		r.Headers = headers
+	}
+}
+
+// checkMasks logs the masks that apply to none of these topics.
+func (c *Console) checkMasks(topics []string) {
+	if c.site.policy == nil {
+		return
+	}
+	for _, u := range c.site.policy.Current(c.cfg.Log).UnmatchedTopics(c.id, topics) {
+		c.cfg.Log.Warn("a mask applies to no topic of a cluster; check the spelling", "mask", u.Mask, "topics", u.Text, "cluster", c.id)
 	}
 }
 

@@ -7,10 +7,12 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -111,4 +113,36 @@ func TestMasksHoldInEveryPath(t *testing.T) {
 	}
 	s.by("ada", "POST /api/sql", `{"statement": "select count(*) from orders where item = 'tea'"}`, 200, fmt.Sprintf(`"rows":[["%d"]]`, readable))
 	s.by("ada", "POST /api/sql", `{"statement": "select count(*) from orders where n = 0"}`, 200, `"rows":[["1"]]`) // Protobuf omits a zero
+}
+
+func TestAMaskThatNeverMatchedIsLogged(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("orders", 1)
+	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()}, "role.a.users=ada\nrole.a.read=*\n"+
+		"mask.typo.topics=odrers\nmask.typo.fields=key\n"+
+		"mask.cards.topics=ord*\nmask.cards.fields=value.payload, value.payload.card, value.**.card, headers.user, headers.usr, value.card\n")
+	record := &kgo.Record{Topic: "orders", Value: []byte(`{"schema":null,"payload":{"card":1}}`), Headers: []kgo.RecordHeader{{Key: "User"}}}
+	if err := c.Client().ProduceSync(t.Context(), record).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	logged := func() string {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.log.String()
+	}
+	testrun.Await(t, time.Minute, "the warnings", func() bool {
+		s.by("ada", "GET /api/topics", "", 200)
+		s.by("ada", "GET /api/topics/orders/records", "", 200)
+		return strings.Count(logged(), `"field":`) >= 2
+	})
+	s.by("ada", "GET /api/topics", "", 200)
+	s.by("ada", "GET /api/topics/orders/records", "", 200)
+	for text, want := range map[string]int{
+		`"mask":"cards"`: 2, `"field":"value.card","topic":"orders","records":1`: 1, `"field":"headers.usr"`: 1,
+		`"mask":"typo","topics":"odrers"`: 1,
+	} {
+		if log := logged(); strings.Count(log, text) != want {
+			t.Errorf("the log does not have %s %d times: %s", text, want, log)
+		}
+	}
 }

@@ -2,14 +2,17 @@ package console
 
 import (
 	"cmp"
+	"errors"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func (c *Console) moveRoutes() []route {
@@ -40,7 +43,7 @@ func (c *Console) electLeaders(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	set := make(kadm.TopicsSet)
+	var set []kafka.TopicPartition
 	for _, t := range ask.Topics {
 		detail, exists := m.Topics[t.Topic]
 		if !exists {
@@ -49,31 +52,27 @@ func (c *Console) electLeaders(r *call) (any, error) {
 		if len(t.Partitions) == 0 {
 			t.Partitions = detail.Partitions.Numbers()
 		}
-		set.Add(t.Topic, t.Partitions...)
+		set = append(set, offsets.Partitions(t.Topic, t.Partitions...)...)
 	}
 	if ask.Topics == nil {
 		m.Topics.EachPartition(func(p kadm.PartitionDetail) {
 			if len(p.Replicas) > 0 && p.Leader != p.Replicas[0] {
-				set.Add(p.Topic, p.Partition)
+				set = append(set, offsets.Partitions(p.Topic, p.Partition)...)
 			}
 		})
 	}
 	elected, failed := 0, []failedPartition{}
 	if len(set) > 0 {
-		results, err := c.admin.ElectLeaders(r.ctx, kadm.ElectPreferredReplica, set)
+		results, err := moves.Elect(r.ctx, c.client, set, false)
 		c.changed()
 		if err != nil {
 			return nil, err
 		}
-		for topic, partitions := range results {
-			for number, p := range partitions {
-				switch p.Err {
-				case nil:
-					elected++
-				case kerr.ElectionNotNeeded:
-				default:
-					failed = append(failed, failedPartition{topic, number, c.problem(withMessage(p.Err, p.ErrMessage))})
-				}
+		for tp, err := range results {
+			if err == nil {
+				elected++
+			} else if !errors.Is(err, kerr.ElectionNotNeeded) {
+				failed = append(failed, failedPartition{tp.Topic, tp.Partition, c.problem(err)})
 			}
 		}
 	}
@@ -106,25 +105,13 @@ func (c *Console) listMoves(r *call) (any, error) {
 }
 
 func (c *Console) moves(r *call) ([]moveLine, error) {
-	request := kmsg.NewPtrListPartitionReassignmentsRequest()
-	request.TimeoutMillis, request.Topics = int32(callTimeout.Milliseconds()), nil // all
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err == nil {
-		err = faults.Code(answer.ErrorCode, answer.ErrorMessage)
-	}
-	if err != nil {
-		return nil, err
-	}
+	all, err := moves.Reassignments(r.ctx, c.client, nil)
 	list := []moveLine{}
-	for _, t := range answer.Topics {
-		for _, p := range t.Partitions {
-			list = append(list, moveLine{t.Topic, p.Partition, append([]int32{}, p.Replicas...), append([]int32{}, p.AddingReplicas...), append([]int32{}, p.RemovingReplicas...)})
-		}
+	ids := func(of []int32) []int32 { return append([]int32{}, of...) } // [] in JSON, not null
+	for _, tp := range slices.SortedFunc(maps.Keys(all), offsets.Compare) {
+		list = append(list, moveLine{tp.Topic, tp.Partition, ids(all[tp].Replicas), ids(all[tp].Adding), ids(all[tp].Removing)})
 	}
-	slices.SortFunc(list, func(a, b moveLine) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return list, nil
+	return list, err
 }
 
 // move has partitions move to other brokers.
@@ -139,12 +126,12 @@ func (c *Console) move(r *call) (any, error) {
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}
-	var request kadm.AlterPartitionAssignmentsReq
+	request := make(moves.Replicas)
 	for _, p := range ask.Partitions {
 		if len(p.Replicas) == 0 {
 			return nil, errInvalid.with("Partition %d of %s needs a replica.", p.Partition, p.Topic)
 		}
-		request.Assign(p.Topic, p.Partition, p.Replicas)
+		request[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Replicas
 	}
 	return c.assign(r, request)
 }
@@ -160,9 +147,9 @@ func (c *Console) stopMoves(r *call) (any, error) {
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}
-	var request kadm.AlterPartitionAssignmentsReq
+	request := make(moves.Replicas)
 	for _, p := range ask.Partitions {
-		request.CancelAssign(p.Topic, p.Partition)
+		request[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = nil
 	}
 	if ask.Partitions == nil {
 		all, err := c.moves(r)
@@ -170,26 +157,22 @@ func (c *Console) stopMoves(r *call) (any, error) {
 			return nil, err
 		}
 		for _, p := range all {
-			request.CancelAssign(p.Topic, p.Partition)
+			request[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = nil
 		}
 	}
 	return c.assign(r, request)
 }
 
-func (c *Console) assign(r *call, request kadm.AlterPartitionAssignmentsReq) (any, error) {
-	results, err := c.admin.AlterPartitionAssignments(r.ctx, request)
+func (c *Console) assign(r *call, request moves.Replicas) (any, error) {
+	refused, err := moves.Assign(r.ctx, c.client, request, true)
 	c.changed()
 	if err != nil {
 		return nil, err
 	}
-	accepted, failed := 0, []failedPartition{}
-	results.Each(func(p kadm.AlterPartitionAssignmentsResponse) {
-		if p.Err == nil {
-			accepted++
-			return
-		}
-		failed = append(failed, failedPartition{p.Topic, p.Partition, c.problem(withMessage(p.Err, p.ErrMessage))})
-	})
+	accepted, failed := len(request)-len(refused), []failedPartition{}
+	for tp, err := range refused {
+		failed = append(failed, failedPartition{tp.Topic, tp.Partition, c.problem(err)})
+	}
 	sortFailed(failed)
 	return map[string]any{"accepted": accepted, "failed": failed}, nil
 }

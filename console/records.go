@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query"
@@ -190,10 +191,8 @@ func (c *Console) settledLanes(ctx context.Context, t kadm.TopicDetail, w *wante
 		if len(w.away) == 0 && !(ofBroker && code.Retriable) || tries == 3 {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 100*time.Millisecond<<tries) != nil { // an election takes a moment
 			return nil, false, ctx.Err()
-		case <-time.After(100 * time.Millisecond << tries): // an election takes a moment
 		}
 		now, err := c.topicNow(ctx, t.Topic)
 		if err != nil {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -9,9 +10,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/console/internal/example"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -22,6 +25,7 @@ func (c *Console) registryRoutes() []route {
 		answers("PUT /api/compatibility", manageSubject, c.withRegistry(setCompatibility)),
 		answers("GET /api/schemas/{id}", some(viewSubject), c.withRegistry(showSchema)),
 		answers("GET /api/subjects/{subject}", viewSubject, c.withRegistry(showSubject)),
+		answers("GET /api/subjects/{subject}/versions/{version}/example", viewSubject, c.withRegistry(showExample)),
 		answers("DELETE /api/subjects/{subject}", manageSubject, c.withRegistry(deleteSchemas)),
 		answers("PUT /api/subjects/{subject}/compatibility", manageSubject, c.withRegistry(setCompatibility)),
 		answers("POST /api/subjects/{subject}/check", manageSubject, c.withRegistry(checkSchema)), // it can occupy the registry for long
@@ -186,6 +190,28 @@ func showVersion(r *call, g *registry) (any, error) {
 	}
 	s.fill()
 	return s, nil
+}
+
+// showExample answers with a value that fits a version of a subject.
+func showExample(r *call, g *registry) (any, error) {
+	var s schemaLine
+	if err := g.call(r.ctx, "GET", pathOf("subjects", r.PathValue("subject"), "versions", r.PathValue("version")), nil, &s); err != nil {
+		return nil, err
+	}
+	if len(s.References) > 0 { // the example has the fields of other subjects
+		if err := r.require(viewSubject, ""); err != nil {
+			return nil, err
+		}
+	}
+	var text string
+	schema, err := g.schemas.ParseID(r.ctx, s.ID)
+	if err == nil {
+		text, err = example.Of(schema, time.Now())
+	}
+	if err != nil {
+		return nil, cmp.Or[error](g.away(err), errInvalid.with("There is no example for schema %d: %v.", s.ID, err))
+	}
+	return map[string]string{"example": text}, nil
 }
 
 // schemaPlace is a version of a subject that has a schema.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/console/history"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // The console samples the cluster from the first look at a rate until a day after the last. While a browser looks, it asks as often as
@@ -58,10 +59,8 @@ func (c *Console) sample(ctx context.Context, ask func(context.Context) error) {
 		if !more {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

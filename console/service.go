@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"strings"
 	"syscall"
+
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // serviceMost is the longest answer of a service.
@@ -28,7 +30,8 @@ type service struct {
 func openService(what string, away fault, s Service) (*service, error) {
 	u, err := url.Parse(strings.TrimSuffix(s.URL, "/"))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, fmt.Errorf("the address of %s is %q; it is a URL such as http://127.0.0.1:8081", what, s.URL)
+		return nil, fmt.Errorf("the address of %s is %q; it is a URL such as http://127.0.0.1:8081", what,
+			redact.Setting("url", s.URL, ""))
 	}
 	o := &service{what: what, away: away, base: u, client: s.Client, user: s.User, password: s.Password}
 	if u.User != nil {

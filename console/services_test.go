@@ -212,7 +212,7 @@ func TestConnectors(t *testing.T) {
 			t.Errorf("an editor gets %s", all)
 		}
 		_, some := looking.send("GET", path, "")
-		for _, want := range []string{`"db.pass":"[hidden]"`, `"ssl.key.password":"[hidden]"`, `"basic.auth.user.info":"[hidden]"`, `"url":"jdbc:x://[hidden]@h/d?password=[hidden]&a=[hidden]"`, `"api.token":"${file:/x:honey}"`, `"topics":"t"`} {
+		for _, want := range []string{`"db.pass":"[hidden]"`, `"ssl.key.password":"[hidden]"`, `"basic.auth.user.info":"[hidden]"`, `"url":"jdbc:x://[hidden]@h/d?[hidden]"`, `"api.token":"${file:/x:honey}"`, `"topics":"t"`} {
 			if !strings.Contains(some, want) || strings.Count(some, "honey") != 1 {
 				t.Errorf("a viewer gets %s, want %s", some, want)
 			}
@@ -229,8 +229,8 @@ func TestConnectors(t *testing.T) {
 // What a viewer sees of connectors has no secrets: errors with addresses, headers, and the topic in which workers keep configurations.
 func TestAViewerSeesNoSecretsOfConnectors(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		status := `{"name":"a","type":"sink","connector":{"state":"RUNNING"},"tasks":[{"id":0,"state":"FAILED","trace":"Post \"https://ada:honey@h/x?access_token=honey&a=b\": refused"}]}`
-		info := `{"name":"a","type":"sink","config":{"connector.class":"Http","http.api.url":"https://h/x?sig=honey&a=b","headers":"Authorization:Bearer honey|A:b"}}`
+		status := `{"name":"a","type":"sink","connector":{"state":"RUNNING"},"tasks":[{"id":0,"state":"FAILED","trace":"Post \"https://ada:honey@h/x?access_token=honey&a=b\": refused honeycomb"}]}`
+		info := `{"name":"a","type":"sink","config":{"connector.class":"Http","http.api.url":"https://h/x?sig=honey&a=b","headers":"Authorization:Bearer honeycomb|A:b"}}`
 		switch r.URL.Path {
 		case "/connectors":
 			fmt.Fprintf(w, `{"a":{"status":%s,"info":%s}}`, status, info)
@@ -256,8 +256,8 @@ func TestAViewerSeesNoSecretsOfConnectors(t *testing.T) {
 	config.ReadOnly = true
 	viewer := open(t, config)
 	for path, want := range map[string]string{
-		"/api/connect/etl/connectors":   `https://[hidden]@h/x?access_token=[hidden]&a=b`,
-		"/api/connect/etl/connectors/a": `"headers":"[hidden]","http.api.url":"https://h/x?sig=[hidden]&a=[hidden]"`,
+		"/api/connect/etl/connectors":   `https://[hidden]@h/[hidden]`,
+		"/api/connect/etl/connectors/a": `"headers":"[hidden]","http.api.url":"https://h/[hidden]"`,
 		"/api/topics/configs/records":   "STARTED",
 	} {
 		if status, all := editor.send("GET", path, ""); status != 200 || !strings.Contains(all, "honey") {
@@ -384,4 +384,12 @@ func TestMoves(t *testing.T) {
 		t.Errorf("the elections are %+v", answer)
 	}
 	s.fails(404, "UNKNOWN_TOPIC_OR_PARTITION", "POST", "/api/elections", `{"topics": [{"topic": "none"}]}`)
+}
+
+func TestAnInvalidAddressIsRefusedWithoutItsPassword(t *testing.T) {
+	_, err := console.New(console.Config{Kafka: kafkatest.Start(t).KafkaOpts(),
+		Connect: []console.Service{{Name: "etl", URL: "http://ada:wild honey@127.0.0.1:1"}}})
+	if err == nil || strings.Contains(err.Error(), "honey") || !strings.Contains(err.Error(), "127.0.0.1:1") {
+		t.Error(err)
+	}
 }

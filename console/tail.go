@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 func (c *Console) tailRoutes() []route {
@@ -81,10 +82,8 @@ func (c *Console) tailTopic(w http.ResponseWriter, request *http.Request) {
 		if full {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, tailPause) != nil {
 			return
-		case <-time.After(tailPause):
 		}
 	}
 }

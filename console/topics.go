@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"net/http"
@@ -8,10 +9,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -66,9 +69,10 @@ func (c *Console) listTopics(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.checkMasks(m.Topics.Names())
 	var (
-		at     *offsets
-		disks  kadm.DescribedAllLogDirs
+		at     *logBounds
+		disks  []moves.Dir
 		keep   map[string]retention
 		asking sync.WaitGroup
 	)
@@ -96,8 +100,8 @@ func (c *Console) showTopic(r *call) (any, error) {
 		return nil, err
 	}
 	var (
-		at     *offsets
-		disks  kadm.DescribedAllLogDirs
+		at     *logBounds
+		disks  []moves.Dir
 		keep   map[string]retention
 		asking sync.WaitGroup
 	)
@@ -105,7 +109,7 @@ func (c *Console) showTopic(r *call) (any, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, partTimeout)
 	defer cancel()
 	asking.Go(func() { at, _ = c.offsetsOf(ctx, only) })
-	asking.Go(func() { disks, _ = partly(c.admin.DescribeAllLogDirs(ctx, only.TopicsSet())) })
+	asking.Go(func() { disks, _ = moves.Logs(ctx, c.client, offsets.Partitions(t.Topic, t.Partitions.Numbers()...)) })
 	asking.Go(func() { keep, _ = c.retentionOf(ctx, []string{t.Topic}) })
 	asking.Wait()
 	sizes := sizesOf(disks)
@@ -122,7 +126,7 @@ func (c *Console) showTopic(r *call) (any, error) {
 }
 
 // sum sums up what is known of a topic.
-func sum(t kadm.TopicDetail, at *offsets, sizes map[kafka.TopicPartition]int64) topicLine {
+func sum(t kadm.TopicDetail, at *logBounds, sizes map[kafka.TopicPartition]int64) topicLine {
 	line := topicLine{Name: t.Topic, Internal: t.IsInternal || isInternal(t.Topic), Partitions: len(t.Partitions), Replicas: t.Partitions.NumReplicas()}
 	records, size, all, sized := int64(0), int64(0), at != nil, false
 	for _, p := range t.Partitions {
@@ -156,7 +160,7 @@ func sum(t kadm.TopicDetail, at *offsets, sizes map[kafka.TopicPartition]int64) 
 }
 
 // partitionsOf returns the partitions of a topic in their order.
-func partitionsOf(t kadm.TopicDetail, at *offsets, sizes map[kafka.TopicPartition]int64) (partitions []partitionLine) {
+func partitionsOf(t kadm.TopicDetail, at *logBounds, sizes map[kafka.TopicPartition]int64) (partitions []partitionLine) {
 	for _, p := range t.Partitions.Sorted() {
 		tp := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 		one := partitionLine{Partition: p.Partition, Leader: leaderOf(p), Replicas: append([]int32{}, p.Replicas...), ISR: append([]int32{}, p.ISR...),
@@ -194,20 +198,20 @@ func (c *Console) topicNow(ctx context.Context, name string) (kadm.TopicDetail, 
 	return t, nil
 }
 
-// offsets are where partitions begin and end. Partitions whose leader does not answer are missing.
-type offsets struct {
+// logBounds are where partitions begin and end. Partitions whose leader does not answer are missing.
+type logBounds struct {
 	topics       kadm.TopicDetails
 	starts, ends map[kafka.TopicPartition]int64
 }
 
-func (o *offsets) start(tp kafka.TopicPartition) *int64 {
+func (o *logBounds) start(tp kafka.TopicPartition) *int64 {
 	if o == nil {
 		return nil
 	}
 	return in(o.starts, tp)
 }
 
-func (o *offsets) end(tp kafka.TopicPartition) *int64 {
+func (o *logBounds) end(tp kafka.TopicPartition) *int64 {
 	if o == nil {
 		return nil
 	}
@@ -223,7 +227,7 @@ func in(m map[kafka.TopicPartition]int64, tp kafka.TopicPartition) *int64 {
 
 const latestOffset, earliestOffset = scan.Latest, scan.Earliest
 
-func (c *Console) askOffsets(ctx context.Context) (*offsets, error) {
+func (c *Console) askOffsets(ctx context.Context) (*logBounds, error) {
 	m, err := c.cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -237,9 +241,9 @@ func (c *Console) askOffsets(ctx context.Context) (*offsets, error) {
 	return o, err
 }
 
-func (c *Console) offsetsOf(ctx context.Context, topics kadm.TopicDetails) (*offsets, error) {
+func (c *Console) offsetsOf(ctx context.Context, topics kadm.TopicDetails) (*logBounds, error) {
 	var (
-		o                  = offsets{topics: topics}
+		o                  = logBounds{topics: topics}
 		startErr, endError error
 		asking             sync.WaitGroup
 	)
@@ -252,23 +256,16 @@ func (c *Console) offsetsOf(ctx context.Context, topics kadm.TopicDetails) (*off
 	return &o, endError
 }
 
-// offsetsAt is scan.OffsetsAt with an error only when no partition has an answer.
+// offsetsAt asks each leader once. It fails only when no partition has an answer.
 func (c *Console) offsetsAt(ctx context.Context, topics kadm.TopicDetails, timestamp int64, committed bool) (map[kafka.TopicPartition]int64, error) {
-	return partly(scan.OffsetsAt(ctx, c.client, topics, timestamp, committed))
+	return partly(offsets.Leaders{Client: c.client, Committed: committed}.Known(ctx, topics, timestamp))
 }
 
 // sizesOf returns the bytes of the largest replica of each partition.
-func sizesOf(disks kadm.DescribedAllLogDirs) map[kafka.TopicPartition]int64 {
+func sizesOf(disks []moves.Dir) map[kafka.TopicPartition]int64 {
 	sizes := make(map[kafka.TopicPartition]int64)
-	for _, dirs := range disks {
-		for _, dir := range dirs {
-			for topic, partitions := range dir.Topics {
-				for number, p := range partitions {
-					tp := kafka.TopicPartition{Topic: topic, Partition: number}
-					sizes[tp] = max(sizes[tp], p.Size)
-				}
-			}
-		}
+	for tp, r := range moves.Largest(disks) {
+		sizes[tp] = r.Size
 	}
 	return sizes
 }
@@ -286,30 +283,11 @@ func (c *Console) createTopic(r *call) (any, error) {
 	if err := r.require(manageTopic, ask.Name); err != nil {
 		return nil, err
 	}
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = ask.Name, -1, -1
-	if ask.Partitions != nil {
-		topic.NumPartitions = *ask.Partitions
-	}
-	if ask.Replicas != nil {
-		topic.ReplicationFactor = *ask.Replicas
-	}
-	for key, value := range ask.Configs {
-		setting := kmsg.NewCreateTopicsRequestTopicConfig()
-		setting.Name, setting.Value = key, &value
-		topic.Configs = append(topic.Configs, setting)
-	}
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(callTimeout.Milliseconds())
-	request.Topics = append(request.Topics, topic)
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err != nil {
+	spec := topics.Spec{Name: ask.Name, Partitions: *cmp.Or(ask.Partitions, new(int32(topics.Default))),
+		Replicas: *cmp.Or(ask.Replicas, new(int16(topics.Default)))}
+	spec.Set(ask.Configs)
+	if err := topics.One(topics.Create(r.ctx, c.client, false, spec)); err != nil {
 		return nil, err
-	}
-	for _, t := range answer.Topics {
-		if err := faults.Code(t.ErrorCode, t.ErrorMessage); err != nil {
-			return nil, err
-		}
 	}
 	c.spread(r.ctx, ask.Name, true)
 	c.changed()
@@ -324,22 +302,15 @@ func (c *Console) spread(ctx context.Context, topic string, created bool) {
 	if err != nil {
 		return // the change itself has succeeded
 	}
-	request := kmsg.NewMetadataRequestTopic()
-	request.Topic = &topic
 	var waiting sync.WaitGroup
 	for _, b := range m.Brokers {
 		waiting.Go(func() {
 			for {
-				ask := kmsg.NewPtrMetadataRequest()
-				ask.Topics = append(ask.Topics, request)
-				answer, err := ask.RequestWith(ctx, c.client.Broker(int(b.NodeID)))
-				if err != nil || len(answer.Topics) != 1 || (answer.Topics[0].ErrorCode == 0) == created {
+				_, known, err := moves.Current(ctx, c.client.Broker(int(b.NodeID)), topic)
+				if err != nil || len(known) > 0 == created {
 					return
 				}
-				select {
-				case <-ctx.Done():
-				case <-time.After(20 * time.Millisecond):
-				}
+				retry.Sleep(ctx, 20*time.Millisecond)
 			}
 		})
 	}
@@ -347,12 +318,8 @@ func (c *Console) spread(ctx context.Context, topic string, created bool) {
 }
 
 func (c *Console) deleteTopic(r *call) (any, error) {
-	deleted, err := c.admin.DeleteTopic(r.ctx, r.PathValue("topic"))
-	if err != nil {
+	if err := topics.One(topics.Delete(r.ctx, c.client, r.PathValue("topic"))); err != nil {
 		return nil, err
-	}
-	if deleted.Err != nil {
-		return nil, withMessage(deleted.Err, deleted.ErrMessage)
 	}
 	c.spread(r.ctx, r.PathValue("topic"), false)
 	c.changed()
@@ -374,22 +341,8 @@ func (c *Console) addPartitions(r *call) (any, error) {
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}
-	topic := kmsg.NewCreatePartitionsRequestTopic()
-	topic.Topic, topic.Count = r.PathValue("topic"), ask.Total
-	request := kmsg.NewPtrCreatePartitionsRequest()
-	request.TimeoutMillis = int32(callTimeout.Milliseconds())
-	request.Topics = append(request.Topics, topic)
-	answer, err := request.RequestWith(r.ctx, c.client)
-	if err != nil {
-		return nil, err
-	}
-	c.changed()
-	for _, t := range answer.Topics {
-		if err := faults.Code(t.ErrorCode, t.ErrorMessage); err != nil {
-			return nil, err
-		}
-	}
-	return done{}, nil
+	defer c.changed()
+	return done{}, topics.One(topics.Grow(r.ctx, c.client, false, topics.Growth{Name: r.PathValue("topic"), Total: ask.Total}))
 }
 
 // purgeTopic deletes records from the start of partitions.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/console/history"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -86,7 +87,7 @@ func (w *watch) sawEnds(topics kadm.TopicDetails, ends map[kafka.TopicPartition]
 }
 
 // sawDisks takes the sizes of all replicas. A log that has shrunk counts as idle for one sample.
-func (w *watch) sawDisks(topics kadm.TopicDetails, disks kadm.DescribedAllLogDirs, now time.Time) {
+func (w *watch) sawDisks(topics kadm.TopicDetails, disks []moves.Dir, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	from, ok := since(&w.sizesAt, now)
@@ -95,10 +96,11 @@ func (w *watch) sawDisks(topics kadm.TopicDetails, disks kadm.DescribedAllLogDir
 	}
 	var in inflow
 	sizes := make(map[replica]int64, len(w.sizes))
-	for broker, dirs := range disks {
-		dirs.EachPartition(func(p kadm.DescribedLogDirPartition) {
-			if p.IsFuture {
-				return
+	for _, d := range disks {
+		broker := d.Broker
+		for _, p := range d.Replicas {
+			if p.Future {
+				continue
 			}
 			at := replica{kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}, broker}
 			if before, known := w.sizes[at]; known && p.Size > before {
@@ -106,7 +108,7 @@ func (w *watch) sawDisks(topics kadm.TopicDetails, disks kadm.DescribedAllLogDir
 				in.add(p.Topic, broker, float64(p.Size-before)/now.Sub(from).Seconds(), exists && detail.Leader == broker)
 			}
 			sizes[at] = p.Size
-		})
+		}
 	}
 	w.sizes = sizes
 	w.addInflow(from, now, in, clusterBytes, topicBytes, brokerBytes)
@@ -173,6 +175,9 @@ func (w *watch) sawGroups(all []backlog, now time.Time) {
 			delay[g.Name] = pace.Delay().Seconds()
 		}
 		allRead, allLag = allRead+read[g.Name], allLag+lag[g.Name]
+		if len(g.lags) == 0 { // its topics are unknown, as when its only member has failed before a commit
+			lag[g.Name], delay[g.Name] = math.NaN(), math.NaN()
+		}
 	}
 	w.paces = paces
 	for m, values := range map[measure]map[string]float64{clusterRead: {"": allRead}, clusterLag: {"": allLag}, groupRead: read, groupLag: lag, groupDelay: delay} {

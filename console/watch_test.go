@@ -261,3 +261,28 @@ func TestConnectorsThatRetryOrSkip(t *testing.T) {
 		}
 	}
 }
+
+func TestOneOffsetOfLagIsARecordOrAMarker(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	c.CreateTopic("t", 1)
+	s := open(t, console.Config{Kafka: c.KafkaOpts()})
+	writer := c.Client(kgo.DefaultProduceTopic("t"), kgo.TransactionalID("x"), kgo.TransactionTimeout(5*time.Minute))
+	if err := writer.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, writer, &kgo.Record{})
+	type explanation struct {
+		Oldest  *int64
+		Finding *struct{ Condition string }
+	}
+	commit(t, c, "g", "t", 0)
+	await(s, "/api/groups/g/explain", func(e explanation) bool { return e.Finding != nil && e.Finding.Condition == "not read" })
+
+	if err := writer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	await(s, "/api/groups/g", func(g struct{ Lag int64 }) bool { return g.Lag == 2 })
+	commit(t, c, "g", "t", 1)
+	await(s, "/api/groups/g/explain", func(e explanation) bool { return e.Finding == nil && e.Oldest == nil })
+}

@@ -89,7 +89,7 @@ func (c *Console) encode(r *call, topic, what string, text *string, as string, s
 	if err := c.registry.requireUse(r, *schema, topic+"-"+what); err != nil {
 		return nil, err
 	}
-	b, err := c.registry.schemas.EncodeJSON(r.ctx, *schema, []byte(*text))
+	b, err := c.registry.schemas.EncodePlain(r.ctx, *schema, []byte(*text))
 	if err != nil {
 		if unreachable := c.registry.away(err); unreachable != nil {
 			return nil, unreachable

@@ -259,4 +259,16 @@ func TestAGroupSkipsNothingOfCopiesThatWereMadeAnew(t *testing.T) {
 	if got := at(); got != 0 {
 		t.Errorf("the group goes on at %d", got)
 	}
+	produce(t, a, records()...)
+	if err := source.CommitAllOffsets(t.Context(), "readers", kadm.Offsets{"t": {0: {Topic: "t", At: 5}}}); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "its offset among the new copies", func() bool { return at() == 2 })
+	for topic, c := range map[string]*kafkatest.Cluster{
+		"mm2-offset-syncs.B.internal": a, "mm2-offset-index.A.internal": b, "A.checkpoints.internal": b,
+	} {
+		if headers := read(t, c, topic, 1)[0][0].Headers; len(headers) != 1 || len(headers[0].Value) != 16 {
+			t.Errorf("%s has the headers %v, want the id of the copy", topic, headers)
+		}
+	}
 }

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // checkpoints is the connector that translates the offsets of groups.
@@ -126,8 +128,9 @@ type translation struct {
 	flow   Flow
 	groups []string
 	last   map[checkpointKey]checkpoint
-	ids    map[string]string // of the target's topics that checkpoints are about, when last seen
-	anew   map[string]bool   // those that were deleted and made again since
+	ids    live.IDs        // of the target's topics that checkpoints are about, when last seen
+	anew   map[string]bool // those that were deleted and made again since
+	stale  map[string]bool // those of them whose syncs and blocks without an id are not dropped yet
 
 	syncs   *tail
 	offset  translator
@@ -152,7 +155,8 @@ func (k checkpointKey) compare(l checkpointKey) int {
 
 // translation loads the earlier checkpoints of the groups; nil means all groups.
 func (client Client) translation(ctx context.Context, c connect.Config, groups []string) (k *translation, err error) {
-	k = &translation{c: c, groups: groups, last: map[checkpointKey]checkpoint{}, ids: map[string]string{}, anew: map[string]bool{}, index: index{}, reverse: index{}}
+	k = &translation{c: c, groups: groups, last: map[checkpointKey]checkpoint{}, ids: live.IDs{}, anew: map[string]bool{},
+		stale: map[string]bool{}, index: index{}, reverse: index{}}
 	if k.flow, err = flowOf(c); err != nil {
 		return nil, err
 	}
@@ -175,6 +179,7 @@ func (client Client) translation(ctx context.Context, c connect.Config, groups [
 		return nil, err
 	}
 	k.syncs.optional, k.exact.optional, k.back.optional = !keySyncs.Get(c), true, true
+	k.syncs.forget = func() { k.offset = translator{} }
 	// What was written before must not be taken back: the topic of syncs may have lost some that were finer.
 	before, err := client.tail(c, "target", k.flow.policy.checkpoints(k.flow.Source))
 	if err != nil {
@@ -183,6 +188,7 @@ func (client Client) translation(ctx context.Context, c connect.Config, groups [
 	defer before.client.Close()
 	err = before.read(ctx, func(r *kgo.Record) {
 		if p, err := decodeCheckpoint(r.Key, r.Value); err == nil && (groups == nil || slices.Contains(groups, p.group)) {
+			p.copy = copyIDOf(r)
 			k.last[checkpointKey{p.group, p.TopicPartition}] = p
 		}
 	})
@@ -202,47 +208,76 @@ func (k *translation) Close() error {
 	return nil
 }
 
-// renew looks which topics of the target were deleted and made again. What is known of their offsets is void: the group would skip records there.
-func (k *translation) renew(ctx context.Context) error {
-	topics := map[string]bool{}
+// renew looks up the topics of the target that have checkpoints, and more. It forgets those that were created again.
+func (k *translation) renew(ctx context.Context, more ...string) (map[string]live.Topic, error) {
 	for key := range k.last {
-		topics[key.Topic] = true
+		more = append(more, key.Topic)
 	}
-	if len(topics) == 0 {
-		return nil
-	}
-	found, err := k.target.ListTopics(ctx, slices.Sorted(maps.Keys(topics))...)
+	slices.Sort(more)
+	found, err := live.Describe(ctx, k.exact.client, slices.Compact(more)...) // a cached id would let old offsets pass
 	if err != nil {
-		return fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Target, err)
+		return nil, fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Target, err)
 	}
-	for topic := range topics {
-		id := idText(found[topic].ID)
-		if found[topic].Err != nil || id == "" {
-			continue
+	for topic, now := range found {
+		if was := k.id(topic); now.Err == nil && copyID(now.ID).known() {
+			if k.ids[topic] = now.ID; was.differs(k.id(topic)) {
+				k.forget(topic)
+			}
 		}
-		if k.ids[topic] != "" && k.ids[topic] != id {
-			k.forget(topic)
-		}
-		k.ids[topic] = id
 	}
-	return nil
+	for _, p := range k.last {
+		if p.copy.differs(k.id(p.Topic)) {
+			k.forget(p.Topic)
+		}
+	}
+	return found, nil
 }
 
+func (k *translation) id(topic string) copyID { return copyID(k.ids[topic]) }
+
+// forget drops the checkpoints in a topic of the target that has replaced another, except those with the new id.
 func (k *translation) forget(topic string) {
-	k.anew[topic] = true
-	maps.DeleteFunc(k.last, func(key checkpointKey, _ checkpoint) bool { return key.Topic == topic })
-	maps.DeleteFunc(k.reverse, func(p place, _ []packed) bool { return p.Topic == topic })
-	maps.DeleteFunc(k.index, func(p place, _ []packed) bool { return k.flow.remote(p.Topic) == topic })
-	maps.DeleteFunc(k.offset.syncs, func(tp connect.TopicPartition, _ *history) bool { return k.flow.remote(tp.Topic) == topic })
+	k.anew[topic], k.stale[topic] = true, true
+	maps.DeleteFunc(k.last, func(_ checkpointKey, p checkpoint) bool { return p.Topic == topic && p.copy != k.id(topic) })
+}
+
+// dropWithoutID drops the syncs and blocks of a partition of the source that do not say which topic of the target they are about.
+func (k *translation) dropWithoutID(tp connect.TopicPartition) {
+	if h := k.offset.syncs[tp]; h != nil && !h[0].copy.known() {
+		delete(k.offset.syncs, tp)
+	} else if h != nil && !h[len(h)-1].copy.known() {
+		h.reset(h[0])
+	}
+	if p := (place{TopicPartition: tp}); k.index[p] != nil {
+		k.index[p] = slices.DeleteFunc(k.index[p], func(b packed) bool { return !b.copy.known() })
+	}
+}
+
+// dropStale drops what has no id, of the topics that were just found replaced.
+func (k *translation) dropStale() {
+	for tp := range k.offset.syncs {
+		if k.stale[k.flow.remote(tp.Topic)] {
+			k.dropWithoutID(tp)
+		}
+	}
+	for p := range k.index {
+		if k.stale[k.flow.remote(p.Topic)] {
+			k.dropWithoutID(p.TopicPartition)
+		}
+	}
+	for p, blocks := range k.reverse {
+		if k.stale[p.Topic] {
+			k.reverse[p] = slices.DeleteFunc(blocks, func(b packed) bool { return b.epoch == 0 })
+		}
+	}
+	clear(k.stale)
 }
 
 // read takes in what is new about the positions of records.
 func (k *translation) read(ctx context.Context) error {
-	if err := k.renew(ctx); err != nil {
-		return err
-	}
 	err := k.syncs.read(ctx, func(r *kgo.Record) {
 		if s, err := decodeSync(r.Key, r.Value); err == nil {
+			s.copy = copyIDOf(r)
 			k.learn(s)
 		}
 	})
@@ -252,7 +287,7 @@ func (k *translation) read(ctx context.Context) error {
 	return errors.Join(k.exact.readIndex(ctx, k.index), k.back.readIndex(ctx, k.reverse))
 }
 
-// learn takes an offset sync. Checkpoints in a topic of the target that was recreated are void: they may point past unread records.
+// learn takes an offset sync. Checkpoints in a partition whose offsets have gone back are void: they may point past unread records.
 func (k *translation) learn(s offsetSync) {
 	if k.offset.add(s) {
 		to := connect.TopicPartition{Topic: k.flow.remote(s.Topic), Partition: s.Partition}
@@ -270,22 +305,48 @@ func (k *translation) note(p checkpoint) bool {
 	return true
 }
 
-// translate returns the partition of the target that has the copies of one of the source, or that it has copies of, and the offset where a reader
-// resumes there. Both the syncs and the index skip nothing, so that the higher of their offsets is right. A topic that was made anew is read from its
-// start until one of them knows more.
-func (k *translation) translate(tp connect.TopicPartition, at int64) (to connect.TopicPartition, offset int64, known bool) {
-	if own := k.flow.returns(tp.Topic); own != "" {
-		to = connect.TopicPartition{Topic: own, Partition: tp.Partition}
-		offset, known = k.reverse.back(place{TopicPartition: to}, at)
-		return to, offset, known || k.anew[own]
+// counterpart returns the topic of the target that has the copies of one of the source, or that it has copies of, or "".
+func (f Flow) counterpart(topic string) string {
+	if own := f.returns(topic); own != "" || !f.copies(topic, false) {
+		return own
 	}
-	if !k.flow.copies(tp.Topic, false) {
-		return to, 0, false
+	return f.remote(topic)
+}
+
+// translate returns the offset where a reader of a partition resumes in its counterpart, the topic to. Both the syncs and the index skip
+// nothing, so the higher of their offsets is right. Those with the id of another topic, and all before them, do not count. A topic that
+// was created again is read from its start until one of them knows more.
+func (k *translation) translate(tp connect.TopicPartition, to string, at int64) (offset int64, known bool) {
+	p := place{TopicPartition: tp}
+	if k.flow.returns(tp.Topic) != "" {
+		p.Topic = to
+		now := generation(idText(k.ids[to]))
+		blocks, replaced := k.reverse.since(p, func(b packed) bool { return b.epoch != now && b.epoch != 0 && now != 0 })
+		offset, known = blocks.back(p, at)
+		return offset, known || replaced || k.anew[to]
 	}
+	id := k.id(to)
 	sparse, one := k.offset.translate(tp, at)
-	exact, two := k.index.target(place{TopicPartition: tp}, at)
-	to = connect.TopicPartition{Topic: k.flow.remote(tp.Topic), Partition: tp.Partition}
-	return to, max(sparse, exact), one || two || k.anew[to.Topic]
+	h := k.offset.syncs[tp]
+	deleted := h != nil && h[0].copy.differs(id)
+	if deleted {
+		sparse = 0
+	}
+	outdated := deleted || k.indexOutdated(tp, k.anew[to])
+	blocks, replaced := k.index.since(p, func(b packed) bool { return b.copy.differs(id) || !b.copy.known() && outdated })
+	exact, two := blocks.target(p, at)
+	return max(sparse, exact), one || two || deleted || replaced || k.anew[to]
+}
+
+// indexOutdated reports whether blocks without an id may be about a deleted copy. Syncs are written sooner than blocks, so such an
+// index ends before the oldest sync. A sync at an offset that the index has given to an earlier record shows the deletion after a restart.
+func (k *translation) indexOutdated(tp connect.TopicPartition, anew bool) bool {
+	syncs, blocks := k.offset.syncs[tp], k.index[place{TopicPartition: tp}]
+	if syncs == nil || len(blocks) == 0 {
+		return false
+	}
+	last, oldest := blocks[len(blocks)-1].last, syncs[len(syncs)-1]
+	return last.up+last.n <= oldest.upstream && (anew || oldest.downstream < last.down+last.n)
 }
 
 // checkpointer is a task of the checkpoint connector.
@@ -317,22 +378,16 @@ func (k *Connectors) openCheckpoints(ctx context.Context, c connect.Config, t *c
 
 // resume looks which topics were made anew while the connector was away: positions have the ids of the topics that the checkpoints are about.
 func (k *checkpointer) resume(ctx context.Context) error {
-	if err := k.renew(ctx); err != nil {
+	if _, err := k.renew(ctx); err != nil {
 		return err
 	}
 	gone := map[string]bool{}
 	for key := range k.last {
 		id := k.t.Partition(key.fields()).Stored().Text("topicID")
-		if now := k.ids[key.Topic]; now != "" && id != now {
+		if now := idText(k.ids[key.Topic]); now != "" && id != now {
 			gone[key.Topic] = gone[key.Topic] || id != ""
 			k.positions = append(k.positions, k.position(key))
 		}
-	}
-	if len(gone) == 0 {
-		return nil
-	}
-	if err := k.read(ctx); err != nil { // also what is known of their offsets is old
-		return err
 	}
 	for topic, is := range gone {
 		if is {
@@ -345,7 +400,7 @@ func (k *checkpointer) resume(ctx context.Context) error {
 // position returns what is stored with a checkpoint.
 func (k *checkpointer) position(key checkpointKey) connect.SourceRecord {
 	at := connect.Fields{"offset": int64(0)}
-	if id := k.ids[key.Topic]; id != "" {
+	if id := idText(k.ids[key.Topic]); id != "" {
 		at["topicID"] = id
 	}
 	return connect.SourceRecord{From: k.t.Partition(key.fields()), At: at}
@@ -372,7 +427,10 @@ func (k *checkpointer) Poll(ctx context.Context) ([]connect.SourceRecord, error)
 	}
 	now := time.Now()
 	if keyOffsets.Get(k.c) && !now.Before(k.commit) {
-		if _, err := k.commitOffsets(ctx); err != nil {
+		if _, err := k.commitOffsets(ctx); err == nil {
+			k.t.Retrying(nil)
+		} else if !errors.Is(err, context.Canceled) {
+			k.t.Retrying(fmt.Errorf("committing the offsets of groups in %s: %w", k.flow.Target, err))
 			k.t.Event("offsets of groups were not committed; the next try comes soon", "error", err)
 		}
 		k.commit = now.Add(time.Duration(keyOffsetsEvery.Get(k.c)) * time.Second)
@@ -383,17 +441,15 @@ func (k *checkpointer) Poll(ctx context.Context) ([]connect.SourceRecord, error)
 	if !keyCheckpoints.Get(k.c) {
 		return nil, nil
 	}
-	if slices.ContainsFunc(news, func(p checkpoint) bool { return k.ids[p.Topic] == "" }) {
-		if err := k.renew(ctx); err != nil {
-			k.t.Event("the ids of topics are not known; checkpoints are written without them", "error", err)
-		}
-	}
 	var zero int32
 	records := make([]connect.SourceRecord, len(news), len(news)+len(k.positions))
 	for i, p := range news {
 		key, value := p.encode()
 		records[i] = k.position(checkpointKey{p.group, p.TopicPartition})
 		records[i].Record = connect.Record{Topic: k.flow.policy.checkpoints(k.flow.Source), Partition: &zero, Key: raw(key), Value: raw(value), Time: now}
+		if p.copy.known() {
+			records[i].Headers = []connect.Header{{Key: copyHeader, Value: raw(p.copy[:])}}
+		}
 	}
 	records, k.positions = append(records, k.positions...), nil
 	return records, nil
@@ -411,36 +467,71 @@ func (k *checkpointer) Delivered(_ context.Context, done []connect.Delivery) err
 
 // checkpoints translates what the groups have committed, and returns what is new.
 func (k *translation) checkpoints(ctx context.Context) (news []checkpoint, err error) {
+	var all []committed
+	counterparts := map[string]string{}
 	fetched := k.source.FetchManyOffsets(ctx, k.groups...)
 	for _, group := range k.groups {
 		if err := fetched[group].Err; err != nil {
 			return nil, fmt.Errorf("reading the offsets of the group %s in %s: %w", group, k.flow.Source, err)
 		}
 		for _, o := range fetched[group].Fetched.Offsets().Sorted() {
-			if o.At < 0 {
-				continue
+			if to := k.flow.counterpart(o.Topic); to != "" && o.At >= 0 {
+				all, counterparts[o.Topic] = append(all, committed{k.flow.Source, group, o}), to
 			}
-			to, downstream, known := k.translate(connect.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.At)
-			if !known {
-				continue
-			}
-			if p := (checkpoint{group, to, o.At, downstream, o.Metadata}); k.note(p) {
-				news = append(news, p)
-			}
+		}
+	}
+	topics := slices.Compact(slices.Sorted(maps.Values(counterparts)))
+	found, err := k.renew(ctx, topics...)
+	if k.dropStale(); err != nil || len(all) == 0 {
+		return nil, err
+	}
+	ends, _ := k.target.ListEndOffsets(ctx, topics...) // a partition without a leader must not hold up the others
+	for _, o := range all {
+		from := connect.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+		to := connect.TopicPartition{Topic: counterparts[o.Topic], Partition: o.Partition}
+		downstream, known := k.translate(from, to.Topic, o.At)
+		if !known || kerr.IsRetriable(found[to.Topic].Err) { // the topic is missing, and the next one has other offsets
+			continue
+		}
+		p := checkpoint{o.group, to, o.At, downstream, o.Metadata, k.id(to.Topic)}
+		if end, listed := ends.Lookup(to.Topic, to.Partition); listed && end.Err == nil {
+			k.bound(&p, from, end.Offset)
+		}
+		if k.note(p) {
+			news = append(news, p)
 		}
 	}
 	return news, nil
 }
 
+// identified reports whether the newest sync or block of a partition of the source says which topic of the target it is about.
+func (k *translation) identified(tp connect.TopicPartition) bool {
+	h, blocks := k.offset.syncs[tp], k.index[place{TopicPartition: tp}]
+	return h != nil && h[0].copy.known() || len(blocks) > 0 && blocks[len(blocks)-1].copy.known()
+}
+
+// bound keeps a checkpoint within its partition. With acks=1 the end lags behind the syncs. Without ids, an offset beyond the end may
+// also be one of a deleted copy, so the group stays at its last checkpoint, or at 0.
+func (k *translation) bound(p *checkpoint, from connect.TopicPartition, end int64) {
+	key := checkpointKey{p.group, p.TopicPartition}
+	if k.last[key].downstream > end {
+		delete(k.last, key)
+	}
+	switch {
+	case p.downstream <= end:
+	case k.identified(from):
+		p.downstream = end
+	case end == 0: // they would pass for those of this copy once it has grown
+		k.dropWithoutID(from)
+		p.downstream, k.anew[p.Topic] = 0, true
+	default:
+		p.downstream = 0 // note prefers the last checkpoint
+	}
+}
+
 // commitOffsets moves the groups of the target forward that have no members there. It returns the groups that were moved.
 func (k *translation) commitOffsets(ctx context.Context) (moved []string, err error) {
-	to := map[string]kadm.Offsets{}
-	for _, p := range k.last {
-		offsets := to[p.group]
-		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.downstream, LeaderEpoch: -1, Metadata: p.metadata})
-		to[p.group] = offsets
-	}
-	return moveGroups(ctx, k.target, to)
+	return moveGroups(ctx, k.target, offsetsOf(k.last, k.id))
 }
 
 // moveGroups commits offsets for groups that have no members, where they are beyond those that the groups have.
@@ -469,10 +560,7 @@ func moveGroups(ctx context.Context, admin *kadm.Client, to map[string]kadm.Offs
 			if len(forward.Sorted()) == 0 {
 				continue
 			}
-			var done kadm.OffsetResponses
-			if done, err = admin.CommitOffsets(ctx, group, forward); err == nil {
-				err = done.Error()
-			}
+			err = commit(ctx, admin, group, forward)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("group %s: %w", group, err))
@@ -481,4 +569,26 @@ func moveGroups(ctx context.Context, admin *kadm.Client, to map[string]kadm.Offs
 		moved = append(moved, group)
 	}
 	return moved, errors.Join(errs...)
+}
+
+// commit names a topic by its id where an offset has one, so that a topic that was just created again does not get the old one's offset.
+func commit(ctx context.Context, admin *kadm.Client, group string, offsets kadm.Offsets) error {
+	byName, byID := kadm.Offsets{}, kadm.OffsetsByID{}
+	offsets.Each(func(o kadm.Offset) {
+		if o.TopicID == (kadm.TopicID{}) {
+			byName.Add(o)
+		} else {
+			byID.Add(o)
+		}
+	})
+	var errs []error
+	if len(byName) > 0 {
+		done, err := admin.CommitOffsets(ctx, group, byName)
+		errs = append(errs, err, done.Error())
+	}
+	if len(byID) > 0 {
+		done, err := admin.CommitOffsetsByID(ctx, group, byID)
+		errs = append(errs, err, done.Error())
+	}
+	return errors.Join(errs...)
 }

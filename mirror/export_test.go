@@ -12,6 +12,7 @@ import (
 var (
 	Bounds     = bounds
 	CreateCopy = createCopy
+	WaitsOut   = waitsOut
 )
 
 // PruneIndex removes old blocks from the index of the first flow, as its connector does when it starts.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // topicsExclude is the default of topics.exclude.
@@ -25,7 +26,7 @@ func compile(text string) (pattern, error) {
 	if err == nil {
 		return pattern{java: java}, nil
 	}
-	if r, goErr := regexp.Compile("^(?:" + text + ")$"); goErr == nil {
+	if r, goErr := work.SettingPattern("^(?:" + text + ")$"); goErr == nil {
 		return pattern{goOnly: r}, nil
 	}
 	return pattern{}, fmt.Errorf("%q is no regular expression: %w", text, err)

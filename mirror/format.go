@@ -13,11 +13,14 @@ import (
 //	mm2-offset-syncs.ALIAS.internal   key: topic, partition int32           value: upstream int64, downstream int64
 //	ALIAS.checkpoints.internal        key: group, topic, partition int32    value: 0 int16, upstream int64, downstream int64, metadata
 //	heartbeats                        key: source, target                   value: 0 int16, milliseconds since 1970 int64
+//
+// Syncs and checkpoints also have a copyHeader.
 
 // offsetSync says that a record of the source was written to the target at this offset.
 type offsetSync struct {
 	connect.TopicPartition // in the source
 	upstream, downstream   int64
+	copy                   copyID
 }
 
 // checkpoint is the offset of a group in both clusters.
@@ -26,6 +29,7 @@ type checkpoint struct {
 	connect.TopicPartition // in the target
 	upstream, downstream   int64
 	metadata               string
+	copy                   copyID
 }
 
 func appendText(b []byte, s string) []byte {

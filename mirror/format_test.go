@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
 // The bytes are those of MirrorMaker 2's formats.
 func TestFormats(t *testing.T) {
 	tp := connect.TopicPartition{Topic: "t", Partition: 2}
-	k1, v1 := offsetSync{tp, 3, 4}.encode()
-	k2, v2 := checkpoint{"g", tp, 3, 4, "m"}.encode()
+	k1, v1 := offsetSync{tp, 3, 4, copyID{}}.encode()
+	k2, v2 := checkpoint{"g", tp, 3, 4, "m", copyID{}}.encode()
 	k3, v3 := encodeHeartbeat("A", "B", 5)
 	for i, c := range []struct {
 		got  []byte
@@ -26,7 +27,7 @@ func TestFormats(t *testing.T) {
 			t.Errorf("%d: %x, want %s", i, c.got, c.want)
 		}
 	}
-	if s, err := decodeSync(k1, v1); err != nil || s != (offsetSync{tp, 3, 4}) {
+	if s, err := decodeSync(k1, v1); err != nil || s != (offsetSync{tp, 3, 4, copyID{}}) {
 		t.Errorf("%v %v", s, err)
 	}
 }
@@ -63,7 +64,7 @@ func TestTranslationSkipsNothing(t *testing.T) {
 			}
 			downstream[up] = down
 			if p.next(up, down, 10) {
-				tr.add(offsetSync{tp, up, down})
+				tr.add(offsetSync{tp, up, down, copyID{}})
 			}
 			up, down = up+1, down+1
 			if group = max(group, up-int64(r.IntN(100))); r.IntN(3) > 0 {
@@ -85,9 +86,29 @@ func TestTranslationSkipsNothing(t *testing.T) {
 			}
 			last = max(last, got)
 		}
-		tr.add(offsetSync{tp, p.upstream, p.downstream})
+		tr.add(offsetSync{tp, p.upstream, p.downstream, copyID{}})
 		if got, is := tr.translate(tp, up); !is || got != down || last > got {
 			t.Errorf("seed %d: the end is %d, want %d", seed, got, down)
+		}
+	}
+}
+
+func TestAStateOfAnEarlierReleaseHasNoBeginning(t *testing.T) {
+	p, id, err := decodePart([]byte(`{"topicID":"t","last":2,"read":[{"cluster":"a","topicID":"b","epoch":0,"offset":4}],"held":null}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	read, seen := provenance.Source{Cluster: "a", TopicID: "b"}, provenance.Source{Cluster: "c", TopicID: "d"}
+	if _, known := p.next(seen); known {
+		t.Error("an upstream without a position is known")
+	}
+	p.Begun[read], p.Begun[seen] = 1, 7
+	if p, _, err = decodePart(p.encode(id)); err != nil {
+		t.Fatal(err)
+	}
+	for from, want := range map[provenance.Source]int64{read: 4, seen: 7} {
+		if got, known := p.next(from); !known || got != want {
+			t.Errorf("%v is read from %d (%v), want %d", from, got, known, want)
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
@@ -22,7 +24,7 @@ import (
 //	mm2-provenance-index.internal      value: 0 int16, leader epoch int32 (of a flow: its generation), then for each run as varints: offsets since the end of the run before it
 //	                                   in the source, and in the target, and its length
 //
-// Blocks whose origin begins with "gap:" are about records that were not copied; see gapPlace.
+// The blocks of a flow have a copyHeader. Blocks whose origin begins with "gap:" are about records that were not copied; see gapPlace.
 
 // run is a stretch of records that are consecutive in both logs.
 type run struct{ up, down, n int64 }
@@ -95,6 +97,7 @@ var errBlock = errors.New("the value is no block of an index")
 type packed struct {
 	first, last run
 	epoch       int32
+	copy        copyID
 	value       []byte // nil: only first
 }
 
@@ -140,7 +143,8 @@ func eachRun(first int64, value []byte, f func(run) bool) error {
 type index map[place][]packed // in the order in which they were written, which is that of the target
 
 // add takes a record of the topic.
-func (x index) add(key, value []byte) error {
+func (x index) add(record *kgo.Record) error {
+	key, value := record.Key, record.Value
 	p, first, err := decodePlace(key)
 	if err != nil {
 		return err
@@ -152,7 +156,7 @@ func (x index) add(key, value []byte) error {
 		}
 		return nil
 	}
-	var b packed
+	b := packed{copy: copyIDOf(record)}
 	runs := 0
 	err = eachRun(first, value, func(r run) bool {
 		if b.last = r; runs == 0 {
@@ -177,6 +181,16 @@ func (x index) add(key, value []byte) error {
 	}
 	x[p] = append(x[p], b)
 	return nil
+}
+
+// since returns an index of the blocks of a place that follow the last outdated one, and whether there is such a one.
+func (x index) since(p place, outdated func(packed) bool) (rest index, cut bool) {
+	for i, b := range slices.Backward(x[p]) {
+		if outdated(b) {
+			return index{p: x[p][i+1:]}, true
+		}
+	}
+	return x, false
 }
 
 // target returns where a reader resumes in the target once it has read all records of the source before an offset, and false if the index does not

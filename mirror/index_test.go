@@ -17,7 +17,7 @@ func TestIndexAgainstAList(t *testing.T) {
 		b := block{place: at}
 		write := func() {
 			if len(b.runs) > 0 {
-				if err := x.add(b.encode()); err != nil {
+				if err := x.add(b.record()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -100,7 +100,7 @@ func TestAGroupInAHoleOfTheIndexSkipsNothing(t *testing.T) {
 		for up := from; up < from+10; up++ {
 			b.add(0, up, up+100)
 		}
-		if err := x.add(b.encode()); err != nil {
+		if err := x.add(b.record()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -117,14 +117,14 @@ func TestIndexForgetsWhatRetentionHasDeleted(t *testing.T) {
 	for i := range int64(5) {
 		b := block{place: at}
 		b.add(0, 100*i, 100*i)
-		x.add(b.encode())
+		x.add(b.record())
 	}
 	old := x.old(func(place) (int64, bool) { return 250, true })
 	if len(old) != 2 {
 		t.Fatal(len(old))
 	}
 	for _, key := range old {
-		x.add(key, nil)
+		x.add(copyID{}.record("", key, nil))
 	}
 	if got, _ := x.target(at, 200); len(x[at]) != 3 || got != 200 {
 		t.Error(len(x[at]), got)
@@ -140,7 +140,7 @@ func TestIndexWithoutEpochs(t *testing.T) {
 	b := block{place: place{TopicPartition: connect.TopicPartition{Topic: "t"}}}
 	b.add(-1, 5, 7)
 	b.add(-1, 9, 9)
-	if err := x.add(b.encode()); err != nil {
+	if err := x.add(b.record()); err != nil {
 		t.Fatal(err)
 	}
 	for up, want := range map[int64]int64{5: 7, 9: 9} {
@@ -158,7 +158,7 @@ func TestGroupsGoOnAmongRecordsWithoutEpochs(t *testing.T) {
 		b.add(-1, up, up+100)
 	}
 	x := index{}
-	if err := x.add(b.encode()); err != nil {
+	if err := x.add(b.record()); err != nil {
 		t.Fatal(err)
 	}
 	for read, want := range map[int64]int64{5: 110, 9: 110, 12: 113, 18: 119} {
@@ -180,7 +180,7 @@ func FuzzIndex(f *testing.F) {
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		at, up, err := decodePlace(key)
 		x := index{}
-		if x.add(key, value) != nil {
+		if x.add(copyID{}.record("", key, value)) != nil {
 			return
 		}
 		if err != nil || len(x[at]) > 0 && x[at][0].first.up < up {

@@ -4,8 +4,18 @@ import (
 	"context"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/internal/client/live"
 )
+
+// newWriter returns a writer of the mirror's own topics. It takes the results of a function that translates options.
+func newWriter(options []kgo.Opt, err error) (*live.Writer, error) {
+	if err != nil {
+		return nil, err
+	}
+	return live.NewWriter(live.WriterConfig{Options: append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))})
+}
 
 // whileKept returns a context that ends when a cluster deletes or replaces one of the mirror's own topics, so that its user starts
 // again and creates them. The later topics need not exist yet. stop ends the watch.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	kafka "github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
 
@@ -46,7 +47,7 @@ func (l *Layout) readHomes() error {
 		if i < 1 || !slices.Contains(l.Clusters, strings.TrimSpace(word[i+1:])) {
 			return fmt.Errorf("provenance.homes: %q is not TOPIC=REGION, with a region of clusters: %s", word, strings.Join(l.Clusters, ", "))
 		}
-		r, err := regexp.Compile("^(?:" + strings.TrimSpace(word[:i]) + ")$")
+		r, err := work.SettingPattern("^(?:" + strings.TrimSpace(word[:i]) + ")$")
 		if err != nil {
 			return fmt.Errorf("provenance.homes: %w", err)
 		}

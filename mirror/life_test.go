@@ -6,7 +6,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -248,4 +250,62 @@ func TestAPartitionThatWasEmptyHasAGapToo(t *testing.T) {
 	fill(t, a, 3)
 	trim(t, a, "t", 3)
 	reportsGaps(t, r, "while the flow is stopped", "[t-0: offsets 0 to 2 were deleted before they were copied]")
+}
+
+func TestAMeshHasAGapBeforeItsFirstCopy(t *testing.T) {
+	t.Parallel()
+	a, b := kafkatest.Start(t), kafkatest.Start(t)
+	a.CreateTopic("t", 1)
+	fill(t, a, 2)
+	trim(t, a, "t", 2) // before the mirror's time, so no gap
+	r, stop := run(t, a, b, provenanceFlow)
+	awaitTopic(t, b, "mm2-provenance.internal")
+	read(t, b, "mm2-provenance.internal", 1)
+	stop()
+	reportsGaps(t, r, "before any record", "[]")
+	fill(t, a, 4)
+	trim(t, a, "t", 5)
+	const gap = "[t-0: offsets 2 to 4 were deleted before they were copied]"
+	reportsGaps(t, r, "while the flow is stopped", gap)
+
+	r, stop = run(t, a, b, provenanceFlow+"\nprovenance.accept.gaps=true")
+	read(t, b, "t", 1)
+	stop()
+	reportsGaps(t, r, "after the flow has passed the gap", gap)
+}
+
+// C joins A and B, and reads the longer log of A first. Meanwhile the retention of B deletes copies of A's records.
+func TestRetentionInAnUpstreamThatWaitsForItsTurnIsNoGap(t *testing.T) {
+	t.Parallel()
+	a, b, c := kafkatest.Start(t), kafkatest.Start(t), kafkatest.Start(t)
+	a.CreateTopic("t", 1)
+	fill(t, a, 2)
+	_, stop := run(t, a, b, provenanceFlow)
+	read(t, b, "t", 2)
+	stop()
+	fill(t, a, 8)
+
+	joined := layout(t, a, b, "clusters=A,B,C\nC.bootstrap.servers="+c.Addrs()[0]+"\nA->C.enabled=true\nB->C.enabled=true\n"+
+		"topics=t\nprovenance.header.enable=true\nA.consumer.client.id=slow")
+	slow := func(props map[string]string) ([]kgo.Opt, error) {
+		options, err := plain(props)
+		if props["client.id"] == "slow" {
+			options = append(options, kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }))
+		}
+		return options, err
+	}
+	stop = begin(t, &mirror.Runner{Layout: joined, Client: slow, Log: slog.New(slog.DiscardHandler)})
+	awaitTopic(t, c, "mm2-provenance.internal")
+	read(t, c, "mm2-provenance.internal", 1)
+	stop()
+	trim(t, b, "t", 1)
+	produce(t, b, &kgo.Record{Topic: "t", Value: []byte("of B")})
+
+	log := &lines{}
+	begin(t, &mirror.Runner{Layout: joined, Client: plain, Log: slog.New(slog.NewTextHandler(log, nil))})
+	read(t, c, "t", 10)
+	if log.has("were deleted before they were copied") {
+		t.Fatal("the flow from B has stopped for a record that C has from A")
+	}
+	read(t, c, "t", 11)
 }

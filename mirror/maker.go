@@ -132,8 +132,7 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 	revoked := func(_ context.Context, c *kgo.Client, _ map[string][]int32) { r.commit(c) }
 	r.mu.Lock()
 	r.reader, err = live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return r.consumer(topics, append(more, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsRevoked(revoked),
-			kgo.KeepRetryableFetchErrors())...) // otherwise kgo hides for many seconds that a topic was replaced
+		return r.consumer(topics, append(more, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsRevoked(revoked))...)
 	}})
 	r.mu.Unlock()
 	if err != nil {

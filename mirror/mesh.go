@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -42,7 +44,7 @@ type upstream struct {
 	cluster string
 	topics  kadm.TopicDetails
 	admin   *kadm.Client
-	client  *kgo.Client // reads
+	reader  *live.Reader
 	logs    map[connect.TopicPartition]*provenance.Log
 }
 
@@ -66,16 +68,13 @@ func (m *mesh) run(ctx context.Context) {
 
 // serve mirrors while this process is the one of its group that has the state topic. It returns when ctx ends or the state is lost.
 func (m *mesh) serve(ctx context.Context) error {
-	for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, 10*time.Second) {
+	for backoff := retry.Between(time.Second, 10*time.Second); ctx.Err() == nil; {
 		var err error
 		if m.stateIDs, err = m.makeStateTopics(ctx); err == nil {
 			break
 		}
 		m.log.Warn("the region cannot be written to yet", "error", err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		backoff.Wait(ctx)
 	}
 	ctx, unwatch, err := m.runner.whileKept(ctx, m.target, m.stateIDs)
 	if err != nil {
@@ -120,7 +119,7 @@ func (m *mesh) serve(ctx context.Context) error {
 
 // write copies until ctx ends.
 func (m *mesh) write(ctx context.Context) {
-	for pause := time.Second; ctx.Err() == nil; {
+	for backoff := retry.Between(time.Second, 10*time.Second); ctx.Err() == nil; {
 		began := time.Now()
 		err := m.round(ctx)
 		if ctx.Err() != nil {
@@ -130,14 +129,10 @@ func (m *mesh) write(ctx context.Context) {
 			continue
 		}
 		if time.Since(began) > time.Minute {
-			pause = time.Second
+			backoff.Reset()
 		}
 		m.log.Warn("copying failed; retrying soon", "error", err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
-		pause = min(2*pause, 10*time.Second)
+		backoff.Wait(ctx)
 	}
 }
 
@@ -219,13 +214,18 @@ func (m *mesh) round(ctx context.Context) (err error) {
 	if err := w.load(ctx, ups); err != nil {
 		return err
 	}
-	arrivals := make(chan arrival)
 	for _, u := range ups {
 		if err := m.subscribe(ctx, w, u); err != nil {
 			return err
 		}
-		defer u.client.Close()
-		go u.read(ctx, arrivals)
+		defer u.reader.Close()
+	}
+	if len(w.unsaved) > 0 {
+		if err := w.transact(ctx, nil); err != nil {
+			return err
+		}
+	}
+	for _, u := range ups {
 		if m.runner.Started != nil && !slices.Contains(m.started, u.alias) {
 			m.started = append(m.started, u.alias)
 			m.runner.Started(u.alias, m.target)
@@ -240,6 +240,10 @@ func (m *mesh) round(ctx context.Context) (err error) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
+	arrivals := make(chan arrival)
+	for _, u := range ups {
+		watching.Go(func() { cancel(m.read(ctx, u, arrivals)) })
+	}
 	watching.Go(func() { m.watch(ctx, shapes, young, cancel) })
 	watching.Go(func() {
 		if err := w.ids.AwaitChange(ctx, w.producer); err != nil {
@@ -252,14 +256,14 @@ func (m *mesh) round(ctx context.Context) (err error) {
 		records := 0
 		select {
 		case a := <-arrivals:
-			batch, records = append(batch, a), a.fetches.NumRecords()
+			batch, records = append(batch, a), a.Fetches.NumRecords()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 		for more := true; more && records < 20_000; {
 			select {
 			case a := <-arrivals:
-				batch, records = append(batch, a), records+a.fetches.NumRecords()
+				batch, records = append(batch, a), records+a.Fetches.NumRecords()
 			default:
 				more = false
 			}
@@ -304,18 +308,40 @@ func (m *mesh) watch(ctx context.Context, shapes map[string]string, young map[st
 
 // arrival is what an upstream has sent.
 type arrival struct {
-	from    *upstream
-	fetches kgo.Fetches
+	from *upstream
+	live.Polled
 }
 
-func (u *upstream) read(ctx context.Context, to chan<- arrival) {
+// read passes on the records of an upstream, until ctx ends or a topic is not as the round has found it.
+func (m *mesh) read(ctx context.Context, u *upstream, to chan<- arrival) error {
 	for ctx.Err() == nil {
-		fetches := u.client.PollRecords(ctx, 10_000)
+		polled := u.reader.Poll(ctx, 10_000)
+		for _, n := range polled.Notices {
+			if n.Kind == live.Replaced || n.Kind == live.Grown {
+				m.log.Warn(n.String(), "from", u.alias)
+				return errAgain
+			}
+			if errors.Is(n.Err, kerr.SaslAuthenticationFailed) {
+				m.log.Warn(n.String(), "from", u.alias)
+			}
+		}
+		for _, fetch := range polled.Fetches {
+			for _, t := range fetch.Topics { // its records would get the origin of the old topic
+				if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) && id != u.topics[t.Topic].ID {
+					return fmt.Errorf("the topic %s of %s was deleted and created again", t.Topic, u.alias)
+				}
+			}
+		}
+		polled.Errors = slices.DeleteFunc(polled.Errors, func(e kgo.FetchError) bool { return kerr.IsRetriable(e.Err) })
+		if polled.Fetches.NumRecords() == 0 && len(polled.Errors) == 0 {
+			continue
+		}
 		select {
-		case to <- arrival{u, fetches}:
+		case to <- arrival{u, polled}:
 		case <-ctx.Done():
 		}
 	}
+	return nil
 }
 
 // subscribe begins to read an upstream where each partition's state says. One that has no state yet is read from a single upstream to its end
@@ -336,9 +362,17 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 			continue
 		}
 		u.logs[tp] = &provenance.Log{Source: u.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
-		next, known := p.Read[u.key(tp.Topic)]
-		at := next.Offset
-		if end, _ := ends.Lookup(tp.Topic, tp.Partition); !known || at > end.Offset || cut[tp] { // what is held is left out
+		at, known := p.next(u.key(tp.Topic))
+		waits := p.first != (provenance.Source{}) && p.first != u.key(tp.Topic)
+		if !known {
+			at = start.Offset
+		}
+		// From now on, records that the upstream deletes unread are a gap. One that waits for its turn gets no such position: its
+		// retention deletes copies of the records that the first upstream brings.
+		if !known && !waits {
+			p.Begun[u.key(tp.Topic)], w.unsaved[tp] = at, p
+		}
+		if end, _ := ends.Lookup(tp.Topic, tp.Partition); at > end.Offset || cut[tp] { // what is held is left out
 			at = start.Offset
 		}
 		if at < start.Offset {
@@ -351,7 +385,7 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 			}
 			at = start.Offset
 		}
-		if p.first != (provenance.Source{}) && p.first != u.key(tp.Topic) {
+		if waits {
 			p.later = append(p.later, later{u, at})
 			continue
 		}
@@ -360,8 +394,18 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
 	}
-	u.client, err = m.runner.open(u.alias, "consumer", kgo.ConsumePartitions(begin), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
-	return err
+	u.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return m.runner.open(u.alias, "consumer",
+			append(more, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
+	}})
+	if err != nil {
+		return err
+	}
+	for name, t := range u.topics {
+		u.reader.Follow(name, int32(len(t.Partitions)))
+	}
+	u.reader.Assign(begin)
+	return nil
 }
 
 // accept logs a gap, and stores it with the next transaction. It is empty if other flows have brought its records.
@@ -379,6 +423,15 @@ func (w *writer) accept(ctx context.Context, u *upstream, g Gap) error {
 
 // open makes a client of a cluster. role is consumer, producer or admin.
 func (r *Runner) open(alias, role string, more ...kgo.Opt) (*kgo.Client, error) {
+	opts, err := r.options(alias, role)
+	if err != nil {
+		return nil, err
+	}
+	return kgo.NewClient(append(opts, more...)...)
+}
+
+// options returns those of the clients of a cluster that have a role.
+func (r *Runner) options(alias, role string) ([]kgo.Opt, error) {
 	props := map[string]string{"client.id": "mirror-" + alias}
 	of := r.Layout.cluster(alias)
 	for key, value := range of {
@@ -392,8 +445,5 @@ func (r *Runner) open(alias, role string, more ...kgo.Opt) (*kgo.Client, error) 
 		}
 	}
 	opts, err := r.Client.translate(props, role)
-	if err != nil {
-		return nil, err
-	}
-	return kgo.NewClient(slices.Concat(opts, []kgo.Opt{kgo.MetadataMaxAge(metadataAge), kgo.MetadataMinAge(time.Second)}, more)...)
+	return slices.Concat(opts, []kgo.Opt{kgo.MetadataMaxAge(metadataAge), kgo.MetadataMinAge(time.Second)}), err
 }

@@ -7,12 +7,14 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -139,6 +141,7 @@ type following struct {
 	regions map[string]*region
 	written map[checkpointKey]checkpoint // by alias and group
 	made    map[string]bool              // topics of checkpoints
+	lost    atomic.Bool                  // one of them may have been deleted, with what was written
 }
 
 func (m *mesh) follow() (*following, connect.Config, error) {
@@ -316,12 +319,15 @@ func (f *following) look(ctx context.Context) (steps []step, from []committed, e
 	return steps, from, errors.Join(away...)
 }
 
+// id returns that of a topic of the region, as of the last look.
+func (f *following) id(topic string) copyID { return copyID(f.regions[f.mesh.target].topics[topic].ID) }
+
 // commit moves the groups that have no members in the region.
 func (f *following) commit(ctx context.Context, steps []step) ([]string, error) {
 	to := map[string]kadm.Offsets{}
 	for _, s := range steps {
-		offsets := to[s.group]
-		offsets.Add(kadm.Offset{Topic: s.Topic, Partition: s.Partition, At: s.at, LeaderEpoch: -1, Metadata: s.text})
+		offsets, id := to[s.group], f.regions[f.mesh.target].topics[s.Topic].ID // a topic that was created again gets no old offset
+		offsets.Add(kadm.Offset{Topic: s.Topic, TopicID: id, Partition: s.Partition, At: s.at, LeaderEpoch: -1, Metadata: s.text})
 		to[s.group] = offsets
 	}
 	return moveGroups(ctx, f.regions[f.mesh.target].admin, to)
@@ -338,12 +344,13 @@ func (m *mesh) followGroups(ctx context.Context) {
 		return
 	}
 	defer f.Close()
-	producer, err := m.runner.open(m.target, "producer", kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer, err := newWriter(m.runner.options(m.target, "producer"))
 	if err != nil {
 		m.log.Error("offsets of groups are not translated", "error", err)
 		return
 	}
 	defer producer.Close()
+	producer = producer.For(live.Owner{Notify: func(live.Notice) { f.lost.Store(true) }})
 	seconds, pruned, before := keyCheckEvery.Get(c), time.Now(), ""
 	if keyOffsets.Get(c) {
 		seconds = min(seconds, keyOffsetsEvery.Get(c))
@@ -381,7 +388,11 @@ func (m *mesh) followGroups(ctx context.Context) {
 }
 
 // write writes the checkpoints that are new, by upstream.
-func (f *following) write(ctx context.Context, producer *kgo.Client, c connect.Config, steps []step, from []committed) error {
+func (f *following) write(ctx context.Context, producer *live.Writer, c connect.Config, steps []step, from []committed) error {
+	if f.lost.Swap(false) {
+		clear(f.written)
+		clear(f.made)
+	}
 	at := map[checkpointKey]int64{}
 	for _, s := range steps {
 		at[checkpointKey{s.group, s.TopicPartition}] = s.at
@@ -389,7 +400,7 @@ func (f *following) write(ctx context.Context, producer *kgo.Client, c connect.C
 	var records []*kgo.Record
 	for _, o := range from {
 		tp := connect.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-		p := checkpoint{o.group, tp, o.At, at[checkpointKey{o.group, tp}], o.Metadata}
+		p := checkpoint{o.group, tp, o.At, at[checkpointKey{o.group, tp}], o.Metadata, f.id(o.Topic)}
 		key := checkpointKey{o.alias + "\x00" + o.group, tp}
 		if f.written[key] == p {
 			continue
@@ -402,12 +413,11 @@ func (f *following) write(ctx context.Context, producer *kgo.Client, c connect.C
 			f.made[topic] = true
 		}
 		f.written[key] = p
-		r := &kgo.Record{Topic: topic}
-		r.Key, r.Value = p.encode()
-		records = append(records, r)
+		k, v := p.encode()
+		records = append(records, p.copy.record(topic, k, v))
 	}
 	if err := producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		clear(f.written)
+		f.lost.Store(true)
 		return fmt.Errorf("writing checkpoints: %w", err)
 	}
 	return nil

@@ -153,9 +153,3 @@ func (w *writer) remake(ctx context.Context, tp connect.TopicPartition, p *part,
 	}
 	return p, nil
 }
-
-// tail reads a topic of a region that has one partition.
-func (r *Runner) tail(alias, topic string) (*tail, error) {
-	client, err := r.open(alias, "admin", kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
-	return &tail{client: client, topic: topic}, err
-}

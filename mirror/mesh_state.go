@@ -23,7 +23,7 @@ import (
 // stateTopic is the compacted topic of a region that has the state of its partitions.
 //
 //	key    {"topic":"orders","partition":0}
-//	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}}
+//	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}, "begun":{…}}
 const stateTopic = "mm2-provenance.internal"
 
 // writer appends to the partitions of a region.
@@ -36,12 +36,14 @@ type writer struct {
 	parts    map[connect.TopicPartition]*part
 	index    blocks
 	gaps     []*kgo.Record                       // for the index, with the next transaction
+	unsaved  map[connect.TopicPartition]*part    // states for the next transaction
 	keys     map[connect.TopicPartition][][]byte // of the index as it was; only while the states are loaded
 }
 
 // part is the state of a partition of the target.
 type part struct {
 	Read    map[provenance.Source]provenance.Position // by topic of an upstream: the next offset, and the epoch of the record before it
+	Begun   map[provenance.Source]int64               // where an upstream's log started when it was first seen, until Read has it
 	Held    provenance.Held
 	Last    int64  // the offset of the last copy, -1 for none
 	Origin  []byte // its header
@@ -66,6 +68,7 @@ type stored struct {
 	Origin  string         `json:"origin,omitempty"`
 	Read    []storedOffset `json:"read"`
 	Held    []storedOffset `json:"held"`
+	Begun   []storedOffset `json:"begun,omitempty"`
 	First   *storedOffset  `json:"first,omitempty"`
 	Indexed bool           `json:"indexed,omitempty"`
 }
@@ -86,6 +89,11 @@ func (p *part) encode(topicID string) []byte {
 	s := stored{TopicID: topicID, Last: p.Last, Origin: string(p.Origin), Indexed: p.Indexed}
 	for source, next := range p.Read {
 		s.Read = append(s.Read, storedOffset{source.Cluster, source.TopicID, next.Epoch, next.Offset})
+	}
+	for source, start := range p.Begun {
+		if _, read := p.Read[source]; !read {
+			s.Begun = append(s.Begun, storedOffset{source.Cluster, source.TopicID, -1, start})
+		}
 	}
 	for source, at := range p.Held {
 		s.Held = append(s.Held, storedOffset{source.Cluster, source.TopicID, at.Epoch, at.Offset})
@@ -110,6 +118,9 @@ func decodePart(value []byte) (p *part, topicID string, err error) {
 	for _, o := range s.Read {
 		p.Read[provenance.Source{Cluster: o.Cluster, TopicID: o.TopicID}] = provenance.Position{Epoch: o.Epoch, Offset: o.Offset}
 	}
+	for _, o := range s.Begun {
+		p.Begun[provenance.Source{Cluster: o.Cluster, TopicID: o.TopicID}] = o.Offset
+	}
 	for _, o := range s.Held {
 		p.Held[provenance.Source{Cluster: o.Cluster, TopicID: o.TopicID}] = provenance.Position{Epoch: o.Epoch, Offset: o.Offset}
 	}
@@ -117,7 +128,16 @@ func decodePart(value []byte) (p *part, topicID string, err error) {
 }
 
 func newPart() *part {
-	return &part{Read: map[provenance.Source]provenance.Position{}, Held: provenance.Held{}, Last: -1}
+	return &part{Read: map[provenance.Source]provenance.Position{}, Begun: map[provenance.Source]int64{}, Held: provenance.Held{}, Last: -1}
+}
+
+// next returns the offset at which a topic of an upstream is read next, if the mesh has seen it.
+func (p *part) next(from provenance.Source) (offset int64, known bool) {
+	if read, known := p.Read[from]; known {
+		return read.Offset, true
+	}
+	offset, known = p.Begun[from]
+	return offset, known
 }
 
 // heldBefore returns the offset after the last record of an origin that the partition has.
@@ -159,6 +179,7 @@ func (m *mesh) makeStateTopics(ctx context.Context) (live.IDs, error) {
 
 // readStates reads what is new in the topic of the states of a region.
 func (t *tail) readStates(ctx context.Context, of *upstream, to map[connect.TopicPartition]*part) error {
+	t.forget = func() { clear(to) }
 	if err := t.read(ctx, func(r *kgo.Record) { of.noteState(r, to) }); err != nil {
 		return fmt.Errorf("reading the topic %s: %w", stateTopic, err)
 	}
@@ -213,7 +234,7 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 		return nil, fmt.Errorf("taking over from another process: %w", err)
 	}
 	return &writer{mesh: m, target: target, producer: producer, ids: ids, batches: batches,
-		parts: map[connect.TopicPartition]*part{}}, nil
+		parts: map[connect.TopicPartition]*part{}, unsaved: map[connect.TopicPartition]*part{}}, nil
 }
 
 // load reads the states, and makes those anew from the headers in the log that are missing or do not fit it.
@@ -311,6 +332,7 @@ func header(r *kgo.Record) []byte {
 // chooseFirst finds the upstream with the longest log for a partition that was never copied to.
 func (p *part) chooseFirst(ctx context.Context, tp connect.TopicPartition, ups []*upstream) error {
 	var longest int64
+	p.first = provenance.Source{}
 	for _, u := range ups {
 		if int(tp.Partition) >= len(u.topics[tp.Topic].Partitions) {
 			continue
@@ -336,7 +358,6 @@ func (p *part) reviseFirst(ctx context.Context, tp connect.TopicPartition, ups [
 		return nil // it is away
 	}
 	if ups[i].key(tp.Topic) != p.first {
-		p.first = provenance.Source{}
 		return p.chooseFirst(ctx, tp, ups)
 	}
 	_, ends, err := bounds(ctx, ups[i].admin, tp.Topic)

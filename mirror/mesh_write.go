@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
@@ -32,7 +31,8 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 	if err != nil {
 		return err
 	}
-	touched := map[connect.TopicPartition]*part{}
+	touched := w.unsaved
+	defer clear(touched)
 	var copies []placed
 	var failed error // of the first record that was not written; read after Flush
 	write := func(r *kgo.Record) {
@@ -43,12 +43,10 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 		})
 	}
 	for _, a := range batch {
-		for _, e := range a.fetches.Errors() {
-			if ctx.Err() == nil && !kerr.IsRetriable(e.Err) {
-				err = errors.Join(err, fmt.Errorf("reading the topic %s of %s: %w", e.Topic, a.from.alias, e.Err))
-			}
+		for _, e := range a.Errors {
+			err = errors.Join(err, fmt.Errorf("reading the topic %s of %s: %w", e.Topic, a.from.alias, e.Err))
 		}
-		a.fetches.EachRecord(func(r *kgo.Record) {
+		a.Fetches.EachRecord(func(r *kgo.Record) {
 			tp := connect.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 			p, l := w.parts[tp], a.from.logs[tp]
 			touched[tp] = p
@@ -120,7 +118,7 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 	for tp, p := range touched {
 		if p.first == (provenance.Source{}) {
 			for _, l := range p.later {
-				l.from.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{tp.Topic: {tp.Partition: kgo.NewOffset().At(l.at)}})
+				l.from.reader.Assign(live.Offsets{tp.Topic: {tp.Partition: kgo.NewOffset().At(l.at)}})
 			}
 			p.later = nil
 		}

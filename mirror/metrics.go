@@ -1,22 +1,44 @@
 package mirror
 
 import (
-	"fmt"
+	"cmp"
 	"io"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/metrics"
 )
 
 // figures are the metrics of MirrorMaker 2, for Prometheus: kafka.connect.mirror:type=MirrorSourceConnector becomes
 // kafka_connect_mirror_mirrorsourceconnector_….
 type figures struct {
 	mu         sync.Mutex
-	partitions map[string]*sourceFigure // by labels
-	groups     map[string]*window
+	partitions map[series]*sourceFigure
+	groups     map[series]*window
+}
+
+// series says what a metric is about. Only checkpoints have a group.
+type series struct {
+	source, target, group, topic string
+	partition                    int32
+}
+
+func (s series) labels() []string {
+	labels := []string{"source", s.source, "target", s.target}
+	if s.group != "" {
+		labels = append(labels, "group", s.group)
+	}
+	return append(labels, "topic", s.topic, "partition", strconv.Itoa(int(s.partition)))
+}
+
+func (s series) compare(o series) int {
+	return cmp.Or(cmp.Compare(s.source, o.source), cmp.Compare(s.target, o.target), cmp.Compare(s.group, o.group),
+		cmp.Compare(s.topic, o.topic), cmp.Compare(s.partition, o.partition))
 }
 
 // sourceFigure is about one partition of the target.
@@ -77,11 +99,11 @@ func (w *window) all(at time.Time) sample {
 }
 
 func (f *figures) source(flow Flow, topic string, partition int32) *sourceFigure {
-	labels := fmt.Sprintf("source=%q,target=%q,topic=%q,partition=\"%d\"", flow.Source, flow.Target, topic, partition)
+	labels := series{flow.Source, flow.Target, "", topic, partition}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.partitions == nil {
-		f.partitions = map[string]*sourceFigure{}
+		f.partitions = map[series]*sourceFigure{}
 	}
 	s := f.partitions[labels]
 	if s == nil {
@@ -115,11 +137,11 @@ func (s *sourceFigure) read(now, written time.Time) {
 
 // checkpointed notes how long a checkpoint took into its topic.
 func (f *figures) checkpointed(flow Flow, p checkpoint, now, made time.Time) {
-	labels := fmt.Sprintf("source=%q,target=%q,group=%q,topic=%q,partition=\"%d\"", flow.Source, flow.Target, p.group, p.Topic, p.Partition)
+	labels := series{flow.Source, flow.Target, p.group, p.Topic, p.Partition}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.groups == nil {
-		f.groups = map[string]*window{}
+		f.groups = map[series]*window{}
 	}
 	if f.groups[labels] == nil {
 		f.groups[labels] = &window{}
@@ -130,11 +152,18 @@ func (f *figures) checkpointed(flow Flow, p checkpoint, now, made time.Time) {
 // Metrics writes MirrorMaker 2's metrics in the format of Prometheus.
 func (k *Connectors) Metrics(to io.Writer) {
 	f, now := &k.figures, time.Now()
-	lines := map[string][]string{}
-	add := func(name, labels string, v float64) {
-		lines[name] = append(lines[name], fmt.Sprintf("kafka_connect_mirror_%s{%s} %g\n", name, labels, v))
+	families := map[string]*metrics.Family{}
+	add := func(name string, labels []string, v float64) {
+		if families[name] == nil {
+			family := metrics.Gauge
+			if strings.HasSuffix(name, "_count") {
+				family = metrics.Counter
+			}
+			families[name] = family("kafka_connect_mirror_"+name, "")
+		}
+		families[name].Add(v, labels...)
 	}
-	of := func(name, labels string, w *window) {
+	of := func(name string, labels []string, w *window) {
 		add(name, labels, w.last)
 		if s := w.all(now); s.n > 0 {
 			add(name+"_min", labels, s.min)
@@ -147,7 +176,8 @@ func (k *Connectors) Metrics(to io.Writer) {
 		return s.sum / max(now.Sub(s.began).Seconds(), 1)
 	}
 	f.mu.Lock()
-	for labels, s := range f.partitions {
+	for _, key := range slices.SortedFunc(maps.Keys(f.partitions), series.compare) {
+		labels, s := key.labels(), f.partitions[key]
 		s.mu.Lock()
 		const kind = "mirrorsourceconnector_"
 		add(kind+"record_count", labels, float64(s.records))
@@ -158,22 +188,11 @@ func (k *Connectors) Metrics(to io.Writer) {
 		of(kind+"replication_latency_ms", labels, &s.latency)
 		s.mu.Unlock()
 	}
-	for labels, w := range f.groups {
-		of("mirrorcheckpointconnector_checkpoint_latency_ms", labels, w)
+	for _, key := range slices.SortedFunc(maps.Keys(f.groups), series.compare) {
+		of("mirrorcheckpointconnector_checkpoint_latency_ms", key.labels(), f.groups[key])
 	}
 	f.mu.Unlock()
-	var names []string
-	for name := range lines {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		kind := "gauge"
-		if strings.HasSuffix(name, "_count") {
-			kind = "counter"
-		}
-		fmt.Fprintf(to, "# TYPE kafka_connect_mirror_%s %s\n", name, kind)
-		slices.Sort(lines[name])
-		io.WriteString(to, strings.Join(lines[name], ""))
+	for _, name := range slices.Sorted(maps.Keys(families)) {
+		metrics.Write(to, families[name])
 	}
 }

@@ -165,7 +165,7 @@ func (r *Runner) moveGroups(ctx context.Context, f Flow, away bool) ([]string, e
 // replacedCopies drops the checkpoints in topics of the target that were created again since, and returns those topics unless a
 // checkpoint shows that the mirror has met the new one. The checkpoint connector stores the topic's id as the position of each checkpoint.
 func (r *Runner) replacedCopies(ctx context.Context, f Flow, k *translation) (map[string]bool, error) {
-	if err := k.renew(ctx); err != nil {
+	if _, err := k.renew(ctx); err != nil {
 		return nil, err
 	}
 	ids := map[checkpointKey]string{}
@@ -180,11 +180,12 @@ func (r *Runner) replacedCopies(ctx context.Context, f Flow, k *translation) (ma
 		return nil, err
 	}
 	replaced, met := map[string]bool{}, map[string]bool{}
-	for key := range k.last {
-		switch then, now := ids[key], k.ids[key.Topic]; {
-		case then == "" || now == "":
-		case then == now:
+	for key, p := range k.last {
+		switch then, now := ids[key], idText(k.ids[key.Topic]); {
+		case now == "":
+		case then == now || p.copy.known(): // renew has checked its id, and the position is stored later
 			met[key.Topic] = true
+		case then == "":
 		default:
 			replaced[key.Topic] = true
 			delete(k.last, key)
@@ -224,22 +225,27 @@ func (m *mesh) moveGroups(ctx context.Context, flows []Status) ([]string, error)
 		last := map[checkpointKey]checkpoint{}
 		reading := t.read(ctx, func(r *kgo.Record) {
 			if p, err := decodeCheckpoint(r.Key, r.Value); err == nil {
+				p.copy = copyIDOf(r)
 				last[checkpointKey{p.group, p.TopicPartition}] = p
 			}
 		})
 		t.client.Close()
-		more, moving := moveGroups(ctx, admin, offsetsOf(last))
+		more, moving := moveGroups(ctx, admin, offsetsOf(last, f.id))
 		moved, err = append(moved, more...), errors.Join(err, reading, moving)
 	}
 	return moved, err
 }
 
-// offsetsOf returns the offsets of checkpoints in the target, by group.
-func offsetsOf(last map[checkpointKey]checkpoint) map[string]kadm.Offsets {
+// offsetsOf returns the offsets of checkpoints in the target, by group. It leaves out those whose topic has another id now.
+func offsetsOf(last map[checkpointKey]checkpoint, id func(topic string) copyID) map[string]kadm.Offsets {
 	to := map[string]kadm.Offsets{}
-	for _, p := range slices.Collect(maps.Values(last)) {
+	for _, p := range last {
+		if p.copy.differs(id(p.Topic)) {
+			continue
+		}
 		offsets := to[p.group]
-		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.downstream, LeaderEpoch: -1, Metadata: p.metadata})
+		offsets.Add(kadm.Offset{Topic: p.Topic, TopicID: kadm.TopicID(id(p.Topic)), Partition: p.Partition, At: p.downstream,
+			LeaderEpoch: -1, Metadata: p.metadata})
 		to[p.group] = offsets
 	}
 	return to

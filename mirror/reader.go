@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -78,7 +80,7 @@ func laterVector(have, text string) string {
 type Reader struct {
 	group  string
 	topics []string
-	client *kgo.Client
+	reader *live.Reader
 	region *upstream
 	logs   map[connect.TopicPartition]*provenance.Log
 	// stopped is the error of a batch that unpacks to more bytes than the client allows.
@@ -96,25 +98,29 @@ func NewReader(ctx context.Context, group string, topics []string, region ...kgo
 
 // Move leaves the region, which may be lost, and resumes in another. What Poll has returned counts as read.
 func (r *Reader) Move(ctx context.Context, region ...kgo.Opt) error {
-	if r.client != nil {
+	if r.reader != nil {
 		last, cancel := context.WithTimeout(ctx, 5*time.Second)
 		r.Commit(last) // if it fails, the next region knows it from this Reader
 		cancel()
-		r.client.CloseAllowingRebalance()
-		r.client = nil
+		r.reader.Close()
+		r.reader = nil
 	}
-	client, err := kgo.NewClient(append(slices.Clone(region), kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(r.topics...), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.OnOffsetsFetched(r.found))...)
+	options := append(slices.Clone(region), kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(r.topics...), kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.OnOffsetsFetched(r.found))
+	reader, err := live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(options, more)...)
+	}})
 	if err != nil {
 		return err
 	}
-	r.client, r.logs, r.stopped = client, map[connect.TopicPartition]*provenance.Log{}, nil
+	r.reader, r.logs, r.stopped = reader, map[connect.TopicPartition]*provenance.Log{}, nil
 	return r.learn(ctx)
 }
 
 // learn asks for the ids of the region and its topics.
 func (r *Reader) learn(ctx context.Context) error {
-	found, err := kadm.NewClient(r.client).Metadata(ctx, r.topics...)
+	found, err := kadm.NewClient(r.reader.Client()).Metadata(ctx, r.topics...)
 	if err != nil {
 		return err
 	}
@@ -155,20 +161,28 @@ func (r *Reader) found(_ context.Context, _ *kgo.Client, response *kmsg.OffsetFe
 // unpacks to more bytes than the client allows, Poll returns that error until Move: otherwise the group would miss the records behind it.
 func (r *Reader) Poll(ctx context.Context) ([]*kgo.Record, error) {
 	for {
-		r.client.AllowRebalance()
+		r.reader.Client().AllowRebalance()
 		if r.stopped != nil {
 			return nil, r.stopped
 		}
-		fetches := r.client.PollFetches(ctx)
+		polled := r.reader.Poll(ctx, 0)
 		var out []*kgo.Record
 		r.mu.Lock()
-		fetches.EachRecord(func(rec *kgo.Record) {
-			if r.new(rec) {
-				out = append(out, rec)
+		for _, fetch := range polled.Fetches {
+			for _, t := range fetch.Topics {
+				source := r.region.key(t.Topic)
+				if id := idText(t.TopicID); id != "" { // the topic may be newer than the Reader
+					source.TopicID = id
+				}
+				t.EachRecord(func(rec *kgo.Record) {
+					if r.new(source, rec) {
+						out = append(out, rec)
+					}
+				})
 			}
-		})
+		}
 		r.mu.Unlock()
-		for _, e := range fetches.Errors() {
+		for _, e := range polled.Errors {
 			if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
 				r.stopped = batch
 			}
@@ -176,18 +190,25 @@ func (r *Reader) Poll(ctx context.Context) ([]*kgo.Record, error) {
 		if ctx.Err() != nil || len(out) > 0 {
 			return out, nil
 		}
-		if err := fetches.Err(); err != nil {
-			return nil, err
+		for _, e := range polled.Errors {
+			if !waitsOut(e.Err) {
+				return nil, e.Err
+			}
 		}
 	}
 }
 
+// waitsOut reports whether Poll continues after an error: a deleted topic may come back, and another replica replaces a failed disk.
+func waitsOut(err error) bool {
+	return errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.KafkaStorageError)
+}
+
 // new notes a record, and reports whether the group has it for the first time.
-func (r *Reader) new(rec *kgo.Record) bool {
+func (r *Reader) new(source provenance.Source, rec *kgo.Record) bool {
 	tp := connect.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
 	l := r.logs[tp]
-	if l == nil {
-		l = &provenance.Log{Source: r.region.key(rec.Topic), Topic: rec.Topic, Partition: rec.Partition}
+	if l == nil || l.Source != source {
+		l = &provenance.Log{Source: source, Topic: rec.Topic, Partition: rec.Partition}
 		r.logs[tp] = l
 	}
 	if r.read[tp] == nil {
@@ -197,15 +218,22 @@ func (r *Reader) new(rec *kgo.Record) bool {
 	return r.read[tp].Take("", o)
 }
 
-// Commit commits what Poll has returned.
+// Commit commits what Poll has returned, except from a topic that was created again since.
 func (r *Reader) Commit(ctx context.Context) error {
+	outdated, err := r.reader.Outdated(ctx, r.topics...)
+	if err != nil {
+		return err
+	}
 	r.mu.Lock()
 	text := map[connect.TopicPartition]string{}
 	for tp, v := range r.read {
 		text[tp] = vectorText(v)
 	}
 	r.mu.Unlock()
-	return r.client.CommitUncommittedOffsets(kgo.PreCommitFnContext(ctx, func(request *kmsg.OffsetCommitRequest) error {
+	return r.reader.Client().CommitUncommittedOffsets(kgo.PreCommitFnContext(ctx, func(request *kmsg.OffsetCommitRequest) error {
+		request.Topics = slices.DeleteFunc(request.Topics, func(t kmsg.OffsetCommitRequestTopic) bool {
+			return slices.Contains(outdated, t.Topic)
+		})
 		for i := range request.Topics {
 			t := &request.Topics[i]
 			for j := range t.Partitions {
@@ -219,4 +247,4 @@ func (r *Reader) Commit(ctx context.Context) error {
 }
 
 // Close leaves the group. What was not committed is read again.
-func (r *Reader) Close() { r.client.CloseAllowingRebalance() }
+func (r *Reader) Close() { r.reader.Close() }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client"
@@ -40,5 +41,15 @@ func TestAReaderStopsAtABatchThatIsTooLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 		n += len(records)
+	}
+}
+
+func TestAReaderWaitsOutAFailedDiskAndADeletedTopic(t *testing.T) {
+	for err, want := range map[error]bool{
+		kerr.KafkaStorageError: true, kerr.UnknownTopicID: true, kerr.CorruptMessage: false, kerr.TopicAuthorizationFailed: false,
+	} {
+		if got := mirror.WaitsOut(err); got != want {
+			t.Errorf("%v: Poll continues: %t, want %t", err, got, want)
+		}
 	}
 }

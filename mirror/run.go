@@ -22,6 +22,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Runner runs the flows of a layout: for each pair of clusters a worker in the target, with the three connectors.
@@ -84,16 +85,13 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	for i, pair := range pairs {
 		running.Go(func() {
-			for pause := time.Second; ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+			for backoff := retry.Between(time.Second, time.Minute); ctx.Err() == nil; {
 				if err := r.serve(ctx, pair[0], pair[1], listeners[i]); err == nil {
-					pause = time.Second
+					backoff.Reset()
 				} else if ctx.Err() == nil {
 					r.log().Error("a flow does not start; the next try comes soon", "flow", pair[0]+"->"+pair[1], "err", err)
 				}
-				select {
-				case <-time.After(pause):
-				case <-ctx.Done():
-				}
+				backoff.Wait(ctx)
 			}
 		})
 	}

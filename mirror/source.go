@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -128,18 +129,21 @@ func (a admins) syncs(f Flow, c connect.Config) (*kadm.Client, string) {
 type copier struct {
 	t        *connect.SourceContext
 	flow     Flow
-	consumer *kgo.Client
+	consumer *live.Reader
+	trouble  *sourceTrouble
 	parts    map[connect.TopicPartition]*copied
 
 	stopped error // of a batch that the consumer does not read, nor anything behind it
 
 	suspects map[string]bool // topics that may have been deleted and made again since their positions were stored
 
-	producer *kgo.Client // of offset syncs; nil: there are none
+	copies copyIDs
+
+	producer *live.Writer // of offset syncs; nil: there are none
 	syncs    string
 	lag      int64
 
-	indexer *kgo.Client // nil: there is no index
+	indexer *live.Writer // nil: there is no index
 	index   string
 	due     time.Time             // when what is new must be in the index; zero: nothing is new
 	reading func() (*tail, error) // the index
@@ -153,6 +157,8 @@ type copied struct {
 	stored int64  // the offset that was stored without an id, by MirrorMaker 2 for one; -1: none
 	next   int64  // the offset that is read next; -1: not known
 	remote string
+	last   delivered
+	copy   copyID // of pace and block
 	pace   pace
 	block  block // of the index, the last
 	topic  int32 // the generation of what was delivered last
@@ -171,6 +177,7 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 			task.Close()
 		}
 	}()
+	task.copies.seen = map[string]*connect.MarkTopic{}
 	begin := map[string]map[int32]kgo.Offset{}
 	opts, err := k.options(c, "source", "consumer")
 	if err != nil {
@@ -190,7 +197,7 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 		p := &copied{at: &tp, remote: f.remote(tp.Topic), stored: -1, next: -1,
 			from: t.Partition(connect.Fields{"cluster": f.Source, "topic": tp.Topic, "partition": n})}
 		p.block.place, p.figure = place{TopicPartition: tp}, k.figures.source(f, p.remote, tp.Partition)
-		task.parts[tp] = p
+		task.parts[tp], task.copies.seen[p.remote] = p, nil
 		if begin[tp.Topic] == nil {
 			begin[tp.Topic] = map[int32]kgo.Offset{}
 		}
@@ -210,21 +217,32 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 		if side == "target" {
 			task.syncs = f.policy.offsetSyncs(f.Source)
 		}
-		if task.producer, err = k.connect(c, side, "producer", kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
+		if task.producer, err = newWriter(k.options(c, side, "producer")); err != nil {
 			return nil, err
 		}
 	}
 	if keyIndex.Get(c) {
 		task.index = f.policy.offsetIndex(f.Source)
-		if task.indexer, err = k.connect(c, "target", "producer", kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
+		if task.indexer, err = newWriter(k.options(c, "target", "producer")); err != nil {
+			return nil, err
+		}
+	}
+	if keySyncs.Get(c) || keyIndex.Get(c) {
+		if task.copies.client, err = k.connect(c, "target", "admin"); err != nil {
 			return nil, err
 		}
 	}
 	task.reading = func() (*tail, error) { return k.tail(c, "target", task.index) }
+	task.trouble = &sourceTrouble{task: t, alias: f.Source, failing: map[connect.TopicPartition]failedSpan{}}
 	// The position passes the markers of transactions, too. Otherwise their deletion would look like a gap.
-	if task.consumer, err = kgo.NewClient(append(opts, kgo.ConsumePartitions(begin), kgo.KeepControlRecords())...); err != nil {
+	// The task itself begins a new topic, since the id of a stored position may be older than the reader.
+	task.consumer, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(opts, more, []kgo.Opt{kgo.WithHooks(task.trouble)})...)
+	}})
+	if err != nil {
 		return nil, err
 	}
+	task.consumer.Assign(begin)
 	return task, nil
 }
 
@@ -253,7 +271,20 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			defer cancel()
 		}
 	}
-	fetches := k.consumer.PollRecords(polling, pollRecords)
+	polled := k.consumer.Poll(polling, pollRecords)
+	k.trouble.polled(polled, k.parts)
+	for _, e := range polled.Errors {
+		if errors.Is(e.Err, kerr.UnknownTopicID) {
+			k.suspects[e.Topic] = true
+		}
+		if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
+			k.stopped = batch
+		}
+	}
+	fetches := polled.Fetches
+	if !fetches.Empty() && time.Now().After(k.copies.due) {
+		k.copies.look(ctx)
+	}
 	records := make([]connect.SourceRecord, 0, fetches.NumRecords())
 	ids := map[string]string{}
 	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = idText(t.TopicID) })
@@ -265,14 +296,11 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		if p.id == "" {
 			p.id = id
 		}
-		if errors.Is(part.Err, kerr.UnknownTopicID) || id != "" && id != p.id { // the position is one of a topic that is gone
+		if id != "" && id != p.id { // the position is one of a topic that is gone
 			k.suspects[part.Topic] = true
 			return
 		}
-		if batch := client.OversizedOf(part.Topic, part.Partition, part.Err); batch != nil {
-			k.stopped = batch
-		}
-		before := len(records)
+		before, seen := len(records), k.copies.seen[p.remote]
 		if len(part.Records) > 0 {
 			k.advance(ctx, p, part.FetchPartition)
 		}
@@ -284,14 +312,14 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 				continue
 			}
 			if k.flow.handler == nil || k.flow.policy.isHeartbeats(r.Topic) {
-				records = append(records, p.record(r, p.remote, connect.NewMark(p.at, r.Offset)))
+				records = append(records, p.record(r, p.remote, connect.NewMark(p.at, r.Offset).WithTopic(seen)))
 				continue
 			}
 			offset := r.Offset
 			k.flow.handler.Do(r, func(r *kgo.Record) {
 				to, mark := k.flow.policy.remote(k.flow.Source, r.Topic), connect.Mark{}
 				if to == p.remote && r.Partition == part.Partition {
-					mark = connect.NewMark(p.at, offset)
+					mark = connect.NewMark(p.at, offset).WithTopic(seen)
 				}
 				records = append(records, p.record(r, to, mark))
 			})
@@ -310,7 +338,7 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if err != nil {
 		return nil, connect.Retry(err)
 	}
-	for _, e := range fetches.Errors() {
+	for _, e := range polled.Errors {
 		return nil, connect.Retry(fmt.Errorf("reading %s of %s: %w", e.Topic, k.flow.Source, e.Err))
 	}
 	return nil, nil
@@ -337,7 +365,12 @@ func (k *copier) storeGap(ctx context.Context, p *copied, g Gap) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	record, err := g.record(ctx, kadm.NewClient(k.indexer), k.index, p.remote, "", p.id)
+	t, err := k.reading()
+	if err != nil {
+		return err
+	}
+	defer t.client.Close()
+	record, err := g.record(ctx, kadm.NewClient(t.client), k.index, p.remote, "", p.id)
 	if err != nil {
 		return err
 	}
@@ -372,7 +405,7 @@ func (k *copier) emptyAt(ctx context.Context) map[connect.TopicPartition]int64 {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	starts, ends, _ := bounds(ctx, kadm.NewClient(k.consumer), slices.Collect(maps.Keys(topics))...)
+	starts, ends, _ := bounds(ctx, kadm.NewClient(k.consumer.Client()), slices.Collect(maps.Keys(topics))...)
 	empty := map[connect.TopicPartition]int64{}
 	for tp, p := range k.parts {
 		start, hasStart := starts.Lookup(tp.Topic, tp.Partition)
@@ -392,7 +425,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	found, err := kadm.NewClient(k.consumer).ListTopics(ctx, slices.Sorted(maps.Keys(k.suspects))...)
+	found, err := kadm.NewClient(k.consumer.Client()).ListTopics(ctx, slices.Sorted(maps.Keys(k.suspects))...)
 	if err != nil {
 		return nil, fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Source, err)
 	}
@@ -419,9 +452,16 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 		p.id, p.next = id, 0
 		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(-1), Record: connect.Record{Mark: connect.NewMark(p.at, -1)}})
 	}
+	for tp, p := range k.parts { // the reader drops whole topics, also the partitions that only the old or only the new one has
+		if _, has := begin[tp.Topic][tp.Partition]; has || begin[tp.Topic] == nil {
+			continue
+		}
+		if begin[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart(); p.next >= 0 && p.id == idText(found[tp.Topic].ID) {
+			begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(p.next)
+		}
+	}
 	if len(begin) > 0 {
-		k.consumer.PurgeTopicsFromClient(slices.Collect(maps.Keys(begin))...)
-		k.consumer.AddConsumePartitions(begin)
+		k.consumer.Renew(begin)
 	}
 	clear(k.suspects)
 	return positions, nil
@@ -444,7 +484,7 @@ func (p *copied) record(r *kgo.Record, to string, mark connect.Mark) connect.Sou
 
 // Delivered writes the offset syncs that are due, and notes for the index where the records are.
 func (k *copier) Delivered(ctx context.Context, done []connect.Delivery) error {
-	now := time.Now()
+	now, look := time.Now(), sync.OnceFunc(func() { k.copies.look(ctx) })
 	for _, d := range done {
 		if d.Record.Mark.IsZero() {
 			continue
@@ -464,6 +504,7 @@ func (k *copier) Delivered(ctx context.Context, done []connect.Delivery) error {
 			continue
 		}
 		p.figure.copied(now, d.Record)
+		k.identify(p, d, look)
 		if k.producer != nil && p.pace.next(up, down, k.lag) {
 			k.sync(p)
 		}
@@ -484,6 +525,25 @@ func (k *copier) Delivered(ctx context.Context, done []connect.Delivery) error {
 	return nil
 }
 
+// identify notes which topic of the target a record is in. In another one than before, syncs and blocks begin anew.
+func (k *copier) identify(p *copied, d connect.Delivery, look func()) {
+	if d.Mark.TopicPartition().Topic != p.remote { // a transform has chosen the topic
+		return
+	}
+	p.last.add(d.Record.Mark, d.Mark.Offset(), func() copyID {
+		if look(); k.copies.seen[p.remote] == nil {
+			return copyID{}
+		}
+		return k.copies.seen[p.remote].ID
+	})
+	if p.last.id != p.copy {
+		if p.news {
+			k.writeBlock(p)
+		}
+		p.copy, p.pace, p.block.runs = p.last.id, pace{}, nil
+	}
+}
+
 // Committed writes the last syncs of partitions at rest, so that groups at the end of a topic are at its end in the target.
 func (k *copier) Committed(context.Context, map[*connect.Partition]connect.Fields) error {
 	for _, p := range k.parts {
@@ -496,8 +556,8 @@ func (k *copier) Committed(context.Context, map[*connect.Partition]connect.Field
 }
 
 func (k *copier) sync(p *copied) {
-	key, value := offsetSync{*p.at, p.pace.upstream, p.pace.downstream}.encode()
-	k.producer.Produce(context.Background(), &kgo.Record{Topic: k.syncs, Key: key, Value: value}, func(_ *kgo.Record, err error) {
+	key, value := offsetSync{*p.at, p.pace.upstream, p.pace.downstream, p.copy}.encode()
+	k.producer.Produce(context.Background(), p.copy.record(k.syncs, key, value), func(_ *kgo.Record, err error) {
 		if err != nil && !errors.Is(err, kgo.ErrClientClosed) {
 			k.t.Event("an offset sync was not written; the next one covers it", "topic", p.at.Topic, "error", err)
 		}
@@ -520,7 +580,7 @@ func (k *copier) writeIndex(now time.Time) {
 func (k *copier) writeBlock(p *copied) {
 	p.news = false
 	key, value := p.block.encode()
-	k.indexer.Produce(context.Background(), &kgo.Record{Topic: k.index, Key: key, Value: value}, func(_ *kgo.Record, err error) {
+	k.indexer.Produce(context.Background(), p.copy.record(k.index, key, value), func(_ *kgo.Record, err error) {
 		if err != nil && !errors.Is(err, kgo.ErrClientClosed) {
 			k.t.Event("the offset index has a hole; groups in it read some records again after a failover", "topic", p.at.Topic, "error", err)
 		}
@@ -558,15 +618,18 @@ func (k *copier) Close() (err error) {
 	if k.consumer != nil {
 		k.consumer.Close()
 	}
+	if k.copies.client != nil {
+		k.copies.client.Close()
+	}
 	if k.indexer != nil && !k.due.IsZero() {
 		k.writeIndex(k.due)
 	}
 	last, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	for _, client := range []*kgo.Client{k.producer, k.indexer} {
-		if client != nil {
-			err = errors.Join(err, client.Flush(last))
-			client.Close()
+	for _, writer := range []*live.Writer{k.producer, k.indexer} {
+		if writer != nil {
+			err = errors.Join(err, writer.Flush(last))
+			writer.Close()
 		}
 	}
 	return err

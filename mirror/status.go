@@ -137,8 +137,8 @@ func (r *Runner) meshProgress(ctx context.Context, f Flow, u *upstream) (progres
 		return p, err
 	}
 	for tp, state := range parts {
-		if read, begun := state.Read[u.key(tp.Topic)]; begun {
-			p.next[tp], p.held[tp] = read.Offset, state.heldBefore(u.key(tp.Topic))
+		if next, begun := state.next(u.key(tp.Topic)); begun {
+			p.next[tp], p.held[tp] = next, state.heldBefore(u.key(tp.Topic))
 		}
 	}
 	p.index, err = r.indexOf(ctx, f.Target, indexTopic)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // tail reads a compacted topic of one partition, each time up to its end.
@@ -19,19 +20,50 @@ type tail struct {
 	topic    string
 	next     int64
 	optional bool // a topic that is not there has no records
+	// forget drops what the owner has read, when the topic was created again and is read from its start. It may be nil.
+	forget func()
+	id     *kadm.TopicID // of the topic that is read; nil before the first
 }
 
+// tailOptions are those of the client of a tail.
+var tailOptions = []kgo.Opt{kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted())}
+
 func (client Client) tail(c connect.Config, side, topic string) (*tail, error) {
-	opts, err := client.options(c, side, "admin")
-	if err != nil {
-		return nil, err
-	}
-	cl, err := kgo.NewClient(append(opts, kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))...)
+	cl, err := client.connect(c, side, "admin", tailOptions...)
 	return &tail{client: cl, topic: topic}, err
 }
 
+// tail reads a topic of a region that has one partition.
+func (r *Runner) tail(alias, topic string) (*tail, error) {
+	client, err := r.open(alias, "admin", tailOptions...)
+	return &tail{client: client, topic: topic}, err
+}
+
+// begin reads from the start the topic that has the name now, unless it is read already. A live.Reader would report a new topic only
+// in a later poll, and until then the old position would pass for its end.
+func (t *tail) begin(ctx context.Context) error {
+	found, err := live.Describe(ctx, t.client, t.topic)
+	now := found[t.topic]
+	if err = cmp.Or(err, now.Err); err != nil || t.id != nil && *t.id == now.ID {
+		return err
+	}
+	if t.id != nil {
+		t.client.PurgeTopicsFromClient(t.topic)
+		if t.forget != nil {
+			t.forget()
+		}
+	}
+	t.id, t.next = &now.ID, 0
+	t.client.AddConsumePartitions(live.Offsets{t.topic: {0: kgo.NewOffset().AtStart()}})
+	return nil
+}
+
 func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
+	if err := t.begin(ctx); t.optional && errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("the end of the topic %s is not known: %w", t.topic, err)
+	}
 	ends, err := kadm.NewClient(t.client).ListCommittedOffsets(ctx, t.topic)
 	if err != nil {
 		return err
@@ -60,7 +92,8 @@ func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
 
 // readIndex reads a topic of an index, or what is new in it.
 func (t *tail) readIndex(ctx context.Context, x index) error {
-	err := t.read(ctx, func(r *kgo.Record) { x.add(r.Key, r.Value) }) // a block that is damaged is a hole
+	t.forget = func() { clear(x) }
+	err := t.read(ctx, func(r *kgo.Record) { x.add(r) }) // a block that is damaged is a hole
 	if err != nil {
 		return fmt.Errorf("reading the topic %s: %w", t.topic, err)
 	}

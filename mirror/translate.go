@@ -24,7 +24,7 @@ func (t *translator) add(s offsetSync) (anew bool) {
 		return false
 	}
 	anew = s.downstream < h[0].downstream || s.downstream == h[0].downstream && s.upstream > h[0].upstream
-	if anew || s.upstream < h[0].upstream { // a topic was made anew: all old syncs are wrong
+	if anew || s.copy.differs(h[0].copy) || s.upstream < h[0].upstream { // a topic was made anew: all old syncs are wrong
 		h.reset(s)
 		return anew
 	}

@@ -21,15 +21,16 @@ func TestCheckpointsGoBackWithTheirTopic(t *testing.T) {
 	from := connect.TopicPartition{Topic: "t"}
 	read := func(at, want int64) {
 		t.Helper()
-		to, down, known := k.translate(from, at)
-		if !known || down != want || !k.note(checkpoint{"g", to, at, down, ""}) {
+		to := connect.TopicPartition{Topic: k.flow.remote("t")}
+		down, known := k.translate(from, to.Topic, at)
+		if !known || down != want || !k.note(checkpoint{"g", to, at, down, "", copyID{}}) {
 			t.Errorf("a group at %d goes on at %d, %v; its checkpoint is %+v", at, down, known, k.last)
 		}
 	}
-	k.learn(offsetSync{from, 100, 100})
+	k.learn(offsetSync{from, 100, 100, copyID{}})
 	read(100, 100)
-	k.learn(offsetSync{from, 110, 10})
+	k.learn(offsetSync{from, 110, 10, copyID{}})
 	read(110, 10)
-	k.learn(offsetSync{from, 300, 200})
+	k.learn(offsetSync{from, 300, 200, copyID{}})
 	read(300, 200)
 }

@@ -57,10 +57,15 @@ func (r *Runner) Verify(ctx context.Context, chosen ...string) ([]Verified, erro
 		return nil, err
 	}
 	out := make([]Verified, len(flows))
+	unknown := slices.Clone(chosen)
 	for i, f := range flows {
 		out[i].Flow = f
 		v := verifying{Runner: r, Verified: &out[i], hasher: hasher{seed: maphash.MakeSeed()}}
 		out[i].Err = v.run(ctx, chosen)
+		unknown = slices.DeleteFunc(unknown, func(name string) bool { return out[i].Err != nil || v.source.topics.Has(name) })
+	}
+	if len(unknown) > 0 && len(out) > 0 {
+		out[0].Err = fmt.Errorf("not compared, since no flow finds and copies them: %s", strings.Join(unknown, ", "))
 	}
 	return out, nil
 }

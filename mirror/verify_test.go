@@ -82,4 +82,7 @@ func TestVerifyCountsByContent(t *testing.T) {
 			}
 		}
 	}
+	if flows, err := r.Verify(t.Context(), "behind-right", "misspelt"); err != nil || flows[0].Err == nil {
+		t.Errorf("a topic that was not compared passes: %+v %v", flows, err)
+	}
 }

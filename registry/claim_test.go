@@ -20,3 +20,25 @@ func TestALateRecordIsRepairedAsATermBegins(t *testing.T) {
 		}
 	}
 }
+
+func TestARepairThatTimesOutIsRepeated(t *testing.T) {
+	r, err := registry.New(registry.Config{Kafka: kafkatest.Start(t).KafkaOpts(), URL: "http://127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if late, last, err := r.RepairAfterATimeout(t.Context(), 1); err != nil || last != late {
+		t.Errorf("the leader wrote %s last (%v), want the key %s again", last, err, late)
+	}
+}
+
+func TestARepairThatIsTooLargeStopsNoOther(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("_schemas", 1, "cleanup.policy", "compact", "max.message.bytes", "1000")
+	r, err := registry.New(registry.Config{Kafka: c.KafkaOpts(), URL: "http://127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if late, last, err := r.RepairAfterATimeout(t.Context(), 100_000, 1); err != nil || last != late {
+		t.Errorf("the leader wrote %s last (%v), want the key %s again", last, err, late)
+	}
+}

@@ -2,7 +2,9 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -48,6 +50,36 @@ func ClaimBesideALateRecord(ctx context.Context, kafka []kgo.Opt, own bool) (wri
 	r.leader.Store(&leader{self: true})
 	_, err = r.claim(ctx, state.Leader{})
 	return written, string(record.Key), err
+}
+
+// RepairAfterATimeout has a leader repair late records of subjects whose names have these lengths, first without time for it. It returns
+// the key of the last record, and the last key that the leader has written.
+func (r *Registry) RepairAfterATimeout(ctx context.Context, lengths ...int) (late, last string, err error) {
+	r.cfg.Kafka = append(r.cfg.Kafka, kgo.WithHooks(produced(func(now *kgo.Record) { // stands for what reads the topic
+		last = string(now.Key)
+		r.log.apply([]*kgo.Record{now})
+	})))
+	if r.log, err = openJournal(ctx, &r.cfg); err != nil {
+		return "", "", err
+	}
+	defer r.log.close()
+	term, err := r.fence(ctx, state.Leader{})
+	if err != nil {
+		return "", "", err
+	}
+	var record state.Record
+	for _, n := range lengths {
+		record = state.SetConfig(strings.Repeat("s", n), &state.Config{CompatibilityLevel: "NONE"})
+		record.Leader = state.Leader{Instance: "former"}
+		r.log.apply([]*kgo.Record{r.log.record(record)})
+	}
+	over, cancel := context.WithTimeout(ctx, 0)
+	defer cancel()
+	if _, err = r.fence(over, term); err == nil {
+		return "", "", errors.New("the first repair has not timed out")
+	}
+	_, err = r.fence(ctx, state.Leader{})
+	return string(record.Key), last, err
 }
 
 // RegisterJudged registers a fixed type of Avro as a request does. It calls a function after each judgement, before the writer has it.

@@ -60,10 +60,10 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 		return nil, fmt.Errorf("topic %s: %w", cfg.Topic, err)
 	}
 	options := append([]kgo.Opt{
-		kgo.KeepRetryableFetchErrors(), // otherwise kgo hides for many seconds that the topic was replaced
 		kgo.FetchMaxWait(5 * time.Second), kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxPartitionBytes(4 << 20), kgo.MaxConcurrentFetches(1),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(recordMost),
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.AllowIdempotentProduceCancellation(), // a write ends in time while brokers are away; the next term fences its records
 	}, cfg.Kafka...)
 	// A promoted topic ends with a marker, and catchUp must see it.
 	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
@@ -163,10 +163,9 @@ func (j *journal) apply(records []*kgo.Record) {
 			continue
 		}
 		r := recordOf(record)
-		if j.rewritten != nil {
-			j.rewritten[string(r.Key)] = true
-		}
-		if err := j.machine.Apply(r); err != nil {
+		err := j.machine.Apply(r)
+		j.noteKey(r, errors.Is(err, state.ErrFenced))
+		if err != nil {
 			j.log.Warn("a record of the registry is passed over", "offset", record.Offset, "err", err)
 			if r.Leader.Instance == j.mine {
 				j.refused[record.Offset] = err
@@ -338,15 +337,37 @@ func (j *journal) term() state.Leader {
 	return j.machine.Leader()
 }
 
-// repairs returns what is known now under the keys that former leaders wrote too late. It returns them once. Only the writer calls it.
-func (j *journal) repairs() []state.Record {
+// repair writes what is known now under the keys that former leaders wrote too late. After a failure, the next call writes them again.
+// Only the writer calls it.
+func (j *journal) repair(ctx context.Context, term state.Leader) error {
+	j.mu.Lock()
+	clear(j.refused)
+	machine, records := j.machine, make([]state.Record, len(j.stale))
+	for i, late := range j.stale {
+		records[i] = machine.Current(late)
+		records[i].Leader = term
+	}
+	j.mu.Unlock()
+	err := j.appendAll(ctx, records, restoreBatch)
+	if errors.Is(err, kerr.MessageTooLarge) {
+		err = j.repairFitting(ctx, records)
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	clear(j.refused)
-	stale := j.stale
-	j.stale = nil
-	for i := range stale {
-		stale[i] = j.machine.Current(stale[i])
+	if j.machine == machine && err == nil {
+		j.stale = slices.Delete(j.stale, 0, len(records))
 	}
-	return stale
+	return err
+}
+
+// repairFitting leaves out the repairs that are larger than max.message.bytes, since they would block all changes.
+func (j *journal) repairFitting(ctx context.Context, records []state.Record) error {
+	for _, r := range records {
+		if err := j.append(ctx, []state.Record{r}); errors.Is(err, kerr.MessageTooLarge) {
+			j.log.Error("a late record of a former leader cannot be repaired, so compaction may keep it", "key", string(r.Key), "err", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }

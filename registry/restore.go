@@ -14,6 +14,9 @@ import (
 // When the topic is deleted and created again, the memory of the instances is the last copy of the schemas, and records in other topics
 // still have their ids. So each instance keeps serving its snapshot, reads the new topic, and writes back what that lacks. Followers
 // do so too, since the leader may have started on the empty topic.
+//
+// An instance writes back in a term of its own. So it cannot overwrite what the leader has acknowledged meanwhile, and the leader cannot
+// overwrite a restored schema that it has not seen: the later term fences the earlier one, whose instance decides again.
 
 // restoreBatch is how many records are written back at once.
 const restoreBatch = 256
@@ -32,6 +35,17 @@ func (j *journal) beginAgain(keep bool) {
 	}
 }
 
+// noteKey notes a record of a new topic while the old one is not written back. A fenced record leaves its key free, and so does the
+// tombstone that repairs it. The mutex is held.
+func (j *journal) noteKey(r state.Record, fenced bool) {
+	if j.rewritten == nil {
+		return
+	}
+	taken, seen := j.rewritten[string(r.Key)]
+	repair := seen && r.Value == nil
+	j.rewritten[string(r.Key)] = taken || !fenced && !repair
+}
+
 // restore writes back the schemas of a topic that was deleted, if there are any. Only the writer calls it.
 func (r *Registry) restore(ctx context.Context) error {
 	j := r.log
@@ -43,13 +57,28 @@ func (r *Registry) restore(ctx context.Context) error {
 	}
 	var records []state.Record
 	var displaced []*state.Version
+	var unrepaired bool // a fenced record is the last of its key, so compaction would remove the valid one
 	if err := j.catchUp(ctx); err != nil {
 		return err
 	}
-	if j.linkNow(ctx) == "" { // otherwise the copy of another cluster's topic takes its place
+	compare := func() {
 		j.mu.Lock()
+		defer j.mu.Unlock()
 		records, displaced = r.now().Restore(machine.Snapshot(), j.rewritten)
-		j.mu.Unlock()
+		unrepaired = len(j.stale) > 0
+	}
+	if j.linkNow(ctx) == "" { // otherwise the copy of another cluster's topic takes its place
+		compare()
+	}
+	if len(records) > 0 || unrepaired {
+		term, err := r.fence(ctx, state.Leader{})
+		if err != nil {
+			return fmt.Errorf("beginning a term in the new topic: %w", err)
+		}
+		compare() // with all that earlier terms have written
+		for i := range records {
+			records[i].Leader = term
+		}
 	}
 	if err := j.appendAll(ctx, records, restoreBatch); err != nil {
 		return fmt.Errorf("writing back the schemas of the deleted topic: %w", err)

@@ -45,7 +45,8 @@ type parsed struct {
 	schema format.Parsed
 }
 
-const parsedMost = 16 << 20 // bytes of text; a parsed schema takes about ten times as many
+// parsedMost is in bytes of text. A parsed schema takes about parsedFactor times as many, and its expansion.
+const parsedMost, parsedFactor = 16 << 20, 10
 
 func newSchemas() *schemas {
 	return &schemas{parsed: make(map[[16]byte]*list.Element), used: list.New()}
@@ -83,6 +84,9 @@ func (c *schemas) parse(s *state.Snapshot, subject string, schema *format.Schema
 	p, err := parser(schema.Text, r.sources, o)
 	if err != nil {
 		return nil, errInvalidSchema.with("Invalid schema of type %s: %v", schema.Type, err)
+	}
+	if e, ok := p.(interface{ Expansion() int64 }); ok {
+		size += int(e.Expansion() / parsedFactor)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

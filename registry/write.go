@@ -43,7 +43,7 @@ func (r *Registry) write(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 		defer cancel()
 		err := r.restore(ctx)
-		if err != nil && again == nil {
+		if err != nil && again == nil && !errors.Is(err, state.ErrFenced) {
 			r.cfg.Log.Error("the schemas are only in memory; the registry keeps trying to store them", "topic", r.cfg.Topic, "err", err)
 		}
 		if again = nil; err != nil {
@@ -145,6 +145,11 @@ func (r *Registry) claim(ctx context.Context, term state.Leader) (state.Leader, 
 	if !r.leader.Load().self {
 		return term, errNoLeader.with("this instance does not lead")
 	}
+	return r.fence(ctx, term)
+}
+
+// fence is claim for any instance. Records of earlier terms that come after it are not applied.
+func (r *Registry) fence(ctx context.Context, term state.Leader) (state.Leader, error) {
 	current := r.log.term()
 	for term == (state.Leader{}) || current != term {
 		if err := r.log.catchUp(ctx); err != nil {
@@ -159,14 +164,7 @@ func (r *Registry) claim(ctx context.Context, term state.Leader) (state.Leader, 
 		}
 		current = r.log.term()
 	}
-	stale := r.log.repairs() // also of what a former leader wrote while this term began
-	for i := range stale {
-		stale[i].Leader = term
-	}
-	if len(stale) == 0 {
-		return term, nil
-	}
-	return term, r.log.append(ctx, stale)
+	return term, r.log.repair(ctx, term) // also what a former leader wrote while this term began
 }
 
 // failed answers changes whose records may or may not be stored. The next batch begins a new term, after them.

@@ -7,9 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/access"
 )
 
 // The names of Kafka's enumerations, each at the place of its number.
@@ -38,18 +36,18 @@ type aclV3 struct {
 	Permission string `json:"permission"`
 }
 
-// aclNumbers are the enumerations of an entry as Kafka has them.
-type aclNumbers struct{ resource, pattern, operation, permission int8 }
-
-// numbers reads the enumerations. least is the lowest number that is allowed: 1 for a filter, 2 for an entry.
-func (a aclV3) numbers(least int) (n aclNumbers, err error) {
+// rule reads the entry. least is the lowest number that is allowed: 1 for a filter, 2 for an entry.
+func (a aclV3) rule(least int) (n access.Rule, err error) {
+	n.Name, n.Principal, n.Host = a.Name, a.Principal, a.Host
 	for _, one := range []struct {
 		key, value string
 		names      []string
 		to         *int8
 	}{
-		{"resource_type", a.Resource, aclResources, &n.resource}, {"pattern_type", a.Pattern, aclPatterns, &n.pattern},
-		{"operation", a.Operation, aclOperations, &n.operation}, {"permission", a.Permission, aclPermissions, &n.permission},
+		{"resource_type", a.Resource, aclResources, (*int8)(&n.Kind)},
+		{"pattern_type", a.Pattern, aclPatterns, (*int8)(&n.Pattern)},
+		{"operation", a.Operation, aclOperations, (*int8)(&n.Operation)},
+		{"permission", a.Permission, aclPermissions, (*int8)(&n.Permission)},
 	} {
 		at := slices.Index(one.names, strings.ToUpper(one.value))
 		switch {
@@ -81,7 +79,12 @@ type aclResource struct {
 	aclV3
 }
 
-func (l place) ofACLs(all []aclV3) []aclResource {
+func (l place) ofACLs(rules []access.Rule) []aclResource {
+	var all []aclV3
+	for _, r := range rules {
+		all = append(all, aclV3{nameAt(aclResources, r.Kind), r.Name, nameAt(aclPatterns, r.Pattern), r.Principal, r.Host,
+			nameAt(aclOperations, r.Operation), nameAt(aclPermissions, r.Permission)})
+	}
 	slices.SortFunc(all, func(a, b aclV3) int {
 		return cmp.Or(cmp.Compare(slices.Index(aclResources, a.Resource), slices.Index(aclResources, b.Resource)), strings.Compare(a.Name, b.Name),
 			cmp.Compare(slices.Index(aclPatterns, a.Pattern), slices.Index(aclPatterns, b.Pattern)), strings.Compare(a.Principal, b.Principal), strings.Compare(a.Host, b.Host),
@@ -95,12 +98,14 @@ func (l place) ofACLs(all []aclV3) []aclResource {
 }
 
 // filter reads the query of a request. otherwise stands for enumerations that are left out.
-func (c *call) filter(otherwise string) (aclV3, aclNumbers, error) {
+func (c *call) filter(otherwise string) (aclV3, access.Filter, error) {
 	q := c.URL.Query()
 	of := func(key string) string { return strings.ToUpper(cmp.Or(q.Get(key), otherwise)) }
 	a := aclV3{of("resource_type"), q.Get("resource_name"), of("pattern_type"), q.Get("principal"), q.Get("host"), of("operation"), of("permission")}
-	n, err := a.numbers(1)
-	return a, n, err
+	rule, err := a.rule(1)
+	f := rule.Filter()
+	f.ResourceName, f.Principal, f.Host = orNil(a.Name), orNil(a.Principal), orNil(a.Host)
+	return a, f, err
 }
 
 func orNil(s string) *string {
@@ -115,26 +120,13 @@ func (p *Proxy) listACLs(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, n, err := c.filter("ANY")
+	a, filter, err := c.filter("ANY")
 	if err != nil {
 		return nil, err
 	}
-	r := kmsg.NewPtrDescribeACLsRequest()
-	r.ResourceType, r.ResourceName, r.ResourcePatternType = kmsg.ACLResourceType(n.resource), orNil(a.Name), kmsg.ACLResourcePatternType(n.pattern)
-	r.Principal, r.Host, r.Operation, r.PermissionType = orNil(a.Principal), orNil(a.Host), kmsg.ACLOperation(n.operation), kmsg.ACLPermissionType(n.permission)
-	response, err := r.RequestWith(c.ctx, p.client)
+	all, err := access.Matching(c.ctx, p.client, filter)
 	if err != nil {
 		return nil, err
-	}
-	if err := faults.Code(response.ErrorCode, response.ErrorMessage); err != nil {
-		return nil, err
-	}
-	var all []aclV3
-	for _, of := range response.Resources {
-		for _, e := range of.ACLs {
-			all = append(all, aclV3{nameAt(aclResources, of.ResourceType), of.ResourceName, nameAt(aclPatterns, of.ResourcePatternType), e.Principal, e.Host,
-				nameAt(aclOperations, e.Operation), nameAt(aclPermissions, e.PermissionType)})
-		}
 	}
 	out := l.collection("KafkaAclList", l.ofACLs(all), "acls")
 	out.Metadata.Self = l.aclURL(a)
@@ -166,27 +158,13 @@ func (p *Proxy) addACLs(c *call, all []aclV3) (place, error) {
 	if err != nil {
 		return l, err
 	}
-	r := kmsg.NewPtrCreateACLsRequest()
-	for _, a := range all {
-		n, err := a.numbers(2)
-		if err != nil {
-			return l, err
-		}
-		one := kmsg.NewCreateACLsRequestCreation()
-		one.ResourceType, one.ResourceName, one.ResourcePatternType = kmsg.ACLResourceType(n.resource), a.Name, kmsg.ACLResourcePatternType(n.pattern)
-		one.Principal, one.Host, one.Operation, one.PermissionType = a.Principal, a.Host, kmsg.ACLOperation(n.operation), kmsg.ACLPermissionType(n.permission)
-		r.Creations = append(r.Creations, one)
-	}
-	response, err := r.RequestWith(c.ctx, p.client)
-	if err != nil {
-		return l, err
-	}
-	for _, result := range response.Results {
-		if err := faults.Code(result.ErrorCode, result.ErrorMessage); err != nil {
+	rules := make([]access.Rule, len(all))
+	for i, a := range all {
+		if rules[i], err = a.rule(2); err != nil {
 			return l, err
 		}
 	}
-	return l, nil
+	return l, access.AddRules(c.ctx, p.client, rules)
 }
 
 func (p *Proxy) deleteACLs(c *call) (any, error) {
@@ -194,28 +172,10 @@ func (p *Proxy) deleteACLs(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, n, err := c.filter("") // the client must name each, so that it deletes no more than it says
+	_, filter, err := c.filter("") // the client must name each, so that it deletes no more than it says
 	if err != nil {
 		return nil, err
 	}
-	filter := kmsg.NewDeleteACLsRequestFilter()
-	filter.ResourceType, filter.ResourceName, filter.ResourcePatternType = kmsg.ACLResourceType(n.resource), orNil(a.Name), kmsg.ACLResourcePatternType(n.pattern)
-	filter.Principal, filter.Host, filter.Operation, filter.PermissionType = orNil(a.Principal), orNil(a.Host), kmsg.ACLOperation(n.operation), kmsg.ACLPermissionType(n.permission)
-	r := kmsg.NewPtrDeleteACLsRequest()
-	r.Filters = append(r.Filters, filter)
-	response, err := r.RequestWith(c.ctx, p.client)
-	if err != nil {
-		return nil, err
-	}
-	var all []aclV3
-	for _, result := range response.Results {
-		if err := faults.Code(result.ErrorCode, result.ErrorMessage); err != nil {
-			return nil, err
-		}
-		for _, m := range result.MatchingACLs {
-			all = append(all, aclV3{nameAt(aclResources, m.ResourceType), m.ResourceName, nameAt(aclPatterns, m.ResourcePatternType), m.Principal, m.Host,
-				nameAt(aclOperations, m.Operation), nameAt(aclPermissions, m.PermissionType)})
-		}
-	}
-	return map[string]any{"data": l.ofACLs(all)}, nil
+	removed, err := access.RemoveMatching(c.ctx, p.client, filter)
+	return map[string]any{"data": l.ofACLs(removed)}, err
 }

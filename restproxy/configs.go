@@ -10,43 +10,21 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/configs"
 )
-
-const (
-	topicResource  = kmsg.ConfigResourceTypeTopic
-	brokerResource = kmsg.ConfigResourceTypeBroker
-)
-
-type configEntry = kmsg.DescribeConfigsResponseResourceConfig
 
 // describeConfigs returns the settings of topics or brokers, each list in the order of their names.
-func (p *Proxy) describeConfigs(ctx context.Context, of kmsg.ConfigResourceType, names ...string) (map[string][]configEntry, error) {
-	r := kmsg.NewPtrDescribeConfigsRequest()
-	r.IncludeSynonyms = true
+func (p *Proxy) describeConfigs(ctx context.Context, of kmsg.ConfigResourceType, names ...string) (map[string][]configs.Entry, error) {
+	described, err := configs.Query{Kind: of, Synonyms: true}.Describe(ctx, p.client, names...)
+	all := make(map[string][]configs.Entry)
 	for _, name := range names {
-		one := kmsg.NewDescribeConfigsRequestResource()
-		one.ResourceType, one.ResourceName = of, name
-		r.Resources = append(r.Resources, one)
-	}
-	if len(names) == 0 {
-		return nil, nil
-	}
-	response, err := r.RequestWith(ctx, p.client)
-	if err != nil {
-		return nil, err
-	}
-	all := make(map[string][]configEntry)
-	for _, found := range response.Resources {
-		if err := faults.Code(found.ErrorCode, found.ErrorMessage); err != nil {
+		if err = cmp.Or(err, described[name].Err); err != nil {
 			return nil, err
 		}
-		slices.SortFunc(found.Configs, func(a, b configEntry) int { return strings.Compare(a.Name, b.Name) })
-		all[found.ResourceName] = found.Configs
+		all[name] = described[name].Sorted()
 	}
 	return all, nil
 }
@@ -64,28 +42,28 @@ type configured struct {
 }
 
 var (
-	topicConfigs = configured{of: topicResource, kind: "KafkaTopicConfig",
+	topicConfigs = configured{of: configs.Topic, kind: "KafkaTopicConfig",
 		names: func(_ *Proxy, c *call) ([]string, error) { return []string{c.PathValue("topic")}, nil },
 		path:  func(name string) []string { return under("topics", name, "configs") },
 		crn:   func(name string) []string { return []string{"topic", name, "config"} }}
-	brokerConfigs = configured{of: brokerResource, kind: "KafkaBrokerConfig",
+	brokerConfigs = configured{of: configs.Broker, kind: "KafkaBrokerConfig",
 		names: func(p *Proxy, c *call) ([]string, error) {
 			b, err := p.broker(c)
 			return []string{decimal(b.NodeID)}, err
 		},
 		path: func(name string) []string { return under("brokers", name, "configs") },
 		crn:  func(name string) []string { return []string{"broker", name, "config"} }}
-	clusterConfigs = configured{of: brokerResource, kind: "KafkaClusterConfig", open: true,
+	clusterConfigs = configured{of: configs.Broker, kind: "KafkaClusterConfig", open: true,
 		names: func(*Proxy, *call) ([]string, error) { return []string{""}, nil },
 		path:  func(string) []string { return under("broker-configs") },
 		crn:   func(string) []string { return []string{"broker-config"} }}
-	allTopicsConfigs = configured{of: topicResource, kind: "KafkaTopicConfig", several: true, path: topicConfigs.path, crn: topicConfigs.crn,
+	allTopicsConfigs = configured{of: configs.Topic, kind: "KafkaTopicConfig", several: true, path: topicConfigs.path, crn: topicConfigs.crn,
 		names: func(p *Proxy, c *call) ([]string, error) {
 			m, err := p.metadata(c.ctx)
 			m.Topics.FilterInternal()
 			return m.Topics.Names(), err
 		}}
-	allBrokersConfigs = configured{of: brokerResource, kind: "KafkaBrokerConfig", several: true, path: brokerConfigs.path, crn: brokerConfigs.crn,
+	allBrokersConfigs = configured{of: configs.Broker, kind: "KafkaBrokerConfig", several: true, path: brokerConfigs.path, crn: brokerConfigs.crn,
 		names: func(p *Proxy, c *call) (all []string, err error) {
 			m, err := p.admin.BrokerMetadata(c.ctx)
 			for _, b := range m.Brokers {
@@ -116,7 +94,7 @@ type synonymV3 struct {
 	Source string  `json:"source"`
 }
 
-func (l place) ofConfig(of configured, name string, e configEntry) configV3 {
+func (l place) ofConfig(of configured, name string, e configs.Entry) configV3 {
 	out := configV3{resource: l.resource(of.kind, append(of.path(name), e.Name), append(of.crn(name), e.Name)...), Cluster: l.cluster, Name: e.Name, Value: e.Value,
 		Default: e.Source == kmsg.ConfigSourceDefaultConfig, ReadOnly: e.ReadOnly, Sensitive: e.IsSensitive, Source: e.Source.String(), Synonyms: []synonymV3{}}
 	switch of.kind {
@@ -205,7 +183,7 @@ func (p *Proxy) configRoutes(path string, of configured) map[string]operation {
 	list := func(c *call) (any, error) { return p.listConfigs(c, of) }
 	if of.several {
 		routes := map[string]operation{"GET " + path: list}
-		if of.of == topicResource {
+		if of.of == configs.Topic {
 			routes["POST "+path+":alter"] = p.alterTopics
 		}
 		return routes
@@ -261,7 +239,7 @@ func (p *Proxy) configuredNames(c *call, of configured) (place, []string, error)
 	return l, names, err
 }
 
-func (p *Proxy) described(c *call, of configured) (place, map[string][]configEntry, error) {
+func (p *Proxy) described(c *call, of configured) (place, map[string][]configs.Entry, error) {
 	l, names, err := p.configuredNames(c, of)
 	if err != nil {
 		return l, nil, err
@@ -285,7 +263,7 @@ func (p *Proxy) alter(c *call, of configured, changes []alteration, only bool) (
 	}
 	for name, entries := range described {
 		for _, change := range changes {
-			known := slices.ContainsFunc(entries, func(e configEntry) bool { return e.Name == change.Name })
+			known := slices.ContainsFunc(entries, func(e configs.Entry) bool { return e.Name == change.Name })
 			if !known && (!of.open || change.Operation == "DELETE") {
 				return nil, errNotFound.with("Config %s cannot be found for %s %s in cluster %s.", change.Name, of.of, name, l.cluster)
 			}
@@ -301,37 +279,21 @@ func (p *Proxy) alter(c *call, of configured, changes []alteration, only bool) (
 
 // change alters settings and returns the errors by the names of resources.
 func (p *Proxy) change(ctx context.Context, of kmsg.ConfigResourceType, changes map[string][]alteration, only bool) (map[string]error, error) {
-	r := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	r.ValidateOnly = only
-	for _, name := range slices.Sorted(maps.Keys(changes)) {
-		one := kmsg.NewIncrementalAlterConfigsRequestResource()
-		one.ResourceType, one.ResourceName = of, name
-		for _, change := range changes[name] {
-			set := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-			set.Name, set.Value = change.Name, change.Value
+	all := make(map[string][]configs.Change)
+	for name, some := range changes {
+		all[name] = make([]configs.Change, len(some))
+		for i, change := range some {
 			switch change.Operation {
 			case "", "SET":
-				set.Op = kmsg.IncrementalAlterConfigOpSet
+				all[name][i] = configs.Change{Name: change.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: change.Value}
 			case "DELETE":
-				set.Op, set.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+				all[name][i] = configs.To(change.Name, nil)
 			default:
 				return nil, errBadRequest.with("%q is no operation; it is SET or DELETE.", change.Operation)
 			}
-			one.Configs = append(one.Configs, set)
-		}
-		r.Resources = append(r.Resources, one)
-	}
-	response, err := r.RequestWith(ctx, p.client)
-	if err != nil {
-		return nil, err
-	}
-	failures := make(map[string]error)
-	for _, one := range response.Resources {
-		if err := faults.Code(one.ErrorCode, one.ErrorMessage); err != nil {
-			failures[one.ResourceName] = err
 		}
 	}
-	return failures, nil
+	return configs.Editor{To: p.client, Kind: of, CheckOnly: only}.AlterEach(ctx, all)
 }
 
 // alterTopics changes the settings of several topics, each by itself.
@@ -356,7 +318,7 @@ func (p *Proxy) alterTopics(c *call) (any, error) {
 	if len(changes) == 0 {
 		return nothing{}, nil
 	}
-	failures, err := p.change(c.ctx, topicResource, changes, request.Only)
+	failures, err := p.change(c.ctx, configs.Topic, changes, request.Only)
 	if err != nil || len(failures) == 0 {
 		return nothing{}, err
 	}

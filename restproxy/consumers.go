@@ -4,15 +4,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -340,29 +341,22 @@ func seek(c *call, i *instance) (any, error) {
 		to[o.spot] = o.Offset
 	}
 	for _, t := range request.Timestamps {
-		found, err := i.proxy.admin.ListOffsetsAfterMilli(c.ctx, t.Timestamp.UnixMilli(), t.Topic)
-		if err != nil {
+		if err := i.find(c.ctx, to, offsets.Since(t.Timestamp.Time), t.spot); err != nil {
 			return nil, err
-		}
-		if at, known := found.Lookup(t.Topic, t.Partition); known {
-			if at.Err != nil {
-				return nil, at.Err
-			}
-			to[t.spot] = at.Offset
 		}
 	}
 	return nothing{}, i.seek(to)
 }
 
 func seekToBeginning(c *call, i *instance) (any, error) {
-	return seekTo(c, i, i.proxy.admin.ListStartOffsets)
+	return seekTo(c, i, offsets.Start)
 }
 
 func seekToEnd(c *call, i *instance) (any, error) {
-	return seekTo(c, i, i.proxy.admin.ListEndOffsets)
+	return seekTo(c, i, offsets.End)
 }
 
-func seekTo(c *call, i *instance, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (any, error) {
+func seekTo(c *call, i *instance, place offsets.Kind) (any, error) {
 	var request spots
 	if err := c.decode(&request); err != nil {
 		return nil, err
@@ -375,24 +369,29 @@ func seekTo(c *call, i *instance, list func(context.Context, ...string) (kadm.Li
 	if len(request.Partitions) == 0 {
 		return nothing{}, nil
 	}
-	topics := make(map[string]bool)
-	for _, s := range request.Partitions {
-		topics[s.Topic] = true
-	}
-	listed, err := list(c.ctx, slices.Collect(maps.Keys(topics))...)
-	if err != nil {
+	to := make(map[spot]int64)
+	if err := i.find(c.ctx, to, offsets.Position{Kind: place}, request.Partitions...); err != nil {
 		return nil, err
 	}
-	to := make(map[spot]int64)
-	for _, s := range request.Partitions {
-		at, known := listed.Lookup(s.Topic, s.Partition)
-		if !known {
-			return nil, illegalState("No current assignment for partition %s-%d", s.Topic, s.Partition)
-		}
-		if at.Err != nil {
-			return nil, at.Err
-		}
-		to[s] = at.Offset
-	}
 	return nothing{}, i.seek(to)
+}
+
+// find adds the offsets of a position to a map.
+func (i *instance) find(ctx context.Context, to map[spot]int64, at offsets.Position, of ...spot) error {
+	partitions := make([]kafka.TopicPartition, len(of))
+	for n, s := range of {
+		partitions[n] = kafka.TopicPartition(s)
+	}
+	leaders := offsets.Leaders{Client: i.proxy.client}
+	spans, err := leaders.Spans(ctx, partitions)
+	if failed, ok := errors.AsType[*offsets.Error](err); ok && errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return illegalState("No current assignment for partition %s-%d", failed.Topic, failed.Partition)
+	} else if err != nil {
+		return err
+	}
+	found, err := leaders.Find(ctx, at, spans)
+	for tp, offset := range found {
+		to[spot(tp)] = offset
+	}
+	return err
 }

@@ -135,6 +135,9 @@ func problem(err error) *apiError {
 
 // writeProblem is problem for a record that was not written.
 func writeProblem(topic string, partition int32, err error) *apiError {
+	if overdue, is := errors.AsType[*live.Overdue](err); is {
+		return errKafkaPassing.with("The cluster did not answer in time: %v", overdue)
+	}
 	switch code, _ := errors.AsType[*kerr.Error](err); {
 	case live.NoPartition(err):
 		return errNoTopic.with("Partition %d of topic %s is not present in metadata.", partition, topic)

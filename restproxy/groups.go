@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -209,7 +210,8 @@ func (p *Proxy) lags(c *call) (place, *groups.Group, []lagV3, error) {
 	if len(g.Offsets) == 0 {
 		return l, g, nil, errNotFound.with("Consumer group offsets could not be found.")
 	}
-	ends, err := groups.LogOffsets(c.ctx, p.admin.ListCommittedOffsets, g.Topics()) // this API measures up to the last stable offset
+	// This API measures up to the last stable offset.
+	ends, err := g.LogOffsets(c.ctx, offsets.Leaders{Client: p.client, Committed: true}, kafka.TimestampLatest)
 	if err != nil {
 		return l, g, nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 const (
@@ -34,6 +34,9 @@ const (
 	// closeTimeout bounds the last commit of an instance.
 	closeTimeout = 5 * time.Second
 )
+
+// patterns are those of all subscriptions. They last, so they share no memory with the requests of a broker.
+var patterns = work.NewPatterns()
 
 // member names a consumer instance.
 type member struct{ group, name string }
@@ -67,6 +70,7 @@ type instance struct {
 
 	work    sync.Mutex // held by the request that uses the client
 	removed bool       // no request may make a client again; guarded by work
+	release func()     // returns the memory of the pattern; nil without a subscription; guarded by work
 
 	mu       sync.Mutex // guards what follows; callbacks of the client take it, so it is held for moments only
 	reader   *live.Reader
@@ -124,9 +128,13 @@ func (i *instance) subscribe(topics []string, pattern string) error {
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { i.lose(lost) }),
 	}
+	release := func() {}
 	if pattern != "" {
 		pattern = "^(?:" + pattern + ")$" // Java matches whole names
-		if _, err := regexp.Compile(pattern); err != nil {
+		var err error
+		if _, release, err = patterns.Compile(pattern); errors.Is(err, work.ErrBusy) {
+			return errBusy.with("topic_pattern: %v", err)
+		} else if err != nil {
 			return errUnprocessable.with("topic_pattern: %v", err)
 		}
 		options = append(options, kgo.ConsumeTopics(pattern), kgo.ConsumeRegex())
@@ -134,11 +142,12 @@ func (i *instance) subscribe(topics []string, pattern string) error {
 	i.leave(true)
 	reader, err := i.join(options...)
 	if err != nil {
+		release()
 		return errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.reader, i.topics = reader, topics
+	i.reader, i.topics, i.release = reader, topics, release
 	return nil
 }
 
@@ -238,6 +247,10 @@ func (i *instance) leave(read bool) {
 		}
 	}
 	i.reader.Close()
+	if i.release != nil {
+		i.release()
+		i.release = nil
+	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.clear()

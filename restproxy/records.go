@@ -108,7 +108,7 @@ func (p *Proxy) send(ctx context.Context, cluster, topic string, given *recordV3
 	asked := r.Partition
 	s.record = r
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
-	p.writer.Produce(ctx, r, func(_ *kgo.Record, err error) {
+	p.writer.ProduceWithin(ctx, r, func(_ *kgo.Record, err error) {
 		defer close(s.done)
 		cancel()
 		if err != nil {

@@ -8,9 +8,10 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -99,41 +100,21 @@ func (p *Proxy) createTopic(c *call) (any, error) {
 	if kafka.CheckTopicName(request.Name) != nil {
 		return nil, errPayload.with("Payload error. Invalid topic name.")
 	}
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = request.Name, -1, -1
-	if request.Count != nil {
-		t.NumPartitions = *request.Count
-	}
-	if request.Replication != nil {
-		t.ReplicationFactor = *request.Replication
-	}
-	for _, n := range slices.Sorted(maps.Keys(request.Assignments)) {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = n, request.Assignments[n]
-		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
-		t.NumPartitions, t.ReplicationFactor = -1, -1
+	t := topics.Spec{Name: request.Name, Partitions: topics.Default, Replicas: topics.Default, Assignment: request.Assignments,
+		Configs: make(map[string]*string)}
+	if len(t.Assignment) == 0 {
+		t.Partitions, t.Replicas = *cmp.Or(request.Count, &t.Partitions), *cmp.Or(request.Replication, &t.Replicas)
 	}
 	for _, setting := range request.Configs {
-		s := kmsg.NewCreateTopicsRequestTopicConfig()
-		s.Name, s.Value = setting.Name, setting.Value
-		t.Configs = append(t.Configs, s)
+		t.Configs[setting.Name] = setting.Value
 	}
-	r := kmsg.NewPtrCreateTopicsRequest()
-	r.Topics, r.ValidateOnly, r.TimeoutMillis = append(r.Topics, t), request.Only, int32(callTimeout.Milliseconds())
-	response, err := r.RequestWith(c.ctx, p.client)
-	if err != nil {
-		return nil, err
-	}
-	made := response.Topics[0]
-	if err := faults.Code(made.ErrorCode, made.ErrorMessage); err != nil {
+	made, err := topics.Create(c.ctx, p.client, request.Only, t)
+	if err := topics.One(made, err); err != nil {
 		return nil, err
 	}
 	out := l.ofTopic(kadm.TopicDetail{Topic: request.Name})
-	out.Count, out.Replication = int(max(made.NumPartitions, t.NumPartitions, 0)), int(max(made.ReplicationFactor, t.ReplicationFactor, 0))
-	if len(request.Assignments) > 0 {
-		out.Count = len(request.Assignments)
-		out.Replication = cmp.Or(out.Replication, len(t.ReplicaAssignment[0].Replicas))
-	}
+	out.Count = max(int(made[0].Partitions), int(t.Partitions), len(t.Assignment))
+	out.Replication = max(int(made[0].Replicas), int(t.Replicas), len(t.Assignment[0]))
 	status := http.StatusCreated
 	if request.Only {
 		status = http.StatusOK
@@ -157,15 +138,8 @@ func (p *Proxy) addPartitions(c *call) (any, error) {
 	if request.Count == nil {
 		return nil, errBadRequest.with("Missing required property: partitions_count")
 	}
-	t := kmsg.NewCreatePartitionsRequestTopic()
-	t.Topic, t.Count = c.PathValue("topic"), *request.Count
-	r := kmsg.NewPtrCreatePartitionsRequest()
-	r.Topics, r.TimeoutMillis = append(r.Topics, t), int32(callTimeout.Milliseconds())
-	response, err := r.RequestWith(c.ctx, p.client)
-	if err != nil {
-		return nil, err
-	}
-	if err := faults.Code(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage); err != nil {
+	growth := topics.Growth{Name: c.PathValue("topic"), Total: *request.Count}
+	if err := topics.One(topics.Grow(c.ctx, p.client, false, growth)); err != nil {
 		return nil, err
 	}
 	l, detail, err := p.named(c)
@@ -173,7 +147,7 @@ func (p *Proxy) addPartitions(c *call) (any, error) {
 		return nil, err
 	}
 	out := l.ofTopic(detail).with(c, "include_authorized_operations")
-	out.Count = int(t.Count) // the brokers may not all know it yet
+	out.Count = int(growth.Total) // the brokers may not all know it yet
 	return out, nil
 }
 
@@ -181,8 +155,7 @@ func (p *Proxy) deleteTopic(c *call) (any, error) {
 	if _, err := p.at(c); err != nil {
 		return nil, err
 	}
-	deleted, err := p.admin.DeleteTopic(c.ctx, c.PathValue("topic"))
-	return nothing{}, cmp.Or(err, deleted.Err)
+	return nothing{}, topics.One(topics.Delete(c.ctx, p.client, c.PathValue("topic")))
 }
 
 type partitionV3 struct {
@@ -304,16 +277,17 @@ type reassignmentV3 struct {
 
 // reassignments lists the partitions that move, of one topic or of all for "".
 func (p *Proxy) reassignments(c *call, l place, topic string) ([]reassignmentV3, error) {
-	found, err := p.admin.ListPartitionReassignments(c.ctx, nil)
+	found, err := moves.Reassignments(c.ctx, p.client, nil)
 	all := []reassignmentV3{}
-	for _, r := range found.Sorted() {
+	for _, r := range slices.SortedFunc(maps.Keys(found), offsets.Compare) {
 		if topic != "" && r.Topic != topic {
 			continue
 		}
 		n := decimal(r.Partition)
 		path := under("topics", r.Topic, "partitions", n)
 		all = append(all, reassignmentV3{l.resource("KafkaReassignment", append(path, "reassignment"), "topic", r.Topic, "partition", n, "reassignment"),
-			l.cluster, r.Topic, r.Partition, append([]int32{}, r.AddingReplicas...), append([]int32{}, r.RemovingReplicas...), l.to(append(path, "replicas")...)})
+			l.cluster, r.Topic, r.Partition, append([]int32{}, found[r].Adding...), append([]int32{}, found[r].Removing...),
+			l.to(append(path, "replicas")...)})
 	}
 	return all, err
 }

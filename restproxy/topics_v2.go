@@ -7,6 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 )
 
 func (p *Proxy) brokersV2(c *call) (any, error) {
@@ -72,7 +75,7 @@ func (p *Proxy) topicV2(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	described, err := p.describeConfigs(c.ctx, topicResource, t.Topic)
+	described, err := p.describeConfigs(c.ctx, configs.Topic, t.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -116,20 +119,9 @@ func (p *Proxy) partitionV2(c *call) (any, error) {
 
 // ends returns where a partition begins and ends.
 func (p *Proxy) ends(c *call, d kadm.PartitionDetail) (first, next int64, err error) {
-	starts, err := p.admin.ListStartOffsets(c.ctx, d.Topic)
-	if err != nil {
-		return 0, 0, err
-	}
-	ends, err := p.admin.ListEndOffsets(c.ctx, d.Topic)
-	if err != nil {
-		return 0, 0, err
-	}
-	start, _ := starts.Lookup(d.Topic, d.Partition)
-	end, _ := ends.Lookup(d.Topic, d.Partition)
-	if start.Err != nil {
-		return 0, 0, start.Err
-	}
-	return start.Offset, end.Offset, end.Err
+	of := offsets.Partitions(d.Topic, d.Partition)
+	spans, err := offsets.Leaders{Client: p.client}.Spans(c.ctx, of)
+	return spans[of[0]].Start, spans[of[0]].End, err
 }
 
 func (p *Proxy) offsetsV2(c *call) (any, error) {

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -99,6 +100,19 @@ func (n *notes) due(now time.Time, all bool) (due map[decision]int, dropped int)
 	return due, dropped
 }
 
+// logUnwritten logs how many decisions a stopped node has not written. The requests that nodes send each other until then do not count.
+func (n *notes) logUnwritten(log *slog.Logger) {
+	due, missing := n.due(time.Now(), true)
+	for d := range due {
+		if !d.super || d.operation != api.OpClusterAction {
+			missing++
+		}
+	}
+	if missing > 0 {
+		log.Warn("decisions are missing in the audit log: this node made them while it stopped", "topic", n.topic, "missing", missing)
+	}
+}
+
 // The names of operations and resources are Kafka's.
 var (
 	operationNames = map[api.ACLOperation]string{api.OpRead: "READ", api.OpWrite: "WRITE", api.OpCreate: "CREATE", api.OpDelete: "DELETE", api.OpAlter: "ALTER", api.OpDescribe: "DESCRIBE", api.OpClusterAction: "CLUSTER_ACTION",
@@ -113,6 +127,9 @@ func (s *Server) audit(n *node) {
 	s.onClose("the log of decisions", func(context.Context) error {
 		cancel()
 		<-ended
+		if n.authorizer != nil {
+			n.authorizer.notes.logUnwritten(s.log)
+		}
 		return nil
 	})
 	go func() {
@@ -130,6 +147,27 @@ func (s *Server) audit(n *node) {
 			}
 		}
 	}()
+}
+
+// auditAtClose adds a step to a stop, which writes all decisions so far if wanted returns true then.
+func (s *Server) auditAtClose(n *node, what string, wanted func() bool) {
+	if !s.cfg.audits() || n.authorizer == nil {
+		return
+	}
+	s.onClose(what, func(ctx context.Context) error {
+		if wanted() {
+			writing, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			s.writeNotes(writing, n, time.Now(), true)
+		}
+		return nil
+	})
+}
+
+// othersTakeNotes reports whether another broker can lead the log of decisions.
+func (s *Server) othersTakeNotes(n *node) bool {
+	p := n.broker.Image().Topic(n.authorizer.notes.topic).Partition(0)
+	return p != nil && slices.ContainsFunc(p.ISR, func(id int32) bool { return id != s.cfg.NodeID })
 }
 
 // writeNotes writes the decisions that are due, or all that are not written yet. It logs how many it cannot write.

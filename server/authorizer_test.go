@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -173,6 +174,57 @@ func TestAStopWritesEveryDecision(t *testing.T) {
 				}
 				if json.Unmarshal(r.Value, &d) == nil && strings.HasPrefix(d.Name, "missing-") {
 					counted += d.Count
+				}
+			})
+		}
+	})
+}
+
+// A broker answers clients while it hands over its leaderships. Another broker takes those decisions.
+func TestTheDecisionsDuringAHandoverAreWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(3), kafkatest.Controllers(1), standardAuthorizer,
+			kafkatest.Property("super.users", "User:ANONYMOUS"), kafkatest.Property("audit.topic", "audit"),
+			kafkatest.Property("default.replication.factor", "3"))
+		c.CreateTopic("audit", 1)
+		time.Sleep(time.Second) // all brokers know the topic
+		topics, err := kadm.NewClient(c.Client()).ListTopics(t.Context(), "audit")
+		if err != nil || topics.Error() != nil {
+			t.Fatal(err, topics.Error())
+		}
+		leader := int(topics["audit"].Partitions[0].Leader)
+		stopping, answered := c.Client().Broker(leader), make(map[string]bool)
+		describe := func() bool {
+			name, request := fmt.Sprint("missing-", len(answered)), kmsg.NewPtrMetadataRequest()
+			request.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+			if _, err := stopping.Request(t.Context(), request); err != nil {
+				return false
+			}
+			answered[name] = true
+			return true
+		}
+		if !describe() {
+			t.Fatal("the broker does not answer")
+		}
+		var client sync.WaitGroup
+		client.Go(func() {
+			for describe() {
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		c.StopNode(leader)
+		client.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		for reader := c.Client(kgo.ConsumeTopics("audit")); len(answered) > 0; {
+			fetches := reader.PollFetches(ctx)
+			if ctx.Err() != nil {
+				t.Fatalf("the log lacks the decisions about %v", answered)
+			}
+			fetches.EachRecord(func(r *kgo.Record) {
+				var d struct{ Name string }
+				if json.Unmarshal(r.Value, &d) == nil {
+					delete(answered, d.Name)
 				}
 			})
 		}

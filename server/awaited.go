@@ -72,13 +72,14 @@ func awaitedVoters(q *wire.DescribeQuorumResponsePartitions, me int32) (away []i
 	return away
 }
 
-// laggingBrokers returns the brokers other than me that are out of sync in the chosen partitions.
+// laggingBrokers returns the brokers other than me that are out of sync in the chosen partitions. A replica that a
+// reassignment removes counts too: the partition lacks a copy until the move is complete.
 func laggingBrokers(image *metadata.Image, me int32, chosen func(*metadata.Partition) bool) []int32 {
 	late := make(map[int32]bool)
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
 			for _, id := range p.Replicas {
-				if id != me && lags(p, id) && chosen(p) {
+				if id != me && !slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id) && chosen(p) {
 					late[id] = true
 				}
 			}

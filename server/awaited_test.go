@@ -6,6 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -33,6 +36,30 @@ func TestARestartAwaitsTheNodesThatAreAway(t *testing.T) {
 		awaited(3, "the brokers [4]")
 		c.StartNode(4)
 		awaited(3, "")
+	})
+}
+
+// A partition lacks the copy of a lost broker until the move away from that broker is complete.
+func TestARestartAwaitsTheReplacementOfALostReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBalanced(t, kafkatest.Controllers(1))
+		b.KillNode(3)
+		time.Sleep(10 * time.Second)
+		var away kadm.AlterPartitionAssignmentsReq
+		for p := range int32(balancedPartitions) {
+			away.Assign("t", p, []int32{1, 2})
+		}
+		if moved, err := kadm.NewClient(b.Client()).AlterPartitionAssignments(t.Context(), away); err != nil || moved.Error() != nil {
+			t.Fatal(err, moved)
+		}
+		synctest.Wait()
+		if got, err := b.Node(1).Awaited(t.Context()); !strings.HasPrefix(got, "the brokers [3]") {
+			t.Errorf("node 1 has the only copy of some partitions, and awaits %q, %v", got, err)
+		}
+		testrun.Await(t, 2*time.Minute, "node 1 may stop", func() bool {
+			got, err := b.Node(1).Awaited(t.Context())
+			return got == "" && err == nil
+		})
 	})
 }
 

@@ -212,7 +212,7 @@ func TestNodesAndLogsAreDescribed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBalanced(t, kafkatest.Controllers(1))
 		b.checkRecords()
-		dirs, err := moves.Logs(t.Context(), b.client)
+		dirs, err := moves.Loads(t.Context(), b.client)
 		if err != nil || len(dirs) != 3 {
 			t.Fatal(dirs, err)
 		}

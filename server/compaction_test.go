@@ -149,7 +149,9 @@ func TestAnUncleanableLogIsNamed(t *testing.T) {
 	b.alter(bad, "min.cleanable.dirty.ratio", "0")
 	b.keyed(good, someRecords...)
 	b.untilLeft(good, "b=1", "a=3", "c=1")
-	wants(t, s, "/metrics", 200, `kafka_log_logcleanermanager_uncleanable_partitions_count{log_directory="/a"} 1`, `millrace_log_uncleanable{partition="0",topic="bad"} 1`,
+	const named = `millrace_log_uncleanable{partition="0",topic="bad"} 1`
+	testrun.Await(t, time.Minute, named, func() bool { _, body := ask(t, s, "/metrics"); return strings.Contains(body, named) })
+	wants(t, s, "/metrics", 200, `kafka_log_logcleanermanager_uncleanable_partitions_count{log_directory="/a"} 1`,
 		`millrace_log_uncompacted_bytes{partition="0",topic="good"}`, "kafka_log_logcleaner_max_buffer_utilization_percent", "millrace_log_cleaner_written_bytes_total")
 }
 

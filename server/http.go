@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/internal/keystore"
 	"github.com/millrace-io/millrace/server/internal/api"
+	"github.com/millrace-io/millrace/server/internal/auth"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 )
@@ -35,36 +36,42 @@ const scrapesMost = 4
 func (s *Server) newObserver(l net.Listener, certificate *tls.Config, figures *prometheus.Registry, groups func() *group.Coordinator) *observer {
 	users := s.users()
 	figures.MustRegister(failedLogins{})
+	public := func(why ...string) []string {
+		if users != nil && s.Err() != nil { // the error of a disk has the name of a partition
+			return []string{"the node has failed; its log says why"}
+		}
+		return why
+	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", s.metrics(figures, users))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := s.Err(); err != nil {
-			say(w, http.StatusServiceUnavailable, err.Error())
+			say(w, http.StatusServiceUnavailable, public(err.Error())...)
 			return
 		}
 		say(w, http.StatusOK, "alive")
 	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+	mux.Handle("GET /readyz", s.probe(users, func(w http.ResponseWriter, shows func(topic string) bool) {
 		if why := s.Unready(); len(why) > 0 {
-			say(w, http.StatusServiceUnavailable, why...)
+			say(w, http.StatusServiceUnavailable, public(why...)...)
 			return
 		}
-		say(w, http.StatusOK, append([]string{"ready"}, s.impaired()...)...)
-	})
-	mux.HandleFunc("GET /insync", func(w http.ResponseWriter, _ *http.Request) {
-		if why := append(s.Unready(), s.behind()...); len(why) > 0 {
-			say(w, http.StatusServiceUnavailable, why...)
+		say(w, http.StatusOK, append([]string{"ready"}, s.impaired(shows)...)...)
+	}))
+	mux.Handle("GET /insync", s.probe(users, func(w http.ResponseWriter, shows func(topic string) bool) {
+		if why := append(s.Unready(), s.behind(shows)...); len(why) > 0 {
+			say(w, http.StatusServiceUnavailable, public(why...)...)
 			return
 		}
 		say(w, http.StatusOK, "in sync")
-	})
+	}))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		say(w, http.StatusOK, "Millrace", "", "/metrics  figures for Prometheus", "/healthz  is the process well", "/readyz   should clients be sent here, and if not, why",
 			"/insync   has this node all that it is to have, so that another one may be stopped",
 			"/groups   the consumer groups that this node coordinates; /groups/NAME/explain why one has rebalanced")
 	})
 	of := http.NewServeMux()
-	serveGroups(of, groups, s.describes)
+	serveGroups(of, groups, func(r *http.Request, name string) bool { return s.describes(r, api.ResGroup, name) })
 	if users == nil {
 		mux.Handle("GET /groups", of)
 		mux.Handle("GET /groups/", of)
@@ -85,29 +92,62 @@ func (s *Server) newObserver(l net.Listener, certificate *tls.Config, figures *p
 
 const observerName = "node's HTTP port"
 
-// metrics answers scrapes. The names of groups and topics are left out where a node has users and the request is of none of them.
-func (s *Server) metrics(all *prometheus.Registry, users *front.Login) http.Handler {
-	answer := func(from prometheus.Gatherer) http.Handler {
-		return promhttp.HandlerFor(from, promhttp.HandlerOpts{
-			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, // one figure that is wrong takes no other away
-			MaxRequestsInFlight: scrapesMost,
-		})
-	}
-	whole := answer(all)
+// probe answers every request with the same status. Where a node has users, it names only topics that the caller may describe.
+func (s *Server) probe(users *front.Login, answer func(w http.ResponseWriter, shows func(topic string) bool)) http.Handler {
+	named := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer(w, func(topic string) bool { return s.describes(r, api.ResTopic, topic) })
+	})
 	if users == nil {
-		return whole
+		return named
 	}
-	whole = users.Guard(front.Config{Name: observerName, Log: s.log}, whole)
-	rest := answer(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+	unnamed := func(w http.ResponseWriter) { answer(w, func(string) bool { return false }) }
+	// A probe with a wrong password is delayed and logged, but a refusal would take the node out of service.
+	refuse := func(w http.ResponseWriter, _ *http.Request, _ front.Refusal) { unnamed(w) }
+	return users.Guard(front.Config{Name: observerName, Log: s.log, Refuse: refuse}, named)
+}
+
+// metrics answers scrapes. Where a node has users, it names only the topics and groups that the caller may describe.
+// With Describe on the cluster, the caller gets all names, as from DescribeLogDirs and ListGroups.
+func (s *Server) metrics(all *prometheus.Registry, users *front.Login) http.Handler {
+	known := s.scrapes(func(r *http.Request) ([]*dto.MetricFamily, error) {
 		families, err := all.Gather()
-		return withoutNames(families), err
-	}))
+		if s.describes(r, api.ResCluster, auth.ClusterName) {
+			return families, err
+		}
+		return withoutNames(families, func(kind api.ACLResource, name string) bool { return s.describes(r, kind, name) }), err
+	})
+	if users == nil {
+		return known
+	}
+	known = users.Guard(front.Config{Name: observerName, Log: s.log}, known)
+	anonymous := s.scrapes(func(*http.Request) ([]*dto.MetricFamily, error) {
+		families, err := all.Gather()
+		return withoutNames(families, func(api.ACLResource, string) bool { return false }), err
+	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, _, given := r.BasicAuth(); given {
-			whole.ServeHTTP(w, r)
+			known.ServeHTTP(w, r)
 			return
 		}
-		rest.ServeHTTP(w, r)
+		anonymous.ServeHTTP(w, r)
+	})
+}
+
+// scrapes answers up to scrapesMost requests at a time with what gather returns for each.
+func (s *Server) scrapes(gather func(*http.Request) ([]*dto.MetricFamily, error)) http.Handler {
+	places := make(chan struct{}, scrapesMost)
+	options := promhttp.HandlerOpts{
+		ErrorLog:      slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
+		ErrorHandling: promhttp.ContinueOnError, // one figure that is wrong takes no other away
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case places <- struct{}{}:
+			defer func() { <-places }()
+			promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return gather(r) }), options).ServeHTTP(w, r)
+		default:
+			say(w, http.StatusServiceUnavailable, fmt.Sprintf("%d scrapes are under way; try again later", scrapesMost))
+		}
 	})
 }
 
@@ -134,15 +174,15 @@ func (s *Server) users() *front.Login {
 	}}
 }
 
-// describes reports whether the client of a request may see a group.
-func (s *Server) describes(r *http.Request, name string) bool {
+// describes reports whether the client of a request may describe a group, a topic or the cluster.
+func (s *Server) describes(r *http.Request, kind api.ACLResource, name string) bool {
 	by := s.node.authorizer
 	if by == nil {
 		return true
 	}
 	user, _, _ := r.BasicAuth()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	return by.Shows(controller.Caller{Principal: "User:" + user, Host: host}, api.OpDescribe, api.ResGroup, name)
+	return by.Shows(controller.Caller{Principal: "User:" + user, Host: host}, api.OpDescribe, kind, name)
 }
 
 // certificate returns what the HTTP port shows, the node's own; nil: it does not speak TLS.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
@@ -164,6 +165,18 @@ func TestALinkToAnOldSource(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Before Kafka 2.6, only DescribeGroups says whether a group has members.
+func TestAGroupThatAnOldSourceDoesNotDescribeMayHaveMembers(t *testing.T) {
+	t.Parallel()
+	source, settings := oldSource{versions: kversion.V2_1_0(), without: wire.KeyDescribeGroups}.start(t)
+	source.commit("one", "orders", 0, 0)
+	here := newSite(t, 1)
+	here.must(ofLink, "far", settings...)
+	here.hasCommitted("one", "orders", 0, "0m")
+	here.plans(links.Choice{}, false, "whether the group one has members")
+	here.plans(links.Choice{IgnoreMembers: true}, true, "whether the group one has members")
 }
 
 func TestALinkRefusesASourceThatLacksARequest(t *testing.T) {

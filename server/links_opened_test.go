@@ -21,13 +21,18 @@ import (
 // fetchOnce sends one Fetch for partition 0 to the first broker.
 func (s *site) fetchOnce(client *kgo.Client, topic string, offset int64, wait time.Duration) kmsg.FetchResponseTopicPartition {
 	s.t.Helper()
+	return s.fetchFrom(client, 1, topic, offset, wait)
+}
+
+func (s *site) fetchFrom(client *kgo.Client, broker int, topic string, offset int64, wait time.Duration) kmsg.FetchResponseTopicPartition {
+	s.t.Helper()
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.FetchOffset, partition.PartitionMaxBytes = offset, 1<<20
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxWaitMillis, request.MinBytes, request.IsolationLevel = int32(wait.Milliseconds()), 1, 1
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: s.topic(topic).TopicID,
 		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	response, err := request.RequestWith(s.t.Context(), client.Broker(1))
+	response, err := request.RequestWith(s.t.Context(), client.Broker(broker))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -243,4 +248,32 @@ func TestProducerIDsOfLinkedClustersNeverMeet(t *testing.T) {
 	if later := next(other); later <= b || later>>32 != b>>32 {
 		t.Errorf("after its link was deleted, the cluster gives out %d after %d", later, b)
 	}
+}
+
+// The coordinator stores the id of a transactional producer, so it would outlast a restart.
+func TestARestartedTransactionalProducerSharesNoIDWithTheSource(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1), newSite(t, 1)
+	here.CreateTopic("t", 1)
+	start := func() (id int64) {
+		here.until("a producer id", "<nil>", func() string {
+			var err error
+			id, _, err = here.Client(append([]kgo.Opt{kgo.TransactionalID("app")}, impatient...)...).ProducerID(t.Context())
+			return fmt.Sprint(err)
+		})
+		return id
+	}
+	old := here.begin("app", "t", "never")
+	here.link(source)
+	here.until("an id of the cluster's range", "true", func() string { return fmt.Sprint(start() >= 1<<40) })
+	if a, b := start(), start(); a != b {
+		t.Errorf("the id changes again, from %d to %d", a, b)
+	}
+	if err := old.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
+		t.Error("the earlier producer has committed")
+	}
+	if err := here.begin("app", "t", "a").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	here.reads("t", 0, "2=a")
 }

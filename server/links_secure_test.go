@@ -96,8 +96,8 @@ func TestALinkLogsInToItsSource(t *testing.T) {
 			copied = copied || p.Link != nil && p.Link.High > 0
 		}
 		_, metrics := ask(t, here, "/metrics")
-		if copied && strings.Contains(metrics, `millrace_link_up{link="far"} 1`) &&
-			strings.Contains(metrics, `millrace_link_partitions{link="far",state="copying"} 1`) { // without a login, no topic is named
+		if copied && strings.Contains(metrics, `millrace_link_up 1`) &&
+			strings.Contains(metrics, `millrace_link_partitions{state="copying"} 1`) { // without a login, no link or topic is named
 			break
 		}
 		if time.Now().After(deadline) {

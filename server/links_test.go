@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
@@ -99,6 +100,28 @@ func TestALinkFollowsTheTopicsOfItsSource(t *testing.T) {
 	})
 }
 
+// A client's CreateAcls cannot pass for the link's, which also sets quotas. The link's own request reaches a controller on another node.
+func TestOnlyALinkCopiesRules(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1), newSite(t, 1, kafkatest.Controllers(1), kafkatest.Property("super.users", "User:ANONYMOUS"),
+		kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
+	source.CreateTopic("orders", 1)
+	if _, err := source.admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("ann")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 5}},
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	here.link(source, "link.topics=orders", "link.sync=quotas")
+	testrun.Await(t, time.Minute, "the quota is copied", func() bool {
+		quotas, _ := here.admin.DescribeClientQuotas(t.Context(), false, nil)
+		return len(quotas) == 1
+	})
+	response, err := here.send(1, &wire.CreateAclsRequest{Link: &wire.CreateAclsRequestLink{Name: "far", Kinds: []string{"quotas"}}})
+	if err != nil || response.(*wire.CreateAclsResponse).Link != nil {
+		t.Errorf("the controller took a client's request for the link's: %v, %v", response, err)
+	}
+}
+
 func TestWhatALinkRefuses(t *testing.T) {
 	t.Parallel()
 	source, here := newSite(t, 1), newSite(t, 1)
@@ -107,7 +130,9 @@ func TestWhatALinkRefuses(t *testing.T) {
 	servers := "bootstrap.servers=" + source.Addrs()[0]
 	for change, text := range map[string]string{
 		"link.topic=a":            "did you mean link.topics?",
-		"link.sync=acls":          "link.sync is not supported",
+		"link.sync=acls":          "in this cluster no authorizer is configured",
+		"link.sync=users":         "want a list of any of acls, quotas",
+		"link.rule.acls.0=own 1":  "is set by the controller",
 		"link.topics=(":           "not a regular expression",
 		"sasl.mechanism=PLAIN":    "sasl.mechanism has no effect with security.protocol=PLAINTEXT",
 		"link.cluster.id=another": "and the source has another",

@@ -75,25 +75,34 @@ func TestADirectoryOfTheReleasedBuildGoesOn(t *testing.T) {
 	}
 }
 
-// The first release with links stored no generations. In the archive are a paused copy and a promoted one.
+// The first release with links stored no generations. In the archive are a paused copy and a promoted one, which has its
+// opened record at offset 2.
 func TestReleasedCopiesKeepTheirRecords(t *testing.T) {
 	disk := vfs.NewMem()
 	unpack(t, disk, "testdata/released/linked.tar.gz", "/a")
-	for range 2 {
+	for start := range 2 {
 		s := started(t, on(t, disk, "log.dirs", "/a", "log.retention.ms", "-1")) // the records of the archive grow old
-		for topic, want := range map[string]string{"running": "12", "promoted": "123"} {
+		for topic, want := range map[string]string{"running": "12", "promoted": "1234"[:3+start]} {
 			if image := s.node.loader.Image(); image.Topic(topic).Linked() != (topic == "running") {
 				t.Errorf("%s has the partition %+v", topic, image.Topic(topic).Partitions[0])
 			}
-			reader, values := newClient(t, s, kgo.ConsumeTopics(topic)), ""
+			reader, values := newClient(t, s, kgo.ConsumeTopics(topic), kgo.KeepControlRecords()), ""
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			for len(values) < len(want) && ctx.Err() == nil {
-				reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values += string(r.Value) })
+				reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+					if values += string(r.Value); r.Attrs.IsControl() {
+						t.Errorf("a consumer of %s gets a control record at offset %d", topic, r.Offset)
+					}
+				})
 			}
 			cancel()
 			if reader.Close(); values != want {
 				t.Errorf("%s has %q, want %q", topic, values, want)
 			}
+		}
+		r := &kgo.Record{Topic: "promoted", Key: fmt.Append(nil, "new", start), Value: fmt.Append(nil, 4+start)}
+		if err := newClient(t, s).ProduceSync(t.Context(), r).FirstErr(); err != nil || r.Offset != int64(4+start) || r.ProducerID < 1<<40 {
+			t.Errorf("start %d: the producer %d writes to the promoted topic at offset %d: %v", start, r.ProducerID, r.Offset, err)
 		}
 		if err := s.Close(t.Context()); err != nil {
 			t.Fatal(err)

@@ -139,6 +139,7 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	if err := s.startBroker(ctx, n); err != nil {
 		return err
 	}
+	s.auditAtClose(n, "the last decisions", func() bool { return s.othersTakeNotes(n) }) // after the connections of clients
 	s.serve(n, false)
 	s.contract.serves(n)
 	s.leaveFirst(n)
@@ -572,14 +573,7 @@ func (s *Server) leaveFirst(n *node) {
 			return nil // no controller can agree
 		})
 	}
-	if s.cfg.audits() && n.authorizer != nil { // before that, while the log of decisions has a leader
-		s.onClose("the last decisions", func(ctx context.Context) error {
-			writing, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			s.writeNotes(writing, n, time.Now(), true)
-			return nil
-		})
-	}
+	s.auditAtClose(n, "the decisions so far", func() bool { return true }) // before that, while the log of decisions has a leader
 }
 
 // direct is api.Forwarder on the controller itself.
@@ -657,24 +651,34 @@ const namedBroken = 20
 
 // impaired says which partitions this node should serve and cannot. The others are served, so clients are sent here all the
 // same: for these there is no other place to be sent to.
-func (s *Server) impaired() (what []string) {
+func (s *Server) impaired(shows func(topic string) bool) (what []string) {
 	if s.phaseNow() != serving || s.node.replicas == nil {
 		return nil
 	}
 	broken := s.node.replicas.Broken()
-	for i, p := range broken {
-		if i == namedBroken {
-			what = append(what, fmt.Sprintf("and %d more partitions", len(broken)-i))
-			break
+	for _, p := range broken {
+		if len(what) < namedBroken && shows(p.Topic) {
+			const offline = "the partition %s is offline: its log is damaged or could not be created, the log of the broker says which"
+			what = append(what, fmt.Sprintf(offline, p))
 		}
-		what = append(what, fmt.Sprintf("the partition %s is offline: its log is damaged or could not be created, the log of the broker says which", p))
 	}
-	return what
+	return withRest(what, len(broken), "partitions", "offline")
+}
+
+// withRest adds a line that counts what the others do not name.
+func withRest(named []string, total int, things, state string) []string {
+	switch {
+	case total == len(named):
+		return named
+	case len(named) == 0:
+		return []string{fmt.Sprintf("%s that are %s: %d; a user who may describe their topics gets the names", things, state, total)}
+	}
+	return append(named, fmt.Sprintf("and %d more %s", total-len(named), things))
 }
 
 // behind lists what this node has not caught up on after a start: replicas that are not in sync, and its vote. Replicas that a reassignment
 // adds or removes do not count.
-func (s *Server) behind() (what []string) {
+func (s *Server) behind(shows func(topic string) bool) (what []string) {
 	if s.phaseNow() != serving {
 		return nil // which Unready says
 	}
@@ -685,21 +689,19 @@ func (s *Server) behind() (what []string) {
 	if !s.cfg.Broker {
 		return what
 	}
+	var named []string
 	late := 0
 	for t := range n.broker.Image().Topics() {
 		for i, p := range t.Partitions {
 			if !lags(p, me) {
 				continue
 			}
-			if late++; late <= namedBroken {
-				what = append(what, fmt.Sprintf("the replica of %s-%d is not in sync", t.Name, i))
+			if late++; len(named) < namedBroken && shows(t.Name) {
+				named = append(named, fmt.Sprintf("the replica of %s-%d is not in sync", t.Name, i))
 			}
 		}
 	}
-	if late > namedBroken {
-		what = append(what, fmt.Sprintf("and %d more replicas", late-namedBroken))
-	}
-	return what
+	return append(what, withRest(named, late, "replicas", "not in sync")...)
 }
 
 // lags reports whether a broker has a replica of the partition that should be in sync and is not.

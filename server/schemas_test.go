@@ -42,7 +42,7 @@ func TestSchemasAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	admin, yes := kadm.NewClient(client), "true"
+	admin, yes := kadm.NewClient(client), "True"
 	if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"confluent.value.schema.validation": &yes}, "orders"); err != nil {
 		t.Fatal(err)
 	}

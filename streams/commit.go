@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // committer commits the work of a worker. end reports whether it has committed. If it has not, and returns no error, the worker
@@ -19,7 +21,6 @@ import (
 type committer interface {
 	begin() error
 	end(ctx context.Context, ok bool, offsets []taken) (bool, error)
-	close()
 }
 
 // taken is how far the worker took a partition.
@@ -54,7 +55,6 @@ func partitionTime(time int64) string {
 type transactions struct{ *kgo.GroupTransactSession }
 
 func (t transactions) begin() error { return t.Begin() }
-func (t transactions) close()       { t.CloseAllowingRebalance() }
 
 // end writes the offsets of what was taken. The session's own are those of what was fetched, part of which may wait still.
 func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, error) {
@@ -85,7 +85,6 @@ func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, 
 type plainly struct{ client *kgo.Client }
 
 func (p plainly) begin() error { return nil }
-func (p plainly) close()       { p.client.CloseAllowingRebalance() }
 
 func (p plainly) end(ctx context.Context, ok bool, offsets []taken) (bool, error) {
 	if !ok || len(offsets) == 0 {
@@ -136,7 +135,7 @@ func partitioner(topic string) func(*kgo.Record, int) int {
 }
 
 // join makes the client that is the worker's member of the group and its producer.
-func (w *worker) join() error {
+func (w *worker) join() (err error) {
 	var topics []string
 	for topic := range w.sources {
 		topics = append(topics, topic)
@@ -164,21 +163,25 @@ func (w *worker) join() error {
 	options = append(options, kgo.ConsumerGroup(w.config.ApplicationID), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		// The range assignor serves groups whose other members are of an earlier version.
 		kgo.Balancers(balancer{w}, kgo.RangeBalancer()), kgo.BlockRebalanceOnPoll(),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
-		kgo.AdjustFetchOffsetsFn(w.expect),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
-	if w.config.Guarantee == AtLeastOnce {
-		client, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)
-		w.client, w.commits = client, plainly{client}
-		return err
-	}
-	session, err := kgo.NewGroupTransactSession(append(options, kgo.TransactionalID(w.writer()), kgo.TransactionTimeout(10*time.Second))...)
-	if err != nil {
-		return err
-	}
-	w.client, w.commits = session.Client(), transactions{session}
-	return nil
+	w.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		options := append(options, more...)
+		if w.config.Guarantee == AtLeastOnce {
+			client, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)
+			w.client, w.commits = client, plainly{client}
+			return client, err
+		}
+		options = append(options, kgo.TransactionalID(w.writer()), kgo.TransactionTimeout(10*time.Second))
+		session, err := kgo.NewGroupTransactSession(options...)
+		if err != nil {
+			return nil, err
+		}
+		w.client, w.commits = session.Client(), transactions{session}
+		return w.client, nil
+	}})
+	return err
 }
 
 // writer is the transactional id; none if there are no transactions.

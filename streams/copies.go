@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -24,11 +25,12 @@ type standby struct {
 // copies keeps the copies that the group wants from this process, until the context ends.
 func (i *instance) copies(ctx context.Context) (err error) {
 	held := map[taskID]*standby{}
-	var client *kgo.Client
+	reader, err := i.newReader()
+	if err != nil {
+		return err
+	}
 	defer func() {
-		if client != nil {
-			client.Close()
-		}
+		reader.Close()
 		for id, s := range held {
 			err = errors.Join(err, i.giveBack(id, s.db))
 		}
@@ -37,7 +39,7 @@ func (i *instance) copies(ctx context.Context) (err error) {
 		wanted, warming := i.wanted()
 		for _, id := range slices.SortedFunc(maps.Keys(held), taskID.compare) {
 			if s := held[id]; !wanted[id] {
-				client.RemoveConsumePartitions(s.partitions())
+				reader.Client().RemoveConsumePartitions(s.partitions())
 				delete(held, id)
 				if err := i.giveBack(id, s.db); err != nil {
 					return err
@@ -60,11 +62,7 @@ func (i *instance) copies(ctx context.Context) (err error) {
 			for topic, p := range s.logs {
 				from[topic] = map[int32]kgo.Offset{id.partition: kgo.NewOffset().At(p.next)}
 			}
-			if client != nil {
-				client.AddConsumePartitions(from)
-			} else if client, err = kgo.NewClient(append(i.options, kgo.ConsumePartitions(from), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())...); err != nil {
-				return err
-			}
+			reader.Assign(from)
 		}
 		if len(wanted) == 0 {
 			select {
@@ -73,7 +71,10 @@ func (i *instance) copies(ctx context.Context) (err error) {
 			}
 			continue
 		}
-		if err := i.follow(ctx, client, held); err != nil {
+		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond) // then the group may want something else
+		polled := reader.Poll(short, 50_000)
+		cancel()
+		if err := i.follow(polled, held); err != nil {
 			return err
 		}
 		i.tellWarm(held, warming)
@@ -124,16 +125,17 @@ func (s *standby) partitions() map[string][]int32 {
 	return all
 }
 
-// follow takes what is new in the changelogs.
-func (i *instance) follow(ctx context.Context, client *kgo.Client, held map[taskID]*standby) error {
-	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond) // then the group may want something else
-	defer cancel()
-	if client == nil {
-		<-short.Done()
-		return nil
+// follow takes what is new in the changelogs. An error of a fetch is only logged: a standby must not end the active tasks beside it.
+func (i *instance) follow(polled live.Polled, held map[taskID]*standby) error {
+	if err := i.notice(polled.Notices); err != nil {
+		return err
 	}
-	fetches := client.PollRecords(short, 50_000)
-	logs := map[string]map[int32]*standby{}
+	for _, n := range polled.Notices {
+		if n.Kind == live.Failing {
+			i.config.log().Warn("streams: a standby has an error in its changelog", "topic", n.Topic, "partition", n.Partition, "err", n.Err)
+		}
+	}
+	fetches, logs := polled.Fetches, map[string]map[int32]*standby{}
 	for _, s := range held {
 		for topic := range s.logs {
 			if logs[topic] == nil {

@@ -1,19 +1,20 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
 // globalTask fills global tables, which all threads read.
 type globalTask struct {
 	*Task
-	client *kgo.Client
+	reader *live.Reader
 }
 
 // openGlobals reads the topics of global tables to their end, before anything is joined with them.
@@ -30,12 +31,11 @@ func (i *instance) openGlobals(ctx context.Context) error {
 		for topic := range t.sources {
 			topics = append(topics, topic)
 		}
-		client, err := kgo.NewClient(append(i.options, kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-			kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())...)
+		reader, err := i.newReader(kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		if err != nil {
 			return err
 		}
-		i.globals = append(i.globals, &globalTask{t, client})
+		i.globals = append(i.globals, &globalTask{t, reader})
 		ends, err := i.admin.ListEndOffsets(ctx, topics...)
 		if err = errors.Join(err, ends.Error()); err != nil {
 			return err
@@ -58,9 +58,9 @@ func (i *instance) openGlobals(ctx context.Context) error {
 		}
 		for len(left) > 0 {
 			short, cancel := context.WithTimeout(ctx, quiet)
-			fetches := client.PollFetches(short)
+			fetches, err := i.read(short, reader, 0)
 			cancel()
-			if err := fetches.Err(); err != nil && (ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded)) {
+			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
 			if err := t.fill(fetches); err != nil {
@@ -96,14 +96,12 @@ func (t *Task) fill(fetches kgo.Fetches) (err error) {
 	return err
 }
 
-// follow takes what is new in the topics until the context ends.
-func (g *globalTask) follow(ctx context.Context) error {
+// followGlobal takes what is new in the topics of a task until the context ends.
+func (i *instance) followGlobal(ctx context.Context, g *globalTask) error {
 	for ctx.Err() == nil {
-		fetches := g.client.PollFetches(ctx)
-		for _, e := range fetches.Errors() {
-			if ctx.Err() == nil && !errors.Is(e.Err, context.Canceled) && !kerr.IsRetriable(e.Err) {
-				return e.Err
-			}
+		fetches, err := i.read(ctx, g.reader, 0)
+		if err != nil {
+			return err
 		}
 		if err := g.fill(fetches); err != nil {
 			return err

@@ -127,7 +127,7 @@ func (i *instance) close() error {
 	i.closed = true
 	i.reading.Unlock()
 	for _, g := range i.globals {
-		g.client.Close()
+		g.reader.Close()
 	}
 	if i.client != nil {
 		i.client.Close()

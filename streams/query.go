@@ -1,14 +1,11 @@
 package streams
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -194,40 +191,4 @@ func missing(ok bool) error {
 		return nil
 	}
 	return refused{http.StatusNotFound, "the store does not have the key"}
-}
-
-// metrics writes the text format of Prometheus.
-func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-	for _, m := range []struct {
-		name, help string
-		value      int64
-	}{
-		{"records", "Records taken from source and repartition topics.", a.counts.records.Load()},
-		{"dropped_records", "Records left out: late, without a key, or skipped after an error.", a.counts.dropped.Load()},
-		{"commits", "Commits.", a.counts.commits.Load()},
-		{"aborts", "Transactions that did not count and were done again.", a.counts.aborts.Load()},
-		{"restored_records", "Records read from changelogs.", a.counts.restored.Load()},
-	} {
-		fmt.Fprintf(w, "# HELP millrace_streams_%s_total %s\n# TYPE millrace_streams_%s_total counter\nmillrace_streams_%s_total{application=%q} %d\n", m.name, m.help, m.name, m.name, a.config.ApplicationID, m.value)
-	}
-	active, copies, restores := 0, 0, []Restoring(nil)
-	if i := a.running.Load(); i != nil {
-		i.mu.Lock()
-		active, copies, restores = len(i.working), len(i.live)-len(i.working), slices.Collect(maps.Values(i.restores))
-		i.mu.Unlock()
-	}
-	fmt.Fprintf(w, "# HELP millrace_streams_tasks Tasks that run here, and those with a copy or on their way.\n# TYPE millrace_streams_tasks gauge\nmillrace_streams_tasks{application=%q,state=\"running\"} %d\nmillrace_streams_tasks{application=%q,state=\"other\"} %d\n", a.config.ApplicationID, active, a.config.ApplicationID, copies)
-	fmt.Fprint(w, "# HELP millrace_streams_restoring_records Records of the changelogs that tasks read before they begin.\n# TYPE millrace_streams_restoring_records gauge\n")
-	slices.SortFunc(restores, func(a, b Restoring) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	for _, r := range restores {
-		for _, part := range []struct {
-			state   string
-			records int64
-		}{{"done", r.Done}, {"left", r.Total - r.Done}} {
-			fmt.Fprintf(w, "millrace_streams_restoring_records{application=%q,topic=%q,partition=\"%d\",state=%q} %d\n", a.config.ApplicationID, r.Topic, r.Partition, part.state, part.records)
-		}
-	}
 }

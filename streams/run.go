@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -39,20 +40,19 @@ func Run(ctx context.Context, define func(*Builder), c Config) error { return Ne
 
 // Run is like the function [Run]. Meanwhile [App.Handler] can serve queries and metrics.
 func (a *App) Run(ctx context.Context) error {
-	for began, pause := time.Now(), 50*time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for began, backoff := time.Now(), retry.Between(50*time.Millisecond, time.Second); ; {
 		start := time.Now()
 		err := a.once(ctx)
 		if time.Since(start) > 10*time.Second || errors.Is(err, errIsolate) { // the last start had succeeded
-			began, pause = time.Now(), 50*time.Millisecond
+			began = time.Now()
+			backoff.Reset()
 		}
 		if err == nil || !restartable(err) || time.Since(began) > time.Minute {
 			return err
 		}
 		a.config.log().Warn("streams: restarting after an error", "application", a.config.ApplicationID, "cause", err)
-		select {
-		case <-ctx.Done():
+		if backoff.Wait(ctx) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (a *App) once(ctx context.Context) (err error) {
 		work = append(work, func(ctx context.Context) error { return i.thread(ctx, n) })
 	}
 	for _, g := range i.globals {
-		work = append(work, g.follow)
+		work = append(work, func(ctx context.Context) error { return i.followGlobal(ctx, g) })
 	}
 	return together(ctx, work)
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -21,33 +23,40 @@ func (i *instance) watch(ctx context.Context) error {
 	return nil
 }
 
-// expect notes the committed offsets at which the worker begins to read partitions.
-func (w *worker) expect(_ context.Context, from live.Offsets) (live.Offsets, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for topic, partitions := range from {
-		if w.expected[topic] == nil {
-			w.expected[topic] = map[int32]int64{}
-		}
-		for p, at := range partitions {
-			w.expected[topic][p] = at.EpochOffset().Offset
-		}
-	}
-	return from, nil
+// newReader returns a reader of committed records that fill stores.
+func (i *instance) newReader(own ...kgo.Opt) (*live.Reader, error) {
+	return live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		// kgo writes to the list of codecs in its options, so a client that is opened beside others needs a list of its own.
+		codecs := kgo.ProducerBatchCompression(kgo.NoCompression())
+		return kgo.NewClient(append(slices.Concat(i.options, own, more), kgo.FetchIsolationLevel(kgo.ReadCommitted()), codecs)...)
+	}})
 }
 
-// reportSkipped warns if the cluster has deleted records before the fetched ones, of which there is at least one.
-func (w *worker) reportSkipped(fetched kgo.FetchTopicPartition) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	next, known := w.expected[fetched.Topic][fetched.Partition]
-	if !known {
-		return
+// read polls a reader, and logs the events of its topics. It returns the errors that do not pass by themselves.
+func (i *instance) read(ctx context.Context, reader *live.Reader, most int) (kgo.Fetches, error) {
+	polled := reader.Poll(ctx, most)
+	if err := i.notice(polled.Notices); err != nil {
+		return nil, err
 	}
-	if n, skipped := live.Skip(fetched.Topic, next, fetched.FetchPartition); skipped {
-		w.config.log().Warn("streams: " + n.String())
+	for _, e := range polled.Errors {
+		if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) && !kerr.IsRetriable(e.Err) {
+			return nil, fmt.Errorf("reading topic %s, partition %d: %w", e.Topic, e.Partition, e.Err)
+		}
 	}
-	w.expected[fetched.Topic][fetched.Partition] = fetched.Records[len(fetched.Records)-1].Offset + 1
+	return polled.Fetches, nil
+}
+
+// notice logs added partitions and deleted records, and returns an error for a topic that was replaced.
+func (i *instance) notice(notices []live.Notice) error {
+	for _, n := range notices {
+		switch n.Kind {
+		case live.Replaced:
+			return fmt.Errorf("%w: %s was deleted and created again", errTopicChanged, n.Topic)
+		case live.Grown, live.Skipped:
+			i.config.log().Warn("streams: " + n.String())
+		}
+	}
+	return nil
 }
 
 // resize returns an error if a result that was too large needs a new producer. asked has the topics whose limits are up to date.

@@ -20,7 +20,8 @@ import (
 type worker struct {
 	*instance
 	number  int
-	client  *kgo.Client
+	reader  *live.Reader
+	client  *kgo.Client // of the reader, which never replaces it
 	commits committer
 	tasks   map[taskID]*running
 	inputs  map[string]map[int32]*input
@@ -39,8 +40,7 @@ type worker struct {
 	assigned map[taskID]bool
 	lost     map[taskID]bool // revoked since the worker looked
 	written  map[string]map[int32]int64
-	expected map[string]map[int32]int64 // the next offset of each input, to notice deleted records
-	refused  []refusal                  // results that the cluster did not take
+	refused  []refusal // results that the cluster did not take
 }
 
 type refusal struct {
@@ -59,13 +59,12 @@ type openedTask struct {
 func (i *instance) thread(ctx context.Context, number int) error {
 	w := &worker{instance: i, number: number, tasks: map[taskID]*running{}, inputs: map[string]map[int32]*input{}, opening: map[taskID]context.CancelFunc{},
 		opened: make(chan openedTask), produce: context.WithoutCancel(ctx), purged: time.Now(), done: map[string]map[int32]int64{},
-		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{},
-		expected: map[string]map[int32]int64{}}
+		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
 	if err := w.join(); err != nil {
 		return err
 	}
 	err := w.loop(ctx)
-	w.commits.close()
+	w.reader.Close()
 	for _, cancel := range w.opening {
 		cancel()
 	}
@@ -112,11 +111,9 @@ func (w *worker) loop(ctx context.Context) error {
 func (w *worker) poll(ctx context.Context, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	fetches := w.client.PollRecords(ctx, enough)
-	for _, e := range fetches.Errors() {
-		if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) && !kerr.IsRetriable(e.Err) {
-			return fmt.Errorf("reading topic %s, partition %d: %w", e.Topic, e.Partition, e.Err)
-		}
+	fetches, err := w.read(ctx, w.reader, enough)
+	if err != nil {
+		return err
 	}
 	if err := w.settle(context.WithoutCancel(ctx)); err != nil {
 		return err
@@ -126,7 +123,6 @@ func (w *worker) poll(ctx context.Context, wait time.Duration) error {
 		if in == nil || len(p.Records) == 0 {
 			return
 		}
-		w.reportSkipped(p)
 		in.add(p.Records)
 		if len(in.records) > enough && !in.paused {
 			in.paused = true

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Patience is how long a test waits for a task before it fails.
@@ -90,7 +91,7 @@ func call(f func() error) (err error) {
 func again(t testing.TB, what string, f func() error) error {
 	t.Helper()
 	deadline := time.Now().Add(Patience)
-	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	for backoff := retry.Between(time.Millisecond, 100*time.Millisecond); ; {
 		err := call(f)
 		if !errors.Is(err, connect.ErrRetriable) {
 			return err
@@ -98,7 +99,7 @@ func again(t testing.TB, what string, f func() error) error {
 		if time.Now().After(deadline) {
 			t.Fatalf("connecttest: %s still wants a retry: %v", what, err)
 		}
-		time.Sleep(pause)
+		time.Sleep(backoff.Next())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -133,7 +134,7 @@ func (c avroConverter) append(dst []byte, s *connect.Schema, v connect.Value) ([
 	return binary.AppendVarint(dst, v.Int()), nil
 }
 
-func (c avroConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+func (c avroConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
@@ -141,7 +142,8 @@ func (c avroConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (co
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	r := avroReader{rest: rest}
+	r := avroReader{meter: newMeter(len(data)), rest: rest}
+	defer r.close(&err)
 	v, err := r.value(n)
 	if err == nil && len(r.rest) > 0 {
 		err = fmt.Errorf("%d bytes follow the record", len(r.rest))
@@ -165,6 +167,7 @@ type avroNode struct {
 
 // avroReader reads a record.
 type avroReader struct {
+	meter
 	rest []byte
 	// empty counts items that take no bytes: a few bytes could otherwise ask for any number of them.
 	empty int
@@ -172,7 +175,7 @@ type avroReader struct {
 
 var errAvroShort = errors.New("the record ends too early")
 
-func (r *avroReader) take(n int64) ([]byte, error) {
+func (r *avroReader) next(n int64) ([]byte, error) {
 	if n < 0 || n > int64(len(r.rest)) {
 		return nil, errAvroShort
 	}
@@ -204,40 +207,43 @@ func (r *avroReader) value(n *avroNode) (v connect.Value, err error) {
 		}
 		return connect.Int64Value(i), err
 	case "float":
-		b, err := r.take(4)
+		b, err := r.next(4)
 		if err != nil {
 			return v, err
 		}
 		return connect.Float32Value(math.Float32frombits(binary.LittleEndian.Uint32(b))), nil
 	case "double":
-		b, err := r.take(8)
+		b, err := r.next(8)
 		if err != nil {
 			return v, err
 		}
 		return connect.Float64Value(math.Float64frombits(binary.LittleEndian.Uint64(b))), nil
 	case "boolean":
-		b, err := r.take(1)
+		b, err := r.next(1)
 		return connect.BoolValue(err == nil && b[0] == 1), err
 	case "string", "bytes":
 		size, err := r.long()
 		if err != nil {
 			return v, err
 		}
-		b, err := r.take(size)
+		b, err := r.next(size)
 		if n.kind == "string" {
 			return connect.StringValue(string(b)), err
 		}
 		return connect.BytesValue(b), err
 	case "fixed":
-		b, err := r.take(int64(n.size))
+		b, err := r.next(int64(n.size))
 		return connect.BytesValue(b), err
 	case "enum":
 		i, err := r.long()
 		if err != nil || i < 0 || i >= int64(len(n.symbols)) {
 			return v, errors.Join(err, fmt.Errorf("the enum has no symbol %d", i))
 		}
-		return n.symbols[i], nil
+		return n.symbols[i], r.take(len(n.symbols[i].Str()))
 	case "record":
+		if err := r.take(weight.OfFields(n.made)); err != nil {
+			return v, err
+		}
 		fields := make([]connect.Value, len(n.parts))
 		for i, part := range n.parts {
 			if fields[i], err = r.value(part); err != nil {
@@ -251,9 +257,13 @@ func (r *avroReader) value(n *avroNode) (v connect.Value, err error) {
 			return v, errors.Join(err, fmt.Errorf("the union has no branch %d", i))
 		}
 		if n.parts[i] == nil {
-			return v, nil
+			def, _ := n.schema.Default()
+			return v, r.take(weight.Of(def) - weight.Slot) // a sink may write the default for a null
 		}
 		if v, err = r.value(n.parts[i]); err != nil || n.plain {
+			return v, err
+		}
+		if err := r.take(weight.OfFields(n.schema)); err != nil {
 			return v, err
 		}
 		fields := make([]connect.Value, len(n.schema.Fields()))
@@ -272,6 +282,10 @@ func (r *avroReader) value(n *avroNode) (v connect.Value, err error) {
 func (r *avroReader) blocks(n *avroNode) (v connect.Value, err error) {
 	var items []connect.Value
 	var entries []connect.Entry
+	itemBytes := 2 * weight.Slot // with the room of a slice that grows
+	if n.kind == "map" || n.pairs {
+		itemBytes *= 2
+	}
 	for {
 		count, err := r.long()
 		if err != nil {
@@ -290,6 +304,9 @@ func (r *avroReader) blocks(n *avroNode) (v connect.Value, err error) {
 			break
 		}
 		for ; count > 0; count-- {
+			if err := r.take(itemBytes); err != nil {
+				return v, err
+			}
 			before := len(r.rest)
 			var key connect.Value
 			if n.kind == "map" {
@@ -297,7 +314,7 @@ func (r *avroReader) blocks(n *avroNode) (v connect.Value, err error) {
 				if err != nil {
 					return v, err
 				}
-				b, err := r.take(size)
+				b, err := r.next(size)
 				if err != nil {
 					return v, err
 				}
@@ -330,7 +347,9 @@ func (r *avroReader) blocks(n *avroNode) (v connect.Value, err error) {
 }
 
 // parseAvro makes the nodes of a schema.
-func parseAvro(p format.Parsed, fullNames bool) (*avroNode, error) {
+func parseAvro(p format.Parsed, fullNames bool) (_ *avroNode, err error) {
+	m := newMeter(0)
+	defer m.close(&err)
 	text, ok := p.(interface{ Format(string) string })
 	if !ok {
 		return nil, errors.New("the schema is not one of Avro")
@@ -339,24 +358,33 @@ func parseAvro(p format.Parsed, fullNames bool) (*avroNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	parser := &avroParser{map[string]*avroNode{}, fullNames}
+	parser := &avroParser{&m, map[string]*avroNode{}, fullNames}
 	return parser.node(tree, "", false, nil)
 }
 
 // avroParser resolves named types, which a schema defines only once.
 type avroParser struct {
+	*meter
 	named     map[string]*avroNode
 	fullNames bool // branches of unions are named with their namespace
 }
 
 // node makes a node. def is the default of the field that has the type.
 func (p *avroParser) node(tree *format.Node, space string, optional bool, def *format.Node) (*avroNode, error) {
+	n, err := p.build(tree, space, optional, def)
+	if err == nil {
+		_, err = p.embed(n.schema, nil)
+	}
+	return n, err
+}
+
+func (p *avroParser) build(tree *format.Node, space string, optional bool, def *format.Node) (*avroNode, error) {
 	switch tree.Kind {
 	case format.Array:
 		return p.union(tree, space)
 	case format.String:
 		if scalar := avroScalars[tree.Text]; scalar != nil {
-			return p.finish(&avroNode{kind: tree.Text, schema: scalar}, tree, optional, def, "")
+			return p.use(avroNode{kind: tree.Text, schema: scalar}, optional, def), nil
 		}
 		name := fullAvroName(tree.Text, space)
 		n, found := p.named[name]
@@ -366,11 +394,7 @@ func (p *avroParser) node(tree *format.Node, space string, optional bool, def *f
 		if n == nil {
 			return nil, tree.Errorf("the type %s has a field of its own type, which a schema of Kafka Connect cannot have here", name)
 		}
-		again := *n
-		if again.schema = n.schema.Required(); optional {
-			again.schema = n.schema.Optional()
-		}
-		return &again, nil
+		return p.use(*n, optional, def), nil
 	}
 	kind := tree.Get("type")
 	if kind == nil {
@@ -423,11 +447,12 @@ func (p *avroParser) node(tree *format.Node, space string, optional bool, def *f
 			n.schema = n.schema.WithParam("connect.fixed.size", fmt.Sprint(n.size))
 		}
 	case n.kind == "enum":
-		n.schema = connect.StringSchema.WithParam(avroSpace+".Enum", name)
+		params := []connect.Param{{Key: avroSpace + ".Enum", Value: name}}
 		for _, s := range tree.Get("symbols").Items {
 			n.symbols = append(n.symbols, connect.StringValue(s.Text))
-			n.schema = n.schema.WithParam(avroSpace+".Enum."+s.Text, s.Text)
+			params = append(params, connect.Param{Key: avroSpace + ".Enum." + s.Text, Value: s.Text})
 		}
+		n.schema = connect.StringSchema.WithParams(params...)
 	case n.kind == "map":
 		if n.items, err = p.node(tree.Get("values"), space, false, nil); err != nil {
 			return nil, err
@@ -444,9 +469,9 @@ func (p *avroParser) node(tree *format.Node, space string, optional bool, def *f
 	case n.kind == "record", n.kind == "error":
 		n.kind = "record"
 		var fields []connect.Field
-		plain := connect.StructOf("")
+		var docs []connect.Param
 		if doc := tree.Get("doc"); doc != nil {
-			plain = plain.WithParam(avroSpace+".record.doc", doc.Text)
+			docs = append(docs, connect.Param{Key: avroSpace + ".record.doc", Value: doc.Text})
 		}
 		for _, f := range tree.Get("fields").Items {
 			part, err := p.node(f.Get("type"), space, false, f.Get("default"))
@@ -456,21 +481,18 @@ func (p *avroParser) node(tree *format.Node, space string, optional bool, def *f
 			n.parts = append(n.parts, part)
 			fields = append(fields, connect.Field{Name: f.Get("name").Text, Schema: part.schema})
 			if doc := f.Get("doc"); doc != nil {
-				plain = plain.WithParam(avroSpace+".field.doc."+f.Get("name").Text, doc.Text)
+				docs = append(docs, connect.Param{Key: avroSpace + ".field.doc." + f.Get("name").Text, Value: doc.Text})
 			}
 		}
-		n.schema = connect.StructOf("", fields...)
-		for _, param := range plain.Params() {
-			n.schema = n.schema.WithParam(param.Key, param.Value)
-		}
+		n.schema = connect.StructOf("", fields...).WithParams(docs...)
 	}
 	if n.schema == nil {
 		return nil, tree.Errorf("there is no type %s", n.kind)
 	}
-	if n, err = p.finish(n, tree, optional, def, name); err == nil && name != "" {
+	if p.finish(n, tree, name); name != "" {
 		p.named[name] = n
 	}
-	return n, err
+	return p.use(*n, optional, def), nil
 }
 
 // mapEntry reports whether a record is how a map with other keys than texts is written.
@@ -482,30 +504,14 @@ func mapEntry(tree *format.Node, s *connect.Schema) bool {
 }
 
 // finish adds what Kafka Connect has written beside Avro's own properties.
-func (p *avroParser) finish(n *avroNode, tree *format.Node, optional bool, def *format.Node, name string) (*avroNode, error) {
+func (p *avroParser) finish(n *avroNode, tree *format.Node, name string) {
 	if doc := tree.Get("connect.doc"); doc != nil {
 		n.schema = n.schema.WithDoc(doc.Text)
 	}
 	if v := tree.Get("connect.version"); v != nil {
 		n.schema = n.schema.WithVersion(avroInt(v))
 	}
-	if params := tree.Get("connect.parameters"); params != nil {
-		for i, key := range params.Keys {
-			n.schema = n.schema.WithParam(key, params.Items[i].Text)
-		}
-	}
-	own := tree.Get("connect.default")
-	if own != nil {
-		def = own
-	}
-	if def != nil && def.Kind != format.Null {
-		if v, ok := avroDefault(n, def); ok {
-			if own == nil {
-				n.schema = n.schema.WithParam(avroSpace+".field.default", "true")
-			}
-			n.schema = n.schema.WithDefault(v)
-		}
-	}
+	n.schema = n.schema.WithParams(ownParams(tree)...)
 	if t := tree.Get("connect.name"); t != nil {
 		name = t.Text
 	}
@@ -513,11 +519,29 @@ func (p *avroParser) finish(n *avroNode, tree *format.Node, optional bool, def *
 		!hasDefaultName(name) {
 		n.schema = n.schema.Named(name)
 	}
+	p.setDefault(n, tree.Get("connect.default"))
+}
+
+// use returns a type as one field has it. Other fields of that type do not share its default.
+func (p *avroParser) use(n avroNode, optional bool, def *format.Node) *avroNode {
+	if _, own := n.schema.Default(); !own {
+		p.setDefault(&n, def, connect.Param{Key: avroSpace + ".field.default", Value: "true"})
+	}
 	n.made = n.schema
 	if optional {
 		n.schema = n.schema.Optional()
 	}
-	return n, nil
+	return &n
+}
+
+// setDefault adds a default and its parameters, if it fits.
+func (p *avroParser) setDefault(n *avroNode, def *format.Node, params ...connect.Param) {
+	if def == nil || def.Kind == format.Null {
+		return
+	}
+	if v, ok := p.avroDefault(n, def); ok && n.schema.Check(v) == nil {
+		n.schema = n.schema.WithParams(params...).WithDefault(v)
+	}
 }
 
 func hasDefaultName(name string) bool {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -14,6 +15,16 @@ func avroInt(n *format.Node) int {
 	}
 	i, _ := strconv.Atoi(n.Text)
 	return i
+}
+
+// ownParams returns the parameters that Kafka Connect has written into a schema.
+func ownParams(n *format.Node) (all []connect.Param) {
+	if params := n.Get("connect.parameters"); params != nil {
+		for i, key := range params.Keys {
+			all = append(all, connect.Param{Key: key, Value: params.Items[i].Text})
+		}
+	}
+	return all
 }
 
 func lastDot(name string) int { return strings.LastIndexByte(name, '.') + 1 }
@@ -26,7 +37,7 @@ func fullAvroName(name, space string) string {
 }
 
 // avroDefault reads a default in Avro's JSON; false: it does not fit, and is left out.
-func avroDefault(n *avroNode, tree *format.Node) (v connect.Value, ok bool) {
+func (m *meter) avroDefault(n *avroNode, tree *format.Node) (v connect.Value, ok bool) {
 	integer, err := strconv.ParseInt(tree.Text, 10, 64)
 	switch n.kind {
 	case "int", "long":
@@ -53,7 +64,7 @@ func avroDefault(n *avroNode, tree *format.Node) (v connect.Value, ok bool) {
 		}
 		items, entries := []connect.Value{}, []connect.Entry{}
 		for _, t := range tree.Items {
-			item, ok := avroDefault(n.items, t)
+			item, ok := m.avroDefault(n.items, t)
 			if !ok {
 				return v, false
 			}
@@ -68,7 +79,7 @@ func avroDefault(n *avroNode, tree *format.Node) (v connect.Value, ok bool) {
 	case "map":
 		var entries []connect.Entry
 		for i, key := range tree.Keys {
-			item, ok := avroDefault(n.items, tree.Items[i])
+			item, ok := m.avroDefault(n.items, tree.Items[i])
 			if !ok {
 				return v, false
 			}
@@ -76,13 +87,18 @@ func avroDefault(n *avroNode, tree *format.Node) (v connect.Value, ok bool) {
 		}
 		return connect.MapValue(entries...), tree.Kind == format.Object
 	case "record":
+		if !m.Take(weight.OfFields(n.schema)) {
+			return v, false
+		}
 		fields := make([]connect.Value, len(n.parts))
 		for i, part := range n.parts {
 			f := n.schema.Fields()[i]
 			given := tree.Get(f.Name)
 			if given == nil {
-				fields[i], _ = f.Schema.Default()
-			} else if fields[i], ok = avroDefault(part, given); !ok {
+				if fields[i], _ = f.Schema.Default(); !m.Take(weight.Of(fields[i])) {
+					return v, false
+				}
+			} else if fields[i], ok = m.avroDefault(part, given); !ok {
 				return v, false
 			}
 			if fields[i].IsNull() && !f.Schema.IsOptional() {
@@ -99,7 +115,7 @@ func avroDefault(n *avroNode, tree *format.Node) (v connect.Value, ok bool) {
 		}
 		for _, part := range n.parts {
 			if part != nil {
-				return avroDefault(part, tree)
+				return m.avroDefault(part, tree)
 			}
 		}
 	}

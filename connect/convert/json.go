@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
+	"github.com/millrace-io/millrace/internal/footprint"
 )
 
 // JSON writes and reads JSON, with schemas.enable in an envelope that has the schema:
@@ -24,14 +26,13 @@ var JSON = connect.ConverterClass{
 		j := &jsonConverter{
 			use:     use,
 			schemas: schemasEnable.Get(c), cacheSize: schemasCacheSize.Get(c), replaceNull: replaceNull.Get(c),
-			numeric: strings.EqualFold(decimalFormat.Get(c), "NUMERIC"), known: map[string]*connect.Schema{},
+			numeric: strings.EqualFold(decimalFormat.Get(c), "NUMERIC"),
 		}
 		if text := schemaContent.Get(c); text != "" {
-			v, err := connect.ParseJSONExact([]byte(text))
-			if err != nil {
-				return nil, fmt.Errorf("schema.content: %w", err)
-			}
-			if j.fixed, err = schemaOf(v); err != nil {
+			m := newMeter(len(text))
+			defer m.Reset()
+			var err error
+			if j.fixed, err = m.parseSchema([]byte(text)); err != nil {
 				return nil, fmt.Errorf("schema.content: %w", err)
 			}
 		}
@@ -60,29 +61,62 @@ type jsonConverter struct {
 	schemas, numeric, replaceNull bool
 	fixed                         *connect.Schema
 
-	mu        sync.Mutex
 	cacheSize int
-	known     map[string]*connect.Schema // by their text in envelopes
+	small     schemaCache
 }
 
-func (c *jsonConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
-	d, err := c.decode(data)
+// schemaCache has schemas by their text in envelopes.
+type schemaCache struct {
+	mu    sync.RWMutex
+	known map[string]*connect.Schema
+	bytes int64
+}
+
+// largeSchemas is shared by all converters, since each task has its own and records can bring any schema.
+var largeSchemas schemaCache
+
+func (c *schemaCache) get(text []byte) (s *connect.Schema, found bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	s, found = c.known[string(text)]
+	return s, found
+}
+
+// put empties a full cache first.
+func (c *schemaCache) put(text []byte, s *connect.Schema, size int64, most int, bytesMost int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytes += size; c.known == nil || len(c.known) >= most || c.bytes > bytesMost {
+		c.known, c.bytes = map[string]*connect.Schema{}, size
+	}
+	c.known[string(text)] = s
+}
+
+// cacheBytes is the most memory for the schemas above smallSchema, and smallCacheBytes that for the others of one converter.
+const cacheBytes, smallCacheBytes, smallSchema = 32 << 20, 4 << 20, 16 << 10
+
+func (c *jsonConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (d connect.Datum, err error) {
+	m := newMeter(len(data))
+	defer m.close(&err)
+	d, err = c.decode(&m, data)
 	if err != nil && !json.Valid(data) {
 		err = fmt.Errorf("%w; %s", err, remedy(c.use, data))
 	}
 	return d, err
 }
 
-func (c *jsonConverter) decode(data []byte) (connect.Datum, error) {
+func (c *jsonConverter) decode(m *meter, data []byte) (connect.Datum, error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
 	if !c.schemas {
-		v, err := connect.ParseJSON(data)
-		return connect.Datum{Value: v}, err
+		return m.parseLazily(data)
+	}
+	if err := m.take(footprint.JSON(data)); err != nil { // for the members, the schema and the payload
+		return connect.Datum{}, err
 	}
 	if c.fixed != nil {
-		return c.typed(c.fixed, data)
+		return c.typed(m, c.fixed, data)
 	}
 	members, err := connect.SplitJSON(data)
 	if err != nil && !json.Valid(data) {
@@ -95,66 +129,72 @@ func (c *jsonConverter) decode(data []byte) (connect.Datum, error) {
 	if members[0].Name == "payload" {
 		schema, payload = payload, schema
 	}
-	s, err := c.schema(schema)
+	s, err := c.schema(m, schema)
 	if err != nil {
 		return connect.Datum{}, fmt.Errorf("the schema of the record: %w", err)
 	}
 	if s == nil {
-		v, err := connect.ParseJSON(payload)
-		return connect.Datum{Value: v}, err
+		return m.parseLazily(payload)
 	}
-	return c.typed(s, payload)
+	return c.typed(m, s, payload)
 }
 
 func envelope(name string) bool { return name == "schema" || name == "payload" }
 
 // schema returns the schema with this text, mostly from the cache; nil for null.
-func (c *jsonConverter) schema(text []byte) (*connect.Schema, error) {
-	c.mu.Lock()
-	s, found := c.known[string(text)]
-	c.mu.Unlock()
+func (c *jsonConverter) schema(m *meter, text []byte) (*connect.Schema, error) {
+	s, found := c.small.get(text)
+	if !found {
+		s, found = largeSchemas.get(text)
+	}
 	if found {
 		return s, nil
 	}
-	v, err := connect.ParseJSONExact(text)
+	before := m.Used()
+	s, err := m.parseSchema(text)
 	if err != nil {
 		return nil, err
 	}
-	if s, err = schemaOf(v); err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.known) >= c.cacheSize {
-		clear(c.known)
-	}
-	if c.cacheSize > 0 {
-		c.known[string(text)] = s
+	switch size := m.Used() - before + int64(len(text)); {
+	case c.cacheSize <= 0:
+	case size > smallSchema:
+		largeSchemas.put(text, s, size, cacheBytes/smallSchema, cacheBytes)
+	default:
+		c.small.put(text, s, size, c.cacheSize, smallCacheBytes)
 	}
 	return s, nil
 }
 
-func (c *jsonConverter) typed(s *connect.Schema, text []byte) (connect.Datum, error) {
+func (c *jsonConverter) typed(m *meter, s *connect.Schema, text []byte) (connect.Datum, error) {
 	v, err := connect.ParseJSONExact(text)
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	v, err = fit("the payload", s, v, c.replaceNull)
+	v, err = m.fit("the payload", s, v, c.replaceNull)
 	return connect.Datum{Schema: s, Value: v}, err
 }
 
 // fit turns schema-free JSON into a value of the schema.
-func fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (connect.Value, error) {
+func (m *meter) fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (connect.Value, error) {
+	if err := m.step(valueSteps + len(where)); err != nil {
+		return v, err
+	}
+	where = brief(where)
 	if v.IsNull() {
-		if def, has := s.Default(); has && replaceNull {
-			return def, nil
-		} else if s.IsOptional() || has {
+		if def, has := s.Default(); has {
+			if replaceNull {
+				v = def
+			}
+			return v, m.take(weight.Of(def)) // a sink may write the default for a null, too
+		} else if s.IsOptional() {
 			return v, nil
 		}
 		return v, fmt.Errorf("%s is null, and its schema of type %s is not optional", where, s.Type())
 	}
 	wrong := func() (connect.Value, error) {
-		return connect.Value{}, fmt.Errorf("%s is %.40s, and its schema is %s", where, v.AppendJSON(nil), s.Type())
+		text := v.AppendJSON(nil)
+		m.Step(len(text))
+		return connect.Value{}, fmt.Errorf("%s is %.40s, and its schema is %s", where, text, s.Type())
 	}
 	switch t := s.Type(); t {
 	case connect.TypeInt8, connect.TypeInt16, connect.TypeInt32, connect.TypeInt64:
@@ -196,7 +236,7 @@ func fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (co
 		return v, nil
 	case connect.TypeBytes:
 		if s.IsDecimal() && (v.Type() == connect.TypeInt64 || v.Type() == connect.TypeFloat64) {
-			return decimalOf(where, s.Scale(), v)
+			return m.decimalOf(where, s.Scale(), v)
 		}
 		b, err := base64.StdEncoding.DecodeString(v.Str())
 		if v.Type() != connect.TypeString || err != nil {
@@ -207,19 +247,25 @@ func fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (co
 		if v.Type() != t {
 			return wrong()
 		}
+		if err := m.take(len(v.Items()) * weight.Slot); err != nil {
+			return v, err
+		}
 		items := make([]connect.Value, len(v.Items()))
 		for i, item := range v.Items() {
 			var err error
-			if items[i], err = fit(fmt.Sprintf("%s[%d]", where, i), s.Values(), item, replaceNull); err != nil {
+			if items[i], err = m.fit(fmt.Sprintf("%s[%d]", where, i), s.Values(), item, replaceNull); err != nil {
 				return v, err
 			}
 		}
 		return connect.ArrayValue(items...), nil
 	case connect.TypeMap:
-		return fitMap(where, s, v, replaceNull)
+		return m.fitMap(where, s, v, replaceNull)
 	case connect.TypeStruct:
 		if v.Type() != connect.TypeMap {
 			return wrong()
+		}
+		if err := m.take(weight.OfFields(s)); err != nil {
+			return v, err
 		}
 		fields := make([]connect.Value, len(s.Fields()))
 		for _, e := range v.Entries() {
@@ -229,7 +275,7 @@ func fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (co
 		}
 		for i, f := range s.Fields() {
 			var err error
-			if fields[i], err = fit(where+"."+f.Name, f.Schema, fields[i], replaceNull); err != nil {
+			if fields[i], err = m.fit(where+"."+f.Name, f.Schema, fields[i], replaceNull); err != nil {
 				return v, err
 			}
 		}
@@ -238,7 +284,7 @@ func fit(where string, s *connect.Schema, v connect.Value, replaceNull bool) (co
 	return wrong()
 }
 
-func fitMap(where string, s *connect.Schema, v connect.Value, replaceNull bool) (connect.Value, error) {
+func (m *meter) fitMap(where string, s *connect.Schema, v connect.Value, replaceNull bool) (connect.Value, error) {
 	var pairs []connect.Entry
 	if s.Keys().Type() == connect.TypeString {
 		if v.Type() != connect.TypeMap {
@@ -257,13 +303,16 @@ func fitMap(where string, s *connect.Schema, v connect.Value, replaceNull bool) 
 			pairs = append(pairs, connect.Entry{Key: pair[0], Value: pair[1]})
 		}
 	}
+	if err := m.take(len(pairs) * 2 * weight.Slot); err != nil {
+		return v, err
+	}
 	entries := make([]connect.Entry, len(pairs))
 	for i, p := range pairs {
 		var err error
-		if entries[i].Key, err = fit("a key of "+where, s.Keys(), p.Key, replaceNull); err != nil {
+		if entries[i].Key, err = m.fit("a key of "+where, s.Keys(), p.Key, replaceNull); err != nil {
 			return v, err
 		}
-		if entries[i].Value, err = fit(where+"."+p.Key.Text(), s.Values(), p.Value, replaceNull); err != nil {
+		if entries[i].Value, err = m.fit(where+"."+p.Key.Text(), s.Values(), p.Value, replaceNull); err != nil {
 			return v, err
 		}
 	}
@@ -271,7 +320,7 @@ func fitMap(where string, s *connect.Schema, v connect.Value, replaceNull bool) 
 }
 
 // decimalOf returns the bytes of a number, which must have no more digits after its point than the scale.
-func decimalOf(where string, scale int, v connect.Value) (connect.Value, error) {
+func (m *meter) decimalOf(where string, scale int, v connect.Value) (connect.Value, error) {
 	text, ok := v.Encoded()
 	if !ok {
 		text = strconv.AppendInt(nil, v.Int(), 10)
@@ -282,6 +331,9 @@ func decimalOf(where string, scale int, v connect.Value) (connect.Value, error) 
 	if exponent != "" && err != nil || max(shift, -shift) > 10_000 {
 		return v, fmt.Errorf("%s is %.40s, a number that is too long", where, text)
 	}
+	if err := m.step(len(mantissa) * len(mantissa) / valueSteps); err != nil { // SetString takes quadratic time
+		return v, err
+	}
 	unscaled, ok := new(big.Int).SetString(whole+fraction, 10)
 	if !ok {
 		return v, fmt.Errorf("%s is %.40s, which is no number", where, text)
@@ -289,6 +341,9 @@ func decimalOf(where string, scale int, v connect.Value) (connect.Value, error) 
 	power := scale - len(fraction) + shift
 	if max(power, -power) > 20_000 { // the scale comes with the record
 		return v, fmt.Errorf("%s is %.40s, and its schema has %d digits after the point", where, text, scale)
+	}
+	if digits := max(power, -power); !m.Take(digits) || !m.Step(valueSteps*digits) {
+		return v, m.Err()
 	}
 	factor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(max(power, -power))), nil)
 	if power >= 0 {
@@ -394,7 +449,7 @@ func (c *jsonConverter) mapPayload(dst []byte, where string, s *connect.Schema, 
 		if !text {
 			dst = append(dst, '[')
 		}
-		if dst, err = c.payload(dst, "a key of "+where, s.Keys(), e.Key); err != nil {
+		if dst, err = c.payload(dst, "a key of "+brief(where), s.Keys(), e.Key); err != nil {
 			return nil, err
 		}
 		if text {

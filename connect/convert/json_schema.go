@@ -71,13 +71,22 @@ func (c *jsonConverter) appendSchema(dst []byte, s *connect.Schema, field string
 	return append(dst, '}')
 }
 
+// parseSchema is schemaOf for a text.
+func (m *meter) parseSchema(text []byte) (*connect.Schema, error) {
+	v, err := connect.ParseJSONExact(text)
+	if err != nil {
+		return nil, err
+	}
+	return m.embed(m.schemaOf(v))
+}
+
 // schemaOf reads the JSON form of a schema; nil for null.
-func schemaOf(v connect.Value) (*connect.Schema, error) {
+func (m *meter) schemaOf(v connect.Value) (*connect.Schema, error) {
 	if v.IsNull() {
 		return nil, nil
 	}
 	name, _ := v.Field("type")
-	s, err := bareSchema(name.Str(), v)
+	s, err := m.bareSchema(name.Str(), v)
 	if err != nil {
 		return nil, err
 	}
@@ -94,14 +103,16 @@ func schemaOf(v connect.Value) (*connect.Schema, error) {
 		s = s.WithDoc(f.Str())
 	}
 	params, _ := v.Field("parameters")
+	var all []connect.Param
 	for _, e := range params.Entries() {
 		if e.Value.Type() != connect.TypeString {
 			return nil, fmt.Errorf("the parameter %s is not a text", e.Key.Str())
 		}
-		s = s.WithParam(e.Key.Str(), e.Value.Str())
+		all = append(all, connect.Param{Key: e.Key.Str(), Value: e.Value.Str()})
 	}
+	s = s.WithParams(all...)
 	if f, has := v.Field("default"); has && !f.IsNull() {
-		def, err := fit("the default", s, f, true)
+		def, err := m.fit("the default", s, f, true)
 		if err != nil {
 			return nil, err
 		}
@@ -110,10 +121,10 @@ func schemaOf(v connect.Value) (*connect.Schema, error) {
 	return s, nil
 }
 
-func bareSchema(name string, v connect.Value) (*connect.Schema, error) {
+func (m *meter) bareSchema(name string, v connect.Value) (*connect.Schema, error) {
 	part := func(name string) (*connect.Schema, error) {
 		f, _ := v.Field(name)
-		s, err := schemaOf(f)
+		s, err := m.embed(m.schemaOf(f))
 		if err == nil && s == nil {
 			err = errors.New("it is missing")
 		}
@@ -157,7 +168,7 @@ func bareSchema(name string, v connect.Value) (*connect.Schema, error) {
 				return nil, fmt.Errorf(`field %d has no name of its own in "field"`, i)
 			}
 			seen[field.Str()] = true
-			s, err := schemaOf(item) // which is an object: it has "field"
+			s, err := m.embed(m.schemaOf(item)) // which is an object: it has "field"
 			if err != nil {
 				return nil, fmt.Errorf("the field %s: %w", field.Str(), err)
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/proto"
@@ -11,6 +12,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
+	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/format/protobuf"
 )
@@ -75,7 +78,9 @@ type protoConverter struct {
 // protoFile is a schema of the registry. A record says which message of it it is.
 type protoFile struct {
 	protoreflect.FileDescriptor
-	messages sync.Map // *protoRoot by the path of the message as text
+	messages sync.Map              // *protoRoot by the path of the message as text
+	bytes    atomic.Int64          // of their schemas
+	weigh    func(*connect.Schema) // counts a schema among those of all files
 }
 
 // protoRoot is a message that records are, and what it is here.
@@ -87,7 +92,7 @@ type protoRoot struct {
 // maxProtoPath is how deep in a file a message of a record may be.
 const maxProtoPath = 32
 
-func (c *protoConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+func (c *protoConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
@@ -104,15 +109,20 @@ func (c *protoConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (
 	if err != nil {
 		return connect.Datum{}, err
 	}
+	values := protoValues{&c.options, newMeter(len(data))}
+	defer values.close(&err)
+	if !footprint.Protobuf(&values.Account, nil, root.descriptor, rest) {
+		return connect.Datum{}, values.Err()
+	}
 	m := dynamicpb.NewMessage(root.descriptor)
 	if err := proto.Unmarshal(rest, m); err != nil {
 		return connect.Datum{}, err
 	}
-	v, err := c.options.message(root.schema, m)
+	v, err := values.message(root.schema, m)
 	return connect.Datum{Schema: root.schema, Value: v}, err
 }
 
-func (f *protoFile) message(path []int, options protoOptions) (*protoRoot, error) {
+func (f *protoFile) message(path []int, options protoOptions) (_ *protoRoot, err error) {
 	key := fmt.Sprint(path)
 	if root, found := f.messages.Load(key); found {
 		return root.(*protoRoot), nil
@@ -131,9 +141,16 @@ func (f *protoFile) message(path []int, options protoOptions) (*protoRoot, error
 	if at == nil || at.IsMapEntry() {
 		return nil, fmt.Errorf("the schema has no message at %v", path)
 	}
-	s, err := (&protoReader{options, map[protoreflect.FullName]bool{}}).root(at)
+	r := &protoReader{options, newMeter(0), map[protoreflect.FullName]bool{}}
+	defer r.close(&err)
+	s, err := r.root(at)
 	if err != nil {
 		return nil, err
+	}
+	f.weigh(s)
+	if size := int64(weight.OfSchema(s)); f.bytes.Add(size) > cacheBytes {
+		f.messages.Clear()
+		f.bytes.Store(size)
 	}
 	root, _ := f.messages.LoadOrStore(key, &protoRoot{at, s})
 	return root.(*protoRoot), nil

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 )
 
 // Messages that are logical types here.
@@ -35,6 +36,7 @@ var protoWrappers = map[protoreflect.FullName]*connect.Schema{
 // protoReader makes the schemas that messages have here.
 type protoReader struct {
 	protoOptions
+	meter
 	open map[protoreflect.FullName]bool // messages that are being read
 }
 
@@ -105,7 +107,7 @@ func (r *protoReader) message(m protoreflect.MessageDescriptor) (*connect.Schema
 }
 
 func (r *protoReader) field(f protoreflect.FieldDescriptor) (*connect.Schema, error) {
-	s, err := r.value(f)
+	s, err := r.embed(r.value(f))
 	if err != nil {
 		return nil, err
 	}
@@ -159,12 +161,12 @@ func (r *protoReader) value(f protoreflect.FieldDescriptor) (*connect.Schema, er
 		if r.sums {
 			key = sumEnum
 		}
-		s = s.Named(r.name(e)).WithParam(key, string(e.Name()))
+		params := []connect.Param{{Key: key, Value: string(e.Name())}}
 		for i := range e.Values().Len() {
 			v := e.Values().Get(i)
-			s = s.WithParam(key+"."+string(v.Name()), strconv.Itoa(int(v.Number())))
+			params = append(params, connect.Param{Key: key + "." + string(v.Name()), Value: strconv.Itoa(int(v.Number()))})
 		}
-		return s.Optional(), nil
+		return s.Named(r.name(e)).WithParams(params...).Optional(), nil
 	case protoreflect.MessageKind:
 	default:
 		return nil, fmt.Errorf("the field %s is a group, which this converter does not read", f.FullName())
@@ -256,8 +258,14 @@ func each(b []byte, number protowire.Number, do func([]byte)) {
 	}
 }
 
+// protoValues makes the values of one record.
+type protoValues struct {
+	*protoOptions
+	meter
+}
+
 // message returns what a message is with the schema that protoReader has made of it.
-func (o *protoOptions) message(s *connect.Schema, m protoreflect.Message) (connect.Value, error) {
+func (o *protoValues) message(s *connect.Schema, m protoreflect.Message) (connect.Value, error) {
 	d := m.Descriptor()
 	number := func(n protoreflect.FieldNumber) int64 {
 		if f := d.Fields().ByNumber(n); f != nil && f.Kind() != protoreflect.Uint32Kind && f.Kind() != protoreflect.BytesKind {
@@ -271,6 +279,9 @@ func (o *protoOptions) message(s *connect.Schema, m protoreflect.Message) (conne
 			f := d.Fields().ByNumber(1)
 			if f == nil || f.Kind() != protoreflect.BytesKind {
 				return connect.Value{}, errors.New("a decimal has no bytes")
+			}
+			if err := o.take(max(0, min(s.Scale()-int(number(3)), maxRescale))); err != nil {
+				return connect.Value{}, err
 			}
 			return rescale(connect.BytesValue(m.Get(f).Bytes()), int(number(3)), s.Scale())
 		case protoDate:
@@ -296,6 +307,9 @@ func (o *protoOptions) message(s *connect.Schema, m protoreflect.Message) (conne
 		f := d.Fields().ByNumber(1) // of a wrapper
 		return o.value(s, f, m.Get(f))
 	}
+	if err := o.take(weight.OfFields(s)); err != nil {
+		return connect.Value{}, err
+	}
 	fields := make([]connect.Value, len(s.Fields()))
 	at := 0
 	var err error
@@ -318,6 +332,9 @@ func (o *protoOptions) message(s *connect.Schema, m protoreflect.Message) (conne
 		}
 		if f := chosen; f != nil {
 			union := s.Fields()[at].Schema
+			if err := o.take(weight.OfFields(union)); err != nil {
+				return connect.Value{}, err
+			}
 			branches := make([]connect.Value, len(union.Fields()))
 			branch := union.FieldIndex(string(f.Name()))
 			if branches[branch], err = o.value(union.Fields()[branch].Schema, f, m.Get(f)); err != nil {
@@ -346,19 +363,30 @@ func (o *protoOptions) message(s *connect.Schema, m protoreflect.Message) (conne
 	return connect.StructValue(s, fields...), nil
 }
 
+// defaultSize returns the size of a value that may be the default of its field, and so may have no bytes in the record.
+func defaultSize(f protoreflect.FieldDescriptor, size int) int {
+	if f.HasDefault() {
+		return size
+	}
+	return 0
+}
+
+// maxRescale is the most digits that rescale adds.
+const maxRescale = 1000
+
 // rescale returns a decimal with another number of digits after its point.
 func rescale(v connect.Value, has, wants int) (connect.Value, error) {
 	if has == wants {
 		return v, nil
 	}
-	if has > wants || wants-has > 1000 {
+	if has > wants || wants-has > maxRescale {
 		return v, fmt.Errorf("a decimal has %d digits behind its point, and the schema has %d", has, wants)
 	}
 	factor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(wants-has)), nil)
 	return connect.DecimalValue(factor.Mul(factor, v.Unscaled())), nil
 }
 
-func (o *protoOptions) value(s *connect.Schema, f protoreflect.FieldDescriptor, v protoreflect.Value) (connect.Value, error) {
+func (o *protoValues) value(s *connect.Schema, f protoreflect.FieldDescriptor, v protoreflect.Value) (connect.Value, error) {
 	switch {
 	case f.IsMap():
 		entries := make([]connect.Entry, 0, v.Map().Len())
@@ -373,6 +401,9 @@ func (o *protoOptions) value(s *connect.Schema, f protoreflect.FieldDescriptor, 
 		})
 		return connect.MapValue(connect.HashOrder(entries)...), err
 	case f.IsList():
+		if err := o.take(v.List().Len() * weight.Slot); err != nil {
+			return connect.Value{}, err
+		}
 		items := make([]connect.Value, v.List().Len())
 		for i := range items {
 			var err error
@@ -385,7 +416,7 @@ func (o *protoOptions) value(s *connect.Schema, f protoreflect.FieldDescriptor, 
 	return o.item(s, f, v)
 }
 
-func (o *protoOptions) item(s *connect.Schema, f protoreflect.FieldDescriptor, v protoreflect.Value) (connect.Value, error) {
+func (o *protoValues) item(s *connect.Schema, f protoreflect.FieldDescriptor, v protoreflect.Value) (connect.Value, error) {
 	switch f.Kind() {
 	case protoreflect.MessageKind:
 		return o.message(s, v.Message())
@@ -394,15 +425,15 @@ func (o *protoOptions) item(s *connect.Schema, f protoreflect.FieldDescriptor, v
 			return connect.Int32Value(int32(v.Enum())), nil
 		}
 		if e := f.Enum().Values().ByNumber(v.Enum()); e != nil {
-			return connect.StringValue(string(e.Name())), nil
+			return connect.StringValue(string(e.Name())), o.take(len(e.Name()))
 		}
-		return connect.StringValue(fmt.Sprintf("UNKNOWN_ENUM_VALUE_%s_%d", f.Enum().Name(), v.Enum())), nil
+		return connect.StringValue(fmt.Sprintf("UNKNOWN_ENUM_VALUE_%s_%d", f.Enum().Name(), v.Enum())), o.take(len(f.Enum().Name()))
 	case protoreflect.BoolKind:
 		return connect.BoolValue(v.Bool()), nil
 	case protoreflect.StringKind:
-		return connect.StringValue(v.String()), nil
+		return connect.StringValue(v.String()), o.take(defaultSize(f, len(v.String())))
 	case protoreflect.BytesKind:
-		return connect.BytesValue(v.Bytes()), nil
+		return connect.BytesValue(v.Bytes()), o.take(defaultSize(f, len(v.Bytes())))
 	case protoreflect.FloatKind:
 		return connect.Float32Value(float32(v.Float())), nil
 	case protoreflect.DoubleKind:

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 	"github.com/millrace-io/millrace/internal/client/memo"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
@@ -132,6 +133,15 @@ func (r *registered[T]) written(data []byte) (made T, rest []byte, err error) {
 		}
 		if made, err = r.parse(parsed); err != nil {
 			return made, fmt.Errorf("schema %d: %w", id, err)
+		}
+		weigh := func(s *connect.Schema) { r.known.Weigh(id, int64(weight.OfSchema(s)), cacheBytes) }
+		switch made := any(made).(type) {
+		case *connect.Schema:
+			weigh(made)
+		case *avroNode:
+			weigh(made.schema)
+		case *protoFile:
+			made.weigh = weigh
 		}
 		return made, nil
 	})

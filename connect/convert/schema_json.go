@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -72,7 +73,7 @@ func (c *schemaConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeade
 	return c.append(dst, "the value", s, d.Value)
 }
 
-func (c *schemaConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+func (c *schemaConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
@@ -80,16 +81,19 @@ func (c *schemaConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) 
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	v, err := connect.ParseJSONExact(rest)
+	m := newMeter(len(data))
+	defer m.close(&err)
+	v, err := m.parse(rest)
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	v, err = fit("the value", s, shaped(s, v), c.json.replaceNull)
+	v, err = m.fit("the value", s, m.shaped(s, v), c.json.replaceNull)
 	return connect.Datum{Schema: s, Value: v}, err
 }
 
 // append writes a value as JsonConverter does, except for unions and for maps whose keys are not strings.
 func (c *schemaConverter) append(dst []byte, where string, s *connect.Schema, v connect.Value) (_ []byte, err error) {
+	where = brief(where)
 	if def, has := s.Default(); has && v.IsNull() && (c.json.replaceNull || !s.IsOptional()) {
 		v = def
 	}
@@ -153,18 +157,20 @@ func (c *schemaConverter) append(dst []byte, where string, s *connect.Schema, v 
 
 // shaped turns JSON into the form that JsonConverter reads: a map with other keys than texts is an array of pairs there, a union an
 // object with the branch.
-func shaped(s *connect.Schema, v connect.Value) connect.Value {
+func (m *meter) shaped(s *connect.Schema, v connect.Value) connect.Value {
 	switch {
+	case !m.Step(valueSteps) || !m.Take((len(v.Items())+2*len(v.Entries()))*weight.Slot):
+		return v // and fit fails
 	case s.Type() == connect.TypeArray && v.Type() == connect.TypeArray:
 		items := make([]connect.Value, len(v.Items()))
 		for i, item := range v.Items() {
-			items[i] = shaped(s.Values(), item)
+			items[i] = m.shaped(s.Values(), item)
 		}
 		return connect.ArrayValue(items...)
 	case s.Type() == connect.TypeMap && v.Type() == connect.TypeMap:
 		entries := slices.Clone(v.Entries())
 		for i := range entries {
-			entries[i].Value = shaped(s.Values(), entries[i].Value)
+			entries[i].Value = m.shaped(s.Values(), entries[i].Value)
 		}
 		if s.Keys().Type() != connect.TypeString {
 			return v
@@ -176,7 +182,7 @@ func shaped(s *connect.Schema, v connect.Value) connect.Value {
 		for i, item := range v.Items() {
 			key, _ := item.Field("key")
 			value, _ := item.Field("value")
-			key, value = shaped(s.Keys(), key), shaped(s.Values(), value)
+			key, value = m.shaped(s.Keys(), key), m.shaped(s.Values(), value)
 			pairs[i], entries[i] = connect.ArrayValue(key, value), connect.Entry{Key: key, Value: value}
 		}
 		if s.Keys().Type() == connect.TypeString { // they may be null
@@ -187,8 +193,10 @@ func shaped(s *connect.Schema, v connect.Value) connect.Value {
 		return v
 	case s.Name() == oneOf:
 		for _, f := range s.Fields() {
-			branch := shaped(f.Schema, v)
-			if _, err := fit("", f.Schema, branch, true); err == nil {
+			before := m.Used()
+			branch := m.shaped(f.Schema, v)
+			_, err := m.fit("", f.Schema, branch, true)
+			if m.Give(int(m.Used() - before)); err == nil { // fit charges the chosen branch again
 				return connect.MapValue(connect.Entry{Key: connect.StringValue(f.Name), Value: branch})
 			}
 		}
@@ -197,7 +205,7 @@ func shaped(s *connect.Schema, v connect.Value) connect.Value {
 		entries := slices.Clone(v.Entries())
 		for i, e := range entries {
 			if at := s.FieldIndex(e.Key.Str()); at >= 0 {
-				entries[i].Value = shaped(s.Fields()[at].Schema, e.Value)
+				entries[i].Value = m.shaped(s.Fields()[at].Schema, e.Value)
 			}
 		}
 		return connect.MapValue(entries...)
@@ -315,21 +323,28 @@ func appendJSONSchema(dst []byte, s *connect.Schema, index int, numeric bool) []
 }
 
 // parseJSONSchema makes the schema that a JSON Schema has here. optional: what is not required may be null.
-func parseJSONSchema(p format.Parsed, optional bool) (*connect.Schema, error) {
+func parseJSONSchema(p format.Parsed, optional bool) (_ *connect.Schema, err error) {
+	m := newMeter(0)
+	defer m.close(&err)
 	tree, err := format.ParseJSON(p.Canonical())
 	if err != nil {
 		return nil, err
 	}
-	return (&jsonSchemaParser{root: tree, optional: optional, open: map[string]bool{}}).schema(tree)
+	return (&jsonSchemaParser{meter: &m, root: tree, optional: optional, open: map[string]bool{}}).schema(tree)
 }
 
 type jsonSchemaParser struct {
+	*meter
 	root     *format.Node
 	optional bool
 	open     map[string]bool // references that are being read
 }
 
 func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
+	return p.embed(p.described(n))
+}
+
+func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 	if ref := n.Get("$ref"); ref != nil {
 		target, local := p.root, strings.TrimPrefix(ref.Text, "#")
 		for _, step := range strings.Split(strings.TrimPrefix(local, "/"), "/") {
@@ -345,7 +360,7 @@ func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
 		}
 		p.open[ref.Text] = true
 		defer delete(p.open, ref.Text)
-		return p.schema(target)
+		return p.described(target)
 	}
 	branches := n.Get("oneOf")
 	if branches == nil {
@@ -376,15 +391,11 @@ func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
 	if d := n.Get("description"); d != nil {
 		s = s.WithDoc(d.Text)
 	}
-	if params := n.Get("connect.parameters"); params != nil {
-		for i, key := range params.Keys {
-			s = s.WithParam(key, params.Items[i].Text)
-		}
-	}
+	s = s.WithParams(ownParams(n)...)
 	if def := n.Get("default"); def != nil && def.Kind != format.Null {
 		v, err := connect.ParseJSONExact([]byte(def.String()))
 		if err == nil {
-			v, err = fit("the default", s, shaped(s, v), true)
+			v, err = p.fit("the default", s, p.shaped(s, v), true)
 		}
 		if err != nil {
 			return nil, def.Errorf("%w", err)
@@ -400,14 +411,14 @@ func (p *jsonSchemaParser) bare(n *format.Node) (*connect.Schema, error) {
 		own = t.Text
 	}
 	if values := n.Get("enum"); values != nil {
-		s := connect.StringSchema.WithParam(jsonSpace+".Enum", "")
+		params := []connect.Param{{Key: jsonSpace + ".Enum"}}
 		for _, v := range values.Items {
 			if v.Kind != format.String {
 				return nil, v.Errorf("a value of an enum is no text")
 			}
-			s = s.WithParam(jsonSpace+".Enum."+v.Text, v.Text)
+			params = append(params, connect.Param{Key: jsonSpace + ".Enum." + v.Text, Value: v.Text})
 		}
-		return s, nil
+		return connect.StringSchema.WithParams(params...), nil
 	}
 	kind := ""
 	if t := n.Get("type"); t != nil {

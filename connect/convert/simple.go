@@ -2,6 +2,7 @@ package convert
 
 import (
 	"encoding/base64"
+	"errors"
 	"math"
 	"strconv"
 	"strings"
@@ -9,11 +10,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/footprint"
 )
 
 // Simple is the default converter of headers. It writes text, and reads text as what it looks like: a number, a boolean, a time, an
-// array, a map, and else a string. Two things differ from Kafka's, which lose data there: "1,2" is a string and not 1, and a fraction
-// that a float32 cannot hold is a float64.
+// array, a map, and else a string. It differs from Kafka's where that loses data: "1,2" is a string and not 1, so is an integer
+// beyond 64 bits, and a fraction that a float32 cannot hold is a float64.
 var Simple = connect.ConverterClass{
 	Class: "org.apache.kafka.connect.storage.SimpleHeaderConverter", Version: version,
 	Doc: "Text, read as a number, a boolean, a time, an array or a map if it looks like one.",
@@ -22,7 +24,7 @@ var Simple = connect.ConverterClass{
 
 type simpleConverter struct{}
 
-func (simpleConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+func (simpleConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
@@ -31,6 +33,13 @@ func (simpleConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (co
 	}
 	text := string(data)
 	p := simpleParser{text: text}
+	if start := strings.TrimSpace(text); strings.HasPrefix(start, "[") || strings.HasPrefix(start, "{") {
+		p.meter = newMeter(len(data))
+		defer p.meter.close(&err)
+		if err := p.meter.take(2 * footprint.JSON(data)); err != nil { // each item has a schema, too
+			return connect.Datum{}, err
+		}
+	}
 	if d, ok := p.value(0); ok && strings.TrimSpace(p.text[p.at:]) == "" && text != "" {
 		return d, nil
 	}
@@ -39,8 +48,15 @@ func (simpleConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (co
 
 // simpleParser reads what looks like JSON with bare words.
 type simpleParser struct {
-	text string
-	at   int
+	text  string
+	at    int
+	meter meter
+}
+
+// embed charges the schemas that an array or a map copies into its own. Short ones are charged with the items.
+func (p *simpleParser) embed(bytes int) bool {
+	const short = 256
+	return bytes <= short || p.meter.Take(bytes)
 }
 
 func (p *simpleParser) space() {
@@ -134,7 +150,7 @@ func (p *simpleParser) array(depth int) (connect.Datum, bool) {
 		values[i] = widen(schema, d.Value)
 	}
 	out := connect.Datum{Value: connect.ArrayValue(values...)}
-	if schema != nil {
+	if schema != nil && p.embed(len(schema.JSON())) {
 		out.Schema = connect.ArrayOf(schema)
 	}
 	return out, true
@@ -162,7 +178,7 @@ func (p *simpleParser) entries(depth int) (connect.Datum, bool) {
 		entries[i] = connect.Entry{Key: widen(ks, keys[i].Value), Value: widen(vs, values[i].Value)}
 	}
 	out := connect.Datum{Value: connect.MapValue(entries...)}
-	if ks != nil && vs != nil {
+	if ks != nil && vs != nil && p.embed(len(ks.JSON())+len(vs.JSON())) {
 		out.Schema = connect.MapOf(ks, vs)
 	}
 	return out, true
@@ -186,6 +202,11 @@ func common(all []connect.Datum) *connect.Schema {
 			return nil
 		}
 	}
+	for _, d := range all {
+		if (d.Type() == connect.TypeInt32 || d.Type() == connect.TypeInt64) && widen(schema, d.Value).Int() != d.Value.Int() {
+			return nil // a float would round it
+		}
+	}
 	if null && schema != nil {
 		return schema.Optional()
 	}
@@ -193,10 +214,12 @@ func common(all []connect.Datum) *connect.Schema {
 }
 
 func widen(s *connect.Schema, v connect.Value) connect.Value {
-	if s == nil || s.Type() == v.Type() {
+	if s == nil || v.IsNull() || s.Type() == v.Type() {
 		return v
 	}
 	switch s.Type() {
+	case connect.TypeInt8:
+		return connect.Int8Value(int8(v.Int()))
 	case connect.TypeInt16:
 		return connect.Int16Value(int16(v.Int()))
 	case connect.TypeInt32:
@@ -206,7 +229,11 @@ func widen(s *connect.Schema, v connect.Value) connect.Value {
 	case connect.TypeFloat32:
 		return connect.Float32Value(float32(v.Float()))
 	case connect.TypeFloat64:
-		return connect.Float64Value(v.Float())
+		f := v.Float()
+		if v.Type() == connect.TypeFloat32 { // keep the digits that were read
+			f, _ = strconv.ParseFloat(strconv.FormatFloat(f, 'g', -1, 32), 64)
+		}
+		return connect.Float64Value(f)
 	}
 	return v
 }
@@ -217,6 +244,8 @@ func numeric(word string) (connect.Datum, bool) {
 	}
 	if n, err := strconv.ParseInt(word, 10, 64); err == nil {
 		return narrow(n), true
+	} else if errors.Is(err, strconv.ErrRange) {
+		return connect.Datum{}, false
 	}
 	f, err := strconv.ParseFloat(word, 64)
 	if err != nil {

@@ -37,7 +37,8 @@ func newCIDR(a *arguments) run {
 		if a.has("separator") {
 			separator = a.text("separator")
 		}
-		refresh = a.watchText("network_path", a.number("refresh_interval"), func(text string) error {
+		refresh = a.watchText("network_path", a.number("refresh_interval"), func(memory *event, text string) error {
+			memory.take((strings.Count(text, separator) + 1) * nodeBytes)
 			read, _ := appendNetworks(nil, text, separator)
 			if read == nil {
 				return fmt.Errorf("it has no networks with %q between them", separator)

@@ -22,7 +22,8 @@ type compiler struct {
 
 func compile(t *Tree, s Settings) (*Pipeline, []Problem) {
 	s.Zone = cmp.Or(s.Zone, time.UTC)
-	p := &Pipeline{settings: s, bytes: eventBytes, work: eventSteps}
+	p := &Pipeline{settings: s, bytes: eventBytes, work: eventSteps, compiled: allowance{pool: work.Process().Pipelines}}
+	defer p.compiled.lock()()
 	p.result.event.account = work.Account{Pool: work.Process().Records, Free: keptBytes}
 	c := &compiler{pipeline: p, settings: &p.settings}
 	p.body = c.sections(t, "filter", c.filter)
@@ -36,6 +37,10 @@ func compile(t *Tree, s Settings) (*Pipeline, []Problem) {
 			}
 			return c.output(plugin)
 		})...)
+	}
+	if s.ofTask {
+		p.compiled.used += c.constants.account.Used()
+		p.crowded = p.compiled.join()
 	}
 	slices.SortStableFunc(c.problems, func(a, b Problem) int { return a.Offset - b.Offset })
 	return p, slices.Compact(c.problems)

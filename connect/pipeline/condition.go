@@ -3,8 +3,6 @@ package pipeline
 import (
 	"slices"
 	"strings"
-
-	"github.com/millrace-io/millrace/connect/internal/pattern"
 )
 
 // condition gives the event a fault if it cannot be decided.
@@ -109,7 +107,7 @@ func (c *compiler) match(left operand, right Literal) condition {
 		c.refuse(right.Start, "", "Expected a /regular expression/ or a quoted text.")
 		return nil
 	}
-	re, err := pattern.Compile(expression)
+	re, err := c.pipeline.compiled.regexp(expression)
 	if err != nil {
 		c.refuse(right.Start, "", "%v.", err)
 	}

@@ -10,9 +10,11 @@ import (
 var (
 	keyDecorate = connect.Optional("decorate.events", "none",
 		"In a sink, basic puts topic, partition, offset, key and timestamp of the record into `[@metadata][kafka]`. extended adds headers.",
-		connect.OneOf("none", "basic", "extended"))
-	keyGroup = connect.Optional("decorate.group", "", "With decorate.events, the value of `[@metadata][kafka][consumer_group]`.")
+		connect.OneOf("none", "basic", "extended"), sinksOnly)
+	keyGroup = connect.Optional("decorate.group", "", "With decorate.events, the value of `[@metadata][kafka][consumer_group]`.", sinksOnly)
 )
+
+func sinksOnly(k *connect.KeyInfo) { k.SinksOnly = true }
 
 var kafkaMetadata = fieldOf("[@metadata][kafka]")
 

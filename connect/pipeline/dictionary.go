@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 	"unicode/utf8"
 
@@ -15,7 +16,9 @@ import (
 type dictionary struct {
 	exact, regex bool
 	entries      *node
-	keys         []*pattern.Regexp // with regex one for each entry; without exact one for all
+	keys         []*pattern.Regexp // with regex one for each entry
+	sorted       []int32           // without exact: the indexes of the entries, by their keys
+	begins       [256]bool         // without exact: the first bytes of the keys
 }
 
 func newDictionary(a *arguments) (d *dictionary, refresh func()) {
@@ -30,7 +33,8 @@ func newDictionary(a *arguments) (d *dictionary, refresh func()) {
 				pairs = append(pairs, pair)
 			}
 		}
-		if err := d.add(a.constant(Literal{Kind: Hash, Pairs: pairs}).node, false); err != nil {
+		entries := a.constant(Literal{Kind: Hash, Pairs: pairs}).node
+		if err := a.pipeline.compiled.load(new(int64), func(memory *event) error { return d.add(memory, entries, false) }); err != nil {
 			a.reject(a.at("dictionary"), "%v.", err)
 		}
 		return d, func() {}
@@ -40,48 +44,72 @@ func newDictionary(a *arguments) (d *dictionary, refresh func()) {
 	if a.has("yaml_dictionary_code_point_limit") && (limit <= 0 || !isYAML(path)) {
 		a.reject(a.at("yaml_dictionary_code_point_limit"), "yaml_dictionary_code_point_limit takes a positive number, and applies only to YAML.")
 	}
-	return d, a.watchText("dictionary_path", a.number("refresh_interval"), func(text string) error {
+	return d, a.watchText("dictionary_path", a.number("refresh_interval"), func(memory *event, text string) error {
 		if limit > 0 && utf8.RuneCountInString(text) > limit {
 			return fmt.Errorf("it has more characters than yaml_dictionary_code_point_limit, %d", limit)
 		}
-		entries, err := readDictionary(path, text, streaming)
+		entries, err := readDictionary(memory, path, text, streaming)
 		if err != nil {
 			return err
 		}
-		return d.add(entries, merge)
+		return d.add(memory, entries, merge)
 	})
 }
 
 // add leaves the dictionary as it was if it returns an error.
-func (d *dictionary) add(entries *node, merge bool) error {
-	if merge {
-		all := &node{members: slices.Clone(d.entries.members)}
-		for _, m := range entries.members {
-			all.put(m.name, m.value)
-		}
-		entries = all
+func (d *dictionary) add(memory *event, entries *node, merge bool) error {
+	if merge && len(d.entries.members) > 0 {
+		entries = merged(memory, d.entries, entries)
 	}
-	var expressions []string
-	for _, m := range entries.members {
+	next := dictionary{exact: d.exact, regex: d.regex, entries: entries}
+	for i, m := range entries.members {
 		if !d.exact {
-			expressions = append(expressions, pattern.QuoteMeta(m.name))
+			memory.take(8)
+			if next.sorted = append(next.sorted, int32(i)); m.name != "" {
+				next.begins[m.name[0]] = true
+			}
 		} else if d.regex {
-			expressions = append(expressions, m.name)
+			re, err := memory.regexp(m.name)
+			if err != nil {
+				return fmt.Errorf("the key %.100q: %w", m.name, err)
+			}
+			next.keys = append(next.keys, re)
 		}
 	}
-	if !d.exact && expressions != nil {
-		expressions = []string{strings.Join(expressions, "|")}
-	}
-	var keys []*pattern.Regexp
-	for _, expression := range expressions {
-		re, err := pattern.Compile(expression)
-		if err != nil {
-			return fmt.Errorf("the key %.100q: %w", expression, err)
-		}
-		keys = append(keys, re)
-	}
-	d.entries, d.keys = entries, keys
+	slices.SortFunc(next.sorted, func(a, b int32) int { return strings.Compare(entries.members[a].name, entries.members[b].name) })
+	*d = next
 	return nil
+}
+
+// merged keeps the order of the old entries. It shares nothing with them, since one key would keep the whole text of its file in memory.
+func merged(memory *event, old, read *node) *node {
+	all := &node{}
+	for _, m := range old.members {
+		if i := read.find(m.name); i >= 0 {
+			all.members = append(all.members, read.members[i])
+		} else {
+			all.members = append(all.members, detached(memory, m))
+		}
+	}
+	for _, m := range read.members {
+		all.put(m.name, m.value)
+	}
+	*read = node{} // memory may refer to it
+	return all
+}
+
+// detached copies a member with all its texts.
+func detached(memory *event, m member) member {
+	memory.take(memberBytes + len(m.name) + len(m.text))
+	m.name, m.text = strings.Clone(m.name), strings.Clone(m.text)
+	if from := m.node; from != nil {
+		memory.take(nodeBytes)
+		m.node = &node{}
+		for _, inner := range from.members {
+			m.node.members = append(m.node.members, detached(memory, inner))
+		}
+	}
+	return m
 }
 
 func (d *dictionary) find(e *event, key string) (v value, found bool) {
@@ -101,32 +129,50 @@ func (d *dictionary) find(e *event, key string) (v value, found bool) {
 
 func (d *dictionary) replaceKeys(e *event, s string) string {
 	b, done := e.bytes, 0
-	for from := 0; d.keys != nil; {
-		spans := e.search(d.keys[0], s, from)
-		if spans == nil {
-			break
+	hasEmptyKey := d.entries.find("") >= 0
+	e.step(len(s))
+	for at := 0; at <= len(s); {
+		_, size := utf8.DecodeRuneInString(s[at:])
+		if hasEmptyKey || size > 0 && d.begins[s[at]] {
+			if word := d.prefixOf(e, s[at:]); word != nil {
+				e.affordText(b, word.value, "")
+				b = appendRubyText(append(b, s[done:at]...), word.value)
+				done = at + len(word.name)
+			}
 		}
-		word := d.entries.get(s[spans[0]:spans[1]])
-		e.affordText(b, word, "")
-		b = appendRubyText(append(b, s[done:spans[0]]...), word)
-		if done, from = spans[1], spans[1]; spans[0] == spans[1] {
-			_, size := utf8.DecodeRuneInString(s[from:])
-			from += max(size, 1)
-		}
+		at = max(done, at+max(size, 1))
 	}
 	return e.keep(append(b, s[done:]...))
+}
+
+// prefixOf returns the first entry with whose key s begins, or nil.
+func (d *dictionary) prefixOf(e *event, s string) *member {
+	all, first := d.entries.members, len(d.entries.members)
+	for n, left := 0, d.sorted; len(left) > 0; n++ { // the keys of left begin with s[:n]
+		if e.step(8); len(all[left[0]].name) == n {
+			first, left = min(first, int(left[0])), left[1:]
+		}
+		if n == len(s) {
+			break
+		}
+		left = left[sort.Search(len(left), func(i int) bool { return all[left[i]].name[n] >= s[n] }):]
+		left = left[:sort.Search(len(left), func(i int) bool { return all[left[i]].name[n] > s[n] })]
+	}
+	if first == len(all) {
+		return nil
+	}
+	return &all[first]
 }
 
 func isYAML(path string) bool { return filepath.Ext(path) == ".yml" || filepath.Ext(path) == ".yaml" }
 
 // readDictionary chooses the format by the name of the file.
-func readDictionary(path, text string, streaming bool) (*node, error) {
-	var memory event
+func readDictionary(memory *event, path, text string, streaming bool) (*node, error) {
 	switch extension := filepath.Ext(path); {
 	case isYAML(path):
-		return readYAMLDictionary(text, streaming)
+		return readYAMLDictionary(memory, text, streaming)
 	case extension == ".csv":
-		return readCSVDictionary(text)
+		return readCSVDictionary(memory, text)
 	case extension != ".json":
 		return nil, errors.New("its name must end in .yml, .yaml, .json or .csv")
 	}
@@ -140,15 +186,15 @@ func readDictionary(path, text string, streaming bool) (*node, error) {
 	return v.node, nil
 }
 
-func readCSVDictionary(text string) (*node, error) {
-	var memory event
-	entries, format := &node{}, csv{separator: ",", quote: `"`}
+func readCSVDictionary(memory *event, text string) (*node, error) {
+	entries, format := &node{owner: memory}, csv{separator: ",", quote: `"`}
 	for number := 1; text != ""; number++ {
 		memory.used = 0
-		row, rest, ok := format.row(&memory, text)
+		row, rest, ok := format.row(memory, text)
 		if !ok {
 			return nil, fmt.Errorf("row %d is no valid CSV", number)
 		}
+		memory.account.Give(nodeBytes + len(row)*memberBytes) // the next row uses the same node
 		if row = append(row, member{value: null}, member{value: null}); row[0].kind == kindText {
 			entries.put(row[0].text, row[1].value)
 		}
@@ -163,7 +209,7 @@ func DictionaryLiteral(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	entries, err := readDictionary(path, text, false)
+	entries, err := readDictionary(&event{}, path, text, false)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}

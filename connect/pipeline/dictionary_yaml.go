@@ -8,7 +8,10 @@ import (
 )
 
 // readYAMLDictionary leaves out keys that are no texts, which never match in Logstash.
-func readYAMLDictionary(text string, streaming bool) (*node, error) {
+func readYAMLDictionary(memory *event, text string, streaming bool) (*node, error) {
+	tree := yamlBytes(text)
+	memory.take(tree)
+	defer memory.account.Give(tree)
 	var document yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &document); err != nil {
 		return nil, err
@@ -16,7 +19,7 @@ func readYAMLDictionary(text string, streaming bool) (*node, error) {
 	if len(document.Content) == 0 {
 		return &node{}, nil
 	}
-	r := yamlReader{streaming: streaming, budget: len(text) + 1<<20}
+	r := yamlReader{memory: memory, streaming: streaming, budget: len(text) + 1<<20}
 	v := r.value(document.Content[0], 0)
 	switch {
 	case r.budget < 0:
@@ -28,6 +31,7 @@ func readYAMLDictionary(text string, streaming bool) (*node, error) {
 }
 
 type yamlReader struct {
+	memory    *event
 	streaming bool
 	budget    int // of values
 }
@@ -37,7 +41,7 @@ func (r *yamlReader) value(n *yaml.Node, depth int) value {
 		r.budget = -1
 		return null
 	}
-	members := &node{}
+	members := &node{owner: r.memory}
 	switch n.Kind {
 	case yaml.AliasNode:
 		return r.value(n.Alias, depth+1)
@@ -54,7 +58,10 @@ func (r *yamlReader) value(n *yaml.Node, depth int) value {
 					members.put(m.name, m.value)
 				}
 			case key.kind == kindText || depth > 0:
-				members.put(string(appendRubyText(nil, key)), v)
+				r.memory.affordText(r.memory.bytes, key, "")
+				name := string(appendRubyText(nil, key))
+				r.memory.take(len(name))
+				members.put(name, v)
 			}
 		}
 		return value{kind: kindObject, node: members}

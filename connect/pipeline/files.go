@@ -118,13 +118,22 @@ func (s *Settings) watch(path string, seconds float64, load func(*openFile) erro
 }
 
 // watchText watches the text file that an option names.
-func (a *arguments) watchText(option string, seconds float64, load func(text string) error) (refresh func()) {
-	refresh, err := a.settings.watch(a.text(option), seconds, func(f *openFile) error {
-		text, err := f.text()
-		if err != nil {
-			return err
-		}
-		return load(text)
+func (a *arguments) watchText(option string, seconds float64, load func(memory *event, text string) error) (refresh func()) {
+	return a.watchFile(option, a.text(option), seconds, load)
+}
+
+// watchFile watches a text file. The text, and what load charges, count as memory of the pipeline.
+func (a *arguments) watchFile(option, path string, seconds float64, load func(memory *event, text string) error) (refresh func()) {
+	compiled, held := &a.pipeline.compiled, new(int64)
+	refresh, err := a.settings.watch(path, seconds, func(f *openFile) error {
+		return compiled.load(held, func(memory *event) error {
+			memory.take(int(min(f.version.size, maxTextFile)))
+			text, err := f.text()
+			if err != nil {
+				return err
+			}
+			return load(memory, text)
+		})
 	})
 	if err != nil {
 		a.reject(a.at(option), "%s: %v.", option, err)

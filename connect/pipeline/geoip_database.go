@@ -1,7 +1,9 @@
 package pipeline
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,7 +35,13 @@ func shareGeoDatabase(f *openFile) (*geoDatabase, error) {
 			return d, nil
 		}
 	}
-	const largest = 1 << 30
+	const largest, metadataBytes = 1 << 30, 128 << 10
+	end := make([]byte, min(f.version.size, metadataBytes))
+	if _, err := f.ReadAt(end, f.version.size-int64(len(end))); err != nil {
+		return nil, err
+	} else if !bytes.Contains(end, []byte("\xab\xcd\xefMaxMind.com")) { // another large file must not be read into memory
+		return nil, errors.New("it is no MaxMind DB file")
+	}
 	content, err := f.read(largest)
 	if err != nil {
 		return nil, err

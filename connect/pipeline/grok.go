@@ -65,11 +65,11 @@ func grokDefinitions(a *arguments) map[string]string {
 	definitions := map[string]string{}
 	for _, name := range a.texts("patterns_dir") {
 		for _, path := range a.filesIn("patterns_dir", name, a.text("patterns_files_glob")) {
-			text, err := a.settings.readText(path)
-			if err != nil {
-				a.reject(a.at("patterns_dir"), "patterns_dir: %v.", err)
-			}
-			maps.Copy(definitions, pattern.ParseDefinitions(text))
+			a.watchFile("patterns_dir", path, 0, func(memory *event, text string) error {
+				memory.take(strings.Count(text, "\n") * 2 * memberBytes)
+				maps.Copy(definitions, pattern.ParseDefinitions(text))
+				return nil
+			})
 		}
 	}
 	for _, pair := range a.pairs("pattern_definitions") {
@@ -79,12 +79,17 @@ func grokDefinitions(a *arguments) map[string]string {
 }
 
 func newGrokExpression(a *arguments, library pattern.Library, l Literal) (x grokExpression) {
-	var err error
 	if !l.isScalar() {
 		a.reject(l.Start, "match takes a text or an array of texts for each field.")
 		return x
 	}
-	if x.Grok, err = library.Compile(a.textOf(l)); err != nil {
+	err := a.pipeline.compiled.load(new(int64), func(memory *event) (err error) {
+		if x.Grok, err = library.Compile(a.textOf(l)); err == nil {
+			memory.take(x.Size())
+		}
+		return err
+	})
+	if err != nil {
 		a.reject(l.Start, "%v.", err)
 		return x
 	}

@@ -3,12 +3,14 @@ package pipeline
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/work"
 )
 
@@ -70,11 +72,14 @@ func TestALargeDictionaryOfExpressionsTakesALongLine(t *testing.T) {
 
 // Each filter has a large ordinary input here. Ten times the input may cost about ten times the memory and the steps.
 func TestFiltersGrowLinearly(t *testing.T) {
+	database := filepath.Join(t.TempDir(), "city.mmdb")
+	writeFile(t, database, cityDatabase("Here"))
 	inputs := map[string]struct{ options, part string }{
+		"geoip":       {`source => "message" target => "at"`, "%d:"},
 		"cidr":        {`address => "%{message}" network => "10.0.0.0/8"`, "%d."},
 		"csv":         {``, `"a""%d",`},
 		"date":        {`match => [ "message", "ISO8601" ]`, "%d"},
-		"de_dot":      {`nested => true recursive => true`, "%d."},
+		"de_dot":      {`nested => true recursive => true`, `"a.%[1]d.b":{"c.%[1]d":1},`},
 		"dissect":     {`mapping => { "message" => "%{a} %{+a} %{b}" }`, "%d "},
 		"drop":        {``, "%d"},
 		"fingerprint": {`concatenate_all_fields => true`, "%d"},
@@ -89,26 +94,107 @@ func TestFiltersGrowLinearly(t *testing.T) {
 		"useragent":   {`source => "message"`, "Chrome/%d "},
 		"uuid":        {`target => "id"`, "%d"},
 	}
-	for _, f := range slices.DeleteFunc(slices.Clone(filters), func(f *filter) bool { return f == &geoipFilter }) { // it reads one address
+	grows := func(name, filter string, s Settings, text func(n int) string) {
+		p := mustCompile(t, "filter { "+filter+" }", s)
+		defer p.Close()
+		var charged []int64 // the bytes and the steps of each run
+		testrun.Linear(t, name, 200, func(n int) func() {
+			record := []byte(text(n))
+			return func() {
+				r := p.run(record, time.Unix(0, 0), Origin{})
+				defer r.event.account.Reset()
+				if charged = append(charged, r.event.account.Used(), r.event.account.Stepped()); r.Err != nil {
+					t.Errorf("%s: %v", name, r.Err)
+				}
+			}
+		})
+		if charged[2] > 40*charged[0] || charged[3] > 15*charged[1]+100 {
+			t.Errorf("%s: from %d to %d bytes, and from %d to %d steps", name, charged[0], charged[2], charged[1], charged[3])
+		}
+	}
+	members := func(n int) string { return "{" + numbered(n, inputs["de_dot"].part) + `"z":1}` }
+	for _, f := range filters {
 		in, has := inputs[f.name]
+		text := func(n int) string { return strings.Repeat(numbered(9, in.part), n/10) }
+		if f == &deDotFilter { // it reads the names of fields
+			text = members
+		}
 		if !has {
 			t.Errorf("the table lacks the filter %s", f.name)
 			continue
 		}
-		p := mustCompile(t, "filter { "+f.name+" { "+in.options+" } }", Settings{Plain: true})
-		cost := func(n int) (bytes, steps int64) {
-			r := p.run([]byte(strings.Repeat(numbered(9, in.part), n)), time.Unix(0, 0), Origin{})
-			defer r.event.account.Reset()
-			if r.Err != nil {
-				t.Errorf("%s: %v", f.name, r.Err)
-			}
-			return r.event.account.Used(), r.event.account.Stepped()
+		grows(f.name, f.name+" { "+in.options+" }", Settings{Plain: f != &deDotFilter, GeoIPDatabase: database}, text)
+	}
+	grows("the codec event", "", Settings{}, members)
+	grows("the codec plain", "", Settings{Plain: true}, func(n int) string { return strings.Repeat("\xff", n) })
+}
+
+func TestTheFilesAndExpressionsOfAPipelineAreBounded(t *testing.T) {
+	pools, dir := work.Process(), t.TempDir()
+	pools.Pipelines = work.NewPool(1<<20, nil)
+	defer work.SetProcess(pools)()
+	translate := func(options string) string {
+		return `translate { source => "a" dictionary_path => "FILE" ` + options + " }"
+	}
+	for file, c := range map[string]struct {
+		filter, start, part, end string
+		many                     int
+	}{
+		"words.csv":   {translate(""), "", "%d,a\n", "", 12_000},
+		"words.json":  {translate(""), "{", `"%d":1,`, `"a":1}`, 12_000},
+		"words.yml":   {translate(""), "", "a%d: 1\n", "", 3000},
+		"aliases.yml": {translate(""), "a: &a [" + strings.Repeat("1,", 200) + "1]\n", "a%d: *a\n", "", 100},
+		"long.csv":    {translate(""), "", "%0100000d,a\n", "", 11},
+		"regex.csv":   {translate("regex => true"), "", "(?:ab|c){50}%d,a\n", "", 100},
+		"within.csv":  {translate("exact => false"), "", "word%d,a\n", "", 12_000},
+		"twice.csv":   {translate("") + translate(""), "", "%d,a\n", "", 6000},
+		"networks":    {`cidr { address => "::1" network_path => "FILE" }`, "", "::%x\n", "", 20_000},
+		"patterns":    {`grok { patterns_dir => "FILE" match => { "a" => "%{P1}" } }`, "", "P%d a\n", "", 6000},
+		"expression":  {`grok { patterns_dir => "FILE" match => { "a" => ["%{P}", "%{P}"] } }`, "P ", "(?:ab|c){50}%d", "", 50},
+		"agents.yml": {`useragent { source => "a" regexes => "FILE" }`, "os_parsers: []\ndevice_parsers: []\nuser_agent_parsers:\n",
+			"- regex: '(?:ab|c){50}%d'\n", "", 100},
+	} {
+		tree, err := Parse("", "filter {"+strings.ReplaceAll(c.filter, "FILE", file)+"}")
+		if err != nil {
+			t.Fatal(err)
 		}
-		bytes, steps := cost(20)
-		if moreBytes, moreSteps := cost(200); moreBytes > 40*bytes || moreSteps > 15*steps+100 {
-			t.Errorf("%s: from %d to %d bytes, and from %d to %d steps", f.name, bytes, moreBytes, steps, moreSteps)
+		for _, n := range []int{1, c.many} {
+			writeFile(t, filepath.Join(dir, file), c.start+numbered(n, c.part)+c.end)
+			_, err := Compile(tree, Settings{Dir: dir})
+			if n == 1 && err != nil || n > 1 && (err == nil || !strings.Contains(err.Error(), "of memory; raise --memory")) {
+				t.Errorf("%s with %d parts: %.300v", file, n, err)
+			}
 		}
 	}
+}
+
+func TestCommasWithinTheTextsOfYAMLAreNoEntries(t *testing.T) {
+	pools, dir := work.Process(), t.TempDir()
+	pools.Pipelines = work.NewPool(1<<20, nil)
+	defer work.SetProcess(pools)()
+	writeFile(t, filepath.Join(dir, "words.yml"), numbered(1000, "a%d: a, b, c, d, e, f\n"))
+	mustCompile(t, `filter { translate { source => "k" dictionary_path => "words.yml" } }`, Settings{Dir: dir})
+}
+
+func TestADictionaryThatOutgrowsTheLimitStaysAsItWas(t *testing.T) {
+	pools, dir := work.Process(), t.TempDir()
+	pools.Pipelines = work.NewPool(1<<20, nil)
+	defer work.SetProcess(pools)()
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(dir, "words.csv")
+		writeFile(t, path, numbered(7000, "%d,a\n"))
+		p := mustCompile(t, `filter { translate { source => "k" dictionary_path => "words.csv" } }`, Settings{Dir: dir})
+		for _, c := range []struct {
+			n          int
+			word, want string
+		}{{7001, "b", "b"}, {20_000, "c", "b"}, {7002, "d", "d"}} {
+			writeFile(t, path, numbered(c.n, "%d,"+c.word+"\n"))
+			time.Sleep(5 * time.Minute)
+			if got := fieldsOf(p, `{"k":"1"}`, "%{k}"); got != c.want {
+				t.Errorf("with %d words: %s, want %s", c.n, got, c.want)
+			}
+		}
+	})
 }
 
 func TestALargeEventBorrowsFromTheProcessUntilItsDocumentIsWritten(t *testing.T) {

@@ -258,7 +258,7 @@ func (a *arguments) fieldTemplateAt(at Position, text string) fieldTemplate {
 }
 
 func (a *arguments) regexpAt(at Position, expression string) *pattern.Regexp {
-	re, err := pattern.Compile(expression)
+	re, err := a.pipeline.compiled.regexp(expression)
 	if err != nil {
 		a.reject(at, "%v.", err)
 	}
@@ -271,20 +271,19 @@ func (a *arguments) regexpTemplateAt(at Position, t *template) func(e *event) *p
 		re := a.regexpAt(at, t.text)
 		return func(*event) *pattern.Regexp { return re }
 	}
-	const remembered, bytesPerChar = 64, 128 // of the tree
+	const remembered = 64
 	compiled := newCache[string, *pattern.Regexp](remembered)
 	return func(e *event) *pattern.Regexp {
 		expression := t.expand(e)
 		re, found := compiled.get(expression)
 		if !found {
 			var err error
-			e.afford(len(expression) * bytesPerChar)
 			expression = strings.Clone(expression)
-			if re, err = pattern.Compile(expression); err != nil {
+			if re, err = e.regexp(expression); err != nil {
 				e.raise("%w", err)
 				return nil
 			}
-			if e.take(re.Size()); re.Size() <= keptBytes/4 {
+			if re.Size() <= keptBytes/4 {
 				compiled.put(expression, re)
 			}
 		}

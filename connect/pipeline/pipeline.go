@@ -17,6 +17,8 @@ type Settings struct {
 	Within        []string       // the worker's file.connectors.directories
 	GeoIPDatabase string         // for a geoip filter that names none
 	Output        int            // which output of the text applies, from 1
+
+	ofTask bool // the pipeline takes its memory from the pool of the process
 }
 
 // Pipeline is a compiled pipeline. Only Counts may be called while another method runs.
@@ -26,6 +28,8 @@ type Pipeline struct {
 	steps    []*step
 	routes   bool // the text has an output
 	closers  []func()
+	compiled allowance
+	crowded  error // the pool of the process had no room for it
 
 	bytes, work int64 // the memory and the steps that an event of any size may take
 
@@ -78,6 +82,9 @@ func Compile(t *Tree, s Settings) (*Pipeline, error) {
 		if problems[i].Refused {
 			refusals = append(refusals, &problems[i])
 		}
+	}
+	if refusals == nil && p.crowded != nil {
+		refusals = []error{p.crowded}
 	}
 	if refusals != nil {
 		p.release()
@@ -162,6 +169,7 @@ func (p *Pipeline) release() {
 		release()
 	}
 	p.closers = nil
+	p.compiled.leave()
 }
 
 // statement is a filter, an output or an if.

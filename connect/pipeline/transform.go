@@ -42,7 +42,7 @@ var Transform = In(nil)
 // In returns the transform for a worker whose file.connectors.directories has this value.
 func In(within []string) connect.TransformClass {
 	text := connect.Required[string](keyText.Info().Name, keyText.Info().Doc, connect.RefuseIf(func(c connect.Config) error {
-		p, err := fromConfig(c, within)
+		p, err := fromConfig(c, within, false)
 		if err == nil {
 			p.release()
 		}
@@ -54,7 +54,7 @@ func In(within []string) connect.TransformClass {
 		Config: connect.ConfigDef{text, keyName, keyECS, keyCodec, keyOutput, keyFailures, keyZone, keyGeoIP, keyEscapes, keyDirectory,
 			keyDecorate, keyGroup},
 		New: func(c connect.Config) (connect.Transform, error) {
-			p, err := fromConfig(c, within)
+			p, err := fromConfig(c, within, true)
 			if err != nil {
 				return nil, err
 			}
@@ -68,9 +68,9 @@ func In(within []string) connect.TransformClass {
 }
 
 // FromConfig compiles the pipeline that the settings of the transform describe.
-func FromConfig(c connect.Config) (*Pipeline, error) { return fromConfig(c, nil) }
+func FromConfig(c connect.Config) (*Pipeline, error) { return fromConfig(c, nil, false) }
 
-func fromConfig(c connect.Config, within []string) (*Pipeline, error) {
+func fromConfig(c connect.Config, within []string, ofTask bool) (*Pipeline, error) {
 	tree, err := Parse(keyName.Get(c), keyText.Get(c))
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func fromConfig(c connect.Config, within []string) (*Pipeline, error) {
 	}
 	return Compile(tree, Settings{
 		Legacy: keyECS.Get(c) == "disabled", Plain: keyCodec.Get(c) == "plain", Escapes: keyEscapes.Get(c), Zone: javadate.Zone(keyZone.Get(c)),
-		Dir: keyDirectory.Get(c), Within: within, GeoIPDatabase: keyGeoIP.Get(c), Output: keyOutput.Get(c),
+		Dir: keyDirectory.Get(c), Within: within, GeoIPDatabase: keyGeoIP.Get(c), Output: keyOutput.Get(c), ofTask: ofTask,
 	})
 }
 
@@ -136,6 +136,15 @@ func (t *transform) Apply(record *connect.Record) (keep bool, err error) {
 	record.Value = connect.Datum{Value: connect.JSONObject(t.own(t.document))}
 	t.route(record, r)
 	return true, nil
+}
+
+// Close also drops the filters with their dictionaries, since the worker keeps the transform for its counts.
+func (t *transform) Close() error {
+	t.body, t.result = []statement{func(r *Result) { r.event.raise("the pipeline is closed") }}, Result{}
+	for _, s := range t.steps {
+		s.filter, s.common = nil, nil
+	}
+	return t.Pipeline.Close()
 }
 
 // finish returns the memory of a large event before the task waits for its next record.

@@ -24,6 +24,9 @@ var agentFields = [...]struct{ legacy, ecs string }{
 	{"os_version", "[os][version]"}, {"os_name", "[os][name]"}, {"os", ""}, {"os_full", "[os][full]"},
 }
 
+// usualAgent is the length of the longest user agent that a task remembers. Senders could fill its memory with longer ones.
+const usualAgent = 512
+
 func newUserAgent(a *arguments) run {
 	source, replaces, rules := a.field("source"), a.text("target") == a.text("source"), newAgentRules(a)
 	targets, known := agentTargets(a), newCache[string, settings](int(a.number("lru_cache_size")))
@@ -41,7 +44,9 @@ func newUserAgent(a *arguments) run {
 					facts = facts.with(targets[i], fact)
 				}
 			}
-			known.put(agent, facts)
+			if len(agent) <= usualAgent {
+				known.put(agent, facts)
+			}
 		}
 		if replaces {
 			e.remove(source)

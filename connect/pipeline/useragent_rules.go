@@ -54,8 +54,8 @@ func newAgentRules(a *arguments) func() *agentRules {
 		return builtInAgentRules
 	}
 	var rules *agentRules
-	a.watchText("regexes", 0, func(text string) (err error) {
-		rules, err = readAgentRules(text)
+	a.watchText("regexes", 0, func(memory *event, text string) (err error) {
+		rules, err = readAgentRules(memory, text)
 		return err
 	})
 	return func() *agentRules { return rules }
@@ -64,7 +64,7 @@ func newAgentRules(a *arguments) func() *agentRules {
 func builtInAgentRules() *agentRules {
 	builtInAgents.once.Do(func() {
 		// As in Logstash, this repeat is lazy: greedy, it takes the build number of Outlook for the version of macOS.
-		rules, err := readAgentRules(strings.Replace(uapCore, `Mac OS X\s.{1,50}\s`, `Mac OS X\s.{1,50}?\s`, 1))
+		rules, err := readAgentRules(&event{}, strings.Replace(uapCore, `Mac OS X\s.{1,50}\s`, `Mac OS X\s.{1,50}?\s`, 1))
 		if err != nil {
 			panic("pipeline: uap/regexes.yaml: " + err.Error())
 		}
@@ -73,7 +73,8 @@ func builtInAgentRules() *agentRules {
 	return builtInAgents.rules
 }
 
-func readAgentRules(text string) (*agentRules, error) {
+func readAgentRules(memory *event, text string) (*agentRules, error) {
+	memory.afford(yamlBytes(text))
 	rules := &agentRules{}
 	err := yaml.Unmarshal([]byte(text), rules)
 	if err != nil {
@@ -88,7 +89,7 @@ func readAgentRules(text string) (*agentRules, error) {
 			if list[i].Flag == "i" {
 				expression = "(?i)" + expression
 			}
-			if list[i].re, err = pattern.Compile(expression); err != nil {
+			if list[i].re, err = memory.regexp(expression); err != nil {
 				return nil, fmt.Errorf("%.100q: %w", expression, err)
 			}
 		}

@@ -83,24 +83,35 @@ var (
 	flatten          = sided("Flatten", "Fields of fields become fields, with their names joined.", connect.ConfigDef{flattenDelimiter}, newFlatten)
 )
 
+// joinedMost bounds the bytes of the names that Flatten makes for a record. Each inner name repeats all outer ones.
+const joinedMost = 16 << 20
+
+var errJoined = fmt.Errorf("the joined names of the fields take more than %d MiB", joinedMost>>20)
+
 func newFlatten(c connect.Config) (change, error) {
 	delimiter := flattenDelimiter.Get(c)
-	join := func(prefix, name string) string {
-		if prefix == "" {
-			return name
-		}
-		return prefix + delimiter + name
-	}
 	var schemas memo[*connect.Schema]
 	return func(_ *connect.Record, d *connect.Datum) error {
 		if d.IsNull() {
 			return nil
 		}
+		joined := 0
+		join := func(prefix, name string) string {
+			if prefix == "" || joined > joinedMost {
+				return name
+			}
+			joined += len(prefix) + len(delimiter) + len(name)
+			return prefix + delimiter + name
+		}
 		if d.Schema == nil {
 			if err := isMap(d, "flattening"); err != nil {
 				return err
 			}
-			d.Value = connect.MapValue(flatEntries(nil, "", join, d.Value)...)
+			entries := flatEntries(nil, "", join, d.Value)
+			if joined > joinedMost {
+				return errJoined
+			}
+			d.Value = connect.MapValue(entries...)
 			return nil
 		}
 		if err := isStruct(d, "flattening"); err != nil {
@@ -109,6 +120,9 @@ func newFlatten(c connect.Config) (change, error) {
 		s, err := schemas.get(d.Schema, func() (*connect.Schema, error) {
 			def, _ := d.Schema.Default()
 			fields, err := flatSchema(nil, "", join, d.Schema, d.Schema.IsOptional(), def)
+			if joined > joinedMost {
+				return nil, errJoined
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -235,7 +249,7 @@ func newReplace(c connect.Config) (change, error) {
 			var entries []connect.Entry
 			for _, e := range connect.HashOrder(d.Entries()) {
 				if to, keep := name(e.Key.Str()); keep {
-					entries = put(entries, to, e.Value)
+					entries = append(entries, connect.Entry{Key: connect.StringValue(to), Value: e.Value})
 				}
 			}
 			d.Value = connect.MapValue(entries...)

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 )
 
 // version is that of Kafka whose classes these follow.
@@ -94,10 +95,7 @@ func like(from, to *connect.Schema) *connect.Schema {
 	if from.Doc() != "" {
 		to = to.WithDoc(from.Doc())
 	}
-	for _, p := range from.Params() {
-		to = to.WithParam(p.Key, p.Value)
-	}
-	return to
+	return to.WithParams(from.Params()...)
 }
 
 // structOf is connect.StructOf for fields whose names come from users and records.
@@ -125,12 +123,13 @@ func put(entries []connect.Entry, name string, v connect.Value) []connect.Entry 
 
 // memo keeps what was made of the last schemas.
 type memo[T any] struct {
-	mu   sync.Mutex
-	made map[*connect.Schema]T
+	mu    sync.Mutex
+	made  map[*connect.Schema]T
+	bytes int
 }
 
-// memoSize bounds the schemas that a transform remembers: records can bring any number.
-const memoSize = 64
+// memoSize and memoBytes bound the schemas that a transform remembers: records can bring any number, of any size.
+const memoSize, memoBytes = 64, 8 << 20
 
 func (m *memo[T]) get(s *connect.Schema, make func() (T, error)) (T, error) {
 	m.mu.Lock()
@@ -142,8 +141,12 @@ func (m *memo[T]) get(s *connect.Schema, make func() (T, error)) (T, error) {
 	if err != nil {
 		return made, err
 	}
-	if m.made == nil || len(m.made) >= memoSize {
-		m.made = map[*connect.Schema]T{}
+	size := weight.OfSchema(s)
+	if result, is := any(made).(*connect.Schema); is && result != nil {
+		size = max(size, weight.OfSchema(result)) // a flat one can be far larger
+	}
+	if m.bytes += size; m.made == nil || len(m.made) >= memoSize || m.bytes > memoBytes {
+		m.made, m.bytes = map[*connect.Schema]T{}, size
 	}
 	m.made[s] = made
 	return made, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // api is what the REST API sees of a worker.
@@ -69,7 +70,7 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 	if _, has := props["connector.class"]; !has {
 		keys := make([]string, 0, len(props))
 		for key, value := range props {
-			keys = append(keys, key+"="+value)
+			keys = append(keys, key+"="+redact.Setting(key, value, "STRING"))
 		}
 		slices.Sort(keys)
 		return plugin.Infos{}, &rest.Error{Status: http.StatusBadRequest, Message: "Connector config {" + strings.Join(keys, ", ") + "} contains no connector type"}

@@ -3,13 +3,11 @@ package worker
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/task"
 )
 
@@ -46,19 +44,4 @@ func failedSteps(sums map[count]int64) (sentences []string) {
 		}
 	}
 	return sentences
-}
-
-// writeCounts writes the counts of transforms for Prometheus.
-func writeCounts(w io.Writer, order []herder.Unit, units map[herder.Unit]*history) {
-	const metric = "kafka_connect_transform_events_total"
-	fmt.Fprintf(w, "# HELP %[1]s What transforms count, such as the events for which a filter failed.\n# TYPE %[1]s counter\n", metric)
-	label := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace
-	for _, u := range order {
-		sums := map[count]int64{}
-		addCounts(sums, &units[u].stats)
-		for _, c := range sortedCounts(sums) {
-			fmt.Fprintf(w, `%s{connector="%s",task="%d",transform="%s",count="%s"} %d`+"\n",
-				metric, label(u.Connector), u.Task, label(c.transform), label(c.name), sums[c])
-		}
-	}
 }

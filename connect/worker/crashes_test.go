@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -21,10 +20,15 @@ func TestAConnectorThatRanAtRepeatedCrashesStartsPaused(t *testing.T) {
 		opened.Add(1)
 		return idle{}, nil
 	}
-	props := map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets")}
+	var reviewed atomic.Int64
+	source.Config = append(source.Config, connect.Optional("list", "", "A file.", connect.RefuseIf(func(connect.Config) error {
+		reviewed.Add(1)
+		return nil
+	})))
+	props := map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets"), "worker.crash.file": file}
 	boot := func(state string) *node {
-		n := start(t, c, props, source, log.attach, func(c *worker.Config) { c.CrashFile = file })
-		n.put("a", map[string]string{"connector.class": source.Class})
+		n := start(t, c, props, source, log.attach)
+		n.put("a", map[string]string{"connector.class": source.Class, "list": "a"})
 		await(t, state, func() bool {
 			_, status := n.call("GET", "/connectors/a/status", "")
 			return strings.Contains(status, state)
@@ -44,9 +48,13 @@ func TestAConnectorThatRanAtRepeatedCrashesStartsPaused(t *testing.T) {
 	}
 	boot("PAUSED").Close() // it stays held back after a clean stop
 	n := boot("PAUSED")
+	before := reviewed.Load()
 	const why = "crashed or was killed 3 times in a row"
 	if _, explained := n.call("GET", "/connectors/a/explain", ""); !strings.Contains(explained, why) || !log.has(why) || opened.Load() != 3 {
 		t.Fatalf("it was opened %d times, and explain says %s", opened.Load(), explained)
+	}
+	if reviewed.Load() != before {
+		t.Error("explain has read the files of the connector")
 	}
 	await(t, "the resume", func() bool {
 		status, _ := n.call("PUT", "/connectors/a/resume", "")

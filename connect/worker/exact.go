@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -63,13 +64,19 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 		return permanent{err}
 	}
 	s.Health.Producer.Store(&task.Stall{})
-	opts = append(opts, kgo.WithHooks(s.Health.Producer.Load()))
-	client, err := kgo.NewClient(append(opts, kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.AllISRAcks()),
+	creator := live.NewCreator()
+	opts = append(opts, kgo.WithHooks(s.Health.Producer.Load(), creator))
+	client, err := kgo.NewClient(append(opts, kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.TransactionalID(w.transactionalID(r.unit.Connector, r.unit.Task)))...)
 	if err != nil {
 		return permanent{err}
 	}
 	defer client.Close()
+	creating, stop := context.WithCancel(context.WithoutCancel(r.life)) // a task that stops still commits its last records
+	var loop sync.WaitGroup
+	defer loop.Wait()
+	defer stop()
+	loop.Go(func() { creator.Run(creating, client) })
 	if _, _, err := client.ProducerID(r.life); err != nil { // ends what the last owner has left open
 		return fmt.Errorf("fencing the last owner of the task: %w", err)
 	}

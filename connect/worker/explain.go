@@ -2,8 +2,6 @@ package worker
 
 import (
 	"fmt"
-	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,10 +11,9 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/service"
-	"github.com/millrace-io/millrace/internal/redact"
 )
 
-// Explain implements rest.Worker.
+// Explain implements rest.Worker. discreet hides the secrets.
 func (a *api) Explain(connector string) rest.Explanation {
 	out := rest.Explanation{Connector: connector, Worker: a.id(), Findings: []string{}, Events: []string{}}
 	var target herder.State
@@ -27,7 +24,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 		}
 	})
 	find := func(format string, args ...any) {
-		out.Findings = append(out.Findings, redact.Text(fmt.Sprintf(format, args...)))
+		out.Findings = append(out.Findings, fmt.Sprintf(format, args...))
 	}
 	running := 0
 	var retrying, skipping []string // a clause for each task
@@ -88,7 +85,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 	case tasks == 0:
 		out.Summary = "It has no tasks yet."
 	case len(retrying) > 0:
-		out.Summary = redact.Text(fmt.Sprintf("It does not run as it should: %s.", firstOf(retrying)))
+		out.Summary = fmt.Sprintf("It does not run as it should: %s.", firstOf(retrying))
 	case running == tasks && len(skipping) > 0:
 		out.Summary = fmt.Sprintf("It runs, with %d of %d tasks, but %s.", running, tasks, firstOf(skipping))
 	case running == tasks:
@@ -112,7 +109,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 	a.runsMu.Unlock()
 	slices.SortStableFunc(events, func(x, y event) int { return x.Time.Compare(y.Time) })
 	for _, e := range events[max(len(events)-50, 0):] {
-		out.Events = append(out.Events, redact.Text(fmt.Sprintf("%s %s: %s", e.Time.UTC().Format(time.RFC3339), e.unit, e.Event)))
+		out.Events = append(out.Events, fmt.Sprintf("%s %s: %s", e.Time.UTC().Format(time.RFC3339), e.unit, e.Event))
 	}
 	return out
 }
@@ -154,70 +151,4 @@ func (w *Worker) historyOf(u herder.Unit) *history {
 	w.runsMu.Lock()
 	defer w.runsMu.Unlock()
 	return w.history[u]
-}
-
-// Metrics writes what Kafka's worker has in JMX, under the same names, for Prometheus.
-func (a *api) Metrics(w io.Writer) {
-	a.runsMu.Lock()
-	units := maps.Clone(a.history)
-	a.runsMu.Unlock()
-	sorted := slices.SortedFunc(maps.Keys(units), func(x, y herder.Unit) int {
-		return strings.Compare(fmt.Sprintf("%s %09d", x.Connector, x.Task), fmt.Sprintf("%s %09d", y.Connector, y.Task))
-	})
-	for _, m := range []struct {
-		name, kind, help string
-		value            func(*task.Stats) int64
-	}{
-		{"source_task_metrics_source_record_poll_total", "counter", "Records that a source has given.", func(s *task.Stats) int64 { return s.Polled.Load() }},
-		{"source_task_metrics_source_record_write_total", "counter", "Records that are in Kafka.", func(s *task.Stats) int64 { return s.Written.Load() }},
-		{"sink_task_metrics_sink_record_read_total", "counter", "Records that were read for a sink.", func(s *task.Stats) int64 { return s.Read.Load() }},
-		{"sink_task_metrics_sink_record_send_total", "counter", "Records that a sink has taken.", func(s *task.Stats) int64 { return s.Put.Load() }},
-		{"sink_task_metrics_sink_record_active_count", "gauge", "Records that are read and not stored.", func(s *task.Stats) int64 { return s.InFlight.Load() }},
-		{"sink_task_metrics_sink_record_lag_max", "gauge", "Records behind the ends of the partitions.", func(s *task.Stats) int64 { return s.Lag.Load() }},
-		{"sink_task_metrics_seconds_behind", "gauge", "Age of the oldest record that is read and not stored.", func(s *task.Stats) int64 { return int64(s.Behind().Seconds()) }},
-		{"connector_task_metrics_offset_commit_success_total", "counter", "Commits of positions and offsets.", func(s *task.Stats) int64 { return s.Commits.Load() }},
-		{"connector_task_metrics_offset_commit_failure_total", "counter", "Commits that failed.", func(s *task.Stats) int64 { return s.CommitFails.Load() }},
-		{"task_error_metrics_total_record_failures", "counter", "Operations on records that failed.", func(s *task.Stats) int64 { return s.Failures.Load() }},
-		{"task_error_metrics_total_records_skipped", "counter", "Records that were left out.", func(s *task.Stats) int64 { return s.Skipped.Load() }},
-		{"task_error_metrics_total_retries", "counter", "Operations that were tried again.", func(s *task.Stats) int64 { return s.Retries.Load() }},
-		{"task_error_metrics_deadletterqueue_produce_requests", "counter", "Records for the dead-letter queue.", func(s *task.Stats) int64 { return s.DeadLetters.Load() }},
-		{"task_error_metrics_deadletterqueue_produce_failures", "counter", "Records that did not reach it.", func(s *task.Stats) int64 { return s.DeadLetterFails.Load() }},
-		{"task_error_metrics_last_error_timestamp", "gauge", "When the last error was, in milliseconds.", func(s *task.Stats) int64 { return s.LastError.Load() }},
-	} {
-		fmt.Fprintf(w, "# HELP kafka_connect_%s %s\n# TYPE kafka_connect_%s %s\n", m.name, m.help, m.name, m.kind)
-		for _, u := range sorted {
-			if u.Task >= 0 {
-				fmt.Fprintf(w, "kafka_connect_%s{connector=%q,task=\"%d\"} %d\n", m.name, u.Connector, u.Task, m.value(&units[u].stats))
-			}
-		}
-	}
-	const retrying = "kafka_connect_task_retrying_seconds"
-	fmt.Fprintf(w, "# HELP %[1]s How long a task has retried without moving data; 0 if it does not.\n# TYPE %[1]s gauge\n", retrying)
-	for _, u := range sorted {
-		seconds := int64(0)
-		if since, err := units[u].stalled(); err != nil {
-			seconds = int64(time.Since(since).Seconds())
-		}
-		if u.Task >= 0 {
-			fmt.Fprintf(w, "%s{connector=%q,task=\"%d\"} %d\n", retrying, u.Connector, u.Task, seconds)
-		}
-	}
-	writeCounts(w, sorted, units)
-	states := map[store.State]int{}
-	connectors := 0
-	for _, u := range a.statuses.All() {
-		if st, found := a.statuses.Get(u); found && u.Task >= 0 {
-			states[st.State]++
-		} else if found {
-			connectors++
-		}
-	}
-	fmt.Fprintf(w, "# HELP kafka_connect_connect_worker_metrics_connector_count Connectors of the cluster.\n# TYPE kafka_connect_connect_worker_metrics_connector_count gauge\nkafka_connect_connect_worker_metrics_connector_count %d\n", connectors)
-	fmt.Fprintf(w, "# HELP kafka_connect_tasks Tasks of the cluster, by state.\n# TYPE kafka_connect_tasks gauge\n")
-	for _, state := range slices.Sorted(maps.Keys(states)) {
-		fmt.Fprintf(w, "kafka_connect_tasks{state=%q} %d\n", strings.ToLower(string(state)), states[state])
-	}
-	if a.config.Metrics != nil {
-		a.config.Metrics(w)
-	}
 }

@@ -21,7 +21,7 @@ func (w *Worker) logFindings(found []connect.Finding, hidden *secrets, args ...a
 // storedFindings says why a stored connector is held back, and which of its settings do not act as written.
 func (a *api) storedFindings(connector string) (sentences []string) {
 	if reason := a.crashes.reason(connector); reason != "" {
-		sentences = append(sentences, reason)
+		return []string{reason} // a review reads the files of the connector, which may be what crashes
 	}
 	var props map[string]string
 	a.View(func(c *herder.Configs) {

@@ -188,3 +188,26 @@ func TestAClassWithoutOpenIsRefused(t *testing.T) {
 		return strings.Contains(text, `"trace":"`+want)
 	})
 }
+
+func TestASourceRefusesWhatATransformDoesOnlyInASink(t *testing.T) {
+	t.Parallel()
+	n := start(t, kafkatest.Start(t), nil, idleSource())
+	for _, c := range []struct {
+		class, key, value string
+		refused           bool
+	}{
+		{"Idle", "decorate.events", "basic", true},
+		{"Idle", "decorate.group", "g", true},
+		{"Idle", "decorate.events", "none", false},
+		{"FileStreamSink", "decorate.events", "basic", false},
+	} {
+		key := "transforms.p." + c.key
+		_, body, _ := exchange(t, n.Worker, http.MethodPut, "/connector-plugins/"+c.class+"/config/validate", map[string]string{
+			"connector.class": c.class, "name": "c", "topics": "t", "transforms": "p", "transforms.p.type": "Pipeline",
+			"transforms.p.pipeline": "filter {}", key: c.value})
+		refused := strings.Contains(body, key+" is supported only in a sink")
+		if refused != c.refused || strings.Contains(body, `"error_count":0`) == c.refused {
+			t.Errorf("%+v: %s", c, body)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // run is a task, or the instance of a connector, from a Start of the herder to its Stop. In between it may fail and begin again.
@@ -226,7 +226,7 @@ func (p permanent) Unwrap() error { return p.error }
 
 // main runs the unit until it is stopped, and begins again when it fails.
 func (r *run) main() {
-	pause := firstRestart
+	backoff := retry.Between(firstRestart, lastRestart)
 	for r.ctx.Err() == nil {
 		began := time.Now()
 		life, end := context.WithCancelCause(r.ctx)
@@ -254,16 +254,15 @@ func (r *run) main() {
 			return
 		}
 		if time.Since(began) > steady {
-			pause = firstRestart
+			backoff.Reset()
 		}
-		wait := pause/2 + rand.N(pause)
+		wait := backoff.Next()
 		r.events.Add("it starts again", "after", wait.Round(time.Millisecond))
 		select {
 		case <-time.After(wait):
 		case <-r.ctx.Done():
 			return
 		}
-		pause = min(2*pause, lastRestart)
 		r.w.post(herder.Failing{Unit: r.unit, Run: r.id})
 	}
 }
@@ -463,7 +462,7 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 			}
 		}
 	}
-	for pause := 250 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+	for backoff := retry.Between(250*time.Millisecond, 10*time.Second); ; {
 		out, err := r.w.do(ctx, herder.Request{Op: herder.Plan, Connector: r.unit.Connector, Run: r.id, Tasks: tasks})
 		if err == nil && out.Status == 0 {
 			err = r.w.sendTasks(ctx, out, r.unit.Connector, tasks)
@@ -474,9 +473,7 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 			return nil
 		}
 		r.events.Add("the tasks are not written yet", "error", err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if backoff.Wait(ctx) != nil {
 			return nil
 		}
 	}

@@ -1,9 +1,9 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"net/url"
 	"regexp"
@@ -16,10 +16,11 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // secrets are the values that a configuration refers to, such as that of ${file:/run/secrets/db.properties:password}. Answers of the REST API and
-// statuses have the reference in place of the value.
+// statuses have the reference in place of the value. A secret that is written in the configuration itself has redact.Hidden.
 type secrets struct {
 	worker *secrets // those of the worker's own file; nil for these themselves
 
@@ -27,7 +28,7 @@ type secrets struct {
 	known []secret // the newest last
 }
 
-type secret struct{ value, reference string }
+type secret = redact.Secret
 
 const (
 	// keptSecrets bounds what is kept of values that change again and again.
@@ -45,7 +46,7 @@ func (s *secrets) learn(providers []string, props, expanded map[string]string) {
 	pairs, references := slices.Clone(providers), []string(nil)
 	for _, key := range slices.Sorted(maps.Keys(props)) {
 		if written := props[key]; written != expanded[key] && !isProviderKey(key) {
-			found = append(found, secret{expanded[key], written})
+			found = append(found, secret{Value: expanded[key], Shown: referencesOf(written)})
 			for _, r := range reference.FindAllString(written, -1) {
 				pairs = append(pairs, strconv.Itoa(len(references)), r)
 				references = append(references, r)
@@ -55,20 +56,32 @@ func (s *secrets) learn(providers []string, props, expanded map[string]string) {
 	if values, err := config.PropertiesOf(pairs...).Expand(); err == nil { // an error: a file has changed since; found has the whole values
 		for i, r := range references {
 			if value, _ := values.Get(strconv.Itoa(i)); value != r {
-				found = append(found, secret{value, r})
+				found = append(found, secret{Value: value, Shown: r})
 			}
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range found {
-		for _, form := range forms(f.value) {
-			if one := (secret{form, f.reference}); len(form) >= shortestSecret && form != "true" && form != "false" && !slices.Contains(s.known, one) {
+		for _, form := range forms(f.Value) {
+			one := secret{Value: form, Shown: f.Shown}
+			if len(form) >= shortestSecret && form != "true" && form != "false" && !slices.Contains(s.known, one) {
 				s.known = append(s.known, one)
 			}
 		}
 	}
+	literal := redact.Secrets(expanded)
+	for _, one := range literal[:min(len(literal), keptSecrets/2)] {
+		if !slices.ContainsFunc(s.known, func(k secret) bool { return k.Value == one.Value }) {
+			s.known = append(s.known, one)
+		}
+	}
 	s.known = slices.Delete(s.known, 0, max(len(s.known)-keptSecrets, 0))
+}
+
+// referencesOf leaves out the text around the references of a value, which may have a secret of its own.
+func referencesOf(written string) string {
+	return strings.Join(reference.FindAllString(written, -1), " ")
 }
 
 // quoted is a value within another, as the password in sasl.jaas.config.
@@ -87,9 +100,7 @@ func forms(value string) (all []string) {
 		}
 	}
 	for _, part := range parts {
-		part = strings.TrimSpace(part)
-		text := strconv.Quote(part)
-		all = append(all, part, text[1:len(text)-1], url.QueryEscape(part), url.PathEscape(part), strings.TrimPrefix(url.UserPassword("", part).String(), ":"))
+		all = append(all, redact.Forms(strings.TrimSpace(part))...)
 	}
 	return all
 }
@@ -106,15 +117,12 @@ func (s *secrets) hide(text string) string {
 	if s.worker != nil {
 		known = append(known, s.worker.all()...)
 	}
-	if len(known) == 0 {
-		return text
-	}
-	slices.SortStableFunc(known, func(a, b secret) int { return cmp.Compare(len(b.value), len(a.value)) }) // a value may be a part of another
-	pairs := make([]string, 0, 2*len(known))
-	for _, k := range known {
-		pairs = append(pairs, k.value, k.reference)
-	}
-	return strings.NewReplacer(pairs...).Replace(text)
+	return redact.Replace(text, known)
+}
+
+// log returns a logger that hides these values.
+func (s *secrets) log(to *slog.Logger) *slog.Logger {
+	return slog.New(redact.Log{Handler: to.Handler(), Hide: s.hide})
 }
 
 // hideIn returns an error without the values, with the same HTTP status.
@@ -186,9 +194,10 @@ func (d discreet) Explain(connector string) rest.Explanation {
 	out, s := d.api.Explain(connector), d.secretsOf(connector)
 	for _, texts := range [][]string{out.Findings, out.Events} {
 		for i, text := range texts {
-			texts[i] = s.hide(text)
+			texts[i] = redact.With(s.hide, text)
 		}
 	}
+	out.Summary = redact.With(s.hide, out.Summary)
 	return out
 }
 

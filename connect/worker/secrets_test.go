@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -157,4 +159,53 @@ func TestAConnectorHasTheWorkersConfigProviders(t *testing.T) {
 		_, explained := n.call("GET", "/connectors/old/explain", "")
 		return strings.Count(status, "RUNNING") == 2 && strings.Contains(explained, "names config providers of its own, which do not act") && strings.Contains(explained, "providers: mine")
 	})
+}
+
+// echoing is a sink whose store repeats the secrets of a request in its refusal.
+type echoing struct {
+	task    *connect.SinkContext
+	refusal error
+}
+
+func (e echoing) Put(_ context.Context, records []connect.SinkRecord) error {
+	e.task.Log.Warn(e.refusal.Error(), "err", e.refusal)
+	e.task.Skipped(1, e.refusal.Error())
+	return e.task.Reject(records[0].Mark, e.refusal)
+}
+
+func TestNoMessageOfATaskRepeatsItsSecrets(t *testing.T) {
+	c, log := kafkatest.Start(t), new(logBuffer)
+	c.CreateTopic("t", 1)
+	c.CreateTopic("rejected", 1)
+	client := c.Client(kgo.ConsumeTopics("rejected"))
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	props, file := secretFile(t, "a=honey of a provider\n")
+	sink := leaky()
+	sink.Open = func(_ context.Context, c connect.Config, task *connect.SinkContext) (connect.SinkTask, error) {
+		return echoing{task, fmt.Errorf("unknown are %s and %s", c.Map()["address"], c.Map()["api.token"])}, nil
+	}
+	n := start(t, c, props, sink, log.attach)
+	n.put("a", map[string]string{"connector.class": "Leaky", "topics": "t", "address": "${file:" + file + ":a}",
+		"api.token": "written honey", "errors.tolerance": "all",
+		"errors.deadletterqueue.topic.name": "rejected", "errors.deadletterqueue.context.headers.enable": "true"})
+	var status, headers string
+	await(t, "the trace", func() bool {
+		_, status = n.call("GET", "/connectors/a/status", "")
+		return strings.Contains(status, "unknown are")
+	})
+	for headers == "" {
+		client.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { headers = fmt.Sprintf("%s", r.Headers) })
+	}
+	_, explained := n.call("GET", "/connectors/a/explain", "")
+	_, classless := n.call("PUT", "/connectors/b/config", `{"password":"honey"}`)
+	for _, shown := range []string{status, headers, explained, classless} {
+		if strings.Contains(shown, "honey") {
+			t.Error(shown)
+		}
+	}
+	if log.has("honey") || !log.has("unknown are") {
+		t.Error("the log has a secret, or lacks the refusal")
+	}
 }

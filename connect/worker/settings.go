@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ var (
 	keyFlushTimeout     = connect.Optional("offset.flush.timeout.ms", 5*time.Second, "How long a commit may take.", connect.AtLeast(1))
 	keyGraceful         = connect.Optional("task.shutdown.graceful.timeout.ms", 5*time.Second, "How long tasks may take to stop.", connect.AtLeast(0))
 	keyOffsetFile       = connect.Optional("offset.storage.file.filename", "", "The file for positions of a worker alone.")
+	keyCrashFile        = connect.Optional("worker.crash.file", "", "The file in which a worker alone counts its crashes.")
 	keyTopicCreation    = connect.Optional("topic.creation.enable", true, "Whether topic.creation.* of a source makes topics.")
 	keyTopicTracking    = connect.Optional("topic.tracking.enable", true, "Whether workers note which topics a connector uses.")
 	keyTopicReset       = connect.Optional("topic.tracking.allow.reset", true, "Whether that may be reset.")
@@ -51,6 +53,7 @@ var (
 
 	settings = connect.ConfigDef{keyBootstrap, keyGroup, keyKeyConverter, keyValueConverter, keyHeaderConverter, keyListeners, keyAdvertisedHost, keyAdvertisedPort,
 		keyFlushInterval, keyFlushTimeout, keyGraceful, keyOffsetFile, keyTopicCreation, keyTopicTracking, keyTopicReset, keyMemory,
+		keyCrashFile,
 		keyConfigTopic, keyConfigReplicas, keyOffsetTopic, keyOffsetReplicas, keyOffsetPartitions, keyStatusTopic, keyStatusReplicas, keyStatusPartitions,
 		keyInternalTopics, keySession, keyHeartbeat, keyRebalance, keyMaxDelay, keyProtocol, keyKeyTTL, keyExactlyOnce, keyClientID, keyOverridePolicy, keyOverrideList, file.Directories}
 )
@@ -85,6 +88,9 @@ func under(props map[string]string, prefix string) map[string]string {
 func distributed(c connect.Config) (bool, error) {
 	if keyGroup.Get(c) == "" || keyOffsetFile.Get(c) != "" {
 		return false, nil
+	}
+	if keyCrashFile.Get(c) != "" {
+		return true, errors.New("worker.crash.file is only for a worker alone; remove it")
 	}
 	for _, k := range []*connect.Key[string]{keyConfigTopic, keyOffsetTopic, keyStatusTopic} {
 		if k.Get(c) == "" {

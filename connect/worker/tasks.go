@@ -27,7 +27,7 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 	spec := task.Spec{
 		Connector: r.unit.Connector, Task: r.unit.Task, Config: c, Events: &r.events, Stats: &r.stats, Started: r.running,
 		Health:        &task.Health{},
-		Log:           w.log.With("connector", r.unit.Connector, "task", r.unit.Task),
+		Log:           r.secrets.log(w.log).With("connector", r.unit.Connector, "task", r.unit.Task),
 		FlushInterval: keyFlushInterval.Get(w.settings), FlushTimeout: w.stopTimeout(), MaxBytes: w.share(),
 		Errors: task.Errors{Tolerate: plugin.Tolerance.Get(common) == "all", RetryTimeout: plugin.RetryTimeout.Get(common), RetryMax: plugin.RetryDelay.Get(common),
 			Log: plugin.LogErrors.Get(common), LogRecords: plugin.LogRecords.Get(common)},
@@ -44,7 +44,9 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 		*to.into = task.Named{Converter: converter, Class: name}
 	}
 	steps, err := w.plugins.MakeChain(props)
-	if err != nil {
+	if errors.Is(err, connect.ErrRetriable) {
+		return err
+	} else if err != nil {
 		return permanent{err}
 	}
 	defer func() {
@@ -133,7 +135,7 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		}
 		defer release()
 		spec.Health.Producer.Store(&producer.stall)
-		spec.Errors.DeadLetters = &task.DeadLetters{Topic: topic, Headers: plugin.DeadHeaders.Get(common),
+		spec.Errors.DeadLetters = &task.DeadLetters{Topic: topic, Headers: plugin.DeadHeaders.Get(common), Hide: r.secrets.hide,
 			Writer: producer.For(live.Owner{Notify: spec.Notify, Create: create, Limit: r.w.clients.limit(props)})}
 	}
 	most, err := r.w.clients.maxPoll(under(props, "consumer.override."))

@@ -29,7 +29,10 @@ func (h *history) trouble() string {
 		reason := strings.Join(strings.Fields(h.secrets.hide(err.Error())), " ")
 		lines = []string{service.RetryingSince + since.UTC().Format(time.RFC3339) + ": " + reason}
 	}
-	return strings.Join(append(lines, h.stats.Skips.Lines()...), "\n")
+	for _, line := range h.stats.Skips.Lines() {
+		lines = append(lines, h.secrets.hide(line))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // watch keeps the trouble of a task in its status, where all workers see it, until stop is called.

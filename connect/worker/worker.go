@@ -4,6 +4,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,7 @@ type Config struct {
 	// Metrics writes more lines for GET /metrics, in the format of Prometheus: those of plugins. May be nil.
 	Metrics func(io.Writer)
 	// CrashFile is where a worker that runs alone in its group counts crashes of the process. A connector that was running at
-	// several in a row starts paused. "": none are counted.
+	// several in a row starts paused. "": that of worker.crash.file, or none.
 	CrashFile string
 }
 
@@ -148,8 +149,8 @@ func New(c Config) (*Worker, error) {
 	passwords := maps.Clone(c.Properties)
 	maps.DeleteFunc(passwords, func(key, _ string) bool { return !redact.IsSecret(key) }) // others, such as a host name, stay visible
 	w.own.learn(elsewhere, passwords, props)
-	w.log = slog.New(leveled{redact.Log{Handler: c.Log.Handler()}, &w.levels.level})
-	w.clients.w, w.crashes = w, openCrashes(c.CrashFile, w.log)
+	w.log = slog.New(leveled{redact.Log{Handler: c.Log.Handler(), Hide: w.own.hide}, &w.levels.level})
+	w.clients.w, w.crashes = w, openCrashes(cmp.Or(c.CrashFile, keyCrashFile.Get(parsed)), w.log)
 	w.queue.posted = make(chan struct{}, 1)
 	w.herder = herder.New(keyMaxDelay.Get(parsed))
 	w.ctx, w.cancel = context.WithCancel(context.Background())

@@ -18,6 +18,7 @@ const anyDepth Pattern = "**"
 type field struct {
 	part string // key, value or headers
 	path path
+	*finding
 }
 
 // path leads into JSON; in lower case. Arrays take no step. The empty path is the whole text. A header's path is its name.
@@ -25,7 +26,7 @@ type path []Pattern
 
 func newField(text string) (field, error) {
 	part, rest, dotted := strings.Cut(strings.ToLower(text), ".")
-	f := field{part: part}
+	f := field{part: part, finding: &finding{text: text}}
 	switch {
 	case part != "key" && part != "value" && part != "headers":
 		return f, fmt.Errorf("%q is none of key, value, headers, key.PATH, value.PATH and headers.NAME", text)
@@ -54,11 +55,15 @@ func newField(text string) (field, error) {
 type Masker struct {
 	key, value walker
 	headers    []Pattern
+	trials     []trial // of the fields that have never matched
 }
 
 func newMasker(fields []field) *Masker {
 	m := &Masker{}
 	for _, f := range fields {
+		if !f.settled() && len(f.path) > 0 && (f.part != "headers" || f.path[0] != all) {
+			m.trials = append(m.trials, trial{field: f, walker: walker{paths: []path{f.path}}})
+		}
 		switch f.part {
 		case "key":
 			m.key.paths = append(m.key.paths, f.path)
@@ -78,11 +83,17 @@ func (m *Masker) InKey() bool { return m.key.paths != nil }
 func (m *Masker) InValue() bool { return m.value.paths != nil }
 
 // Key is Value for a key.
-func (m *Masker) Key(text []byte) []byte { return m.key.hide(text) }
+func (m *Masker) Key(text []byte) []byte {
+	m.tryText("key", text)
+	return m.key.hide(text)
+}
 
 // Value returns a value, as JSON text, with Hidden in its masked fields. Where a field is masked and the text is no JSON object or array,
 // it returns Hidden alone. Null stays null. The result is valid until the next call.
-func (m *Masker) Value(text []byte) []byte { return m.value.hide(text) }
+func (m *Masker) Value(text []byte) []byte {
+	m.tryText("value", text)
+	return m.value.hide(text)
+}
 
 // Header reports whether the value of a header is masked.
 func (m *Masker) Header(name []byte) bool {
@@ -90,6 +101,7 @@ func (m *Masker) Header(name []byte) bool {
 		return false
 	}
 	lower := strings.ToLower(string(name))
+	m.tryHeader(lower)
 	return slices.ContainsFunc(m.headers, func(p Pattern) bool { return p.Matches(lower) })
 }
 
@@ -126,6 +138,18 @@ func nested(text []byte) bool {
 	return len(text) > 0 && (text[0] == '{' || text[0] == '[')
 }
 
+// quotesJSON reports whether the content of a string is an object or an array, which may have been made a string several times.
+func quotesJSON(content []byte) bool {
+	for !nested(content) {
+		var inner string
+		if trimmed := bytes.TrimSpace(content); len(trimmed) == 0 || trimmed[0] != '"' || json.Unmarshal(trimmed, &inner) != nil {
+			return false
+		}
+		content = []byte(inner)
+	}
+	return true
+}
+
 // arrived reports whether one of the paths live[from:] ends here.
 func (w *walker) arrived(from int) bool {
 	return slices.ContainsFunc(w.live[from:], func(p path) bool { return len(p) == 0 || len(p) == 1 && p[0] == anyDepth })
@@ -152,7 +176,7 @@ func (w *walker) value(from int) {
 		}
 		w.at++
 	case first == '"':
-		if nested(w.text()) { // JSON within a string may have the field
+		if quotesJSON(w.text()) { // which may have the field
 			w.replace(start)
 		}
 	default:
@@ -161,8 +185,9 @@ func (w *walker) value(from int) {
 }
 
 // member reads a name and its value. A name with dots takes several steps: {"card.number": 1} is the flat form of {"card": {"number": 1}}.
+// It is also one step, since it may be a key of a map, such as an address.
 func (w *walker) member(from int) {
-	top := len(w.live)
+	outer, top := from, len(w.live)
 	w.name = appendLower(w.name[:0], w.text())
 	for rest, more := w.name, true; more; {
 		var step []byte
@@ -172,6 +197,11 @@ func (w *walker) member(from int) {
 			w.follow(p, string(step), next)
 		}
 		w.live, from = append(w.live[:top], w.live[next:]...), top
+	}
+	if bytes.IndexByte(w.name, '.') >= 0 {
+		for _, p := range w.live[outer:top] {
+			w.follow(p, string(w.name), top)
+		}
 	}
 	w.value(top)
 	w.live = w.live[:top]

@@ -23,6 +23,11 @@ type mask struct {
 	clusters []string // nil: all
 	topics   []Pattern
 	fields   []field
+	applied  *finding // about its topics
+}
+
+func (m *mask) covers(topic string) bool {
+	return slices.ContainsFunc(m.topics, func(p Pattern) bool { return p.Matches(topic) })
 }
 
 // Access is what a policy gives one user in one cluster.
@@ -63,7 +68,7 @@ func (a Access) Equal(b Access) bool {
 func (a Access) Masker(topic string) *Masker {
 	var fields []field
 	for _, m := range a.masks {
-		if slices.ContainsFunc(m.topics, func(p Pattern) bool { return p.Matches(topic) }) {
+		if m.covers(topic) {
 			fields = append(fields, m.fields...)
 		}
 	}

@@ -136,6 +136,7 @@ var masked = []struct{ fields, value, want string }{
 	{"value.*.*name,value.Größe", `{"a":{"lastName":1},"name":2,"GRÖßE":3}`, `{"a":{"lastName":H},"name":2,"GRÖßE":H}`},
 	{"value.card.number", `{"card.number":1,"card.number.x":2,"card.kind":3}`, `{"card.number":H,"card.number.x":H,"card.kind":3}`},
 	{"value.after.card", `{"after":" {\"card\":1}","note":"{}"}`, `{"after":H,"note":"{}"}`},
+	{"value.**.mail", `{"a":"\"{\\\"mail\\\":1}\"","b":"\"[sic]"}`, `{"a":H,"b":"\"[sic]"}`},
 	{"value.card", `{"id":1}`, `{"id":1}`},
 	{"key.card", `card=4111`, `card=4111`},
 	{"value.card", `{"card":4111`, Hidden},
@@ -205,7 +206,7 @@ func agree(paths []path, names []string, was, is any) bool {
 		}
 		return len(is) == len(was)
 	case string:
-		return is == was || is == Hidden && nested([]byte(was))
+		return is == was || is == Hidden && quotesJSON([]byte(was))
 	}
 	return reflect.DeepEqual(was, is)
 }

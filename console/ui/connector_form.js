@@ -1,76 +1,103 @@
-// The form for a connector's configuration. The worker validates it before it applies.
+// The dialog for a connector's configuration, as a form or as text. The worker validates it before it applies.
 
 import { get, path, post, put } from './api.js'
-import { area, choice, dialog, field, input } from './dialog.js'
+import { settingFields } from './connector_settings.js'
+import { area, choice, dialog, field, input, row } from './dialog.js'
 import { h } from './dom.js'
-import { named, say } from './parts.js'
+import { button, loading, named, problem, say } from './parts.js'
 import { read, write } from './properties.js'
 
 // createConnector creates a connector in one of the Connect clusters and returns {worker, name}.
-export const createConnector = workers => form({ title: 'Create connector', button: 'Validate and create', workers, config: null })
+export const createConnector = workers => form({ title: 'Create connector', label: 'Validate and create', workers, config: null })
 
 // editConnector changes the configuration of a connector.
-export const editConnector = (worker, name, config) => form({ title: ['Configure ', named(name)], button: 'Validate and apply', workers: [worker], name, config })
+export const editConnector = (worker, name, config) =>
+  form({ title: ['Configure ', named(name)], label: 'Validate and apply', workers: [worker], name, config })
 
-function form({ title, button, workers, name, config }) {
-  const plugins = {} // the classes of each Connect cluster
-  const known = {} // the settings of each class
-  const { name: _, ...settings } = config ?? {}
-  let template = write(settings)
-  let current = {} // the values of the form, which can change before an answer arrives
+// titleOf returns the name of a class for people: Jdbc Sink.
+export const titleOf = kind => kind.split('.').at(-1).replace(/(?<=.)Connector$/, '').replace(/(?<=[a-z\d])(?=[A-Z])/g, ' ')
 
-  const learn = (worker, kind, again) => {
-    known[kind] = null
-    post(path('connect', worker, 'validate'), { config: { 'connector.class': kind, name: 'new' } }).then(answer => {
-      known[kind] = answer.configs.map(c => c.definition).filter(d => d.name !== 'name' && d.name !== 'connector.class')
-      if (!config && !current.config?.trim()) template = known[kind].filter(d => d.required).map(d => `${d.name}=`).join('\n')
-      again()
-    }, () => {}) // validation before creating reports the same error
-  }
-
-  return dialog({
-    title, button, wide: true,
-    fields: (now, again) => {
-      current = now
-      const worker = now.worker ?? workers[0], kind = config?.['connector.class'] ?? now.class
-      if (!config && !plugins[worker]) {
-        plugins[worker] = []
-        get(path('connect', worker, 'plugins')).then(answer => {
-          plugins[worker] = answer.plugins.filter(p => p.type === 'source' || p.type === 'sink').map(p => p.class).sort()
-          again()
-        }, () => {})
-      }
-      if (kind && !(kind in known)) learn(worker, kind, again)
-      return [
-        !config && [
-          workers.length > 1 && field('Connect cluster', choice('worker', workers[0], workers)),
-          field('Name', input('name', '', { required: true, autocomplete: 'off', spellcheck: 'false' })),
-          field('Class', choice('class', '', [['', '–'], ...plugins[worker]], { required: true })),
-        ],
-        field('Configuration', area('config', template, { rows: 12 }), 'One name=value per line, or JSON'),
-        known[kind] && reference(known[kind]),
-      ]
-    },
-    act: async given => {
-      const worker = given.worker ?? workers[0], called = name ?? given.name
-      const wanted = { ...!config && { 'connector.class': given.class }, ...read(given.config), name: called }
-      const { configs } = await post(path('connect', worker, 'validate'), { config: wanted })
-      const wrong = configs.filter(c => c.value.errors?.length > 0).map(c => `${c.value.name}: ${c.value.errors.join('; ')}`)
-      if (wrong.length > 0) throw new Error(wrong.join('\n'))
-      await put(path('connect', worker, 'connectors', called, 'config'), { config: wanted })
-      say(config ? `Configured ${called}.` : `Created connector ${called}.`)
-      return { worker, name: called }
-    },
-  })
+function classes(plugins) {
+  const kinds = [...new Set(plugins.filter(p => p.type === 'source' || p.type === 'sink').map(p => p.class))]
+  const label = kind => kinds.some(other => other !== kind && titleOf(other) === titleOf(kind)) ? kind : titleOf(kind)
+  return kinds.map(kind => [kind, label(kind)]).sort(([, a], [, b]) => a.localeCompare(b))
 }
 
-// reference lists the settings of a class. A click adds one to the configuration.
-const reference = definitions => h('details', h('summary', 'Settings of this class'), h('div', { class: 'scroll reference' }, h('table', h('tbody', definitions.map(d => h('tr',
-  h('td', h('button', { type: 'button', class: 'quiet mono', title: 'Add this setting', onclick: add(d) }, d.name), d.required && h('small', ' required')),
-  h('td', h('small', d.documentation, d.default_value !== null && d.default_value !== undefined && d.default_value !== '' && [' Default: ', h('code', d.default_value)]))))))))
+function form({ title, label, workers, name, config }) {
+  let { name: _, ...settings } = config ?? {}
+  let asText = false, unreadable, errors = {}
+  const pinned = new Set(Object.keys(settings)) // settings that stay in view
+  const answers = new Map()
 
-const add = ({ name, default_value: value }) => event => {
-  const text = event.target.closest('form').elements.config
-  text.value = `${text.value.trimEnd()}\n${name}=${value ?? ''}`.trimStart()
-  text.focus()
+  // once starts a request at its first call. It returns {answer} or {failure}, or {} until the dialog is drawn again with one of them.
+  const once = (key, request, redraw) => {
+    if (!answers.has(key)) {
+      answers.set(key, {})
+      request().then(answer => ({ answer }), failure => ({ failure })).then(result => { answers.set(key, result); redraw() })
+    }
+    return answers.get(key)
+  }
+  const validate = (worker, config) => post(path('connect', worker, 'validate'), { config })
+
+  const switcher = (now, redraw) => h('div', { class: 'tools', key: 'switch' }, h('div', { class: 'switch' }, [false, true].map(text =>
+    button(text ? 'Text' : 'Form', () => {
+      try {
+        if (asText) settings = read(now.config ?? write(settings))
+        Object.keys(settings).forEach(key => pinned.add(key))
+        asText = text
+        unreadable = undefined
+      } catch (e) {
+        unreadable = e
+      }
+      redraw()
+    }, { 'aria-pressed': String(asText === text) }))))
+
+  // leaveClass keeps typed text. The form drops the passwords of the former class, which the next one would show as plain text.
+  const leaveClass = (former, now) => {
+    try {
+      if (asText) settings = read(now.config ?? write(settings))
+    } catch (e) {
+      unreadable = e
+    }
+    const passwords = asText ? [] : former?.configs.filter(c => c.definition?.type === 'PASSWORD').map(c => c.definition.name) ?? []
+    for (const key of ['connector.class', ...passwords]) {
+      delete settings[key]
+      pinned.delete(key)
+    }
+  }
+
+  const fields = (now, redraw) => {
+    const worker = now.worker ?? workers[0], kind = settings['connector.class'] ?? now.class
+    const plugins = config ? {} : once(worker, () => get(path('connect', worker, 'plugins')), redraw)
+    const known = kind ? once(`${worker} ${kind}`, () => validate(worker, { 'connector.class': kind, name: 'new' }), redraw) : {}
+    const failure = unreadable ?? plugins.failure ?? known.failure
+    return [
+      !config && row(
+        field('Name', input('name', '', { required: true, autocomplete: 'off', spellcheck: 'false' })),
+        field('Class', choice('class', kind ?? '', [['', '–'], ...classes(plugins.answer?.plugins ?? [])],
+          { required: !asText && !kind, oninput: () => leaveClass(known.answer, now) })),
+        workers.length > 1 && field('Connect cluster', choice('worker', workers[0], workers))),
+      switcher(now, redraw),
+      failure && problem(failure),
+      asText ? field('Configuration', area('config', write(settings), { rows: 14 }), 'One name=value per line, or JSON')
+        : known.answer ? settingFields(known.answer.configs, settings, pinned, errors) : kind && !failure && loading(),
+    ]
+  }
+
+  const act = async given => {
+    const worker = given.worker ?? workers[0], called = name ?? given.name
+    const wanted = { ...!config && { 'connector.class': given.class }, ...asText ? read(given.config) : settings, name: called }
+    const wrong = (await validate(worker, wanted)).configs.map(c => c.value).filter(v => v?.errors?.length > 0)
+    errors = Object.fromEntries(wrong.map(v => [v.name, v.errors.join('; ')]))
+    wrong.forEach(v => pinned.add(v.name))
+    if (wrong.length > 0) throw new Error(wrong.map(v => `${v.name}: ${errors[v.name]}`).join('\n'))
+    if (!config && (await get(path('connect', worker, 'connectors'))).connectors.some(c => c.name === called)) {
+      throw new Error(`A connector ${called} exists already.`)
+    }
+    await put(path('connect', worker, 'connectors', called, 'config'), { config: wanted })
+    say(config ? `Configured ${called}.` : `Created connector ${called}.`)
+    return { worker, name: called }
+  }
+
+  return dialog({ title, button: label, wide: true, fields, act })
 }

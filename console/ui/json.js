@@ -70,3 +70,24 @@ export function marked(text, marks, offset = 0, write = part => part) {
   }
   return out.length === 0 ? write(text) : [...out, write(text.slice(at))]
 }
+
+// members returns the JSON of each field of an object by its path, such as address.city. It goes into objects, and not into arrays.
+// It leaves out a field that the end of the text cuts off.
+export function members(json) {
+  const found = new Map(), names = []
+  let start, previous, arrays = 0
+  for (const { 0: token, index } of json.matchAll(tokens)) {
+    if (token === '[' || token === ']') arrays += token === '[' ? 1 : -1
+    if (arrays > 0) continue
+    if (start !== undefined && (token === ',' || token === '}') && names.length <= 8) found.set(names.join('.'), json.slice(start, index).trim())
+    if (token === ',' || token === '{' || token === '}') start = undefined
+    if (token === '{') names.push('')
+    if (token === '}') names.pop()
+    if (token === ':') {
+      names[names.length - 1] = /^"[^."\\]+"$/.test(previous) ? previous.slice(1, -1) : previous
+      start = index + 1
+    }
+    previous = token
+  }
+  return found
+}

@@ -12,10 +12,11 @@ const formats = ['text', 'json', 'hex', 'base64', 'int16', 'int32', 'int64', 'fl
 // produce opens the form. like is a record to copy, if there is one.
 export async function produce(name, topic, like) {
   const { registry } = await known().catch(() => ({}))
-  const [key, value] = await Promise.all(['key', 'value'].map(what => registry && get(path('subjects', `${name}-${what}`)).then(s => s.latest, () => null)))
+  const [key, value] = await Promise.all(['key', 'value'].map(what => registry && latest(name, what)))
   const schemas = { key, value } // the latest versions of the topic's subjects
   const half = (what, now, like) => {
     const title = what === 'key' ? 'Key' : 'Value', schema = schemas[what], usual = !like && schema ? 'schema' : first(like), format = now[`${what}Format`] ?? usual
+    const text = structured(like) ? pretty(like.text) : like?.text ?? pretty(schema?.example ?? '')
     return [
       row(
         field(`${title} as`, choice(`${what}Format`, usual, [...formats, ...registry || like?.schema ? [['schema', 'JSON with a schema']] : []])),
@@ -23,8 +24,8 @@ export async function produce(name, topic, like) {
           schema && `${schema.id} is the latest of ${schema.subject}, version ${schema.version}`)),
       like?.text.includes('[hidden]') && h('p', { class: 'warn' }, `The ${what} has masked fields. The copy would have the text [hidden] in their place.`),
       schema && format !== 'schema' && h('p', { class: 'warn' }, `The topic has the schema ${schema.subject}. Consumers that use it cannot read a ${what} written without it.`),
-      field(title, area(what, structured(like) ? pretty(like.text) : like?.text ?? '', { rows: what === 'key' ? 1 : 8, autofocus: what === 'value' && !like }),
-        format === 'schema' && fieldsOf(schema)),
+      field(title, area(what, text, { rows: what === 'key' && !text.includes('\n') ? 1 : 8, autofocus: what === 'value' && !like }),
+        !like && schema?.example && 'An example for the latest schema'),
     ]
   }
   return dialog({
@@ -49,11 +50,10 @@ export async function produce(name, topic, like) {
   })
 }
 
-// fieldsOf names the fields of a schema in Avro or JSON Schema.
-function fieldsOf(schema) {
-  if (!schema || schema.schemaType === 'PROTOBUF') return null
-  const { fields, properties } = JSON.parse(schema.schema), names = fields?.map(f => f.name) ?? Object.keys(properties ?? {})
-  return names.length > 0 && `A JSON object with ${names.join(', ')}`
+// latest returns the latest version of the subject for a topic's keys or values, with an example where the console can make one.
+async function latest(topic, what) {
+  const schema = await get(path('subjects', `${topic}-${what}`)).then(s => s.latest, () => null)
+  return schema && { ...schema, ...await get(path('subjects', schema.subject, 'versions', schema.version, 'example')).catch(() => ({})) }
 }
 
 const structured = d => d?.format === 'json' || d?.schema

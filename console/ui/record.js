@@ -13,12 +13,14 @@ export const placeOf = (topic, r) => path('topics', topic, 'records', r.partitio
 
 const beforeMost = 32 // characters before a hit, so that it stays in a narrow column
 
+const oneLine = text => visible(text.replace(/\r?\n/g, '↵').replaceAll('\t', ' '))
+
 // glimpse is the beginning of a key or a value, or the part around its first hit.
 export function glimpse(d) {
   if (d === null || d.text === '') return h('i', { class: 'muted' }, d === null ? 'null' : 'empty')
-  if (!d.excerpt) return h('bdi', marked(cut(d.text, 400), marksOf(d), 0, visible))
+  if (!d.excerpt) return h('bdi', marked(cut(d.text, 400), marksOf(d), 0, oneLine))
   const { before, hit, after } = d.excerpt
-  return h('bdi', visible(before.length > beforeMost ? `…${before.slice(-beforeMost)}` : before), h('mark', visible(hit)), visible(after))
+  return h('bdi', oneLine(before.length > beforeMost ? `…${before.slice(-beforeMost)}` : before), h('mark', oneLine(hit)), oneLine(after))
 }
 
 // marksOf returns the hits and the bytes that are not UTF-8, as [start, end, class] in the order of the text.
@@ -42,7 +44,7 @@ export function details(page, r, filters = {}) {
 }
 
 // The formats with JSON as text. kafka is that of internal topics.
-const structured = new Set(['json', 'avro', 'protobuf', 'kafka'])
+export const structured = new Set(['json', 'avro', 'protobuf', 'kafka'])
 
 const datum = (what, d, address, none) => [
   h('div', { class: 'tools' }, h('h3', what), d && [

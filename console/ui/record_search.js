@@ -4,7 +4,7 @@ import { choice, field, input } from './dialog.js'
 import { h } from './dom.js'
 import { time, visible } from './format.js'
 import { button } from './parts.js'
-import { isCondition, readTime } from './typed.js'
+import { conditionOf, isCondition, readTime } from './typed.js'
 
 // The ways to search, by the parameter of the API.
 const ways = { text: 'Text', where: 'Condition', exactKey: 'Exact key', key: 'Text in the key', value: 'Text in the value', header: 'Text in a header' }
@@ -77,18 +77,23 @@ function rest({ query, data }) {
 
 // suggestions offers the searches that could be meant: the exact match among many hits of a text, or a wider search after none.
 export function suggestions(page, { records, keyPartitions }) {
-  const q = page.query, text = q.get('text')
+  const q = page.query, text = q.get('text'), meant = text && conditionOf(text)
   const offer = (label, query) => button(label, () => show(page, { ...noSearch, ...query }), { class: 'chip' })
   const all = [
     ...text && records.length > 1 ? [
       ...conditionsFor(text, records).map(where => offer(visible(where), { where })),
       records.some(r => r.key?.text === text) && offer(`Exact key ${visible(text)}`, { exactKey: text }),
     ] : [],
+    ...text && records.length === 0 ? [
+      meant && offer(visible(meant), { where: meant }),
+      offer('Search in headers', { header: text }),
+    ] : [],
     keyPartitions && offer('Search all partitions', { exactKey: q.get('exactKey'), allPartitions: 'true' }),
     records.length === 0 && q.has('where') && offer('Search for it as text', { text: q.get('where') }),
   ].filter(Boolean)
   return all.length > 0 && h('div', { class: 'tools' }, h('span', { class: 'muted' },
-    keyPartitions ? `Producers put this key into partition ${keyPartitions.join(' or ')}.` : text ? 'Only exact matches:' : ''), all)
+    keyPartitions ? `Producers put this key into partition ${keyPartitions.join(' or ')}.`
+      : records.length === 0 ? 'Try:' : text ? 'Only exact matches:' : ''), all)
 }
 
 // conditionsFor returns conditions for the fields of JSON values that equal a text.

@@ -41,3 +41,12 @@ const condition = /^(not\s+|\()*[\p{L}_"][\p{L}\d_."[\]()-]*(\s*(=|<>|!=|[<>]=?)
 
 // isCondition reports whether a search is meant as a condition in SQL, such as orderId = 4711.
 export const isCondition = text => condition.test(text.trim())
+
+// conditionOf returns the condition that status = paid, status:paid or "status": "paid" stands for.
+export function conditionOf(text) {
+  const [, name, path, value] = /^(?:"([^"]+)"|([\p{L}_][\p{L}\d_.]*))\s*(?:==?|:)\s*("[^"]*"|[^\s"',]+),?$/u.exec(text.trim()) ?? []
+  if (!value) return null
+  const field = path ?? (/^[a-z_]\w*$/i.test(name) ? `value.${name}` : `value."${name}"`)
+  if (value === 'null') return `${field} is null`
+  return `${field} = ${/^(-?\d+(\.\d+)?|true|false)$/.test(value) ? value : `'${value.replaceAll('"', '').replaceAll("'", "''")}'`}`
+}

@@ -1,4 +1,4 @@
-// Package amount writes numbers for people.
+// Package amount reads and writes numbers for people.
 package amount
 
 import (

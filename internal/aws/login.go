@@ -18,6 +18,8 @@ const (
 	renewal = 5 * time.Minute
 	// askTimeout bounds a request for a temporary key.
 	askTimeout = 10 * time.Second
+	// askPause is the time after a failed renewal in which the old key serves without another request.
+	askPause = 30 * time.Second
 	// sessionName is constant, because MSK refuses a renewed login whose principal has changed.
 	sessionName = "millrace"
 )
@@ -51,7 +53,8 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 		client := &http.Client{Timeout: askTimeout, Transport: l.STS}
 		sts := &credentials.IAM{Region: region, Endpoint: os.Getenv(stsVariable), Client: client}
 		sts.EKSIdentity.RoleSessionName = sessionName
-		return credentials.New(named{sts, "the role of " + webTokenVariable}), nil // with a token file the provider asks only STS
+		// With a token file the provider asks only STS.
+		return credentials.New(&named{Provider: sts, name: "the role of " + webTokenVariable}), nil
 	default:
 		from = &credentials.Chain{Providers: []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}}
 	}
@@ -80,21 +83,35 @@ func (r *renewed) RetrieveWithCredContext(c *credentials.CredContext) (credentia
 
 func (r *renewed) IsExpired() bool { return time.Now().After(r.until) || r.Provider.IsExpired() }
 
-// named is a provider whose errors say what was asked.
+// named is the provider of a role, whose errors say what was asked. It renews a key early, and keeps it while that fails.
 type named struct {
 	credentials.Provider
-	name string
+	name  string
+	last  credentials.Value
+	retry time.Time // zero unless the last renewal failed
 }
 
-func (n named) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
+func (n *named) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
 	v, err := n.Provider.RetrieveWithCredContext(c)
 	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
 		err = errors.New("the answer has no key")
 	}
-	if err != nil {
+	if err == nil {
+		n.last, n.retry = v, time.Time{}
+		return v, nil
+	}
+	left := time.Until(n.last.Expiration)
+	if n.retry = time.Now().Add(min(askPause, max(left, 0))); left <= 0 {
 		return v, fmt.Errorf("get a key for %s: %w", n.name, err)
 	}
-	return v, nil
+	return n.last, nil
+}
+
+func (n *named) IsExpired() bool {
+	if n.retry.IsZero() {
+		return n.Provider.IsExpired()
+	}
+	return !time.Now().Before(n.retry)
 }
 
 // assumed is the provider of a role that another key may assume.
@@ -112,7 +129,7 @@ func assume(by *credentials.Credentials, role credentials.STSAssumeRoleOptions) 
 	role.Location, role.RoleSessionName = cmp.Or(role.Location, "us-east-1"), cmp.Or(role.RoleSessionName, sessionName)
 	a := &assumed{by: by}
 	a.STSEndpoint, a.Options, a.Client = cmp.Or(os.Getenv(stsVariable), endpoint), role, &http.Client{Timeout: askTimeout}
-	return credentials.New(named{a, "the role " + role.RoleARN})
+	return credentials.New(&named{Provider: a, name: "the role " + role.RoleARN})
 }
 
 func (a *assumed) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {

@@ -78,5 +78,5 @@ func (p Provider) role() (*credentials.Credentials, error) {
 			return nil, fmt.Errorf("%s and %s name two roles; remove one of them", class, variable)
 		}
 	}
-	return credentials.New(named{iam, name}), nil
+	return credentials.New(&named{Provider: iam, name: name}), nil
 }

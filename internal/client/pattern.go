@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // ByPattern returns the options of a consumer of the topics whose whole names match a pattern of Java. The caller then calls
@@ -44,10 +45,8 @@ func Follow(cl *kgo.Client, pattern *javaregex.Expression, warn func(error)) (st
 				cl.AddConsumeTopics(added...)
 				wait = every
 			}
-			select {
-			case <-ctx.Done():
+			if retry.Sleep(ctx, wait) != nil {
 				return
-			case <-time.After(wait):
 			}
 		}
 	}()

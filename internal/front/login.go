@@ -90,18 +90,23 @@ func (l *Login) Guard(c Config, next http.Handler) http.Handler {
 		client, _, _ := net.SplitHostPort(r.RemoteAddr)
 		var id Identity
 		if given {
-			if !l.wrong.admits(attempt{client, name}) {
+			by := attempt{client, sha256.Sum256([]byte(name))}
+			admitted := l.wrong.admits(by)
+			if admitted {
+				id, given = l.identify(r, c.Log, name, password)
+			}
+			if !admitted || !l.wrong.admits(by) { // others may have failed during a slow check
 				w.Header().Set("Retry-After", "5")
 				c.Refuse(w, r, Refusal{http.StatusTooManyRequests, "BUSY", "Too many logins of this user have failed; try again soon."})
 				return
 			}
-			if id, given = l.identify(r, c.Log, name, password); !given {
-				total, pause := l.wrong.add(attempt{client, name})
+			if !given {
+				total, pause := l.wrong.add(by)
 				countFailure(c.Name)
 				if c.Log != nil {
 					c.Log.Warn("a login failed", "server", c.Name, "user", fmt.Sprintf("%.100q", name), "client", client, "failures", total)
 				}
-				l.wrong.wait(r, attempt{client, name}, pause)
+				l.wrong.wait(r, by, pause)
 			}
 		}
 		switch {
@@ -144,8 +149,11 @@ type failed struct {
 	last  time.Time
 }
 
-// attempt has the address of a client, and the user name that it has sent.
-type attempt struct{ client, name string }
+// attempt has the address of a client, and the hash of the user name that it has sent, which may be long.
+type attempt struct {
+	client string
+	name   [sha256.Size]byte
+}
 
 func (f *failures) admits(by attempt) bool {
 	f.mu.Lock()
@@ -178,18 +186,20 @@ func (f *failures) add(by attempt) (total int, pause time.Duration) {
 	return one.total, min(firstPause<<min(one.total-1, 10), lastPause)
 }
 
-// wait holds an answer back, unless the client leaves.
+// wait holds an answer back, unless the client leaves. The attempt counts for the whole pause, or a client could guess faster by leaving.
 func (f *failures) wait(r *http.Request, by attempt, pause time.Duration) {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
+	over := make(chan struct{})
+	time.AfterFunc(pause, func() {
+		defer close(over)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.waiting[by]--; f.waiting[by] == 0 {
+			delete(f.waiting, by)
+		}
+	})
 	select {
-	case <-timer.C:
+	case <-over:
 	case <-r.Context().Done():
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.waiting[by]--; f.waiting[by] == 0 {
-		delete(f.waiting, by)
 	}
 }
 

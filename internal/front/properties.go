@@ -15,10 +15,25 @@ import (
 )
 
 // Keys are the properties of a server that this package reads, beside the names of its listeners. AuthenticationFile is one of Millrace.
-var Keys = strings.Fields(`
-	authentication.method authentication.realm authentication.roles authentication.skip.paths ` + AuthenticationFile + `
-	ssl.keystore.location ssl.keystore.type ssl.keystore.password ssl.keystore.key ssl.keystore.certificate.chain ssl.key.password
-	ssl.truststore.location ssl.truststore.type ssl.truststore.password ssl.truststore.certificates ssl.client.auth ssl.client.authentication`)
+var Keys = []config.Key{
+	{Name: "authentication.method", Default: new("NONE"), Doc: "`BASIC` asks for a login"},
+	{Name: AuthenticationFile, Doc: "the users, with a line `NAME: PASSWORD,ROLE,…` for each"},
+	{Name: "authentication.realm", Doc: "the section of a JAAS file that names that file"},
+	{Name: "authentication.roles", Doc: "a user needs one of these roles"},
+	{Name: "authentication.skip.paths", Doc: "paths that need no login"},
+	{Name: "ssl.keystore.location", Doc: "the file with the server's key and certificate"},
+	{Name: "ssl.keystore.type", Doc: "`PEM`, `PKCS12` or `JKS`"},
+	{Name: "ssl.keystore.password", Doc: "the password of that file"},
+	{Name: "ssl.keystore.key", Doc: "the key as PEM, in place of a file"},
+	{Name: "ssl.keystore.certificate.chain", Doc: "the certificates as PEM, in place of a file"},
+	{Name: "ssl.key.password", Doc: "the password of the key"},
+	{Name: "ssl.truststore.location", Doc: "the file with the trusted certificates"},
+	{Name: "ssl.truststore.type", Doc: "`PEM`, `PKCS12` or `JKS`"},
+	{Name: "ssl.truststore.password", Doc: "the password of that file"},
+	{Name: "ssl.truststore.certificates", Doc: "the certificates as PEM, in place of a file"},
+	{Name: "ssl.client.authentication", Default: new("NONE"), Doc: "`REQUESTED` or `REQUIRED` asks clients for a certificate"},
+	{Name: "ssl.client.auth", Doc: "the old name of `ssl.client.authentication`; `true` is `REQUIRED`"},
+}
 
 // AuthenticationFile names the file of users where no JAAS file does.
 const AuthenticationFile = "authentication.file"

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/dlclark/regexp2/v2"
+
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // matchTimeMax bounds one call of the backtracking engine. Names of topics and users take microseconds; the rest is room
@@ -23,7 +25,7 @@ type engine interface {
 type linear struct{ *regexp.Regexp }
 
 func compileLinear(text string) (engine, error) {
-	r, err := regexp.Compile(text)
+	r, err := work.SettingPattern(text)
 	return linear{r}, err
 }
 

@@ -1,7 +1,12 @@
 // Package linkproto holds what brokers and the link commands agree on beyond the fields of their requests.
 package linkproto
 
-import "strings"
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/config"
+)
 
 // PromotedEpoch is the least leader epoch of a partition that was promoted, or that copies a promoted one.
 const PromotedEpoch = 1 << 20
@@ -23,3 +28,14 @@ const (
 	// Ahead begins the reason of a partition that waits in a planned swap, because it has records that its source has yet to copy.
 	Ahead = "the other side has yet to copy"
 )
+
+// SyncKey is the setting of a link that lists what it copies beside topics and offsets.
+const SyncKey, SyncACLs, SyncQuotas = "link.sync", "acls", "quotas"
+
+// Syncs reports whether a link with these settings copies SyncACLs or SyncQuotas.
+func Syncs(settings map[string]string, kind string) bool {
+	return slices.Contains(config.ParseList(settings[SyncKey]), kind)
+}
+
+// TieredUnfit is in the note of a tiered copy whose source has got settings that do not go with tiered storage.
+const TieredUnfit = "a tiered copy cannot have the source's settings"

@@ -1,8 +1,12 @@
 // Package redact hides secrets in what people read: errors, logs, and the settings of connectors.
+//
+// Three rules do not depend on the form of a secret. An address shows only its host. A setting shows only if it is known to be harmless.
+// A message does not repeat the secrets of its configuration. The patterns of this file are for secrets from other places.
 package redact
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"regexp"
 	"strings"
@@ -12,96 +16,69 @@ import (
 const Hidden = "[hidden]"
 
 var (
-	address = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9+.-]*://[^\s"<>]+`)
-	login   = regexp.MustCompile(`^([^:]+://)[^/?#]*@`)
-	// password is a login whose password has characters that would end an address, or its host.
-	password = regexp.MustCompile(`://[^/@:\s]*:[^/\s]*@`)
-	// A name has one of the long words anywhere, or ends in one of the short ones.
-	parameter = regexp.MustCompile(`(?i)([?&;#](?:[^=&;#]*(?:token|secret|passw|signature|credential|api-?_?key|access-?_?key)[^=&;#]*|` +
-		`(?:[^=&;#]*[-_.])?(?:key|sig|auth|authorization|pass|pwd|code|jwt))=)[^&;#]+`)
-	// assignment is a secret outside an address: in a connection string, in JAAS, in JSON, or in a header.
-	assignment = regexp.MustCompile(`(?i)(\b(?:[\w.-]*(?:password|secret|token|api[_-]?key|signature)|sig|pwd)(?:=|\s+=\s*|"\s*:\s*))` +
+	// unparsed is the part of a login that package url quotes in its errors.
+	unparsed = regexp.MustCompile(`(invalid (?:port|URL escape) )"(?:[^"\\]|\\.)*"`)
+	// oracleLogin is the login of a JDBC address of Oracle, which has no slashes before it.
+	oracleLogin = regexp.MustCompile(`(?i)(jdbc:oracle:\w+:)[^\s/@]+/\S*@`)
+	// bareLogin is the password of a login without a scheme, as in the addresses of MySQL's driver for Go.
+	bareLogin = regexp.MustCompile(`(^|[\s=])([\w.-]+:)[^\s/@\[]+@([\w.-]+[:/(])`)
+	// wholeHeader is a header that has several secrets, up to its end.
+	wholeHeader = regexp.MustCompile(`(?i)\b(cookie\s*:\s*|authorization\s*:\s*(?:digest|aws4-[\w-]+)\s+)[^|\n]+`)
+	// escaped is a secret in JSON that was made a string.
+	escaped = regexp.MustCompile(`(?i)((?:password|passwd|passphrase|secret|token|key|authorization)\\+"\s*:\s*\\+").*?(\\+"\s*[,}])`)
+	// assignment is a secret outside an address: in a connection string, in JAAS, in JSON, in a pipeline, or in a header.
+	assignment = regexp.MustCompile(`(?i)(\b(?:[\w.-]*(?:password|passwd|passphrase|secret|token|signature|` +
+		`(?:api|access|account|private|secret)[_-]?key)|sig|pwd)(?:\s*=>\s*|=|\s+=\s*|["']\s*:\s*)|"(?:authorization|cookie)"\s*:\s*)` +
 		`(?:"(?:[^"\\]|\\.)*"|"[^"]*"|'[^']*'|[^&;\s"]+)|` +
 		`(\b(?:authorization|cookie|x-[\w-]*(?:key|token))\s*:\s*(?:(?:basic|bearer|apikey|token|splunk|ssws|key|geniekey)\s+)?)[^|,\s"]+`)
-
-	// secretName also matches headers and the text of a pipeline, since any part of them may be a secret.
-	secretName = regexp.MustCompile(`(?i)(password|passwd|pwd|passphrase|secret|token|credentials?|[._]key|(api|secret|private)-?key|` +
-		`jaas\.config|user\.info|authorization|cloud[._]auth|^headers|(http|request|custom)[._]headers|^transforms\..*\.pipeline)$`)
-	// reference matches a variable of a config provider, such as ${file:/etc/secrets:password}.
-	reference = regexp.MustCompile(`^\$\{[^{}]*\}$`)
-	// mayBeSecret are the parts of an address that no name marks: a login with any characters, the value of each parameter, and a long
-	// segment of the path, such as a webhook has.
-	mayBeSecret = regexp.MustCompile(`(://)[^,]*(@)|([?&;#][^=&;#]*=)[^&;#]+|(://[^/?#]*)|(/)[^/?#,]{20,}`)
 )
 
-// Text hides the secrets in a message: logins in addresses, and the values of parameters and headers whose names say so.
-func Text(text string) string {
-	if !strings.ContainsAny(text, ":=") {
+// Text hides the secrets in a message: the known ones, all of an address but its host, and values whose names say so.
+func Text(text string, known ...Secret) string {
+	if text = Replace(text, known); !strings.ContainsAny(text, ":=") {
 		return text
 	}
-	text = address.ReplaceAllStringFunc(withoutPasswords(text), func(url string) string {
-		return parameter.ReplaceAllString(login.ReplaceAllString(url, "${1}"+Hidden+"@"), "${1}"+Hidden)
-	})
-	return assignment.ReplaceAllString(text, "${1}${2}"+Hidden)
+	text = withoutAddresses(oracleLogin.ReplaceAllString(text, "${1}"+Hidden+"@"), lengthInSentence)
+	text = unparsed.ReplaceAllString(text, "${1}"+Hidden)
+	text = bareLogin.ReplaceAllString(escaped.ReplaceAllString(text, "${1}"+Hidden+"${2}"), "${1}${2}"+Hidden+"@${3}")
+	return assignment.ReplaceAllString(wholeHeader.ReplaceAllString(text, "${1}"+Hidden), "${1}${2}"+Hidden)
 }
 
-// withoutPasswords hides logins that have a password. An @ in a secret parameter may also end a login, so both sides of it are hidden.
-func withoutPasswords(text string) string {
-	text = address.ReplaceAllStringFunc(text, func(url string) string {
-		return parameter.ReplaceAllStringFunc(url, func(pair string) string {
-			if name, value, _ := strings.Cut(pair, "="); strings.Contains(value, "@") {
-				return name + "=" + Hidden + "@" + Hidden
-			}
-			return pair
-		})
-	})
-	return password.ReplaceAllLiteralString(text, "://"+Hidden+"@")
-}
-
-// IsSecret reports whether the name of a setting says that its value may be a secret.
-func IsSecret(name string) bool { return secretName.MatchString(name) }
-
-// Setting hides every part of a setting's value that may be a secret. It hides more than Text does.
-// declared says that the plugin declares the setting as a password.
-func Setting(name, value string, declared bool) string {
-	switch {
-	case value == "" || reference.MatchString(value):
-		return value
-	case declared || IsSecret(name):
-		return Hidden
+// With is Text after hide, which replaces known secrets and may be nil. In the other order, hide would miss a secret that Text has cut.
+func With(hide func(string) string, text string) string {
+	if hide != nil {
+		text = hide(text)
 	}
-	return Text(address.ReplaceAllStringFunc(withoutPasswords(value), func(url string) string {
-		return mayBeSecret.ReplaceAllStringFunc(url, func(part string) string {
-			groups := mayBeSecret.FindStringSubmatch(part)
-			if host := groups[4]; host != "" {
-				return host
-			}
-			return groups[1] + groups[3] + groups[5] + Hidden + groups[2]
-		})
-	}))
+	return Text(text)
 }
 
 // Error hides the secrets in the text of an error, which wraps the given one.
-func Error(err error) error {
+func Error(err error, known ...Secret) error {
 	if err == nil {
 		return nil
 	}
-	return redacted{err}
+	return redacted{err, known}
 }
 
-type redacted struct{ error }
+type redacted struct {
+	error
+	known []Secret
+}
 
-func (r redacted) Error() string { return Text(r.error.Error()) }
+func (r redacted) Error() string { return Text(r.error.Error(), r.known...) }
 func (r redacted) Unwrap() error { return r.error }
 
-// Log hides the secrets in the texts and the errors that are the attributes of a log.
-type Log struct{ slog.Handler }
+// Log hides the secrets in the messages and the attributes of a log.
+type Log struct {
+	slog.Handler
+	Hide func(string) string // see With
+}
 
 // Handle implements slog.Handler.
 func (l Log) Handle(ctx context.Context, r slog.Record) error {
-	clean := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	clean := slog.NewRecord(r.Time, r.Level, With(l.Hide, r.Message), r.PC)
 	for a := range r.Attrs {
-		clean.AddAttrs(attribute(a))
+		clean.AddAttrs(l.attribute(a))
 	}
 	return l.Handler.Handle(ctx, clean)
 }
@@ -110,20 +87,22 @@ func (l Log) Handle(ctx context.Context, r slog.Record) error {
 func (l Log) WithAttrs(all []slog.Attr) slog.Handler {
 	clean := make([]slog.Attr, len(all))
 	for i, a := range all {
-		clean[i] = attribute(a)
+		clean[i] = l.attribute(a)
 	}
-	return Log{l.Handler.WithAttrs(clean)}
+	return Log{l.Handler.WithAttrs(clean), l.Hide}
 }
 
 // WithGroup implements slog.Handler.
-func (l Log) WithGroup(name string) slog.Handler { return Log{l.Handler.WithGroup(name)} }
+func (l Log) WithGroup(name string) slog.Handler { return Log{l.Handler.WithGroup(name), l.Hide} }
 
-func attribute(a slog.Attr) slog.Attr {
-	switch v := a.Value.Any().(type) {
-	case string:
-		return slog.String(a.Key, Text(v))
-	case error:
-		return slog.Any(a.Key, Error(v))
+// attribute makes a text of any value that has a secret, and leaves the others as they are.
+func (l Log) attribute(a slog.Attr) slog.Attr {
+	switch v := a.Value.Resolve(); v.Kind() {
+	case slog.KindString, slog.KindAny, slog.KindGroup:
+		text := fmt.Sprint(v.Any())
+		if clean := With(l.Hide, text); clean != text {
+			return slog.String(a.Key, clean)
+		}
 	}
 	return a
 }

@@ -1259,6 +1259,7 @@ type PartitionRecord struct {
 	LinkCompleteMs         int64
 	LinkCompleteEnd        int64
 	LinkStale              bool
+	LinkTiered             bool
 }
 
 func NewPartitionRecord() *PartitionRecord { m := new(PartitionRecord); m.SetDefaults(); return m }
@@ -1302,6 +1303,8 @@ func (m *PartitionRecord) Decode(r *Reader, version int16) {
 			m.LinkCompleteEnd = r.Int64()
 		case tag == 20004:
 			m.LinkStale = r.Bool()
+		case tag == 20005:
+			m.LinkTiered = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -1355,6 +1358,10 @@ func (m *PartitionRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasLinkStale {
 		tags++
 	}
+	hasLinkTiered := m.LinkTiered
+	if hasLinkTiered {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLeaderRecoveryState {
 		dst = openTag(dst, 0)
@@ -1402,6 +1409,12 @@ func (m *PartitionRecord) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20004)
 		at := len(dst)
 		dst = appendBool(dst, m.LinkStale)
+		dst = closeTag(dst, at)
+	}
+	if hasLinkTiered {
+		dst = openTag(dst, 20005)
+		at := len(dst)
+		dst = appendBool(dst, m.LinkTiered)
 		dst = closeTag(dst, at)
 	}
 	return dst

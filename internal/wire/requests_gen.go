@@ -2473,6 +2473,7 @@ func (m *DescribeAclsRequest) AppendTo(dst []byte, version int16) []byte {
 // CreateAclsRequest is a request of API key 30, versions 1-3.
 type CreateAclsRequest struct {
 	Creations []CreateAclsRequestCreations
+	Link      *CreateAclsRequestLink
 }
 
 func NewCreateAclsRequest() *CreateAclsRequest {
@@ -2490,7 +2491,16 @@ func (m *CreateAclsRequest) Decode(r *Reader, version int16) {
 	flex := version >= 2
 	m.Creations = decodeArray[CreateAclsRequestCreations](r, version, flex, never, 8)
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20000:
+				m.Link = decodePtr[CreateAclsRequestLink](r, version, true)
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -2498,7 +2508,18 @@ func (m *CreateAclsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendArray(dst, m.Creations, version, flex, false)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasLink := m.Link != nil
+		if hasLink {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasLink {
+			dst = openTag(dst, 20000)
+			at := len(dst)
+			dst = appendPtr(dst, m.Link, version, true)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -2545,6 +2566,106 @@ func (m *CreateAclsRequestCreations) appendTo(dst []byte, version int16) []byte 
 	if flex {
 		dst = append(dst, 0)
 	}
+	return dst
+}
+
+// CreateAclsRequestLink is link of CreateAclsRequest.
+type CreateAclsRequestLink struct {
+	Name   string
+	Kinds  []string
+	Acls   []CreateAclsRequestAcls
+	Quotas []CreateAclsRequestQuotas
+}
+
+func (m *CreateAclsRequestLink) decode(r *Reader, version int16) {
+	m.Name = r.String(true)
+	m.Kinds = r.strings(true, never)
+	m.Acls = decodeArray[CreateAclsRequestAcls](r, version, true, never, 8)
+	m.Quotas = decodeArray[CreateAclsRequestQuotas](r, version, true, never, 11)
+	r.SkipTags()
+}
+
+func (m *CreateAclsRequestLink) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.Name, true)
+	dst = appendStrings(dst, m.Kinds, true, false)
+	dst = appendArray(dst, m.Acls, version, true, false)
+	dst = appendArray(dst, m.Quotas, version, true, false)
+	dst = append(dst, 0)
+	return dst
+}
+
+// CreateAclsRequestAcls is acls of CreateAclsRequest.
+type CreateAclsRequestAcls struct {
+	ResourceType   int8
+	ResourceName   string
+	PatternType    int8
+	Principal      string
+	Host           string
+	Operation      int8
+	PermissionType int8
+}
+
+func (m *CreateAclsRequestAcls) decode(r *Reader, version int16) {
+	m.ResourceType = r.Int8()
+	m.ResourceName = r.String(true)
+	m.PatternType = r.Int8()
+	m.Principal = r.String(true)
+	m.Host = r.String(true)
+	m.Operation = r.Int8()
+	m.PermissionType = r.Int8()
+	r.SkipTags()
+}
+
+func (m *CreateAclsRequestAcls) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt8(dst, m.ResourceType)
+	dst = appendString(dst, m.ResourceName, true)
+	dst = appendInt8(dst, m.PatternType)
+	dst = appendString(dst, m.Principal, true)
+	dst = appendString(dst, m.Host, true)
+	dst = appendInt8(dst, m.Operation)
+	dst = appendInt8(dst, m.PermissionType)
+	dst = append(dst, 0)
+	return dst
+}
+
+// CreateAclsRequestQuotas is quotas of CreateAclsRequest.
+type CreateAclsRequestQuotas struct {
+	Entity []CreateAclsRequestEntity
+	Key    string
+	Value  float64
+}
+
+func (m *CreateAclsRequestQuotas) decode(r *Reader, version int16) {
+	m.Entity = decodeArray[CreateAclsRequestEntity](r, version, true, never, 3)
+	m.Key = r.String(true)
+	m.Value = r.Float64()
+	r.SkipTags()
+}
+
+func (m *CreateAclsRequestQuotas) appendTo(dst []byte, version int16) []byte {
+	dst = appendArray(dst, m.Entity, version, true, false)
+	dst = appendString(dst, m.Key, true)
+	dst = appendFloat64(dst, m.Value)
+	dst = append(dst, 0)
+	return dst
+}
+
+// CreateAclsRequestEntity is entity of CreateAclsRequest.
+type CreateAclsRequestEntity struct {
+	EntityType string
+	EntityName *string
+}
+
+func (m *CreateAclsRequestEntity) decode(r *Reader, version int16) {
+	m.EntityType = r.String(true)
+	m.EntityName = r.stringPtr(true, true)
+	r.SkipTags()
+}
+
+func (m *CreateAclsRequestEntity) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.EntityType, true)
+	dst = appendStringPtr(dst, m.EntityName, true, true)
+	dst = append(dst, 0)
 	return dst
 }
 

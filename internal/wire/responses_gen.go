@@ -3075,6 +3075,7 @@ func (m *DescribeAclsResponseAcls) appendTo(dst []byte, version int16) []byte {
 type CreateAclsResponse struct {
 	ThrottleTimeMs int32
 	Results        []CreateAclsResponseResults
+	Link           *CreateAclsResponseLink
 }
 
 func NewCreateAclsResponse() *CreateAclsResponse {
@@ -3095,7 +3096,16 @@ func (m *CreateAclsResponse) Decode(r *Reader, version int16) {
 	m.ThrottleTimeMs = r.Int32()
 	m.Results = decodeArray[CreateAclsResponseResults](r, version, flex, never, 4)
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20000:
+				m.Link = decodePtr[CreateAclsResponseLink](r, version, true)
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -3104,7 +3114,18 @@ func (m *CreateAclsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendArray(dst, m.Results, version, flex, false)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasLink := m.Link != nil
+		if hasLink {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasLink {
+			dst = openTag(dst, 20000)
+			at := len(dst)
+			dst = appendPtr(dst, m.Link, version, true)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -3131,6 +3152,28 @@ func (m *CreateAclsResponseResults) appendTo(dst []byte, version int16) []byte {
 	if flex {
 		dst = append(dst, 0)
 	}
+	return dst
+}
+
+// CreateAclsResponseLink is link of CreateAclsResponse.
+type CreateAclsResponseLink struct {
+	Changed   []string
+	Refused   []string
+	Remaining int32
+}
+
+func (m *CreateAclsResponseLink) decode(r *Reader, version int16) {
+	m.Changed = r.strings(true, never)
+	m.Refused = r.strings(true, never)
+	m.Remaining = r.Int32()
+	r.SkipTags()
+}
+
+func (m *CreateAclsResponseLink) appendTo(dst []byte, version int16) []byte {
+	dst = appendStrings(dst, m.Changed, true, false)
+	dst = appendStrings(dst, m.Refused, true, false)
+	dst = appendInt32(dst, m.Remaining)
+	dst = append(dst, 0)
 	return dst
 }
 
@@ -3610,9 +3653,15 @@ type DescribeConfigsResponseSourcePartitions struct {
 	StableOffset   int64
 	EndOffset      int64
 	Producers      []DescribeConfigsResponseProducers
+	PromotedAt     int64
+}
+
+func NewDescribeConfigsResponseSourcePartitions() DescribeConfigsResponseSourcePartitions {
+	return DescribeConfigsResponseSourcePartitions{PromotedAt: -1}
 }
 
 func (m *DescribeConfigsResponseSourcePartitions) decode(r *Reader, version int16) {
+	*m = DescribeConfigsResponseSourcePartitions{PromotedAt: -1}
 	m.PartitionIndex = r.Int32()
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
 	m.LeaderEpoch = r.Int32()
@@ -3620,7 +3669,16 @@ func (m *DescribeConfigsResponseSourcePartitions) decode(r *Reader, version int1
 	m.StableOffset = r.Int64()
 	m.EndOffset = r.Int64()
 	m.Producers = decodeArray[DescribeConfigsResponseProducers](r, version, true, never, 25)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.PromotedAt = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *DescribeConfigsResponseSourcePartitions) appendTo(dst []byte, version int16) []byte {
@@ -3631,7 +3689,18 @@ func (m *DescribeConfigsResponseSourcePartitions) appendTo(dst []byte, version i
 	dst = appendInt64(dst, m.StableOffset)
 	dst = appendInt64(dst, m.EndOffset)
 	dst = appendArray(dst, m.Producers, version, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasPromotedAt := m.PromotedAt != -1
+	if hasPromotedAt {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasPromotedAt {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.PromotedAt)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // rename gives topics other names: FROM=TO …, where FROM is a regular expression for the whole name and TO may have its groups as $1.
@@ -22,7 +24,7 @@ func rename(args string) (step, error) {
 		if !is || from == "" || to == "" {
 			return step{}, fmt.Errorf("%q is not FROM=TO, as in orders=orders-v2 or (.*)-eu=$1", word)
 		}
-		r, err := regexp.Compile("^(?:" + from + ")$")
+		r, err := work.SettingPattern("^(?:" + from + ")$")
 		if err != nil {
 			return step{}, err
 		}
@@ -117,7 +119,7 @@ func conditions(words []string) (all allOf, err error) {
 		if name, header := strings.CutPrefix(part, "header."); !is || part != "topic" && part != "key" && part != "value" && !(header && name != "") {
 			return nil, fmt.Errorf("%q is no condition: a %s", word, conditionForm)
 		}
-		wanted, err := regexp.Compile("(?s)^(?:" + text + ")$")
+		wanted, err := work.SettingPattern("(?s)^(?:" + text + ")$")
 		if err != nil {
 			return nil, err
 		}

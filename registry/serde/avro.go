@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/avro"
 
+	"github.com/millrace-io/millrace/internal/avrojson"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	avroformat "github.com/millrace-io/millrace/registry/format/avro"
 )
@@ -13,7 +15,9 @@ import (
 // avroCodec writes Avro's binary encoding.
 type avroCodec struct {
 	full    string
+	names   int64 // their expansion
 	schema  *avro.Schema
+	json    *avrojson.Schema
 	readers sync.Map // *avroCodec of a writer -> *avro.Schema that reads its records as ours
 }
 
@@ -26,11 +30,12 @@ func newAvro(text string, references []format.Source) (codec, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &avroCodec{full: parsed.Name(), schema: schema}, nil
+	return &avroCodec{full: parsed.Name(), names: parsed.Expansion(), schema: schema, json: avrojson.New(schema)}, nil
 }
 
 func (c *avroCodec) name() string          { return c.full }
 func (c *avroCodec) language() format.Type { return Avro }
+func (c *avroCodec) expansion() int64      { return c.names }
 func (c *avroCodec) indexed() bool         { return false }
 
 func (c *avroCodec) encode(dst []byte, v any) ([]byte, []int, error) {
@@ -38,12 +43,9 @@ func (c *avroCodec) encode(dst []byte, v any) ([]byte, []int, error) {
 	return dst, nil, err
 }
 
-func (c *avroCodec) fromJSON(dst, text []byte) ([]byte, []int, error) {
-	var v any
-	if err := c.schema.DecodeJSON(text, &v, avro.RejectUnknownKeys()); err != nil {
-		return nil, nil, err
-	}
-	return c.encode(dst, v)
+func (c *avroCodec) fromJSON(a *work.Account, dst, text []byte) ([]byte, []int, error) {
+	record, err := c.json.EncodeAvro(dst, text, a)
+	return record, nil, orTooCostly(a, err)
 }
 
 func (c *avroCodec) decode(writer codec, _ []int, record []byte, v any) error {
@@ -66,7 +68,10 @@ func (c *avroCodec) decode(writer codec, _ []int, record []byte, v any) error {
 	return err
 }
 
-func (c *avroCodec) toJSON(_ []int, record []byte) ([]byte, error) {
+func (c *avroCodec) toJSON(a *work.Account, _ []int, record []byte) ([]byte, error) {
+	if !c.json.Footprint().Reserve(a, record) {
+		return nil, tooCostly(a)
+	}
 	var v any
 	rest, err := c.schema.Decode(record, &v)
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/millrace-io/millrace/internal/footprint"
 )
 
 // NameOf returns the full name of the record that a schema describes, which subjects may be called after.
@@ -29,8 +31,13 @@ func (r *Registry) DecodeJava(ctx context.Context, record []byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	account := footprint.Account(ctx, len(rest))
+	defer account.Reset()
 	switch c := writer.(type) {
 	case *avroCodec:
+		if !c.json.Footprint().Reserve(&account, rest) {
+			return nil, tooCostly(&account)
+		}
 		var v any
 		after, err := c.schema.Decode(rest, &v, avro.TaggedUnions())
 		if err != nil {
@@ -45,6 +52,9 @@ func (r *Registry) DecodeJava(ctx context.Context, record []byte) ([]byte, error
 		if err != nil {
 			return nil, err
 		}
+		if !footprint.ProtobufWithDefaults(&account, c.types, d, rest) {
+			return nil, tooCostly(&account)
+		}
 		m := dynamicpb.NewMessage(d)
 		if err := (proto.UnmarshalOptions{Resolver: c.types}).Unmarshal(rest, m); err != nil {
 			return nil, err
@@ -57,5 +67,5 @@ func (r *Registry) DecodeJava(ctx context.Context, record []byte) ([]byte, error
 		err = json.Compact(&b, text)
 		return b.Bytes(), err
 	}
-	return writer.toJSON(index, rest)
+	return writer.toJSON(&account, index, rest)
 }

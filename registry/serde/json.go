@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/format/jsonschema"
 )
@@ -26,6 +28,7 @@ func newJSON(text string, references []format.Source) (codec, error) {
 
 func (c *jsonCodec) name() string          { return c.title }
 func (c *jsonCodec) language() format.Type { return JSON }
+func (c *jsonCodec) expansion() int64      { return c.schema.Expansion() }
 func (c *jsonCodec) indexed() bool         { return false }
 
 func (c *jsonCodec) encode(dst []byte, v any) ([]byte, []int, error) {
@@ -33,10 +36,13 @@ func (c *jsonCodec) encode(dst []byte, v any) ([]byte, []int, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return c.fromJSON(dst, text)
+	return c.fromJSON(new(work.Account), dst, text) // the caller has the value in memory already
 }
 
-func (c *jsonCodec) fromJSON(dst, text []byte) ([]byte, []int, error) {
+func (c *jsonCodec) fromJSON(a *work.Account, dst, text []byte) ([]byte, []int, error) {
+	if !a.Take(footprint.JSON(text)) {
+		return nil, nil, tooCostly(a)
+	}
 	if err := c.check(text); err != nil {
 		return nil, nil, err
 	}
@@ -66,7 +72,7 @@ func (c *jsonCodec) decode(writer codec, _ []int, record []byte, v any) error {
 	return json.Unmarshal(record, v)
 }
 
-func (c *jsonCodec) toJSON(_ []int, record []byte) ([]byte, error) {
+func (c *jsonCodec) toJSON(_ *work.Account, _ []int, record []byte) ([]byte, error) {
 	var b bytes.Buffer
 	if err := json.Compact(&b, record); err != nil {
 		return nil, fmt.Errorf("it is no JSON: %w", err)

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/format/protobuf"
 )
@@ -19,6 +21,7 @@ import (
 type protobufCodec struct {
 	file  protoreflect.FileDescriptor
 	types *dynamicpb.Types
+	names int64 // their expansion
 }
 
 func newProtobuf(text string, references []format.Source) (codec, error) {
@@ -29,11 +32,12 @@ func newProtobuf(text string, references []format.Source) (codec, error) {
 	if schema.File().Messages().Len() == 0 {
 		return nil, fmt.Errorf("the schema has no message")
 	}
-	return &protobufCodec{schema.File(), dynamicpb.NewTypes(schema.Files())}, nil
+	return &protobufCodec{schema.File(), dynamicpb.NewTypes(schema.Files()), schema.Expansion()}, nil
 }
 
 func (c *protobufCodec) name() string          { return string(c.file.Messages().Get(0).FullName()) }
 func (c *protobufCodec) language() format.Type { return Protobuf }
+func (c *protobufCodec) expansion() int64      { return c.names }
 func (c *protobufCodec) indexed() bool         { return true }
 
 func (c *protobufCodec) encode(dst []byte, v any) ([]byte, []int, error) {
@@ -79,7 +83,10 @@ func (c *protobufCodec) message(index []int) (protoreflect.MessageDescriptor, er
 	return m, nil
 }
 
-func (c *protobufCodec) fromJSON(dst, text []byte) ([]byte, []int, error) {
+func (c *protobufCodec) fromJSON(a *work.Account, dst, text []byte) ([]byte, []int, error) {
+	if !footprint.ProtobufJSON(a, text) {
+		return nil, nil, tooCostly(a)
+	}
 	m := dynamicpb.NewMessage(c.file.Messages().Get(0))
 	if err := (protojson.UnmarshalOptions{Resolver: c.types}).Unmarshal(text, m); err != nil {
 		return nil, nil, err
@@ -107,10 +114,13 @@ func (c *protobufCodec) decode(writer codec, index []int, record []byte, v any) 
 	return proto.Unmarshal(record, m)
 }
 
-func (c *protobufCodec) toJSON(index []int, record []byte) ([]byte, error) {
+func (c *protobufCodec) toJSON(a *work.Account, index []int, record []byte) ([]byte, error) {
 	d, err := c.message(index)
 	if err != nil {
 		return nil, err
+	}
+	if !footprint.Protobuf(a, c.types, d, record) {
+		return nil, tooCostly(a)
 	}
 	m := dynamicpb.NewMessage(d)
 	if err := (proto.UnmarshalOptions{Resolver: c.types}).Unmarshal(record, m); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/internal/client/memo"
+	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/format/avro"
 	"github.com/millrace-io/millrace/registry/format/jsonschema"
@@ -75,6 +76,7 @@ func (r *Registry) byID(ctx context.Context, id int, guid string) (codec, error)
 		if err != nil {
 			return nil, fmt.Errorf("schema %v: %w", key, err)
 		}
+		r.codecs.Weigh(key, c.expansion(), 2*format.MaxExpansion)
 		return c, nil
 	})
 }
@@ -142,21 +144,31 @@ func (r *Registry) DecodeJSON(ctx context.Context, record []byte) ([]byte, error
 
 // DecodeText is DecodeJSON that says what language the schema is in, too.
 func (r *Registry) DecodeText(ctx context.Context, record []byte) (text []byte, in format.Type, err error) {
+	return r.decodeText(ctx, record, own)
+}
+
+func (r *Registry) decodeText(ctx context.Context, record []byte, form func(codec) codec) (text []byte, in format.Type, err error) {
 	writer, index, rest, err := r.writer(ctx, record)
 	if err != nil {
 		return nil, "", err
 	}
-	text, err = writer.toJSON(index, rest)
+	account := footprint.Account(ctx, len(rest))
+	defer account.Reset()
+	text, err = form(writer).toJSON(&account, index, rest)
 	return text, writer.language(), err
 }
 
 // EncodeJSON writes a record that is given as JSON, by a schema that the registry has.
 func (r *Registry) EncodeJSON(ctx context.Context, id int, text []byte) ([]byte, error) {
+	return r.encodeText(ctx, id, text, own)
+}
+
+func (r *Registry) encodeText(ctx context.Context, id int, text []byte, form func(codec) codec) ([]byte, error) {
 	c, err := r.byID(ctx, id, "")
 	if err != nil {
 		return nil, err
 	}
-	record, index, err := c.fromJSON(nil, text)
+	record, index, err := fromJSON(ctx, form(c), nil, text)
 	if err != nil {
 		return nil, err
 	}

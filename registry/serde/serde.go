@@ -2,9 +2,12 @@ package serde
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/client/memo"
+	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -13,13 +16,25 @@ type codec interface {
 	// name is the full name of the record, which subjects may be called after.
 	name() string
 	language() format.Type
+	// expansion is the memory of the schema that is out of proportion to its text.
+	expansion() int64
 	// indexed reports whether records say which message of the schema they are.
 	indexed() bool
 	encode(dst []byte, v any) (record []byte, index []int, err error)
-	fromJSON(dst, text []byte) (record []byte, index []int, err error)
+	// fromJSON and toJSON charge the account before they decode.
+	fromJSON(a *work.Account, dst, text []byte) (record []byte, index []int, err error)
 	// decode reads what was written with a codec of the same type as this codec's schema has it.
 	decode(writer codec, index []int, record []byte, v any) error
-	toJSON(index []int, record []byte) ([]byte, error)
+	toJSON(a *work.Account, index []int, record []byte) ([]byte, error)
+}
+
+func tooCostly(a *work.Account) error { return fmt.Errorf("the record costs too much: %w", a.Err()) }
+
+// fromJSON encodes a text within the limit of one record.
+func fromJSON(ctx context.Context, c codec, dst, text []byte) (record []byte, index []int, err error) {
+	account := footprint.Account(ctx, len(text))
+	defer account.Reset()
+	return c.fromJSON(&account, dst, text)
 }
 
 // Subject names the subject that a schema is registered under.
@@ -98,7 +113,7 @@ func (s *Serde) Append(ctx context.Context, dst []byte, topic string, v any) ([]
 
 // EncodeJSON writes a value that is given as JSON.
 func (s *Serde) EncodeJSON(ctx context.Context, topic string, text []byte) ([]byte, error) {
-	return s.write(ctx, nil, topic, func(dst []byte) ([]byte, []int, error) { return s.codec.fromJSON(dst, text) })
+	return s.write(ctx, nil, topic, func(dst []byte) ([]byte, []int, error) { return fromJSON(ctx, s.codec, dst, text) })
 }
 
 func (s *Serde) write(ctx context.Context, dst []byte, topic string, encode func(dst []byte) ([]byte, []int, error)) ([]byte, error) {

@@ -28,36 +28,30 @@ type Aggregate struct {
 
 	*aggregate
 	parameter Value
+	comparer  *comparer
 	placed    func(error) error
 }
 
-// aggregate is a kind of aggregates. It has fold, or collect, or neither if it only counts.
+// aggregate is a kind of aggregates. It has fold, keeps or collect, or none of them if it only counts.
 type aggregate struct {
 	takes     func(Value) (Value, error)
 	fold      func(so, next Value) (Value, error)
 	collect   func(all []Value, parameter Value) (Value, error)
 	parameter func(Value) (Value, error) // converts the second argument; nil if there is none
+	keeps     int                        // 1 for the greatest value, -1 for the least
 	mean      bool                       // the result is divided by the count
 }
 
 var aggregates = sync.OnceValue(func() map[string]*aggregate {
 	sum := func(so, next Value) (Value, error) { return arithmetic('+', so, next) }
-	keep := func(sign int) func(so, next Value) (Value, error) {
-		return func(so, next Value) (Value, error) {
-			if order, err := Compare(next, so); order != sign {
-				return so, err
-			}
-			return next.Clone(), nil
-		}
-	}
 	return map[string]*aggregate{
 		"count":           {takes: asAny},
 		"sum":             {takes: summable, fold: sum},
 		"avg":             {takes: summable, fold: sum, mean: true},
-		"min":             {takes: asAny, fold: keep(-1)},
-		"max":             {takes: asAny, fold: keep(1)},
-		"bool_and":        {takes: asBool, fold: keep(-1)},
-		"bool_or":         {takes: asBool, fold: keep(1)},
+		"min":             {takes: asAny, keeps: -1},
+		"max":             {takes: asAny, keeps: 1},
+		"bool_and":        {takes: asBool, keeps: -1},
+		"bool_or":         {takes: asBool, keeps: 1},
 		"array_agg":       {takes: asAny, collect: arrayOf},
 		"string_agg":      {takes: asAny, parameter: asText, collect: func(all []Value, between Value) (Value, error) { return join(between.s, all) }},
 		"percentile_cont": {takes: asNumber, parameter: asFraction, collect: percentileBetween},
@@ -99,6 +93,7 @@ func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
 func (r *resolver) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 	s := scope{resolver: r, clause: "another aggregate"}
 	a := &Aggregate{aggregate: kind, Distinct: e.Distinct, placed: func(err error) error { return s.placed(e, err) }}
+	a.comparer = r.comparer(e, forSorting)
 	if kind.parameter == nil {
 		r.count(e, 1, 1)
 	} else {
@@ -112,6 +107,9 @@ func (r *resolver) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 		a.Argument = constant(boolean(true)).eval
 	} else {
 		a.Argument = s.compile(e.Args[0]).eval
+	}
+	if e.Distinct {
+		a.Argument = r.grouped(e, a.Argument)
 	}
 	if e.Filter != nil {
 		a.Filter = s.condition(e.Filter).eval
@@ -133,21 +131,25 @@ func (a *Aggregate) Add(s *State, v Value) (grown int, err error) {
 		room := cap(*s.list)
 		*s.list = append(*s.list, v.Clone())
 		return grown + v.Size() + (cap(*s.list)-room)*ValueSize*3/2, nil // a slice that grows is there twice for a moment
-	case a.fold == nil:
+	case a.fold == nil && a.keeps == 0:
 		return 0, nil
 	case s.count == 1:
 		s.value = v.Clone()
 		return v.Size(), nil
 	}
 	was := s.value.Size()
-	s.value, err = a.fold(s.value, v)
+	if order := 0; a.fold != nil {
+		s.value, err = a.fold(s.value, v)
+	} else if order, err = a.comparer.compare(&v, &s.value); order == a.keeps {
+		s.value = v.Clone()
+	}
 	return s.value.Size() - was, a.placed(err)
 }
 
 // Result returns the aggregate of a group.
 func (a *Aggregate) Result(s *State) (v Value, err error) {
 	switch {
-	case a.fold == nil && a.collect == nil:
+	case a.fold == nil && a.keeps == 0 && a.collect == nil:
 		return integer(s.count), nil
 	case s.count == 0:
 		return Value{}, nil

@@ -50,27 +50,14 @@ func fit(v Value, kind Kind) (fitted Value, ok bool) {
 	return fitted, err == nil
 }
 
-// comparer returns Compare for a second operand that may be a constant. A constant that is a time in quotes is read once. A text that is a
-// time, too, is compared with it as a time: in the order of letters '2026-12-24 18:00' would lie before "2026-12-24T09:00:00Z".
-func comparer(b node) func(a, b Value) (int, error) {
-	at, isTime := TimeOf(b.constant.s)
-	if !isTime || !b.constant.untyped {
-		return Compare
-	}
-	constant := instant(at.UnixMicro())
-	return func(a, b Value) (int, error) {
-		if a.Kind != Text {
-			return Compare(a, constant)
-		}
-		if t, ok := TimeOf(a.s); ok {
-			return cmp.Compare(t.UnixMicro(), constant.n), nil
-		}
-		return Compare(a, b)
-	}
-}
-
 // AppendKey appends bytes that are equal for the values of one group: 1 and 1.0 have the same, "1" has others.
+// Strings that are the same time have the same.
 func (v Value) AppendKey(b []byte) []byte {
+	if v.Kind == Text && v.origin != fromCast {
+		if t, ok := TimeOf(v.s); ok && t.Nanosecond()%1000 == 0 {
+			v = instant(t.UnixMicro())
+		}
+	}
 	switch v.Kind {
 	case Int, Decimal, Float:
 		if exact, err := v.exact(); err == nil && exact.Kind != Float {

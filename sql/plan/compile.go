@@ -24,9 +24,10 @@ func (e Eval) Holds(row []Value) (bool, error) {
 type uses uint8
 
 const (
-	usesLeft    uses = 1 << iota // the first source
-	usesRight                    // the second
-	usesRecords                  // more than the number of the partition
+	usesLeft     uses = 1 << iota // the first source
+	usesRight                     // the second
+	usesRecords                   // more than the number of the partition
+	usesElements                  // of an unnest
 )
 
 // node is a compiled expression.
@@ -50,18 +51,24 @@ type scope struct {
 	clause  string        // for errors
 	grouped bool          // rows are groups: their keys, then their aggregates
 	aliases []syntax.Item // that a name may stand for
+	opened  *syntax.Expr  // the expression to which a subscript applies
 }
 
 func (s scope) compile(e *syntax.Expr) node {
+	s.charge(e, nodeBytes)
 	if s.grouped {
 		if n, is := s.ofGroup(e); is {
 			return n
 		}
 	} else if ref, is := s.reference(e); is {
-		if u := usesLeft << ref.source.side; ref.part != partPartition {
-			return slot(s.column(ref).slot, u|usesRecords)
+		c, u := s.column(ref), ref.source.uses
+		if !strings.HasSuffix(s.text(e), "*") {
+			c.markWritten(e != s.opened || ref.part != partValue) // value->>'value' means the whole value
 		}
-		return slot(s.column(ref).slot, usesLeft<<ref.source.side)
+		if ref.part != partPartition {
+			u |= usesRecords
+		}
+		return slot(c.slot, u)
 	}
 	switch e.Kind {
 	case syntax.Number:
@@ -77,9 +84,10 @@ func (s scope) compile(e *syntax.Expr) node {
 			return constant(Value{})
 		}
 		return constant(boolean(e.Text == "true"))
+	case syntax.Name: // of using, in a full join
+		return s.call(s.ofBoth(syntax.Call, "coalesce", e))
 	case syntax.Member:
-		n := nameOf(e)
-		return s.strict(e, s.all(e.Args), func(v []Value) (Value, error) { return fromJSON(v[0].member(n)), nil })
+		return s.member(e)
 	case syntax.Operator:
 		return s.operator(e)
 	case syntax.Call:
@@ -129,9 +137,7 @@ func (s scope) combine(e *syntax.Expr, args []node, eval Eval) node {
 		return n
 	}
 	v, err := eval(nil)
-	if at, placed := err.(*evalError); placed {
-		err = at.cause
-	}
+	err = cause(err)
 	if s.constants += len(v.s); err != nil {
 		s.fail(e, "%v", err)
 	} else if s.constants > textMost {
@@ -147,6 +153,14 @@ type evalError struct {
 }
 
 func (e *evalError) Error() string { return fmt.Sprintf("%.80s: %v", e.expr, e.cause) }
+
+// cause returns an error without the expression that placed has added.
+func cause(err error) error {
+	if at, placed := err.(*evalError); placed {
+		return at.cause
+	}
+	return err
+}
 
 // placed names the expression in the error of a computation.
 func (s scope) placed(e *syntax.Expr, err error) error {
@@ -165,7 +179,7 @@ func (s scope) strict(e *syntax.Expr, args []node, f func([]Value) (Value, error
 const smallText = 256
 
 func (s scope) apply(e *syntax.Expr, args []node, strict bool, f func([]Value) (Value, error)) node {
-	values, account := make([]Value, len(args)), &s.Account
+	values, account := make([]Value, len(args)), s.Account
 	return s.combine(e, args, func(row []Value) (v Value, err error) {
 		size := 0
 		for i := range args {
@@ -205,7 +219,10 @@ func (s scope) cast(e *syntax.Expr) node {
 	to := caster(e.Text)
 	switch {
 	case to == nil:
-		s.fail(e, "there is no type %s; the types are text, int, bigint, numeric, double precision, boolean, timestamp, date, interval and json", e.Text)
+		s.fail(e, "there is no type %s; the types are text, int, bigint, numeric, double precision, boolean, "+
+			"timestamp, date, time, interval and json", e.Text)
+	case len(e.Args) == 1 && (e.Text == "date" || strings.HasPrefix(e.Text, "time")):
+		return s.strict(e, s.all(e.Args), s.takingTime(e, 0, func(v []Value) (Value, error) { return to(v[0]) }))
 	case len(e.Args) == 1:
 		return s.strict(e, s.all(e.Args), func(v []Value) (Value, error) { return to(v[0]) })
 	case e.Text != "numeric" && e.Text != "decimal" || len(e.Args) > 3:
@@ -224,15 +241,24 @@ func (s scope) cases(e *syntax.Expr) node {
 	if e.Text != "" {
 		list, subject = list[1:], s.compile(list[0])
 	}
+	value := subject.constant // the subject is computed once: nested cases would take exponential time
+	held := subject
+	held.eval = func([]Value) (Value, error) { return value, nil }
 	for ; len(list) > 1; list = list[2:] {
 		if subject.eval != nil {
-			args = append(args, s.comparison(e, "=", subject, s.compile(list[0])), s.compile(list[1]))
+			args = append(args, s.comparison(e, "=", held, s.compile(list[0])), s.compile(list[1]))
 		} else {
 			args = append(args, s.condition(list[0]), s.compile(list[1]))
 		}
 	}
 	args = append(args, s.compile(list[0]))
-	return s.combine(e, args, func(row []Value) (Value, error) {
+	return s.combine(e, args, func(row []Value) (_ Value, err error) {
+		if subject.uses != 0 {
+			if value, err = subject.eval(row); err != nil {
+				return Value{}, err
+			}
+			defer func() { value = Value{} }()
+		}
 		rest := args
 		for ; len(rest) > 1; rest = rest[2:] {
 			if holds, err := rest[0].eval.Holds(row); err != nil {

@@ -72,9 +72,13 @@ func asTime(v Value) (Value, error) {
 	}
 	ms, err := asNumber(v)
 	if err != nil {
-		return Value{}, fmt.Errorf("%s is not a timestamp; write one as 2026-12-24 18:00:00+01", v.describe())
+		return Value{}, errNoTime(v)
 	}
 	return timeSince1970(ms, 1000)
+}
+
+func errNoTime(v Value) error {
+	return fmt.Errorf("%s is not a timestamp; write one as 2026-12-24 18:00:00+01", v.describe())
 }
 
 // timeSince1970 returns the time after so many units of microseconds.
@@ -99,13 +103,20 @@ func asInterval(v Value) (Value, error) {
 	return Value{}, fmt.Errorf("%s is not an interval; write one as interval '90 minutes'", v.describe())
 }
 
+func asArray(v Value) (Value, error) {
+	if v.Kind != JSON || v.s[0] != '[' {
+		return Value{}, fmt.Errorf("%s is not an array", v.describe())
+	}
+	return v, nil
+}
+
 func asAny(v Value) (Value, error) { return v, nil }
 
 // caster returns the cast to a type, nil for an unknown one.
 func caster(name string) func(Value) (Value, error) {
 	switch name {
 	case "text", "varchar", "string":
-		return func(v Value) (Value, error) { return TextOf(v.String()), nil }
+		return func(v Value) (Value, error) { return Value{Kind: Text, origin: fromCast, s: v.String()}, nil }
 	case "int", "integer", "bigint", "smallint", "int2", "int4", "int8":
 		return castInt
 	case "numeric", "decimal":
@@ -120,19 +131,33 @@ func caster(name string) func(Value) (Value, error) {
 	case "timestamp", "timestamptz":
 		return func(v Value) (Value, error) {
 			v, err := asTime(loosened(v))
-			return instant(v.n), err
+			if v = instant(v.n); name == "timestamp" {
+				v.origin = fromTimestamp
+			}
+			return v, err
 		}
 	case "date":
 		return func(v Value) (Value, error) {
 			v, err := asTime(loosened(v))
 			return Value{Kind: Date, n: floorTo(v.n, day)}, err
 		}
+	case "time":
+		return castClock
 	case "interval":
 		return asInterval
 	case "json", "jsonb":
 		return castJSON
 	}
 	return nil
+}
+
+// castClock returns the time of day, as the interval since midnight.
+func castClock(v Value) (Value, error) {
+	if d, err := asInterval(v); err == nil && d.scale == 0 && 0 <= d.n && d.n <= day {
+		return d, nil
+	}
+	v, err := asTime(loosened(v))
+	return Value{Kind: Interval, n: v.n - floorTo(v.n, day)}, err
 }
 
 func loosened(v Value) Value {

@@ -2,13 +2,10 @@ package plan
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"sync"
-	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -22,6 +19,25 @@ type function struct {
 	least, most int // arguments
 	body        body
 	nulls       bool // it takes null; others are null if an argument is
+}
+
+// comparing has the functions that compare their arguments. Each call has a comparer of its own.
+var comparing = map[string]struct {
+	purpose purpose
+	body    func(*comparer) body
+}{
+	"nullif": {forEquality, nullIf}, "greatest": {forSorting, extreme(1)}, "least": {forSorting, extreme(-1)},
+	"array_contains": {forEquality, arrayContains},
+}
+
+// timeArguments has, for each function that takes a number as milliseconds since 1970, the index of that argument.
+var timeArguments = map[string]int{"date_trunc": 1, "date_bin": 1, "extract": 1, "date_part": 1, "from_unixtime": 0,
+	"date": 0, "timezone": 1, "to_char": 0}
+
+// hints has what to write in place of a function of another database.
+var hints = map[string]string{
+	"any": "any stands behind a comparison, as in 'red' = any(tags)", "all": "all stands behind a comparison, as in 0 < all(prices)",
+	"array_length": "jsonb_array_length counts the elements of an array",
 }
 
 const many = math.MaxInt
@@ -40,10 +56,10 @@ func typed(f body, types ...func(Value) (Value, error)) body {
 
 var functions = sync.OnceValue(func() map[string]function {
 	all := map[string]function{
-		"now": {}, "coalesce": {least: 1, most: many}, // call makes these two
-		"nullif":   {2, 2, nullIf, true},
-		"greatest": {1, many, extreme(1), true},
-		"least":    {1, many, extreme(-1), true},
+		"now": {}, "coalesce": {least: 1, most: many}, "regexp_replace": {least: 3, most: 4}, // call makes these
+		"nullif":   {least: 2, most: 2, nulls: true},
+		"greatest": {least: 1, most: many, nulls: true},
+		"least":    {least: 1, most: many, nulls: true},
 
 		"abs":   {1, 1, typed(abs, asNumber), false},
 		"sign":  {1, 1, typed(func(v []Value) (Value, error) { return integer(int64(compareNumbers(v[0], integer(0)))), nil }, asNumber), false},
@@ -58,17 +74,21 @@ var functions = sync.OnceValue(func() map[string]function {
 		"date_trunc":    {2, 3, typed(dateTrunc, asText, asTime, asText), false},
 		"date_bin":      {2, 3, typed(dateBin, asInterval, asTime), false},
 		"extract":       {2, 2, typed(datePart, asText, asAny), false},
+		"date":          {1, 1, func(v []Value) (Value, error) { return caster("date")(v[0]) }, false},
+		"timezone":      {2, 2, typed(atTimeZone, asText, asTime), false},
+		"to_char":       {2, 2, typed(toChar, asAny, asText), false},
 		"to_timestamp":  {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], second) }, asNumber), false},
 		"from_unixtime": {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], 1000) }, asNumber), false},
 
 		"jsonb_typeof":       {1, 1, typeOf, false},
 		"jsonb_array_length": {1, 1, arrayLength, false},
-		"array_contains":     {2, 2, arrayContains, false},
+		"jsonb_build_array":  {1, many, func(v []Value) (Value, error) { return arrayOf(v, Value{}) }, true},
+		"array_contains":     {least: 2, most: 2},
 	}
 	maps.Copy(all, textFunctions())
 	for alias, name := range map[string]string{"ifnull": "coalesce", "ceiling": "ceil", "pow": "power", "date_part": "extract", "btrim": "trim",
 		"substring": "substr", "char_length": "length", "len": "length", "ucase": "upper", "lcase": "lower", "json_typeof": "jsonb_typeof",
-		"json_array_length": "jsonb_array_length"} {
+		"json_array_length": "jsonb_array_length", "cardinality": "jsonb_array_length"} {
 		all[alias] = all[name]
 	}
 	return all
@@ -79,6 +99,10 @@ func (s scope) call(e *syntax.Expr) node {
 	switch {
 	case aggregateOf(e) != nil:
 		s.fail(e, "an aggregate is not allowed in %s", s.clause)
+	case syntax.UnnestFunction(e.Text):
+		s.fail(e, "%s stands in from, as in select item from orders, unnest(items) as item", e.Text)
+	case hints[e.Text] != "":
+		s.fail(e, "there is no function %s; %s", e.Text, hints[e.Text])
 	case !known:
 		names := slices.AppendSeq(slices.Collect(maps.Keys(functions())), maps.Keys(aggregates()))
 		slices.Sort(names)
@@ -91,6 +115,18 @@ func (s scope) call(e *syntax.Expr) node {
 	}
 	s.count(e, f.least, f.most)
 	args := s.all(e.Args)
+	switch e.Text {
+	case "regexp_replace":
+		f.body = s.replacer(e, args)
+	case "timezone":
+		args[1] = s.zoneOperand(e.Args[1], args[1])
+	}
+	if c, compares := comparing[e.Text]; compares {
+		f.body = c.body(s.comparer(e, c.purpose))
+	}
+	if index, takesTime := timeArguments[e.Text]; takesTime {
+		f.body = s.takingTime(e, index, f.body)
+	}
 	switch {
 	case e.Text == "now":
 		return constant(instant(s.now.UnixMilli() * 1000))
@@ -115,28 +151,36 @@ func (r *resolver) count(e *syntax.Expr, least, most int) {
 	}
 }
 
-func nullIf(v []Value) (Value, error) {
-	differs, err := distinct(v)
-	if differs.n == 0 {
-		return Value{}, err
+func nullIf(c *comparer) body {
+	differ := distinct(c)
+	return func(v []Value) (Value, error) {
+		differs, err := differ(v)
+		if differs.n == 0 {
+			return Value{}, err
+		}
+		return v[0], err
 	}
-	return v[0], err
 }
 
-func extreme(sign int) body {
-	return func(all []Value) (best Value, err error) {
-		for _, v := range all {
-			order := sign
-			if v.Kind != Null && best.Kind != Null {
-				if order, err = Compare(v, best); err != nil {
-					return Value{}, err
+func extreme(sign int) func(*comparer) body {
+	return func(c *comparer) body {
+		return func(all []Value) (best Value, err error) {
+			for _, v := range all {
+				order := sign
+				if v.Kind != Null && best.Kind != Null {
+					if !c.affords(&v, &best) {
+						return Value{}, c.account.Err()
+					}
+					if order, err = c.compare(&v, &best); err != nil {
+						return Value{}, err
+					}
+				}
+				if v.Kind != Null && order == sign {
+					best = v
 				}
 			}
-			if v.Kind != Null && order == sign {
-				best = v
-			}
+			return best, nil
 		}
-		return best, nil
 	}
 }
 
@@ -162,23 +206,17 @@ func ofFloat(f func(float64) float64) function {
 	return function{1, 1, typed(func(v []Value) (Value, error) { return finite(f(v[0].float())) }, asNumber), false}
 }
 
-// zones has the time zones that were loaded, by name.
-var zones sync.Map
-
 func dateTrunc(v []Value) (Value, error) {
 	if len(v) == 2 {
-		return truncate(v[0].s, v[1].time())
+		t, err := truncate(v[0].s, v[1].time())
+		t.origin = v[1].origin
+		return t, err
 	}
-	zone, loaded := zones.Load(v[2].s)
-	if !loaded {
-		name := strings.Clone(v[2].s)
-		found, err := time.LoadLocation(name)
-		if err != nil || name == "Local" || strings.ContainsAny(name, ".") || strings.Contains(name, "//") {
-			return Value{}, fmt.Errorf("this machine knows no time zone %.40q; they have names such as Europe/Berlin", name)
-		}
-		zone, _ = zones.LoadOrStore(name, found)
+	zone, err := zoneOf(v[2].s)
+	if err != nil {
+		return Value{}, err
 	}
-	return truncate(v[0].s, v[1].time().In(zone.(*time.Location)))
+	return truncate(v[0].s, v[1].time().In(zone))
 }
 
 func dateBin(v []Value) (Value, error) {
@@ -189,7 +227,7 @@ func dateBin(v []Value) (Value, error) {
 	if len(v) > 2 {
 		origin = v[2].n
 	}
-	return instant(origin + floorTo(v[1].n-origin, v[0].n)), nil
+	return Value{Kind: Time, origin: v[1].origin, n: origin + floorTo(v[1].n-origin, v[0].n)}, nil
 }
 
 func datePart(v []Value) (_ Value, err error) {
@@ -214,27 +252,27 @@ func typeOf(v []Value) (Value, error) {
 }
 
 func arrayLength(v []Value) (Value, error) {
-	if n := v[0].elements(nil); n >= 0 {
-		return integer(n), nil
-	}
-	return Value{}, fmt.Errorf("%s is not an array", v[0].describe())
+	array, err := asArray(v[0])
+	return integer(array.elements(nil)), err
 }
 
-func arrayContains(v []Value) (Value, error) {
-	found, wanted := false, v[1]
-	if wanted.Kind == JSON { // Compare would make its text again for each element
-		wanted = untyped(wanted.String())
-	}
-	n := v[0].elements(func(_ int64, element string) {
-		if e := fromJSON(element); !found && e.Kind != Null && v[1].Kind == JSON {
-			found = e.Kind == JSON && e.String() == wanted.s
-		} else if !found && e.Kind != Null {
-			order, err := Compare(e, wanted)
-			found = order == 0 && err == nil
+func arrayContains(c *comparer) body {
+	return func(v []Value) (Value, error) {
+		found, wanted := false, v[1]
+		if wanted.Kind == JSON { // Compare would make its text again for each element
+			wanted = untyped(wanted.String())
 		}
-	})
-	if n < 0 {
-		return arrayLength(v) // the error
+		n := v[0].elements(func(_ int64, element string) {
+			if e := fromJSON(element); !found && e.Kind != Null && v[1].Kind == JSON {
+				found = e.Kind == JSON && e.String() == wanted.s
+			} else if !found && e.Kind != Null && c.affords(&e, &wanted) {
+				order, err := c.compare(&e, &wanted)
+				found = order == 0 && err == nil
+			}
+		})
+		if n < 0 {
+			return arrayLength(v) // the error
+		}
+		return boolean(found), c.account.Err()
 	}
-	return boolean(found), nil
 }

@@ -27,9 +27,10 @@ func spend(t *testing.T, expr, value string, limits work.Account) (Value, *work.
 
 func TestEachFunctionAndOperatorChargesALongText(t *testing.T) {
 	exprs := []string{"a || a", "a = a", "a < a", "a in (a, a)", "a between a and a", "a is distinct from a",
-		"a like '%b%'", "a ~ 'b'", "a::text"}
+		"a like '%b%'", "a ~ 'b'", "a::text", "a = any(a)"}
 	for name, f := range functions() {
-		if f.body != nil && name != "extract" { // now and coalesce read no text; extract is date_part with a syntax of its own
+		// now and coalesce read no text; extract is date_part with a syntax of its own
+		if name != "now" && name != "coalesce" && name != "ifnull" && name != "extract" {
 			exprs = append(exprs, name+"(a"+strings.Repeat(", a", f.least-1)+")")
 		}
 	}
@@ -71,6 +72,18 @@ func TestALongMatchIsInterrupted(t *testing.T) {
 	}
 }
 
+func TestAReplacementIsCharged(t *testing.T) {
+	value := `{"a":"` + strings.Repeat("a", 5000) + `"}`
+	for expr, limits := range map[string]work.Account{
+		"regexp_replace(a, 'a*b|a', '', 'g')": {Steps: 1 << 20}, // each search reads the rest of the text
+		"regexp_replace(a, '', a, 'g')":       {Bytes: 1 << 20},
+	} {
+		if _, _, err := spend(t, expr, value, limits); !errors.As(err, new(*work.Exhausted)) {
+			t.Errorf("%s: %v", expr, err)
+		}
+	}
+}
+
 func TestThePatternsOfAStatementAreBounded(t *testing.T) {
 	_, err := resolve("select 1 from t where " + strings.Repeat("a ~ '"+strings.Repeat("a{1000}", 140)+"' or ", 3) + "false")
 	if err == nil || !strings.Contains(err.Error(), "the budget of memory ran out") {
@@ -101,5 +114,38 @@ func TestInFindsAConstantWithoutComparingAll(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestACaseComputesItsSubjectOnce(t *testing.T) {
+	expr := strings.Repeat("case ", 10) + "length(a)" + strings.Repeat(" when 1 then 1 when 2 then 2 else 3 end", 10)
+	v, account, err := spend(t, expr, `{"a":"`+strings.Repeat("a", 1000)+`"}`, work.Account{})
+	if v.n != 3 || account.Stepped() != 1000 {
+		t.Errorf("%v after %d steps: %v", v, account.Stepped(), err)
+	}
+}
+
+func TestEachComparisonWithALongTextIsCharged(t *testing.T) {
+	value := `{"a":"` + strings.Repeat("9", 1000) + `","l":[` + strings.Repeat("1,", 500) + `1]}`
+	for _, expr := range []string{"array_contains(l, value->>'a')", "greatest(a" + strings.Repeat(", '1'", 500) + ")"} {
+		if _, _, err := spend(t, expr, value, work.Account{Steps: 100_000}); !errors.As(err, new(*work.Exhausted)) {
+			t.Errorf("%.30s: %v", expr, err)
+		}
+	}
+}
+
+func TestTheWorkOnAStatementIsBounded(t *testing.T) {
+	wide := "select concat(a" + strings.Repeat(", a", 600) + ") as x from t "
+	for name, statement := range map[string]string{
+		"an alias":   wide + "group by a having concat(x" + strings.Repeat(", x", 600) + ") = ''",
+		"a position": wide + "group by 1" + strings.Repeat(", 1", 600),
+		"a constant": "select regexp_replace('" + strings.Repeat("a", 1000) + "', 'a*b|a|c{1000}', '', 'g')",
+	} {
+		if _, err := resolve(statement); err == nil || !strings.Contains(err.Error(), "ran out") {
+			t.Errorf("%s: %.100v", name, err)
+		}
+	}
+	if _, err := resolve("select a from t group by a having a in (1" + strings.Repeat(",1", 32_000) + ")"); err != nil {
+		t.Errorf("the longest statement: %.100v", err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	resyntax "regexp/syntax"
 	"strings"
 	"unicode/utf8"
 
@@ -21,14 +20,14 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 	)
 	if args[1].constant.Kind == Text {
 		pattern = args[1].constant.s
-		if matches, err = matcher(&s.Account, e.Text, pattern); err != nil {
+		if matches, err = matcher(s.Account, e.Text, pattern); err != nil {
 			s.fail(e.Args[1], "%v", err)
 		}
 	}
 	return s.strict(e, args, typed(func(v []Value) (Value, error) {
 		if matches == nil || v[1].s != pattern {
 			pattern = strings.Clone(v[1].s)
-			if matches, err = matcher(&s.Account, e.Text, pattern); err != nil {
+			if matches, err = matcher(s.Account, e.Text, pattern); err != nil {
 				return Value{}, err
 			}
 		}
@@ -43,9 +42,9 @@ func (s scope) match(e *syntax.Expr, args []node) node {
 // patternMost is the length of the longest pattern. A match takes time in proportion to the lengths of both the pattern and the text.
 const patternMost = 1000
 
+var errPatternLength = fmt.Errorf("the pattern has more than %d bytes", patternMost)
+
 const (
-	// instructionBytes is the memory for an instruction of a pattern, with its share of the matcher.
-	instructionBytes = 256
 	// compiledKept is the charge of a row above which a pattern that came from the row is not kept for the next.
 	compiledKept = 1 << 20
 	// uninterrupted is the most steps that a match may take at worst without a look at the account.
@@ -54,7 +53,7 @@ const (
 
 func matcher(account *work.Account, op, pattern string) (func(string) bool, error) {
 	if len(pattern) > patternMost {
-		return nil, fmt.Errorf("the pattern has more than %d bytes", patternMost)
+		return nil, errPatternLength
 	}
 	if inner := strings.Trim(pattern, "%"); op == "like" && !strings.ContainsAny(inner, `%_\`) {
 		switch before, after := strings.HasPrefix(pattern, "%"), strings.HasSuffix(pattern, "%"); {
@@ -73,15 +72,7 @@ func matcher(account *work.Account, op, pattern string) (func(string) bool, erro
 	if op == "ilike" || strings.HasSuffix(op, "*") {
 		flags = "(?is)"
 	}
-	tree, err := resyntax.Parse(flags+pattern, resyntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	size := instructions(tree)
-	if !account.Take(size * instructionBytes) {
-		return nil, account.Err()
-	}
-	re, err := regexp.Compile(flags + pattern)
+	re, size, err := account.Regexp(flags + pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -92,21 +83,6 @@ func matcher(account *work.Account, op, pattern string) (func(string) bool, erro
 		prefix, _ := re.LiteralPrefix()
 		return strings.Contains(s, prefix) && re.MatchReader(&chargedText{s, size, account})
 	}, nil
-}
-
-// instructions returns about how many a pattern compiles to. A match may run each at each character.
-func instructions(re *resyntax.Regexp) int {
-	n := 1
-	if re.Op == resyntax.OpLiteral {
-		n = len(re.Rune)
-	}
-	for _, sub := range re.Sub {
-		n += instructions(sub)
-	}
-	if re.Op == resyntax.OpRepeat {
-		n *= max(re.Min, re.Max, 1)
-	}
-	return n
 }
 
 // chargedText is a text that ends early when its account is exhausted. Package regexp has no other way to interrupt a match.

@@ -38,17 +38,34 @@ type reference struct {
 	name   name
 }
 
+// has reports whether a source is known to have a column.
+func (r *resolver) has(s *Source, n name) bool {
+	if s.Inner != nil {
+		return s.innerColumn(n) >= 0
+	}
+	return partOf(n) != partField || r.shape(s).has(n)
+}
+
 // reference returns the column that an expression is, if it is one.
 func (r *resolver) reference(e *syntax.Expr) (reference, bool) {
-	switch {
-	case e.Kind == syntax.Name:
-		return r.named(r.owner(e), nameOf(e)), true
-	case e.Kind != syntax.Member:
+	if e.Kind == syntax.Name {
+		if u := r.element("", nameOf(e)); u != nil {
+			return u.reference(), true
+		}
+		if r.statement.Join == syntax.Full && r.shared(nameOf(e)) { // it is the column of either source
+			return reference{}, false
+		}
+		return r.named(r.owner(e), e), true
+	}
+	if e.Kind != syntax.Member {
 		return reference{}, false
 	}
-	if of := e.Args[0]; of.Kind == syntax.Name && partOf(nameOf(of)) == partField {
-		if s := r.source(nameOf(of)); s != nil {
-			return r.named(s, nameOf(e)), true
+	if of := e.Args[0]; of.Kind == syntax.Name {
+		if u := r.element(of.Text, nameOf(e)); u != nil && of.Text != "" {
+			return u.reference(), true
+		}
+		if s := r.source(nameOf(of)); s != nil && partOf(nameOf(of)) == partField {
+			return r.named(s, e), true
 		}
 	}
 	switch of, is := r.reference(e.Args[0]); {
@@ -60,7 +77,19 @@ func (r *resolver) reference(e *syntax.Expr) (reference, bool) {
 	return reference{}, false
 }
 
-func (r *resolver) named(s *Source, n name) reference {
+func (r *resolver) named(s *Source, e *syntax.Expr) reference {
+	n := nameOf(e)
+	if s.Inner != nil {
+		i := s.innerColumn(n)
+		if i < 0 {
+			r.fail(e, "%s has no column %s; it has %.200s", s.alias, e.Text, strings.Join(s.Inner.Columns, ", "))
+		}
+		if column := s.Inner.Columns[i]; !strings.HasSuffix(r.text(e), "*") && slices.Contains(s.Inner.headings[i+1:], column) {
+			r.note(fmt.Sprintf("%s has several columns called %.40q. The name stands for the first; as gives the others names.",
+				s.alias, column))
+		}
+		return reference{s, partColumn, name{s.Inner.Columns[i], true}}
+	}
 	if p := partOf(n); p != partField {
 		return reference{source: s, part: p}
 	}
@@ -86,15 +115,19 @@ func (r *resolver) owner(e *syntax.Expr) *Source {
 		return r.Sources[0]
 	}
 	a, b := r.Sources[0], r.Sources[1]
-	if partOf(nameOf(e)) == partField {
-		switch inA, inB := r.shape(a).has(nameOf(e)), r.shape(b).has(nameOf(e)); {
-		case inA && !inB:
-			return a
-		case inB && !inA:
+	if r.shared(nameOf(e)) {
+		if r.statement.Join == syntax.Right {
 			return b
-		case !inA:
-			r.fail(e, "the newest records of neither topic have a field %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, a.alias, b.alias)
 		}
+		return a
+	}
+	switch inA, inB := r.has(a, nameOf(e)), r.has(b, nameOf(e)); {
+	case inA && !inB:
+		return a
+	case inB && !inA:
+		return b
+	case !inA:
+		r.fail(e, "the newest records of neither topic have a field %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, a.alias, b.alias)
 	}
 	r.fail(e, "both topics have %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, a.alias, b.alias)
 	return nil
@@ -109,13 +142,25 @@ func (r *resolver) column(ref reference) *column {
 	r.columns[ref], s.columns, r.Width = c, append(s.columns, c), r.Width+1
 	if c.part == partField {
 		s.fields = append(s.fields, c)
+	} else if s.Inner != nil {
+		c.index = s.innerColumn(c.name)
 	}
 	s.Key, s.Value = s.Key || c.part == partKey, s.Value || c.part == partValue || c.part == partField
 	return c
 }
 
+// markWritten records that the statement names a column. The names key, value and headers hide a field that is called so.
+func (c *column) markWritten(hides bool) {
+	c.written = true
+	text := map[part]string{partKey: "key", partValue: "value", partHeaders: "headers", partHeader: "headers"}[c.part]
+	if s := c.source; hides && text != "" && !slices.ContainsFunc(s.hiding, func(h *column) bool { return h.name.text == text }) {
+		s.hiding = append(s.hiding, &column{name: name{text: text}})
+	}
+}
+
 // canonical returns a text that is the same for expressions that mean the same, however their columns are written.
 func (r *resolver) canonical(e *syntax.Expr) string {
+	r.charge(e, 0)
 	ref, is := r.reference(e)
 	if !is {
 		return e.Format(r.canonical)
@@ -140,8 +185,10 @@ func (r *resolver) expand(items []syntax.Item) (all []syntax.Item) {
 		if len(sources) == 0 || sources[0] == nil {
 			r.fail(star, "%s names no topic of from", r.text(star))
 		}
-		for _, s := range sources {
-			all = append(all, r.starOf(s, star)...)
+		if star.Text == "" {
+			all = append(all, r.starOfAll(star)...)
+		} else {
+			all = append(all, r.starOf(sources[0], star)...)
 		}
 		if len(all) > 2*fieldsMost {
 			r.fail(star, "the answer would have more than %d columns", 2*fieldsMost)
@@ -150,26 +197,46 @@ func (r *resolver) expand(items []syntax.Item) (all []syntax.Item) {
 	return all
 }
 
+// starOfAll returns the columns of using, the other columns of the sources, and the elements of each unnest.
+func (r *resolver) starOfAll(star *syntax.Expr) (all []syntax.Item) {
+	add := func(n name) {
+		all = append(all, syntax.Item{Expr: &syntax.Expr{Kind: syntax.Name, Text: n.text, Quoted: n.quoted, At: star.At, End: star.End}})
+	}
+	for _, e := range r.statement.Using {
+		add(nameOf(e))
+	}
+	for _, s := range r.Sources {
+		all = append(all, slices.DeleteFunc(r.starOf(s, star), func(item syntax.Item) bool {
+			hidden := item.Expr.Args[0].Kind == syntax.Member && partOf(nameOf(item.Expr)) != partField // value.key is not key
+			return !hidden && r.shared(nameOf(item.Expr))
+		})...)
+	}
+	for _, u := range r.statement.Unnests {
+		add(name{u.Name, true})
+	}
+	return all
+}
+
 func (r *resolver) starOf(s *Source, star *syntax.Expr) (all []syntax.Item) {
+	add := func(names ...name) { all = append(all, syntax.Item{Expr: qualified(s, star, names...)}) }
+	if s.Inner != nil {
+		for _, column := range s.Inner.Columns {
+			add(name{column, true})
+		}
+		return all
+	}
 	shape := r.shape(s)
 	if len(shape.fields) > fieldsMost {
 		r.fail(star, "the newest records of %s have more than %d fields; select value, or name the fields", s.Topic, fieldsMost)
 	}
-	path := func(names ...string) syntax.Item {
-		e := &syntax.Expr{Kind: syntax.Name, Text: s.alias, Quoted: true, At: star.At, End: star.End}
-		for _, n := range names {
-			e = &syntax.Expr{Kind: syntax.Member, Text: n, Quoted: true, Args: []*syntax.Expr{e}, At: star.At, End: star.End}
-		}
-		return syntax.Item{Expr: e}
-	}
 	if shape.keys || len(shape.fields) == 0 && !shape.others {
-		all = append(all, path("key"))
+		add(name{text: "key"})
 	}
 	for _, field := range shape.fields {
-		all = append(all, path("value", field))
+		add(name{text: "value"}, name{field, true})
 	}
 	if s.star = !shape.others && len(shape.fields) > 0; !s.star {
-		all = append(all, path("value"))
+		add(name{text: "value"})
 	}
 	return all
 }

@@ -22,8 +22,13 @@ func (s scope) operator(e *syntax.Expr) node {
 	case "is true", "is false":
 		want := boolean(e.Text == "is true")
 		return s.apply(e, []node{s.condition(e.Args[0])}, false, func(v []Value) (Value, error) { return boolean(v[0] == want), nil })
+	case "[]", "->>":
+		return s.subscript(e)
 	}
 	args := s.all(e.Args)
+	if op, quantifier, _ := strings.Cut(e.Text, " "); quantifier == "any" || quantifier == "all" {
+		return s.quantified(e, op, quantifier == "any", args)
+	}
 	switch e.Text {
 	case "=", "<>", "<", "<=", ">", ">=":
 		return s.comparison(e, e.Text, args[0], args[1])
@@ -32,18 +37,19 @@ func (s scope) operator(e *syntax.Expr) node {
 	case "is null":
 		return s.apply(e, args, false, func(v []Value) (Value, error) { return boolean(v[0].Kind == Null), nil })
 	case "is distinct from":
-		return s.apply(e, args, false, distinct)
+		return s.apply(e, args, false, distinct(s.comparer(e, forEquality).against(args[1])))
 	case "like", "ilike", "~", "~*", "!~", "!~*":
 		return s.match(e, args)
 	case "||":
 		return s.strict(e, args, func(v []Value) (Value, error) { return join("", v) })
-	case "[]", "->>":
-		return s.subscript(e, args)
 	case "^":
 		return s.strict(e, args, typed(power, asNumber))
 	}
 	if len(args) == 1 {
 		return s.strict(e, args, func(v []Value) (Value, error) { return arithmetic('*', v[0], integer(-1)) })
+	}
+	if e.Text == "+" || e.Text == "-" {
+		return s.sum(e, args)
 	}
 	return s.strict(e, args, func(v []Value) (Value, error) { return arithmetic(e.Text[0], v[0], v[1]) })
 }
@@ -71,7 +77,11 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 	if a.uses == 0 {
 		a, b, holds[0], holds[2] = b, a, holds[2], holds[0]
 	}
-	compare := comparer(b)
+	p := forRange
+	if holds[0] == holds[2] {
+		p = forEquality
+	}
+	c := s.comparer(e, p).against(b)
 	return s.combine(e, []node{a, b}, func(row []Value) (Value, error) {
 		x, err := a.eval(row)
 		if err != nil || x.Kind == Null {
@@ -84,7 +94,7 @@ func (s scope) comparison(e *syntax.Expr, op string, a, b node) node {
 		if size := len(x.s) + len(y.s); size > smallText && !s.Account.Step(size) {
 			return Value{}, s.Account.Err()
 		}
-		order, err := compare(x, y)
+		order, err := c.compare(&x, &y)
 		if err != nil {
 			return Value{}, s.placed(e, err)
 		}
@@ -113,6 +123,38 @@ func (s scope) membership(e *syntax.Expr, args []node) node {
 			return boolean(found), nil
 		}
 		return test(row)
+	})
+}
+
+// quantified compares a value with any or all elements of an array. The result of one comparison is decisive: true for any, false for all.
+func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node) node {
+	var subject, element Value
+	held := args[0]
+	if held.uses != 0 {
+		held.eval = func([]Value) (Value, error) { return subject, nil }
+	}
+	test := s.comparison(e, op, held, node{eval: func([]Value) (Value, error) { return element, nil }, uses: usesRecords}).eval
+	return s.apply(e, args, false, func(v []Value) (Value, error) {
+		if v[1].Kind == Null {
+			return Value{}, nil
+		}
+		array, err := asArray(v[1])
+		result := boolean(!decisive)
+		subject = v[0]
+		array.elements(func(_ int64, json string) {
+			if err != nil || result == boolean(decisive) {
+				return
+			}
+			var holds Value
+			element = fromJSON(json)
+			if holds, err = test(nil); holds != boolean(!decisive) {
+				result = holds
+			}
+		})
+		if subject, element = (Value{}), (Value{}); err != nil {
+			return Value{}, cause(err)
+		}
+		return result, nil
 	})
 }
 
@@ -152,7 +194,7 @@ func (s *valueSet) keyOf(v Value) []byte {
 
 // has leaves a value of another type undecided. The set may be nil.
 func (s *valueSet) has(v Value) (found, decided bool) {
-	if s == nil {
+	if s == nil || timeShaped(v.s) || otherDate(v.s) { // the comparisons note a date that no constant can equal
 		return false, false
 	}
 	if v.untyped && !s.texts { // such as a key
@@ -165,25 +207,63 @@ func (s *valueSet) has(v Value) (found, decided bool) {
 	return found, true
 }
 
-func distinct(v []Value) (Value, error) {
-	if v[0].Kind == Null || v[1].Kind == Null {
-		return boolean(v[0].Kind != v[1].Kind), nil
+func distinct(c *comparer) body {
+	return func(v []Value) (Value, error) {
+		if v[0].Kind == Null || v[1].Kind == Null {
+			return boolean(v[0].Kind != v[1].Kind), nil
+		}
+		order, err := c.compare(&v[0], &v[1])
+		return boolean(order != 0), err
 	}
-	order, err := Compare(v[0], v[1])
-	return boolean(order != 0), err
 }
 
-func (s scope) subscript(e *syntax.Expr, args []node) node {
-	return s.strict(e, args, func(v []Value) (Value, error) {
-		json, err := v[0].subscript(v[1])
-		found := fromJSON(json)
-		switch {
-		case e.Text == "[]" || found.Kind == Null:
-			return found, err
-		case found.Kind == Text:
-			return untyped(found.s), nil
+func (s scope) member(e *syntax.Expr) node {
+	args := s.all(e.Args)
+	n, p := nameOf(e), s.path(e)
+	return s.apply(e, args, false, func(v []Value) (Value, error) {
+		json := v[0].member(n)
+		p.step(&v[0], true, json)
+		return fromJSON(json), nil
+	})
+}
+
+func (s scope) subscript(e *syntax.Expr) node {
+	s.opened = e.Args[0]
+	args := s.all(e.Args)
+	p := s.path(e)
+	return s.apply(e, args, false, func(v []Value) (Value, error) {
+		if v[1].Kind == Null {
+			return Value{}, nil
 		}
-		return untyped(json), nil
+		json, err := v[0].subscript(v[1])
+		if p.step(&v[0], v[1].Kind == Text, json); e.Text == "[]" {
+			return fromJSON(json), err
+		}
+		return textFromJSON(json), err
+	})
+}
+
+// textFromJSON converts a valid JSON value as ->> does.
+func textFromJSON(json string) Value {
+	switch v := fromJSON(json); v.Kind {
+	case Null:
+		return v
+	case Text:
+		return untyped(v.s)
+	}
+	return untyped(json)
+}
+
+// sum is + or - of two operands. It watches a number that is taken as a time.
+func (s scope) sum(e *syntax.Expr, args []node) node {
+	watch := s.watchTime(e)
+	return s.strict(e, args, func(v []Value) (Value, error) {
+		for i := range v {
+			if other := v[1-i].Kind; other == Time || other == Interval {
+				watch(&v[i])
+			}
+		}
+		return arithmetic(e.Text[0], v[0], v[1])
 	})
 }
 
@@ -191,6 +271,9 @@ func power(v []Value) (Value, error) { return finite(math.Pow(v[0].float(), v[1]
 
 // arithmetic applies one of + - * / % to values that are not null.
 func arithmetic(op byte, a, b Value) (_ Value, err error) {
+	if op == '-' && a.Kind == Text && timeShaped(a.s) && timeShaped(b.s) {
+		return addTimes(a, b, -1)
+	}
 	switch timed := func(v Value) bool { return v.Kind.instant() || v.Kind == Interval }; {
 	case !timed(a) && !timed(b):
 		if a, err = asNumber(a); err != nil {

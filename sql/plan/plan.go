@@ -6,10 +6,8 @@ package plan
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/work"
@@ -21,7 +19,8 @@ type Plan struct {
 	Sources []*Source // none, one, or the two of a join
 	Width   int       // of the rows that the sources fill
 	Join    *Join     // nil for none
-	Where   Eval      // what the filters of the sources leave of where
+	Unnests []*Unnest
+	Where   Eval // what the filters of the sources leave of where
 
 	// If Grouped is set, what follows Aggregates computes on rows that have the keys and then the aggregates of a group.
 	Grouped    bool
@@ -38,9 +37,13 @@ type Plan struct {
 
 	// Account is charged with the texts that the evals make, and with their steps. An eval returns its error when it is exhausted.
 	// It has no limits until the caller sets them; that caller resets it after each row.
+	// The plans of the selects in from charge the account of the outermost plan.
 	Account work.Account
 
-	notes []string
+	headings    []string // Columns before those that repeat were numbered
+	notes       []string
+	watchers    []watcher
+	mergedTimes bool
 }
 
 // Join pairs the rows of two sources.
@@ -54,7 +57,12 @@ type Join struct {
 type Order struct {
 	Output                 int
 	Descending, NullsFirst bool
+
+	comparer *comparer
 }
+
+// Compare orders two values of the key that are not null, ascending.
+func (o Order) Compare(a, b *Value) (int, error) { return o.comparer.compare(a, b) }
 
 // Sample returns the shape of the newest records of a topic. Resolve calls it only for a star, for ts, and for names that may mean two things.
 type Sample func(topic string) (*Shape, error)
@@ -62,16 +70,31 @@ type Sample func(topic string) (*Shape, error)
 // resolver makes a plan. Its methods panic with a failure, which Resolve returns.
 type resolver struct {
 	*Plan
+	Account    *work.Account // of the outermost plan
 	statement  *syntax.Select
 	sample     Sample
 	now        time.Time
 	columns    map[reference]*column
-	groupSlots map[string]int // by canonical text
-	constants  int            // bytes of the texts that were computed
+	groupSlots map[string]int   // by canonical text
+	paths      map[string]*path // likewise
+	constants  int              // bytes of the texts that were computed
 }
 
-// compiledMost is the memory for the constants and the patterns of a statement.
-const compiledMost = 4 * textMost
+const (
+	// compiledMost is the memory for the expressions, constants and patterns of a statement.
+	compiledMost = 4 * textMost
+	// compiledSteps bounds the work on them, which comes before the clock of the query starts.
+	compiledSteps = 1 << 28
+	// What a node of an expression costs at each use. An alias or the number of a column repeats all nodes of that column.
+	nodeBytes, nodeSteps = 256, 64
+)
+
+// charge counts one visit of a node, and the memory that it keeps.
+func (r *resolver) charge(e *syntax.Expr, bytes int) {
+	if !r.Account.Take(bytes) || !r.Account.Step(nodeSteps+len(e.Text)) {
+		r.fail(e, "the statement is too large: %v", r.Account.Err())
+	}
+}
 
 type failure struct{ error }
 
@@ -92,9 +115,24 @@ func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error
 			panic(f)
 		}
 	}()
-	r := &resolver{Plan: &Plan{Distinct: s.Distinct, Limit: s.Limit, Offset: s.Offset}, statement: s, sample: sample, now: now,
-		columns: make(map[reference]*column), groupSlots: make(map[string]int)}
-	r.Account.Bytes = compiledMost
+	p = new(Plan)
+	p.Account.Bytes, p.Account.Steps = compiledMost, compiledSteps
+	(&resolver{Plan: p, Account: &p.Account, statement: s, sample: sample, now: now}).build()
+	p.Account = work.Account{}
+	return p, nil
+}
+
+// resolve makes the plan of a select in from.
+func (r *resolver) resolve(s *syntax.Select) *Plan {
+	inner := &resolver{Plan: new(Plan), Account: r.Account, statement: s, sample: r.sample, now: r.now}
+	inner.build()
+	return inner.Plan
+}
+
+func (r *resolver) build() {
+	s := r.statement
+	r.Distinct, r.Limit, r.Offset = s.Distinct, s.Limit, s.Offset
+	r.columns, r.groupSlots, r.paths = make(map[reference]*column), make(map[string]int), make(map[string]*path)
 	for side, t := range s.From {
 		r.addSource(side, t)
 	}
@@ -102,22 +140,6 @@ func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error
 	r.filters(s)
 	r.groups(s, items)
 	r.outputs(s, items)
-	r.Account = work.Account{}
-	return r.Plan, nil
-}
-
-func (r *resolver) addSource(side int, t syntax.Table) {
-	s := &Source{Topic: t.Topic, Latest: t.Latest, Bounds: unbounded(), side: side}
-	s.alias = cmp.Or(t.Alias, t.Topic[strings.LastIndexByte(t.Topic, '.')+1:])
-	if partOf(name{text: s.alias}) != partField { // a topic called key or value
-		if s.alias += "_"; t.Alias != "" {
-			r.fail(&syntax.Expr{At: t.At}, "%s is a column of every topic; give the topic another name", t.Alias)
-		}
-	}
-	if r.source(name{text: s.alias}) != nil {
-		r.fail(&syntax.Expr{At: t.At}, "both topics are called %s; give one of them another name with as", s.alias)
-	}
-	r.Sources = append(r.Sources, s)
 }
 
 // conjuncts returns the conditions that and combines.
@@ -134,27 +156,32 @@ func conjuncts(e *syntax.Expr) (all []*syntax.Expr) {
 	return all
 }
 
-// filters compiles on and where. A condition on one source alone goes to that source, unless the join adds rows of nulls for it.
+// filters compiles on, unnest and where. A condition on one source alone goes to that source, unless the join adds rows of nulls for it.
 func (r *resolver) filters(s *syntax.Select) {
-	conditions := conjuncts(s.Where)
-	if s.On != nil {
-		if r.join(s); s.Join == syntax.Inner {
-			conditions = append(conjuncts(s.On), conditions...)
-		}
-	}
 	in := scope{resolver: r, clause: "where; having filters groups"}
 	var of [3][]node // each source, and the rest
-	for _, e := range conditions {
-		n, to := in.condition(e), 2
-		for side, source := range r.Sources {
-			if n.uses&^usesRecords&^(usesLeft<<side) == 0 && (r.Join == nil || !r.Join.Outer[1-side]) {
-				to = side
-				in.bound(source, e, n)
-				break
+	distribute := func(conditions *syntax.Expr) {
+		for _, e := range conjuncts(conditions) {
+			n, to := in.condition(e), 2
+			for side, source := range r.Sources {
+				if n.uses&^usesRecords&^source.uses == 0 && (r.Join == nil || !r.Join.Outer[1-side]) {
+					to = side
+					in.bound(source, e, n)
+					break
+				}
 			}
+			of[to] = append(of[to], n)
 		}
-		of[to] = append(of[to], n)
 	}
+	if on := r.on(); on != nil {
+		if r.join(on); s.Join == syntax.Inner {
+			distribute(on)
+		}
+	}
+	for _, u := range s.Unnests {
+		r.addUnnest(u)
+	}
+	distribute(s.Where)
 	for side, source := range r.Sources {
 		source.Filter = in.allOf(of[side])
 	}
@@ -171,27 +198,6 @@ func (s scope) allOf(conditions []node) Eval {
 	return s.logic(&syntax.Expr{}, conditions, false).eval
 }
 
-func (r *resolver) join(s *syntax.Select) {
-	in := scope{resolver: r, clause: "on"}
-	r.Join = &Join{Condition: in.condition(s.On).eval}
-	r.Join.Outer = [2]bool{s.Join == syntax.Left || s.Join == syntax.Full, s.Join == syntax.Right || s.Join == syntax.Full}
-	for _, e := range conjuncts(s.On) {
-		if e.Kind != syntax.Operator || e.Text != "=" {
-			continue
-		}
-		a, b := in.compile(e.Args[0]), in.compile(e.Args[1])
-		if a.uses&usesRight != 0 {
-			a, b = b, a
-		}
-		if a.uses&^usesRecords == usesLeft && b.uses&^usesRecords == usesRight {
-			r.Join.Keys[0], r.Join.Keys[1] = append(r.Join.Keys[0], a.eval), append(r.Join.Keys[1], b.eval)
-		}
-	}
-	if len(r.Join.Keys[0]) == 0 {
-		r.fail(s.On, "on needs an equation between the two topics, such as %s.id = %s.key", r.Sources[0].alias, r.Sources[1].alias)
-	}
-}
-
 // aliased returns the expression of the item whose alias is a name, nil for none.
 func aliased(items []syntax.Item, e *syntax.Expr) *syntax.Expr {
 	for _, item := range items {
@@ -204,7 +210,7 @@ func aliased(items []syntax.Item, e *syntax.Expr) *syntax.Expr {
 
 // isField reports whether a name is a column of a source. Such a name goes before an alias, except in order by.
 func (r *resolver) isField(e *syntax.Expr) bool {
-	return slices.ContainsFunc(r.Sources, func(s *Source) bool { return partOf(nameOf(e)) != partField || r.shape(s).has(nameOf(e)) })
+	return r.element("", nameOf(e)) != nil || slices.ContainsFunc(r.Sources, func(s *Source) bool { return r.has(s, nameOf(e)) })
 }
 
 // position returns the index of the item that a number stands for, -1 if the expression is no number.
@@ -233,7 +239,7 @@ func (r *resolver) groups(s *syntax.Select, items []syntax.Item) {
 			e = item
 		}
 		r.groupSlots[r.canonical(e)] = len(r.Keys)
-		r.Keys = append(r.Keys, scope{resolver: r, clause: "group by"}.compile(e).eval)
+		r.Keys = append(r.Keys, r.grouped(e, scope{resolver: r, clause: "group by"}.compile(e).eval))
 	}
 	if s.Having != nil {
 		r.Having = scope{resolver: r, grouped: true, aliases: items}.condition(s.Having).eval
@@ -244,8 +250,11 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 	in, names := scope{resolver: r, grouped: r.Grouped}, make([]string, len(items))
 	for i, item := range items {
 		names[i], r.Outputs = cmp.Or(item.Alias, r.heading(item.Expr)), append(r.Outputs, in.compile(item.Expr).eval)
+		if s.Distinct {
+			r.Outputs[i] = r.grouped(item.Expr, r.Outputs[i])
+		}
 	}
-	r.Columns, in.aliases = unique(names), items
+	r.Columns, r.headings, in.aliases = unique(names), names, items
 	for _, o := range s.OrderBy {
 		at := r.output(o.Expr, items, names)
 		if at < 0 {
@@ -254,7 +263,9 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 			}
 			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(o.Expr).eval)
 		}
-		r.Order = append(r.Order, Order{at, o.Descending, o.NullsFirst})
+		c := r.comparer(o.Expr, forSorting)
+		c.expr = "order by " + c.expr
+		r.Order = append(r.Order, Order{at, o.Descending, o.NullsFirst, c})
 	}
 }
 
@@ -275,31 +286,4 @@ func (r *resolver) output(e *syntax.Expr, items []syntax.Item, names []string) i
 	}
 	text := r.canonical(e)
 	return slices.IndexFunc(items, func(item syntax.Item) bool { return r.canonical(item.Expr) == text })
-}
-
-// Notes returns what the user should know of the statement and of the records that were read.
-func (p *Plan) Notes() []string {
-	notes := slices.Clone(p.notes)
-	for _, s := range p.Sources {
-		for _, c := range s.fields {
-			if !c.seen && s.objects > 0 && !(s.star && s.shape.has(c.name)) {
-				notes = append(notes, missing(s, c.name))
-			}
-		}
-		if s.texts > 0 {
-			notes = append(notes, fmt.Sprintf("Values of %s that are not JSON objects (%d) have no fields; the column value has their text.", s.Topic, s.texts))
-		}
-		if s.extra != "" {
-			notes = append(notes, fmt.Sprintf("* stands for the fields of the newest records. Others of %s have more, such as %.40q.", s.Topic, s.extra))
-		}
-	}
-	return slices.Compact(notes)
-}
-
-func missing(s *Source, n name) string {
-	text := fmt.Sprintf("No record that was read of %s has a field %.40q.", s.Topic, n.text)
-	if n.quoted {
-		text += " Write a string in single quotes."
-	}
-	return text
 }

@@ -74,6 +74,12 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"rowtime - 1000":                       "the number 1000 is not an interval",
 		"lowr(name)":                           "column 8: there is no function lowr; did you mean lower?",
 		"name::varchar(3)":                     "only numeric takes a precision",
+		"to_char(price, '999D99')":             "formats only times",
+		"to_char(at, 'DDTH')":                  `no field at "TH"`,
+		"at::timestamp at time zone 'UTC'":     "the type timestamp is ambiguous",
+		"regexp_replace(name, 'a', '', 'x')":   "there are g for all matches",
+		"1 = any(name)":                        `1 = any(name): the string "Ada" is not an array`,
+		"array_length(tags, 1)":                "jsonb_array_length counts",
 		"x.*":                                  "x.* names no topic",
 		"rowtime + interval '9000 years'":      "the time is out of range",
 		"huge" + strings.Repeat(" * huge", 40): "the number is out of range",
@@ -132,12 +138,15 @@ func TestBounds(t *testing.T) {
 }
 
 func TestAFilterAllocatesNothing(t *testing.T) {
-	p, err := resolve("select 1 from t where orderId = 4711 and price * 2 > 10.5 and after.id in (1, 7) and at > '2026-01-01' and key like '4%'")
+	p, err := resolve("select 1 from t where orderId = 4711 and price * 2 > 10.5 and after.id in (1, 7)" +
+		" and at > '2026-01-01' and key like '4%' and key > '5'" +
+		" and at > local and ip > '10.0' and at = at and after->>'id' = 7 and greatest(at, local) = at")
 	if err != nil {
 		t.Fatal(err)
 	}
 	r, row := example, make([]Value, p.Width)
-	r.Value.Bytes = []byte(`{"orderId": 4711, "price": 19.90, "after": {"id": 7}, "at": "2026-01-01T09:00:00Z"}`)
+	r.Value.Bytes = []byte(`{"orderId": 4711, "price": 19.90, "after": {"id": 7}, "at": "2026-01-01T09:00:00Z",
+		"local": "2026-01-01 09:30:00+01", "ip": "10.0.0.1"}`)
 	if n := testing.AllocsPerRun(100, func() {
 		filled := p.Sources[0].Fill(row, &r)
 		if holds, err := p.Sources[0].Filter.Holds(row); !holds || err != nil || filled != nil {
@@ -153,10 +162,19 @@ func FuzzStatement(f *testing.F) {
 	f.Add("select *, -price::numeric(5, 1) % 2 ^ 3, case name when 'a' then at + interval '1 mon 02:00' end from t where tags[0] ilike '_%' limit 1")
 	f.Add("explain select distinct a.name, percentile_cont(.5) within group (order by b.total) filter (where not true) from a full join table(b) on a.key = b.orderId group by 1")
 	f.Add("select substr(name, -1, 9), extract(dow from date '2026-01-01' - 1), after->>'id' || ms, sum(float) from t group by 1, 2, 3 having min(huge) in (1e3) order by 4 desc")
+	f.Add("with a as (select key k, after from t) select *, i.sku from a full join (select key k from u) b using (k), unnest(after.items) i")
+	f.Add(`select to_char(date(at) at time zone 'UTC', 'FMDay "x" IW'), regexp_replace(name, '(a)|', '\1', 'g') from t`)
+	f.Add("select 3 <> all(array[1, null])")
+	f.Add("select e.x from t left join jsonb_array_elements_text(tags) e(x) on true where at::time > time '08:00' and x = any(tags)")
+	f.Add("describe shop.orders")
 	f.Fuzz(func(t *testing.T, text string) {
+		parts, errParts := syntax.Split(text)
 		s, err := syntax.Parse(text)
 		if err != nil {
 			return
+		}
+		if errParts != nil || len(parts) != 1 {
+			t.Fatalf("%q is split into %q, %v", text, parts, errParts)
 		}
 		if again, err := syntax.Parse(s.String()); len(s.String()) <= syntax.LengthMost && (err != nil || again.String() != s.String()) {
 			t.Fatalf("%q is printed as %q, which is %v, %v", text, s, again, err)
@@ -172,6 +190,11 @@ func FuzzStatement(f *testing.F) {
 			}
 			source.Filter.Holds(row)
 			source.Bounds.Partition(0)
+		}
+		for _, u := range p.Unnests {
+			if array, err := u.Array(row); err == nil {
+				u.Each(array, row, func([]Value) error { return nil })
+			}
 		}
 		if p.Where.Holds(row); p.Grouped {
 			row = groupOf(p, row)
@@ -238,7 +261,7 @@ func TestOddOperands(t *testing.T) {
 	operands := strings.Split("null|true|0|-1|(-9223372036854775807 - 1)|9223372036854775807|huge|0.000000000000000000001|1e308|1e999|''|'day'|'1e999'|name|"+
 		"tags|after|rowtime|date '0001-01-01'|interval '-9000 years'|interval '1 us'", "|")
 	forms := []string{"A + B", "A - B", "A * B", "A / B", "A % B", "A ^ B", "A < B", "A || B", "A like B", "(A)[B]", "(A)::int + (B)::numeric(5, 2)",
-		"concat((A)::date, (B)::json)", "concat((A)::float, (B)::bool)"}
+		"A < any(B)", "(A)::time", "concat((A)::date, (B)::json)", "concat((A)::float, (B)::bool)"}
 	for name, f := range functions() {
 		for n := max(1, f.least); n <= min(3, f.most); n++ {
 			forms = append(forms, `"`+name+`"(`+"A, B, B"[:3*n-2]+")")

@@ -46,6 +46,7 @@ const (
 	partTime
 	partPartition
 	partOffset
+	partColumn // of a select in from, or the element of an unnest
 )
 
 // partOf returns the part that a name stands for in every topic; partField for other names.
@@ -60,19 +61,22 @@ func partOf(n name) part {
 
 // column is something of a record that a statement reads, and its place in a row.
 type column struct {
-	source *Source
-	part   part
-	name   name // of a field or a header
-	slot   int
+	source  *Source
+	part    part
+	name    name // of a field or a header
+	slot    int
+	index   int  // in the rows of an inner select
+	written bool // the statement names it; a star does not
 
 	fit  int    // in the current record
 	json string // likewise
-	seen bool   // a record has had the field
+	seen bool   // a record has had it
 }
 
-// Source is a topic in a statement, and what the statement reads of it.
+// Source is a topic or a select in from, and what the statement reads of it.
 type Source struct {
-	Topic  string
+	Topic  string // of a select: its alias
+	Inner  *Plan  // of a select; nil for a topic
 	Latest bool   // only the last record of each key counts
 	Filter Eval   // of its rows alone; nil for none
 	Bounds Bounds // a part of the filter that shortens what is read
@@ -81,12 +85,14 @@ type Source struct {
 
 	alias   string
 	side    int
+	uses    uses
 	shape   *Shape
 	columns []*column
 	fields  []*column // those of the columns that are fields
 	star    bool      // the fields stand for all that a record has
+	hiding  []*column // fields that the statement's key, value or headers hide; they have no place in a row
 	// What the records have shown so far.
-	objects, texts int64
+	records, texts int64
 	extra          string // a field that the star lacks
 }
 
@@ -94,6 +100,12 @@ var (
 	errBroken = errors.New("its value is not valid JSON")
 	errBinary = errors.New("its value is binary and has no schema, so it has no fields")
 )
+
+// WantsValue reports whether Fill needs the value of the next record decoded.
+func (s *Source) WantsValue() bool { return s.Value || s.peeks() }
+
+// peeks reports whether Fill looks for hidden fields in the next record. A sample keeps a statement fast that reads only keys.
+func (s *Source) peeks() bool { return len(s.hiding) > 0 && (s.records < 100 || s.records%1000 == 0) }
 
 // Fill writes the columns of a record into their places in a row. The values point into the record. An error says why the record cannot be read.
 func (s *Source) Fill(row []Value, r *Record) error {
@@ -108,14 +120,20 @@ func (s *Source) Fill(row []Value, r *Record) error {
 			return err
 		}
 	}
+	if s.peeks() {
+		for _, c := range s.hiding {
+			c.seen = c.seen || r.Value.value().member(c.name) != ""
+		}
+	}
+	s.records++
 	for _, c := range s.columns {
 		switch v := &row[c.slot]; c.part {
 		case partField:
 			*v = fromJSON(c.json)
 		case partHeader:
-			*v = header(r.Headers, c.name)
+			*v = c.header(r.Headers)
 		case partKey:
-			*v = r.Key.value()
+			*v, c.seen = r.Key.value(), c.seen || r.Key.Bytes != nil
 		case partValue:
 			*v = r.Value.value()
 		case partHeaders:
@@ -163,7 +181,6 @@ func (s *Source) split(d Datum) error {
 	if end < 0 || skipSpace(text, end) < len(text) {
 		return errBroken
 	}
-	s.objects++
 	return nil
 }
 
@@ -180,15 +197,15 @@ func (d Datum) value() Value {
 			return fromJSON(json)
 		}
 	}
-	return untyped(text)
+	return plainText(text)
 }
 
-// header returns the last header of a name.
-func header(all []record.RecordHeader, n name) (v Value) {
+// header returns the last header that has the name of the column.
+func (c *column) header(all []record.RecordHeader) (v Value) {
 	best := fitsFolded
 	for _, h := range all {
-		if fit := n.fits(view(h.Key)); fit >= best {
-			if best, v = fit, untyped(view(h.Value)); h.Value == nil {
+		if fit := c.name.fits(view(h.Key)); fit >= best {
+			if best, v, c.seen = fit, plainText(view(h.Value)), true; h.Value == nil {
 				v = Value{}
 			}
 		}

@@ -33,9 +33,15 @@ func checkedTime(us float64, exact int64) (Value, error) {
 	return instant(exact), nil
 }
 
+// timeShaped reports whether a text may be a time. It is a cheap test that most other texts fail.
+func timeShaped(s string) bool {
+	return len(s) >= len(time.DateOnly) && len(s) <= 40 && s[4] == '-' && s[7] == '-' && s[0]-'0' <= 9 && s[9]-'0' <= 9 &&
+		(len(s) == len(time.DateOnly) || s[10] == 'T' || s[10] == ' ')
+}
+
 // TimeOf reads a date, or a date and a time, as ISO 8601 and PostgreSQL write them. Without an offset it is in UTC.
 func TimeOf(s string) (time.Time, bool) {
-	if len(s) < len(time.DateOnly) || len(s) > 40 || s[4] != '-' || s[7] != '-' {
+	if !timeShaped(s) {
 		return time.Time{}, false
 	}
 	if len(s) == len(time.DateOnly) {
@@ -47,30 +53,41 @@ func TimeOf(s string) (time.Time, bool) {
 			return t, true
 		}
 	}
-	layout := "2006-01-02T15:04"
-	if s[10] == ' ' {
-		layout = "2006-01-02 15:04"
+	clock, zone := 0, 0
+	if len(s) > len("2006-01-02T15:04") && s[len("2006-01-02T15:04")] == ':' {
+		clock = 1
 	}
-	if len(s) > len(layout) && s[len(layout)] == ':' {
-		layout += ":05" // takes a fraction, too
+	if s = strings.TrimSuffix(s, " UTC"); len(s) == len(time.DateOnly) {
+		return time.Time{}, false
 	}
-	s = strings.TrimSuffix(s, " UTC")
 	if i := strings.IndexAny(s[10:], "Z+-"); i >= 0 {
-		if s[10+i-1] == ' ' {
-			layout += " "
-		}
 		switch len(s) - 10 - i {
 		case len("+01"):
-			layout += "Z07"
+			zone = 1
 		case len("+0100"):
-			layout += "Z0700"
+			zone = 2
 		default:
-			layout += "Z07:00"
+			zone = 3
+		}
+		if s[10+i-1] == ' ' {
+			zone += 3
 		}
 	}
-	t, err := time.Parse(layout, s)
+	t, err := time.Parse(timeLayouts[strings.IndexByte("T ", s[10])][clock][zone], s)
 	return t, err == nil
 }
+
+// timeLayouts has the layouts of TimeOf, so that no row allocates one. A layout with seconds takes a fraction, too.
+var timeLayouts = func() (all [2][2][7]string) {
+	for i, date := range []string{"2006-01-02T", "2006-01-02 "} {
+		for j, clock := range []string{"15:04", "15:04:05"} {
+			for k, zone := range []string{"", "Z07", "Z0700", "Z07:00", " Z07", " Z0700", " Z07:00"} {
+				all[i][j][k] = date + clock + zone
+			}
+		}
+	}
+	return all
+}()
 
 // unitOf returns the length of a unit of time in microseconds or in months; both are 0 for other words.
 func unitOf(word string) (us, months int64) {
@@ -189,7 +206,11 @@ func shift(t, by Value, sign int64) (Value, error) {
 		last := time.Date(at.Year(), at.Month()+time.Month(sign*int64(by.scale))+1, 0, 0, 0, 0, 0, time.UTC)
 		t.n = last.UnixMicro() + int64(min(0, at.Day()-last.Day()))*day + t.n - floorTo(t.n, day)
 	}
-	return checkedTime(float64(t.n+sign*by.n), t.n+sign*by.n)
+	v, err := checkedTime(float64(t.n+sign*by.n), t.n+sign*by.n)
+	if v.origin = t.origin; t.Kind == Date {
+		v.origin = fromDate
+	}
+	return v, err
 }
 
 func floorTo(n, step int64) int64 { return n - (n%step+step)%step }

@@ -46,11 +46,23 @@ type Value struct {
 	Kind Kind
 	// untyped marks a text that takes the type of what it is compared with: a constant in quotes, a header, a key or a value without a format.
 	untyped bool
+	origin  origin
 	scale   int32    // digits behind the point; of an interval: months
 	n       int64    // the digits of an exact number, the bits of a float, microseconds, 1 for true
 	s       string   // text, JSON or bytes
 	big     *big.Int // the digits of an exact number if n cannot hold them; never changed
 }
+
+// origin says where a value comes from, if that changes how it is compared or printed.
+type origin uint8
+
+const (
+	fromRecord    origin = iota + 1 // a key, a value or a header of plain text: it is ordered as a number if it is one
+	fromCast                        // the result of ::text: it is ordered by its bytes
+	fromZone                        // the result of at time zone: a time on the clocks of that zone, printed without Z
+	fromDate                        // a date plus or minus an interval: at time zone takes it as a time on the clocks of that zone
+	fromTimestamp                   // the result of ::timestamp: at time zone refuses it
+)
 
 // ValueSize is the memory of a Value in bytes, without what it points to.
 const ValueSize = int(unsafe.Sizeof(Value{}))
@@ -65,6 +77,7 @@ func boolean(b bool) Value {
 func integer(n int64) Value     { return Value{Kind: Int, n: n} }
 func float(f float64) Value     { return Value{Kind: Float, n: int64(math.Float64bits(f))} }
 func untyped(s string) Value    { return Value{Kind: Text, untyped: true, s: s} }
+func plainText(s string) Value  { return Value{Kind: Text, untyped: true, origin: fromRecord, s: s} }
 func instant(us int64) Value    { return Value{Kind: Time, n: us} }
 func (v Value) time() time.Time { return time.UnixMicro(v.n).UTC() }
 
@@ -106,6 +119,9 @@ func (v Value) String() string {
 	case Float:
 		return floatText(v.float())
 	case Time:
+		if v.origin == fromZone {
+			return v.time().Format("2006-01-02T15:04:05.999999")
+		}
 		return v.time().Format(time.RFC3339Nano)
 	case Date:
 		return v.time().Format(time.DateOnly)

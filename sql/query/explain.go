@@ -1,6 +1,8 @@
 package query
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -9,8 +11,28 @@ import (
 	"github.com/millrace-io/millrace/sql/plan"
 )
 
-// describe answers with sentences about what the query would read and keep.
-func (q *Query) describe() {
+// describeTopic answers with the columns of the newest records.
+func (q *Query) describeTopic(ctx context.Context) error {
+	var d plan.Description
+	in := q.inputs[0]
+	err := in.sample(ctx, func(r *plan.Record) {
+		q.meter.Read++
+		if why := cmp.Or(r.Key.Err, r.Value.Err); why != nil {
+			in.skipped.add(place{in, r.Partition, r.Offset}, why)
+		}
+		d.Add(r)
+	})
+	if q.answer.Rows = d.Rows(); q.meter.Read < in.total {
+		in.notes = append(in.notes, fmt.Sprintf("These are the columns of the newest records of %s. Older ones may have others.", in.Topic))
+	}
+	if d.Cut {
+		in.notes = append(in.notes, "The records have more columns, or deeper ones, than describe lists.")
+	}
+	return err
+}
+
+// explainSteps answers with sentences about what the query would read and keep.
+func (q *Query) explainSteps() {
 	say := func(applies bool, format string, args ...any) {
 		if applies {
 			q.answer.Rows = append(q.answer.Rows, Row{plan.TextOf(fmt.Sprintf(format, args...))})
@@ -18,6 +40,11 @@ func (q *Query) describe() {
 	}
 	say(len(q.inputs) == 0, "Read no topic.")
 	for _, in := range q.inputs {
+		if in.inner != nil {
+			in.inner.explainSteps()
+			say(true, "These are the rows of %s.", in.Topic)
+			continue
+		}
 		size, b := scan.Size(in.ranges), in.Bounds
 		if q.cfg.Follow {
 			say(true, "Follow %d of %d partitions of %s.", len(in.ranges), len(in.topic.Detail.Partitions), in.Topic)
@@ -35,6 +62,7 @@ func (q *Query) describe() {
 		held := q.smaller()
 		say(true, "Keep the rows of %s in memory, and look up those of %s.", q.inputs[held].Topic, q.inputs[1-held].Topic)
 	}
+	say(len(p.Unnests) > 0, "Make a row of each element of the arrays.")
 	say(len(p.Keys) > 0, "Keep the groups in memory.")
 	say(p.Distinct, "Keep the distinct rows in memory.")
 	say(len(p.Order) > 0 && p.Limit < 0, "Sort all rows in memory.")

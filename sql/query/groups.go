@@ -18,9 +18,9 @@ type groups struct {
 	count    int
 	perBlock int
 	blocks   []block
-	index    map[string]int      // the number of a group by its key
-	seen     map[string]struct{} // for distinct: the group, the aggregate and the value
-	maps     int                 // bytes of the two
+	index    map[string]int    // the number of a group by its key
+	seen     map[string]uint64 // for distinct: the spelling by the group, the aggregate and the value
+	maps     int               // bytes of the two
 	key      []byte
 	values   Row // of the key
 }
@@ -33,7 +33,7 @@ type block struct {
 }
 
 func newGroups(q *Query, next func(Row) error) *groups {
-	g := &groups{Query: q, next: next, index: make(map[string]int), seen: make(map[string]struct{}), values: make(Row, len(q.plan.Keys))}
+	g := &groups{Query: q, next: next, index: make(map[string]int), seen: make(map[string]uint64), values: make(Row, len(q.plan.Keys))}
 	if g.perBlock = blockBytes/g.groupSize() + 1; len(q.plan.Keys) == 0 { // the one group is there without rows, too
 		g.perBlock, g.count = 1, 1
 		g.blocks = []block{{states: make([]plan.State, len(q.plan.Aggregates))}}
@@ -72,6 +72,10 @@ func (g *groups) find(row Row) (n int, err error) {
 		g.key = g.values[i].AppendKey(g.key)
 	}
 	if n, known := g.index[string(g.key)]; known {
+		if spelling := plan.Spelling(g.values...); spelling != 0 {
+			_, keys, _ := g.group(n)
+			g.plan.Merged(plan.Spelling(keys...), spelling)
+		}
 		return n, nil
 	}
 	return g.create()
@@ -139,10 +143,11 @@ func (g *groups) argument(group, aggregate int, row Row) (plan.Value, error) {
 		return v, g.fail(err)
 	}
 	g.key = v.AppendKey(binary.AppendUvarint(binary.AppendUvarint(g.key[:0], uint64(group)), uint64(aggregate)))
-	if _, seen := g.seen[string(g.key)]; seen {
+	if first, seen := g.seen[string(g.key)]; seen {
+		g.plan.Merged(first, plan.Spelling(v))
 		return plan.Value{}, nil
 	}
-	g.seen[string(g.key)] = struct{}{}
+	g.seen[string(g.key)] = plan.Spelling(v)
 	return v, g.keep(&g.maps, entrySize+plan.Allocated(len(g.key)))
 }
 

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query/decode"
+	"github.com/millrace-io/millrace/sql/syntax"
 )
 
 // The bounds of the look at the newest records of a topic.
@@ -22,12 +24,16 @@ const (
 	sampleTime    = 10 * time.Second
 )
 
-// input reads the topic of a source.
+// input reads the topic or the select of a source.
 type input struct {
 	*plan.Source
+	inner *Query // of a select; the other fields are of a topic
+
+	name    string
 	topic   *scan.Topic
 	mask    func(*record.Record)
 	decoder *decode.Decoder
+	keys    keyReader
 	flush   func() error
 
 	total   int64        // offsets of the topic
@@ -76,15 +82,16 @@ func (in *input) problems() []string {
 	}
 }
 
-func open(ctx context.Context, cfg Config, topic string) (in *input, err error) {
-	in = &input{topic: &scan.Topic{Client: cfg.Client, Committed: true, Patience: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
+func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error) {
+	in = &input{name: t.Topic, keys: keyReader{format: t.KeyFormat},
+		topic: &scan.Topic{Client: cfg.Client, Committed: true, Patience: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
 	in.decoder.Account.Bytes = cfg.Budget.Memory
 	if cfg.Admit != nil {
-		if in.mask, err = cfg.Admit(topic); err != nil {
+		if in.mask, err = cfg.Admit(t.Topic); err != nil {
 			return nil, err
 		}
 	}
-	in.topic.Detail, err = scan.Describe(ctx, cfg.Client, topic)
+	in.topic.Detail, err = scan.Describe(ctx, cfg.Client, t.Topic)
 	return in, err
 }
 
@@ -99,6 +106,7 @@ func (in *input) visible(r *scan.Record) *record.Record {
 	}
 	in.masked = r.Record
 	in.mask(&in.masked)
+	in.keys.masked = !bytes.Equal(in.masked.Key, r.Key)
 	return &in.masked
 }
 
@@ -107,7 +115,7 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 	d := &in.decoded
 	d.Partition, d.Offset, d.Timestamp, d.Headers = partition, r.Offset, r.Timestamp, r.Headers
 	if key {
-		d.Key = in.decoder.Open(r.Key)
+		d.Key = in.keys.open(in.decoder, r.Key)
 	}
 	if value {
 		d.Value = in.decoder.Open(r.Value)
@@ -115,35 +123,34 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 	return d
 }
 
-// sample returns the shape of the newest records.
-func (in *input) sample(ctx context.Context) (*plan.Shape, error) {
+// sample hands out the newest records.
+func (in *input) sample(ctx context.Context, each func(*plan.Record)) error {
 	ranges, err := in.topic.Ranges(ctx, in.partitions())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	ranges = slices.DeleteFunc(ranges, func(r scan.Range) bool { return r.From == r.To })
 	for i, r := range ranges {
 		ranges[i].From = max(r.From, r.To-int64(sampleRecords/len(ranges)+2)) // the last offset may be the marker of a transaction
 	}
-	shape := new(plan.Shape)
 	err = in.topic.Scan(ranges, scan.Budget{Time: sampleTime, Bytes: sampleBytes}.Start()).Run(ctx, func(r *scan.Record) error {
-		shape.Add(in.decode(r.Partition, in.visible(r), true, true))
+		each(in.decode(r.Partition, in.visible(r), true, true))
 		return nil
 	})
 	if exhausted, is := errors.AsType[*scan.Exhausted](err); is && exhausted.What == "bytes" {
-		return shape, nil
+		return nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the newest records of %s: %w", in.topic.Detail.Topic, err)
+		return fmt.Errorf("reading the newest records of %s: %w", in.topic.Detail.Topic, err)
 	}
-	return shape, nil
+	return nil
 }
 
 // locate finds the offsets to read of all inputs, before any is read: the answer is about one state of the logs.
 func (q *Query) locate(ctx context.Context) error {
 	within, cancel := q.meter.Within(ctx)
 	defer cancel()
-	for _, in := range q.inputs {
+	for _, in := range q.topics() {
 		if err := in.locate(within, q.cfg.Follow); errors.Is(err, context.DeadlineExceeded) {
 			return cmp.Or(q.meter.Late(), err)
 		} else if err != nil {
@@ -206,6 +213,9 @@ func Narrow(ctx context.Context, topic *scan.Topic, ranges []scan.Range, bounds 
 // read hands out the rows of an input that pass its filter.
 func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) error) error {
 	next = q.filter(in.Filter, next)
+	if in.inner != nil {
+		return q.readSelect(ctx, in, row, next)
+	}
 	if in.Latest {
 		return q.readLatest(ctx, in, row, next)
 	}
@@ -217,7 +227,7 @@ func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) err
 			return nil
 		}
 		err := next(row)
-		q.plan.Account.Reset()
+		q.account.Reset()
 		return err
 	})
 }
@@ -245,7 +255,7 @@ func failure(err error) error {
 // fill writes the columns of a record into a row, and reports whether the record could be decoded.
 func (q *Query) fill(in *input, r *scan.Record, row Row) bool {
 	q.at = place{in, r.Partition, r.Offset}
-	err := in.Fill(row, in.decode(r.Partition, in.visible(r), in.Key, in.Value))
+	err := in.Fill(row, in.decode(r.Partition, in.visible(r), in.Key, in.WantsValue()))
 	if err != nil {
 		in.skipped.add(q.at, err)
 	}

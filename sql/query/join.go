@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
-	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/sql/plan"
 )
 
@@ -20,13 +20,15 @@ type joiner struct {
 	all     []*kept
 	byKey   map[string]*kept
 	key     []byte
-	values  Row // of the key
-	example Row // the first key that was kept
+	values  Row  // of the key
+	example Row  // the first key that was kept
+	missed  Row  // the first key that was looked up in vain
+	found   bool // a key was looked up with success
 }
 
 // smaller returns the index of the input that has fewer offsets to read.
 func (q *Query) smaller() int {
-	if scan.Size(q.inputs[0].ranges) < scan.Size(q.inputs[1].ranges) {
+	if q.inputs[0].size() < q.inputs[1].size() {
 		return 0
 	}
 	return 1
@@ -40,8 +42,16 @@ func (q *Query) join(ctx context.Context, row Row, next func(Row) error) error {
 	if err := q.read(ctx, q.inputs[held], row, j.keep); err != nil || len(q.answer.Incomplete) > 0 {
 		return err
 	}
-	if err := q.read(ctx, q.inputs[1-held], row, j.probe); err != nil || len(q.answer.Incomplete) > 0 || !q.plan.Join.Outer[held] {
+	if err := q.read(ctx, q.inputs[1-held], row, j.probe); err != nil || len(q.answer.Incomplete) > 0 {
 		return err
+	}
+	if !j.found && j.missed != nil && j.example != nil {
+		q.answer.Notes = append(q.answer.Notes, fmt.Sprintf(
+			"The two sides of the join have no key in common. %s has %.60q, and %s has %.60q.",
+			q.inputs[held].Topic, keyText(j.example), q.inputs[1-held].Topic, keyText(j.missed)))
+	}
+	if !q.plan.Join.Outer[held] {
+		return nil
 	}
 	clear(row)
 	for _, k := range j.all {
@@ -50,20 +60,14 @@ func (q *Query) join(ctx context.Context, row Row, next func(Row) error) error {
 		}
 		k.load(row, j.slots)
 		q.at = place{q.inputs[held], k.partition, k.offset}
-		if err := cmp.Or(next(row), j.tick()); err != nil {
+		if err := cmp.Or(next(row), j.tickInTime(j.ctx)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// tick also looks at the time: a key that both topics have often makes more pairs than any budget of bytes limits.
-func (j *joiner) tick() error {
-	if err := j.Query.tick(j.ctx); err != nil || j.ticks%256 != 0 {
-		return err
-	}
-	return j.meter.Late()
-}
+func keyText(key Row) string { return strings.Trim(fmt.Sprint(key), "[]") }
 
 // keyOf computes the key of a row, and reports whether it has one: null equals nothing.
 func (j *joiner) keyOf(side int, row Row) (has bool, err error) {
@@ -106,8 +110,12 @@ func (j *joiner) probe(row Row) error {
 			if err := j.checkTypes(); err != nil {
 				return err
 			}
+			if j.missed == nil {
+				j.missed = Clone(j.values)
+			}
 		}
 	}
+	j.found = j.found || first != nil
 	matched := false
 	for k := first; k != nil; k = k.next {
 		k.load(row, j.slots)
@@ -116,7 +124,7 @@ func (j *joiner) probe(row Row) error {
 			k.matched, matched = true, true
 			err = j.next(row)
 		}
-		if err := cmp.Or(err, j.tick()); err != nil {
+		if err := cmp.Or(err, j.tickInTime(j.ctx)); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -18,7 +19,7 @@ type output struct {
 
 	row  Row
 	key  []byte
-	seen map[string]struct{} // for distinct
+	seen map[string]uint64 // for distinct: the spelling of each row
 
 	sorted   []Row
 	wanted   int64 // how many rows of the order can get into the answer
@@ -30,7 +31,8 @@ type output struct {
 }
 
 func newOutput(q *Query, emit func(Row) error) *output {
-	o := &output{Query: q, emit: emit, row: make(Row, len(q.plan.Outputs)), seen: make(map[string]struct{}), examples: make(Row, len(q.plan.Order))}
+	o := &output{Query: q, emit: emit, row: make(Row, len(q.plan.Outputs)), seen: make(map[string]uint64),
+		examples: make(Row, len(q.plan.Order))}
 	o.wanted = math.MaxInt64 / 8
 	if q.plan.Limit >= 0 {
 		o.wanted = q.plan.Limit
@@ -53,13 +55,14 @@ func (o *output) add(row Row) (err error) {
 		for i := range o.row {
 			o.key = o.row[i].AppendKey(o.key)
 		}
-		if _, seen := o.seen[string(o.key)]; seen {
+		if first, seen := o.seen[string(o.key)]; seen {
+			o.plan.Merged(first, plan.Spelling(o.row...))
 			return nil
 		}
 		if err := o.meter.Keep(entrySize + plan.Allocated(len(o.key))); err != nil {
 			return err
 		}
-		o.seen[string(o.key)] = struct{}{}
+		o.seen[string(o.key)] = plan.Spelling(o.row...)
 	}
 	if len(o.plan.Order) > 0 {
 		return o.hold()
@@ -87,13 +90,29 @@ func (o *output) hold() error {
 		return err
 	}
 	if o.sorted = append(o.sorted, Clone(o.row)); int64(len(o.sorted)) >= 2*o.wanted+16 && o.wanted > 0 {
-		slices.SortFunc(o.sorted, o.compare)
+		if err := o.sort(); err != nil {
+			return err
+		}
 		for _, row := range o.sorted[o.wanted:] {
 			o.release(listSize + rowSize(row))
 		}
 		o.sorted, o.worst = slices.Delete(o.sorted, int(o.wanted), len(o.sorted)), o.sorted[o.wanted-1]
 	}
 	return nil
+}
+
+// sort orders the rows that are held. If the account ends it, they are all there, in any order.
+func (o *output) sort() error {
+	const keySteps = 16
+	slices.SortFunc(o.sorted, func(a, b Row) int {
+		for _, key := range o.plan.Order {
+			if !o.account.Step(keySteps + a[key.Output].Size() + b[key.Output].Size()) {
+				return 0 // equal rows are sorted at once
+			}
+		}
+		return o.compare(a, b)
+	})
+	return o.account.Err()
 }
 
 func (o *output) compare(a, b Row) int {
@@ -108,7 +127,7 @@ func (o *output) compare(a, b Row) int {
 			}
 			return 1
 		}
-		order, err := plan.Compare(*x, *y)
+		order, err := key.Compare(x, y)
 		if o.mixed = cmp.Or(o.mixed, err); key.Descending {
 			order = -order
 		}
@@ -119,14 +138,22 @@ func (o *output) compare(a, b Row) int {
 	return 0
 }
 
-func (o *output) finish() error {
-	if slices.SortFunc(o.sorted, o.compare); o.mixed != nil {
+func (o *output) finish(context.Context) error {
+	o.account.Reset() // grants the first steps, so a few rows are sorted however late it is
+	if err := o.sort(); err != nil {
+		return err
+	}
+	if o.mixed != nil {
 		return o.fail(fmt.Errorf("order by: %w", o.mixed))
 	}
 	if o.emit == nil && len(o.sorted) > 0 {
 		o.answer.Rows = o.sorted[:0] // each row moves to its own place or an earlier one
 	}
-	for _, row := range o.sorted {
+	for i, row := range o.sorted {
+		if o.emit != nil { // an outer select may keep the row again
+			o.sorted[i] = nil
+			o.release(rowSize(row))
+		}
 		if err := o.deliver(row[:len(o.plan.Columns)], true); err != nil {
 			return err
 		}
@@ -146,7 +173,7 @@ func (o *output) deliver(row Row, held bool) error {
 		return &scan.Exhausted{What: "rows", Limit: amount.Grouped(o.cfg.Rows)}
 	case o.emit != nil:
 		if err := o.emit(row); err != nil {
-			return failure(err)
+			return err
 		}
 	case held:
 		o.answer.Rows = append(o.answer.Rows, row)

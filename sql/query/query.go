@@ -3,7 +3,9 @@
 // Rows are pushed through the steps of a plan, on one goroutine:
 //
 //	input.go   records → mask → decode → row → the last of each key → the filter of the source
+//	from.go    or the rows of a select in from, which has these steps itself
 //	join.go    pairs of rows; the smaller topic is kept in memory
+//	from.go    a row of each element of an array
 //	groups.go  keys and aggregates
 //	output.go  columns → distinct → order → offset and limit
 //
@@ -24,6 +26,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query/decode"
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -68,16 +71,25 @@ type Failure struct{ error }
 
 func (f *Failure) Unwrap() error { return f.error }
 
-// Query is a statement that is ready to run, once.
+// Query is a statement that is ready to run, once. Each select in its from is a Query, too.
 type Query struct {
-	cfg     Config
-	plan    *plan.Plan
-	explain bool
-	inputs  []*input
+	*progress
+	cfg      Config
+	plan     *plan.Plan
+	explain  bool
+	describe bool
+	inputs   []*input
+}
+
+// progress is what all selects of a statement share.
+type progress struct {
 	meter   *scan.Meter
+	grace   *scan.Meter   // the time in which a select in from hands out the rows that it has kept
+	account *work.Account // of the present row
 	answer  Answer
 	at      place // of the record that is being looked at
-	ticks   int
+
+	ticks, timedTicks int
 }
 
 // Prepare parses a statement, and finds its topics and columns. The error is a *syntax.Error, a *scan.Missing, that of Admit, or that of
@@ -88,31 +100,32 @@ func Prepare(ctx context.Context, cfg Config, statement string) (*Query, error) 
 		return nil, err
 	}
 	q, err := prepare(ctx, cfg, s)
-	if err == nil && cfg.Follow && !q.explain && (!q.Streams() || len(s.From) != 1 || s.From[0].Latest) {
+	if err == nil && cfg.Follow && !q.explain && (!q.Streams() || len(s.From) != 1 || s.From[0].Latest || s.From[0].Select != nil) {
 		err = &Failure{errors.New("only a select of one topic without aggregates, order by or table(…) can follow new records")}
 	}
 	return q, err
 }
 
 func prepare(ctx context.Context, cfg Config, s *syntax.Select) (*Query, error) {
-	q := &Query{cfg: cfg, explain: s.Explain}
-	for _, t := range s.From {
-		in, err := open(ctx, cfg, t.Topic)
-		if err != nil {
-			return nil, err
-		}
-		q.inputs = append(q.inputs, in)
+	q, err := openAll(ctx, cfg, s, new(progress))
+	if err != nil {
+		return nil, err
 	}
-	var err error
-	q.plan, err = plan.Resolve(s, func(topic string) (*plan.Shape, error) {
-		return q.inputs[slices.IndexFunc(s.From, func(t syntax.Table) bool { return t.Topic == topic })].sample(ctx)
+	shapes := make(map[string]*plan.Shape)
+	p, err := plan.Resolve(s, func(topic string) (*plan.Shape, error) {
+		if shapes[topic] != nil {
+			return shapes[topic], nil
+		}
+		topics := q.topics()
+		in := topics[slices.IndexFunc(topics, func(in *input) bool { return in.name == topic })]
+		shapes[topic] = new(plan.Shape)
+		return shapes[topic], in.sample(ctx, shapes[topic].Add)
 	}, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	for i, in := range q.inputs {
-		in.Source = q.plan.Sources[i]
-	}
+	q.account = &p.Account
+	q.bind(p)
 	return q, nil
 }
 
@@ -121,11 +134,16 @@ func (q *Query) Columns() []string {
 	if q.explain {
 		return []string{"plan"}
 	}
+	if q.describe {
+		return plan.DescriptionColumns()
+	}
 	return q.plan.Columns
 }
 
 // Streams reports whether rows are known before all records are read.
-func (q *Query) Streams() bool { return !q.explain && !q.plan.Grouped && len(q.plan.Order) == 0 }
+func (q *Query) Streams() bool {
+	return !q.explain && !q.describe && !q.plan.Grouped && len(q.plan.Order) == 0
+}
 
 // Collect runs the query and keeps its rows, within the budget of memory. A query that stops early has an answer that is incomplete.
 // The error is a *Failure, or says why not a single record could be read.
@@ -137,17 +155,18 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 	began := time.Now()
 	q.meter = q.cfg.Budget.Start()
 	q.meter.Kept = q.meter.Memory / 8 // for the responses of brokers
-	for _, in := range q.inputs {
+	q.grace = scan.Budget{Time: q.cfg.Budget.Time + min(q.cfg.Budget.Time, time.Hour)}.Start()
+	for _, in := range q.topics() {
 		in.flush = flush
 	}
 	q.limitRows(ctx, q.meter.Late)
-	defer q.plan.Account.Reset()
+	defer q.account.Reset()
 	if err := q.run(ctx, emit); err != nil {
 		return nil, err
 	}
 	a := &q.answer
-	for _, in := range q.inputs {
-		a.Incomplete, a.Notes = append(a.Incomplete, in.problems()...), append(a.Notes, in.notes...)
+	for _, in := range q.topics() {
+		a.Incomplete, a.Notes = append(a.Incomplete, in.problems()...), slices.Concat(a.Notes, in.notes, in.keys.notes(in.name))
 	}
 	a.Notes = append(a.Notes, q.plan.Notes()...)
 	a.Read, a.Bytes, a.Took = q.meter.Read, q.meter.Fetched, time.Since(began)
@@ -156,15 +175,15 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 
 // limitRows bounds each row by the memory of the budget. An expression that takes long ends with the context, or when late fails.
 func (q *Query) limitRows(ctx context.Context, late func() error) {
-	q.plan.Account.Reset()
-	q.plan.Account = decode.NewAccount(ctx, q.cfg.Budget.Memory)
-	q.plan.Account.Check = func() error { return cmp.Or(ctx.Err(), late()) }
+	q.account.Reset()
+	*q.account = decode.NewAccount(ctx, q.cfg.Budget.Memory)
+	q.account.Check = func() error { return cmp.Or(ctx.Err(), late()) }
 }
 
 // compute evaluates an expression whose value is copied next, into a key or into the answer, and charges that copy to the row.
 func (q *Query) compute(eval plan.Eval, row Row, into *plan.Value) (err error) {
-	if *into, err = eval(row); err == nil && !q.plan.Account.Take(into.Size()) {
-		return q.plan.Account.Err()
+	if *into, err = eval(row); err == nil && !q.account.Take(into.Size()) {
+		return q.account.Err()
 	}
 	return err
 }
@@ -177,27 +196,40 @@ func (q *Query) run(ctx context.Context, emit func(Row) error) error {
 		return q.stopped(ctx, err)
 	}
 	if q.explain {
-		q.describe()
+		q.explainSteps()
 		return nil
 	}
+	if q.describe {
+		return q.stopped(ctx, q.describeTopic(ctx))
+	}
+	if emit == nil {
+		return q.execute(ctx, nil, q.cfg.Budget.Start)
+	}
+	return q.execute(ctx, func(row Row) error { return failure(emit(row)) }, q.cfg.Budget.Start)
+}
+
+// execute runs the steps of one select. After the reading, grace gives the time for the rows that are kept.
+func (q *Query) execute(ctx context.Context, emit func(Row) error, grace func() *scan.Meter) error {
 	out := newOutput(q, emit)
 	next, finish := out.add, func(context.Context) error { return nil }
 	if q.plan.Grouped {
 		g := newGroups(q, out.add)
 		next, finish = g.add, g.finish
 	}
-	if err := q.stopped(ctx, q.rows(ctx, q.filter(q.plan.Where, next))); err != nil {
+	if err := q.stopped(ctx, q.rows(ctx, q.unnest(ctx, q.filter(q.plan.Where, next)))); err != nil {
 		return err
-	}
-	if ctx.Err() != nil {
-		ctx = context.WithoutCancel(ctx) // an interrupted query shows what it has
 	}
 	q.at = place{}
-	q.limitRows(ctx, q.cfg.Budget.Start().Late) // the time may be over, and the rows that are kept should still be shown
-	if err := q.stopped(ctx, finish(ctx)); err != nil {
-		return err
+	for _, step := range []func(context.Context) error{finish, out.finish} {
+		if ctx.Err() != nil {
+			ctx = context.WithoutCancel(ctx) // an interrupted query shows what it has
+		}
+		q.limitRows(ctx, grace().Late) // the time may be over, and the rows that are kept should still be shown
+		if err := q.stopped(ctx, step(ctx)); err != nil {
+			return err
+		}
 	}
-	return q.stopped(ctx, out.finish())
+	return nil
 }
 
 // rows hands out the rows of from.
@@ -231,9 +263,9 @@ func (q *Query) filter(condition plan.Eval, next func(Row) error) func(Row) erro
 // as they are.
 func (q *Query) fail(err error) error {
 	switch {
-	case err == nil, err == q.plan.Account.Err():
+	case err == nil, err == q.account.Err():
 		return err
-	case q.at.in == nil:
+	case q.at.in == nil, q.at.in.inner != nil:
 		return &Failure{err}
 	}
 	return &Failure{fmt.Errorf("%s: %w", q.at, err)}
@@ -241,11 +273,22 @@ func (q *Query) fail(err error) error {
 
 // tick is called for each step of a loop that reads no records. It ends the row, and returns an error when the context has ended.
 func (q *Query) tick(ctx context.Context) error {
-	q.plan.Account.Reset()
+	q.account.Reset()
 	if q.ticks++; q.ticks%256 != 0 {
 		return nil
 	}
 	return ctx.Err()
+}
+
+// tickInTime is tick for a loop that makes more rows than any budget of bytes limits, such as a join. It also looks at the time.
+func (q *Query) tickInTime(ctx context.Context) error {
+	if err := q.tick(ctx); err != nil {
+		return err
+	}
+	if q.timedTicks++; q.timedTicks%256 != 0 {
+		return nil
+	}
+	return cmp.Or(ctx.Err(), q.meter.Late())
 }
 
 // stopped notes in the answer why a step has ended early. It returns the errors after which there is no answer.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,7 +63,9 @@ func (m mill) numbers(topic string, count int) {
 		records[n] = &kgo.Record{Topic: topic, Partition: int32(n % 2), Key: fmt.Append(nil, "key-", n), Value: fmt.Appendf(nil, `{"n": %d}`, n),
 			Timestamp: now.Add(time.Duration(n-count)*time.Second + time.Second/2)}
 	}
-	m.produce(records...)
+	for part := range slices.Chunk(records, 200) { // so the size of batches does not depend on the timing of the producer
+		m.produce(part...)
+	}
 }
 
 // onRecord has queries call a function with each record that they look at.
@@ -252,8 +255,13 @@ func TestEveryRecordPassesTheMask(t *testing.T) {
 	}
 	m.is("select * from t", "[[a 0]]", "")
 	m.is("select count(*) from table(t) where pin = 1234 or value like '%1234%'", "[[0]]", "")
+	m.is("select * from (select pin from t)", "[[]]", "")
+	if rows := m.is("describe t", "*", "").Rows; strings.Contains(fmt.Sprint(rows), "pin") {
+		t.Error(rows)
+	}
 	m.is("select a.pin, b.pin from t a join t b on a.key = b.key", "[[ ]]", "")
-	for _, statement := range []string{"explain select 1 from secret", "select 1 from t join secret s on t.key = s.key", "select 1 from missing"} {
+	for _, statement := range []string{"explain select 1 from secret", "select 1 from t join secret s on t.key = s.key",
+		"select 1 from missing", "describe secret", "with t as (select 1 from (select 1 from secret)) select 1 from t"} {
 		if _, err := m.try(t.Context(), statement); err != refused {
 			t.Errorf("%s: %v", statement, err)
 		}

@@ -14,6 +14,7 @@ const (
 	levelSum
 	levelProduct
 	levelPower
+	levelZone // at time zone
 	levelSign
 )
 
@@ -38,6 +39,10 @@ func (p *parser) level() int {
 		return levelProduct
 	case "^":
 		return levelPower
+	case "at":
+		if p.peek().word == "time" {
+			return levelZone
+		}
 	}
 	return 0
 }
@@ -86,6 +91,9 @@ func (p *parser) binary(least int) *Expr {
 			left = p.is(at, left)
 		case levelRange:
 			left = p.membership(at, left)
+		case levelZone:
+			p.expect("at", "time", "zone")
+			left = p.node(Call, "timezone", at, p.binary(level+1), left)
 		default:
 			word := p.next().word
 			switch word {
@@ -94,10 +102,31 @@ func (p *parser) binary(least int) *Expr {
 			case "==":
 				word = "="
 			}
-			left = p.node(Operator, word, at, left, p.binary(level+1))
+			if q := p.token.word; level == levelCompare && (q == "any" || q == "some" || q == "all") && p.peek().word == "(" {
+				left = p.quantified(at, word, left)
+			} else {
+				left = p.node(Operator, word, at, left, p.binary(level+1))
+			}
 		}
 	}
 	return left
+}
+
+// quantified reads any(array) or all(array) behind a comparison. Only here is array[1, 2] an array; elsewhere array may be a field.
+func (p *parser) quantified(at int, op string, left *Expr) *Expr {
+	op += " " + strings.Replace(p.next().word, "some", "any", 1)
+	p.expect("(")
+	var array *Expr
+	if first := p.token; first.word == "array" && p.peek().word == "[" {
+		p.expect("array", "[")
+		elements := p.exprs()
+		p.expect("]")
+		array = p.node(Call, "jsonb_build_array", first.at, elements...)
+	} else {
+		array = p.expr()
+	}
+	p.expect(")")
+	return p.node(Operator, op, at, left, array)
 }
 
 func (p *parser) negated(not bool, e *Expr) *Expr {
@@ -219,6 +248,9 @@ func (p *parser) primary() *Expr {
 	case p.accept("case"):
 		return p.cases(t.at)
 	case t.kind == tokenWord && reserved(t.word):
+		if t.word == "offset" {
+			p.fail(t.at, `offset is a word of SQL; the offset of a record is rowoffset, and a field of that name is "offset"`)
+		}
 		if refusal(t.word) == "" && p.peek().word == "=" {
 			p.fail(t.at, `%s is a word of SQL; write the field as "%s" or value.%s`, t.text, t.text, t.text)
 		}
@@ -239,7 +271,7 @@ func (p *parser) named(t token) *Expr {
 		return p.node(Call, "now", t.at)
 	case "current_date":
 		return p.node(Cast, "date", t.at, p.node(Call, "now", t.at))
-	case "interval", "date", "timestamp", "timestamptz":
+	case "interval", "date", "time", "timestamp", "timestamptz":
 		if p.token.kind == tokenString {
 			return p.typed(t)
 		}
@@ -296,7 +328,10 @@ func (p *parser) cast(at int, of *Expr) *Expr {
 	switch {
 	case name == "double":
 		p.accept("precision")
-	case name == "timestamp" && (p.accept("with") || p.accept("without")):
+	case name == "timestamp" && p.accept("with"):
+		name = "timestamptz"
+		fallthrough
+	case name == "timestamp" && p.accept("without"):
 		p.expect("time", "zone")
 	case p.accept("("):
 		args = append(args, p.exprs()...)

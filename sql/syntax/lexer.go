@@ -30,6 +30,7 @@ type parser struct {
 	token   token
 	last    int // the end of the token before
 	nesting int
+	with    []Table // the names of with that are in scope, the innermost last
 }
 
 func (p *parser) fail(at int, format string, args ...any) {
@@ -171,7 +172,7 @@ func (p *parser) expected(what string) {
 // refusal returns why a word of SQL that this package knows is not supported, "" for other words.
 func refusal(word string) string {
 	switch word {
-	case "create", "insert", "drop", "alter", "terminate", "pause", "resume", "show", "list", "describe":
+	case "create", "insert", "drop", "alter", "terminate", "pause", "resume", "show", "list":
 		return word + " is not supported: there are no streams, tables or queries that keep running; select reads any topic without a declaration"
 	case "print":
 		return "print is not supported; write select * from TOPIC"
@@ -186,12 +187,10 @@ func refusal(word string) string {
 	case "partition":
 		return "partition by is not supported: statements only read"
 	case "with", "select":
-		return "a select within a statement is not supported"
+		return "a select within an expression is not supported; join with it in from"
 	case "over":
 		return "window functions (over) are not supported"
-	case "at":
-		return "at time zone is not supported; date_trunc takes a zone as its third argument"
-	case "union", "intersect", "except", "using", "escape", "similar", "collate":
+	case "union", "intersect", "except", "escape", "similar", "collate":
 		return word + " is not supported"
 	case "cross", "natural":
 		return word + " join is not supported; write join … on"
@@ -207,4 +206,16 @@ func reserved(word string) bool {
 		return true
 	}
 	return false
+}
+
+// Identifier returns a name as a statement must write it: in quotes, unless it is a plain word.
+func Identifier(name string) string {
+	first, _ := utf8.DecodeRuneInString(name)
+	switch word := strings.ToLower(name); {
+	case first != '_' && !unicode.IsLetter(first), strings.TrimLeftFunc(name, inWord) != "", reserved(word):
+	case word == "true", word == "false", word == "null", word == "current_date", word == "current_timestamp":
+	default:
+		return name
+	}
+	return quote(name, `"`)
 }

@@ -13,6 +13,12 @@ func (s *Select) String() string {
 			fmt.Fprintf(&b, format, args...)
 		}
 	}
+	keyFormat := func(t Table) { clause(t.KeyFormat != "", " with (key_format = '%s')", t.KeyFormat) }
+	if s.Describe {
+		b.WriteString("describe " + quote(s.From[0].Topic, `"`))
+		keyFormat(s.From[0])
+		return b.String()
+	}
 	clause(s.Explain, "explain ")
 	b.WriteString("select ")
 	clause(s.Distinct, "distinct ")
@@ -25,10 +31,20 @@ func (s *Select) String() string {
 		clause(i == 0, " from ")
 		clause(i > 0, " %s join ", s.Join)
 		clause(t.Latest, "table(%s)", quote(t.Topic, `"`))
-		clause(!t.Latest, "%s", quote(t.Topic, `"`))
+		clause(t.Select != nil, "(%v)", t.Select)
+		clause(t.Select == nil && !t.Latest, "%s", quote(t.Topic, `"`))
+		keyFormat(t)
 		clause(t.Alias != "", " as %s", quote(t.Alias, `"`))
 	}
 	clause(s.On != nil, " on %v", s.On)
+	clause(s.Using != nil, " using (%s)", list(s.Using, ", ", (*Expr).String))
+	for _, u := range s.Unnests {
+		clause(u.Outer, " left")
+		clause(u.AsText, " join jsonb_array_elements_text(%v) as ", u.Array)
+		clause(!u.AsText, " join unnest(%v) as ", u.Array)
+		clause(u.Table != "", "%s(%s) on true", quote(u.Table, `"`), quote(u.Name, `"`))
+		clause(u.Table == "", "%s on true", quote(u.Name, `"`))
+	}
 	clause(s.Where != nil, " where %v", s.Where)
 	clause(s.GroupBy != nil, " group by %s", list(s.GroupBy, ", ", (*Expr).String))
 	clause(s.Having != nil, " having %v", s.Having)
@@ -103,8 +119,8 @@ func (e *Expr) operation(sub func(*Expr) string) string {
 		return first + " between " + list(e.Args[1:], " and ", sub)
 	case e.Text == "[]":
 		return first + "[" + sub(e.Args[1]) + "]"
-	case e.Text == "->>":
-		return first + " ->> (" + sub(e.Args[1]) + ")"
+	case e.Text == "->>", strings.HasSuffix(e.Text, " any"), strings.HasSuffix(e.Text, " all"):
+		return first + " " + e.Text + " (" + sub(e.Args[1]) + ")"
 	case len(e.Args) > 1:
 		return first + " " + e.Text + " " + list(e.Args[1:], " "+e.Text+" ", sub)
 	case strings.HasPrefix(e.Text, "is "):

@@ -10,10 +10,42 @@ const (
 	LengthMost = 64 << 10
 	// depthMost is the depth of the deepest expression.
 	depthMost = 100
+	// selectsMost is the number of selects that a statement can have.
+	selectsMost = 32
 )
 
 // Parse reads a statement. The error is an *Error.
-func Parse(text string) (*Select, error) { return run(text, (*parser).statement) }
+func Parse(text string) (*Select, error) {
+	return run(text, func(p *parser) *Select {
+		s := p.statement()
+		if p.token.kind != tokenEnd {
+			p.fail(p.token.at, "only one statement can run at a time")
+		}
+		return s
+	})
+}
+
+// Part is one of several statements in a text.
+type Part struct{ before, text string }
+
+// String returns the statement behind as much white space as keeps its line and column.
+func (p Part) String() string {
+	at := Errorf(p.before, len(p.before), "")
+	return strings.Repeat("\n", at.Line-1) + strings.Repeat(" ", at.Column-1) + p.text
+}
+
+// Split reads statements with semicolons between them. The error is the *Error of the first that has a mistake.
+func Split(text string) (parts []Part, err error) {
+	_, err = run(text, func(p *parser) *Select {
+		for len(parts) == 0 || p.token.kind != tokenEnd {
+			at := p.token.at
+			p.statement()
+			parts = append(parts, Part{text[:at], text[at:p.last]})
+		}
+		return nil
+	})
+	return parts, err
+}
 
 // ParseCondition reads what stands behind where. The error is an *Error.
 func ParseCondition(text string) (*Expr, error) {
@@ -45,8 +77,30 @@ func run[T any](text string, rule func(*parser) *T) (tree *T, err error) {
 	return rule(p), nil
 }
 
-func (p *parser) statement() *Select {
-	s := &Select{Source: p.source, Limit: -1, Explain: p.accept("explain")}
+// statement reads a statement and the semicolon behind it, which the last one may lack.
+func (p *parser) statement() (s *Select) {
+	if p.accept("describe") {
+		s = &Select{Source: p.source, Limit: -1, Describe: true, From: []Table{{At: p.token.at}}}
+		s.From[0].Topic = p.topic()
+		p.keyFormat(&s.From[0])
+	} else {
+		explain := p.accept("explain")
+		s = p.query()
+		s.Explain = explain
+	}
+	if !p.accept(";") && p.token.kind != tokenEnd {
+		p.expected("the end of the statement")
+	}
+	return s
+}
+
+// query reads a select, with the names of with before it.
+func (p *parser) query() *Select {
+	outer, at := len(p.with), p.token.at
+	if p.accept("with") {
+		p.names()
+	}
+	s := &Select{Source: p.source, Limit: -1}
 	p.expect("select")
 	if s.Distinct = p.accept("distinct"); s.Distinct && p.token.word == "on" {
 		p.fail(p.token.at, "distinct on is not supported; table(TOPIC) has the last record of each key")
@@ -74,12 +128,7 @@ func (p *parser) statement() *Select {
 		}
 	}
 	p.limits(s)
-	if p.accept(";") && p.token.kind != tokenEnd {
-		p.fail(p.token.at, "only one statement can run at a time")
-	}
-	if p.token.kind != tokenEnd {
-		p.expected("the end of the statement")
-	}
+	p.with, s.length = p.with[:outer], p.last-at
 	return s
 }
 
@@ -103,71 +152,10 @@ func (p *parser) alias() string {
 	case p.token.kind == tokenQuoted, p.token.kind == tokenWord && given:
 	case given:
 		p.expected("a name")
-	case p.token.kind != tokenWord, reserved(word), refusal(word) != "", joinKind(word) != "":
+	case p.token.kind != tokenWord, reserved(word), refusal(word) != "", joinKind(word) != "", word == "using":
 		return ""
 	}
 	return p.next().text
-}
-
-func joinKind(word string) Join {
-	switch kind := Join(word); kind {
-	case Inner, Left, Right, Full:
-		return kind
-	}
-	return ""
-}
-
-func (p *parser) from(s *Select) {
-	s.From = []Table{p.table()}
-	switch s.Join = joinKind(p.token.word); {
-	case s.Join != "":
-		p.next()
-		p.accept("outer")
-	case p.token.word == "join":
-		s.Join = Inner
-	case p.token.word == ",":
-		p.fail(p.token.at, "a list of topics is not supported; write join … on")
-	default:
-		return
-	}
-	p.expect("join")
-	s.From = append(s.From, p.table())
-	p.expect("on")
-	s.On = p.expr()
-	if p.token.word == "join" || joinKind(p.token.word) != "" {
-		p.fail(p.token.at, "a statement joins at most two topics")
-	}
-}
-
-func (p *parser) table() Table {
-	t := Table{At: p.token.at}
-	if t.Latest = p.token.word == "table" && p.peek().word == "("; t.Latest {
-		p.expect("table", "(")
-		t.Topic = p.topic()
-		p.expect(")")
-	} else {
-		t.Topic = p.topic()
-	}
-	t.Alias = p.alias()
-	return t
-}
-
-// topic reads the name of a topic, which may have dots and hyphens without quotes.
-func (p *parser) topic() string {
-	if p.token.kind == tokenQuoted || p.token.kind == tokenString {
-		return p.next().text
-	}
-	rest := p.source[p.token.at:]
-	name := rest[:len(rest)-len(strings.TrimLeftFunc(rest, func(c rune) bool { return inWord(c) || c == '.' || c == '-' }))]
-	if name == "" || name == p.token.text && reserved(p.token.word) {
-		if p.token.word == "(" {
-			p.next()
-		}
-		p.expected("a topic")
-	}
-	p.token.end = p.token.at + len(name)
-	p.next()
-	return name
 }
 
 func (p *parser) order() Order {

@@ -15,6 +15,12 @@ func TestStatementsPrintBack(t *testing.T) {
 		"select -a::int * 2 + 1 > 0 and not b or c":                      `select ((((((- cast(a as int)) * 2) + 1) > 0) and (not b)) or c)`,
 		"select a not between 1 and 2 and b is not null":                 `select ((not (a between 1 and 2)) and (not (b is null)))`,
 		"select interval '2' hours, date, timestamp '2026-01-01'":        `select cast('2 hours' as interval), date, cast('2026-01-01' as timestamp)`,
+
+		"describe my.topic":                                            `describe "my.topic"`,
+		"select -a at time zone b ^ 2, at":                             `select ("timezone"(b, (- a)) ^ 2), at`,
+		"select c <> ALL(array[1])":                                    `select (c <> all ("jsonb_build_array"(1)))`,
+		"with a as (select 1 from a) select 2 from A join b using (c)": `select 2 from (select 1 from "a") as "a" inner join "b" using (c)`,
+		"select 1 from t, lateral explode(a) b(c)":                     `select 1 from "t" join unnest(a) as "b"("c") on true`,
 		"explain select distinct COUNT(distinct a) filter (where b) from t group by 1 having c order by 1 desc nulls last offset 2 limit 1": `explain select distinct ` +
 			`"count"(distinct a) filter (where b) from "t" group by 1 having c order by 1 desc nulls last limit 1 offset 2`,
 	} {
@@ -26,42 +32,57 @@ func TestStatementsPrintBack(t *testing.T) {
 
 func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                     "line 1, column 1: expected select, but the statement ends",
-		"select ä,\n  from t":                  "line 2, column 3: expected an expression, but found from",
-		"select 'ä' 'b'":                       "line 1, column 12: expected the end of the statement",
-		"select 'a":                            "column 8: the quote ' is not closed",
-		"select 1 /* a":                        "the comment has no end",
-		"select ‘eu’":                          "typographic quote",
-		"select 1 from t where id = 7abc":      "7abc is not a number",
-		"select 1 from t where group = 1":      `write the field as "group" or value.group`,
-		"select 1; select 2":                   "only one statement",
-		"select 1 limit 1.5":                   "expected a whole number",
-		"select 1 from a, b":                   "write join … on",
-		"select 1 from a join b on x join c":   "at most two topics",
-		"select 1 from a join b using (id)":    "using is not supported",
-		"select 1 from (select 1)":             "a select within a statement is not supported",
-		"select 1 where a in (select 1)":       "a select within a statement is not supported",
-		"select sum(a) over () from t":         "window functions",
-		"select 1 union select 2":              "union is not supported",
-		"delete from t":                        "statements only read",
-		"CREATE STREAM s AS SELECT * FROM t":   "create is not supported",
-		"insert into s select * from t":        "insert is not supported",
-		"show queries":                         "show is not supported",
-		"terminate q":                          "terminate is not supported",
-		"drop table t":                         "drop is not supported",
-		"select * from t emit changes":         "--follow",
-		"select * from t partition by a":       "partition by is not supported",
-		"select 1 from t window tumbling (1)":  "date_bin",
-		"select 1 from a join b within 1 hour": "a join within a time is not supported",
+		"":                                      "line 1, column 1: expected select, but the statement ends",
+		"select ä,\n  from t":                   "line 2, column 3: expected an expression, but found from",
+		"select 'ä' 'b'":                        "line 1, column 12: expected the end of the statement",
+		"select 'a":                             "column 8: the quote ' is not closed",
+		"select 1 /* a":                         "the comment has no end",
+		"select ‘eu’":                           "typographic quote",
+		"select 1 from t where id = 7abc":       "7abc is not a number",
+		"select 1 from t where group = 1":       `write the field as "group" or value.group`,
+		"select 1; select 2":                    "only one statement",
+		"select 1 limit 1.5":                    "expected a whole number",
+		"select 1 from a, b":                    "write join … on",
+		"select 1 from a join b on x join c":    "at most two topics",
+		"select 1 from a join b using (a.id)":   "expected ), but found .",
+		"select 1 from a cross join b":          "write join … on",
+		"select 1 from a, unnest(b)":            "the elements need a name",
+		"select 1 from a, unnest(b) c join d":   "a join comes before unnest",
+		"select 1 from a full join unnest(b) c": "unnest follows a comma",
+		"with recursive a as (select 1)":        "with recursive is not supported",
+		"select 1 from t where offset > 5":      "rowoffset",
+		"select 1 where a in (select 1)":        "a select within an expression is not supported",
+		"select sum(a) over () from t":          "window functions",
+		"select 1 union select 2":               "union is not supported",
+		"delete from t":                         "statements only read",
+		"CREATE STREAM s AS SELECT * FROM t":    "create is not supported",
+		"insert into s select * from t":         "insert is not supported",
+		"show queries":                          "show is not supported",
+		"terminate q":                           "terminate is not supported",
+		"drop table t":                          "drop is not supported",
+		"select * from t emit changes":          "--follow",
+		"select * from t partition by a":        "partition by is not supported",
+		"select 1 from t window tumbling (1)":   "date_bin",
+		"select 1 from a join b within 1 hour":  "a join within a time is not supported",
 
-		"select " + strings.Repeat("(", 10_000):     "nested more than 100 deep",
-		"select " + strings.Repeat("not ", 10_000):  "nested more than 100 deep",
-		"select 1" + strings.Repeat("+1", 10_000):   "nested more than 100 deep",
-		"select " + strings.Repeat("1", LengthMost): "65536 are allowed",
+		"select " + strings.Repeat("(", 10_000):                                               "nested more than 100 deep",
+		"select " + strings.Repeat("not ", 10_000):                                            "nested more than 100 deep",
+		strings.Repeat("select 1 from (", 1000):                                               "at most 32 selects",
+		strings.Repeat("with a as (", 1000):                                                   "at most 32 selects",
+		"with a as (select 1)" + strings.Repeat(", a as (select 1 from a join a b on x)", 50): "counts each time",
+		"select 1" + strings.Repeat("+1", 10_000):                                             "nested more than 100 deep",
+		"select " + strings.Repeat("1", LengthMost):                                           "65536 are allowed",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.50s: %v, want %s", text, err, want)
 		}
+	}
+	long := "with a as (select 1" + strings.Repeat(",1", 25_000) + "), b as (select 1 from a join a c on x) select 1 from b"
+	if _, err := Parse(long); err != nil {
+		t.Error(err)
+	}
+	if _, err := Parse(long + " join a on x"); err == nil || !strings.Contains(err.Error(), "the selects of with have more than") {
+		t.Errorf("a long select that is used often: %v", err)
 	}
 	if _, err := ParseCondition("a = 1" + strings.Repeat(" or a = 1", 1000)); err != nil {
 		t.Errorf("a long list of conditions: %v", err)

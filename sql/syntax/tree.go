@@ -13,17 +13,25 @@ import (
 type Select struct {
 	Source   string // the text that was parsed; places count its bytes
 	Explain  bool
+	Describe bool // describe TOPIC: only From is set
 	Distinct bool
 	Items    []Item
 	From     []Table // none, one, or the two of a join
 	Join     Join
 	On       *Expr
+	Using    []*Expr  // names, in place of On
+	Unnests  []Unnest // apply to the rows of From, in this order
 	Where    *Expr
 	GroupBy  []*Expr
 	Having   *Expr
 	OrderBy  []Order
 	Limit    int64 // -1: none
 	Offset   int64
+
+	// A name of with counts at each use, since each use is planned and run.
+	inner  int // the number of selects below this one
+	length int // of its text
+	copied int // the length of the selects of with that it uses, at any depth
 }
 
 // Item is a column of the answer, or a star.
@@ -32,12 +40,37 @@ type Item struct {
 	Alias string
 }
 
-// Table is a topic in from.
+// Table is a topic or a select in from.
 type Table struct {
 	Topic  string
+	Select *Select // in place of Topic. The parser replaces each name of with by its select.
 	Alias  string
 	Latest bool // table(topic): the last record of each key
 	At     int
+
+	KeyFormat KeyFormat // "": each key decides its format
+}
+
+// KeyFormat is the format of a topic's keys, as in: from orders with (key_format = 'int64').
+type KeyFormat string
+
+// The formats of keys.
+const (
+	KeyText    KeyFormat = "text"
+	KeyBytes   KeyFormat = "bytes"
+	KeyInt16   KeyFormat = "int16"
+	KeyInt32   KeyFormat = "int32"
+	KeyInt64   KeyFormat = "int64"
+	KeyFloat32 KeyFormat = "float32"
+	KeyFloat64 KeyFormat = "float64"
+)
+
+// Unnest makes a row of each element of an array.
+type Unnest struct {
+	Array       *Expr
+	Table, Name string // as Table(Name); Table is "" for as Name
+	AsText      bool   // the elements are strings, as ->> gives them
+	Outer       bool   // a row without elements counts, too
 }
 
 // Join is the kind of a join.
@@ -69,7 +102,7 @@ const (
 	Name                 // Text
 	Member               // Args[0].Text
 	Star                 // Text: the table, or ""
-	Operator             // Text: such as +, ->>, and, not, like, in, between, is null; Args: the operands
+	Operator             // Text: such as +, ->>, and, not, like, in, between, is null, = any; Args: the operands
 	Call                 // Text: the function in lower case; Args
 	Cast                 // Text: the type; Args[0], then the precision and the scale if they are given
 	Case                 // Text: "of" if Args[0] is compared, else ""; then pairs of when and then; then the else

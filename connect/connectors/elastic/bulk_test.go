@@ -1,10 +1,14 @@
 package elastic
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/connect/internal/skiptest"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
 )
 
 func TestAnswersThatRefuseOneDocument(t *testing.T) {
@@ -13,11 +17,11 @@ func TestAnswersThatRefuseOneDocument(t *testing.T) {
 		{"closed", "late", "refused.error.types", "index_closed_exception", "index_closed_exception"},
 		{"t", "diverted", "refused.status.codes", "", "t::failures"},
 	} {
-		f := newFake(t, 1)
+		f := elasticmock.New(t, 1)
 		s := newSink(t, f, "key.ignore", "true", c.key, c.value)
 		s.Put(record(c.index, "", connect.String(c.text)), record("open", "", connect.Free(map[string]any{"a": 1})))
 		s.Flush()
-		same(t, f.texts("open"), map[string]string{"open+0+0": `{"a":1}`})
+		same(t, f.Texts("open"), map[string]string{"open+0+0": `{"a":1}`})
 		if rejected := s.Rejected(); len(rejected) != 1 || !strings.Contains(rejected[0].Err.Error(), c.want) {
 			t.Errorf("%s: %v", c.index, rejected)
 		}
@@ -25,27 +29,59 @@ func TestAnswersThatRefuseOneDocument(t *testing.T) {
 }
 
 func TestATimeSeriesGetsNoIDs(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "key.ignore", "true")
 	for n := range 2 {
 		s.Put(record("metrics", "", connect.Free(map[string]any{"n": n})), record("logs", "", connect.Free(map[string]any{"n": n})))
 		s.Flush()
 	}
-	same(t, f.texts("metrics"), map[string]string{`{"n":0}`: `{"n":0}`, `{"n":1}`: `{"n":1}`})
-	same(t, f.texts("logs"), map[string]string{"logs+0+0": `{"n":0}`, "logs+0+1": `{"n":1}`})
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.rows != 5 || len(s.Rejected()) > 0 {
-		t.Errorf("%d items were sent, of which only the first metric twice; refused: %v", f.rows, s.Rejected())
+	same(t, f.Texts("metrics"), map[string]string{`{"n":0}`: `{"n":0}`, `{"n":1}`: `{"n":1}`})
+	same(t, f.Texts("logs"), map[string]string{"logs+0+0": `{"n":0}`, "logs+0+1": `{"n":1}`})
+	f.Lock()
+	defer f.Unlock()
+	if f.Rows != 5 || len(s.Rejected()) > 0 {
+		t.Errorf("%d items were sent, of which only the first metric twice; refused: %v", f.Rows, s.Rejected())
 	}
 }
 
 func TestAnErrorThatQuotesADocumentMakesNoTimeSeries(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "key.ignore", "true")
 	for _, text := range []string{"quoted: [metrics] is in time_series mode", "next"} {
 		s.Put(record("logs", "", connect.Free(map[string]any{"n": text})))
 		s.Flush()
 	}
-	same(t, f.texts("logs"), map[string]string{"logs+0+1": `{"n":"next"}`})
+	same(t, f.Texts("logs"), map[string]string{"logs+0+1": `{"n":"next"}`})
+}
+
+// identified gives the records of a sink an origin with the id of their topic.
+type identified struct{ *sink }
+
+func (s identified) Put(ctx context.Context, records []connect.SinkRecord) error {
+	for i := range records {
+		records[i].Mark = records[i].Mark.WithTopic(&connect.MarkTopic{Origin: new("metrics~1")})
+	}
+	return s.sink.Put(ctx, records)
+}
+
+func TestAConflictInTheFirstBatchOfATimeSeriesCountsAsSkipped(t *testing.T) {
+	var skipped skiptest.Count
+	f, class := elasticmock.New(t, 1), Sink
+	f.Documents[elasticmock.Target{Index: "metrics", ID: `{"n":0}`}] = elasticmock.Stored{Version: 1}
+	class.Open = func(ctx context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+		skipped.Watch(&t.TaskContext)
+		task, err := open(ctx, c, t)
+		if err != nil {
+			return nil, err
+		}
+		return identified{task.(*sink)}, nil
+	}
+	s := connecttest.NewSink(t, class, map[string]string{"connection.url": f.URL, "key.ignore": "true", writeHeaders.Info().Name: "true"})
+	r := record("metrics", "", connect.Free(map[string]any{"n": 0}))
+	r.Headers = []connect.Header{{Key: actionHeader, Value: connect.String("create")}}
+	s.Put(r)
+	s.Flush()
+	if s.Crash(); skipped.Load() != 1 { // Crash waits for the goroutines of the task
+		t.Errorf("%d records count as skipped", skipped.Load())
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
 )
 
 func numbered(key string, n int) connect.SinkRecord {
@@ -17,15 +18,15 @@ func numbered(key string, n int) connect.SinkRecord {
 }
 
 func TestATombstoneDeletesAnUpsertedDocument(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "write.method", "UPSERT", "behavior.on.null.values", "delete")
 	s.Put(numbered("tea", 1), record("t", "tea", connect.Datum{}))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{})
+	same(t, f.Texts("t"), map[string]string{})
 }
 
 func TestAKeyMovesToANewPartition(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "behavior.on.null.values", "delete")
 	s.Put(numbered("a", 0), numbered("a", 1), numbered("moves", 2), numbered("goes", 3))
 	s.Flush()
@@ -34,38 +35,38 @@ func TestAKeyMovesToANewPartition(t *testing.T) {
 		s.Put(r)
 		s.Flush()
 	}
-	same(t, f.texts("t"), map[string]string{"a": `{"n":1}`, "moves": `{"n":5}`})
+	same(t, f.Texts("t"), map[string]string{"a": `{"n":1}`, "moves": `{"n":5}`})
 }
 
 // Earlier releases and Confluent's connector use the offset as the version. A recreated topic has lower offsets, a continued one higher.
 func TestDocumentsOfOtherSinksAreUpdated(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	for key, version := range map[string]int64{"equal": 0, "higher": 1_000_000, "lower": 1} {
-		f.documents[target{"t", key}] = stored{version, `{"n":-1}`}
+		f.Documents[elasticmock.Target{Index: "t", ID: key}] = elasticmock.Stored{Version: version, Text: `{"n":-1}`}
 	}
 	s := newSink(t, f)
 	s.Put(numbered("equal", 0), numbered("higher", 1), numbered("lower", 2))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"equal": `{"n":0}`, "higher": `{"n":1}`, "lower": `{"n":2}`})
-	if got := f.documents[target{"t", "lower"}].version; got != 2 {
+	same(t, f.Texts("t"), map[string]string{"equal": `{"n":0}`, "higher": `{"n":1}`, "lower": `{"n":2}`})
+	if got := f.Documents[elasticmock.Target{Index: "t", ID: "lower"}].Version; got != 2 {
 		t.Errorf("the version is %d, want the offset 2", got)
 	}
 }
 
 func TestAReplayDoesNotBringBackOlderValues(t *testing.T) {
-	f := newFake(t, 1)
-	f.documents[target{"t", "a"}] = stored{2, `{"n":2}`}
+	f := elasticmock.New(t, 1)
+	f.Documents[elasticmock.Target{Index: "t", ID: "a"}] = elasticmock.Stored{Version: 2, Text: `{"n":2}`}
 	s := connecttest.NewSink(t, waiting(time.Hour), map[string]string{"connection.url": f.URL, "max.in.flight.requests": "1"})
 	s.Put(numbered("a", 0), numbered("b", 1))
-	for deadline := time.Now().Add(connecttest.Patience); f.texts("t")["b"] == ""; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(connecttest.Patience); f.Texts("t")["b"] == ""; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			testrun.TimedOut(t, "the first request did not come")
 		}
 	}
 	s.Put(numbered("a", 2))
 	s.Flush()
-	if want := []string{`{"n":1}`, `{"n":2}`}; !slices.Equal(f.history, want) {
-		t.Errorf("the index stored %v, want %v", f.history, want)
+	if want := []string{`{"n":1}`, `{"n":2}`}; !slices.Equal(f.History, want) {
+		t.Errorf("the index stored %v, want %v", f.History, want)
 	}
 }
 
@@ -125,7 +126,7 @@ func TestATaskThatLostThePartitionDoesNotOverwrite(t *testing.T) {
 }
 
 func TestTheHighestVersionOfARequestWins(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "external.version.header", "v", "batch.size", "2", "linger.ms", "50")
 	for _, version := range []int{9, 3} {
 		r := numbered("a", version)
@@ -133,16 +134,16 @@ func TestTheHighestVersionOfARequestWins(t *testing.T) {
 		s.Append(r)
 	}
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"a": `{"n":9}`})
+	same(t, f.Texts("t"), map[string]string{"a": `{"n":9}`})
 }
 
 func TestWhatTheIndexRefusesIsRejected(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "drop.invalid.message", "true")
 	s.Put(numbered("a", 0), record("t", "b", connect.String("unrouted")), record("t", "c", connect.String("unparsable")), numbered("", 3), numbered("e", 4),
 		record("no*index", "f", connect.String("text")))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"a": `{"n":0}`, "e": `{"n":4}`})
+	same(t, f.Texts("t"), map[string]string{"a": `{"n":0}`, "e": `{"n":4}`})
 	rejected := s.Rejected()
 	for i, want := range []string{"routing_missing_exception", "x_content_parse_exception", "has no key", "invalid_index_name_exception"} {
 		if len(rejected) != 4 || !strings.Contains(rejected[i].Err.Error(), want) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
 )
 
 // directed returns a record for the index web with the headers elastic.NAME, given as names and values.
@@ -18,7 +19,7 @@ func directed(key, document string, headers ...string) connect.SinkRecord {
 }
 
 func TestHeadersSayHowADocumentIsWritten(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "write.headers", "true", "index.create", "cluster", "max.in.flight.requests", "1")
 	s.Put(directed("", `{"n":0}`, "action", "create"),
 		directed("key", `{"n":1}`, "id", "a", "routing", "r1", "pipeline", "geo"),
@@ -28,7 +29,7 @@ func TestHeadersSayHowADocumentIsWritten(t *testing.T) {
 		directed("", `{"n":5}`, "action", "delete"),
 		directed("", `{"n":6}`, "action", "%{verb}"))
 	s.Flush()
-	sent := strings.Join(f.requests, "")
+	sent := strings.Join(f.Requests, "")
 	for _, want := range []string{
 		`{"create":{"_index":"web","_id":"web+0+0"}}` + "\n" + `{"n":0}`,
 		`{"index":{"_index":"web","_id":"a","pipeline":"geo","routing":"r1"}}` + "\n" + `{"n":1}`,
@@ -46,31 +47,31 @@ func TestHeadersSayHowADocumentIsWritten(t *testing.T) {
 			t.Errorf("record %s: %v", r.Mark, r.Err)
 		}
 	}
-	if len(s.Rejected()) != len(reasons) || len(f.created) > 0 {
-		t.Errorf("rejected %v, and created the indices %v", s.Rejected(), f.created)
+	if len(s.Rejected()) != len(reasons) || len(f.Created) > 0 {
+		t.Errorf("rejected %v, and created the indices %v", s.Rejected(), f.Created)
 	}
 }
 
 func TestHeadersDoNotActByDefault(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f)
 	s.Put(directed("key", `{"n":1}`, "id", "a", "action", "delete"))
 	s.Flush()
-	same(t, f.texts("web"), map[string]string{"key": `{"n":1}`})
+	same(t, f.Texts("web"), map[string]string{"key": `{"n":1}`})
 }
 
 func TestAPIKey(t *testing.T) {
 	for _, key := range []string{"id:key", "aWQ6a2V5"} {
-		f := newFake(t, 1)
+		f := elasticmock.New(t, 1)
 		f.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if got := r.Header.Get("Authorization"); got != "ApiKey aWQ6a2V5" {
 				t.Errorf("Authorization: %s", got)
 			}
-			f.serve(w, r)
+			f.Serve(w, r)
 		})
 		s := newSink(t, f, "connection.api.key", key)
 		s.Put(directed("key", `{}`))
 		s.Flush()
-		same(t, f.texts("web"), map[string]string{"key": `{}`})
+		same(t, f.Texts("web"), map[string]string{"key": `{}`})
 	}
 }

@@ -53,7 +53,8 @@ func (op *operation) dropVersion() int {
 
 // dropID leaves the id of the document to the cluster. The queue still knows the operation by its id.
 func (op *operation) dropID() {
-	op.lines, op.byOffset = bytes.Replace(op.lines, connect.AppendJSONString([]byte(`,"_id":`), op.id), nil, 1), false
+	op.lines = bytes.Replace(op.lines, connect.AppendJSONString([]byte(`,"_id":`), op.id), nil, 1)
+	op.byOffset, op.unique = false, false
 }
 
 // builder turns records into operations.

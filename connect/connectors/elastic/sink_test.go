@@ -21,9 +21,10 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
 )
 
-func newSink(t testing.TB, f *fake, props ...string) *connecttest.Sink {
+func newSink(t testing.TB, f *elasticmock.Cluster, props ...string) *connecttest.Sink {
 	p := map[string]string{"connection.url": f.URL, "retry.backoff.ms": "1", "max.retries": "50"}
 	for i := 0; i < len(props); i += 2 {
 		p[props[i]] = props[i+1]
@@ -67,12 +68,13 @@ func TestLastValueWins(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			f := newFake(t, seed)
-			f.trouble = 0.1
+			f := elasticmock.New(t, seed)
+			f.Trouble = 0.1
 			r := rand.New(rand.NewPCG(seed, 2))
 			if seed%2 == 1 { // the index has documents of an earlier topic
 				for k := range 50 {
-					f.documents[target{"orders", fmt.Sprint("k", k)}] = stored{int64(r.IntN(3000)), `{"n":-1}`}
+					at := elasticmock.Target{Index: "orders", ID: fmt.Sprint("k", k)}
+					f.Documents[at] = elasticmock.Stored{Version: int64(r.IntN(3000)), Text: `{"n":-1}`}
 				}
 			}
 			s := newSink(t, f, "behavior.on.null.values", "delete", "batch.size", fmt.Sprint(1+r.IntN(40)), "max.in.flight.requests", "4", "max.buffered.records", "100")
@@ -94,17 +96,17 @@ func TestLastValueWins(t *testing.T) {
 				}
 			}
 			s.Flush()
-			same(t, f.texts("orders"), want)
+			same(t, f.Texts("orders"), want)
 		})
 	}
 }
 
 func TestPoisonIsRejectedAndTheRestGoesOn(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "key.ignore", "true")
 	s.Put(record("t", "", connect.Free(map[string]any{"a": 1})), record("t", "", connect.String("poison")), record("t", "", connect.Datum{}), record("t", "", connect.Free(map[string]any{"a": 2})))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"t+0+0": `{"a":1}`, "t+0+3": `{"a":2}`})
+	same(t, f.Texts("t"), map[string]string{"t+0+0": `{"a":1}`, "t+0+3": `{"a":2}`})
 	rejected := s.Rejected()
 	if len(rejected) != 2 || rejected[0].Mark.Offset() != 1 || !strings.Contains(rejected[0].Err.Error(), "failed to parse: poison") || !strings.Contains(rejected[1].Err.Error(), "behavior.on.null.values") {
 		t.Errorf("%v", rejected)
@@ -113,12 +115,12 @@ func TestPoisonIsRejectedAndTheRestGoesOn(t *testing.T) {
 
 // Of the records with one key only the newest is sent; when the index refuses it, the one before is.
 func TestARefusedDocumentDoesNotHideTheOneBefore(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "batch.size", "2", "linger.ms", "600000", "behavior.on.null.values", "delete")
 	s.Put(record("t", "a", connect.Free(map[string]any{"n": 1})), record("t", "a", connect.String("poison")), record("t", "a", connect.String("more poison")),
 		record("t", "b", connect.Free(map[string]any{"n": 2})))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"a": `{"n":1}`, "b": `{"n":2}`})
+	same(t, f.Texts("t"), map[string]string{"a": `{"n":1}`, "b": `{"n":2}`})
 	if rejected := s.Rejected(); len(rejected) != 2 || rejected[0].Mark.Offset() != 1 || rejected[1].Mark.Offset() != 2 {
 		t.Errorf("%v", rejected)
 	}
@@ -126,13 +128,13 @@ func TestARefusedDocumentDoesNotHideTheOneBefore(t *testing.T) {
 
 // Records that wait behind a newer one with their key take memory, too.
 func TestReplacedRecordsCountAsWaiting(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "max.buffered.records", "3", "linger.ms", "600000")
 	for n := range 3 {
 		s.Put(record("t", "a", connect.Free(map[string]any{"n": n})))
 	}
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"a": `{"n":2}`})
+	same(t, f.Texts("t"), map[string]string{"a": `{"n":2}`})
 }
 
 func TestDocuments(t *testing.T) {
@@ -154,7 +156,7 @@ func TestDocuments(t *testing.T) {
 		{connect.String(`{"a":1,"@timestamp":5}`), `{"a":1,"@timestamp":5}`, []string{"data.stream.type", "LOGS", "data.stream.dataset", "web"}},
 		{connect.Free(map[string]any{"at": 5}), `{"@timestamp":5,"at":5}`, []string{"data.stream.type", "LOGS", "data.stream.dataset", "web", "data.stream.timestamp.field", "when,at"}},
 	} {
-		f := newFake(t, 1)
+		f := elasticmock.New(t, 1)
 		s := newSink(t, f, c.props...)
 		s.Put(record("T", "id", c.value))
 		s.Flush()
@@ -162,18 +164,18 @@ func TestDocuments(t *testing.T) {
 		if len(c.props) > 0 && c.props[0] == "data.stream.type" {
 			index = "logs-web-t"
 		}
-		same(t, f.texts(index), map[string]string{"id": c.want})
+		same(t, f.Texts(index), map[string]string{"id": c.want})
 	}
 }
 
 func TestMappingFollowsTheSchema(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f)
 	schema := connect.StructOf("", connect.Field{Name: "name", Schema: connect.StringSchema}, connect.Field{Name: "at", Schema: connect.TimestampSchema}, connect.Field{Name: "n", Schema: connect.ArrayOf(connect.Int16Schema)})
 	s.Put(record("t", "id", connect.Struct(schema, connect.StringValue("a"), connect.Int64Value(1), connect.ArrayValue())))
 	s.Flush()
 	want := `{"properties":{"at":{"type":"date"},"n":{"type":"short"},"name":{"fields":{"keyword":{"ignore_above":256,"type":"keyword"}},"type":"text"}}}`
-	if got := string(f.mappings["t"]); got != want {
+	if got := string(f.Mappings["t"]); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
@@ -187,7 +189,7 @@ func TestNames(t *testing.T) {
 }
 
 func TestKeysThatAreNoIds(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f)
 	r := record("t", "", connect.Free(map[string]any{"a": 1}))
 	r.Key = connect.Free(map[string]any{"id": 1})
@@ -199,11 +201,11 @@ func TestKeysThatAreNoIds(t *testing.T) {
 	if len(s.Rejected()) != 3 {
 		t.Errorf("%v", s.Rejected())
 	}
-	same(t, f.texts("t"), map[string]string{"7": `{"a":1}`})
+	same(t, f.Texts("t"), map[string]string{"7": `{"a":1}`})
 }
 
 func TestVersionsOfAHeader(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "external.version.header", "v")
 	with := func(version, text string) connect.SinkRecord {
 		r := record("t", "id", connect.Free(map[string]any{"a": text}))
@@ -214,7 +216,7 @@ func TestVersionsOfAHeader(t *testing.T) {
 	s.Flush()
 	s.Put(with("3", "old"), with("x", "bad"))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"id": `{"a":"new"}`})
+	same(t, f.Texts("t"), map[string]string{"id": `{"a":"new"}`})
 	if len(s.Rejected()) != 1 {
 		t.Errorf("%v", s.Rejected())
 	}
@@ -222,17 +224,17 @@ func TestVersionsOfAHeader(t *testing.T) {
 
 // Files for Confluent's connector write values in either case, and addresses without a protocol.
 func TestSettingsOfExistingFiles(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "connection.url", strings.TrimPrefix(f.URL, "http://")+"/", "write.method", "upsert", "behavior.on.null.values", "IGNORE", "behavior.on.malformed.documents", "Warn",
 		"data.stream.type", "none", "elastic.security.protocol", "plaintext", "max.connection.idle.time.ms", "-1")
 	s.Put(record("t", "id", connect.Free(map[string]any{"a": 1})), record("t", "gone", connect.Datum{}))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"id": `{"doc":{"a":1},"doc_as_upsert":true}`})
+	same(t, f.Texts("t"), map[string]string{"id": `{"doc":{"a":1},"doc_as_upsert":true}`})
 }
 
 // The cluster is trusted by a store of Java, or by a file in PEM whose format is not named.
 func TestKeyStores(t *testing.T) {
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	secure := httptest.NewTLSServer(f.Config.Handler)
 	t.Cleanup(secure.Close)
 	java, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{secure.Certificate()}, "secret")
@@ -255,7 +257,7 @@ func TestKeyStores(t *testing.T) {
 		s := newSink(t, f, append(c.more, "connection.url", secure.URL, "elastic.security.protocol", "SSL", "elastic.https.ssl.truststore.location", file)...)
 		s.Put(record("t", c.name, connect.Free(map[string]any{"a": 1})))
 		s.Flush()
-		if f.texts("t")[c.name] == "" {
+		if f.Texts("t")[c.name] == "" {
 			t.Errorf("nothing was stored with %s", c.name)
 		}
 	}
@@ -305,17 +307,17 @@ func TestReview(t *testing.T) {
 
 func TestPausesEndAtTheirLimit(t *testing.T) {
 	var requests atomic.Int32
-	f := newFake(t, 1)
+	f := elasticmock.New(t, 1)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if requests.Add(1) <= 20 {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
-		f.serve(w, r)
+		f.Serve(w, r)
 	}))
 	t.Cleanup(proxy.Close)
 	s := newSink(t, f, "connection.url", proxy.URL, "key.ignore", "true", "index.create", "cluster", "retry.backoff.ms", "3600000", "retry.backoff.max.ms", "1")
 	s.Put(record("t", "", connect.Free(map[string]any{"a": 1})))
 	s.Flush()
-	same(t, f.texts("t"), map[string]string{"t+0+0": `{"a":1}`})
+	same(t, f.Texts("t"), map[string]string{"t+0+0": `{"a":1}`})
 }

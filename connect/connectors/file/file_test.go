@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/connect/internal/rotation"
+	"github.com/millrace-io/millrace/connect/internal/skiptest"
 )
 
 func source1(t *testing.T, name string, props ...string) *connecttest.Source {
@@ -230,4 +231,22 @@ func TestSinkIntoADevice(t *testing.T) {
 	k := connecttest.NewSink(t, Sink, map[string]string{"file": os.DevNull})
 	k.Put(connecttest.Records("lines", "one", "two")...)
 	k.Flush()
+}
+
+func TestAFileThatIsGoneBeforeItsEndCountsAsSkipped(t *testing.T) {
+	var skipped skiptest.Count
+	name := filepath.Join(t.TempDir(), "app.log")
+	s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+	write(t, name, "one\n")
+	s.Poll(1)
+	s.Commit()
+	s.Crash()
+	write(t, name, "lost\n")
+	if err := os.Rename(name, name+".1.gz"); err != nil {
+		t.Fatal(err)
+	}
+	write(t, name, "two\n")
+	if got := texts(s.Poll(1)); got[0] != "two" || skipped.Load() != 1 {
+		t.Errorf("read %q, with %d skipped", got, skipped.Load())
+	}
 }

@@ -61,6 +61,7 @@ func (s *source) find() error {
 		old.Close()
 	}
 	s.Event("another file has this name now, and the old one is not found: what was not read of it is lost", "file", s.name, "position", s.pos)
+	s.Skipped(1, rotation.Lost)
 	s.file, s.old, s.pos, s.head = f, false, 0, rotation.Fingerprint{}
 	return nil
 }

@@ -142,7 +142,7 @@ func TestErrorsHideTokens(t *testing.T) {
 	refused := k.Rejected()[0].Err
 	s.Close()
 	for _, err := range []error{refused, k.Err(connecttest.Records("t", "b")...)} {
-		if text := err.Error(); strings.Contains(text, "tea") || !strings.Contains(text, "/in?token=[hidden]&page=1") {
+		if text := err.Error(); strings.Contains(text, "tea") || !strings.Contains(text, strings.TrimPrefix(s.URL, "http://")+"/[hidden]") {
 			t.Error(text)
 		}
 	}

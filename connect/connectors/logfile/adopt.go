@@ -37,7 +37,7 @@ func (s *source) wants(f *file) bool {
 		return false
 	}
 	_, carried := s.sincedb.find(f)
-	return carried || s.writtenSinceStart(f)
+	return carried || s.writtenSinceStart(f) && (!f.infixed || f.stamp.modified >= s.dated.UnixNano())
 }
 
 func (s *source) adoptFile(f *file, now time.Time) error {

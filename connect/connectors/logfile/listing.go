@@ -163,6 +163,7 @@ func (l *listing) addInfixed(dir, name string, logs map[string]bool) {
 	base, dated := rotation.CutInfix(name)
 	switch log := filepath.Join(dir, base); {
 	case base == "" || !logs[log]:
+	case l.source.excludes(strings.TrimSuffix(path, ".gz")): // the usual *.gz does not mean the rotations
 	case dated:
 		if f := l.addOf(log, path); f != nil {
 			f.infixed = true

@@ -106,7 +106,7 @@ func (s *source) settle(st *stream, f *file, now time.Time) {
 		st.path, st.log, st.origin, st.dirty = f.matched, f.log, nil, true
 	}
 	st.dirty = st.dirty || st.inode != f.inode || !st.gone.IsZero()
-	st.file, st.inode, st.gone, f.taken = f, f.inode, time.Time{}, true
+	st.file, st.inode, st.gone, st.packed, f.taken = f, f.inode, time.Time{}, f.packed(), true
 }
 
 // evict takes a stream out of a file that was cut, or whose inode another file has.
@@ -186,11 +186,22 @@ func (s *source) moveToShorter(st *stream, f *file) (bool, error) {
 	return true, nil
 }
 
+// passed reports whether a later stream of the same log was read, which waits for the end of the earlier ones.
+func (s *source) passed(st *stream) bool {
+	return slices.ContainsFunc(s.streams, func(later *stream) bool {
+		return later.log == st.log && later.position > 0 && later.modified.After(st.modified)
+	})
+}
+
 // expire notes that a stream has no file, and reports whether it is forgotten.
 func (s *source) expire(st *stream, now time.Time) bool {
 	if st.gone.IsZero() {
 		st.gone, st.dirty = now, true
-		if st.stamp.size > st.position || st.stamp == (stamp{}) && st.head.Size > 0 {
+		unread, unseen := st.unread || !st.packed && st.stamp.size > st.position, st.stamp == (stamp{}) && st.head.Size > 0
+		if unread || unseen && !s.passed(st) {
+			s.Skipped(1, rotation.Lost)
+		}
+		if unread || unseen {
 			s.Event("a file was deleted, cut or moved away, and no rotated file has its text: what came after the position is not read",
 				"file", st.path, "position", st.position)
 		}

@@ -3,6 +3,7 @@
 package logfile
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,7 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/connect/internal/skiptest"
 )
 
 // rotate does what logrotate does with app.log, and calls between after each step.
@@ -327,4 +330,85 @@ func TestLargeAndDamagedCompressedFiles(t *testing.T) {
 		l.must(os.Truncate(l.path("app.log.1.gz"), int64(len(l.text("app.log.1.gz"))-4)))
 		l.expect(numbered(3000, 9000)...)
 	})
+}
+
+func TestAnExcludedFileWithADateIsNotRead(t *testing.T) {
+	inBubble(t, []string{"paths", "$/*.log", "exclude", "app-*.log,*.gz"}, func(l *logs) {
+		l.write("app.log", "one\n")
+		l.expect("one")
+		l.write("app-2000-01-01.log", "excluded\n")
+		l.write("app-2000-01-02.log.gz", packed("excluded, and packed\n"))
+		l.write("app.2000-01-03.log.gz", packed("rotated\n"))
+		l.expect("rotated")
+	})
+}
+
+// An earlier release has read the text of such a copy under the live name, and has no position for the copy.
+func TestAnUpgradeDoesNotReadDatedCopiesAgain(t *testing.T) {
+	inBubble(t, nil, func(l *logs) {
+		earlier, class := true, Source
+		class.Open = func(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+			task, err := Source.Open(ctx, c, t)
+			if err == nil && earlier {
+				delete(task.(*source).started.At, "datedSince")
+			}
+			return task, err
+		}
+		l.Source = connecttest.NewSource(l.T, class, l.props())
+		l.write("app.log", "one\n")
+		l.expect("one")
+		copied := time.Now()
+		l.cut("app.log")
+		l.expect()
+		time.Sleep(memory)
+		l.expect()
+		l.Crash()
+		l.write("app-20000101.log", "one\n")
+		l.touch("app-20000101.log", copied)
+		earlier = false
+		l.expect()
+		l.Crash()
+		l.write("app-20000102.log", "two\n")
+		time.Sleep(time.Hour)
+		l.expect("two")
+	})
+}
+
+func TestAFileThatIsGoneBeforeItsEndCountsAsSkipped(t *testing.T) {
+	rotate := func(l *logs) {
+		l.pack("app.log", "app.log.1.gz")
+		l.write("app.log", "two\n")
+		l.expect("two")
+		time.Sleep(2 * linger)
+		l.expect()
+	}
+	for name, c := range map[string]struct {
+		do   func(*logs)
+		want int64
+	}{
+		"while no task runs": {func(l *logs) { l.Crash(); l.write("app.log", "lost\n"); l.rename("app.log", "app.log.1.zst") }, 1},
+		"cut within a line":  {func(l *logs) { l.write("app.log", "lo"); l.expect(); l.cut("app.log") }, 1},
+		"cut with a backlog": {func(l *logs) {
+			l.write("app.log", strings.Repeat(strings.Repeat("x", 999)+"\n", 300))
+			l.Poll(1)
+			l.cut("app.log")
+			l.Quiet()
+		}, 1},
+		"cut at its end":          {func(l *logs) { l.cut("app.log") }, 0},
+		"an old rotation":         {func(l *logs) { rotate(l); l.remove("app.log.1.gz") }, 0},
+		"an old one with no task": {func(l *logs) { rotate(l); l.Crash(); l.remove("app.log.1.gz") }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, nil, func(l *logs) {
+				var skipped skiptest.Count
+				l.Source = connecttest.NewSource(l.T, skipped.Source(Source), l.props())
+				l.write("app.log", "one\n")
+				l.expect("one")
+				c.do(l)
+				if l.expect(); skipped.Load() != c.want {
+					l.Errorf("%d skipped, want %d", skipped.Load(), c.want)
+				}
+			})
+		})
+	}
 }

@@ -37,7 +37,8 @@ type source struct {
 	first   bool                  // the connector has never run, and the first scan is not done
 	sincedb sincedb               // nil except for that scan
 	since   time.Time             // rotated files that were last written before it are history
-	started *connect.SourceRecord // stores since; nil when it is on its way
+	dated   time.Time             // since, for those with a date before their extension
+	started *connect.SourceRecord // stores both; nil when it is on its way
 
 	streams    []*stream // ordered by log, and within one from old to new
 	next       int       // the stream at which the next Poll begins
@@ -85,8 +86,15 @@ func (s *source) resume(c connect.Config, now time.Time) error {
 		}
 	}
 	from, patterns := s.Partition(connect.Fields{"connector": "started"}), strings.Join(paths.Get(c), ",")
+	storeStart := func(dated time.Time) {
+		at := connect.Fields{"since": s.since.UnixMilli(), "datedSince": dated.UnixMilli(), "paths": patterns}
+		s.dated, s.started = dated, &connect.SourceRecord{From: from, At: at}
+	}
 	if at := from.Stored(); at.Text("paths") == patterns {
-		s.since = time.UnixMilli(at.Int("since"))
+		s.since, s.dated = time.UnixMilli(at.Int("since")), time.UnixMilli(at.Int("datedSince"))
+		if at["datedSince"] == nil { // an earlier release has read the text of dated copies, and kept no positions in them
+			storeStart(now)
+		}
 		return nil
 	}
 	s.first = len(s.Partitions()) == 0
@@ -97,7 +105,7 @@ func (s *source) resume(c connect.Config, now time.Time) error {
 			return fmt.Errorf("%s: %w", sincedbPaths.Info().Name, err)
 		}
 	}
-	s.started = &connect.SourceRecord{From: from, At: connect.Fields{"since": s.since.UnixMilli(), "paths": patterns}}
+	storeStart(s.since)
 	return nil
 }
 

@@ -34,6 +34,8 @@ type stream struct {
 	checked stamp     // of its file, when the fingerprints were last compared by a scan
 	stamp   stamp     // of its file, at the last look
 	changed time.Time // when stamp changed, or the file
+	packed  bool      // its last file is compressed, so the size in stamp is not that of the text
+	unread  bool      // the last read has left text after the position
 	more    bool      // a read may find something
 	due     time.Time // when unfinished text becomes an event; zero: never
 }
@@ -110,6 +112,7 @@ func (s *source) look(st *stream, now time.Time) (err error) {
 		}
 		s.opened++
 		st.more = !st.content.endsAt(st.file, st.position)
+		st.unread = st.unread && st.more
 	}
 	return nil
 }
@@ -149,7 +152,8 @@ func (s *source) read(st *stream, now time.Time) error {
 			return nil
 		}
 		st.head = rotation.Head(start)
-		if used := s.events(st, b[st.tail.Size:], start, len(b) < size, now); used > 0 {
+		used := s.events(st, b[st.tail.Size:], start, len(b) < size, now)
+		if st.unread = len(b) >= size || st.tail.Size+used < len(b); used > 0 {
 			st.modified = time.Unix(0, st.stamp.modified)
 			st.place, st.dirty = place{st.position + int64(used), rotation.Tail(b[:st.tail.Size+used])}, true
 			return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // renamedParameters maps parameters of the JDBC driver, and those of libpq, to the names that pgx has for them.
@@ -202,18 +203,9 @@ func redial(ctx context.Context, t *connect.TaskContext, c connect.Config, appli
 			return conn, err
 		}
 		t.Retrying(err)
-		if err := pause(ctx, dialBackoff.Get(c)); err != nil {
+		if err := retry.Sleep(ctx, dialBackoff.Get(c)); err != nil {
 			return nil, err
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // taskTables is the key with the tables of a task; see formatRelations.
@@ -141,7 +142,7 @@ func watch(ctx context.Context, c connect.Config, replan func()) error {
 	}
 	before, err := findTables(ctx, c)
 	known := err == nil
-	for pause(ctx, tableInterval.Get(c)) == nil {
+	for retry.Sleep(ctx, tableInterval.Get(c)) == nil {
 		now, err := findTables(ctx, c)
 		if errors.Is(err, javaregex.ErrUndecided) {
 			return err

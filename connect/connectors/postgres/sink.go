@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 type sink struct {
@@ -115,7 +116,7 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 		s.t.Retrying(err)
 		s.t.Event("retrying a transaction", "error", err, "records", len(rows))
 		_ = hangUp(s.conn) // tables may have changed, or another host may be the primary
-		if err := pause(ctx, backoff.Get(s.c)); err != nil {
+		if err := retry.Sleep(ctx, backoff.Get(s.c)); err != nil {
 			return err
 		}
 	}

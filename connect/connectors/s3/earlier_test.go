@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )
 
 // identified gives the records of a sink the id of a topic, as a worker that knows no earlier topic does.
@@ -28,9 +30,10 @@ func TestAFileOfAnEarlierTopicIsNotReplaced(t *testing.T) {
 	const plain, spare = "partition=0/t+0+0000000000.bin", "partition=0/t~02000000000000000000000000000000+0+0000000000.bin"
 	for _, c := range []struct {
 		name    string
-		firstID byte  // 0: an earlier release has written the file
-		long    bool  // the files go in parts
-		heads   []int // the statuses of the first lookups
+		firstID byte     // 0: an earlier release has written the file
+		long    bool     // the files go in parts
+		heads   []int    // the statuses of the first lookups
+		gets    []string // the codes with which the first downloads get the status 400
 		want    []string
 	}{
 		{name: "another topic", firstID: 1, want: []string{plain, spare}},
@@ -38,15 +41,23 @@ func TestAFileOfAnEarlierTopicIsNotReplaced(t *testing.T) {
 		{name: "the store is busy", firstID: 1, heads: []int{0, http.StatusServiceUnavailable}, want: []string{plain, spare}},
 		{name: "the same topic", firstID: 2, want: []string{plain}},
 		{name: "no id", want: []string{plain, spare}},
+		{name: "a renewed token", firstID: 1, heads: []int{0, 400}, want: []string{plain, spare}},
+		{name: "a renewed token, and no file", firstID: 2, heads: []int{400}, want: []string{plain}},
+		{name: "an expired token", firstID: 2, heads: []int{0, 400}, gets: []string{"ExpiredToken"}, want: []string{plain}},
+		{name: "another encryption", firstID: 1, heads: []int{0, 400}, gets: []string{"InvalidRequest"}, want: []string{plain, spare}},
 		{name: "no right to look", firstID: 2, heads: []int{http.StatusForbidden, http.StatusForbidden}, want: []string{plain}},
+		// A limit that the manual states: the sink cannot tell this case from the last.
+		{name: "no right to look at another topic", firstID: 1, heads: slices.Repeat([]int{http.StatusForbidden}, 3), want: []string{plain}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFake(t)
-			f.fail = func(r *http.Request) (status int, code string) {
+			f := s3mock.New(t)
+			f.Fail = func(r *http.Request) (status int, code string) {
 				if r.Method == http.MethodHead && len(c.heads) > 0 {
 					status, c.heads = c.heads[0], c.heads[1:]
+				} else if r.Method == http.MethodGet && len(c.gets) > 0 {
+					status, code, c.gets = http.StatusBadRequest, c.gets[0], c.gets[1:]
 				}
-				return status, ""
+				return status, code
 			}
 			for i, id := range []byte{c.firstID, 2, 2} { // the last is a replay
 				class, value := Sink, fmt.Sprint(min(i, 1))
@@ -63,7 +74,7 @@ func TestAFileOfAnEarlierTopicIsNotReplaced(t *testing.T) {
 				props := settings(f, "flush.size", "1", "s3.part.size", "5242880", "format.class", formats+"bytearray.ByteArrayFormat")
 				connecttest.NewSink(t, class, props).Put(connecttest.Records("t", value)...)
 			}
-			names, content := f.list()
+			names, content := f.List()
 			got := strings.ReplaceAll(fmt.Sprint(names), "topics/t/", "")
 			if got != fmt.Sprint(c.want) || len(names) == 2 && content[0] != '0' {
 				t.Errorf("the bucket has %s, beginning with %.1q", got, content)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )
 
 func TestAFileWithoutAnIDIsReplacedOnlyByItsOwnRecords(t *testing.T) {
@@ -35,8 +36,8 @@ func TestAFileWithoutAnIDIsReplacedOnlyByItsOwnRecords(t *testing.T) {
 		{name: "the file cannot be read", old: []string{"a"}, new: []string{"a"}, refusal: http.StatusForbidden},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFake(t)
-			f.fail = func(r *http.Request) (status int, code string) {
+			f := s3mock.New(t)
+			f.Fail = func(r *http.Request) (status int, code string) {
 				if r.Method == http.MethodGet {
 					status, c.refusal = c.refusal, 0
 				}
@@ -53,7 +54,7 @@ func TestAFileWithoutAnIDIsReplacedOnlyByItsOwnRecords(t *testing.T) {
 				}
 				props := settings(f, append([]string{"flush.size", fmt.Sprint(len(values)), "s3.part.size", "5242880"}, c.settings...)...)
 				connecttest.NewSink(t, class, props).Put(connecttest.Records("t", values...)...)
-				return f.list()
+				return f.List()
 			}
 			oldNames, oldContent := write(0, c.old)
 			names, content := write(1, c.new)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // nextRotation returns the first multiple of interval after now, counted from midnight. Each day starts the count again.
@@ -20,9 +21,9 @@ func nextRotation(now time.Time, interval time.Duration) time.Time {
 
 // rotateOnSchedule stores the open files of all partitions at each rotate.schedule.interval.ms, until the task ends.
 func (s *sink) rotateOnSchedule(ctx context.Context, interval time.Duration) error {
-	for sleep(ctx, time.Until(nextRotation(time.Now().In(s.partitioner.zone), interval))) {
+	for retry.Sleep(ctx, time.Until(nextRotation(time.Now().In(s.partitioner.zone), interval))) == nil {
 		s.endAll()
-		for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+		for backoff := retry.Between(100*time.Millisecond, 10*time.Second); ; {
 			err := s.storeEnded(ctx)
 			if s.t.Retrying(err); err == nil || ctx.Err() != nil {
 				break
@@ -31,7 +32,7 @@ func (s *sink) rotateOnSchedule(ctx context.Context, interval time.Duration) err
 				return err
 			}
 			s.t.Event("retrying a scheduled rotation", "error", err)
-			sleep(ctx, pause)
+			backoff.Wait(ctx)
 		}
 	}
 	return nil
@@ -58,14 +59,4 @@ func (s *sink) storeEnded(ctx context.Context) error {
 		p.unconfirmed = p.unconfirmed || p.next < next
 	}
 	return nil
-}
-
-// sleep reports false if the task ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/internal/aws"
+	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )
 
 // objects returns records of the topic t with these JSON values.
@@ -33,11 +34,11 @@ func objects(t *testing.T, values ...string) []connect.SinkRecord {
 var inParts = []string{"s3.part.size", "5242880", "format.class", formats + "bytearray.ByteArrayFormat"}
 
 func TestPartsHaveEqualSize(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, inParts...))
 	values := []string{strings.Repeat("a", 6<<20), strings.Repeat("b", 10<<20), "c"}
 	k.Put(connecttest.Records("t", values...)...)
-	if _, content := f.list(); content != strings.Join(values, "\n")+"\n" {
+	if _, content := f.List(); content != strings.Join(values, "\n")+"\n" {
 		t.Errorf("the file has %d bytes", len(content))
 	}
 }
@@ -55,13 +56,13 @@ func TestEncryptionAndACL(t *testing.T) {
 		{[]string{"s3.ssea.name", "aws:kms:dsse"}, map[string]string{sse: "aws:kms:dsse"}, false},
 		{[]string{"s3.ssea.name", "AES256", "s3.sse.customer.key", key}, map[string]string{sse + "-Customer-Key": key, sse + "-Customer-Algorithm": "AES256"}, true},
 	} {
-		f := newFake(t)
+		f := s3mock.New(t)
 		k := connecttest.NewSink(t, Sink, settings(f, slices.Concat(c.props, inParts, []string{"flush.size", "1"})...))
 		k.Put(connecttest.Records("t", "small", strings.Repeat("x", 5<<20))...)
-		if len(f.requests) != 5 {
-			t.Fatalf("%d requests, want an object and an upload of two parts", len(f.requests))
+		if len(f.Requests) != 5 {
+			t.Fatalf("%d requests, want an object and an upload of two parts", len(f.Requests))
 		}
-		for i, r := range f.requests[:4] {
+		for i, r := range f.Requests[:4] {
 			for name, want := range c.headers {
 				if i >= 2 && !c.ofParts { // S3 refuses them there
 					want = ""
@@ -75,16 +76,16 @@ func TestEncryptionAndACL(t *testing.T) {
 }
 
 func TestTags(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	props := []string{"s3.object.tagging", "true", "s3.object.tagging.key.value.pairs", "team:a:b"}
 	k := connecttest.NewSink(t, Sink, settings(f, props...))
 	k.Put(connecttest.Records("t", words(0, 6)...)...)
 	for key, value := range map[string]string{"startOffset": "3", "endOffset": "5", "recordCount": "3", "team": "a:b"} {
-		if got := f.tags["topics/t/partition=0/t+0+0000000003.json"]; !strings.Contains(got, "<Key>"+key+"</Key><Value>"+value+"</Value>") {
+		if got := f.Tags["topics/t/partition=0/t+0+0000000003.json"]; !strings.Contains(got, "<Key>"+key+"</Key><Value>"+value+"</Value>") {
 			t.Errorf("no tag %s=%s in %s", key, value, got)
 		}
 	}
-	f.fail = func(r *http.Request) (int, string) {
+	f.Fail = func(r *http.Request) (int, string) {
 		if r.URL.Query().Has("tagging") {
 			return http.StatusForbidden, "AccessDenied"
 		}
@@ -99,14 +100,14 @@ func TestTags(t *testing.T) {
 }
 
 func TestKeysHeadersAndTombstones(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "store.kafka.keys", "true", "keys.format.class", formats+"bytearray.ByteArrayFormat", "format.bytearray.separator", ";",
 		"store.kafka.headers", "true", "headers.format.class", formats+"json.JsonFormat", "behavior.on.null.values", "write", "filename.offset.zero.pad.width", "2"))
 	records := objects(t, `{"a":1}`, "null", `{"a":2}`, `{"a":3}`)
 	records[0].Key, records[1].Key, records[2].Key = connect.String("ada"), connect.String("gone"), connect.Int64(7) // the last is no text
 	records[0].Headers = []connect.Header{{Key: "n", Value: connect.Int32(5)}, {Key: "none"}}
 	k.Put(records...)
-	f.has(t, map[string]string{
+	f.Has(t, map[string]string{
 		"partition=0/t+0+00.json":         "{\"a\":1}\n{\"a\":3}\n",
 		"partition=0/t+0+00.keys.bin":     "ada;;",
 		"partition=0/t+0+00.headers.json": `{"headers":[{"key":"n","value":"5"},{"key":"none","value":null}]}` + "\n" + `{"headers":[]}` + "\n",
@@ -120,7 +121,7 @@ func TestKeysHeadersAndTombstones(t *testing.T) {
 
 func TestSkippedTombstonesAreReported(t *testing.T) {
 	for _, strict := range []bool{false, true} {
-		k := connecttest.NewSink(t, Sink, settings(newFake(t), "behavior.on.null.values", "ignore", "report.null.values.to.dlq", "true"))
+		k := connecttest.NewSink(t, Sink, settings(s3mock.New(t), "behavior.on.null.values", "ignore", "report.null.values.to.dlq", "true"))
 		k.Strict = strict
 		k.Put(objects(t, "null")...)
 		if k.Flush(); strict == (len(k.Rejected()) == 1) {
@@ -132,19 +133,19 @@ func TestSkippedTombstonesAreReported(t *testing.T) {
 func TestDecimals(t *testing.T) {
 	price := connect.Struct(connect.StructOf("", connect.Field{Name: "price", Schema: connect.Decimal(2)}), connect.DecimalValue(big.NewInt(9990)))
 	for format, want := range map[string]string{"numeric": `{"price":99.90}`, "BASE64": `{"price":"JwY="}`} {
-		f := newFake(t)
+		f := s3mock.New(t)
 		k := connecttest.NewSink(t, Sink, settings(f, "json.decimal.format", format, "flush.size", "1"))
 		k.Put(connect.SinkRecord{Record: connect.Record{Topic: "t", Value: price}})
-		f.has(t, map[string]string{"partition=0/t+0+0000000000.json": want + "\n"})
+		f.Has(t, map[string]string{"partition=0/t+0+0000000000.json": want + "\n"})
 	}
 }
 
 func TestCompressionLevel(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "s3.compression.type", "gzip", "s3.compression.level", "0", "flush.size", "1"))
 	long := strings.Repeat("x", 1000)
 	k.Put(connecttest.Records("t", long)...)
-	if _, content := f.list(); !strings.Contains(content, long) {
+	if _, content := f.List(); !strings.Contains(content, long) {
 		t.Errorf("level 0 has compressed the record to %d bytes", len(content))
 	}
 }
@@ -177,10 +178,10 @@ func TestDirectories(t *testing.T) {
 		{fields, `{"a":1.5,"b":null}`, "only strings, integers and booleans"},
 		{fields, `{"a":"` + strings.Repeat("x", 1024) + `","b":null}`, "S3 allows 1024"},
 	} {
-		f := newFake(t)
+		f := s3mock.New(t)
 		k := connecttest.NewSink(t, Sink, settings(f, append(c.props, "flush.size", "1")...))
 		k.Put(objects(t, c.value)...)
-		names, _ := f.list()
+		names, _ := f.List()
 		if rejected := k.Rejected(); !slices.Equal(names, []string{"topics/t/" + c.want + "/t+0+0000000000.json"}) && (len(rejected) != 1 || !strings.Contains(rejected[0].Err.Error(), c.want)) {
 			t.Errorf("%s: files %v, rejected %v, want %s", c.value, names, rejected, c.want)
 		}
@@ -188,30 +189,30 @@ func TestDirectories(t *testing.T) {
 }
 
 func TestWallclockIgnoresTheTimeOfTheRecord(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "partitioner.class", partitioners+"DailyPartitioner", "timestamp.extractor", "Wallclock", "flush.size", "1"))
 	records := objects(t, "1")
 	records[0].Time = time.UnixMilli(1)
 	k.Put(records...)
-	if names, _ := f.list(); len(names) != 1 || strings.Contains(names[0], "year=1970") {
+	if names, _ := f.List(); len(names) != 1 || strings.Contains(names[0], "year=1970") {
 		t.Error(names)
 	}
 }
 
 func TestSeveralOpenFiles(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "partitioner.class", partitioners+"DailyPartitioner", "timestamp.extractor", "RecordField", "timestamp.field", "at",
 		"rotate.file.on.partition.change", "false", "partitioner.max.open.files", "2", "flush.size", "100"))
 	k.Put(objects(t, `{"at":1}`, `{"at":86400000}`, `{"at":2}`, `{"at":172800000}`)...)
-	f.has(t, map[string]string{"year=1970/month=01/day=01/t+0+0000000000.json": "{\"at\":1}\n{\"at\":2}\n", "year=1970/month=01/day=02/t+0+0000000001.json": "{\"at\":86400000}\n"})
+	f.Has(t, map[string]string{"year=1970/month=01/day=01/t+0+0000000000.json": "{\"at\":1}\n{\"at\":2}\n", "year=1970/month=01/day=02/t+0+0000000001.json": "{\"at\":86400000}\n"})
 }
 
 // With files in several directories open at once, each record is in one file, and its key on the same line beside it.
 func TestCrashesWithSeveralDirectories(t *testing.T) {
 	for seed := range uint64(6) {
 		r, faults := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
-		f := newFake(t)
-		f.fail = func(*http.Request) (int, string) {
+		f := s3mock.New(t)
+		f.Fail = func(*http.Request) (int, string) {
 			if faults.IntN(12) == 0 {
 				return http.StatusBadRequest, "RequestTimeout"
 			}
@@ -233,10 +234,10 @@ func TestCrashesWithSeveralDirectories(t *testing.T) {
 		k.Put()
 		k.Commit()
 		all := ""
-		for name, content := range f.files {
+		for name, content := range f.Files {
 			if !strings.Contains(name, ".keys") {
 				all += content
-				if keys := f.files[strings.Replace(name, ".json", ".keys.json", 1)]; keys != content {
+				if keys := f.Files[strings.Replace(name, ".json", ".keys.json", 1)]; keys != content {
 					t.Errorf("seed %d: %s has %q, and the keys are %q", seed, name, content, keys)
 				}
 			}
@@ -254,9 +255,9 @@ func TestCrashesWithSeveralDirectories(t *testing.T) {
 }
 
 func TestScheduledRotationStoresAQuietTopic(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	failures := 2
-	f.fail = func(*http.Request) (int, string) {
+	f.Fail = func(*http.Request) (int, string) {
 		if failures--; failures >= 0 {
 			return http.StatusConflict, "OperationAborted"
 		}
@@ -265,12 +266,12 @@ func TestScheduledRotationStoresAQuietTopic(t *testing.T) {
 	k := connecttest.NewSink(t, Sink, settings(f, "rotate.schedule.interval.ms", "20"))
 	k.Put(objects(t, "1", "2")...)
 	k.Flush()
-	f.has(t, map[string]string{"partition=0/t+0+0000000000.json": "1\n2\n"})
+	f.Has(t, map[string]string{"partition=0/t+0+0000000000.json": "1\n2\n"})
 }
 
 // The worker may have records ready for Put while a scheduled rotation rewinds their partition.
 func TestScheduledRotationOfAForgottenUpload(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	var task *sink
 	class := Sink
 	class.Open = func(ctx context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
@@ -281,9 +282,9 @@ func TestScheduledRotationOfAForgottenUpload(t *testing.T) {
 	k := connecttest.NewSink(t, class, settings(f, inParts...))
 	long := strings.Repeat("x", 5<<20)
 	k.Put(connecttest.Records("t", long)...)
-	f.mu.Lock()
-	clear(f.uploads)
-	f.mu.Unlock()
+	f.Lock()
+	clear(f.Uploads)
+	f.Unlock()
 	task.endAll()
 	if err := task.storeEnded(t.Context()); err != nil {
 		t.Fatal(err)
@@ -295,7 +296,7 @@ func TestScheduledRotationOfAForgottenUpload(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.Put(connecttest.Records("t", "c")...)
-	if _, content := f.list(); content != long+"\nb\nc\n" {
+	if _, content := f.List(); content != long+"\nb\nc\n" {
 		t.Errorf("the file has %d bytes", len(content))
 	}
 }
@@ -317,13 +318,13 @@ func TestNextRotation(t *testing.T) {
 }
 
 func TestProxy(t *testing.T) {
-	store, proxy := newFake(t), newFake(t)
-	k := connecttest.NewSink(t, Sink, settings(store, "s3.proxy.url", proxy.url, "s3.proxy.user", "u", "s3.proxy.password", "p", "flush.size", "1"))
+	store, proxy := s3mock.New(t), s3mock.New(t)
+	k := connecttest.NewSink(t, Sink, settings(store, "s3.proxy.url", proxy.URL, "s3.proxy.user", "u", "s3.proxy.password", "p", "flush.size", "1"))
 	k.Put(objects(t, "1")...)
-	if len(store.requests) != 0 || len(proxy.requests) != 1 {
-		t.Fatalf("the store got %d requests, the proxy %d", len(store.requests), len(proxy.requests))
+	if len(store.Requests) != 0 || len(proxy.Requests) != 1 {
+		t.Fatalf("the store got %d requests, the proxy %d", len(store.Requests), len(proxy.Requests))
 	}
-	if r := proxy.requests[0]; "http://"+r.Host != store.url || r.Header.Get("Proxy-Authorization") != "Basic dTpw" {
+	if r := proxy.Requests[0]; "http://"+r.Host != store.URL || r.Header.Get("Proxy-Authorization") != "Basic dTpw" {
 		t.Errorf("the proxy was asked for %s with %v", r.Host, r.Header)
 	}
 }
@@ -333,7 +334,7 @@ func TestEndpoints(t *testing.T) {
 		"https://s3-accelerate.amazonaws.com us-west-2 false": {"s3.wan.mode", "true"},
 		"https://s3.eu-central-1.amazonaws.com  true":         {"store.url", "https://s3.eu-central-1.amazonaws.com"}, // the client takes the region from the name
 	} {
-		c, err := definition.Parse(settings(&fake{}, props...))
+		c, err := definition.Parse(settings(&s3mock.Bucket{}, props...))
 		s, wrong := clientSettings(c)
 		if got := fmt.Sprint(s.Endpoint, " ", s.Region, " ", *s.PathStyle); cmp.Or(err, wrong) != nil || got != want {
 			t.Errorf("%v: %s, %v", props, got, cmp.Or(err, wrong))
@@ -360,18 +361,19 @@ func TestReview(t *testing.T) {
 		"names a role":                   {providerKey, "ContainerCredentialsProvider", "aws.access.key.id", "a"},
 		"is not key:value":               {"s3.object.tagging.key.value.pairs", "a"},
 	} {
-		found := definition.Review(settings(&fake{}, props...))
+		found := definition.Review(settings(&s3mock.Bucket{}, props...))
 		if want == "" && len(found) > 0 || want != "" && (len(found) != 1 || !found[0].Refused || !strings.Contains(found[0].Message, want)) {
 			t.Errorf("%v: %v, want %q", props, found, want)
 		}
 	}
-	if _, err := definition.Parse(settings(&fake{}, "format.class", formats+"parquet.ParquetFormat")); err == nil || !strings.Contains(err.Error(), "use "+formats+"json.JsonFormat") {
+	if _, err := definition.Parse(settings(&s3mock.Bucket{}, "format.class", formats+"parquet.ParquetFormat")); err == nil || !strings.Contains(err.Error(), "use "+formats+"json.JsonFormat") {
 		t.Error(err)
 	}
 }
 
 func TestTheRoleReachesTheClient(t *testing.T) {
-	c, err := definition.Parse(settings(&fake{}, providerKey, "com.amazonaws.auth.InstanceProfileCredentialsProvider", "aws.access.key.id", ""))
+	c, err := definition.Parse(settings(&s3mock.Bucket{}, providerKey, "com.amazonaws.auth.InstanceProfileCredentialsProvider",
+		"aws.access.key.id", ""))
 	if err != nil {
 		t.Fatal(err)
 	}

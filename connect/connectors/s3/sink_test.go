@@ -12,10 +12,11 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )
 
-func settings(f *fake, more ...string) map[string]string {
-	props := map[string]string{"s3.bucket.name": "events", "store.url": f.url, "aws.access.key.id": "me", "aws.secret.access.key": "secret", "flush.size": "3"}
+func settings(f *s3mock.Bucket, more ...string) map[string]string {
+	props := map[string]string{"s3.bucket.name": "events", "store.url": f.URL, "aws.access.key.id": "me", "aws.secret.access.key": "secret", "flush.size": "3"}
 	for i := 0; i < len(more); i += 2 {
 		props[more[i]] = more[i+1]
 	}
@@ -30,10 +31,10 @@ func words(from, to int) (out []string) {
 }
 
 func TestFilesByCount(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f))
 	k.Put(connecttest.Records("orders", words(0, 8)...)...)
-	names, content := f.list()
+	names, content := f.List()
 	if got := strings.Join(names, " "); got != "topics/orders/partition=0/orders+0+0000000000.json topics/orders/partition=0/orders+0+0000000003.json" {
 		t.Error(got)
 	}
@@ -49,8 +50,8 @@ func TestFilesByCount(t *testing.T) {
 func TestCrashes(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		f := newFake(t)
-		f.fail = func(*http.Request) (int, string) {
+		f := s3mock.New(t)
+		f.Fail = func(*http.Request) (int, string) {
 			if r.IntN(12) == 0 {
 				return http.StatusServiceUnavailable, "SlowDown"
 			}
@@ -74,7 +75,7 @@ func TestCrashes(t *testing.T) {
 			want += fmt.Sprintf("\"w%d\"\n", i)
 		}
 		k.Put()
-		_, content := f.list()
+		_, content := f.List()
 		if k.Commit(); !strings.HasPrefix(want, content) || strings.Count(content, "\n") != int(k.Committed(connect.TopicPartition{Topic: "orders"})) || len(content) < len(want)/2 {
 			t.Fatalf("seed %d: %q, committed %d", seed, content, k.Committed(connect.TopicPartition{Topic: "orders"}))
 		}
@@ -82,41 +83,41 @@ func TestCrashes(t *testing.T) {
 }
 
 func TestLargeFilesGoInParts(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "s3.part.size", "5242880", "format.class", formats+"bytearray.ByteArrayFormat"))
 	long := strings.Repeat("x", 6<<20)
 	k.Put(connecttest.Records("orders", long)...)
 	k.Crash() // drops the part
 	k.Put(connecttest.Records("orders", long, "end")...)
-	names, content := f.list()
+	names, content := f.List()
 	if len(names) != 1 || !strings.HasSuffix(names[0], "orders+0+0000000000.bin") || content != long+"\n"+long+"\nend\n" {
 		t.Errorf("%v with %d bytes", names, len(content))
 	}
-	if f.aborted != 1 || len(f.uploads) != 0 {
-		t.Errorf("%d uploads were dropped, %d are open", f.aborted, len(f.uploads))
+	if f.Aborted != 1 || len(f.Uploads) != 0 {
+		t.Errorf("%d uploads were dropped, %d are open", f.Aborted, len(f.Uploads))
 	}
 }
 
 // A store that drops the parts of a file, as the rules of a bucket may say, gets the file anew.
 func TestAForgottenUpload(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "s3.part.size", "5242880", "format.class", formats+"bytearray.ByteArrayFormat"))
 	long := strings.Repeat("x", 6<<20)
 	k.Put(connecttest.Records("orders", long)...)
-	f.mu.Lock()
-	clear(f.uploads)
-	f.mu.Unlock()
+	f.Lock()
+	clear(f.Uploads)
+	f.Unlock()
 	k.Put(connecttest.Records("orders", "middle", "end", "next")...) // the third fills the file
 	k.Put()
 	k.Put()
-	names, content := f.list()
+	names, content := f.List()
 	if len(names) != 1 || !strings.HasSuffix(names[0], "orders+0+0000000000.bin") || content != long+"\nmiddle\nend\n" {
 		t.Errorf("%v with %d bytes", names, len(content))
 	}
 }
 
 func TestDirectoriesOfTimesAndGzip(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "partitioner.class", partitioners+"HourlyPartitioner", "timezone", "Europe/Berlin", "s3.compression.type", "gzip", "behavior.on.null.values", "ignore"))
 	at := time.Date(2024, 1, 1, 22, 59, 0, 0, time.UTC)
 	records := connecttest.Records("a", words(0, 5)...)
@@ -125,7 +126,7 @@ func TestDirectoriesOfTimesAndGzip(t *testing.T) {
 	}
 	records[1].Value = connect.Datum{}
 	k.Put(records...)
-	names, content := f.list()
+	names, content := f.List()
 	if got := strings.Join(names, " "); got != "topics/a/year=2024/month=01/day=01/hour=23/a+0+0000000000.json.gz topics/a/year=2024/month=01/day=02/hour=00/a+0+0000000002.json.gz" {
 		t.Error(got)
 	}
@@ -139,7 +140,7 @@ func TestDirectoriesOfTimesAndGzip(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	f := newFake(t)
+	f := s3mock.New(t)
 	k := connecttest.NewSink(t, Sink, settings(f, "aws.access.key.id", "you"))
 	if err := k.Err(connecttest.Records("a", words(0, 3)...)...); !strings.Contains(err.Error(), "storing topics/a/partition=0/a+0+0000000000.json: ") {
 		t.Error(err)

@@ -129,7 +129,7 @@ func (s *store) begin(ctx context.Context, f *file) (minio.PutObjectOptions, err
 	if f.spare == "" {
 		return options, nil
 	}
-	there, err := s.client.Head(ctx, f.name, s.options.ServerSideEncryption)
+	there, err := s.lookUp(ctx, f.name)
 	refusal, answered := errors.AsType[minio.ErrorResponse](err) // with the status 0 if the library cannot read the answer
 	switch id := there.Get(topicIDHeader); {
 	case err == nil && id != "" && id != f.topicID:
@@ -148,11 +148,30 @@ func (s *store) begin(ctx context.Context, f *file) (minio.PutObjectOptions, err
 	case err == nil || refusal.StatusCode == http.StatusNotFound:
 	case !answered || refusal.StatusCode != 0 && s3client.Temporary(err):
 		return options, err
+	case refusal.StatusCode == http.StatusBadRequest:
+		s.warn("the bucket has files that may have another encryption; files that would replace them get the topic's id",
+			"file", f.spare, "err", err)
+		f.takeSpare()
 	default:
 		s.warn("the sink cannot look for files of an earlier topic with this name; it needs s3:GetObject and s3:ListBucket for that",
 			"file", f.name, "err", err)
 	}
 	return options, nil
+}
+
+// lookUp returns the headers of an object. The answer to HEAD has no code, so after the status 400 a GET finds the cause: an expired
+// token, or an object with another kind of encryption.
+func (s *store) lookUp(ctx context.Context, name string) (http.Header, error) {
+	headers, err := s.client.Head(ctx, name, s.options.ServerSideEncryption)
+	if minio.ToErrorResponse(err).StatusCode != http.StatusBadRequest {
+		return headers, err
+	}
+	content, err := s.client.Get(ctx, name, s.options.ServerSideEncryption)
+	if err != nil {
+		return nil, err
+	}
+	content.Close()
+	return s.client.Head(ctx, name, s.options.ServerSideEncryption)
 }
 
 // warn logs a message once.

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/leodido/go-syslog/v4"
 	"github.com/leodido/go-syslog/v4/rfc5424"
 
 	"github.com/millrace-io/millrace/connect"
@@ -39,13 +38,11 @@ type fields struct {
 	text                   string
 }
 
-// parser reads messages as devices send them. What it does not recognize as a header stays in the text. It is not safe for concurrent use.
-type parser struct {
-	zone    *time.Location
-	rfc5424 syslog.Machine
-}
+// parser reads messages as devices send them. What it does not recognize as a header stays in the text.
+// Each connection has one, so it keeps no parser of the library, which would keep its last message.
+type parser struct{ zone *time.Location }
 
-func newParser(zone *time.Location) *parser { return &parser{zone, rfc5424.NewParser()} }
+func newParser(zone *time.Location) *parser { return &parser{zone} }
 
 // parse turns a message into a value of the schema.
 func (p *parser) parse(raw []byte, sender string, now time.Time) connect.Datum {
@@ -103,7 +100,7 @@ func (p *parser) parse5424(s string, now time.Time) (f fields, ok bool) {
 	f.kind, f.text = "RFC5424", s
 	if s == "-" || strings.HasPrefix(s, "- ") {
 		f.text = s[min(2, len(s)):]
-	} else if m, err := p.rfc5424.Parse([]byte("<0>1 - - - - - " + s)); err == nil {
+	} else if m, err := rfc5424.NewParser().Parse([]byte("<0>1 - - - - - " + s)); err == nil {
 		if m, ok := m.(*rfc5424.SyslogMessage); ok && m.StructuredData != nil {
 			if f.data, f.text = structured(*m.StructuredData), ""; m.Message != nil {
 				f.text = *m.Message

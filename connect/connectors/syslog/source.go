@@ -8,14 +8,15 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/accept"
 	"github.com/millrace-io/millrace/connect/internal/lines"
 )
+
+// At most longMost messages of more than shortBytes are parsed at a time.
+const shortBytes, longMost = 1024, 8
 
 // source receives messages in its own goroutines and returns them from Poll. Syslog has no offsets, so the messages in the queue are
 // lost when the task ends.
@@ -29,7 +30,8 @@ type source struct {
 	reverse bool
 	joining *lines.Joining // nil: each line is a message
 
-	names sync.Map // of senders, by address
+	long  chan struct{} // has a token for each long message that is parsed and not yet queued
+	names names
 }
 
 func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
@@ -38,7 +40,7 @@ func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (conn
 		return nil, err
 	}
 	s := &source{SourceContext: t, topic: topic.Get(c), zone: location, largest: largest.Get(c), reverse: reverse.Get(c),
-		Queue: newQueue(waiting.Get(c), batchSize.Get(c))}
+		Queue: newQueue(waiting.Get(c), batchSize.Get(c)), long: make(chan struct{}, longMost)}
 	if s.joining, err = lines.JoiningOf(c); err != nil {
 		return nil, err
 	}
@@ -64,12 +66,20 @@ func open(ctx context.Context, c connect.Config, t *connect.SourceContext) (conn
 // queueBytes bounds the text of the messages that wait, unless syslog.queue.size allows more than that at 1 KiB each.
 const queueBytes = 16 << 20
 
+// entryBytes is the weight of an element or a parameter of structured data, beside its text.
+const entryBytes = 48
+
 // newQueue returns a queue for so many messages. One that is longer than its share of queueBytes counts as several.
 func newQueue(messages, batch int) *accept.Queue {
 	share := max(queueBytes/messages, 1024)
 	return accept.NewQueue(messages, batch, func(r *connect.SourceRecord) int {
 		raw, _ := r.Value.Field("rawMessage")
-		return 1 + len(raw.Str())/share
+		data, _ := r.Value.Field("structuredData")
+		size := len(raw.Str())
+		for _, element := range data.Entries() {
+			size += entryBytes * (1 + len(element.Value.Entries()))
+		}
+		return 1 + size/share
 	})
 }
 
@@ -89,7 +99,7 @@ func endpointOf(c connect.Config) (e accept.Endpoint, err error) {
 func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 	p, in := newParser(s.zone), frames{in: bufio.NewReaderSize(conn, 16<<10), largest: s.largest}
 	from, _ := conn.Sender()
-	put := func(raw []byte, cut bool) { _ = s.Put(ctx, s.record(p, raw, from, cut)) } // it fails when the task ends, which ends the loop
+	put := func(raw []byte, cut bool) { s.put(ctx, p, raw, from, cut) }
 	joiner := lines.Joiner{Joining: s.joining, Emit: func(j lines.Joined) { put(j.Text, false) }}
 	if s.joining != nil {
 		conn.OnPause(s.joining.Timeout, joiner.Flush)
@@ -113,6 +123,17 @@ func (s *source) stream(ctx context.Context, conn *accept.Conn) error {
 	return nil
 }
 
+// put waits for the queue, or until the task ends. A record can be twenty times its text, so only a few long messages wait as records.
+func (s *source) put(ctx context.Context, p *parser, raw []byte, from string, cut bool) {
+	if len(raw) > shortBytes {
+		s.long <- struct{}{}
+		defer func() { <-s.long }()
+	}
+	if ctx.Err() == nil {
+		_ = s.Put(ctx, s.record(p, raw, from, cut))
+	}
+}
+
 func (s *source) record(p *parser, raw []byte, from string, cut bool) connect.SourceRecord {
 	cut = cut || len(raw) > s.largest
 	raw = bytes.TrimRight(raw[:min(len(raw), s.largest)], "\r\n\x00")
@@ -129,15 +150,13 @@ func (s *source) sender(address string) string {
 	if !s.reverse {
 		return address
 	}
-	if name, known := s.names.Load(address); known {
-		return name.(string)
+	name, ask := s.names.get(address)
+	if ask {
+		s.Go("look up a sender", func(ctx context.Context) error {
+			found, _ := net.DefaultResolver.LookupAddr(ctx, address) // the address stays if it fails
+			s.names.answer(address, found)
+			return nil
+		})
 	}
-	s.names.Store(address, address) // stays if the lookup fails
-	s.Go("look up a sender", func(ctx context.Context) error {
-		if found, err := net.DefaultResolver.LookupAddr(ctx, address); err == nil && len(found) > 0 {
-			s.names.Store(address, strings.TrimSuffix(found[0], "."))
-		}
-		return nil
-	})
-	return address
+	return name
 }

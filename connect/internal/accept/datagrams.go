@@ -31,6 +31,7 @@ func (e Endpoint) Datagrams(ctx context.Context, t *connect.SourceContext, read 
 				return err
 			}
 			if !read(buffer[:n], from.Addr().Unmap()) {
+				t.Skipped(1, "which arrived by UDP faster than Kafka accepted them")
 				lost.add(t, "dropping UDP messages: they arrive faster than Kafka accepts them", "messages lost")
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -13,7 +14,7 @@ import (
 // entrance is a listener whose connections count in a pool. While that is empty, senders wait in the queue of the kernel.
 type entrance struct {
 	net.Listener
-	places *work.Pool
+	places *work.Pool // of this source
 	task   *connect.SourceContext
 	open   context.Context // ends with Close
 	close  context.CancelFunc
@@ -21,7 +22,7 @@ type entrance struct {
 }
 
 func newEntrance(l net.Listener, places *work.Pool, t *connect.SourceContext) *entrance {
-	e := &entrance{Listener: l, places: places, task: t}
+	e := &entrance{Listener: l, places: work.NewPool(places.Size(), &share{all: places}), task: t}
 	e.open, e.close = context.WithCancel(context.Background())
 	return e
 }
@@ -31,15 +32,17 @@ func (e *entrance) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.places.Used() >= e.places.Size() && time.Since(e.warned) > reportInterval {
-		const warning = "senders wait: the sources have all connections that the limit of open files allows; raise ulimit -n"
-		e.warned = time.Now()
-		e.task.Log.Warn(warning, "connections", e.places.Size())
-		e.task.Event(warning, "connections", e.places.Size())
-	}
-	if e.places.Acquire(e.open, 1) != nil {
-		conn.Close()
-		return nil, net.ErrClosed
+	if !e.places.TryAcquire(1) {
+		if time.Since(e.warned) > reportInterval {
+			const warning = "senders wait: the source has all connections that the limit of open files allows it; raise ulimit -n"
+			e.warned = time.Now()
+			e.task.Log.Warn(warning, "connections", e.places.Used())
+			e.task.Event(warning, "connections", e.places.Used())
+		}
+		if e.places.Acquire(e.open, 1) != nil {
+			conn.Close()
+			return nil, net.ErrClosed
+		}
 	}
 	return &placed{conn, sync.OnceFunc(func() { e.places.Release(1) })}, nil
 }
@@ -47,6 +50,26 @@ func (e *entrance) Accept() (net.Conn, error) {
 func (e *entrance) Close() error {
 	e.close()
 	return e.Listener.Close()
+}
+
+// share lets a source take three quarters of the connections that the other sources leave. A source that is paused, or cannot write, reads
+// nothing. So it keeps each connection, also those that its senders have given up and opened again.
+type share struct {
+	all  *work.Pool
+	held atomic.Int64
+}
+
+func (s *share) TryAcquire(n int64) bool {
+	if s.held.Load()/3 >= s.all.Size()-s.all.Used() || !s.all.TryAcquire(n) {
+		return false
+	}
+	s.held.Add(n)
+	return true
+}
+
+func (s *share) Release(n int64) {
+	s.held.Add(-n)
+	s.all.Release(n)
 }
 
 // placed is a connection that counts until it is closed.

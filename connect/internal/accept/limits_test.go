@@ -135,3 +135,22 @@ func TestSourcesShareTheirConnections(t *testing.T) {
 		}
 	})
 }
+
+func TestPausedSourcesLeaveConnectionsToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		places := work.NewPool(64, nil)
+		task := connect.NewSourceContext(slog.New(slog.DiscardHandler), "s", 0, eventHost{events: make(chan string, 3)})
+		for _, want := range []int64{48, 60, 63} {
+			paused := newEntrance(arrivals{}, places, task)
+			defer paused.Close()
+			go func() {
+				for err := error(nil); err == nil; { // it reads nothing, so it closes nothing
+					_, err = paused.Accept()
+				}
+			}()
+			if synctest.Wait(); places.Used() != want {
+				t.Errorf("%d places are taken, want %d", places.Used(), want)
+			}
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Config is what a member is made of.
@@ -147,7 +148,7 @@ func (m *Member) heartbeat(s *membership) {
 
 // join goes through one round of rebalancing, and tries again until it has an assignment or a newer Join comes.
 func (m *Member) join(s *membership, j herder.Join) {
-	for pause := 100 * time.Millisecond; m.ctx.Err() == nil; pause = min(2*pause, 2*time.Second) {
+	for backoff := retry.Between(100*time.Millisecond, 2*time.Second); m.ctx.Err() == nil; {
 		joined, err := m.round(s, j)
 		if joined {
 			return
@@ -160,10 +161,7 @@ func (m *Member) join(s *membership, j herder.Join) {
 		if m.judge(s, err); had && !s.joined {
 			return // the herder has to stop what runs, and asks again
 		}
-		select {
-		case <-time.After(pause):
-		case <-m.ctx.Done():
-		}
+		backoff.Wait(m.ctx)
 	}
 }
 

@@ -71,8 +71,12 @@ func (re *Regexp) String() string { return re.source }
 
 // Size returns about how many bytes of memory the compiled expression takes.
 func (re *Regexp) Size() int {
-	const instructionBytes = 512 // with its table of bytes
-	return len(re.source) + len(re.fast.code)*instructionBytes
+	const instructionBytes, tableBytes = 80, 320
+	tables := map[any]bool{} // instructions share them
+	for i := range re.fast.code {
+		tables[re.fast.code[i].set], tables[re.fast.code[i].guard] = true, true
+	}
+	return len(re.source) + len(re.fast.code)*instructionBytes + len(tables)*tableBytes
 }
 
 // Groups returns the names of the groups from 1 on; a group without a name has "". If one group has a name, only those with names count.

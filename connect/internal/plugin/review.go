@@ -49,7 +49,7 @@ func (s *Set) Review(props, worker map[string]string) []connect.Finding {
 		r.found = append(r.found, connect.Finding{Key: "connector.class", Refused: true, Message: err.Error()})
 	}
 	r.converters(worker)
-	r.chain()
+	r.chain(class.Source != nil)
 	r.clients()
 	if class.Source != nil {
 		r.creation()
@@ -108,7 +108,7 @@ func (r *review) converters(worker map[string]string) {
 }
 
 // chain reviews the transforms and predicates.
-func (r *review) chain() {
+func (r *review) chain(source bool) {
 	c, _ := common.Parse(r.props)
 	for _, list := range []*connect.Key[[]string]{Transforms, Predicates} {
 		key := list.Info().Name
@@ -119,6 +119,9 @@ func (r *review) chain() {
 			own := r.take(prefix)
 			if t, err := r.Transform(own[prefix+"type"]); list == Transforms && err == nil {
 				r.found = append(r.found, slices.Concat(classKeys(t.Version), stepKeys, t.Config).ReviewUnder(prefix, own)...)
+				if source {
+					r.sinksOnly(t.Config, prefix)
+				}
 			}
 			if p, err := r.Predicate(own[prefix+"type"]); list == Predicates && err == nil {
 				r.found = append(r.found, slices.Concat(classKeys(p.Version), p.Config).ReviewUnder(prefix, own)...)
@@ -127,6 +130,18 @@ func (r *review) chain() {
 		for setting := range r.take(key + ".") {
 			name, _, _ := strings.Cut(strings.TrimPrefix(setting, key+"."), ".")
 			r.warn(setting, "has no effect, because %s does not name %s.", key, name)
+		}
+	}
+}
+
+// sinksOnly refuses the keys of a source's transform that act only in a sink.
+func (r *review) sinksOnly(def connect.ConfigDef, prefix string) {
+	for _, setting := range def {
+		info := setting.Info()
+		key := prefix + info.Name
+		if value, set := r.props[key]; set && info.SinksOnly && (info.Default == nil || strings.TrimSpace(value) != *info.Default) {
+			r.found = append(r.found, connect.Finding{Key: key, Refused: true,
+				Message: key + " is supported only in a sink: the records of a source are in no topic yet."})
 		}
 	}
 }

@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// Lost is the reason in the status of a task that has lost a file. The number of its unread lines is not known.
+const Lost = "counting one for each file that was cut or removed and may have had unread lines"
+
 // FingerprintSize is the most bytes that a fingerprint covers.
 const FingerprintSize = 512
 

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 )
 
 // transform applies the chain to a record; keep false leaves it out.
@@ -96,9 +97,13 @@ func (s *Spec) decode(ctx context.Context, in *kgo.Record, r *connect.SinkRecord
 	if err != nil {
 		return err
 	}
+	grown := 0
 	for _, h := range headers {
 		err := s.attempt(ctx, stageHeader, class(s.Header), func() error {
 			d, err := s.Header.Decode(in.Topic, nil, h.Value)
+			if grown += weight.Of(d.Value) - len(h.Value); grown > headersGrowth {
+				return errHeadersGrew
+			}
 			if err == nil {
 				r.Headers = append(r.Headers, connect.Header{Key: h.Key, Value: d})
 			}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Errors says what is done about a record that cannot be handled (KIP-298).
@@ -29,6 +31,7 @@ type DeadLetters struct {
 	Topic   string
 	Headers bool // says in headers what was wrong
 	Writer  *live.Writer
+	Hide    func(string) string // removes the secrets of the connector from an error; may be nil
 }
 
 // Stages of a record, as Kafka names them.
@@ -72,7 +75,7 @@ func (s *Spec) attempt(ctx context.Context, stage, class string, f func() error)
 		}
 		s.Stats.failed()
 		s.Health.record.note(err)
-		if !sleep(ctx, pause) {
+		if retry.Sleep(ctx, pause) != nil {
 			break
 		}
 		s.Stats.Retries.Add(1)
@@ -117,7 +120,8 @@ func (d *DeadLetters) send(ctx context.Context, s *Spec, r *kgo.Record, cause er
 		if errors.Is(cause, connect.ErrRetriable) {
 			exception = "org.apache.kafka.connect.errors.RetriableException"
 		}
-		trace := exception + ": " + cause.Error() + "\n"
+		message := redact.With(d.Hide, cause.Error())
+		trace := exception + ": " + message + "\n"
 		if p, ok := errors.AsType[*PanicError](cause); ok {
 			trace += string(p.Stack)
 		}
@@ -125,7 +129,7 @@ func (d *DeadLetters) send(ctx context.Context, s *Spec, r *kgo.Record, cause er
 		for _, h := range [][2]string{
 			{"topic", r.Topic}, {"partition", strconv.Itoa(int(r.Partition))}, {"offset", strconv.FormatInt(r.Offset, 10)},
 			{"connector.name", s.Connector}, {"task.id", strconv.Itoa(s.Task)}, {"stage", stage}, {"class.name", class},
-			{"exception.class.name", exception}, {"exception.message", cause.Error()}, {"exception.stacktrace", trace},
+			{"exception.class.name", exception}, {"exception.message", message}, {"exception.stacktrace", trace},
 		} {
 			out.Headers = append(out.Headers, kgo.RecordHeader{Key: "__connect.errors." + h[0], Value: []byte(h[1])})
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Exact is what a source needs to write each record exactly once (KIP-618): its records and its positions are in one transaction.
@@ -159,12 +160,12 @@ func (r *source) transact(control *Control, x *Exact, h *exactHost) (err error) 
 				return err
 			}
 		}
-		switch retry := r.polled(pollErr); {
+		switch again := r.polled(pollErr); {
 		case pollErr == nil || r.ctx.Err() != nil || errors.Is(pollErr, context.Canceled), errors.Is(pollErr, context.DeadlineExceeded):
 		case errors.Is(pollErr, io.EOF):
-			sleep(r.ctx, idlePause)
-		case retry:
-			sleep(r.ctx, time.Second)
+			retry.Sleep(r.ctx, idlePause)
+		case again:
+			retry.Sleep(r.ctx, time.Second)
 		default:
 			return pollErr
 		}
@@ -225,6 +226,7 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 		}
 		t.sent = append(t.sent, f)
 		if f.drop = !keep || err != nil || f.Record.Topic == ""; f.drop {
+			f.shed()
 			continue
 		}
 		if !r.topics[f.Record.Topic] && r.Topic != nil {
@@ -239,6 +241,7 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 		r.Health.sent.Add(1)
 		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) {
 			f.err = err
+			f.shed()
 			r.Health.acked.Add(1)
 		})
 	}

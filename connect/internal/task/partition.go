@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,12 +19,13 @@ import (
 // part is a partition that a sink task has. The mutex of the task protects it.
 type part struct {
 	from      connect.TopicPartition // all marks point here
+	topicID   [16]byte               // of the records that were read last
 	window    track.Window
 	put       int64 // the last offset handed to the task
 	held      int64 // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64 // -1: not known
 	fetched   []fetched
-	rejected  map[int64]bool // on their way into the dead-letter queue
+	rejected  map[int64]bool // on their way into the dead-letter queue; a rewind keeps them, since it may not read them again
 
 	// A task that rewinds gets no record of before. epoch grows when the reader has followed.
 	epoch   int
@@ -34,6 +36,14 @@ type part struct {
 
 	pause, paused bool  // wanted, and done by the reader
 	end           int64 // of the log, when it was last read
+}
+
+// partOf returns the partition of a mark, or nil if it was revoked or its topic was replaced. The mutex is held.
+func (r *sink) partOf(m connect.Mark) *part {
+	if p := r.parts[m.TopicPartition()]; p != nil && !m.OfOtherTopic(p.topicID) {
+		return p
+	}
+	return nil
 }
 
 // fetched are records that were read together. Their bytes count until the last is done, and the dead-letter queue takes them from here.
@@ -47,6 +57,17 @@ func (f *fetched) last() int64 { return f.records[len(f.records)-1].Offset }
 // wants reports whether a record is still for the task.
 func (p *part) wants(b *sinkRecord) bool {
 	return b.epoch == p.epoch && !p.seeking && !p.rejected[b.Mark.Offset()] && !p.window.IsDone(b.Mark.Offset())
+}
+
+// overtook reports whether the task has completed, as DoneThrough does, a record that the dead-letter queue does not have yet.
+func (p *part) overtook() bool {
+	next, _ := p.window.Next()
+	for offset := range p.rejected {
+		if offset < next {
+			return true
+		}
+	}
+	return false
 }
 
 // record returns a record that is not done as it was read.
@@ -106,7 +127,7 @@ func (r *sink) reset(p *part) {
 	for _, f := range p.fetched {
 		r.bytes -= f.bytes
 	}
-	p.fetched, p.rejected, p.window, p.put, p.held = nil, nil, track.Window{}, -1, -1
+	p.fetched, p.window, p.put, p.held = nil, track.Window{}, -1, -1
 	p.epoch++
 	r.unflushed = slices.DeleteFunc(r.unflushed, func(m connect.Mark) bool { return m.TopicPartition() == p.from })
 	signal(r.nudge)
@@ -185,7 +206,17 @@ func (r *sink) revoked(gone map[string][]int32, lost bool) {
 		r.findReplaced(ctx, parts)
 		if r.Class.Async && !r.broken {
 			r.settled(parts)
+			// That wait may have outlasted ctx. The worker allows a task that stops only a moment more than FlushTimeout.
+			limit := r.FlushTimeout
+			if r.stop.Err() != nil {
+				deadline, _ := ctx.Deadline()
+				limit = max(time.Until(deadline), time.Second)
+			}
+			ctx, cancel = context.WithTimeout(context.WithoutCancel(r.ctx), limit)
+			defer cancel()
 		}
+		// Rejected records get half of the time to reach the dead-letter queue, and the commit gets the rest.
+		r.await(parts, min(r.FlushTimeout, r.RebalanceTimeout)/2, func(p *part) bool { return len(p.rejected) > 0 })
 		if err := r.commit(ctx, parts); err != nil {
 			r.cancel(err)
 		}
@@ -225,15 +256,19 @@ func (r *sink) findReplaced(ctx context.Context, parts []*part) {
 
 // settled waits until all that an asynchronous task has taken of these partitions is done.
 func (r *sink) settled(parts []*part) {
-	ctx, cancel := context.WithTimeout(r.ctx, r.RebalanceTimeout)
+	r.await(parts, r.RebalanceTimeout, func(p *part) bool {
+		next, known := p.window.Next()
+		return known && p.put >= next && p.put > p.held
+	})
+}
+
+// await waits, up to a limit, while one of the partitions is busy. It holds the mutex when it calls busy.
+func (r *sink) await(parts []*part, limit time.Duration, busy func(*part) bool) {
+	ctx, cancel := context.WithTimeout(r.ctx, limit)
 	defer cancel()
 	for {
-		open := false
 		r.mu.Lock()
-		for _, p := range parts {
-			next, known := p.window.Next()
-			open = open || known && p.put >= next && p.put > p.held
-		}
+		open := slices.ContainsFunc(parts, busy)
 		r.mu.Unlock()
 		if !open {
 			return

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/weight"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 )
@@ -18,14 +19,15 @@ import (
 // read polls the client and prepares the next batch while the task is in Put. It alone polls, pauses and seeks.
 func (r *sink) read(ctx context.Context, control *Control) error {
 	for ctx.Err() == nil {
-		r.steer()
-		if !r.room(ctx, control) {
-			continue
-		}
 		polling, cancel := context.WithCancel(ctx)
 		r.mu.Lock()
-		r.abort = cancel
+		r.abort = cancel // before steer, so that a request that steer misses ends the poll
 		r.mu.Unlock()
+		r.steer()
+		if !r.room(ctx, control) {
+			cancel()
+			continue
+		}
 		polled := r.reader.Poll(polling, cmp.Or(r.MaxPoll, 500))
 		cancel()
 		for _, n := range polled.Notices {
@@ -34,24 +36,11 @@ func (r *sink) read(ctx context.Context, control *Control) error {
 		if len(polled.Errors) == 0 && polled.Fetches.NumRecords() > 0 {
 			r.Health.fetch.note(nil)
 		}
-		batch, err := r.convert(ctx, polled.Fetches)
-		if err != nil {
+		if err := r.convert(ctx, control, polled.Fetches); err != nil {
 			return err
 		}
-		for len(batch) > 0 {
-			if paused, changed := control.state(); paused { // while it polled
-				select {
-				case <-changed:
-				case <-ctx.Done():
-					return nil
-				}
-				continue
-			}
-			select {
-			case r.batches <- batch:
-			case <-ctx.Done():
-			}
-			break
+		if ctx.Err() != nil {
+			return nil
 		}
 		if err := r.troubles(polled.Errors); err != nil {
 			return err
@@ -151,6 +140,9 @@ func (r *sink) troubles(errs []kgo.FetchError) error {
 				return err
 			}
 		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable {
+			if e.Topic == "" { // of the group
+				return e.Err
+			}
 			return fmt.Errorf("reading %s-%d: %w", e.Topic, e.Partition, e.Err)
 		} else {
 			r.Health.fetch.noteFor(errors.New(live.Notice{Kind: live.Failing, Topic: e.Topic, Err: e.Err}.String()), stallRenewed)
@@ -174,21 +166,15 @@ func (r *sink) pass(batch *client.Oversized) error {
 		return err
 	}
 	r.Log.Error("a batch was left out, as errors.tolerance=all says", "topic", batch.Topic, "partition", batch.Partition, "offset", batch.Offset, "next", batch.NextOffset, "err", batch)
-	last := connect.NewMark(&p.from, batch.NextOffset-1) // represents all records of the batch
+	last := batch.NextOffset - 1 // represents all records of the batch
 	r.mu.Lock()
 	if p.committed < 0 {
-		p.committed = last.Offset()
+		p.committed = last
 	}
-	p.window.Add(last.Offset())
+	p.window.Add(last)
+	done := r.expectDeadLetter(p, last)
 	r.mu.Unlock()
 	client.Skip(r.reader.Client(), batch)
-	done := func(err error) {
-		if err != nil {
-			r.cancel(err)
-			return
-		}
-		sinkHost{r}.Done(last)
-	}
 	if r.Errors.DeadLetters == nil {
 		done(nil)
 		return nil
@@ -199,9 +185,47 @@ func (r *sink) pass(batch *client.Oversized) error {
 	return nil
 }
 
-// convert makes the next batch for the task of what was read.
-func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRecord, err error) {
-	batch = make([]sinkRecord, 0, fetches.NumRecords())
+// batchBytes is the weight of converted records that ends a batch. Converters and transforms can make a record thousands of times larger.
+const batchBytes = 8 << 20
+
+// deliver hands a batch to the loop, once the task is not paused.
+func (r *sink) deliver(ctx context.Context, control *Control, batch []sinkRecord) {
+	for ctx.Err() == nil {
+		if paused, changed := control.state(); paused { // while it polled
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		select {
+		case r.batches <- batch:
+			return
+		case <-ctx.Done():
+		}
+	}
+}
+
+// weigh returns the weight of a converted record.
+func weigh(r *connect.Record) int {
+	size := weight.Of(r.Key.Value) + weight.Of(r.Value.Value)
+	for i := range r.Headers {
+		size += weight.Of(r.Headers[i].Value.Value)
+	}
+	return size
+}
+
+// partRecords are the records of one partition from one poll.
+type partRecords struct {
+	part    *part
+	epoch   int
+	topic   *connect.MarkTopic
+	records []*kgo.Record
+}
+
+// register adds all records of a poll to the windows of their partitions. That precedes the first delivery, which can last
+// through a rebalance.
+func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRecords, err error) {
 	ids := map[string]kadm.TopicID{}
 	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = t.TopicID })
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
@@ -236,40 +260,99 @@ func (r *sink) convert(ctx context.Context, fetches kgo.Fetches) (batch []sinkRe
 			bytes += int64(len(rec.Key)+len(rec.Value)) + 200
 		}
 		p.fetched = append(p.fetched, fetched{f.Records, bytes})
-		p.end = f.HighWatermark
+		p.end, p.topicID = f.HighWatermark, ids[f.Topic]
 		r.bytes += bytes
 		epoch := p.epoch
 		r.measure()
 		r.mu.Unlock()
 		r.Stats.Read.Add(int64(len(f.Records)))
-		topic := &connect.MarkTopic{Origin: name, ID: ids[f.Topic]}
-		for _, rec := range f.Records {
+		all = append(all, partRecords{p, epoch, &connect.MarkTopic{Origin: name, ID: ids[f.Topic]}, f.Records})
+	})
+	return all, err
+}
+
+// convert makes batches for the task of what was read, and delivers them.
+func (r *sink) convert(ctx context.Context, control *Control, fetches kgo.Fetches) error {
+	all, err := r.register(ctx, fetches)
+	if err != nil {
+		return err
+	}
+	batch, size := make([]sinkRecord, 0, fetches.NumRecords()), 0
+	flush := func() {
+		if r.growth.handOver(batch); len(batch) > 0 {
+			r.deliver(ctx, control, batch)
+			batch, size = nil, 0
+		}
+	}
+	drain := func() { // the channel holds one batch, so two empty ones wait until Put has returned
+		flush()
+		r.deliver(ctx, control, nil)
+		r.deliver(ctx, control, nil)
+	}
+	var b sinkRecord // it escapes to the heap, so all records share it
+	for _, f := range all {
+		for _, rec := range f.records {
+			mark := connect.NewMark(&f.part.from, rec.Offset).WithTopic(f.topic)
 			if !r.claim(rec) {
-				sinkHost{r}.Done(connect.NewMark(&p.from, rec.Offset))
+				r.skip(f, mark)
 				continue
 			}
-			batch = append(batch, sinkRecord{part: p, epoch: epoch})
-			b := &batch[len(batch)-1]
-			b.Mark = connect.NewMark(&p.from, rec.Offset).WithTopic(topic)
-			b.Partition = &p.from.Partition
-			mark, keep := b.Mark, false
-			failed := r.decode(ctx, rec, &b.SinkRecord)
+			b.part, b.epoch, b.Mark, b.Partition = f.part, f.epoch, mark, &f.part.from.Partition
+			keep := false
+			weight, failed := r.decodeWithin(ctx, rec, &b.SinkRecord, drain)
 			if failed == nil {
 				keep, failed = r.transform(ctx, &b.Record)
 			}
 			if keep {
 				b.Mark = mark // whatever a transform did
+				if len(r.Steps) > 0 {
+					weight = weigh(&b.Record)
+				}
+				batch, b = append(batch, b), sinkRecord{}
+				covered := r.growth.add(rec, weight)
+				switch size += weight; {
+				case size > 2*batchBytes || !covered:
+					drain()
+				case size > batchBytes:
+					flush()
+				default:
+					continue
+				}
+				if r.growth.awaited.Reset(); ctx.Err() != nil {
+					return nil
+				}
 				continue
 			}
-			batch = batch[:len(batch)-1]
+			b = sinkRecord{}
+			r.growth.awaited.Reset()
 			if failed == nil {
-				sinkHost{r}.Done(mark)
+				r.skip(f, mark)
 			} else if ctx.Err() != nil {
-				return
-			} else if err = r.reject(mark, failed); err != nil {
-				return
+				return nil
+			} else if r.owns(f) {
+				if err := r.reject(mark, failed); err != nil {
+					return err
+				}
 			}
 		}
-	})
-	return batch, err
+	}
+	flush()
+	return nil
+}
+
+// owns reports whether no rebalance has taken the partition since the poll. Otherwise its next owner reads the records again.
+func (r *sink) owns(f partRecords) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return f.epoch == f.part.epoch
+}
+
+// skip completes a record that the task does not get.
+func (r *sink) skip(f partRecords, m connect.Mark) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if f.epoch == f.part.epoch {
+		f.part.window.Done(m.Offset())
+		r.free(f.part)
+	}
 }

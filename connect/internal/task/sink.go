@@ -15,6 +15,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // Sink is a task that copies out of Kafka, each record at least once.
@@ -43,6 +45,7 @@ type sink struct {
 	task    connect.SinkTask
 	flusher connect.Flusher // nil: Put stores, or the sink is Async
 	reader  *live.Reader
+	growth  growth
 
 	control   chan func()         // run by the loop between two calls of the task
 	over      chan struct{}       // closed when nothing runs them any more
@@ -53,6 +56,7 @@ type sink struct {
 	origins   map[origin]*string  // for Mark.Origin; the reader owns it
 	unflushed []connect.Mark      // put, and not yet flushed; the mutex protects it
 	broken    bool                // the loop ended with an error: the task gets no more records
+	gaveUp    bool                // a stop ended the tries of a Put: DoneThrough of a later batch would cover its records
 	unstored  bool                // Flush failed for good: what was put may be lost, although another Flush might succeed
 
 	mu    sync.Mutex
@@ -67,6 +71,7 @@ type sinkRecord struct {
 	connect.SinkRecord
 	part  *part
 	epoch int
+	loan  int64 // in the first record of a batch: see growth
 }
 
 // hungPut is after how long a call of Put is noted as an event.
@@ -79,6 +84,8 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
 		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), topics: map[string]struct{}{}, origins: map[origin]*string{},
 	}
+	r.growth.pool = work.Process().Converted
+	defer r.growth.close()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(s.FlushTimeout, func() { r.cancel(nil) }) })()
 	err := s.stubborn(ctx, "Open", func() (err error) {
 		r.task, err = s.Class.Open(r.ctx, s.Config, connect.NewSinkContext(s.Log, s.Connector, s.Task, sinkHost{r}))
@@ -200,6 +207,9 @@ func (r *sink) loop() error {
 			if err := r.put(batch); err != nil {
 				return err
 			}
+			if len(batch) > 0 {
+				r.growth.repay(batch[0].loan)
+			}
 			if r.flusher != nil && r.full() { // the next commit frees what was put
 				timer.Reset(0)
 			}
@@ -232,6 +242,9 @@ func (r *sink) full() bool {
 
 // put hands a batch to the task, again as long as it wants a retry.
 func (r *sink) put(batch []sinkRecord) error {
+	if r.gaveUp {
+		return nil
+	}
 	began := time.Now()
 	hung := time.AfterFunc(hungPut, func() {
 		r.Events.Add("the task does not return from Put", "since", began.Format(time.TimeOnly), "records", len(batch))
@@ -241,7 +254,7 @@ func (r *sink) put(batch []sinkRecord) error {
 	defer r.Health.putting.Store(0)
 	defer r.Health.call.note(nil)
 	records := make([]connect.SinkRecord, 0, len(batch))
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+	for backoff := retry.Between(100*time.Millisecond, 10*time.Second); ; {
 		records = records[:0]
 		r.mu.Lock()
 		for i := range batch {
@@ -271,6 +284,7 @@ func (r *sink) put(batch []sinkRecord) error {
 			}
 			return nil
 		case r.ctx.Err() != nil:
+			r.gaveUp = true
 			return nil
 		case errors.Is(err, connect.ErrPoison) && len(records) == 1:
 			return r.reject(records[0].Mark, &stageError{stagePut, r.Class.Class, err})
@@ -287,7 +301,8 @@ func (r *sink) put(batch []sinkRecord) error {
 		r.Stats.Retries.Add(1)
 		r.Health.call.note(err)
 		r.Events.Add("Put is tried again", "records", len(records), "error", err)
-		if !r.follow(pause) {
+		if !r.follow(backoff.Next()) {
+			r.gaveUp = true
 			return nil
 		}
 	}
@@ -298,7 +313,7 @@ func (r *sink) done(batch []sinkRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range batch {
-		if b := &batch[i]; b.epoch == b.part.epoch {
+		if b := &batch[i]; b.epoch == b.part.epoch && !b.part.rejected[b.Mark.Offset()] {
 			b.part.window.Done(b.Mark.Offset())
 		}
 	}
@@ -345,7 +360,7 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 	moved := map[*part]int64{}
 	r.mu.Lock()
 	for _, m := range r.unflushed {
-		if p := r.parts[m.TopicPartition()]; p != nil {
+		if p := r.partOf(m); p != nil && !p.rejected[m.Offset()] {
 			p.window.Done(m.Offset())
 		}
 	}
@@ -358,7 +373,7 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 			r.free(p)
 		}
 		next, known := p.window.Next()
-		if !known || next == p.committed || p.seeking || p.gone {
+		if !known || next == p.committed || p.seeking || p.gone || p.overtook() {
 			continue
 		}
 		if offsets[p.from.Topic] == nil {
@@ -391,33 +406,45 @@ func (r *sink) reject(m connect.Mark, cause error) error {
 		return err
 	}
 	var raw *kgo.Record
+	var arrived func(error)
 	r.mu.Lock()
-	if p := r.parts[m.TopicPartition()]; p != nil {
-		if raw = p.record(m.Offset()); raw != nil && r.Errors.DeadLetters != nil {
-			if p.rejected == nil {
-				p.rejected = map[int64]bool{}
-			}
-			p.rejected[m.Offset()] = true
+	if p := r.partOf(m); p != nil && r.Errors.DeadLetters != nil {
+		if raw = p.record(m.Offset()); raw != nil {
+			arrived = r.expectDeadLetter(p, m.Offset())
 		}
 	}
 	r.mu.Unlock()
-	if r.Errors.DeadLetters == nil || raw == nil {
+	if raw == nil {
 		sinkHost{r}.Done(m)
 		return nil
 	}
-	r.Errors.DeadLetters.send(r.ctx, &r.Spec, raw, cause, func(err error) {
+	r.Errors.DeadLetters.send(r.ctx, &r.Spec, raw, cause, arrived)
+	return nil
+}
+
+// expectDeadLetter keeps commits from passing an offset until the dead-letter queue answers, which calls the returned function.
+// The mutex is held.
+func (r *sink) expectDeadLetter(p *part, offset int64) func(error) {
+	if p.rejected == nil {
+		p.rejected = map[int64]bool{}
+	}
+	p.rejected[offset] = true
+	return func(err error) {
 		if err != nil {
 			r.cancel(err)
 			return
 		}
-		sinkHost{r}.Done(m)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if p := r.parts[m.TopicPartition()]; p != nil {
-			delete(p.rejected, m.Offset())
+		if r.parts[p.from] != p { // revoked since: the offset may now be that of a record in a new topic
+			return
 		}
-	})
-	return nil
+		next, _ := p.window.Next()
+		delete(p.rejected, offset)
+		r.soon = r.soon || offset < next && !p.overtook() // a commit may have left the partition out
+		p.window.Done(offset)
+		r.free(p)
+	}
 }
 
 func signal(c chan struct{}) {
@@ -433,7 +460,7 @@ type sinkHost struct{ *sink }
 func (h sinkHost) Done(m connect.Mark) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p := h.parts[m.TopicPartition()]; p != nil {
+	if p := h.partOf(m); p != nil {
 		p.window.Done(m.Offset())
 		h.free(p)
 	}
@@ -442,7 +469,7 @@ func (h sinkHost) Done(m connect.Mark) {
 func (h sinkHost) DoneThrough(m connect.Mark) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p := h.parts[m.TopicPartition()]; p != nil {
+	if p := h.partOf(m); p != nil {
 		p.window.DoneThrough(m.Offset())
 		h.free(p)
 	}
@@ -451,7 +478,7 @@ func (h sinkHost) DoneThrough(m connect.Mark) {
 func (h sinkHost) Hold(m connect.Mark) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p := h.parts[m.TopicPartition()]; p != nil && m.Offset() > p.held {
+	if p := h.partOf(m); p != nil && m.Offset() > p.held {
 		p.held = m.Offset()
 		h.free(p)
 	}

@@ -80,6 +80,9 @@ type inFlight struct {
 	err    error
 }
 
+// shed drops the bytes of a record that is written or left out. It shares an allocation with all of its Poll, which may have grown much.
+func (f *inFlight) shed() { f.Key, f.Value, f.Headers = nil, nil, nil }
+
 // Run runs the task until ctx ends, or it fails.
 func (s *Source) Run(ctx context.Context, control *Control) error {
 	r := &source{
@@ -319,6 +322,7 @@ func (r *source) add(f *inFlight) {
 // acknowledged is the promise of the producer.
 func (r *source) acknowledged(rec *kgo.Record, err error) {
 	f := (*inFlight)(unsafe.Pointer(rec)) // rec is its first field
+	f.shed()
 	if f.err = err; !f.drop {
 		r.Health.acked.Add(1)
 	}

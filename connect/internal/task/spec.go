@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Spec is what every task is made of.
@@ -142,15 +143,16 @@ func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v\n%s", e.Valu
 // stubborn calls f until it returns no retriable error, with a growing pause.
 func (s *Spec) stubborn(ctx context.Context, what string, f func() error) error {
 	defer s.Health.call.note(nil)
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+	for backoff := retry.Between(100*time.Millisecond, 10*time.Second); ; {
 		err := guard(f)
 		if err == nil || !errors.Is(err, connect.ErrRetriable) || ctx.Err() != nil {
 			return err
 		}
 		s.Stats.Retries.Add(1)
 		s.Health.call.note(err)
+		pause := backoff.Next()
 		s.Events.Add(what+" is tried again", "after", pause, "error", err)
-		if !sleep(ctx, pause) {
+		if retry.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}
@@ -168,16 +170,4 @@ func (s *Spec) polled(err error) (retry bool) {
 		return true
 	}
 	return false
-}
-
-// sleep waits, and returns false if ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }

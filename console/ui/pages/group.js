@@ -41,9 +41,12 @@ function actions(page, group) {
   ]
 }
 
-const why = ({ finding }, explanation) => [
-  finding && notice({ bad: 'bad', good: 'good' }[conditions[finding.condition]] ?? 'warn',
-    h('strong', `${finding.condition[0].toUpperCase()}${finding.condition.slice(1)}. `), finding.reason),
+const verdict = finding => finding && notice({ bad: 'bad', good: 'good' }[conditions[finding.condition]] ?? 'warn',
+  h('strong', `${finding.condition[0].toUpperCase()}${finding.condition.slice(1)}. `), finding.reason)
+
+// Only the explanation knows whether a single offset of lag is a record.
+const why = ({ finding, lag }, explanation) => [
+  verdict(finding?.condition === 'up to date' && lag > 0 && explanation?.finding || finding),
   explanation?.findings.map(sentence => notice('warn', sentence)),
 ]
 

@@ -37,7 +37,9 @@ export const conditions = { stuck: 'bad', rebalancing: 'bad', 'losing records': 
 const states = { stable: 'good', empty: 'idle', dead: 'bad' } // all others are steps of a rebalance
 
 // condition shows how a group does. A group without lag, such as one of Connect workers, has only its state.
-export const condition = ({ finding, state: word }) => finding ? state(finding.condition, conditions[finding.condition]) : state(word.toLowerCase(), states[word.toLowerCase()] ?? 'busy')
+// A lag of one offset may be a record or the marker of a transaction; only the group's page finds out.
+export const condition = ({ finding, state: word, lag }) => finding?.condition === 'up to date' && lag > 0 ? state('near the end', 'idle')
+  : finding ? state(finding.condition, conditions[finding.condition]) : state(word.toLowerCase(), states[word.toLowerCase()] ?? 'busy')
 
 // lag shows a lag; 0 recedes.
 export const lag = n => h('span', { class: !n && 'muted' }, count(n))

@@ -84,7 +84,10 @@ function later(request, draw) {
   }
 }
 
-const findings = all => all.slice(0, 30).map(f => notice(f.blocks ? 'bad' : 'warn', f.topic && [h('strong', named(f.topic)), ': '], worded(f.text)))
+// Those that block come first, so that no number of notes hides them.
+const findings = all => [...all].sort((a, b) => b.blocks - a.blocks).slice(0, 30)
+  .map(f => notice(f.blocks ? 'bad' : 'warn', f.topic && [h('strong', named(f.topic)), ': '], worded(f.text)))
+  .concat(all.length > 30 ? [h('p', `And ${count(all.length - 30)} more.`)] : [])
 
 async function promote(page, l, topics) {
   const plan = later(() => send(l, 'promote', { topics, dryRun: true }), p => [
@@ -105,8 +108,16 @@ async function promote(page, l, topics) {
   })
   page.load()
   if (!done) return
-  say(`Promoted ${plural(done.topics.length, 'topic')} with ${plural(done.groups, 'group')}.`)
-  if (done.findings.length > 0) await dialog({ wide: true, title: 'Promoted', fields: () => findings(done.findings) })
+  const incomplete = done.findings.some(f => f.blocks)
+  if (!incomplete) say(`Promoted ${plural(done.topics.length, 'topic')} with ${plural(done.groups, 'group')}.`)
+  if (done.findings.length === 0) return
+  await dialog({
+    wide: true,
+    title: incomplete ? 'Promoted, but records may be missing' : 'Promoted',
+    fields: () => [
+      incomplete && h('p', worded(`Stop the source's producers, and keep its topics. \`millrace link verify ${l.link}\` names the records.`)),
+      findings(done.findings)],
+  })
 }
 
 const verify = (l, topics) => dialog({

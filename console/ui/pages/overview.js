@@ -5,6 +5,7 @@ import { problems } from '../attention.js'
 import { bytesIn, graphs, lagGraph, loadHistory, units } from '../chart.js'
 import { load } from '../cluster.js'
 import { h } from '../dom.js'
+import { firstSteps } from '../first_steps.js'
 import { bytes, count, percent, rate } from '../format.js'
 import { facts, heading, icon, link, numbers, section } from '../parts.js'
 import { may } from '../session.js'
@@ -25,6 +26,7 @@ export default {
   }),
   draw: page => [
     heading('Overview'),
+    page.data.cluster && page.data.cluster.topics === page.data.cluster.internalTopics && firstSteps(page),
     totals(page.data),
     section('Needs attention', attention(page)),
     may('cluster', 'view') && graphs(page, { title: 'Records', unit: units.rate, lines: [['records', 'in'], ['read', 'out']] }, bytesIn, lagGraph),
@@ -42,7 +44,8 @@ function totals({ cluster, groups, history }) {
 }
 
 const about = ({ cluster, groups }) => section('Cluster', facts(
-  ['Topics', link('/topics', count(cluster.topics))],
+  ['Topics', [link('/topics', count(cluster.topics - cluster.internalTopics)),
+    cluster.internalTopics > 0 && h('small', ` and ${count(cluster.internalTopics)} internal`)]],
   ['Partitions', count(cluster.partitions)],
   groups && ['Groups', link('/groups', count(groups.total))],
   ['Size of all replicas', bytes(cluster.brokers.some(b => b.size === null) ? null : cluster.brokers.reduce((sum, b) => sum + b.size, 0))],

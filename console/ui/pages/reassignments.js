@@ -36,6 +36,9 @@ export default {
   ],
 }
 
+// sizeOf prefers the size on the disks: brokers report to the balancer only when it asks.
+const sizeOf = (page, broker) => page.data.cluster?.brokers.find(b => b.id === broker.id)?.size ?? (broker.bytes || null)
+
 // balancing shows what a cluster with a balancer tells.
 const balancing = (page, b) => [
   b.note && notice('warn', h('strong', 'The balancer waits: '), worded(b.note), '.'),
@@ -53,7 +56,7 @@ const balancing = (page, b) => [
       { title: 'State', whole: true, cell: role },
       { title: 'Replicas', number: true, by: one => one.replicas, cell: one => count(one.replicas) },
       { title: 'Leaders', number: true, minor: true, by: one => one.leaders, cell: one => count(one.leaders) },
-      { title: 'Size', number: true, by: one => one.bytes, cell: one => bytes(one.bytes) },
+      { title: 'Size', number: true, by: one => sizeOf(page, one), cell: one => bytes(sizeOf(page, one)) },
     ],
   })),
 ]

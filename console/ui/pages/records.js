@@ -2,12 +2,13 @@
 
 import { get, path, query, url } from '../api.js'
 import { h } from '../dom.js'
-import { count, plural, time } from '../format.js'
+import { bytes, count, plural, time, visible } from '../format.js'
 import { button, changer, download, link, nothing, problem } from '../parts.js'
 import { produce } from '../produce.js'
 import { details, glimpse } from '../record.js'
+import { cell, chooser, columnsOf } from '../record_columns.js'
 import { controls, filters, suggestions, wanted } from '../record_search.js'
-import { quoted } from './sql.js'
+import { quoted } from '../sql_editor.js'
 import { loadTopic, titled, top } from './topic.js'
 
 const atOnce = 100
@@ -110,8 +111,10 @@ function results(page, found) {
     problems.length > 0 && problem({ message: problems.join('\n') }),
     counted && h('div', { class: 'tools' }, counted, searching && button('Stop', () => { page.memory.search = undefined; page.draw() }, { class: 'quiet' }),
       h('span', { class: 'push' }), h('span', { class: 'minor' }, link(`/sql${query({ draft })}`, 'Query in SQL')),
+      records.length > 0 && chooser(page, records),
       records.length > 0 && button('Download', () => download(`${page.params.topic}.jsonl`, 'application/jsonl', ...records.map(r => line(page.params.topic, r))), { class: 'quiet' })),
-    records.length === 0 && !searching && nothing(scanned > 0 ? `None of ${plural(scanned, 'record')} matches. ` : 'There are no records here. ', notes?.join(' ')),
+    records.length === 0 && !searching && nothing(scanned > 0 ? `None of ${plural(scanned, 'record')} matches. ` : 'There are no records here. ', notes?.join(' '),
+      scanned > 0 && page.query.has('text') && 'This was searched as text, character by character, in keys and values.'),
     !searching && suggestions(page, found),
     records.length > 0 && list(page, records),
     !searching && rest && h('div', { class: 'tools' }, button(records.length < atOnce ? 'Continue search' : 'Show more', () => more(page))),
@@ -127,18 +130,22 @@ const line = (topic, r) => JSON.stringify({
 const id = r => `${r.partition}/${r.offset}`
 
 function list(page, records) {
-  const open = page.memory.open ??= new Set()
+  const open = page.memory.open ??= new Set(), columns = columnsOf(page)
   const toggle = r => {
     if (!open.delete(id(r))) open.add(id(r))
     page.draw()
   }
   return h('div', { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Records' }, h('table', { class: 'records' },
-    h('thead', h('tr', h('th', h('span', { class: 'unseen' }, 'Details')), h('th', 'Time'), h('th', { class: 'number minor' }, 'Partition'), h('th', { class: 'number minor' }, 'Offset'), h('th', 'Key'), h('th', 'Value'))),
+    h('thead', h('tr', h('th', h('span', { class: 'unseen' }, 'Details')), h('th', 'Time'),
+      ['Partition', 'Offset', 'Size'].map(title => h('th', { class: 'number minor' }, title)),
+      ['Key', ...columns, 'Value'].map(title => h('th', visible(title))))),
     h('tbody', records.map(r => [
       h('tr', { key: id(r), class: 'record', onclick: event => { if (!event.target.closest('button') && getSelection().isCollapsed) toggle(r) } },
         h('td', { class: 'tight' }, h('button', { type: 'button', class: 'quiet', 'aria-expanded': String(open.has(id(r))), 'aria-label': `Record ${id(r)}`, onclick: () => toggle(r) }, open.has(id(r)) ? '▾' : '▸')),
         h('td', { class: 'tight time' }, time(r.timestamp)), h('td', { class: 'number tight minor' }, r.partition), h('td', { class: 'number tight minor' }, count(r.offset)),
-        h('td', { class: 'tight key' }, h('div', glimpse(r.key))), h('td', { class: 'fill mono' }, glimpse(r.value))),
-      open.has(id(r)) && h('tr', { key: `${id(r)} open` }, h('td', { colspan: 6 }, details(page, r, filters(page)))),
+        h('td', { class: 'number tight minor' }, bytes(r.size)), h('td', { class: 'tight key' }, h('div', glimpse(r.key))),
+        columns.map(column => h('td', { class: 'tight key chosen' }, h('div', { 'data-title': visible(column) }, cell(r.value, column)))),
+        h('td', { class: 'fill mono' }, glimpse(r.value))),
+      open.has(id(r)) && h('tr', { key: `${id(r)} open` }, h('td', { colspan: 7 + columns.length }, details(page, r, filters(page)))),
     ]))))
 }

@@ -1,27 +1,32 @@
 // Queries in SQL over topics.
 
 import { get, post } from '../api.js'
-import { area } from '../dialog.js'
 import { h } from '../dom.js'
 import { cut, plural, visible } from '../format.js'
 import { button, download, heading, nothing, notice, section } from '../parts.js'
-import { may } from '../session.js'
+import { editor, quoted, readable } from '../sql_editor.js'
 
 export default {
   title: 'SQL',
-  loads: page => page.query.has('q') ? { answer: signal => ask(page, signal) } : { topics: signal => get('/topics', signal) },
+  loads: page => ({
+    topics: signal => get(page.query.has('q') ? '/topics?brief=true' : '/topics', signal),
+    ...page.query.has('q') && { answer: signal => ask(page, signal) },
+  }),
   draw: page => [
     heading('SQL'),
     h('form', { class: 'search', onsubmit: event => { event.preventDefault(); run(page, new FormData(event.target).get('statement')) } },
-      area('statement', page.query.get('q') ?? page.query.get('draft') ?? '', {
-        rows: 5, required: true, 'aria-label': 'Statement', placeholder: 'select region, count(*) from orders group by region',
-        onkeydown: event => { if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) event.target.form.requestSubmit() },
-      }),
-      h('div', { class: 'tools' }, h('button', { class: 'main' }, 'Run'),
-        page.memory.running ? button('Stop', () => page.memory.running.abort()) : h('small', { class: 'minor' }, 'or Ctrl+Enter'))),
-    page.query.has('q') ? page.part('answer', result) : page.part('topics', ({ topics }) => examples(page, topics)),
+      editor(page, page.query.get('q') ?? page.query.get('draft') ?? '', [
+        h('button', { class: 'main' }, 'Run'),
+        page.memory.running ? button('Stop', () => page.memory.running.abort()) : h('small', { class: 'minor' }, 'or Ctrl+Enter'),
+      ])),
+    page.query.has('q') ? page.part('answer', drawn) : page.data.topics && examples(page, page.data.topics.topics),
   ],
 }
+
+const results = new WeakMap()
+
+// drawn describes an answer once, since each key that is typed draws the page.
+const drawn = answer => results.get(answer) ?? results.set(answer, result(answer)).get(answer)
 
 function run(page, statement) {
   delete page.data.answer
@@ -55,11 +60,8 @@ function pointAt(field, statement, message) {
   field.setSelectionRange(at, at + /^(\w+|.?)/.exec(statement.slice(at))[0].length)
 }
 
-// quoted writes the name of a topic for a statement.
-export const quoted = topic => /^[a-z_][a-z\d_]*$/.test(topic) ? topic : `"${topic}"`
-
 function examples(page, topics) {
-  const largest = topics.filter(t => !t.internal && may('topics', 'read', t.name)).reduce((a, b) => !a || b.records > a.records ? b : a, null)
+  const largest = readable(topics).reduce((a, b) => !a || b.records > a.records ? b : a, null)
   if (!largest) return nothing('There is no topic to query.')
   const topic = quoted(largest.name)
   return section('Examples', h('ul', { class: 'examples' }, [
@@ -75,15 +77,15 @@ function result({ columns, rows, complete, incomplete, notes, summary }) {
   const kind = c => c.type === 'number' ? 'number' : c.name === 'plan' ? 'plan' : 'cell'
   return [
     warning,
+    h('div', { class: 'tools' }, h('span', { class: complete ? 'muted' : 'warn', role: 'status' }, `${plural(rows.length, 'row')}${complete ? '' : ', incomplete'}. ${summary}`),
+      rows.length > 0 && button('Download', () => download(complete ? 'result.csv' : 'result-incomplete.csv', 'text/csv', csv(columns, rows)), { class: 'quiet' })),
+    notes?.map(note => h('p', { class: 'small' }, note)),
     rows.length === 0 ? nothing(complete ? 'No row matches.' : 'No row was found so far.') : h('div', { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Result' },
       h('table', { class: 'narrow result' },
         h('thead', h('tr', columns.map(c => h('th', { scope: 'col', class: kind(c) }, visible(c.name))))),
         h('tbody', rows.map(row => h('tr', row.map((cell, i) =>
           h('td', { class: kind(columns[i]) }, cell === null ? h('i', { class: 'muted' }, 'null') : h('bdi', visible(cut(cell, 2000)))))))))),
     rows.length > 10 && warning,
-    h('div', { class: 'tools' }, h('span', { class: complete ? 'muted' : 'warn', role: 'status' }, `${plural(rows.length, 'row')}${complete ? '' : ', incomplete'}. ${summary}`),
-      rows.length > 0 && button('Download', () => download(complete ? 'result.csv' : 'result-incomplete.csv', 'text/csv', csv(columns, rows)), { class: 'quiet' })),
-    notes?.map(note => h('p', { class: 'small' }, note)),
   ]
 }
 

@@ -1,8 +1,10 @@
 // All topics.
 
 import { get, path, post } from '../api.js'
+import { known } from '../cluster.js'
 import { area, choice, dialog, field, input, row } from '../dialog.js'
 import { h } from '../dom.js'
+import { firstSteps } from '../first_steps.js'
 import { bytes, count, plural, rate, span } from '../format.js'
 import { changer, heading, link, named, say } from '../parts.js'
 import { read } from '../properties.js'
@@ -14,7 +16,7 @@ const change = changer('topics')
 export default {
   title: 'Topics',
   every: 10_000,
-  loads: page => ({ topics: signal => load(page, signal) }),
+  loads: page => ({ topics: signal => load(page, signal), cluster: known }),
   draw: page => [
     heading('Topics', change('Create topic', async () => { if (await create()) page.load() }, { class: 'main' })),
     page.part('topics', ({ topics }) => {
@@ -22,7 +24,7 @@ export default {
       return [
         topics.length > 0 && h('div', { class: 'tools' }, finder(page, 'Find a topic'),
           hidden > 0 && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: internal, onchange: e => page.ask({ internal: e.target.checked && 'yes', page: '' }) }), `With ${plural(hidden, 'internal topic')}`)),
-        table(page, {
+        hidden === topics.length && !internal ? firstSteps(page) : table(page, {
           name: 'Topics', rows: internal ? topics : topics.filter(t => !t.internal), key: t => t.name, text: t => t.name, noun: 'topic', empty: 'There are no topics.',
           columns: [
             { title: 'Topic', by: t => t.name, cell: t => link(home(t.name), named(t.name)) },

@@ -69,17 +69,47 @@ func (r Rule) String() string {
 	return text
 }
 
+// Filter selects rules. A nil text matches every text, and so does the value "any" of an enumeration.
+type Filter = kmsg.DeleteACLsRequestFilter
+
+// On returns the filter for the rules of a resource, or for all rules if it is nil.
+func On(r *Resource) Filter {
+	f := Filter{ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}
+	if r != nil {
+		f.ResourceType, f.ResourceName, f.ResourcePatternType = r.Kind, &r.Name, r.Pattern
+	}
+	return f
+}
+
+// Filter returns the filter for exactly this rule.
+func (r Rule) Filter() Filter {
+	f := On(&r.Resource)
+	f.Principal, f.Host, f.Operation, f.PermissionType = &r.Principal, &r.Host, r.Operation, r.Permission
+	return f
+}
+
 // Rules returns the rules that have an effect on a resource, or all for nil, sorted by resource.
 func Rules(ctx context.Context, to kmsg.Requestor, about *Resource) ([]Rule, error) {
-	request := kmsg.NewPtrDescribeACLsRequest()
-	request.ResourceType, request.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	request.Operation, request.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	if about != nil {
-		request.ResourceType, request.ResourceName, request.ResourcePatternType = about.Kind, &about.Name, kmsg.ACLResourcePatternTypeMatch
-		if about.Pattern == kmsg.ACLResourcePatternTypePrefixed {
-			request.ResourcePatternType = about.Pattern
-		}
+	f := On(about)
+	if about != nil && about.Pattern != kmsg.ACLResourcePatternTypePrefixed {
+		f.ResourcePatternType = kmsg.ACLResourcePatternTypeMatch
 	}
+	rules, err := Matching(ctx, to, f)
+	slices.SortFunc(rules, func(a, b Rule) int {
+		if a.Resource == b.Resource {
+			return strings.Compare(a.String(), b.String())
+		}
+		return strings.Compare(a.Resource.String(), b.Resource.String())
+	})
+	return rules, err
+}
+
+// Matching returns the rules that a filter selects. Those of one resource follow each other.
+func Matching(ctx context.Context, to kmsg.Requestor, f Filter) ([]Rule, error) {
+	request := kmsg.NewPtrDescribeACLsRequest()
+	request.ResourceType, request.ResourceName, request.ResourcePatternType = f.ResourceType, f.ResourceName, f.ResourcePatternType
+	request.Principal, request.Host, request.Operation, request.PermissionType = f.Principal, f.Host, f.Operation, f.PermissionType
 	response, err := request.RequestWith(ctx, to)
 	if err != nil {
 		return nil, faults.Explain(err)
@@ -90,12 +120,6 @@ func Rules(ctx context.Context, to kmsg.Requestor, about *Resource) ([]Rule, err
 			rules = append(rules, Rule{Resource{r.ResourceType, r.ResourceName, r.ResourcePatternType}, e.Principal, e.Host, e.Operation, e.PermissionType})
 		}
 	}
-	slices.SortFunc(rules, func(a, b Rule) int {
-		if a.Resource == b.Resource {
-			return strings.Compare(a.String(), b.String())
-		}
-		return strings.Compare(a.Resource.String(), b.Resource.String())
-	})
 	return rules, faults.Code(response.ErrorCode, response.ErrorMessage)
 }
 
@@ -123,16 +147,19 @@ func AddRules(ctx context.Context, to kmsg.Requestor, rules []Rule) error {
 // RemoveRules removes the rules that equal the given ones, and returns them. An empty host matches every host, and the permission
 // "any" matches both permissions.
 func RemoveRules(ctx context.Context, to kmsg.Requestor, like []Rule) (removed []Rule, err error) {
-	request := kmsg.NewPtrDeleteACLsRequest()
-	for _, r := range like {
-		one := kmsg.NewDeleteACLsRequestFilter()
-		one.ResourceType, one.ResourceName, one.ResourcePatternType = r.Kind, &r.Name, r.Pattern
-		one.Principal, one.Operation, one.PermissionType = &r.Principal, r.Operation, r.Permission
-		if r.Host != "" {
-			one.Host = &r.Host
+	filters := make([]Filter, len(like))
+	for i, r := range like {
+		if filters[i] = r.Filter(); r.Host == "" {
+			filters[i].Host = nil
 		}
-		request.Filters = append(request.Filters, one)
 	}
+	return RemoveMatching(ctx, to, filters...)
+}
+
+// RemoveMatching removes the rules that filters select, and returns them.
+func RemoveMatching(ctx context.Context, to kmsg.Requestor, filters ...Filter) (removed []Rule, err error) {
+	request := kmsg.NewPtrDeleteACLsRequest()
+	request.Filters = filters
 	response, err := request.RequestWith(ctx, to)
 	if err != nil {
 		return nil, faults.Explain(err)

@@ -40,18 +40,3 @@ func scramError(altered kadm.AlteredUserSCRAMs, err error) error {
 	}
 	return faults.Explain(err)
 }
-
-// AlterQuotas sets and removes quotas of one owner. With checkOnly the cluster checks the request and changes nothing.
-func AlterQuotas(ctx context.Context, admin *kadm.Client, of kadm.ClientQuotaEntity, ops []kadm.AlterClientQuotaOp, checkOnly bool) error {
-	alter := admin.AlterClientQuotas
-	if checkOnly {
-		alter = admin.ValidateAlterClientQuotas
-	}
-	altered, err := alter(ctx, []kadm.AlterClientQuotaEntry{{Entity: of, Ops: ops}})
-	for _, a := range altered {
-		if a.Err != nil {
-			err = &kadm.ErrAndMessage{Err: a.Err, ErrMessage: a.ErrMessage}
-		}
-	}
-	return faults.Explain(err)
-}

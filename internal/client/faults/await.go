@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Starting reports whether an error is one that a cluster gives while it starts or is away: no broker answers, or it has fewer brokers than a new
@@ -34,7 +36,7 @@ const awaitPause = 5 * time.Second
 // under Kubernetes. The log has the reason at the first failure and then once a minute.
 func Await(ctx context.Context, log *slog.Logger, start func() error) error {
 	var logged time.Time
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, awaitPause) {
+	for backoff := retry.Between(100*time.Millisecond, awaitPause); ; {
 		err := start()
 		if err == nil || ctx.Err() != nil || !Starting(err) {
 			return err
@@ -43,9 +45,7 @@ func Await(ctx context.Context, log *slog.Logger, start func() error) error {
 			logged = time.Now()
 			log.Warn("waiting for the cluster", "err", Explain(err))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if backoff.Wait(ctx) != nil {
 			return ctx.Err()
 		}
 	}

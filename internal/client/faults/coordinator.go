@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // coordinatorTimeout bounds how long a coordinator is asked again; a shorter context ends it sooner.
@@ -20,10 +22,8 @@ func Settled(ctx context.Context, ask func() error) error {
 		if !Unsettled(err) || time.Now().After(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 100*time.Millisecond) != nil { // retry.backoff.ms
 			return err
-		case <-time.After(100 * time.Millisecond): // retry.backoff.ms
 		}
 	}
 }

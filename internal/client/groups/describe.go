@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/streamsgroups"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -161,9 +162,7 @@ func flatten[T any](topics []T, parts func(T) (string, []int32)) (all []kafka.To
 }
 
 // Compare orders partitions by topic, then by number.
-func Compare(a, b kafka.TopicPartition) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
+var Compare = offsets.Compare
 
 // ByTopic groups partitions by their topic.
 func ByTopic(partitions []kafka.TopicPartition) map[string][]int32 {

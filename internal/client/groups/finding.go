@@ -102,12 +102,25 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 		return found(FallingBehind, "It reads %s a second, and %s arrive. Its lag is %s.", perSecond(speed), perSecond(speed+growth), amount.Of(t.lag, "record"))
 	case growth <= -1 && t.lag > 0:
 		return found(Reading, "It catches up, and reaches the end in about %s.", lasted(time.Duration(float64(t.lag)/-growth)*time.Second))
+	case speed > 0 && p.Delay() >= p.patience(g)+trendLeast && float64(t.lag)/speed > time.Hour.Seconds():
+		return found(FallingBehind, "It commits about %s an hour, and its lag is %s.",
+			amount.Of(int64(speed*time.Hour.Seconds()), "record"), amount.Of(t.lag, "record"))
 	case slices.ContainsFunc(lags, waits):
 		return found(Reading, "It has not yet committed %s.", amount.Of(t.lag, "record"))
+	case slices.ContainsFunc(lags, func(l Lag) bool { return l.Behind == nil && l.End == nil }): // its leader does not answer
+		return nil
 	case t.lag > 0:
-		return found(UpToDate, "It is at most one offset behind in each partition, as after the marker of a transaction.")
+		return found(UpToDate, "It is at most one offset behind in each partition: a last record, or the marker of a transaction.")
 	}
 	return found(UpToDate, "It has read all records.")
+}
+
+// LastRecordWaits is the finding for a group that seemed up to date, once the caller has read a record at a committed offset.
+func LastRecordWaits(g *Group) *Finding {
+	if len(g.Members) == 0 {
+		return &Finding{NotRead, "It has no members, and the last record of a partition waits."}
+	}
+	return &Finding{Reading, "It has not yet committed the last record of a partition."}
 }
 
 func (t tally) whyStuck() string {

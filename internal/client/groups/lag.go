@@ -2,14 +2,18 @@ package groups
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -125,17 +129,19 @@ func (g *Group) Lags(starts, ends map[kafka.TopicPartition]int64) []Lag {
 	return lags
 }
 
-// LogOffsets calls one of kadm's ListOffsets functions and returns a map for Lags, without the partitions that failed.
-func LogOffsets(ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), topics []string) (map[kafka.TopicPartition]int64, error) {
-	if len(topics) == 0 { // kadm would list all topics
-		return nil, nil
+// LogOffsets returns the starts or the ends of the group's logs, for Lags. It leaves out the partitions that are gone, and fails if another
+// one has no answer: a sum without it would be too small.
+func (g *Group) LogOffsets(ctx context.Context, leaders offsets.Leaders, timestamp int64) (offsets.Map, error) {
+	var partitions []kafka.TopicPartition
+	for _, l := range g.Lags(nil, nil) {
+		partitions = append(partitions, l.TopicPartition)
 	}
-	listed, err := list(ctx, topics...)
-	offsets := make(map[kafka.TopicPartition]int64)
-	listed.Each(func(o kadm.ListedOffset) {
-		if o.Err == nil {
-			offsets[kafka.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o.Offset
+	leaders.Patience = 2 * time.Second // for an election
+	found, failed := leaders.List(ctx, partitions, timestamp)
+	for _, tp := range partitions {
+		if err := failed[tp]; err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return found, &offsets.Error{TopicPartition: tp, Err: err}
 		}
-	})
-	return offsets, err
+	}
+	return found, nil
 }

@@ -68,6 +68,8 @@ func TestFindings(t *testing.T) {
 		"is too slow":             {story{members: 1, committed: every(2, 100), end: every(2, 700)}, 60, "falling behind: It reads 200 a second, and 1,400 arrive. Its lag is 72,000 records."},
 		"works through one partition after the other": {story{members: 1, committed: func(p, s int64) int64 { return (1 - p) * s * 40 }, end: every(2, 100)}, 60,
 			"falling behind: It reads 40 a second, and 200 arrive."},
+		"commits one record every 100 seconds": {story{members: 1, committed: func(p, s int64) int64 { return (1-p)*(s/100+1) - 1 },
+			end: always(1000)}, 400, "falling behind: It commits about 39 records an hour, and its lag is 1,996 records."},
 		"catches up":        {story{members: 1, committed: every(2, 100), end: always(66_000)}, 60, "reading: It catches up, and reaches the end in about 10 minutes."},
 		"is behind the log": {story{members: 1, start: 50, committed: every(2, 1), end: always(90)}, 2, "losing records: The log has deleted 96 records before the group read them."},
 		"rebalances":        {story{members: 1, state: "PreparingRebalance", committed: always(1), end: always(1)}, 30, "rebalancing: The rebalance has lasted 30 seconds."},

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -23,11 +24,13 @@ type Return struct {
 	Partitions int    `json:"partitions"`
 	// Swap says that the other side is not promoted yet. It copies the rest, so nothing is cut.
 	Swap bool `json:"swap"`
-	// Lost counts the offsets here that the other side never copied. Cut is the most that one partition has of them.
+	// Lost counts the offsets here that the other side never copied or has deleted. Cut is the most that one partition has of them.
 	Lost int64 `json:"lost"`
 	Cut  int64 `json:"cut"`
 
 	local localTopic
+	// diverged says that some of them end a log. The others lie below the other side's log start, which a copy follows without link.cut.
+	diverged bool
 }
 
 // PlanBack says what Back would do to some topics. Without names it takes all topics of this cluster that the source has with the same id.
@@ -60,7 +63,7 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 			most := slices.MaxFunc(all, func(a, b Return) int { return cmp.Compare(a.Cut, b.Cut) })
 			return nil, refusef("%s has %s that the source of %s lacks; a cut of %d deletes them, and --plan counts them for each topic",
 				most.Topic, amount.Of(most.Lost, "record"), l.Name, most.Cut)
-		case r.Cut > 0:
+		case r.diverged:
 			shortened = append(shortened, r.local)
 		default:
 			whole = append(whole, r.local)
@@ -90,8 +93,8 @@ func (l *Link) awaitClosed(ctx context.Context, topics localTopics) error {
 		if len(reports) == topics.partitions() {
 			return l.awaitLinked(ctx, topics.names())
 		}
-		if err := pause(ctx, pollEvery); err != nil {
-			return err
+		if ended := retry.Sleep(ctx, pollEvery); ended != nil {
+			return cmp.Or(err, ended)
 		}
 	}
 }
@@ -121,22 +124,33 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 	if err != nil {
 		return nil, err
 	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t localTopic) bool {
+		theirs := source.topics[t.name]
+		return !named && (theirs == nil || theirs.TopicID != t.id)
+	})
+	starts, err := l.starts(ctx, topics)
+	if err != nil {
+		return nil, err
+	}
 	for _, t := range topics {
-		if theirs := source.topics[t.name]; !named && (theirs == nil || theirs.TopicID != t.id) {
-			continue
-		}
 		theirs, err := source.topic(t.name)
 		switch {
 		case err != nil:
 			return nil, err
+		case t.tiered():
+			return nil, refusef("the topic %s is tiered, and cannot become a copy; delete it here, and let the link copy it anew", t.name)
 		case theirs.TopicID != t.id:
 			return nil, refusef("the topic %s of the source is not a copy of the one here: it has another id", t.name)
 		case len(theirs.SourcePartitions) < t.partitions:
 			return nil, refusef("the topic %s has %d partitions here, and only %d at the source", t.name, t.partitions, len(theirs.SourcePartitions))
 		}
 		r := Return{Topic: t.name, Partitions: t.partitions, Swap: theirs.Link != "", local: t}
+		if lost := lacking(starts, theirs)[there]; r.Swap && lost > 0 {
+			return nil, refusef("the source's copy of %s lacks the first %s, which a swap would delete here too; "+
+				"run `millrace link restart` for it there", t.name, amount.Of(lost, "record"))
+		}
 		if !r.Swap {
-			if err := l.countLost(ctx, &r); err != nil {
+			if err := l.countLost(ctx, &r, theirs); err != nil {
 				return nil, err
 			}
 		}
@@ -145,28 +159,38 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 	return all, nil
 }
 
-func (l *Link) countLost(ctx context.Context, r *Return) error {
+func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic) error {
 	detail, err := scan.Describe(ctx, l.client, r.Topic)
 	if err != nil {
 		return err
 	}
 	numbers := detail.Partitions.Numbers()
-	common, err := l.commonEnds(ctx, r.Topic, numbers)
+	common, err := l.commonEnds(ctx, r.Topic, numbers, theirs)
 	if err != nil {
 		return err
 	}
+	starts := make(map[int32]int64)
+	for _, p := range theirs.SourcePartitions {
+		starts[p.PartitionIndex] = p.StartOffset
+	}
 	ranges, err := (&scan.Topic{Client: l.client, Detail: detail}).Ranges(ctx, numbers)
 	for _, has := range ranges {
-		lost := max(0, has.To-max(has.From, common[has.Partition]))
-		r.Lost, r.Cut = r.Lost+lost, max(r.Cut, lost)
+		last := max(0, has.To-max(has.From, common[has.Partition]))
+		first := max(0, min(starts[has.Partition], has.To-last)-has.From)
+		r.Lost, r.Cut, r.diverged = r.Lost+first+last, max(r.Cut, first+last), r.diverged || last > 0
 	}
 	return err
 }
 
 // commonEnds finds for each partition where the logs of both sides part: at the earlier end of the last leader epoch that both have (KIP-101).
-func (l *Link) commonEnds(ctx context.Context, topic string, partitions []int32) (map[int32]int64, error) {
+func (l *Link) commonEnds(ctx context.Context, topic string, partitions []int32, theirs *sourceTopic) (map[int32]int64, error) {
 	common := make(map[int32]int64)
 	atMost, err := l.leaderEpochs(ctx, topic, partitions)
+	for _, p := range theirs.SourcePartitions { // the source has no later epoch, and there can be millions of them
+		if p.LeaderEpoch >= 0 && atMost[p.PartitionIndex] > p.LeaderEpoch {
+			atMost[p.PartitionIndex] = p.LeaderEpoch
+		}
+	}
 	for err == nil && len(atMost) > 0 {
 		atMost, err = l.compareEpochs(ctx, topic, atMost, common)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
@@ -115,7 +116,7 @@ func (c *cursor) fetch(ctx context.Context) error {
 		case time.Since(began) > readPatience:
 			return fmt.Errorf("partition %d %s gives no records from offset %d on", c.partition, c.side, c.next)
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := retry.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

@@ -3,9 +3,12 @@ package links
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
@@ -69,8 +72,8 @@ type evidence struct {
 	before, now look
 	round       *report
 	noRound     error // in place of round
-	// placed has the groups that the link does not copy, but that have offsets here in all their topics.
-	placed map[string]bool
+	// offsets are those that groups have here.
+	offsets kadm.FetchOffsetsResponses
 }
 
 // judge names all that a promotion would wait for, lose or change. The plan, the promotion and verify have no other checks.
@@ -86,16 +89,24 @@ func (l *Link) judge(e *evidence) []Finding {
 	if e.now.away != nil {
 		return all
 	}
+	if err := e.now.noStarts; err != nil {
+		all.waitFor("", "it is not known where the copies begin: %v", err)
+	}
 	l.judgeGroups(&all, e)
+	l.judgeLeftovers(&all, e)
 	if !e.acting { // producers have nearly always written in the minute before a promotion
 		judgeProducers(&all, e.now)
+	}
+	if !e.acting && len(e.copies) > 0 && linkproto.Syncs(l.Settings, linkproto.SyncACLs) {
+		all.note("", "the link copies changes of ACLs; run `millrace link alter %s --unset %s` "+
+			"before you take the producers' rights at the source", l.Name, linkproto.SyncKey)
 	}
 	if users := e.now.source.MissingUsers; len(users) > 0 {
 		all.note("", "these SCRAM users of the source do not exist here: %s", strings.Join(users, ", "))
 	}
 	for _, note := range e.now.source.Notes {
 		if strings.HasPrefix(note, linkproto.GroupsUnknown) && !e.IgnoreGroups {
-			all.waitFor("", "%s; --ignore-groups promotes without knowing them", note)
+			all.waitFor("", "%s; --ignore-groups accepts that for the groups that the link does not copy", note)
 		} else {
 			all.note("", "%s", note)
 		}
@@ -114,6 +125,7 @@ func (l *Link) judgeCopy(all *findings, t localTopic, ours Topic, e *evidence) {
 		all.waitFor(t.name, "the copy is %s", ours.State)
 	case e.now.away == nil:
 		judgeEnds(all, t, ours, e.before.source, e.now.source)
+		l.judgeStarts(all, t, e.now)
 	case ours.Behind != nil && *ours.Behind > 0:
 		all.waitFor(t.name, "the copy was %s behind when the source last answered", amount.Of(*ours.Behind, "record"))
 	}
@@ -136,12 +148,15 @@ func judgeEnds(all *findings, local localTopic, ours Topic, before, now *sourceV
 		all.waitFor(name, "it has %s here and %d at the source", amount.Of(int64(len(ours.Partitions)), "partition"), len(theirs.SourcePartitions))
 		return
 	}
-	var behind, open, unknown int64
+	var behind, open, unknown, unchecked int64
 	for i, p := range theirs.SourcePartitions {
-		if end := ours.Partitions[i].End; end == nil || *end > p.EndOffset {
+		switch here := ours.Partitions[i]; {
+		case here.End == nil || *here.End > p.EndOffset:
 			unknown++
-		} else {
-			behind += p.EndOffset - *end
+		case *here.End == p.EndOffset && p.EndOffset > 0 && (here.SourceEnd == nil || here.State == Waiting):
+			unchecked++ // logs that have diverged can have the same length
+		default:
+			behind += p.EndOffset - *here.End
 		}
 		if p.StableOffset >= 0 && p.StableOffset < p.EndOffset {
 			open++
@@ -152,12 +167,39 @@ func judgeEnds(all *findings, local localTopic, ours Topic, before, now *sourceV
 	} else if unknown > 0 {
 		all.waitFor(name, "%s here and at the source did not agree on their end", amount.Of(unknown, "partition"))
 	}
+	if unchecked > 0 {
+		all.waitFor(name, "%s", cmp.Or(ours.Note, "the copy has not compared its log with the source's yet"))
+	}
 	if behind > 0 {
 		all.waitFor(name, "the copy is %s behind", amount.Of(behind, "record"))
 	}
 	if open > 0 {
 		all.waitFor(name, "a transaction is open in %s at the source", amount.Of(open, "partition"))
 	}
+}
+
+// judgeStarts refuses a copy that begins after its source. Object storage has lost records then, or the topic has deleted them before it
+// was linked back.
+func (l *Link) judgeStarts(all *findings, t localTopic, now look) {
+	theirs, err := now.source.topic(t.name)
+	if err != nil || theirs.TopicID != t.id && !theirs.TopicID.IsZero() { // judgeEnds reports it
+		return
+	}
+	if lost := lacking(now.starts, theirs)[here]; lost > 0 {
+		all.refuse(t.name, "the copy lacks the first %s that the source has; `millrace link restart %s %s` copies the topic anew",
+			amount.Of(lost, "record"), l.Name, t.name)
+	}
+}
+
+// lacking counts for each side the offsets below its log starts that the other side has. Read the starts of that side first.
+func lacking(ours map[kafka.TopicPartition]int64, theirs *sourceTopic) (n [2]int64) {
+	for _, p := range theirs.SourcePartitions {
+		if start, known := ours[kafka.TopicPartition{Topic: theirs.Name, Partition: p.PartitionIndex}]; known && p.StartOffset >= 0 {
+			n[here] += max(0, start-p.StartOffset)
+			n[there] += max(0, p.StartOffset-start)
+		}
+	}
+	return n
 }
 
 // written returns by how many offsets a topic of the source has grown between two looks.
@@ -179,9 +221,15 @@ func written(before, now *sourceView, topic string) int64 {
 // judgeRound names the topics and offsets that the link should have copied, and has not.
 func (l *Link) judgeRound(all *findings, e *evidence) {
 	const stale = "the link has not looked for new topics and offsets once more: "
+	if l.paused() && len(e.Topics) == 0 {
+		all.note("", "the link is paused, and does not look for new topics")
+	}
 	switch {
 	case e.noRound != nil && (e.now.away == nil || e.Force):
 		all.fail("", stale, e.noRound)
+	case e.round != nil && strings.Contains(e.round.Trouble, linkproto.GroupsUnknown) && e.now.away == nil:
+		all.waitFor("", "%s%s; `millrace link alter %s --unset %s` and --ignore-groups promote with the offsets that were copied last. "+
+			"Set it again for the other topics", stale, e.round.Trouble, l.Name, kafka.LinkGroups)
 	case e.round != nil && e.round.Trouble != "" && e.now.away == nil:
 		all.waitFor("", "%s%s", stale, e.round.Trouble)
 	}
@@ -195,6 +243,8 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 	}
 	for _, t := range e.round.LinkedTopics {
 		switch why := strings.TrimPrefix(t.Note, string(NotCopied)+": "); {
+		case chosen(t.Name) && strings.Contains(why, linkproto.TieredUnfit):
+			all.refuse(t.Name, "%s", why)
 		case chosen(t.Name) && why != "":
 			all.note(t.Name, "%s", why)
 		case chosen(t.Name), len(e.Topics) > 0:
@@ -221,18 +271,39 @@ func (l *Link) judgeGroups(all *findings, e *evidence) {
 	copied := linkproto.PatternsOf(l.Settings, kafka.LinkGroups)
 	for _, g := range e.now.source.SourceGroups {
 		text := fmt.Sprintf("the group %s has offsets in %s at the source, and the link does not copy them", g.GroupID, kafka.SomeOf(g.Topics))
-		switch members := cmp.Or(g.State, "Empty") != "Empty" && g.State != "Dead"; {
+		switch members := g.State != "Empty" && g.State != "Dead"; {
 		case copied.Match(g.GroupID):
 			if members {
 				text = fmt.Sprintf("the group %s has members at the source", g.GroupID)
+				if g.State == "" {
+					text = "it is not known whether " + text
+				}
 				*all = append(*all, Finding{Text: text, Blocks: !e.IgnoreMembers, passing: true})
 			}
-		case e.placed[g.GroupID]:
+		case !slices.ContainsFunc(g.Topics, func(topic string) bool { return len(e.offsets[g.GroupID].Fetched[topic]) == 0 }):
 			all.note("", "%s; it continues at the offsets that it has here", text)
 		case e.IgnoreGroups:
 			all.note("", "%s", text)
 		default:
 			all.refuse("", "%s; add it with `millrace link alter %s --groups`, or leave it behind with --ignore-groups", text, l.Name)
+		}
+	}
+}
+
+// judgeLeftovers names the offsets of copied groups that the source lacks. A link deletes none, so a group that was deleted there in order
+// to read from the start would skip records here.
+func (l *Link) judgeLeftovers(all *findings, e *evidence) {
+	if slices.ContainsFunc(e.now.source.Notes, func(note string) bool { return strings.HasPrefix(note, linkproto.GroupsUnknown) }) {
+		return
+	}
+	copied, theirs, copies := linkproto.PatternsOf(l.Settings, kafka.LinkGroups), e.now.source.groupTopics(), e.copies.names()
+	for _, id := range slices.Sorted(maps.Keys(e.offsets)) {
+		topics := slices.DeleteFunc(slices.Sorted(maps.Keys(e.offsets[id].Fetched)), func(topic string) bool {
+			_, isCopy := slices.BinarySearch(copies, topic)
+			return !isCopy || slices.Contains(theirs[id], topic)
+		})
+		if len(topics) > 0 && copied.Match(id) {
+			all.note("", "the group %s has offsets in %s here, and none at the source; it continues at them", id, kafka.SomeOf(topics))
 		}
 	}
 }

@@ -53,6 +53,8 @@ type Link struct {
 	client   *kgo.Client
 }
 
+func (l *Link) paused() bool { return config.IsTrue(l.Settings[kafka.LinkPaused]) }
+
 // List returns the names of the links, sorted.
 func List(ctx context.Context, client *kgo.Client) ([]string, error) {
 	request := kmsg.NewPtrListConfigResourcesRequest()
@@ -163,7 +165,7 @@ func (l *Link) Resume(ctx context.Context, topics []string, cut int64) error {
 		return refusef("a cut deletes records, so it needs the names of the topics")
 	case len(topics) == 0:
 		return l.resumeAll(ctx)
-	case l.Settings[kafka.LinkPaused] == "true":
+	case l.paused():
 		return refusef("the whole link is paused; `millrace link resume %s` resumes it", l.Name)
 	case cut > 0:
 		if err := l.refuseInSwap(ctx, topics); err != nil {
@@ -175,7 +177,7 @@ func (l *Link) Resume(ctx context.Context, topics []string, cut int64) error {
 }
 
 func (l *Link) resumeAll(ctx context.Context) error {
-	if l.Settings[kafka.LinkPaused] == "true" { // the controller resumes its topics
+	if l.paused() { // the controller resumes its topics
 		return l.apply(ctx, change(resourceLink, l.Name, nil, kafka.LinkPaused))
 	}
 	topics, err := l.Topics(ctx)

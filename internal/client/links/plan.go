@@ -3,6 +3,7 @@ package links
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,7 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -102,9 +106,36 @@ type look struct {
 	source *sourceView
 	away   error // in place of source
 	copies []Topic
+	// starts are the first offsets of the copies, read before the source's: a copy deletes records only after its source has.
+	starts   map[kafka.TopicPartition]int64
+	noStarts error // some of them are missing
+}
+
+// starts returns the first offsets of topics here, with an error unless it has those of all partitions.
+func (l *Link) starts(ctx context.Context, topics localTopics) (map[kafka.TopicPartition]int64, error) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	details, err := kadm.NewClient(l.client).ListTopics(ctx, topics.names()...)
+	if err != nil {
+		return nil, faults.Explain(err)
+	}
+	starts, err := offsets.Leaders{Client: l.client}.Known(ctx, details, kafka.TimestampEarliest)
+	if err != nil {
+		return starts, faults.Explain(err)
+	}
+	for _, t := range topics {
+		for p := range int32(t.partitions) {
+			if _, known := starts[kafka.TopicPartition{Topic: t.name, Partition: p}]; !known {
+				return starts, fmt.Errorf("partition %d of %s: %w", p, t.name, faults.Explain(kerr.LeaderNotAvailable))
+			}
+		}
+	}
+	return starts, nil
 }
 
 func (l *Link) look(ctx context.Context, e *evidence) (k look, err error) {
+	k.starts, k.noStarts = l.starts(ctx, e.copies)
 	k.source, k.away = l.lookAtSource(ctx, e.chosen.names())
 	if k.at = time.Now(); k.away != nil && ctx.Err() != nil {
 		return k, k.away
@@ -119,14 +150,14 @@ func (l *Link) gather(ctx context.Context, topics localTopics, c Choice) (e *evi
 	if e.before, err = l.look(ctx, e); err != nil {
 		return nil, err
 	}
-	if e.now = e.before; e.now.away != nil || l.Settings[kafka.LinkPaused] == "true" { // a paused link copies no offsets
+	if e.now = e.before; e.now.away != nil || l.paused() { // a paused link copies no offsets
 		e.round, e.noRound = l.lastRound(ctx)
 		return e, nil
 	}
 	if e.round, e.noRound = l.round(ctx, c.Topics); errors.Is(e.noRound, kerr.ClusterAuthorizationFailed) { // a user who may only look
 		e.round, e.noRound = l.lastRound(ctx)
 	}
-	e.placed = l.placedGroups(ctx, e.now.source)
+	e.offsets = l.localOffsets(ctx, e.now.source)
 	return e, nil
 }
 
@@ -136,7 +167,7 @@ func (l *Link) lookAgain(ctx context.Context, e *evidence) (err error) {
 		return nil
 	}
 	if slices.ContainsFunc(e.before.source.SourceTopics, func(t sourceTopic) bool { return t.Link == "" }) {
-		if err := pause(ctx, standStill-time.Since(e.before.at)); err != nil {
+		if err := retry.Sleep(ctx, standStill-time.Since(e.before.at)); err != nil {
 			return err
 		}
 	}
@@ -166,30 +197,20 @@ func (l *Link) reports(ctx context.Context) ([]*report, error) {
 	})
 }
 
-// placedGroups returns the groups that the link does not copy, and that have offsets here in all their topics. A group whose offsets
-// cannot be read counts as one without.
-func (l *Link) placedGroups(ctx context.Context, source *sourceView) map[string]bool {
-	copied, placed := linkproto.PatternsOf(l.Settings, kafka.LinkGroups), make(map[string]bool)
-	var others []string
-	for _, g := range source.SourceGroups {
-		if !copied.Match(g.GroupID) {
-			others = append(others, g.GroupID)
-		}
-	}
-	if len(others) == 0 {
-		return placed
+// localOffsets returns the offsets here of the groups that the link copies, and of the source's others. A group whose offsets cannot be
+// read counts as one without.
+func (l *Link) localOffsets(ctx context.Context, source *sourceView) kadm.FetchOffsetsResponses {
+	copied, theirs := linkproto.PatternsOf(l.Settings, kafka.LinkGroups), source.groupTopics()
+	if len(copied) == 0 && len(theirs) == 0 {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
 	defer cancel()
 	admin := kadm.NewClient(l.client)
 	listed, _ := admin.ListGroups(ctx) // first, since a question about offsets creates the topic of the groups
-	others = slices.DeleteFunc(others, func(id string) bool { return listed[id].Group == "" })
-	if len(others) == 0 {
-		return placed
+	groups := slices.DeleteFunc(listed.Groups(), func(id string) bool { return !copied.Match(id) && theirs[id] == nil })
+	if len(groups) == 0 {
+		return nil
 	}
-	here := admin.FetchManyOffsets(ctx, others...)
-	for _, g := range source.SourceGroups {
-		placed[g.GroupID] = !slices.ContainsFunc(g.Topics, func(topic string) bool { return len(here[g.GroupID].Fetched[topic]) == 0 })
-	}
-	return placed
+	return admin.FetchManyOffsets(ctx, groups...)
 }

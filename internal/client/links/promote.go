@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -27,6 +28,9 @@ type Promotion struct {
 	TookMs     int64     `json:"tookMs"`
 	Findings   []Finding `json:"findings"` // what was left behind or has changed
 }
+
+// Incomplete reports whether the source has, or may have, records that are not here, although the promotion was not forced.
+func (p *Promotion) Incomplete() bool { return len(blocking(p.Findings)) > 0 }
 
 // NotReady is the error of a promotion that has waited in vain. Nothing was promoted.
 type NotReady struct{ Findings []Finding }
@@ -73,7 +77,9 @@ func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, wa
 		return nil, fmt.Errorf("the topics are promoted, but not all partitions take writes yet; `millrace link status %s` shows them: %w", l.Name, err)
 	}
 	p.done.TookMs = time.Since(began).Milliseconds()
-	p.noteLateWrites(ctx)
+	if !c.Force {
+		p.done.Findings = append(p.done.Findings, p.lateWrites(ctx, min(max(patience, sourcePatience), readPatience))...)
+	}
 	return p.done, nil
 }
 
@@ -88,6 +94,9 @@ type promoting struct {
 func (p *promoting) await(ctx context.Context, until time.Time, waiting func([]Finding)) error {
 	for {
 		findings, err := p.try(ctx)
+		if faults.Starting(err) && ctx.Err() == nil {
+			findings, err = []Finding{{Text: err.Error(), Blocks: true}}, nil
+		}
 		obstacles := blocking(findings)
 		switch {
 		case err != nil:
@@ -100,7 +109,7 @@ func (p *promoting) await(ctx context.Context, until time.Time, waiting func([]F
 		case waiting != nil:
 			waiting(obstacles)
 		}
-		if err := pause(ctx, 2*pollEvery); err != nil {
+		if err := retry.Sleep(ctx, 2*pollEvery); err != nil {
 			return err
 		}
 	}
@@ -127,6 +136,9 @@ func (p *promoting) try(ctx context.Context) ([]Finding, error) {
 func (p *promoting) takeStock(ctx context.Context) (err error) {
 	e := &evidence{Choice: p.Choice, acting: true, chosen: p.chosen, copies: p.copies}
 	e.IgnoreGroups = true
+	local, cancel := context.WithTimeout(ctx, brokerPatience)
+	defer cancel()
+	e.now.starts, e.now.noStarts = p.starts(local, p.copies)
 	brief, cancel := context.WithTimeout(ctx, sourcePatience)
 	defer cancel()
 	if e.round, e.noRound = p.round(brief, p.Choice.Topics); e.noRound == nil && e.round.Trouble == "" {
@@ -136,7 +148,11 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 		e.noRound = cmp.Or(e.noRound, errors.New("the source did not answer"))
 	}
 	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
-	if e.now.copies, err = p.progress(ctx, p.copies); err != nil {
+	err = patiently(ctx, func() (err error) {
+		e.now.copies, err = p.progress(ctx, p.copies)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	e.now.at = time.Now()
@@ -179,21 +195,65 @@ func (p *promoting) openTransactions(ctx context.Context) (all []Finding) {
 	return all
 }
 
-// noteLateWrites looks for records that reached the source while the copies were promoted. Nothing keeps its producers from that.
-func (p *promoting) noteLateWrites(ctx context.Context) {
-	if p.last == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, sourcePatience)
-	defer cancel()
-	now, err := p.lookAtSource(ctx, p.copies.names())
-	if err != nil {
-		return
-	}
-	for _, t := range now.SourceTopics {
-		if n := written(p.last, now, t.Name); n > 0 && t.Link == "" {
-			p.done.Findings = append(p.done.Findings, Finding{Topic: t.Name, Text: fmt.Sprintf(
-				"the source took %s during the promotion; `millrace link verify %s %s` counts what is not here", amount.Of(n, "record"), p.Name, t.Name)})
+// lateWrites looks for records that reached the source while the copies were promoted. Nothing keeps its producers from that. It asks
+// again for a while if the answer may change.
+func (p *promoting) lateWrites(ctx context.Context, patience time.Duration) []Finding {
+	for until := time.Now().Add(patience); ; {
+		all := p.judgeLate(p.lookAtSource(ctx, p.chosen.names()))
+		settled := !slices.ContainsFunc(all, func(f Finding) bool { return !f.Lasts })
+		if settled || time.Now().After(until) || retry.Sleep(ctx, 2*pollEvery) != nil {
+			for i := range all {
+				all[i].Lasts = true
+			}
+			return all
 		}
 	}
+}
+
+func (p *promoting) judgeLate(now *sourceView, away error) (all findings) {
+	const unknown = "it is not known whether the source took records during the promotion: "
+	const took = "the source took %s during the promotion"
+	if away != nil {
+		all.fail("", unknown, away)
+		return all
+	}
+	for _, t := range p.chosen {
+		switch n, err := p.uncopied(t, now); {
+		case err != nil:
+			all.fail(t.name, unknown, err)
+		case n > 0 && now.topics[t.name].Link != "": // in a swap, its leader epochs may have been read before they rose
+			all.waitFor(t.name, took, amount.Of(n, "record"))
+		case n > 0:
+			all.refuse(t.name, took, amount.Of(n, "record"))
+		}
+	}
+	return all
+}
+
+// uncopied counts the offsets of the source after those that a promoted topic is known to have copied.
+func (p *promoting) uncopied(t localTopic, now *sourceView) (n int64, _ error) {
+	theirs, err := now.topic(t.name)
+	if err != nil {
+		return 0, err
+	}
+	if theirs.TopicID != t.id && !theirs.TopicID.IsZero() {
+		return 0, errors.New("the source has another topic of this name")
+	}
+	for i, is := range theirs.SourcePartitions {
+		copied := is.PromotedAt
+		switch {
+		case i >= t.partitions:
+			copied = 0
+		case p.Link.copies(t) == nil: // this call has promoted it, and had found the ends equal
+			was := p.last.topics[t.name].SourcePartitions[i]
+			if theirs.Link != "" && is.LeaderEpoch/promotedEpoch > was.LeaderEpoch/promotedEpoch { // it follows the promoted topic
+				continue
+			}
+			copied = max(copied, was.EndOffset)
+		case copied < 0:
+			return 0, errors.New("an earlier command began it")
+		}
+		n += max(0, is.EndOffset-copied)
+	}
+	return n, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -27,15 +28,6 @@ const (
 	// pollEvery is the time between two questions about something that has no event.
 	pollEvery = 100 * time.Millisecond
 )
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
 
 // describe returns some settings of resources, or all of them. It leaves out the resources that do not exist, and topics that the client may
 // not describe.
@@ -82,7 +74,7 @@ func awaitSettings(ctx context.Context, client *kgo.Client, kind kmsg.ConfigReso
 		if len(answers) == 0 && !faults.Starting(err) {
 			return err
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := retry.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -285,6 +277,15 @@ func (v *sourceView) topic(name string) (*sourceTopic, error) {
 	return t, nil
 }
 
+// groupTopics returns the topics in which each group has offsets.
+func (v *sourceView) groupTopics() map[string][]string {
+	topics := make(map[string][]string, len(v.SourceGroups))
+	for _, g := range v.SourceGroups {
+		topics[g.GroupID] = g.Topics
+	}
+	return topics
+}
+
 // readsAtOnce is how many reads of the source a broker takes in a request.
 const readsAtOnce = 64
 
@@ -307,7 +308,7 @@ func (l *Link) readSource(ctx context.Context, reads ...wire.DescribeConfigsRequ
 func patiently(ctx context.Context, request func() error) error {
 	for began := time.Now(); ; {
 		err := request()
-		if err == nil || !faults.Starting(err) || time.Since(began) > readPatience || pause(ctx, 2*pollEvery) != nil {
+		if err == nil || !faults.Starting(err) || time.Since(began) > readPatience || retry.Sleep(ctx, 2*pollEvery) != nil {
 			return err
 		}
 	}

@@ -10,8 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -43,6 +45,7 @@ type Status struct {
 	SourceID      string   `json:"sourceClusterId"`
 	TopicPatterns string   `json:"topicPatterns"`
 	GroupPatterns string   `json:"groupPatterns"`
+	Sync          string   `json:"sync"` // link.sync
 	Paused        bool     `json:"paused"`
 	Trouble       string   `json:"trouble"` // of the link as a whole
 	Topics        []Topic  `json:"topics"`
@@ -110,8 +113,8 @@ func (l *Link) status(ctx context.Context, reports []*report) (*Status, error) {
 		return nil, err
 	}
 	s := &Status{Link: l.Name, Source: l.Settings[kafka.LinkServers], SourceID: l.Settings[kafka.LinkClusterID], Left: l.Left(),
-		TopicPatterns: l.Settings[kafka.LinkTopics], GroupPatterns: l.Settings[kafka.LinkGroups], Paused: l.Settings[kafka.LinkPaused] == "true",
-		Groups: []Group{}, Writers: []Writer{}}
+		TopicPatterns: l.Settings[kafka.LinkTopics], GroupPatterns: l.Settings[kafka.LinkGroups], Paused: l.paused(),
+		Sync: l.Settings[linkproto.SyncKey], Groups: []Group{}, Writers: []Writer{}}
 	if s.Topics, err = l.progress(ctx, all.where(l.copiesOrOpens)); err != nil {
 		return nil, err
 	}
@@ -134,7 +137,7 @@ func (s *Status) limit(topics []string) error {
 
 // Refresh has the link look for new topics and offsets at once, and returns the status after that. A link looks by itself every few seconds.
 func (l *Link) Refresh(ctx context.Context) (*Status, error) {
-	if l.Settings[kafka.LinkPaused] == "true" {
+	if l.paused() {
 		return l.Status(ctx)
 	}
 	r, err := l.round(ctx, nil)
@@ -242,6 +245,9 @@ func leaderReports(ctx context.Context, client *kgo.Client, topics localTopics) 
 		return r, cmp.Or(err, faults.Code(int16(r.ErrorCode), nil))
 	})
 	if len(responses) == 0 {
+		if faults.Starting(err) {
+			err = fmt.Errorf("no broker here has reported how far the copies are: %w", err)
+		}
 		return nil, err
 	}
 	reports := make(map[kafka.TopicPartition]*leaderReport)
@@ -282,7 +288,7 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 		}
 	}
 	switch {
-	case restart:
+	case restart, t.State == Stopped && t.Cut > 0 && local.tiered():
 		t.Note += fmt.Sprintf("; `millrace link restart %s %s` deletes the records here and copies it anew", l.Name, t.Topic)
 	case t.State == Stopped && t.Cut > 0:
 		t.Note += fmt.Sprintf("; `millrace link resume %s %s --cut %d` deletes them, and a forced promotion keeps them", l.Name, t.Topic, t.Cut)
@@ -303,11 +309,11 @@ func (l *Link) partitionOf(t localTopic, r *leaderReport) (p Partition) {
 	switch {
 	case l.opening(t), r != nil && r.State == stateOpening:
 		p.State = Opening
-	case t.settings[kafka.TopicLinkRestart] == "true", r != nil && r.State == stateRestarting:
+	case config.IsTrue(t.settings[kafka.TopicLinkRestart]), r != nil && r.State == stateRestarting:
 		p.State = Restarting
 	case r != nil && r.State == stateClosing:
 		p.State, p.Note = Closing, r.Reason
-	case t.settings[kafka.LinkPaused] == "true":
+	case config.IsTrue(t.settings[kafka.LinkPaused]), l.paused(): // without its own setting it copies records, but no offsets
 		p.State = Paused
 	case r == nil:
 		p.State, p.Note = Waiting, "a partition has no leader here"

@@ -14,7 +14,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-const keyCleanup = "cleanup.policy"
+const (
+	keyCleanup = "cleanup.policy"
+	keyTiered  = "remote.storage.enable"
+)
 
 // localTopic is a topic of this cluster.
 type localTopic struct {
@@ -24,6 +27,8 @@ type localTopic struct {
 	epoch      int32             // the highest leader epoch
 	settings   map[string]string // those that say how it is linked
 }
+
+func (t localTopic) tiered() bool { return config.IsTrue(t.settings[keyTiered]) }
 
 func (t localTopic) allowedCut() int64 {
 	n, _ := strconv.ParseInt(t.settings[kafka.TopicLinkCut], 10, 64) // 0 where it is not set
@@ -69,7 +74,7 @@ func (l *Link) topics(ctx context.Context) (localTopics, error) {
 	}
 	names := slices.Sorted(maps.Keys(byName))
 	settings, err := describe(ctx, l.client, kmsg.ConfigResourceTypeTopic, names,
-		kafka.TopicLink, kafka.LinkPaused, kafka.TopicLinkOpening, kafka.TopicLinkRestart, kafka.TopicLinkCut, keyCleanup)
+		kafka.TopicLink, kafka.LinkPaused, kafka.TopicLinkOpening, kafka.TopicLinkRestart, kafka.TopicLinkCut, keyCleanup, keyTiered)
 	var all localTopics
 	for _, name := range names {
 		if t := byName[name]; settings[name] != nil {

@@ -126,6 +126,9 @@ func (l *Link) verify(ctx context.Context, stored *kgo.Client, t localTopic, pro
 		return v, err
 	}
 	all, err := comparisons(ctx, t, [2]log{localLog{scan.Topic{Client: stored, Detail: detail, Patience: readPatience}}, sourceLog{l, t.name}})
+	if err == nil && t.settings[kafka.TopicLink] == "" {
+		err = patiently(ctx, func() error { return l.endAtPromotion(ctx, t.name, all) })
+	}
 	if err != nil {
 		return v, err
 	}
@@ -157,6 +160,25 @@ func (l *Link) verify(ctx context.Context, stored *kgo.Client, t localTopic, pro
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.First, b.First))
 	})
 	return v, context.Cause(ctx)
+}
+
+// endAtPromotion ends the comparisons of a promoted topic where its copy has ended. Either side may have deleted that offset. Where an
+// earlier release has promoted the topic, only the logs show it.
+func (l *Link) endAtPromotion(ctx context.Context, topic string, all []*comparison) error {
+	view, err := l.lookAtOffsets(ctx, topic)
+	if err != nil {
+		return err
+	}
+	theirs, err := view.topic(topic)
+	if err != nil {
+		return err
+	}
+	for i, p := range theirs.SourcePartitions {
+		if i < len(all) && p.PromotedAt >= 0 {
+			all[i].ranges[here].To, all[i].parted = p.PromotedAt, true
+		}
+	}
+	return nil
 }
 
 // comparison is the work on one partition.
@@ -216,11 +238,14 @@ func (c *comparison) run(ctx context.Context) (err error) {
 		c.differ(d.offset, d.offset, d.Error()+"; the rest was not compared")
 		err = nil
 	}
+	if ours, theirs := c.ranges[here].From, c.ranges[there].From; ours > theirs && !c.promoted {
+		c.differ(theirs, ours-1, only(there))
+	}
 	if ours, theirs := c.ranges[here].To, c.ranges[there].To; ours > theirs && !c.promoted {
 		c.differ(theirs, ours-1, only(here))
 	}
 	c.uncopied = c.ranges[there].To - c.end()
-	if from, to := max(c.end(), c.ranges[there].From), c.ranges[there].To; c.parted && from < to {
+	if from, to := c.end(), c.ranges[there].To; c.parted && from < to {
 		what := amount.Of(to-from, "record") + " reached the source after the promotion, or a forced one did not wait"
 		c.differences, c.uncopied = append(c.differences, Difference{c.partition, from, to - 1, what}), 0
 	}

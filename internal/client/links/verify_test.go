@@ -198,7 +198,7 @@ func TestVerifyFindsEveryFlippedByte(t *testing.T) {
 func TestVerifyFindsLateRecordsWithoutTheOpenedRecord(t *testing.T) {
 	const late = "reached the source after the promotion"
 	for _, kind := range []string{"promoted", "compact promoted"} {
-		for _, starts := range [][2]int64{{2, 0}, {0, 2}, {2, 3}} {
+		for _, starts := range [][2]int64{{2, 0}, {0, 2}, {2, 3}, {0, 4}} {
 			ours, theirs := logOf("a=1 @1048600 opened"), logOf("a=1 b=2 c=3 d=4")
 			ours.start, theirs.start = starts[here], starts[there]
 			if got := compared(t, ours, theirs, kind); !strings.Contains(got, late) {

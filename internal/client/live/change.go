@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // changeInterval is how often AwaitChange asks the cluster.
@@ -35,7 +37,7 @@ func (ids IDs) AwaitChange(ctx context.Context, cluster kmsg.Requestor, further 
 	known, missed := IDs{}, map[string]bool{}
 	maps.Copy(known, ids)
 	names := slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(further), maps.Keys(ids)))))
-	for ; ctx.Err() == nil; sleep(ctx, changeInterval) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, changeInterval) {
 		topics, _ := Describe(ctx, cluster, names...) // the owner's own requests report what is wrong with the cluster
 		if err := known.Replaced(topics); err != nil {
 			return err

@@ -9,6 +9,7 @@
 //	max.message.bytes changed      -                                         follows the new limit
 //	a batch is refused             -                                         splits it, and fails only the record at fault
 //	an error that lasts            returns the records first, then pauses    pauses, or fails the records
+//	a login is refused             tries again                               tries again
 //
 // Both know a topic by its id, and report each event once to their owner as a [Notice].
 package live

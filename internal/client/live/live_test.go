@@ -226,6 +226,9 @@ func TestAReaderReportsEachEventOnce(t *testing.T) {
 			r.Follow("t", 1)
 			return r
 		},
+		"whole topic": func(b bench) *live.Reader {
+			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+		},
 		"group": func(b bench) *live.Reader {
 			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"),
 				kgo.DisableAutoCommit(), // a commit that waits holds a mutex of kgo, which stops the clock of a bubble
@@ -291,5 +294,52 @@ func TestMarkersMoveThePositionAndAreNotReturned(t *testing.T) {
 		b.must(err)
 		transact(2, kgo.TryCommit)
 		b.expect(r, []int{2}) // no notice: nothing unread was deleted
+	})
+}
+
+// The clock is that of a bubble.
+func TestAReaderFindsTheNewTopicAtOnce(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		r, w := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.FetchMaxWait(500*time.Millisecond)), b.writer(live.WriterConfig{})
+		b.write(w, 0)
+		b.expect(r, []int{0})
+		b.recreate(1)
+		ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
+		defer cancel()
+		for !slices.ContainsFunc(r.Poll(ctx, 0).Notices, func(n live.Notice) bool { return n.Kind == live.Replaced }) {
+			b.must(ctx.Err())
+		}
+	})
+}
+
+func TestAReaderThatStaysIsRenewedByItsOwner(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		r, w := b.reader(live.ReaderConfig{Stay: true}), b.writer(live.WriterConfig{})
+		start := live.Offsets{"t": {0: kgo.NewOffset().AtStart()}}
+		r.Assign(start)
+		b.write(w, 0)
+		b.expect(r, []int{0})
+		b.recreate(1)
+		b.write(w, 1)
+		r.Renew(start)
+		b.expect(r, []int{1}) // no notice: the owner knows
+	})
+}
+
+func TestFlushWaitsForTheRecords(t *testing.T) {
+	run(t, func(b bench) {
+		w := b.writer(live.WriterConfig{Wait: true})
+		w.Produce(b.Context(), record(0, 1), func(*kgo.Record, error) {})
+		short, cancel := context.WithTimeout(b.Context(), time.Second)
+		defer cancel()
+		if err := w.Flush(short); !errors.Is(err, context.DeadlineExceeded) {
+			b.Errorf("while the topic is missing: %v", err)
+		}
+		b.CreateTopic("t", 1)
+		b.must(w.Flush(b.Context()))
+		w.Close()
+		b.expect(b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t")), []int{0})
 	})
 }

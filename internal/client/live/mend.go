@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // unknownRetries is how often kgo looks for a missing topic before it gives the records back.
@@ -145,7 +147,7 @@ func (m *mender) notFound(e *entry) {
 	}
 	if m.misses > 1 {
 		m.pause = longer(m.pause)
-		sleep(m.ctx, m.pause)
+		retry.Sleep(m.ctx, m.pause)
 	}
 	m.look(e, errors.Is(e.err, kerr.UnknownTopicID))
 	if m.absent && m.misses > 1 && !m.noticed {
@@ -214,7 +216,7 @@ func (m *mender) find(ctx context.Context, cluster *producer, owner *Owner) (Top
 		}
 	}
 	for pause := 10 * time.Millisecond; pause < 200*time.Millisecond && err == nil && topics[m.name].Err != nil; pause *= 2 {
-		sleep(ctx, pause)
+		retry.Sleep(ctx, pause)
 		topics, err = describe(ctx, cluster, false, m.name)
 	}
 	return topics[m.name], err

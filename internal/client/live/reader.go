@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Offsets are the offsets at which partitions begin to be read.
@@ -37,9 +40,12 @@ type Polled struct {
 	Notices []Notice
 	Fetches kgo.Fetches      // without errors
 	Errors  []kgo.FetchError // without that of the poll's context; they come again as long as they last, while their notice comes once
+	// Leaderless are the errors of partitions without a leader, also of those that others read. The client goes on by itself, so
+	// they are only for a status.
+	Leaderless []kgo.FetchError
 }
 
-// Reader reads topics. One goroutine at a time calls Poll, Assign, Follow and Close; any may call the other methods.
+// Reader reads topics. One goroutine at a time calls Poll, Renew and Close; any may call the other methods.
 type Reader struct {
 	config ReaderConfig
 	client atomic.Pointer[kgo.Client]
@@ -57,6 +63,7 @@ type Reader struct {
 	notices   []Notice           // for the next poll
 	interrupt context.CancelFunc // of the poll under way
 	reported  map[string]string  // the last error of each topic
+	lockedOut bool               // a login was refused since the last records
 }
 
 // inlet is the state of one topic.
@@ -94,7 +101,8 @@ func NewReader(config ReaderConfig) (*Reader, error) {
 }
 
 func (r *Reader) open() error {
-	more := []kgo.Opt{kgo.WithHooks(opened{r})}
+	// Without the retriable errors, kgo hides for many seconds that a topic was replaced.
+	more := []kgo.Opt{kgo.WithHooks(opened{r}, onRefusedLogin(r.loginRefused)), kgo.KeepRetryableFetchErrors()}
 	if !r.config.Share {
 		// kgo takes the leader epoch of its position from the last record that it keeps. If it dropped the markers, it could pass a change
 		// of leader with the old epoch, and later report a truncation that never was.
@@ -153,6 +161,21 @@ func (r *Reader) Assign(from Offsets) {
 	r.Client().AddConsumePartitions(from)
 }
 
+// Renew drops what a reader without a group knows of some topics, and assigns their partitions. It is for an owner with Stay that has
+// found a topic replaced.
+func (r *Reader) Renew(from Offsets) {
+	r.mu.Lock()
+	for topic := range from {
+		delete(r.inlets, topic)
+		delete(r.reported, topic)
+	}
+	r.notices = slices.DeleteFunc(r.notices, func(n Notice) bool { return from[n.Topic] != nil })
+	r.mu.Unlock()
+	r.pause, r.resume = 0, time.Time{}
+	r.Client().PurgeTopicsFromClient(slices.Collect(maps.Keys(from))...)
+	r.Assign(from)
+}
+
 // Follow makes a reader without a group read the partitions that a topic gets beyond those it has now, each from its start.
 func (r *Reader) Follow(topic string, partitions int32) {
 	r.mu.Lock()
@@ -206,7 +229,7 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	if err := r.beginReplaced(); err != nil {
 		r.pause = longer(r.pause)
-		sleep(ctx, r.pause)
+		retry.Sleep(ctx, r.pause)
 		return Polled{Errors: []kgo.FetchError{{Partition: -1, Err: err}}}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -217,12 +240,9 @@ func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	}
 	r.mu.Unlock()
 	if left := time.Until(r.resume); left > 0 {
-		sleep(ctx, left)
+		retry.Sleep(ctx, left)
 	}
-	var fetches kgo.Fetches
-	if ctx.Err() == nil {
-		fetches = r.Client().PollRecords(ctx, most)
-	}
+	fetches := r.Client().PollRecords(ctx, most) // also after ctx has ended: with BlockRebalanceOnPoll, each poll blocks rebalances
 
 	r.mu.Lock()
 	r.interrupt = nil
@@ -235,17 +255,26 @@ func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	p.Notices, r.notices = append(p.Notices, r.notices...), nil
 	added := r.apply(&p)
 	r.mu.Unlock()
+	failed := len(p.Errors) > 0
+	p.Errors = slices.DeleteFunc(p.Errors, routine)
 	if len(added) > 0 {
 		r.Assign(added)
 	}
 	switch {
 	case p.Fetches.NumRecords() > 0:
 		r.pause = 0
-	case len(p.Errors) > 0:
+	case failed:
 		r.pause = longer(r.pause)
 		r.resume = time.Now().Add(r.pause)
 	}
 	return p
+}
+
+// routine reports whether an error is one of a change of leader, after which kgo continues by itself. The owner does not get it.
+func routine(e kgo.FetchError) bool {
+	code, _ := errors.AsType[*kerr.Error](e.Err)
+	return e.Topic != "" && code != nil && code.Retriable &&
+		code != kerr.UnknownTopicID && code != kerr.CorruptMessage && code != kerr.KafkaStorageError
 }
 
 // inspect follows the positions in a fetched topic, and moves its errors and markers out of it. The mutex is held.
@@ -269,7 +298,7 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 			if !r.config.Share { // a member of a share group gets only some of the records
 				in.next[part.Partition] = part.Records[n-1].Offset + 1
 			}
-			in.unknown = false
+			in.unknown, r.lockedOut = false, false
 			if !r.config.Markers {
 				part.Records = slices.DeleteFunc(part.Records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
 			}
@@ -282,13 +311,17 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 		if part.Err = nil; err == nil || ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 			continue
 		}
-		p.Errors = append(p.Errors, kgo.FetchError{Topic: t.Topic, Partition: part.Partition, Err: err})
+		failure := kgo.FetchError{Topic: t.Topic, Partition: part.Partition, Err: err}
+		p.Errors = append(p.Errors, failure)
+		if errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.ListenerNotFound) {
+			p.Leaderless = append(p.Leaderless, failure)
+		}
 		if errors.Is(err, kerr.UnknownTopicID) {
 			if in.unknown = true; in.successor == nil {
 				signal(r.nudge)
 			}
 		}
-		if text := err.Error(); r.reported[t.Topic] != text {
+		if text := err.Error(); r.reported[t.Topic] != text && !routine(failure) {
 			r.reported[t.Topic] = text
 			p.Notices = append(p.Notices, Notice{Kind: Failing, Topic: t.Topic, Partition: part.Partition, Err: err})
 		}

@@ -102,16 +102,6 @@ func longer(pause time.Duration) time.Duration {
 	return min(max(2*pause, 100*time.Millisecond), time.Second)
 }
 
-// sleep waits for a time, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
 // signal leaves a token in a channel, unless it has one.
 func signal(c chan<- struct{}) {
 	select {

@@ -102,7 +102,7 @@ func (r *Reader) beginReplaced() error {
 	if r.closed {
 		return r.reopen()
 	}
-	var names, whole []string
+	var names []string
 	var from Offsets
 	r.mu.Lock()
 	for name, in := range r.inlets {
@@ -112,6 +112,7 @@ func (r *Reader) beginReplaced() error {
 		if names = append(names, name); from == nil {
 			from = Offsets{}
 		}
+		in.whole = in.whole || !r.member && len(in.assigned) == 0 // as a whole topic, kgo would begin where auto.offset.reset says
 		for p := range in.successor.Partitions {
 			if in.whole {
 				fromStart(from, name, p)
@@ -121,9 +122,6 @@ func (r *Reader) beginReplaced() error {
 			if !in.whole {
 				fromStart(from, name, p)
 			}
-		}
-		if from[name] == nil {
-			whole = append(whole, name)
 		}
 		r.inlets[name] = &inlet{next: map[int32]int64{}, partitions: in.successor.Partitions, whole: in.whole, renewed: true}
 		delete(r.reported, name)
@@ -136,7 +134,6 @@ func (r *Reader) beginReplaced() error {
 	client := r.Client()
 	if !r.member {
 		client.PurgeTopicsFromClient(names...)
-		client.AddConsumeTopics(whole...)
 		r.Assign(from)
 		return nil
 	}

@@ -102,6 +102,9 @@ type outlet struct {
 	failed  []*entry  // came back from kgo, and may be sent again
 	queue   []*entry
 	idle    chan struct{} // has a token when sent fell to 0
+
+	owner     *Owner // of the last record that kgo got
+	lockedOut error  // the login that was refused since kgo last returned a record
 }
 
 // entry is a record on its way.
@@ -178,19 +181,45 @@ func (w *Writer) Produce(ctx context.Context, r *kgo.Record, promise func(*kgo.R
 	w.startMending(o)
 }
 
-// ProduceSync writes records, and waits for all. The results are in the order of the records.
+// ProduceWithin is Produce, but calls promise at the latest when ctx ends. The record may still be stored after that: kgo keeps a batch
+// that it has tried to send until a broker answers.
+func (w *Writer) ProduceWithin(ctx context.Context, r *kgo.Record, promise func(*kgo.Record, error)) {
+	own := *r
+	stop := context.AfterFunc(ctx, func() {
+		err := ctx.Err()
+		if login := w.lockedOut(r.Topic); login != nil {
+			err = &Overdue{err, login}
+		}
+		promise(r, err)
+	})
+	w.Produce(ctx, &own, func(_ *kgo.Record, err error) {
+		if stop() {
+			*r = own
+			promise(r, err)
+		}
+	})
+}
+
+// ProduceSync writes records, and waits for all or until ctx ends. The results are in the order of the records.
 func (w *Writer) ProduceSync(ctx context.Context, records ...*kgo.Record) kgo.ProduceResults {
 	results := make(kgo.ProduceResults, len(records))
 	var done sync.WaitGroup
 	done.Add(len(records))
 	for i, r := range records {
-		w.Produce(ctx, r, func(r *kgo.Record, err error) {
+		w.ProduceWithin(ctx, r, func(r *kgo.Record, err error) {
 			results[i] = kgo.ProduceResult{Record: r, Err: err}
 			done.Done()
 		})
 	}
 	done.Wait()
 	return results
+}
+
+// Flush waits until the writer has no record of any owner, or until ctx ends.
+func (w *Writer) Flush(ctx context.Context) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.await(ctx, func() bool { return w.count > 0 })
 }
 
 // Close fails the records that are not stored yet, and closes the connections.
@@ -220,24 +249,33 @@ func (w *writer) reserve(ctx context.Context, size int64) error {
 	full := func() bool {
 		return w.count >= w.countMost || w.bytesMost > 0 && w.count > 0 && w.bytes+size > w.bytesMost
 	}
-	if full() {
-		defer context.AfterFunc(ctx, func() {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.room.Broadcast()
-		})()
-		for full() && w.ctx.Err() == nil {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			w.room.Wait()
-		}
+	if err := w.await(ctx, full); err != nil {
+		return err
 	}
 	if w.ctx.Err() != nil {
 		return kgo.ErrClientClosed
 	}
 	w.bytes += size
 	w.count++
+	return nil
+}
+
+// await waits while a condition on the buffer holds and the writer is open. The mutex is held.
+func (w *writer) await(ctx context.Context, while func() bool) error {
+	if !while() {
+		return nil
+	}
+	defer context.AfterFunc(ctx, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.room.Broadcast()
+	})()
+	for while() && w.ctx.Err() == nil {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		w.room.Wait()
+	}
 	return nil
 }
 
@@ -260,6 +298,7 @@ func (w *writer) send(e *entry) {
 		}
 		o.via = w.current
 	}
+	o.owner = e.owner
 	o.sent++
 	o.via.users++
 	e.record.Partition = e.partition
@@ -271,6 +310,7 @@ func (w *writer) returned(e *entry, err error) {
 	o, again := e.outlet, err != nil && mendable(err)
 	w.mu.Lock()
 	again = again && w.ctx.Err() == nil
+	o.lockedOut = nil
 	w.release(o.via)
 	if o.sent--; o.sent == 0 && o.mending {
 		signal(o.idle)
@@ -309,7 +349,8 @@ func (w *writer) renew() (err error) {
 	}
 	// Only reserve bounds the buffer. kgo must never wait for space in send: its promises, which free the space, need the mutex.
 	p.Client, err = kgo.NewClient(append(slices.Clone(w.config.Options), kgo.MaxBufferedRecords(math.MaxInt32), kgo.MaxBufferedBytes(0),
-		kgo.ProducerBatchMaxBytesFn(batchBytes), kgo.UnknownTopicRetries(unknownRetries), kgo.WithLogger(refusals{w}))...)
+		kgo.ProducerBatchMaxBytesFn(batchBytes), kgo.UnknownTopicRetries(unknownRetries), kgo.WithLogger(refusals{w}),
+		kgo.WithHooks(onRefusedLogin(w.loginRefused)))...)
 	if err != nil {
 		return err
 	}

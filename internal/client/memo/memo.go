@@ -10,6 +10,7 @@ const most = 1000
 type Memo[K comparable, V any] struct {
 	mu    sync.Mutex
 	known map[K]*answer[V]
+	bytes int64 // see Weigh
 }
 
 type answer[V any] struct {
@@ -24,7 +25,7 @@ func (m *Memo[K, V]) Get(key K, find func() (V, error)) (V, error) {
 	a := m.known[key]
 	if a == nil {
 		if len(m.known) == 0 || len(m.known) >= most {
-			m.known = make(map[K]*answer[V])
+			m.known, m.bytes = make(map[K]*answer[V]), 0
 		}
 		a = new(answer[V])
 		m.known[key] = a
@@ -41,4 +42,13 @@ func (m *Memo[K, V]) Get(key K, find func() (V, error)) (V, error) {
 		a.value, a.found = value, true
 	}
 	return value, err
+}
+
+// Weigh counts the memory of the answer for a key. If the sum exceeds the limit, the memo forgets all other answers.
+func (m *Memo[K, V]) Weigh(key K, bytes, limit int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.bytes += bytes; m.bytes > limit {
+		m.known, m.bytes = map[K]*answer[V]{key: m.known[key]}, bytes
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -11,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // Dir is one log directory of a broker.
@@ -35,34 +38,94 @@ type Replica struct {
 	Future bool
 	// Written is bytes a second over a day, Read over ten minutes. Both are 0 where the broker does not tell them.
 	Written, Read float64
+	OffsetLag     int64
+	// Uncompacted is -1 if the topic is not compacted, or the broker does not tell.
+	Uncompacted   int64
+	CompactedFor  int64 // the value of compaction.requested.ms for which all was compacted
+	Compacting    int8  // percent; -1 while it is not being compacted
+	Uncompactable bool
 }
 
-// Logs returns the log directories of all brokers that are up, by broker. It fails if one of them does not answer.
-func Logs(ctx context.Context, client *kgo.Client) ([]Dir, error) {
+// Size returns the bytes of the directory's replicas.
+func (d *Dir) Size() (bytes int64) {
+	for _, r := range d.Replicas {
+		bytes += r.Size
+	}
+	return bytes
+}
+
+// Largest returns the largest replica of each partition.
+func Largest(dirs []Dir) map[kafka.TopicPartition]Replica {
+	largest := make(map[kafka.TopicPartition]Replica)
+	for _, d := range dirs {
+		for _, r := range d.Replicas {
+			if tp := (kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}); r.Size >= largest[tp].Size {
+				largest[tp] = r
+			}
+		}
+	}
+	return largest
+}
+
+// Logs returns the log directories of all brokers that are up, by broker, with the replicas of some partitions, or of all for nil. If
+// some brokers do not answer, it returns the directories of the others and an error.
+func Logs(ctx context.Context, client *kgo.Client, of []kafka.TopicPartition) ([]Dir, error) {
+	return logs(ctx, client, of, false)
+}
+
+// Loads is Logs for all partitions, with the rates at which they are written and read.
+func Loads(ctx context.Context, client *kgo.Client) ([]Dir, error) {
+	return logs(ctx, client, nil, true)
+}
+
+func logs(ctx context.Context, client *kgo.Client, of []kafka.TopicPartition, rates bool) ([]Dir, error) {
 	brokers, err := listBrokers(ctx, client)
 	if err != nil {
 		return nil, err
 	}
-	answers := askEach(ctx, client, brokers, func() kmsg.Request {
-		request := kmsg.NewPtrDescribeLogDirsRequest()
-		askForMore(&request.UnknownTags)
-		return request
-	})
-	var dirs []Dir
-	for i, a := range answers {
-		var response wire.DescribeLogDirsResponse
-		err := a.err
-		if err == nil {
-			err = withTags(&response, a.response)
-		}
-		if err = cmp.Or(err, faults.Code(int16(response.ErrorCode), nil)); err != nil {
-			return nil, fmt.Errorf("the log directories of broker %d: %w", brokers[i], err)
-		}
-		for _, r := range response.Results {
-			dirs = append(dirs, dirOf(brokers[i], &r))
-		}
+	dirs, errs := make([][]Dir, len(brokers)), make([]error, len(brokers))
+	var asking sync.WaitGroup
+	for i, id := range brokers {
+		asking.Go(func() {
+			if dirs[i], errs[i] = logsOf(ctx, client, id, of, rates); errs[i] != nil {
+				errs[i] = fmt.Errorf("the log directories of broker %d: %w", id, errs[i])
+			}
+		})
 	}
-	return dirs, nil
+	asking.Wait()
+	return slices.Concat(dirs...), cmp.Or(errs...)
+}
+
+// LogsOf is Logs for one broker. The directories are sorted by path.
+func LogsOf(ctx context.Context, client *kgo.Client, broker int32, of []kafka.TopicPartition) ([]Dir, error) {
+	return logsOf(ctx, client, broker, of, false)
+}
+
+func logsOf(ctx context.Context, client *kgo.Client, broker int32, of []kafka.TopicPartition, rates bool) (dirs []Dir, err error) {
+	request := kmsg.NewPtrDescribeLogDirsRequest()
+	if rates {
+		askForMore(&request.UnknownTags)
+	}
+	if of != nil {
+		request.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+	}
+	for topic, numbers := range offsets.ByTopic(of) {
+		request.Topics = append(request.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: numbers})
+	}
+	answer, err := client.Broker(int(broker)).RetriableRequest(ctx, request)
+	if err != nil {
+		return nil, faults.Explain(err)
+	}
+	answer.SetVersion(max(answer.GetVersion(), 1)) // wire lacks version 0, which has the same fields
+	var response wire.DescribeLogDirsResponse
+	if err := withTags(&response, answer); err != nil {
+		return nil, err
+	}
+	for _, r := range response.Results {
+		dirs = append(dirs, dirOf(broker, &r))
+	}
+	slices.SortFunc(dirs, func(a, b Dir) int { return cmp.Compare(a.Path, b.Path) })
+	return dirs, faults.Code(int16(response.ErrorCode), nil)
 }
 
 func dirOf(broker int32, r *wire.DescribeLogDirsResponseResults) Dir {
@@ -71,7 +134,9 @@ func dirOf(broker int32, r *wire.DescribeLogDirsResponseResults) Dir {
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			d.Replicas = append(d.Replicas, Replica{
-				Topic: t.Name, Partition: p.PartitionIndex, Size: p.PartitionSize, Future: p.IsFutureKey, Written: float64(p.Written), Read: float64(p.Read),
+				Topic: t.Name, Partition: p.PartitionIndex, Size: p.PartitionSize, Future: p.IsFutureKey, OffsetLag: p.OffsetLag,
+				Written: float64(p.Written), Read: float64(p.Read),
+				Uncompacted: p.Uncompacted, CompactedFor: p.CompactedFor, Compacting: p.Compacting, Uncompactable: p.Uncompactable,
 			})
 		}
 	}
@@ -79,18 +144,9 @@ func dirOf(broker int32, r *wire.DescribeLogDirsResponseResults) Dir {
 }
 
 // listBrokers returns the ids of the brokers that are up, in order.
-func listBrokers(ctx context.Context, client *kgo.Client) (ids []int32, err error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{} // none
-	response, err := request.RequestWith(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range response.Brokers {
-		ids = append(ids, b.NodeID)
-	}
-	slices.Sort(ids)
-	return ids, nil
+func listBrokers(ctx context.Context, client *kgo.Client) ([]int32, error) {
+	racks, _, err := Current(ctx, client)
+	return slices.Sorted(maps.Keys(racks)), err
 }
 
 // answer is the outcome of a request to one broker.

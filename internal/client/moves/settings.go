@@ -6,9 +6,8 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/configs"
 )
 
 // ErrUnsupported is the error of a cluster that would store a setting of the balancer and not act on it.
@@ -33,27 +32,20 @@ func set(ctx context.Context, client *kgo.Client, resource, key, value string) e
 	if !status.Supported {
 		return ErrUnsupported
 	}
-	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}
+	change := configs.To(key, nil)
 	if value != "" {
-		change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, &value
-	}
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: resource, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change}},
+		change = configs.To(key, &value)
 	}
 	err = errors.New("no broker is up")
 	for _, b := range status.Brokers {
 		if !b.Registered || b.Fenced {
 			continue
 		}
-		var response *kmsg.IncrementalAlterConfigsResponse
-		if response, err = request.RequestWith(ctx, client.Broker(int(b.ID))); err != nil {
-			continue
+		var refused map[string]error
+		editor := configs.Editor{To: client.Broker(int(b.ID)), Kind: configs.Broker}
+		if refused, err = editor.AlterEach(ctx, map[string][]configs.Change{resource: {change}}); err == nil {
+			return refused[resource]
 		}
-		if len(response.Resources) != 1 {
-			return errors.New("the broker's response says nothing about the setting")
-		}
-		return faults.Code(response.Resources[0].ErrorCode, response.Resources[0].ErrorMessage)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 const (
@@ -198,7 +199,7 @@ func (s *Scan) rest(ctx context.Context, moved bool) error {
 	case time.Since(s.stalled) > cmp.Or(s.topic.Patience, patienceUsual):
 		return s.topic.failed(s.open[waiting].Partition, fmt.Errorf("its leader sends nothing for offset %d", s.open[waiting].From))
 	}
-	return pause(ctx, idlePause)
+	return retry.Sleep(ctx, idlePause)
 }
 
 // grow adds the partitions that are new.

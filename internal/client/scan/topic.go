@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -92,7 +93,7 @@ func (t *Topic) retry(ctx context.Context, do func() error) error {
 		patience = patienceUsual
 	}
 	var until time.Time
-	for wait := 100 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	for backoff := retry.Between(100*time.Millisecond, time.Second); ; {
 		err := do()
 		if err == nil || ctx.Err() != nil || !passing(err) {
 			return err
@@ -100,7 +101,7 @@ func (t *Topic) retry(ctx context.Context, do func() error) error {
 		if until.IsZero() {
 			until = time.Now().Add(patience)
 		}
-		if time.Now().After(until) || pause(ctx, wait) != nil {
+		if time.Now().After(until) || backoff.Wait(ctx) != nil {
 			return err
 		}
 		if failed := t.refresh(ctx); failed != nil && ctx.Err() != nil {
@@ -122,13 +123,4 @@ func passing(err error) bool {
 	_, network := errors.AsType[net.Error](err)
 	_, early := errors.AsType[*kgo.ErrFirstReadEOF](err)
 	return network || early || errors.Is(err, io.EOF) || kgo.IsRetryableBrokerErr(err)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

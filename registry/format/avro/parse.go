@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -19,7 +20,12 @@ type Schema struct {
 	// known are the types that references define: the text names them, and doesn't repeat them.
 	known map[string]*node
 	types map[string]*node // all that have a name
+
+	expansion int64
 }
+
+// Expansion returns the bytes that count toward [format.MaxExpansion].
+func (s *Schema) Expansion() int64 { return s.expansion }
 
 // node is a type. Named types are shared by all places that name them, so that schemas may be recursive.
 type node struct {
@@ -88,7 +94,8 @@ type Options struct {
 // Parse reads a schema. References are the texts of the schemas whose types it names, each after those that it
 // needs itself.
 func Parse(text string, references []format.Source, o Options) (*Schema, error) {
-	p := &parser{types: make(map[string]*node), o: o}
+	p := &parser{types: make(map[string]*node), o: o, expansion: work.SchemaAccount(format.MaxExpansion)}
+	defer p.expansion.Reset()
 	for _, r := range references {
 		tree, err := format.ParseJSON(r.Text)
 		if err == nil {
@@ -112,7 +119,7 @@ func Parse(text string, references []format.Source, o Options) (*Schema, error) 
 	if err == nil {
 		s.root, err = p.schema(tree, "")
 	}
-	s.types = p.types
+	s.types, s.expansion = p.types, p.expansion.Used()
 	return s, err
 }
 
@@ -120,9 +127,14 @@ type parser struct {
 	types  map[string]*node
 	o      Options
 	judged map[valueOf]bool // whether values fit complete types
+
+	expansion work.Account
 }
 
 func (p *parser) schema(n *format.Node, space string) (*node, error) {
+	if !p.expansion.Take(int(format.NameExpansion(len(space)))) {
+		return nil, format.ErrExpansion
+	}
 	switch n.Kind {
 	case format.String:
 		return p.named(n, space)

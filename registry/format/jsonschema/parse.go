@@ -8,16 +8,22 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
 // Schema is a JSON Schema that was understood.
 type Schema struct {
-	tree     *format.Node
-	compiled *library.Schema
+	tree      *format.Node
+	compiled  *library.Schema
+	meter     *meter
+	expansion int64
+	branches  int                     // about the most that are tried on one value
+	brief     func() (*Schema, error) // a copy for large values; see brevity
 }
 
 // home is the address of a schema that gives itself none. Nothing is fetched from anywhere.
@@ -54,15 +60,34 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 	if err := checkSize(all); err != nil {
 		return nil, err
 	}
+	e := &expansion{work.SchemaAccount(format.MaxExpansion), map[string]library.Regexp{}}
+	defer e.account.Reset()
+	for _, document := range all {
+		if e.paths(document, 0); e.account.Err() != nil {
+			return nil, format.ErrExpansion
+		}
+	}
+	c.UseRegexpEngine(e.pattern)
 	c.UseLoader(documents)
 	if err := c.AddResource(home, value(tree)); err != nil {
 		return nil, err
 	}
 	compiled, err := c.Compile(home)
+	if e.patterns = nil; e.account.Err() != nil {
+		return nil, format.ErrExpansion
+	}
 	if err != nil {
 		return nil, explain(tree, err)
 	}
-	return &Schema{tree, compiled}, nil
+	s := &Schema{tree: tree, compiled: compiled, expansion: e.account.Used()}
+	s.branches = fanOut(compiled, map[*library.Schema]int{})
+	if parts, shared := allParts(compiled); shared { // otherwise the work is not exponential
+		s.meter = newMeter(parts)
+		s.branches += stepsEach / 4 // those of a recursion, as far as the meter allows
+	}
+	references = slices.Clone(references)
+	s.brief = sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) })
+	return s, nil
 }
 
 func resolve(base, reference string) string {
@@ -183,15 +208,6 @@ func sorted(n *format.Node) *format.Node {
 		out.Keys[i], out.Items[i] = n.Keys[from], sorted(n.Items[from])
 	}
 	return out
-}
-
-// Validate reports why a value, as encoding/json decodes it with UseNumber, is no instance of the schema.
-func (s *Schema) Validate(v any) error {
-	err := s.compiled.Validate(v)
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s", strings.Join(strings.Fields(err.Error()), " "))
 }
 
 // Title is what the schema is called, "" for nothing.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 
 	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/linker"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -27,6 +29,7 @@ type Schema struct {
 	// described has the options as messages, whoever wrote them.
 	described *descriptorpb.FileDescriptorProto
 	resolver  linker.Resolver
+	expansion int64
 }
 
 // path is what a schema is called while it is compiled.
@@ -45,6 +48,16 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 			return nil, err
 		}
 		given.Source = strings.NewReader(text)
+	}
+	var all names
+	all.file(text)
+	for _, r := range references {
+		all.file(r.Text)
+	}
+	account := work.SchemaAccount(format.MaxExpansion)
+	defer account.Reset()
+	if !account.Take(int(min(all.expansion(), format.MaxExpansion+1))) {
+		return nil, format.ErrExpansion
 	}
 	var first error
 	compiler := protocompile.Compiler{
@@ -77,7 +90,7 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 		}
 		return nil, fmt.Errorf("%s", strings.TrimPrefix(err.Error(), path+": "))
 	}
-	s := &Schema{file: compiled[0], resolver: linker.ResolverFromFile(compiled[0])}
+	s := &Schema{file: compiled[0], resolver: linker.ResolverFromFile(compiled[0]), expansion: all.expansion()}
 	return s, s.describe()
 }
 
@@ -132,18 +145,38 @@ func nameInJSON(fields []*descriptorpb.FieldDescriptorProto, messages []*descrip
 }
 
 // checkDepth keeps nesting within what a recursive parser can bear.
-func checkDepth(source string) error {
-	depth, line := 0, 1
+func checkDepth(source string) error { return new(names).scan(source) }
+
+// scan counts the declarations of a source, and checks its depth. It takes the longest word of a declaration for its name.
+func (n *names) scan(source string) error {
+	line, word, name := 1, 0, 0
+	scopes := []int{0} // the length of the full name within each open bracket
 	for i := 0; i < len(source); i++ {
+		if c := rune(source[i]); c == '_' || unicode.IsLetter(c) || unicode.IsDigit(c) {
+			word++
+			name = max(name, word)
+			continue
+		}
+		word = 0
+		full := scopes[len(scopes)-1] + 1 + name
 		switch c := source[i]; c {
 		case '\n':
 			line++
-		case '{', '[', '(':
-			if depth++; depth > format.MaxDepth {
+		case ';':
+			n.declare(full)
+			name = 0
+		case '{', '[', '(', '<':
+			n.declare(full)
+			if scopes, name = append(scopes, full), 0; len(scopes)-1 > format.MaxDepth {
 				return &format.LineError{Line: line, Err: fmt.Errorf("the schema is nested more than %d levels deep", format.MaxDepth)}
 			}
-		case '}', ']', ')':
-			depth--
+		case '}', ']', ')', '>':
+			if last := len(scopes) - 1; last > 0 {
+				if name = 0; c != '}' { // the declaration continues
+					name = scopes[last] - scopes[last-1] - 1
+				}
+				scopes = scopes[:last]
+			}
 		case '"', '\'':
 			for i++; i < len(source) && source[i] != c && source[i] != '\n'; i++ {
 				if source[i] == '\\' {

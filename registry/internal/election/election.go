@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // The group protocol and its one version.
@@ -99,10 +101,10 @@ type Member struct {
 // Run takes part until the context ends, and leaves the group then.
 func (m *Member) Run(ctx context.Context) {
 	defer m.leave(context.WithoutCancel(ctx))
-	for pause := 100 * time.Millisecond; ; {
+	for backoff := retry.Between(100*time.Millisecond, 5*time.Second); ; {
 		err := m.join(ctx)
 		if err == nil {
-			pause = 100 * time.Millisecond
+			backoff.Reset()
 			err = m.stay(ctx)
 		}
 		if ctx.Err() != nil {
@@ -118,11 +120,8 @@ func (m *Member) Run(ctx context.Context) {
 		}
 		m.Self.Leader = false
 		m.Changed("", false)
-		select {
-		case <-ctx.Done():
+		if backoff.Wait(ctx) != nil {
 			return
-		case <-time.After(pause):
-			pause = min(2*pause, 5*time.Second)
 		}
 	}
 }

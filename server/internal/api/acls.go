@@ -62,6 +62,7 @@ func describeACLs(c *call, request *wire.DescribeAclsRequest) wire.Message {
 }
 
 func createACLs(c *call, request *wire.CreateAclsRequest) wire.Message {
+	request.Link = nil // only the coordinator of a link may set it, and its requests go straight to the controller
 	governs := c.governs(OpAlter)
 	for _, a := range request.Creations {
 		if unknownACL(a.ResourceType, a.ResourcePatternType, a.Operation, a.PermissionType) || governs && unheardACL(a.ResourceType, a.ResourcePatternType, a.Operation, a.PermissionType) {

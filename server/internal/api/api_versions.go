@@ -17,6 +17,9 @@ import (
 // softwareName is what a client may call itself and its version.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
+// featureProbe is the software name with which a node asks another for its levels of metadata.LinkFeature. Clients do not see them.
+const featureProbe = "millrace-feature-probe"
+
 func apiVersions(c *call, request *wire.ApiVersionsRequest) wire.Message {
 	response := wire.NewApiVersionsResponse()
 	if !validAPIVersions(request, c.version()) {
@@ -37,6 +40,11 @@ func apiVersions(c *call, request *wire.ApiVersionsRequest) wire.Message {
 			continue // the version cannot say that a feature may be off
 		}
 		response.SupportedFeatures = append(response.SupportedFeatures, wire.ApiVersionsResponseSupportedFeatures{Name: name, MinVersion: levels.Min, MaxVersion: levels.Max})
+	}
+	if request.ClientSoftwareName == featureProbe {
+		levels := metadata.BrokerFeatures()[metadata.LinkFeature]
+		response.SupportedFeatures = append(response.SupportedFeatures,
+			wire.ApiVersionsResponseSupportedFeatures{Name: metadata.LinkFeature, MinVersion: levels.Min, MaxVersion: levels.Max})
 	}
 	response.FinalizedFeaturesEpoch = c.image.Offset()
 	finalized := c.finalizedFeatures()

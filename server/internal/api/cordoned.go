@@ -59,7 +59,9 @@ func alterConfigs(c *call, request *wire.AlterConfigsRequest) wire.Message {
 	right := *request
 	right.Resources = slices.DeleteFunc(slices.Clone(request.Resources), func(r wire.AlterConfigsRequestResources) bool {
 		for _, k := range r.Configs {
-			if err := cmp.Or(c.checkCordoned(r.ResourceType, k.Name, k.Value), c.checkLinkKey(r.ResourceType, k.Name)); err != nil {
+			err := cmp.Or(c.checkCordoned(r.ResourceType, k.Name, k.Value), c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value),
+				c.checkTieredCopy(r.ResourceType, r.ResourceName, k.Name, k.Value))
+			if err != nil {
 				refused = append(refused, wire.AlterConfigsResponseResponses{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 				return true
 			}
@@ -84,9 +86,10 @@ func incrementalAlterConfigs(c *call, request *wire.IncrementalAlterConfigsReque
 		err := c.checkLink(&r, request.ValidateOnly)
 		for _, k := range r.Configs {
 			if k.ConfigOperation != 1 { // which deletes
-				err = cmp.Or(err, c.checkCordoned(r.ResourceType, k.Name, k.Value))
+				err = cmp.Or(err, c.checkCordoned(r.ResourceType, k.Name, k.Value),
+					c.checkTieredCopy(r.ResourceType, r.ResourceName, k.Name, k.Value))
 			}
-			err = cmp.Or(err, c.checkLinkKey(r.ResourceType, k.Name))
+			err = cmp.Or(err, c.checkLinkKey(r.ResourceType, r.ResourceName, k.Name, k.Value))
 		}
 		if err != nil {
 			refused = append(refused, wire.IncrementalAlterConfigsResponseResponses{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})

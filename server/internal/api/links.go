@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -28,9 +29,23 @@ const (
 
 // checkLinkKey refuses a change of how a topic is linked unless the caller may alter the settings of the cluster: the topic would get
 // records that the link may read, and the caller perhaps not.
-func (c *call) checkLinkKey(kind int8, key string) error {
-	if kafka.ResourceType(kind) == kafka.ResourceTopic && metadata.IsLinkKey(key) && !c.allowed(OpAlterConfigs, ResCluster, clusterName) {
+func (c *call) checkLinkKey(kind int8, name, key string, value *string) error {
+	switch {
+	case kafka.ResourceType(kind) != kafka.ResourceTopic || !metadata.IsLinkKey(key):
+	case !c.allowed(OpAlterConfigs, ResCluster, clusterName):
 		return kafka.ClusterAuthorizationFailed.Errorf("a change of %s needs ALTER_CONFIGS on the cluster", key)
+	case key == kafka.TopicLink: // a link begins to copy the ACLs of the topic, or a promotion ends that
+		image := c.t.o.Image()
+		return cmp.Or(c.checkGrants(image.Link(image.LinkOf(name))), c.checkGrants(image.Link(*cmp.Or(value, new("")))))
+	}
+	return nil
+}
+
+// checkGrants refuses a change of a link that copies ACLs unless the caller may create and delete ACLs. The caller could otherwise choose
+// a source that gives any right, or keep a right that the source has taken away.
+func (c *call) checkGrants(settings map[string]string) error {
+	if linkproto.Syncs(settings, linkproto.SyncACLs) && !c.allowed(OpAlter, ResCluster, clusterName) {
+		return kafka.ClusterAuthorizationFailed.Errorf("the link copies ACLs (%s), so this needs ALTER on the cluster", linkproto.SyncKey)
 	}
 	return nil
 }
@@ -61,6 +76,17 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 	}
 	old := c.t.o.Image().Link(r.ResourceName) // as new as the controller's answer
 	wanted := controller.Altered(old, r.Configs)
+	if err := cmp.Or(c.checkGrants(old), c.checkGrants(wanted)); err != nil {
+		return err
+	}
+	if config.IsTrue(wanted[controller.LinkTiered]) && !config.IsTrue(old[controller.LinkTiered]) {
+		if err := c.checkTieredVoters(c.t.voters()); err != nil {
+			return err
+		}
+	}
+	if linkproto.Syncs(wanted, linkproto.SyncACLs) && !linkproto.Syncs(old, linkproto.SyncACLs) && c.t.o.Authorizer == nil {
+		return kafka.InvalidConfig.Errorf("%s has %s, but in this cluster %s", linkproto.SyncKey, linkproto.SyncACLs, noAuthorizer)
+	}
 	connection := func(o wire.IncrementalAlterConfigsRequestConfigs) bool { return !strings.HasPrefix(o.Name, "link.") }
 	switch {
 	case wanted[kafka.LinkServers] == "": // it is deleted
@@ -76,7 +102,7 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 	if _, given := wanted[kafka.LinkClusterID]; err == nil && !given && old == nil {
 		r.Configs = append(slices.Clip(r.Configs), wire.IncrementalAlterConfigsRequestConfigs{Name: kafka.LinkClusterID, Value: &id})
 	}
-	return err
+	return cmp.Or(err, c.checkGrants(c.t.o.Image().Link(r.ResourceName))) // a slow source gives others time to create the link
 }
 
 // checkControllers refuses the first link of a cluster while a voter runs a release without links, whose snapshots would lose the states
@@ -100,9 +126,50 @@ func (c *call) checkControllers() error {
 	return nil
 }
 
-// ofLink resolves the keys of a link, with those that exclude topics.
+// checkTieredCopy checks a setting of a topic that may make it the first tiered copy.
+func (c *call) checkTieredCopy(kind int8, name, key string, value *string) error {
+	tiers := kafka.ResourceType(kind) == kafka.ResourceTopic && key == "remote.storage.enable" && value != nil && config.IsTrue(*value)
+	if !tiers || c.image.LinkOf(name) == "" || !c.allowedConfigs(OpAlterConfigs, kafka.ResourceTopic, name) { // the controller refuses that
+		return nil
+	}
+	return c.checkTieredVoters(c.t.voters())
+}
+
+// checkTieredVoters refuses a change that finalizes metadata.TieredLevel while a voter could not replay that record, and would stop. The
+// controller checks the voters that are brokers too.
+func (c *call) checkTieredVoters(voters []int32) error {
+	if c.image.Feature(metadata.LinkFeature) >= metadata.TieredLevel {
+		return nil
+	}
+	if c.t.o.AskController == nil {
+		return kafka.InvalidRequest.Errorf("the first copy is tiered through a broker, which checks the controllers")
+	}
+	request := wire.NewApiVersionsRequest()
+	request.ClientSoftwareName, request.ClientSoftwareVersion = featureProbe, "1"
+	supports := func(f wire.ApiVersionsResponseSupportedFeatures) bool {
+		return f.Name == metadata.LinkFeature && f.MaxVersion >= metadata.TieredLevel
+	}
+	ctx, cancel := context.WithTimeout(c.Context, checkTimeout)
+	defer cancel()
+	for _, id := range voters {
+		if c.image.Broker(id) != nil {
+			continue
+		}
+		response, err := c.t.o.AskController(ctx, id, request)
+		if err != nil {
+			return kafka.UnsupportedVersion.Errorf("the first tiered copy needs all controllers, and node %d does not answer: %v", id, err)
+		}
+		if !slices.ContainsFunc(response.(*wire.ApiVersionsResponse).SupportedFeatures, supports) {
+			return kafka.UnsupportedVersion.Errorf("node %d runs a release without tiered copies; upgrade it first", id)
+		}
+	}
+	return nil
+}
+
+// ofLink resolves the keys of a link, with those that exclude topics, and without the marks of rules.
 func (c *call) ofLink(name string) []config.Entry {
-	own := config.Layer{Source: config.SourceTopic, Values: c.image.Link(name)}
+	own := config.Layer{Source: config.SourceTopic, Values: maps.Clone(c.image.Link(name))}
+	maps.DeleteFunc(own.Values, func(key, _ string) bool { return strings.HasPrefix(key, metadata.LinkRuleMark) })
 	declare := func(key string) config.Key { // one of a later release may be a secret
 		return config.Key{Name: key, Type: config.String, Sensitive: !strings.HasPrefix(key, kafka.LinkLeft)}
 	}

@@ -54,7 +54,7 @@ func TopicKeys() []config.Key {
 // cost a look at their settings.
 func (c *produceCall) checkSchemas(e *replica.AppendEntry, image *metadata.Image) {
 	settings := image.Config(kafka.ResourceTopic, e.Topic)
-	keys, values := settings[validateKeys] == "true", settings[validateValues] == "true"
+	keys, values := config.IsTrue(settings[validateKeys]), config.IsTrue(settings[validateValues])
 	if !keys && !values || e.Err != nil {
 		return
 	}

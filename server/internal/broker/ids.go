@@ -2,34 +2,21 @@ package broker
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"sync"
 
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // ProducerID returns an id that no producer of the cluster was ever given. The error carries
 // COORDINATOR_LOAD_IN_PROGRESS when the client should try again.
 //
-// Every cluster counts ids from 0, and a producer that moves here from the source of a link keeps its id. A partition would take its
-// batches for duplicates of another producer's. So from its first link on, a cluster adds idBase to the count. The broker does that, and
-// not the controller, so that it also holds for the blocks that brokers have already.
+// The broker adds the base of a cluster with links, and not the controller, so that it also holds for the blocks that brokers have already.
 func (b *Broker) ProducerID(ctx context.Context) (int64, error) {
 	id, err := b.ids.next(ctx)
-	if image := b.Image(); err == nil && image != nil && image.Feature(metadata.LinkFeature) > 0 {
-		id += idBase(b.o.ClusterID)
+	if image := b.Image(); err == nil && image != nil {
+		id += image.ProducerIDBase(b.o.ClusterID)
 	}
 	return id, err
-}
-
-// idBase chooses one of two million ranges of 2³² ids by the cluster id. The ranges lie above 2⁴⁰, which no cluster reaches by counting,
-// and below 2⁵³, so that JavaScript reads the ids exactly.
-func idBase(clusterID string) int64 {
-	const first, end = 1 << 8, 1 << 21
-	hash := sha256.Sum256([]byte(clusterID))
-	return (first + int64(binary.BigEndian.Uint64(hash[:])%(end-first))) << 32
 }
 
 // blockSpare is how many ids of a block are left when the next block is fetched.

@@ -66,6 +66,17 @@ func (l *Log) LastBatch() (last record.Header, ok bool, err error) {
 	return l.headerAt(end-1, end)
 }
 
+// BatchAt returns the header of the first batch from an offset on. ok is false if there is none.
+func (l *Log) BatchAt(offset int64) (h record.Header, ok bool, err error) {
+	return l.headerAt(offset, l.end.Load())
+}
+
+// CreatedBefore reports whether the log is known to have got its topic id before a time, by the wall clock.
+func (l *Log) CreatedBefore(t time.Time) bool {
+	info, err := l.fs().Stat(l.path(PartitionMetadataFile))
+	return err == nil && info.ModTime().Before(t)
+}
+
 // LastWritten returns when the log was last appended to, by the wall clock.
 func (l *Log) LastWritten() (time.Time, error) {
 	h, err := l.wakePatiently()

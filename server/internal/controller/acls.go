@@ -11,6 +11,9 @@ import (
 
 // createACLs decides CreateAcls. Entries fail one by one; one that exists already is not written again.
 func (v *view) createACLs(r *wire.CreateAclsRequest) (change, error) {
+	if r.Link != nil {
+		return v.copyRules(r.Link), nil
+	}
 	there := make(map[metadata.ACL]bool)
 	for a := range v.image.ACLs() {
 		there[withoutID(a)] = true
@@ -22,8 +25,7 @@ func (v *view) createACLs(r *wire.CreateAclsRequest) (change, error) {
 		err := checkACL(&a)
 		if err == nil && !there[a] {
 			there[a] = true
-			records = append(records, record{&wire.AccessControlEntryRecord{ID: v.newACLID(), ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType,
-				Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission}, 0})
+			records = append(records, v.aclRecord(a))
 		}
 		response.Results = append(response.Results, wire.CreateAclsResponseResults{ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 	}
@@ -31,6 +33,12 @@ func (v *view) createACLs(r *wire.CreateAclsRequest) (change, error) {
 		return change{}, tooManyRecords
 	}
 	return change{records: records, response: response}, nil
+}
+
+// aclRecord makes the record of a new entry.
+func (v *view) aclRecord(a metadata.ACL) record {
+	return record{&wire.AccessControlEntryRecord{ID: v.newACLID(), ResourceType: a.ResourceType, ResourceName: a.ResourceName,
+		PatternType: a.PatternType, Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission}, 0}
 }
 
 func withoutID(a *metadata.ACL) metadata.ACL {

@@ -138,7 +138,7 @@ func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int1
 			return kafka.UnsupportedVersion.Errorf("it does not support level %d of %s", level, name)
 		}
 	}
-	return nil
+	return v.checkSyncingBroker(ranges[metadata.LinkFeature])
 }
 
 // endIncarnation takes from a broker what its last incarnation had: its leaderships, and, where its tail may be

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
@@ -121,7 +121,11 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 		}
 		changed, err := v.alterIncrementally(caller, who, count[who], a.Configs)
 		done(caller, count, who)
-		if settings += settingsIn(changed); settings > maxRecordsPerRequest {
+		n := settingsIn(changed)
+		if who.kind == kafka.ResourceLink { // one key deletes or pauses a link, with a record for each of its topics
+			n = min(n, len(a.Configs))
+		}
+		if settings += n; settings > maxRecordsPerRequest {
 			return change{}, tooManyRecords
 		}
 		records = append(records, changed...)
@@ -627,9 +631,8 @@ func (v *view) checkClientMetrics(name string, wanted map[string]string) error {
 			}
 		case "match":
 			for _, pattern := range config.ParseList(value) {
-				what, expression, ok := strings.Cut(pattern, "=")
-				if _, err := regexp.Compile(trimmed(expression)); !ok || err != nil || !slices.Contains(clientMatch, trimmed(what)) {
-					return kafka.InvalidConfig.Errorf("match holds %q; want NAME=REGEX with one of the names %s", pattern, strings.Join(clientMatch, ", "))
+				if err := checkClientMatch(pattern); err != nil {
+					return err
 				}
 			}
 		}
@@ -710,4 +713,16 @@ func (v *view) minISRForELR() []record {
 		}
 	}
 	return records
+}
+
+func checkClientMatch(pattern string) error {
+	what, expression, ok := strings.Cut(pattern, "=")
+	_, err := work.SettingPattern(trimmed(expression))
+	if _, large := errors.AsType[*work.Exhausted](err); large {
+		return kafka.InvalidConfig.Errorf("match holds a regular expression that is too large: %v", err)
+	}
+	if !ok || err != nil || !slices.Contains(clientMatch, trimmed(what)) {
+		return kafka.InvalidConfig.Errorf("match holds %q; want NAME=REGEX with one of the names %s", pattern, strings.Join(clientMatch, ", "))
+	}
+	return nil
 }

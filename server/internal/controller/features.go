@@ -115,6 +115,8 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 		return nil
 	case name == metadata.LinkFeature && level == 0 && v.hasLinks():
 		return invalid("the cluster has links; delete them first")
+	case name == metadata.LinkFeature && level < current && v.tieredAsCopy() != "":
+		return invalid("%s was tiered as a copy, and earlier releases would not find its objects", v.tieredAsCopy())
 	case !known && level == 0 && current > 0: // it came from Apache Kafka, and may be turned off
 		return nil
 	case !known:

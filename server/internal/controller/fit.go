@@ -34,12 +34,16 @@ type topicTraits struct {
 	tiered, compacted bool
 }
 
-// FitSettings computes the values of these rules. Two are about several keys at once, and no table declares the third.
+// FitSettings computes the values of these rules. Two are about several keys at once, and no table declares the third. The fourth only says
+// whether registryKey is set, because its URLs may hold a password.
 const (
-	objectStorage = "object storage"
-	listenerNames = "listener names"
-	openToAll     = "allow.everyone.if.no.acl.found"
+	objectStorage  = "object storage"
+	listenerNames  = "listener names"
+	openToAll      = "allow.everyone.if.no.acl.found"
+	schemaRegistry = "schema registry (" + registryKey + ")"
 )
+
+const registryKey = "confluent.schema.registry.url"
 
 var fitRules = []fitRule{
 	{key: objectStorage, fits: leaderHasNone, matters: func(t topicTraits) bool { return t.tiered }},
@@ -72,6 +76,7 @@ var fitRules = []fitRule{
 	{key: "message.timestamp.before.max.ms", fits: atLeast},
 	{key: "message.timestamp.after.max.ms", fits: atLeast},
 	{key: "compression.type"},
+	{key: schemaRegistry, fits: is("set"), matters: validatesSchemas},
 	{key: "transaction.max.timeout.ms", fits: atLeast, matters: named("__transaction_state")},
 	{key: "group.coordinator.rebalance.protocols", fits: includes, matters: named("__consumer_offsets")},
 
@@ -80,10 +85,15 @@ var fitRules = []fitRule{
 	{key: "authorizer.class.name"},
 	{key: "authorizer.learning"},
 	{key: openToAll},
+	{key: "audit.topic", fits: leaderHasNone},
 }
 
 func notInternal(t topicTraits) bool { return !kafka.IsInternalTopic(t.name) }
 func compacted(t topicTraits) bool   { return t.compacted }
+
+func validatesSchemas(t topicTraits) bool {
+	return config.IsTrue(t.own["confluent.key.schema.validation"]) || config.IsTrue(t.own["confluent.value.schema.validation"])
+}
 
 func named(topic string) func(topicTraits) bool {
 	return func(t topicTraits) bool { return t.name == topic }
@@ -114,8 +124,13 @@ func includes(leader, broker string) bool {
 // listeners. store names its object storage, and is "" if it has none.
 func FitSettings(topicKeys, brokerKeys *config.Table, layers []config.Layer, store string,
 	listeners []string) []wire.ReportLoadRequestSettings {
-	open, _ := config.ParseBool(layers[len(layers)-1].Values[openToAll])
+	file, registry := layers[len(layers)-1].Values, "none"
+	if len(config.ParseList(file[registryKey])) > 0 {
+		registry = "set"
+	}
+	open, _ := config.ParseBool(file[openToAll])
 	settings := []wire.ReportLoadRequestSettings{
+		{Name: schemaRegistry, Value: registry},
 		{Name: openToAll, Value: strconv.FormatBool(open)},
 		{Name: objectStorage, Value: store},
 		{Name: listenerNames, Value: strings.Join(slices.Sorted(slices.Values(listeners)), ",")},

@@ -1,11 +1,13 @@
 package controller
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
@@ -30,7 +32,7 @@ func TestEveryDefaultOfTopicsIsJudged(t *testing.T) {
 
 func TestMisfits(t *testing.T) {
 	topicKeys := config.NewTable(slices.Concat(replica.TopicKeys(), commitlog.TopicKeys())...)
-	brokerKeys := config.NewTable(replica.BrokerKeys()...)
+	brokerKeys := config.NewTable(slices.Concat(replica.BrokerKeys(), []config.Key{{Name: "audit.topic", Type: config.String}})...)
 	setupOf := func(file, store string, listeners ...string) setup {
 		layer := config.Layer{Source: config.SourceStaticBroker, Values: map[string]string{}}
 		if key, value, set := strings.Cut(file, "="); set {
@@ -45,6 +47,10 @@ func TestMisfits(t *testing.T) {
 	with := func(file string) setup { return setupOf(file, "s3://a", "IN", "OUT") }
 	usual, noStore := with(""), setupOf("", "", "IN", "OUT")
 	plain, tiered, table := topicTraits{name: "t"}, topicTraits{name: "t", tiered: true}, topicTraits{name: "t", compacted: true}
+	registry := with("confluent.schema.registry.url=http://user:secret@a")
+	validated := func(part string) topicTraits {
+		return topicTraits{own: map[string]string{"confluent." + part + ".schema.validation": "true"}}
+	}
 	for _, c := range []struct {
 		name           string
 		leader, broker setup
@@ -75,9 +81,31 @@ func TestMisfits(t *testing.T) {
 		{"less durability", usual, with("log.durability=cache"), plain, "durability"},
 		{"more durability", with("log.durability=cache"), usual, plain, ""},
 		{"a listener less", usual, setupOf("", "s3://a", "IN"), plain, "listener names"},
+		{"no registry for values", registry, usual, validated("value"), `registry.url) "none", those of broker 1 give "set"`},
+		{"no registry for keys", registry, usual, validated("key"), "confluent.schema.registry.url"},
+		{"no registry, and none is needed", registry, usual, plain, ""},
+		{"away from a leader without a registry", usual, registry, validated("value"), ""},
+		{"another URL of the registry", registry, with("confluent.schema.registry.url=http://b"), validated("value"), ""},
+		{"no audit log", with("audit.topic=audit"), usual, plain, "audit.topic"},
+		{"away from a leader without an audit log", usual, with("audit.topic=audit"), plain, ""},
 	} {
 		if got := c.broker.misfit(c.leader, 1, c.topic); !strings.Contains(got, c.says) || (got == "") != (c.says == "") {
 			t.Errorf("%s: %q, want %q", c.name, got, c.says)
+		}
+	}
+}
+
+func TestAMisfitNamesEachBrokerThatHasTheWrongFile(t *testing.T) {
+	image := restarted(t, nil).log.committed
+	var reports []*report
+	for id, policy := range map[int32]string{1: "delete", 2: "compact", 3: "compact"} {
+		settings := []wire.ReportLoadRequestSettings{{Name: "cleanup.policy", Value: policy}}
+		reports = append(reports, &report{ReportLoadRequest: &wire.ReportLoadRequest{BrokerID: id, Settings: settings}})
+	}
+	f := newFitting(image, reports)
+	for _, id := range []int32{2, 3} {
+		if why := f.misfit(image.Topic("t").ID, 1, id); !strings.HasPrefix(why, fmt.Sprintf("broker %d cannot serve topic t: ", id)) {
+			t.Errorf("the reason for broker %d is %q", id, why)
 		}
 	}
 }

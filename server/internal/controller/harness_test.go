@@ -128,6 +128,7 @@ func brokerKeysForTest() []config.Key {
 	return append(append(BrokerKeys(), tiering(replica.BrokerKeys())...),
 		config.Key{Name: "log.cleanup.policy", Type: config.List, Default: config.Value("delete"), Valid: config.ListOf("compact", "delete"), Update: config.ClusterWide},
 		config.Key{Name: "log.retention.ms", Type: config.Long, Update: config.ClusterWide},
+		config.Key{Name: "remote.log.storage.system.enable", Type: config.Bool, Default: config.Value("false")},
 		config.Key{Name: "log.retention.hours", Type: config.Int, Default: config.Value("168")},
 		config.Key{Name: "log.durability", Type: config.String, Default: config.Value("disk")},
 		config.Key{Name: "min.insync.replicas", Type: config.Int, Default: config.Value("1"), Update: config.ClusterWide},

@@ -49,7 +49,7 @@ func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkSt
 // newCopy describes a copy that begins now, in the place of an earlier one or of none. The generation comes from the clock: a copy that
 // is deleted and made again has the same topic id, and the metadata keeps nothing of the deleted one.
 func (v *view) newCopy(earlier metadata.Copy) metadata.Copy {
-	c := metadata.Copy{CompleteMs: v.now.UnixMilli()}
+	c := metadata.Copy{CompleteMs: v.now.UnixMilli(), Tiered: earlier.Tiered}
 	for b := range v.image.Brokers() {
 		if b.Features[metadata.LinkFeature].Max < metadata.GenerationsLevel {
 			return c
@@ -66,7 +66,7 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 	state, epoch, c := p.Link, p.LeaderEpoch, p.Copy()
 	switch {
 	case r.LinkOpen && state == metadata.LinkOpening:
-		state = metadata.LinkNone
+		state, c.CompleteMs, c.CompleteEnd = metadata.LinkNone, r.LinkCompleteMs, r.LinkCompleteEnd
 	case r.LinkOpen && state == metadata.LinkRestarting:
 		state = metadata.LinkCopying
 	case r.LinkOpen && state == metadata.LinkClosing:

@@ -41,9 +41,12 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 	}
 	switch {
 	case was && is:
-		return nil, nil, v.checkCopy(t.Name, from, old, wanted)
+		if err = v.checkCopy(t.Name, from, old, wanted); err == nil {
+			before, err = v.tierCopy(t, old, wanted)
+		}
+		return before, nil, err
 	case was:
-		before, err = v.promote(t, from, wanted)
+		before, err = v.promote(t, from, old, wanted)
 		return append([]record{leave(from, t.Name)}, before...), nil, err
 	case is:
 		after, err = v.linkBack(t, to, old, wanted)
@@ -54,7 +57,7 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 			return nil, nil, kafka.InvalidConfig.Errorf("%s is for linked topics, and %s is not linked", key, t.Name)
 		}
 	}
-	if _, opening := old[kafka.TopicLinkOpening]; opening && isTrue(wanted["remote.storage.enable"]) {
+	if _, opening := old[kafka.TopicLinkOpening]; opening && isTiered(wanted) && !isTiered(old) {
 		return nil, nil, kafka.InvalidConfig.Errorf("%s cannot be tiered until its promotion has ended", t.Name)
 	}
 	return nil, nil, nil
@@ -65,9 +68,6 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 func (v *view) checkCopy(topic, link string, old, wanted map[string]string) error {
 	if wanted[kafka.TopicLink] != link {
 		return kafka.InvalidConfig.Errorf("%s is copied by the link %s; promote it before another link takes it", topic, link)
-	}
-	if isTrue(wanted["remote.storage.enable"]) {
-		return kafka.InvalidConfig.Errorf("%s is linked, and cannot be tiered before its promotion", topic)
 	}
 	for _, key := range metadata.SourceKeys() {
 		if _, own := old[key]; !own && wanted[key] == v.topicValue(topic, key) {
@@ -81,13 +81,13 @@ func (v *view) checkCopy(topic, link string, old, wanted map[string]string) erro
 }
 
 // promote has the partitions of a copy opened for writes.
-func (v *view) promote(t *metadata.Topic, link string, wanted map[string]string) (records []record, err error) {
+func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
 	maps.DeleteFunc(wanted, func(key, _ string) bool { return metadata.IsLinkKey(key) })
-	if isTrue(wanted["remote.storage.enable"]) {
+	if isTiered(wanted) && !isTiered(old) {
 		return nil, kafka.InvalidConfig.Errorf("%s cannot be tiered until its promotion has ended", t.Name)
 	}
 	for i, p := range t.Partitions {
-		own := metadata.Copy{Generation: p.Copy().Generation}
+		own := lasting(p.Copy())
 		switch p.Link {
 		case metadata.LinkRestarting:
 			return nil, kafka.InvalidConfig.Errorf("%s-%d is being emptied for a new copy; promote the topic when it copies again", t.Name, i)
@@ -107,6 +107,11 @@ func (v *view) promote(t *metadata.Topic, link string, wanted map[string]string)
 	return records, nil
 }
 
+// lasting returns what a partition keeps when it is promoted or linked back.
+func lasting(c metadata.Copy) metadata.Copy {
+	return metadata.Copy{Generation: c.Generation, Tiered: c.Tiered}
+}
+
 // linkBack makes a copy of a topic that has been written to here.
 func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
 	_, opening := old[kafka.TopicLinkOpening]
@@ -115,17 +120,17 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 		return nil, kafka.InvalidConfig.Errorf("there is no link %q", link)
 	case kafka.IsInternalTopic(t.Name):
 		return nil, kafka.InvalidConfig.Errorf("%s is an internal topic, and cannot be linked", t.Name)
-	case isTrue(wanted["remote.storage.enable"]):
+	case isTiered(wanted):
 		return nil, kafka.InvalidConfig.Errorf("%s is tiered, and cannot be linked", t.Name)
 	case opening:
 		return nil, kafka.InvalidConfig.Errorf("the promotion of %s has not ended; link it when it has", t.Name)
 	}
 	wanted[kafka.TopicLinkSince] = strconv.FormatInt(v.now.UnixMilli(), 10)
-	if isTrue(v.image.Link(link)[kafka.LinkPaused]) {
+	if config.IsTrue(v.image.Link(link)[kafka.LinkPaused]) {
 		wanted[kafka.LinkPaused] = "true"
 	}
 	for i, p := range t.Partitions { // the new epoch fences appends under way
-		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, p.Copy()))
+		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, lasting(p.Copy())))
 	}
 	if _, left := v.image.Link(link)[kafka.LinkLeft+t.Name]; left {
 		records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+t.Name, nil))
@@ -177,9 +182,13 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 		if least := v.copyMinInSync(source, factor); least != "" {
 			wanted[minInSyncKey] = least
 		}
+		v.tierIfAsked(link, wanted)
 		return v.createCopy(source, factor, wanted)
 	}
-	restart := source.Link.Restart && isTrue(old[kafka.TopicLinkRestart])
+	if err := v.checkFollows(old, wanted); err != nil {
+		return nil, err
+	}
+	restart := source.Link.Restart && config.IsTrue(old[kafka.TopicLinkRestart])
 	if restart {
 		for _, key := range []string{kafka.TopicLinkRestart, kafka.TopicLinkCut, kafka.TopicLinkSince} {
 			delete(wanted, key)
@@ -234,7 +243,11 @@ func (v *view) createCopy(source *wire.CreateTopicsRequestTopics, factor int16, 
 	}
 	request := &wire.CreateTopicsRequestTopics{Name: source.Name, NumPartitions: source.NumPartitions, ReplicationFactor: factor}
 	records, _, err := v.newTopic(request, id, settings)
-	return v.copying(records), err
+	if err != nil || !isTiered(settings) {
+		return v.copying(records, false), err
+	}
+	first, err := v.allowTieredCopies()
+	return append(first, v.copying(records, true)...), err
 }
 
 func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTopics, restart bool,
@@ -257,14 +270,14 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 		if err != nil {
 			return nil, err
 		}
-		records = append(records, v.copying(added)...)
+		records = append(records, v.copying(added, isTiered(wanted))...)
 	}
 	return records, nil
 }
 
 // copying makes copies of the new partitions among the records.
-func (v *view) copying(records []record) []record {
-	c := v.newCopy(metadata.Copy{})
+func (v *view) copying(records []record, tiered bool) []record {
+	c := v.newCopy(metadata.Copy{Tiered: tiered})
 	for _, r := range records {
 		if p, ok := r.message.(*wire.PartitionRecord); ok {
 			p.Link = int8(metadata.LinkCopying)

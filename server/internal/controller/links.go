@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -24,8 +25,13 @@ func LinkKeys() []config.Key {
 			Doc: "The cluster id of the source. It is stored when the link is created; another cluster at the same address is refused."},
 		{Name: kafka.LinkPaused, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
 			Doc: "Whether the link rests: it copies no records, no new topics and no offsets."},
+		{Name: linkproto.SyncKey, Type: config.List, Default: config.Value(""), Importance: config.Medium,
+			Valid: config.ListOf(linkproto.SyncACLs, linkproto.SyncQuotas),
+			Doc:   "What else the link copies: acls, quotas. Changing a link with acls needs ALTER on the cluster."},
 		{Name: linkFactor, Type: config.Short, Valid: config.Between(1, math.MaxInt16), Importance: config.Medium,
 			Doc: "How many replicas new copies get. Where it is not set: as many as at the source, and at least default.replication.factor."},
+		{Name: LinkTiered, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
+			Doc: "Whether new copies are tiered, except those that are compacted or keep less than log.local.retention.*."},
 	}
 }
 
@@ -47,11 +53,19 @@ func (v *view) alterLink(name string, wanted map[string]string, named []string) 
 		}
 		records = append(records, record{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: 1}, 0})
 	}
+	// A broker has just checked the voters, and the first copy may come much later.
+	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) {
+		level, err := v.allowTieredCopies()
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, level...)
+	}
 	records = append(records, configChanges(kafka.ResourceLink, name, old, wanted)...)
 	if slices.Contains(named, kafka.LinkPaused) {
 		for t := range v.image.LinkedTopics(name) {
 			var value *string
-			if isTrue(wanted[kafka.LinkPaused]) {
+			if config.IsTrue(wanted[kafka.LinkPaused]) {
 				value = config.Value("true")
 			}
 			records = append(records, configRecord(kafka.ResourceTopic, t.Name, kafka.LinkPaused, value))
@@ -74,7 +88,11 @@ func (v *view) deleteLink(name string, old map[string]string, named []string) ([
 	if len(topics) > 0 {
 		return nil, kafka.PolicyViolation.Errorf("the link %s copies %s; promote or delete them first", name, kafka.SomeOf(topics))
 	}
-	return configChanges(kafka.ResourceLink, name, old, nil), nil
+	// The records may need several batches. The first one removes the address and the login, so no secret is left if the controller fails.
+	rest := maps.Clone(old)
+	maps.DeleteFunc(rest, func(key, _ string) bool { return !strings.HasPrefix(key, "link.") })
+	return slices.Concat(configChanges(kafka.ResourceLink, name, old, rest), v.keepSharedRules(name),
+		configChanges(kafka.ResourceLink, name, rest, nil)), nil
 }
 
 // checkLink checks all settings that a link will have.
@@ -89,8 +107,8 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		switch topic, left := strings.CutPrefix(key, kafka.LinkLeft); {
 		case left:
 			err = v.checkLeft(topic, value, set)
-		case key == "link.sync":
-			err = kafka.InvalidConfig.Errorf("link.sync is not supported: a link copies no ACLs, quotas or share groups")
+		case strings.HasPrefix(key, metadata.LinkRuleMark):
+			err = kafka.InvalidConfig.Errorf("%s is set by the controller and cannot be changed", key)
 		case !set:
 		case len(value) > math.MaxInt16:
 			err = kafka.InvalidConfig.Errorf("%s is longer than a value can be, %d bytes", key, math.MaxInt16)
@@ -102,6 +120,14 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		if err != nil {
 			return err
 		}
+	}
+	if sync := wanted[linkproto.SyncKey]; sync != "" && sync != old[linkproto.SyncKey] {
+		if err := v.checkSync(); err != nil {
+			return err
+		}
+	}
+	if config.IsTrue(wanted[LinkTiered]) && !config.IsTrue(old[LinkTiered]) && !v.staticBool("remote.log.storage.system.enable", false) {
+		return kafka.InvalidConfig.Errorf("%s needs remote.log.storage.system.enable=true on the nodes", LinkTiered)
 	}
 	if wanted[kafka.LinkClusterID] == v.clusterID && v.clusterID != "" {
 		return kafka.InvalidConfig.Errorf("the source has the id of this cluster, %s: a cluster cannot copy itself", v.clusterID)
@@ -189,9 +215,4 @@ func (v *view) hasLinks() bool {
 		}
 	}
 	return false
-}
-
-func isTrue(value string) bool {
-	b, _ := config.ParseBool(value)
-	return b
 }

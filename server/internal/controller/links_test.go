@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -14,7 +15,7 @@ import (
 func (k *cluster) joinWithLinks(id int32) {
 	r := k.registration(id, 1, "")
 	r.Features = append(r.Features,
-		wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
+		wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.RulesLevel})
 	k.answer(r)
 	k.beat(id, false, false)
 }
@@ -141,6 +142,50 @@ func TestALargeCopyIsPromoted(t *testing.T) {
 	}
 }
 
+// Pausing a link takes a record for each copy, and deleting it takes one for each promoted topic.
+func TestALinkOfManyTopicsIsPausedAndDeleted(t *testing.T) {
+	const batch = maxRecordsPerRequest/4 + 1
+	k := newCluster(t, 1, nil)
+	k.joinWithLinks(1)
+	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
+	var promotions []*wire.IncrementalAlterConfigsRequest
+	for first := 0; first <= maxRecordsPerRequest; first += batch {
+		create, promote := &wire.CreateTopicsRequest{}, &wire.IncrementalAlterConfigsRequest{}
+		for i := first; i < first+batch; i++ {
+			name := "t" + strconv.Itoa(i)
+			create.Topics = append(create.Topics, wire.CreateTopicsRequestTopics{Name: name, NumPartitions: 1,
+				Link: &wire.CreateTopicsRequestLink{Name: "far", TopicID: kafka.TopicID{0: 7, 1: byte(i >> 8), 2: byte(i)}}})
+			promote.Resources = append(promote.Resources, wire.IncrementalAlterConfigsRequestResources{ResourceType: int8(kafka.ResourceTopic),
+				ResourceName: name, Configs: []wire.IncrementalAlterConfigsRequestConfigs{{Name: kafka.TopicLink, ConfigOperation: opDelete}}})
+		}
+		k.answer(create)
+		promotions = append(promotions, promote)
+	}
+	for _, paused := range []string{"true", ""} {
+		said := k.setKey(kafka.ResourceLink, "far", kafka.LinkPaused, paused)
+		if got := k.log.committed.Config(kafka.ResourceTopic, "t9999")[kafka.LinkPaused]; got != paused {
+			t.Fatalf("the last copy has %s=%s after %s", kafka.LinkPaused, got, said)
+		}
+	}
+	for _, promote := range promotions {
+		k.answer(promote)
+	}
+	if n := len(k.log.committed.Link("far")); n <= maxRecordsPerRequest {
+		t.Fatalf("the link has only %d keys", n)
+	}
+	if said := k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, ""); k.log.committed.Link("far") != nil {
+		t.Errorf("the link exists after %s", said)
+	}
+}
+
+func TestTheLoginOfALinkIsDeletedFirst(t *testing.T) {
+	old := map[string]string{kafka.LinkServers: "h:1", kafka.LinkLeft + "orders": "true", "ssl.key.password": "secret"}
+	records, err := (&view{image: newCluster(t, 1, nil).log.committed}).deleteLink("far", old, nil)
+	if err != nil || len(records) != 3 || records[2].message.(*wire.ConfigRecord).Name != kafka.LinkLeft+"orders" {
+		t.Errorf("got %v, %v", records, err)
+	}
+}
+
 func TestWhatIsStoredOfACopy(t *testing.T) {
 	k, id := newCluster(t, 1, nil), kafka.TopicID{0: 7}
 	k.joinWithLinks(1)
@@ -179,7 +224,10 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 
 	earlier := stored().Generation
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "")
-	leaderAsks(wire.AlterPartitionRequestPartitions{LinkOpen: true})
+	leaderAsks(wire.AlterPartitionRequestPartitions{LinkOpen: true, LinkCompleteMs: 7, LinkCompleteEnd: 8})
+	if stored() != (metadata.Copy{Generation: earlier, CompleteMs: 7, CompleteEnd: 8}) {
+		t.Errorf("after a promotion: %+v", stored())
+	}
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "far")
 	if stored() != (metadata.Copy{Generation: earlier}) {
 		t.Errorf("after a promotion and a link back: %+v", stored())

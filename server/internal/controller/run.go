@@ -188,6 +188,10 @@ func (c *Controller) Tick(now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.begin()
+	select {
+	case <-c.wake: // This call serves it. A signal from begin would otherwise cut short the pause after a refused proposal.
+	default:
+	}
 	l := c.lead
 	if l == nil || l.broken {
 		return c.idle(now)

@@ -141,6 +141,27 @@ func TestTheControllerGoesOnAfterARefusal(t *testing.T) {
 	}
 }
 
+// Each new beginning finds the dead broker again. If that woke the loop, it would spin for as long as the quorum refuses.
+func TestARefusedFencingIsRetriedAfterAPause(t *testing.T) {
+	k := newCluster(t, 1, nil)
+	k.join(2, 1, "")
+	k.c.Refused(2)
+	k.log.refuse = kafka.NotController
+	for range 3 {
+		next := k.c.Tick(k.now)
+		if pause := next.Sub(k.now); pause != fenceRetry || len(k.c.wake) > 0 {
+			t.Fatalf("the loop sleeps for %v, with %d signals to wake it", pause, len(k.c.wake))
+		}
+		k.now = next
+	}
+	k.log.refuse = nil
+	k.c.Tick(k.now)
+	k.deliver()
+	if !k.log.committed.Broker(2).Fenced {
+		t.Error("the broker is not fenced")
+	}
+}
+
 // filling is a quorum whose disk is full after some more batches.
 type filling struct {
 	*fakeLog

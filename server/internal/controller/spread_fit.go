@@ -79,12 +79,13 @@ func (f *fitting) misfit(topic kafka.TopicID, leader, broker int32) string {
 			policy = of["cleanup.policy"]
 		}
 		t.tiered, t.compacted = isTiered(t.own), slices.Contains(config.ParseList(policy), "compact")
-		if why = f.classes[q.class].misfit(of, leader, t); why != "" {
-			why = fmt.Sprintf("broker %d cannot serve topic %s: %s", broker, name, why)
-		}
+		why = f.classes[q.class].misfit(of, leader, t)
 		f.found[q] = why
 	}
-	return why
+	if why == "" {
+		return ""
+	}
+	return fmt.Sprintf("broker %d cannot serve topic %s: %s", broker, f.image.TopicByID(topic).Name, why)
 }
 
 // apply gives the decider the rules, and holds each new broker that would serve some topic unlike all the older brokers. Its file

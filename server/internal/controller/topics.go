@@ -405,10 +405,11 @@ func (v *view) topicDeletionOff() bool { return !v.staticBool("delete.topic.enab
 
 // deleteTopic makes the records of a user's deletion. A link does not copy a deleted topic again.
 func (v *view) deleteTopic(t *metadata.Topic) []record {
+	records := v.keepPromotion(t.Name)
 	if link := v.image.LinkOf(t.Name); link != "" {
-		return []record{leave(link, t.Name), removeTopic(t)}
+		records = append(records, leave(link, t.Name))
 	}
-	return []record{removeTopic(t)}
+	return append(records, removeTopic(t))
 }
 
 func removeTopic(t *metadata.Topic) record { return record{&wire.RemoveTopicRecord{TopicID: t.ID}, 0} }

@@ -81,7 +81,8 @@ func TestAThrottledFetcherIsSilent(t *testing.T) {
 				s.throttled.Store(true)
 				throttle.SetRate(1)
 				defer s.follow(&throttle).Close()
-				if n := s.requestsIn(time.Minute); n != 1 {
+				time.Sleep(time.Minute)
+				if n := s.requests.Load(); n != 1 {
 					t.Errorf("%d requests for 1000 bytes at 1 byte a second", n)
 				}
 				release(&s, &throttle)

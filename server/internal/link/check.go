@@ -60,6 +60,9 @@ func (m *Manager) Check(ctx context.Context, name string, settings map[string]st
 	if len(missing) > 0 {
 		return "", kafka.InvalidConfig.Errorf("the source denies the link %s", strings.Join(missing, "; "))
 	}
+	if _, err := s.syncedRules(ctx, v.node, viewLane, settings); err != nil {
+		return "", kafka.InvalidConfig.Errorf("%v", err)
+	}
 	return v.clusterID, nil
 }
 

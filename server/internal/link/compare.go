@@ -20,10 +20,9 @@ import (
 type comparison struct {
 	step   // its survey has all settings
 	groups []wire.DescribeConfigsResponseSourceGroups
-	shares []string // the share groups, of any topics
-	acls   []metadata.ACL
-	quotas []wire.DescribeClientQuotasResponseEntries
-	all    *survey // every topic of the source; nil unless the comparison covers the link
+	shares []string                   // the share groups, of any topics
+	rules  wire.CreateAclsRequestLink // of the kinds that the source has reported
+	all    *survey                    // every topic of the source; nil unless the comparison covers the link
 }
 
 // differences returns one sentence for each. A difference that many topics share is named once.
@@ -37,14 +36,17 @@ func (c *comparison) differences() (notes []string) {
 	for _, text := range slices.Sorted(maps.Keys(topicsOf)) {
 		notes = append(notes, kafka.SomeOf(topicsOf[text])+": "+text)
 	}
+	missing, extra := c.ofRules()
 	for _, one := range []struct {
 		text  string
 		names []string
 	}{
 		{"these topics of the source match no pattern of the link, and stay behind", c.unmatched()},
 		{"these share groups of the source are not copied", c.shares},
-		{"these ACLs of the source do not exist here", c.missingACLs()},
-		{"these quotas of the source are missing or different here", c.missingQuotas()},
+		{"these ACLs of the source do not exist here", missing[linkproto.SyncACLs]},
+		{"these quotas of the source are missing or different here", missing[linkproto.SyncQuotas]},
+		{"these ACLs exist here and not at the source", extra[linkproto.SyncACLs]},
+		{"these quotas exist here and not at the source", extra[linkproto.SyncQuotas]},
 	} {
 		if slices.Sort(one.names); len(one.names) > 0 {
 			notes = append(notes, one.text+": "+kafka.SomeOf(one.names))
@@ -110,69 +112,30 @@ func (c *comparison) unmatched() []string {
 	})
 }
 
-// Kafka's codes in an ACL, and their names.
-const aclTopic, aclGroup, aclPrefixed = 2, 3, 4
-
-var (
-	aclPermissions = map[int8]string{2: "deny", 3: "allow"}
-	aclResources   = map[int8]string{aclTopic: "topic", aclGroup: "group", 4: "cluster", 5: "transactional id", 6: "delegation token", 7: "user"}
-	aclOperations  = map[int8]string{2: "ALL", 3: "READ", 4: "WRITE", 5: "CREATE", 6: "DELETE", 7: "ALTER", 8: "DESCRIBE", 9: "CLUSTER_ACTION",
-		10: "DESCRIBE_CONFIGS", 11: "ALTER_CONFIGS", 12: "IDEMPOTENT_WRITE", 13: "CREATE_TOKENS", 14: "DESCRIBE_TOKENS"}
-)
-
-func word(names map[int8]string, code int8) string {
-	return cmp.Or(names[code], strconv.Itoa(int(code)))
-}
-
-// missingACLs leaves out the ACLs of other topics and groups.
-func (c *comparison) missingACLs() (missing []string) {
-	here := make(map[metadata.ACL]bool)
-	for a := range c.image.ACLs() {
-		entry := *a
-		entry.ID = kafka.UUID{}
-		here[entry] = true
-	}
-	names := map[int8][]string{aclTopic: c.source.names(), aclGroup: nil}
+// ofRules returns by kind the rules of the source that are missing or different here, and the rules that only this cluster has of a kind
+// that the link copies. It leaves out the ACLs of other topics and groups.
+func (c *comparison) ofRules() (missing, extra map[string][]string) {
+	names := map[int8][]string{metadata.ACLTopic: c.source.names(), metadata.ACLGroup: nil}
 	for _, g := range c.groups {
-		names[aclGroup] = append(names[aclGroup], g.GroupID)
+		names[metadata.ACLGroup] = append(names[metadata.ACLGroup], g.GroupID)
 	}
-	slices.Sort(names[aclGroup])
-	for _, a := range c.acls {
-		prefixed := a.PatternType == aclPrefixed
-		some, limited := names[a.ResourceType]
-		i, covers := slices.BinarySearch(some, a.ResourceName)
-		covers = covers || a.ResourceName == "*" || prefixed && i < len(some) && strings.HasPrefix(some[i], a.ResourceName)
-		if here[a] || limited && !covers {
-			continue
-		}
-		text := fmt.Sprintf("%s %s %s on %s %s", word(aclPermissions, a.Permission), a.Principal, word(aclOperations, a.Operation),
-			word(aclResources, a.ResourceType), a.ResourceName)
-		if prefixed {
-			text += "*"
-		}
-		if a.Host != "*" {
-			text += " from " + a.Host
-		}
-		missing = append(missing, text)
+	slices.Sort(names[metadata.ACLGroup])
+	concerns := func(r metadata.Rule) bool {
+		some, limited := names[r.ACL.ResourceType]
+		return !limited || r.ACL.ResourceName == "*" || r.ACL.Covers(some)
 	}
-	return missing
-}
-
-func (c *comparison) missingQuotas() (missing []string) {
-	for _, theirs := range c.quotas {
-		var entity []metadata.QuotaEntity
-		var words []string
-		for _, e := range theirs.Entity {
-			entity = append(entity, metadata.QuotaEntity{Type: e.EntityType, Name: e.EntityName})
-			words = append(words, e.EntityType+" "+cmp.Or(deref(e.EntityName), "<default>"))
-		}
-		slices.Sort(words)
-		ours := c.image.Quota(entity)
-		for _, v := range theirs.Values {
-			if ours == nil || ours.Values[v.Key] != v.Value {
-				missing = append(missing, fmt.Sprintf("%s=%s of %s", v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64), strings.Join(words, " and ")))
-			}
+	missing, extra = make(map[string][]string), make(map[string][]string)
+	theirs, ours := metadata.SourceRules(&c.rules), c.image.Rules()
+	for id, r := range theirs {
+		if ours[id].Value != r.Value && concerns(r) {
+			missing[r.Kind()] = append(missing[r.Kind()], r.String())
 		}
 	}
-	return missing
+	for id, r := range ours {
+		copied := slices.Contains(c.rules.Kinds, r.Kind()) && linkproto.Syncs(c.image.Link(c.link), r.Kind())
+		if copied && theirs[id].Value == 0 && (r.Entity != nil || r.ACL.OfClients()) && concerns(r) {
+			extra[r.Kind()] = append(extra[r.Kind()], r.String())
+		}
+	}
+	return missing, extra
 }

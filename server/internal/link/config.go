@@ -92,11 +92,6 @@ func refreshOf(settings map[string]string) time.Duration {
 	return 5 * time.Second
 }
 
-func isTrue(value string) bool {
-	b, _ := config.ParseBool(value)
-	return b
-}
-
 // parseServers reads bootstrap.servers. As in Kafka's clients, an address may begin with a protocol, which says nothing.
 func parseServers(list string) (all []peer.Endpoint, err error) {
 	for _, address := range config.ParseList(list) {

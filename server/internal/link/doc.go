@@ -1,10 +1,11 @@
-// Package link keeps the copies of another cluster's topics in step with it: which topics there are, their partitions and settings, and
-// the offsets of their groups. Package replica copies the records, over the connections of this package.
+// Package link keeps the copies of another cluster's topics in step with it: which topics there are, their partitions and settings, the
+// offsets of their groups, ACLs and quotas. Package replica copies the records, over the connections of this package.
 //
 // A link is a config resource (kafka.ResourceLink). One broker coordinates it (Coordinator), in rounds:
 //
 //	source ──survey──► step.go, pure: (survey, our image) ──► CreateTopics with the tag link ──► controller
 //	source ──offsets─► step.go, pure: (offsets, our watermarks) ──► OffsetCommit with the tag link ──► coordinators of the groups
+//	source ──rules───► metadata.RuleChanges, pure ──► CreateAcls with the tag link ──► controller
 //
 // A link has no state beside the metadata and the logs, so any broker can run the next round. The controller and the coordinators of
 // groups check each request against their own image: one that arrives after a promotion changes nothing.

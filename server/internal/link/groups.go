@@ -48,7 +48,22 @@ func (s *source) groups(ctx context.Context, lane peer.Lane, v *survey, wanted f
 	slices.SortFunc(all, func(a, b *sourceGroup) int {
 		return cmp.Or(strings.Compare(a.id, b.id), cmp.Compare(len(b.offsets), len(a.offsets)))
 	})
-	return slices.CompactFunc(all, func(a, b *sourceGroup) bool { return a.id == b.id }), cmp.Or(errs...)
+	return slices.CompactFunc(all, func(a, b *sourceGroup) bool { return a.id == b.id }), cmp.Or(append(errs, s.coordinated(ctx, lane, v))...)
+}
+
+// coordinated returns an error if some groups of the source have no coordinator among the brokers of a survey. No broker lists them then.
+func (s *source) coordinated(ctx context.Context, lane peer.Lane, v *survey) error {
+	now, err := s.listTopics(ctx, lane, []string{kafka.ConsumerOffsetsTopic}, nil)
+	if err != nil || now.topics[kafka.ConsumerOffsetsTopic] == nil {
+		return err
+	}
+	for _, p := range now.topics[kafka.ConsumerOffsetsTopic].partitions { // there are none if the link may not describe the topic
+		if !slices.Contains(v.brokers, p.LeaderID) {
+			return fmt.Errorf("partition %d of %s in the source has no leader, so its groups are unknown",
+				p.PartitionIndex, kafka.ConsumerOffsetsTopic)
+		}
+	}
+	return nil
 }
 
 // groupsOf returns the wanted groups that a broker coordinates.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -128,7 +129,7 @@ func (r *runner) round(ctx context.Context, only []string, anew bool) (report *R
 func (r *runner) follow(ctx context.Context, only []string, anew bool, report *Report) (changed bool, err error) {
 	image := r.m.o.Image()
 	settings := image.Link(r.name)
-	if isTrue(settings[kafka.LinkPaused]) && !anew {
+	if config.IsTrue(settings[kafka.LinkPaused]) && !anew {
 		report.Topics, report.Groups = r.report.Load().Topics, r.report.Load().Groups
 		return false, nil
 	}
@@ -145,7 +146,7 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 	}
 	s := &step{link: r.name, image: image, source: v, keys: r.m.o.TopicKeys, defaults: r.m.o.Defaults(image)}
 	plan := s.topics()
-	if isTrue(settings[kafka.LinkPaused]) {
+	if config.IsTrue(settings[kafka.LinkPaused]) {
 		plan.changes = nil
 	}
 	changed, err = r.changeTopics(ctx, plan)
@@ -159,10 +160,12 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 	var groups []*sourceGroup
 	var unlisted error
 	if wanted := linkproto.PatternsOf(settings, kafka.LinkGroups); len(wanted) > 0 {
-		groups, unlisted = src.groups(ctx, roundLane, v, wanted.Match)
+		if groups, unlisted = src.groups(ctx, roundLane, v, wanted.Match); unlisted != nil {
+			unlisted = fmt.Errorf("%s: %w", linkproto.GroupsUnknown, unlisted)
+		}
 	}
 	report.Groups = r.copyOffsets(ctx, src, s, groups)
-	return changed, errors.Join(err, unlisted, r.endCuts(ctx, s))
+	return changed, errors.Join(err, unlisted, r.endCuts(ctx, s), r.copyRules(ctx, src, s))
 }
 
 // changeTopics sends the changes of a plan to the controller, and adds its refusals to the notes.

@@ -53,7 +53,7 @@ func (s *step) topics() topicsPlan {
 // topic returns the request that brings the copy of a topic up to date, nil if it needs none or can have none.
 func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopics, note string) {
 	ours, settings := s.image.Topic(theirs.name), s.image.Config(kafka.ResourceTopic, theirs.name)
-	restart := isTrue(settings[kafka.TopicLinkRestart]) && !s.isAhead(theirs) // else it deletes what the source has yet to copy
+	restart := config.IsTrue(settings[kafka.TopicLinkRestart]) && !s.isAhead(theirs) // else it deletes what the source has yet to copy
 	switch other := settings[kafka.TopicLink]; {
 	case other != "" && other != s.link:
 		return nil, "not copied: the link " + other + " copies a topic of this name"

@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -47,6 +48,11 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 		}
 	}
 	byLeader := layOut(v, view)
+	for _, t := range view.SourceTopics {
+		for i, p := range t.SourcePartitions {
+			t.SourcePartitions[i].PromotedAt = v.topics[t.Name].promotedAt(image.Topic(t.Name), p.PartitionIndex, p.LeaderEpoch)
+		}
+	}
 	leaders := slices.Sorted(maps.Keys(byLeader))
 	errs := make([]error, len(leaders))
 	each(len(leaders), func(i int) { errs[i] = s.viewPartitions(ctx, leaders[i], byLeader[leaders[i]]) })
@@ -62,10 +68,13 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 
 	c := comparison{step: step{link: link, image: image, source: v, keys: m.o.TopicKeys, defaults: m.o.Defaults(image)},
 		groups: view.SourceGroups, shares: shares}
-	c.acls, err = s.acls(ctx, v.node)
-	note("the source did not report its ACLs", err)
-	c.quotas, err = s.quotas(ctx, v.node)
-	note("the source did not report its quotas", err)
+	for _, kind := range ruleKinds {
+		if err := kind.read(s, ctx, v.node, viewLane, &c.rules); err == nil {
+			c.rules.Kinds = append(c.rules.Kinds, kind.word)
+		} else if !errors.Is(err, errNoAuthorizer) || linkproto.Syncs(image.Link(link), kind.word) {
+			note("the source did not report its "+kind.name, err)
+		}
+	}
 	if c.coversLink() {
 		c.all, err = s.listTopics(ctx, viewLane, nil, func(string) bool { return true })
 		note("the source did not report its other topics", err)
@@ -95,6 +104,17 @@ func layOut(v *survey, view *wire.DescribeConfigsResponseSource) map[int32]viewe
 			Name: name, TopicID: t.id, ErrorCode: t.code, Link: t.settings[kafka.TopicLink], SourcePartitions: partitions})
 	}
 	return byLeader
+}
+
+// promotedAt returns the offset at which a promotion has ended our copy of a partition. It is NoOffset if that is unknown, or if the
+// source may have followed ours since: it is a copy, or its leader epoch has reached the range of the promotion.
+func (t *sourceTopic) promotedAt(ours *metadata.Topic, partition, theirEpoch int32) int64 {
+	p := ours.Partition(partition)
+	if p == nil || p.Link != metadata.LinkNone || p.Copy().CompleteMs == 0 || !t.id.IsZero() && t.id != ours.ID ||
+		t.settings[kafka.TopicLink] != "" || theirEpoch/linkproto.PromotedEpoch >= p.LeaderEpoch/linkproto.PromotedEpoch {
+		return kafka.NoOffset
+	}
+	return p.Copy().CompleteEnd
 }
 
 func (parts viewed) byTopic() map[string][]int32 {
@@ -223,42 +243,6 @@ func (s *source) missingUsers(ctx context.Context, node int32, image *metadata.I
 	}
 	slices.Sort(users)
 	return slices.Compact(users), nil
-}
-
-// acls returns all ACLs of the source; one without an authorizer has none.
-func (s *source) acls(ctx context.Context, node int32) (all []metadata.ACL, err error) {
-	const matchAny = 1
-	request := &wire.DescribeAclsRequest{ResourceTypeFilter: matchAny, PatternTypeFilter: matchAny, Operation: matchAny, PermissionType: matchAny}
-	response, err := ask[*wire.DescribeAclsResponse](ctx, s, node, viewLane, request)
-	switch {
-	case err != nil:
-		return nil, err
-	case response.ErrorCode == kafka.ClusterAuthorizationFailed:
-		return nil, response.ErrorCode.Errorf("it denies the link DESCRIBE on the cluster")
-	case response.ErrorCode != kafka.None && response.ErrorCode != kafka.SecurityDisabled:
-		return nil, response.ErrorCode
-	}
-	for _, r := range response.Resources {
-		for _, a := range r.Acls {
-			all = append(all, metadata.ACL{ResourceType: r.ResourceType, ResourceName: r.ResourceName, PatternType: r.PatternType,
-				Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType})
-		}
-	}
-	return all, nil
-}
-
-// quotas returns all client quotas of the source.
-func (s *source) quotas(ctx context.Context, node int32) ([]wire.DescribeClientQuotasResponseEntries, error) {
-	response, err := ask[*wire.DescribeClientQuotasResponse](ctx, s, node, viewLane, wire.NewDescribeClientQuotasRequest())
-	switch {
-	case err != nil:
-		return nil, err
-	case response.ErrorCode == kafka.ClusterAuthorizationFailed:
-		return nil, response.ErrorCode.Errorf("it denies the link DESCRIBE_CONFIGS on the cluster")
-	case response.ErrorCode != kafka.None:
-		return nil, response.ErrorCode
-	}
-	return response.Entries, nil
 }
 
 // tombstonesAtLeast is Kafka's default of delete.retention.ms. With less, a pause of a night can make a copy useless.

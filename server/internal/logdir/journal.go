@@ -54,6 +54,7 @@ type journal struct {
 	uses   uint32    // counts runs: Log.journaled names the last one that a partition is in
 	frame  []byte    // the one being filled, in an aligned buffer
 	turned time.Time // when the run began
+	now    func() time.Time
 	// above is the greatest run of an earlier process that the floor mentions. Every new run is greater.
 	above uint64
 	// runs are the last ones, the newest first: a start finds one of the last two that used each half.
@@ -109,6 +110,7 @@ const (
 var journalFiles = [2]string{"millrace-journal.0", "millrace-journal.1"}
 
 func (j *journal) init(d *Dir) {
+	j.now = time.Now
 	j.dir, j.limit = d, journalHalf
 	for i := range j.halves {
 		j.halves[i].path = d.File(journalFiles[i])
@@ -134,7 +136,7 @@ func (j *journal) choose(items []syncItem) (chosen int) {
 			continue
 		}
 		if _, barred := j.barred[it.log.key()]; barred {
-			turn = time.Since(j.turned) > barredMost
+			turn = j.now().Sub(j.turned) > barredMost
 			continue
 		}
 		if !ok || n == 0 || n > share {
@@ -190,7 +192,7 @@ func (j *journal) turn() bool {
 	if other.draining.Load() || j.run != 0 && !j.drain(h) {
 		return false
 	}
-	j.at, j.turned = 1-j.at, time.Now()
+	j.at, j.turned = 1-j.at, j.now()
 	j.run, j.next, j.uses = max(j.run+1, j.above+1, uint64(time.Now().UnixNano())), 0, j.uses+1
 	other.used, other.parts = 0, other.parts[:0]
 	copy(j.runs[1:], j.runs[:])

@@ -10,6 +10,8 @@ import (
 type Simulation struct {
 	// After takes the place of timers and goroutines, except that of Queue. It runs f after a delay, never before it has returned.
 	After func(delay time.Duration, f func())
+	// Now takes the place of the clock that decides when a log returns to the journal.
+	Now func() time.Time
 	// JournalBytes is the size of a half of the journal. A small one makes the journal switch halves often.
 	JournalBytes int64
 	// AlwaysUnderLoad makes logs buffer small appends however little is written.
@@ -23,6 +25,9 @@ func (d *Dir) Simulate(s Simulation) {
 	if s.After != nil {
 		d.tasks.crank = s.After
 	}
+	if s.Now != nil {
+		d.journal.now = s.Now
+	}
 	if s.JournalBytes > 0 {
 		d.journal.limit = s.JournalBytes
 	}
@@ -31,6 +36,18 @@ func (d *Dir) Simulate(s Simulation) {
 	}
 	if planted.Enabled && s.SkipSyncs {
 		d.sync.syncs = func([]syncItem) error { return nil }
+	}
+}
+
+// AwaitJobs waits for all jobs of Queue, including those that they queue.
+func (d *Dir) AwaitJobs() {
+	for more := true; more; {
+		more = false // a directory that is stopping drops the job
+		d.Queue(func() {
+			d.filer.mu.Lock()
+			defer d.filer.mu.Unlock()
+			more = len(d.filer.jobs) > 0
+		}).Wait()
 	}
 }
 

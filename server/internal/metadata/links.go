@@ -1,6 +1,8 @@
 package metadata
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"iter"
 	"slices"
 	"strconv"
@@ -40,15 +42,57 @@ const LinkFeature = "millrace.version"
 // finalized, so that a broker can be rolled back.
 const GenerationsLevel = 2
 
+// RulesLevel is the level with which a broker registers if it copies ACLs and quotas. It is never finalized either: earlier releases keep
+// the marks of rules as they keep any setting. The controller requires it of all brokers while a link has link.sync.
+const RulesLevel = 3
+
+// TieredLevel is finalized with the first tiered copy or link.tiered. It keeps out nodes that would not find the objects of such a copy.
+const TieredLevel = 4
+
+// ProducerIDBase returns what a cluster adds to its count of producer ids. Every cluster counts from 0, and a producer that moves here from
+// the source of a link keeps its id. A partition would take its batches for duplicates of another producer's.
+//
+// So from its first link on, the cluster id chooses one of two million ranges of 2³² ids. The ranges lie above 2⁴⁰, which no cluster
+// reaches by counting, and below 2⁵³, so that JavaScript reads the ids exactly.
+func (i *Image) ProducerIDBase(clusterID string) int64 {
+	if i.Feature(LinkFeature) == 0 {
+		return 0
+	}
+	const first, end = leastLinkedID >> 32, 1 << 21
+	hash := sha256.Sum256([]byte(clusterID))
+	return (first + int64(binary.BigEndian.Uint64(hash[:])%(end-first))) << 32
+}
+
+const leastLinkedID = 1 << 40
+
+// LeastProducerID returns the bound below which an id is from before the first link, so that a producer of a source may have it too.
+func (i *Image) LeastProducerID() int64 {
+	if i.Feature(LinkFeature) == 0 {
+		return 0
+	}
+	return leastLinkedID
+}
+
 // Copy is what any leader or replica of a linked partition must know to keep it equal to its source.
 type Copy struct {
 	// Generation changes whenever the copy begins from nothing. The topic id and the leader epochs are the source's, so they cannot show
 	// that. It outlasts the promotion, since a replica may return later. It is 0 if the copy began while a node ran an earlier release.
 	Generation int64
 	// A log that reaches CompleteEnd has all that the source had at CompleteMs, in milliseconds since 1970. That is 0 if it is unknown.
+	// In a promoted partition, they say when and at which offset the copy ended.
 	CompleteMs, CompleteEnd int64
 	// Stale says that the copy has stopped because it may have missed tombstones. Only a restart or a promotion ends that.
 	Stale bool
+	// Tiered says that the partition was tiered as a copy. It outlasts restarts and the promotion.
+	Tiered bool
+}
+
+// TierGeneration returns the generation under which object storage has the partition, or 0 for the place of an ordinary partition.
+func (c Copy) TierGeneration() int64 {
+	if !c.Tiered {
+		return 0
+	}
+	return c.Generation
 }
 
 // Copy returns the zero value for a partition that was never linked.
@@ -62,13 +106,14 @@ func (p *Partition) Copy() Copy {
 // Put sets the fields of a record.
 func (c Copy) Put(r *wire.PartitionRecord) {
 	r.LinkGeneration, r.LinkCompleteMs, r.LinkCompleteEnd, r.LinkStale = c.Generation, c.CompleteMs, c.CompleteEnd, c.Stale
+	r.LinkTiered = c.Tiered
 }
 
 // Outdated reports whether a broker's log of a generation belongs to an earlier copy, and must be replaced by an empty one.
 //
 // A log has the generation 0 if an earlier release made it, or a crash took its mark. The controller then decides: a restart ends only
 // when the ISR has emptied its logs, and it clears the ELR. So every replica that may be elected cleanly has the current generation.
-// The same holds for any mark while the records are this cluster's own.
+// The same holds for any mark while the records are this cluster's own. The first ISR of a new copy is an exception, which the broker checks.
 func (p *Partition) Outdated(broker int32, generation int64) bool {
 	switch current := p.Copy().Generation; {
 	case current == 0 || current == generation:

@@ -92,7 +92,7 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 		Link:      LinkState(m.Link),
 		Unsettled: d.unsettled(Unsettled{m.RemovingReplicas, m.AddingReplicas, m.EligibleLeaderReplicas, m.LastKnownElr}),
 	}
-	if c := (Copy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale}); c != (Copy{}) {
+	if c := (Copy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered}); c != (Copy{}) {
 		p.copy = new(c)
 	}
 	switch at, n := int(m.PartitionID), len(t.Partitions); {

@@ -314,8 +314,8 @@ func (s *Store) restart(p SnapshotPosition) error {
 	return s.beginAnew(raftState{offset: p.ID.end, index: p.Index + 1, floor: p.ID.end, committed: p.ID.end})
 }
 
-// beginAnew empties the log, so that it continues at state.offset. The floor must never be above the end of the log: it is lowered
-// first, and raised when the names of the files are durable.
+// beginAnew empties the log, so that it continues at state.offset. The floor must never be above the end of the log, and a crash can
+// leave any part of the old segments. So the floor drops to zero first, and is raised when the names of the files are durable.
 func (s *Store) beginAnew(state raftState) error {
 	durable := func(state raftState) error {
 		s.state = state
@@ -325,7 +325,7 @@ func (s *Store) beginAnew(state raftState) error {
 		return s.file.Sync()
 	}
 	before := s.state
-	before.floor = min(before.floor, state.offset)
+	before.floor = 0
 	if err := durable(before); err != nil {
 		return err
 	}

@@ -119,7 +119,7 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 		s.Tier = tiering.Config{}
 	}
 	if s.link = parseLinkSettings(image.Config(kafka.ResourceTopic, name)); s.link.name != "" { // the log start follows the source's
-		s.log.Linked, s.log.RetentionMs, s.log.RetentionBytes, s.Tier = true, -1, -1, tiering.Config{}
+		s.log.Linked, s.log.RetentionMs, s.log.RetentionBytes, s.Tier = true, -1, -1, s.Tier.OfCopy()
 	}
 	if m.tiers == nil && s.Tier.Enabled {
 		m.log.Error("this broker has no object storage, so the clients of a tiered topic that it leads get an error for the "+
@@ -170,6 +170,13 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 // applyTopic brings the replicas of one topic in line with the image.
 func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *wakes) {
 	t := m.topics.byID(now.ID)
+	if t != nil {
+		for p := range t.all() {
+			if now.Partition(p.index) == nil { // a snapshot has replaced the topic with a copy that has its id and fewer partitions
+				m.remove(p, wake)
+			}
+		}
+	}
 	var fresh []*Partition
 	for n, part := range now.Partitions {
 		var p *Partition
@@ -232,7 +239,7 @@ func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakes) {
 		tiered := p.tiering.Load() != nil
 		m.remove(p, wake)
 		if tiered {
-			m.tiers.Remove(p.tp(), t.id, p.currentRole().epoch, func() bool { return true })
+			m.tiers.Remove(p.tierPlace(p.currentRole()), p.currentRole().epoch, func() bool { return true })
 		}
 	}
 	m.topics.remove(t)

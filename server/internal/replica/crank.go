@@ -42,6 +42,8 @@ const (
 	AcksEarlyWhileMoving                    // acks=1 does not wait for the watermark while the only replica of a partition moves
 	KeepsEarlierCopy                        // a replica that missed the restart of a copy keeps its log
 	ForgetsLag                              // the new leader of a copy counts as complete
+	CutsCompactedCopy                       // link.cut shortens a compacted log, and does not empty it
+	TrustsWayBack                           // a topic that is linked back counts as complete
 )
 
 // Turn hands the manager to the simulator. Call it before Load.
@@ -52,7 +54,7 @@ func (m *Manager) Turn(c *Crank) {
 		m.tiers.Simulate(c.After)
 	}
 	for _, d := range m.dirs {
-		d.Simulate(logdir.Simulation{After: c.After, SkipSyncs: m.broken(AcksUnsynced)})
+		d.Simulate(logdir.Simulation{After: c.After, Now: m.wall, SkipSyncs: m.broken(AcksUnsynced)})
 	}
 }
 
@@ -124,7 +126,7 @@ func (m *Manager) FetchFromSources() (take func()) {
 // Rest waits for the two things that run beside the simulator: creating and deleting replicas, and answering requests.
 func (m *Manager) Rest() {
 	for _, d := range m.dirs {
-		d.Queue(func() {}).Wait()
+		d.AwaitJobs()
 	}
 	m.answers.Wait()
 }

@@ -401,8 +401,12 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		}
 		return code.Errorf("node %d is no replica of %s", req.ReplicaID, p.tp())
 	}
+	remote, err := p.tieringFor(role, req.ReplicaID)
+	if err != nil {
+		return err
+	}
 	r.LogStartOffset = p.log.StartOffset()
-	remote, epochEnd := p.tieringFor(req.ReplicaID), p.epochEnd
+	epochEnd := p.epochEnd
 	if remote != nil {
 		r.LogStartOffset, epochEnd = remote.Start(), p.epochEndFor
 	}
@@ -422,8 +426,13 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		if it.FetchOffset < r.LogStartOffset { // whatever the epochs say, there is nothing left to agree on
 			return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", it.FetchOffset, p.tp(), r.LogStartOffset)
 		}
-		if req.ReplicaID >= 0 && !role.electable(req.ReplicaID) && p.endsInGap(it.FetchOffset, end.Offset) {
-			end.Offset = r.LogStartOffset // it copies the log anew
+		switch { // the cases in which a follower copies the log anew
+		case req.ReplicaID < 0 || role.electable(req.ReplicaID):
+		case p.endsInGap(it.FetchOffset, end.Offset):
+			end.Offset = r.LogStartOffset
+		case end.Offset == r.LogStartOffset && end.Offset > 0 && it.LastFetchedEpoch < role.epoch:
+			// Its last epoch may have ended anywhere before this log's start, so its last records may not be the leader's.
+			end.Offset--
 		}
 		if end.Epoch < it.LastFetchedEpoch || end.Offset < it.FetchOffset {
 			r.HighWatermark = p.high.Load()
@@ -432,7 +441,10 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 			return nil
 		}
 	}
-	if req.ReplicaID >= 0 && wake != nil && it.FetchOffset >= r.LogStartOffset && it.FetchOffset <= p.log.EndOffset() {
+	from := it.FetchOffset
+	if seam := p.seamBytes(req, it); seam > 0 {
+		from, maxBytes = from-1, min(maxBytes, seam)
+	} else if req.ReplicaID >= 0 && wake != nil && it.FetchOffset >= r.LogStartOffset && it.FetchOffset <= p.log.EndOffset() {
 		if err := p.fetched(req, it, wake); err != nil {
 			return err
 		}
@@ -465,7 +477,6 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		}
 	}
 	p.disk.Touch()
-	from := it.FetchOffset
 	if remote != nil && from < p.log.StartOffset() {
 		next, err := fetchTiered(remote, req, it, r, maxBytes, first, wake == nil)
 		if err != nil || r.Slice.Range != nil || next == from {

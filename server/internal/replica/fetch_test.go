@@ -83,6 +83,41 @@ func TestFetchBelowTheStart(t *testing.T) {
 	check(t, "below the start", kafka.CodeOf(read(0).Err), kafka.OffsetOutOfRange)
 }
 
+// A former leader returns with a record at offset 1 that no other replica got, and the leader's log begins at 2. In a tiered topic, that
+// record would replace the right one in object storage.
+func TestAFollowerWhoseLogEndsAtTheLeadersStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		isr       []int32
+		lastEpoch int32
+		want      EpochEnd
+	}{
+		"its last epoch is forgotten":   {[]int32{1}, 0, EpochEnd{0, 1}},
+		"its last epoch is the current": {[]int32{1}, 3, EpochEnd{-1, -1}},
+		"its log is empty":              {[]int32{1}, -1, EpochEnd{-1, -1}},
+		"it is in sync":                 {[]int32{1, 2}, 0, EpochEnd{-1, -1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, vfs.NewMem(), nil).load()
+			defer n.close()
+			n.apply(topicRecords("t", idT, 1)...)
+			n.append("t", 0, -1, "a")
+			n.apply(partitionRecord(idT, 0, 3, 1))
+			n.append("t", 0, -1, "b", "c")
+			deleted := make(chan error, 1)
+			n.m.DeleteRecords("t", 0, 2, time.Minute, func(_ int64, err error) { deleted <- err })
+			check(t, "delete", <-deleted, nil)
+			change := wire.NewPartitionChangeRecord()
+			change.TopicID, change.PartitionID, change.Replicas, change.Isr = idT, 0, []int32{1, 2}, c.isr
+			n.apply(change)
+			req := fetchOf("t", 2)
+			req.ReplicaID, req.Partitions[0].LastFetchedEpoch = 2, c.lastEpoch
+			got := &n.fetch(req).Responses[0]
+			check(t, "the error", got.Err, nil)
+			check(t, "where the logs diverge", got.Diverging, c.want)
+		})
+	}
+}
+
 // TestFetchOfAReplicaToBe: a node that is no replica as far as this leader knows asks again.
 func TestFetchOfAReplicaToBe(t *testing.T) {
 	n := newNode(t, vfs.NewMem(), nil).load()

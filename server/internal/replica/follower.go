@@ -30,6 +30,8 @@ func (p follower) Position() fetcher.Position {
 	}
 	if basis, ask := p.unconfirmed(p.currentRole().epoch); ask {
 		at.LastEpoch, at.End, at.Flushed = basis.Epoch, replication.ProbeOffset, replication.ProbeOffset
+	} else if p.needsSeam() {
+		at.Start = askSeam
 	}
 	return at
 }
@@ -79,6 +81,9 @@ func (d *logDir) Store(answers []fetcher.Answer) {
 func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 	if answer.FetchOffset == replication.ProbeOffset {
 		return p.confirmBasis(answer)
+	}
+	if taken, err := p.takeSeam(answer); taken {
+		return err
 	}
 	a, epoch, got := answer.Response, answer.Epoch, fetchAnswer(answer)
 	got.CompactedTo = p.compactedTo(answer)

@@ -98,9 +98,8 @@ func (t *sourceTopic) leaderOf(r *linkRun) (*finding, linklead.Stop) {
 	case part.LeaderID < 0:
 		return nil, linklead.WaitsFor("the partition has no leader at the source")
 	}
-	log := r.p.log
 	f := &finding{run: r, node: part.LeaderID, Finding: linklead.Finding{Epoch: max(part.LeaderEpoch, kafka.NoEpoch), Start: -1, High: -1}}
-	f.Common, f.next = log.EndOffset(), log.LastEpoch()
+	f.Common, f.next = r.p.log.EndOffset(), r.p.lastCopiedEpoch()
 	if f.Epoch >= 0 {
 		f.next = min(f.next, f.Epoch) // the source cannot have a later one
 	}

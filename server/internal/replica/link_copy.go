@@ -152,6 +152,9 @@ func (c *linkLead) store(a *linklead.Action, wake *wakes) error {
 
 // takeStart deletes what the source has deleted, as far as that is committed here.
 func (c *linkLead) takeStart(start int64, wake *wakes) {
+	if t := c.p.tiering.Load(); t != nil {
+		t.FollowStart(min(start, c.p.high.Load()))
+	}
 	if c.p.takeStart(start) {
 		c.p.wakeFetches(wake)
 	}

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"time"
+
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
@@ -23,7 +25,15 @@ func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
 		p.readFailed(err)
 		return false
 	}
-	return m.outdated(p, part)
+	return m.outdated(p, part) || p.predatesCopy(part)
+}
+
+// predatesCopy reports whether a log without a mark is that of a deleted topic with the copy's id. A broker that has just stopped is in the
+// ISR of a new copy, so the ISR proves nothing. A generation is the time at which the copy began. The copy's own logs are younger: one lacks
+// its mark after a rollback or a crash, and may have the last records.
+func (p *Partition) predatesCopy(part *metadata.Partition) bool {
+	copies := part.Link == metadata.LinkCopying || part.Link == metadata.LinkOpening
+	return copies && p.generation == 0 && p.log.CreatedBefore(time.UnixMilli(part.Copy().Generation))
 }
 
 // replaceClaimed replaces the outdated logs of the first image. The directories must have started.
@@ -41,10 +51,11 @@ func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 }
 
 // becameCopy reports whether a copy has begun from nothing since this replica's last role, in which it had the cluster's own records. A
-// snapshot shows no more than that of a topic that was deleted and then copied with its id.
+// snapshot shows no more than that of a topic that was deleted and then copied with its id. A generation alone does not show it: the last
+// role lacks that of a promoted topic if it came from a snapshot of an earlier release.
 func (p *Partition) becameCopy(part *metadata.Partition) bool {
-	r := p.currentRole()
-	return r.link == metadata.LinkNone && r.copy.Generation == 0 && part.Copy().Generation != 0
+	r, own := p.currentRole(), part.Link == metadata.LinkNone || part.Link == metadata.LinkClosing
+	return r.link == metadata.LinkNone && r.copy.Generation == 0 && part.Copy().Generation != 0 && !own
 }
 
 // replaceLog removes an outdated log, and returns a replica that has none yet. A log that may have the last good records is set aside

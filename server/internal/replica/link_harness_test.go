@@ -151,7 +151,7 @@ func linkRecords(id kafka.TopicID, now *metadata.Partition, asked *wire.AlterPar
 		restartCopy(&r)
 	case asked.LinkStale:
 		r.LinkStale = true
-	case asked.LinkCompleteMs > 0:
+	case asked.LinkCompleteMs > 0 && !asked.LinkOpen:
 		r.LinkCompleteMs, r.LinkCompleteEnd = asked.LinkCompleteMs, asked.LinkCompleteEnd
 	case asked.LinkRaise > 0:
 		r.LeaderEpoch = (asked.LinkRaise + 63) / 64 * 64

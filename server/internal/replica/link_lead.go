@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -60,7 +61,8 @@ func (p *Partition) relink(r *role) {
 		p.linked.Store(nil)
 	}
 	config := linklead.Config{Stored: r.copy, Compact: s.log.Compact, TombstoneMs: s.log.TombstoneRetention, Cut: s.link.cut}
-	if m := p.dir.manager; m.broken(ForgetsLag) {
+	config.Tiered = s.Tier.Enabled
+	if m := p.dir.manager; m.broken(ForgetsLag) || m.broken(TrustsWayBack) && r.copy.CompleteMs == 0 {
 		config.Stored = metadata.Copy{CompleteMs: m.wall().UnixMilli()}
 	}
 	c.decide(func(time.Time) linklead.Action { return c.lead.Image(role, config) })
@@ -152,7 +154,11 @@ func (d *logDir) stepAll(runs []*linkRun) {
 	wake := newWakes()
 	for _, r := range runs {
 		r.writing.Lock()
-		if r.current() {
+		switch {
+		case !r.current():
+		case r.p.awaitsHistory():
+			r.stopAt(linklead.WaitsFor("the log is empty, and it is not known yet what object storage has"))
+		default:
 			if a, err := r.look(); err != nil {
 				r.logFailed(r.Turn, r.Step, err)
 			} else {
@@ -163,6 +169,25 @@ func (d *logDir) stepAll(runs []*linkRun) {
 	}
 	wake.run()
 	d.StartSync()
+}
+
+// awaitsHistory reports whether only object storage can say where a copy continues, and with which leader epoch it ends.
+func (p *Partition) awaitsHistory() bool {
+	if !p.disk.Online() {
+		return false
+	}
+	t := p.tiering.Load()
+	start, end := p.log.Bounds()
+	return p.awaitTier(p.currentRole()) != nil || t != nil && start == end && end > 0 && !t.Settled()
+}
+
+// lastCopiedEpoch returns the leader epoch of a copy's last record, which may be in object storage alone, or -1.
+func (p *Partition) lastCopiedEpoch() int32 {
+	epoch := p.log.LastEpoch()
+	if t := p.tiering.Load(); t != nil && epoch < 0 {
+		return t.EpochAt(p.log.EndOffset() - 1)
+	}
+	return epoch
 }
 
 // look gathers what the event needs. The caller holds writing.
@@ -227,6 +252,9 @@ func (c *linkLead) perform(a linklead.Action, found *finding, wake *wakes) {
 				"partition", c.p.tp(), "link", a.Role.Link, "from", a.From, "to", a.Offset)
 		}
 	case linklead.StepCut, linklead.StepSave:
+		if c.p.dir.manager.broken(CutsCompactedCopy) && a.From > c.p.log.StartOffset() {
+			a.Step, a.Offset = linklead.StepCut, a.From
+		}
 		err = c.cut(&a, wake)
 	case linklead.StepEmpty:
 		if err = c.restartAt(&a, wake); err == nil {
@@ -324,7 +352,8 @@ func (m *Manager) sendLinkRequests(runs []*linkRun) []error {
 	for i, r := range runs {
 		errs[i] = kafka.FencedLeaderEpoch
 		if role := r.p.currentRole(); role.leading && role.epoch == r.Role.Epoch && role.link == r.Role.State {
-			changes, places = append(changes, isrChange{partition: r.p, role: role, isr: role.members(), link: r.Request}), append(places, i)
+			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.members(), link: r.request()})
+			places = append(places, i)
 		}
 	}
 	if len(changes) > 0 && m.cluster != nil {
@@ -333,6 +362,17 @@ func (m *Manager) sendLinkRequests(runs []*linkRun) []error {
 		}
 	}
 	return errs
+}
+
+// request adds to the report of a promotion where the copy has ended. The log shows that only until retention deletes the offset.
+func (r *linkRun) request() linklead.Request {
+	request := r.Request
+	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkOpening {
+		if _, end := r.p.log.EndOffsetForEpoch(epoch - epoch%linkproto.PromotedEpoch - 1); end >= 0 {
+			request.CompleteMs, request.CompleteEnd = r.p.dir.manager.wall().UnixMilli(), end
+		}
+	}
+	return request
 }
 
 // askController carries out StepAsk.

@@ -40,7 +40,11 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 		}
 	}
 	p.disk.Touch()
-	if t := p.tieringFor(q.ReplicaID); t != nil {
+	t, err := p.tieringFor(role, q.ReplicaID)
+	if err != nil {
+		return none, err
+	}
+	if t != nil {
 		if found, known, err := t.ListOffset(q.Context, q.Timestamp); known || err != nil {
 			return foundAt(found, true, none), err
 		}

@@ -41,6 +41,8 @@ type Partition struct {
 	linked atomic.Pointer[linkLead]
 	// generation is that of the copy in the log, or 0 (link_generation.go). Guarded by Manager.shape.
 	generation int64
+	// seamDue is the first leader epoch in which this follower has yet to compare its last batch (link_seam.go).
+	seamDue atomic.Int32
 	// tiering is set while this replica leads a tiered partition. It changes under mu.
 	tiering atomic.Pointer[tiering.Partition]
 	// restoring is above 0 while an empty log is being moved behind object storage (tier_restore.go).

@@ -158,10 +158,7 @@ func TestReadersGoThroughWhileSegmentsAreCopiedAndDeleted(t *testing.T) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	var over atomic.Bool
-	beside.Go(func() {
-		defer over.Store(true)
-		n.fill("t", 0, count)
-	})
+	defer over.Store(true)
 	beside.Go(func() {
 		for !over.Load() {
 			n.trim()
@@ -170,7 +167,7 @@ func TestReadersGoThroughWhileSegmentsAreCopiedAndDeleted(t *testing.T) {
 	for reader := range 3 {
 		beside.Go(func() {
 			next, p := 0, n.partition("t")
-			for next < count {
+			for next < count && !t.Failed() {
 				for _, v := range n.consumeTo("t", int64(next), p.high.Load()) {
 					if v != number(next) {
 						t.Errorf("reader %d gets %q at offset %d", reader, v, next)
@@ -181,10 +178,9 @@ func TestReadersGoThroughWhileSegmentsAreCopiedAndDeleted(t *testing.T) {
 			}
 		})
 	}
-	beside.Wait()
-	if start := n.partition("t").log.StartOffset(); start < count/2 {
-		t.Errorf("the local log begins at %d: hardly anything was copied and deleted", start)
-	}
+	n.fill("t", 0, count*3/4)
+	untilStored(t, "half of the records are copied and deleted", func() bool { return n.partition("t").log.StartOffset() >= count/2 })
+	n.fill("t", count*3/4, count)
 }
 
 // TestTransactionsAcrossTheBorder: a reader of committed records gets those, wherever the records and the markers are.

@@ -15,7 +15,7 @@ import (
 
 // awaitTier returns an error while it is not known where an empty log begins.
 func (p *Partition) awaitTier(r *role) error {
-	if !r.leading || r.epoch == 0 {
+	if !r.leading || r.epoch == 0 || !r.mayTier() {
 		return nil
 	}
 	if p.dir.manager.tiers == nil {

@@ -50,23 +50,33 @@ func (p *Partition) retier(r *role, changed bool) {
 	}
 	switch {
 	case !leads:
-	case c.Enabled && p.tiering.Load() == nil:
-		t := s.Lead(tieredReplica{p}, p.tp(), p.topic.id, p.log, r.epoch)
+	case c.Enabled && p.tiering.Load() == nil && r.mayTier():
+		t := s.Lead(tieredReplica{p}, p.tierPlace(r), p.log, r.epoch)
 		p.tiering.Store(t)
 		t.Load()
 	case !c.Enabled && c.DeleteOnDisable && changed:
 		// If the topic is tiered again, this leadership waits for the deletion. Any other may have stored new objects.
-		s.Remove(p.tp(), p.topic.id, r.epoch, func() bool {
+		s.Remove(p.tierPlace(r), r.epoch, func() bool {
 			now := p.role.Load()
 			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
 		})
 	}
 }
 
+func (p *Partition) tierPlace(r *role) tiering.Place {
+	return tiering.Place{Name: p.tp(), ID: p.topic.id, Generation: r.copy.TierGeneration()}
+}
+
+// mayTier is false for a copy that has no place of its own in object storage.
+func (r *role) mayTier() bool { return !r.linked() || r.copy.TierGeneration() != 0 }
+
 // retainable returns the offset below which retention may delete local segments. A follower of a tiered topic deletes nothing by itself.
 func (p *Partition) retainable(now time.Time) (int64, error) {
 	if t := p.tiering.Load(); t != nil {
 		err := t.RollIfExpired(now)
+		if p.currentRole().linked() { // the last batch stays, for the comparison with the source
+			return min(t.Retainable(), p.high.Load()-1), err
+		}
 		return t.Retainable(), err
 	}
 	if p.topic.settings.Load().Tier.Enabled && p.dir.manager.tiers != nil {
@@ -76,11 +86,19 @@ func (p *Partition) retainable(now time.Time) (int64, error) {
 }
 
 // tieringFor returns the tiering of a partition for a reader: nil for a replica, which copies what the local log has.
-func (p *Partition) tieringFor(replica int32) *tiering.Partition {
+//
+// A tiered leader has none for a moment when its role changes. A client then gets an error, because it would take the start of the local
+// log for that of the partition: a consumer would skip the earlier records, and a link would delete them.
+func (p *Partition) tieringFor(r *role, replica int32) (*tiering.Partition, error) {
 	if replica >= 0 {
-		return nil
+		return nil, nil
 	}
-	return p.tiering.Load()
+	t := p.tiering.Load()
+	if t == nil && p.dir.manager.tiers != nil && r.leading && r.mayTier() &&
+		p.topic.settings.Load().Tier.Enabled && p.log.StartOffset() > 0 {
+		return nil, kafka.NotLeaderOrFollower
+	}
+	return t, nil
 }
 
 // logStart is the first offset that clients can read, as far as it is known.

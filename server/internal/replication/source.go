@@ -168,10 +168,12 @@ func Seam(last *record.Header, v *Vetted) (rest []byte, agrees bool) {
 	}
 	rest = v.Batches[first.Length:]
 	compacted := func(h *record.Header) bool { return h.Thinned() || h.HasDeleteHorizon() }
+	// The cleaner ends a segment with such a batch when it has removed the last one.
+	placeholder := func(h *record.Header) bool { return h.Count == 0 && h.ProducerID == record.NoProducerID }
 	switch {
 	case first.LastOffset() != last.LastOffset():
 		return nil, false
-	case last.Magic < 2:
+	case last.Magic < 2, placeholder(first), placeholder(last):
 		return rest, true
 	case compacted(first) || compacted(last):
 		return rest, first.ProducerID == last.ProducerID && first.BaseSequence == last.BaseSequence

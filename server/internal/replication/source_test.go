@@ -82,6 +82,24 @@ func TestSeam(t *testing.T) {
 	}
 }
 
+func TestASeamAgreesWithThePlaceholderOfACleaner(t *testing.T) {
+	written := record.Header{BaseOffset: 7, LastOffsetDelta: 2, LeaderEpoch: 1, ProducerID: 5, BaseSequence: 23}
+	another, placeholder := written, record.Header{BaseOffset: 9, LeaderEpoch: 1, ProducerID: record.NoProducerID, BaseSequence: -1}
+	another.ProducerID++
+	for name, c := range map[string]struct {
+		ours, theirs record.Header
+		agrees       bool
+	}{
+		"there": {written, placeholder, true}, "here": {placeholder, written, true}, "another producer": {written, another, false},
+	} {
+		last, _ := record.ParseHeader(record.Emptied(nil, &c.ours))
+		v, err := Vet(record.Emptied(nil, &c.theirs), Source{LeaderEpoch: 1, High: 20, End: 10, LastEpoch: 1})
+		if _, agrees := Seam(&last, &v); err != nil || agrees != c.agrees {
+			t.Errorf("%s: %v, %v", name, agrees, err)
+		}
+	}
+}
+
 // FuzzVet: whatever a source sends, the batches that pass are in order, and each fits into a segment that begins where the last one ended.
 func FuzzVet(f *testing.F) {
 	f.Add(slices.Concat(batch(9, 3, "a", 0), batch(10, -1, "a", 0, 2), batch(1<<33, 4, "a", 0)))

@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -83,11 +84,11 @@ func (c *Config) Settings(own map[string]string) Settings {
 		LockDuration:    time.Duration(c.lockMs.of(own["share.record.lock.duration.ms"])) * time.Millisecond,
 		DeliveryLimit:   int16(c.deliveries.of(own["share.delivery.count.limit"])),
 		RecordLocks:     int(c.locks.of(own["share.partition.max.record.locks"])),
-		Renew:           own["share.renew.acknowledge.enable"] != "false",
+		Renew:           config.IsTrue(cmp.Or(own["share.renew.acknowledge.enable"], "true")),
 		ReadCommitted:   own["share.isolation.level"] == "read_committed",
 		Reset:           own["share.auto.offset.reset"],
 		DeadLetterQueue: own["errors.deadletterqueue.topic.name"] != "",
-		CopyRecords:     own["errors.deadletterqueue.copy.record.enable"] == "true",
+		CopyRecords:     config.IsTrue(own["errors.deadletterqueue.copy.record.enable"]),
 	}
 }
 

@@ -13,6 +13,9 @@
 //	    its first offset
 //	    00000000000000005000.start                                           DeleteRecords moved the log's start here
 //
+// A copy that begins anew has the same topic id and leader epochs as before. So a partition that is tiered as a copy has its objects in
+// <partition>.copy/<generation>/ instead, also after its promotion.
+//
 // No object changes. The .index is written last and deleted first, so that a crash between two requests leaves a segment that counts
 // and is whole, or one that does not count.
 //

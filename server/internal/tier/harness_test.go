@@ -79,7 +79,7 @@ func open(t *testing.T, store Store) *Tier {
 
 func load(t *testing.T, tier *Tier, l *local) *Partition {
 	t.Helper()
-	p := tier.Partition(orders, ordersID)
+	p := tier.Partition(orders, ordersID, 0)
 	if err := p.Load(t.Context(), l.view()); err != nil {
 		t.Fatal(err)
 	}

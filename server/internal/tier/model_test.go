@@ -124,7 +124,7 @@ func (m *model) lead() {
 	m.cuts = m.rand.Uint64()
 	m.tier = New(Options{Store: &Fail{m.memory, m.rule}, ClusterID: "c"})
 	m.tier.chunkBytes = int64(100 + m.rand.IntN(1000))
-	m.p = m.tier.Partition(orders, ordersID)
+	m.p = m.tier.Partition(orders, ordersID, 0)
 	m.step("epoch %d leads with %d to %d", m.epoch, m.log.start, m.log.end())
 	m.persist("load", func() error { return m.p.Load(m.Context(), m.log.view()) })
 	m.step("the store has %d to %d", m.p.Start(), m.p.End())

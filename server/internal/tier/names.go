@@ -13,6 +13,8 @@ const (
 	logSuffix   = ".log"
 	indexSuffix = ".index"
 	startSuffix = ".start"
+	// copiesSuffix follows the number of a partition, in the directory that has one directory for each generation of a copy.
+	copiesSuffix = ".copy"
 )
 
 // maxTopicPart is how much of a topic's name goes into object names, so that it also fits the name of a directory. The topic id

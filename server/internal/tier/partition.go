@@ -22,6 +22,9 @@ type Partition struct {
 	t   *Tier
 	tp  kafka.TopicPartition
 	dir string // of its objects, with a slash at the end
+	// generation is that of a tiered copy, and copies the directory of all its generations. Otherwise they are 0 and "".
+	generation int64
+	copies     string
 
 	view atomic.Pointer[view] // nil before Load
 
@@ -71,6 +74,8 @@ func (v *view) end() int64 {
 type Local struct {
 	Start, End int64                    // End is 0 on a new disk: nothing in the store contradicts that
 	EpochAt    func(offset int64) int32 // of the record at an offset within it
+	// BatchAt returns the batch that has an offset, or none if it is damaged. The field is nil where leader epochs identify the records.
+	BatchAt func(offset int64) ([]byte, error)
 }
 
 // Segment is a closed segment to be copied.
@@ -118,6 +123,9 @@ func (p *Partition) Load(ctx context.Context, local Local) error {
 		return p.fail("load the tiered segments of", err)
 	}
 	row, epochs, err := p.align(ctx, found.segments, floor, local)
+	if err == nil && local.BatchAt != nil {
+		row, epochs, err = p.checkLastBatch(ctx, row, epochs, local)
+	}
 	if err != nil {
 		return p.fail("load the tiered segments of", err)
 	}

@@ -90,7 +90,7 @@ func TestEveryRequestIsTheLast(t *testing.T) {
 					return errStore
 				}
 				return nil
-			}}).Partition(orders, ordersID)
+			}}).Partition(orders, ordersID, 0)
 			copied, deleted := int64(-1), int64(0)
 			copySegment := func(from, to int64) error {
 				err := p.Upload(t.Context(), l.segment(from, to, 2))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -212,11 +213,30 @@ func (p *Partition) Delete(ctx context.Context, epoch int32) error {
 	return nil
 }
 
-// deleteAll deletes the objects whose names begin with a prefix.
-func (t *Tier) deleteAll(ctx context.Context, prefix string) error {
+// DeleteEarlierCopies deletes the objects of earlier generations. A former leader that calls it late leaves those of later ones alone.
+func (p *Partition) DeleteEarlierCopies(ctx context.Context) error {
+	if p.generation == 0 {
+		return nil
+	}
+	err := p.t.deleteAll(ctx, p.copies, func(key string) bool {
+		name, _, _ := strings.Cut(strings.TrimPrefix(key, p.copies), "/")
+		generation, err := strconv.ParseInt(name, 10, 64)
+		return err == nil && generation < p.generation
+	})
+	if err != nil {
+		return p.fail("delete the earlier copies of", err)
+	}
+	return nil
+}
+
+// deleteAll deletes the objects whose names begin with a prefix, and that doomed accepts.
+func (t *Tier) deleteAll(ctx context.Context, prefix string, doomed func(key string) bool) error {
 	const atOnce = 1000
 	var keys []string
 	err := t.options.Store.List(ctx, prefix, func(o Object) error {
+		if !doomed(o.Key) {
+			return nil
+		}
 		if keys = append(keys, o.Key); len(keys) >= atOnce {
 			full := keys
 			keys = nil

@@ -91,10 +91,15 @@ func (t *Tier) Close() error {
 	return nil
 }
 
-// Partition returns the handle of one partition. It sends no request to the store.
-func (t *Tier) Partition(tp kafka.TopicPartition, id kafka.TopicID) *Partition {
-	dir := t.root + topicDir(tp.Topic, id) + "/" + strconv.Itoa(int(tp.Partition)) + "/"
-	return &Partition{t: t, tp: tp, dir: dir, turn: make(chan struct{}, 1), epoch: -1}
+// Partition returns the handle of one partition. generation is that of a tiered copy, and otherwise 0. It sends no request to the store.
+func (t *Tier) Partition(tp kafka.TopicPartition, id kafka.TopicID, generation int64) *Partition {
+	p := &Partition{t: t, tp: tp, generation: generation, turn: make(chan struct{}, 1), epoch: -1}
+	name := t.root + topicDir(tp.Topic, id) + "/" + strconv.Itoa(int(tp.Partition))
+	if p.dir = name + "/"; generation != 0 {
+		p.copies = name + copiesSuffix + "/"
+		p.dir = p.copies + strconv.FormatInt(generation, 10) + "/"
+	}
+	return p
 }
 
 func (t *Tier) put(ctx context.Context, key string, body io.ReaderAt, size int64) error {
@@ -154,7 +159,8 @@ func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicI
 		if now.Sub(since) < patience || known(id) {
 			continue
 		}
-		if failed := t.deleteAll(ctx, t.root+dirs[id]+"/"); failed != nil {
+		// A link may copy the topic again meanwhile, with the same id.
+		if failed := t.deleteAll(ctx, t.root+dirs[id]+"/", func(string) bool { return !known(id) }); failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}

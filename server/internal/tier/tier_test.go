@@ -2,6 +2,7 @@ package tier
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,7 @@ func TestSweep(t *testing.T) {
 	l.append(1, 3, 1000, nil)
 	ids := []kafka.TopicID{{1}, {2}}
 	for _, id := range ids {
-		p := tier.Partition(orders, id)
+		p := tier.Partition(orders, id, 0)
 		if err := p.Load(t.Context(), l.view()); err != nil {
 			t.Fatal(err)
 		}
@@ -48,6 +49,51 @@ func TestSweep(t *testing.T) {
 	}
 	if len(store.objects) != 3 {
 		t.Errorf("%d objects are left, want 3", len(store.objects))
+	}
+}
+
+func TestOnlyEarlierCopiesAreDeleted(t *testing.T) {
+	store, l := NewMemory(), &local{}
+	tier := open(t, store)
+	l.append(1, 3, 1000, nil)
+	ends := func() (all []int64) {
+		for _, generation := range []int64{0, 9, 10, 11} {
+			p := tier.Partition(orders, ordersID, generation)
+			if err := p.Load(t.Context(), l.view()); err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, p.End())
+			upload(t, p, l.segment(0, 3, 1))
+		}
+		return all
+	}
+	if got := ends(); !slices.Equal(got, []int64{-1, -1, -1, -1}) {
+		t.Errorf("new generations end at %v", got)
+	}
+	if err := tier.Partition(orders, ordersID, 10).DeleteEarlierCopies(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := ends(); !slices.Equal(got, []int64{3, -1, 3, 3}) {
+		t.Errorf("the generations end at %v", got)
+	}
+}
+
+func TestASweepEndsWhenTheTopicIsCopiedAgain(t *testing.T) {
+	store, l := NewMemory(), &local{}
+	tier := open(t, store)
+	l.append(1, 3, 1000, nil)
+	p := tier.Partition(orders, ordersID, 7)
+	if err := p.Load(t.Context(), l.view()); err != nil {
+		t.Fatal(err)
+	}
+	upload(t, p, l.segment(0, 3, 1))
+	asked := 0
+	known := func(kafka.TopicID) bool { asked++; return asked > 3 } // once for each listing, and once before the deletion
+	for _, after := range []time.Duration{0, 2 * time.Hour} {
+		tier.Sweep(t.Context(), time.Now().Add(after), known)
+	}
+	if len(store.objects) != 2 {
+		t.Errorf("%d objects are left, want 2", len(store.objects))
 	}
 }
 

@@ -66,6 +66,17 @@ func ParseConfig(get func(topicKey string) string) (c Config, err error) {
 	return c, err
 }
 
+// OfCopy returns the settings for a copy of another cluster's topic. Its start follows the source's, so only local retention applies.
+func (c Config) OfCopy() Config {
+	if !c.Enabled {
+		return Config{}
+	}
+	if c.RetentionMs, c.RetentionBytes = -1, -1; c.CopyDisabled {
+		c.LocalMs, c.LocalBytes = -1, -1
+	}
+	return c
+}
+
 const (
 	asTotal = -2 // of local.retention.*: as retention.*
 	asLocal = -1 // of remote.copy.lag.*: as local.retention.*

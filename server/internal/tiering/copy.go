@@ -24,8 +24,9 @@ func (q *quiet) lasts(state logState, now time.Duration, wallMs int64) bool {
 
 type logState struct {
 	settings settings
-	end      int64
-	segments int
+	// start shows that retention has deleted one segment and closed another.
+	start, end int64
+	segments   int
 }
 
 // settings are those of the topic at the start of a round.
@@ -40,12 +41,16 @@ func (t *Partition) round() {
 		return
 	}
 	s := settings{t.replica.TierConfig(), t.replica.LogConfig()}
-	doing, err := "copy a segment", error(nil)
-	if !s.tier.CopyDisabled {
-		err = t.copy(s)
+	doing, err := "delete what the source has deleted", t.takeStart()
+	if err == nil && !s.tier.CopyDisabled {
+		doing, err = "copy a segment", t.copy(s)
 	}
 	if err == nil {
 		doing, err = "delete old segments", t.expire(s)
+	}
+	if err == nil && !t.alone {
+		doing, err = "delete an earlier copy", t.stored.DeleteEarlierCopies(t.ctx)
+		t.alone = err == nil
 	}
 	var local logError
 	switch {
@@ -56,6 +61,14 @@ func (t *Partition) round() {
 	default:
 		t.report(doing, err)
 	}
+}
+
+// takeStart carries out FollowStart.
+func (t *Partition) takeStart() error {
+	if start := t.sourceStart.Load(); start > t.stored.Floor() {
+		return t.stored.AdvanceStart(t.ctx, start)
+	}
+	return nil
 }
 
 // logError is an error of the local log.
@@ -78,7 +91,7 @@ func (t *Partition) Copied() int64 { return max(t.stored.End(), t.stored.Floor()
 func (t *Partition) copy(s settings) error {
 	log := t.log
 	for t.ctx.Err() == nil {
-		now, state := time.Now().UnixMilli(), logState{s, log.EndOffset(), log.NumSegments()}
+		now, state := time.Now().UnixMilli(), logState{s, log.StartOffset(), log.EndOffset(), log.NumSegments()}
 		if t.quiet.lasts(state, time.Since(t.tiers.begun), now) {
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/tier"
@@ -18,7 +19,7 @@ type Partition struct {
 	tiers   *Tiers
 	replica Replica
 	name    kafka.TopicPartition
-	id      kafka.TopicID
+	place   Place
 	log     *commitlog.Log
 	epoch   int32
 	stored  *tier.Partition
@@ -36,14 +37,18 @@ type Partition struct {
 
 	pause time.Duration // after load has failed; only load touches it
 	quiet quiet         // only rounds touch it
+	alone bool          // the objects of earlier copies are deleted; only rounds touch it
+
+	sourceStart atomic.Int64 // see FollowStart
 
 	// What is closed and not copied yet.
 	lagBytes, lagSegments atomic.Int64
 }
 
 // Lead starts tiering for a leader epoch. It does not wait for object storage.
-func (s *Tiers) Lead(r Replica, name kafka.TopicPartition, id kafka.TopicID, log *commitlog.Log, epoch int32) *Partition {
-	t := &Partition{tiers: s, replica: r, name: name, id: id, log: log, epoch: epoch, stored: s.tier.Partition(name, id)}
+func (s *Tiers) Lead(r Replica, at Place, log *commitlog.Log, epoch int32) *Partition {
+	t := &Partition{tiers: s, replica: r, name: at.Name, place: at, log: log, epoch: epoch}
+	t.stored = s.tier.Partition(at.Name, at.ID, at.Generation)
 	t.ctx, t.end = context.WithCancel(s.ctx)
 	s.mu.Lock()
 	s.led[t] = struct{}{}
@@ -71,6 +76,17 @@ func (t *Partition) Loaded() bool { return t.stored.Loaded() }
 // Settled reports whether, beyond that, an empty local log has been made to begin after it.
 func (t *Partition) Settled() bool { return t.settled.Load() }
 
+// EpochAt returns the leader epoch of a record in object storage, or -1.
+func (t *Partition) EpochAt(offset int64) int32 { return t.stored.EpochAt(offset) }
+
+// FollowStart has object storage delete what the source of a copy has deleted. It does not wait. Its calls must not overlap.
+func (t *Partition) FollowStart(start int64) {
+	if start > t.sourceStart.Load() {
+		t.sourceStart.Store(start)
+		t.Round()
+	}
+}
+
 // restore makes an empty log continue after the records in object storage.
 func (t *Partition) restore(at int64) error {
 	restored, err := t.replica.Restore(t.epoch, at)
@@ -91,13 +107,17 @@ func (t *Partition) load() {
 		return
 	}
 	s.mu.Lock()
-	_, removing := s.removing[kafka.TopicIDPartition{TopicID: t.id, Partition: t.name.Partition}]
+	_, removing := s.removing[t.place]
 	s.mu.Unlock()
 	if removing { // the objects from before tiered storage was turned off are still being deleted
 		s.later(removePause, &s.loads, t.load)
 		return
 	}
-	err := t.stored.Load(t.ctx, tier.Local{Start: t.log.StartOffset(), End: t.log.EndOffset(), EpochAt: t.log.EpochAt})
+	ours := tier.Local{Start: t.log.StartOffset(), End: t.log.EndOffset(), EpochAt: t.log.EpochAt}
+	if t.place.Generation != 0 {
+		ours.BatchAt = t.batchAt
+	}
+	err := t.stored.Load(t.ctx, ours)
 	if err == nil && t.epoch > 0 && t.log.EndOffset() == 0 && t.Copied() > 0 {
 		err = t.restore(t.Copied())
 	}
@@ -127,6 +147,31 @@ func (t *Partition) load() {
 	t.replica.Loaded()
 	t.Round()
 	s.arm()
+}
+
+// batchAt reads the batch of the local log that has an offset. It returns none for a damaged one: object storage may have its only
+// sound bytes.
+func (t *Partition) batchAt(offset int64) ([]byte, error) {
+	s, err := t.log.Read(offset, 0, t.log.EndOffset(), true)
+	if kafka.CodeOf(err) == kafka.CorruptMessage {
+		_ = t.replica.ReadFailed(err) // the replica acts on the damage
+		return nil, nil
+	}
+	if err != nil {
+		return nil, logError{err}
+	}
+	if s.Range == nil {
+		return nil, nil
+	}
+	defer s.Range.Release()
+	batch := make([]byte, s.Range.Len())
+	if n, err := s.Range.ReadAt(batch, 0); n < len(batch) {
+		return nil, logError{err}
+	}
+	if _, _, damage := record.SplitChecked(batch); damage != nil {
+		batch = nil
+	}
+	return batch, nil
 }
 
 // How long a partition is left alone after object storage has failed, at first and at most.

@@ -30,6 +30,14 @@ type Replica interface {
 	Restore(epoch int32, at int64) (restored bool, err error)
 }
 
+// Place says where object storage has a partition.
+type Place struct {
+	Name kafka.TopicPartition
+	ID   kafka.TopicID
+	// Generation is that of a partition that was tiered as a copy, and otherwise 0.
+	Generation int64
+}
+
 // Counts are a topic's counters of tiered storage.
 type Counts struct {
 	CopiedBytes, Copies, CopyErrors    atomic.Int64
@@ -55,7 +63,7 @@ type Tiers struct {
 	// loads asks object storage what it has, and deletes; readers wait for that. copies copies and expires segments.
 	loads, copies lane
 	// removing are the partitions whose objects are being deleted, each with the latest arguments of Remove.
-	removing map[kafka.TopicIDPartition]removal
+	removing map[Place]removal
 
 	failing atomic.Bool // object storage has failed, and logFailures has not yet seen it recover
 }
@@ -63,7 +71,7 @@ type Tiers struct {
 // New returns the tiered storage of a broker.
 func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 	s := &Tiers{tier: t, settings: settings, log: log, begun: time.Now(), led: map[*Partition]struct{}{},
-		removing: map[kafka.TopicIDPartition]removal{}, loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
+		removing: map[Place]removal{}, loads: lane{most: loadsAtOnce}, copies: lane{most: max(1, settings.Copiers)}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -208,8 +216,7 @@ type removal struct {
 
 // Remove deletes the objects of a partition: its topic was deleted, or is not tiered any more. It does not wait. It asks wanted,
 // which must not block, before each attempt. epoch is the leader epoch of the caller.
-func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, epoch int32, wanted func() bool) {
-	key := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
+func (s *Tiers) Remove(key Place, epoch int32, wanted func() bool) {
 	s.mu.Lock()
 	_, known := s.removing[key]
 	s.removing[key] = removal{epoch, wanted}
@@ -217,7 +224,7 @@ func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, epoch int32, w
 	if known {
 		return
 	}
-	stored, pause, begun := s.tier.Partition(tp, id), removePause, time.Now()
+	stored, pause, begun := s.tier.Partition(key.Name, key.ID, key.Generation), removePause, time.Now()
 	var try func()
 	try = func() {
 		s.mu.Lock()
@@ -231,7 +238,7 @@ func (s *Tiers) Remove(tp kafka.TopicPartition, id kafka.TopicID, epoch int32, w
 		err := stored.Delete(s.ctx, r.epoch)
 		if err != nil && time.Since(begun) < removePatience {
 			if pause == removePause {
-				s.log.Warn("the objects of a partition could not be deleted; will retry", "partition", tp, "err", err)
+				s.log.Warn("the objects of a partition could not be deleted; will retry", "partition", key.Name, "err", err)
 			}
 			s.later(pause, &s.loads, try)
 			pause = min(2*pause, time.Minute)

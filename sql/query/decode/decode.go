@@ -7,6 +7,7 @@ package decode
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	avroformat "github.com/millrace-io/millrace/registry/format/avro"
@@ -35,23 +37,14 @@ const (
 	idMost = 1<<24 - 1
 	// awayPause is how long a registry that has failed is not asked again.
 	awayPause = 10 * time.Second
-	// timeLayout has a fixed width, so that the order of texts is that of times.
-	timeLayout = "2006-01-02T15:04:05.000000Z"
 )
 
 // codec appends the JSON of what follows the id in a record.
 type codec func(dst, payload []byte) ([]byte, error)
 
-const (
-	// recordBytes is the memory for decoding one record, unless the caller sets another limit.
-	recordBytes = 64 << 20
-	// freeBytes is what a row or a record may take without a loan from the process.
-	freeBytes = 1 << 20
-)
-
 // NewAccount returns the account of a row or a record that may take so many bytes; 0 for no limit.
 func NewAccount(ctx context.Context, bytes int64) work.Account {
-	return work.Account{Bytes: bytes, Pool: work.Process().Records, Free: freeBytes, Context: ctx}
+	return work.Account{Bytes: bytes, Pool: work.Process().Records, Free: footprint.FreeBytes, Context: ctx}
 }
 
 // Decoder decodes the keys and values of one reader. One goroutine uses it at a time.
@@ -70,7 +63,7 @@ type Decoder struct {
 
 // New returns a decoder. Without a lookup, records with schemas are binary.
 func New(ctx context.Context, lookup Lookup) *Decoder {
-	return &Decoder{Account: NewAccount(ctx, recordBytes), ctx: ctx, lookup: lookup, codecs: make(map[uint32]codec)}
+	return &Decoder{Account: NewAccount(ctx, footprint.RecordBytes), ctx: ctx, lookup: lookup, codecs: make(map[uint32]codec)}
 }
 
 // Open decodes a key or a value. Text is not copied.
@@ -174,21 +167,12 @@ func (d *Decoder) codecOf(parsed format.Parsed) codec {
 	case *protobuf.Schema:
 		return d.protobufCodec(schema)
 	}
-	return func(dst, payload []byte) ([]byte, error) { return append(dst, payload...), nil }
-}
-
-func appendFloat(b []byte, f float64, bits int) []byte {
-	if math.IsInf(f, 0) || math.IsNaN(f) {
-		return append(b, "null"...)
+	return func(dst, payload []byte) ([]byte, error) {
+		if len(payload) == 3 && !json.Valid(payload) { // a number of 8 bytes can begin like the id of a schema
+			return nil, errors.New("it is no JSON")
+		}
+		return append(dst, payload...), nil
 	}
-	if size := math.Abs(f); size != 0 && (size < 1e-6 || size >= 1e15) {
-		return strconv.AppendFloat(b, f, 'e', -1, bits)
-	}
-	return strconv.AppendFloat(b, f, 'f', -1, bits)
-}
-
-func appendTime(b []byte, t time.Time, layout string) []byte {
-	return append(t.UTC().AppendFormat(append(b, '"'), layout), '"')
 }
 
 func appendBytes(b, bytes []byte) []byte { return fmt.Appendf(b, `"\\x%x"`, bytes) }

@@ -64,6 +64,7 @@ func TestWhatBytesAre(t *testing.T) {
 		{"K\xe4se", "K\xe4se", plan.Plain, ""},
 		{"\xff\xff\xff\xfe", "-2", plan.Guessed, ""},
 		{"\x00\x00\x00\x00\x01\x00\x00\x00", "16777216", plan.Guessed, ""},
+		{"\x00\x00\x00\x00\x03\x93\x87\x00", "60000000", plan.Guessed, ""},
 		{"\x00\x00\x00\x00\x01" + string(written), fields + fields + "null}}", plan.Schema, ""},
 		{"\x00\x00\x00\x00\x02\x02\x02\x08\x07\x2a\x05\x0a\x01a\x10\x09", `{"id":7,"qty":0,"note":null,"state":"NEW","by":{"a":9}}`, plan.Schema, ""},
 		{"\x00\x00\x00\x00\x03" + `{"a": 1}`, `{"a": 1}`, plan.Schema, ""},

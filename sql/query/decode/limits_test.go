@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/registry/format"
 	avroformat "github.com/millrace-io/millrace/registry/format/avro"
@@ -64,13 +64,10 @@ func TestARecordThatGrowsEndsAtItsBudget(t *testing.T) {
 			d.Account.Bytes = 1 << 20
 			const header = "\x00\x00\x00\x00\x01"
 			small, large := []byte(header+c.payload(3)), []byte(header+c.payload(c.many))
-			var before, after runtime.MemStats
-			first := d.Open(small)
-			runtime.ReadMemStats(&before)
-			got := d.Open(large)
-			runtime.ReadMemStats(&after)
-			if _, exhausted := errors.AsType[*work.Exhausted](got.Err); !exhausted || after.TotalAlloc-before.TotalAlloc > 12<<20 {
-				t.Errorf("%d bytes were allocated; the error is %v", after.TotalAlloc-before.TotalAlloc, got.Err)
+			first, got := d.Open(small), plan.Datum{}
+			allocated := testrun.Allocated(func() { got = d.Open(large) })
+			if _, exhausted := errors.AsType[*work.Exhausted](got.Err); !exhausted || allocated > 12<<20 {
+				t.Errorf("%d bytes were allocated; the error is %v", allocated, got.Err)
 			}
 			if next := d.Open(small); first.Form != plan.Schema || next.Form != plan.Schema {
 				t.Errorf("small records: %v, then %v", first.Err, next.Err)

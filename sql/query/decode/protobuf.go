@@ -10,11 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/millrace-io/millrace/internal/avrojson"
+	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/format/protobuf"
 	"github.com/millrace-io/millrace/sql/plan"
@@ -40,7 +41,7 @@ func (d *Decoder) protobufCodec(schema *protobuf.Schema) codec {
 		if descriptor == nil {
 			return nil, fmt.Errorf("the schema has no message at %v", index)
 		}
-		if !types.reserve(descriptor, payload, 0) {
+		if !footprint.Protobuf(&d.Account, types.Types, descriptor, payload) {
 			return nil, d.Account.Err()
 		}
 		m := dynamicpb.NewMessage(descriptor)
@@ -56,78 +57,12 @@ type protobufTypes struct {
 	*Decoder
 }
 
-// What package dynamicpb allocates for a message, for the value of a field, and for a number in a packed list.
-const messageBytes, fieldBytes, packedBytes = 512, 96, 48
-
-// reserve charges what Unmarshal will allocate, which can be hundreds of times the payload. It leaves invalid bytes to Unmarshal.
-func (t protobufTypes) reserve(message protoreflect.MessageDescriptor, payload []byte, depth int) bool {
-	if !t.Account.Take(messageBytes) {
-		return false
-	}
-	var packed protoreflect.MessageDescriptor // of an Any, which protojson unpacks
-	for isAny := message.FullName() == "google.protobuf.Any"; len(payload) > 0 && depth <= format.MaxDepth; {
-		number, kind, size := protowire.ConsumeField(payload)
-		if size < 0 {
-			break
-		}
-		_, _, tag := protowire.ConsumeTag(payload)
-		content, cost := payload[tag:size], fieldBytes
-		if payload = payload[size:]; kind == protowire.BytesType {
-			content, _ = protowire.ConsumeBytes(content)
-		}
-		var inner protoreflect.MessageDescriptor
-		switch field := t.field(message, number); {
-		case field == nil || kind != protowire.BytesType && kind != protowire.StartGroupType:
-		case isAny && number == 1:
-			if named, err := t.FindMessageByURL(string(content)); err == nil {
-				packed = named.Descriptor()
-			}
-		case isAny && packed == nil: // the type may follow
-			cost += len(content) * messageBytes / 2
-		case isAny:
-			inner = packed
-		case field.Message() != nil:
-			inner = field.Message()
-		case field.Kind() == protoreflect.StringKind || field.Kind() == protoreflect.BytesKind:
-			cost += len(content)
-		default:
-			cost += len(content) / packedWidth(field.Kind()) * packedBytes
-		}
-		if !t.Account.Take(cost) || inner != nil && !t.reserve(inner, content, depth+1) {
-			return false
-		}
-	}
-	return true
-}
-
-// packedWidth returns the fewest bytes that a number of a kind has.
-func packedWidth(kind protoreflect.Kind) int {
-	switch kind {
-	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
-		return 8
-	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
-		return 4
-	}
-	return 1
-}
-
-// field returns a field or an extension of a message, or nil.
-func (t protobufTypes) field(message protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
-	if field := message.Fields().ByNumber(number); field != nil || !message.ExtensionRanges().Has(number) {
-		return field
-	}
-	if extension, err := t.FindExtensionByNumber(message.FullName(), number); err == nil {
-		return extension.TypeDescriptor()
-	}
-	return nil
-}
-
 func (t protobufTypes) appendMessage(b []byte, m protoreflect.Message) []byte {
 	fields := m.Descriptor().Fields()
 	switch name, known := strings.CutPrefix(string(m.Descriptor().FullName()), "google.protobuf."); {
 	case !known:
 	case name == "Timestamp" && fields.Len() == 2 && fields.Get(0).Kind() == protoreflect.Int64Kind && fields.Get(1).Kind() == protoreflect.Int32Kind:
-		return appendTime(b, time.Unix(m.Get(fields.Get(0)).Int(), m.Get(fields.Get(1)).Int()), timeLayout)
+		return avrojson.AppendTime(b, time.Unix(m.Get(fields.Get(0)).Int(), m.Get(fields.Get(1)).Int()), avrojson.TimeLayout)
 	case fields.Len() == 1 && fields.Get(0).Name() == "value": // a wrapper, such as Int64Value
 		return t.appendField(b, fields.Get(0), m.Get(fields.Get(0)))
 	default:
@@ -182,9 +117,9 @@ func (t protobufTypes) appendValue(b []byte, field protoreflect.FieldDescriptor,
 	case protoreflect.BytesKind:
 		return appendBytes(b, v.Bytes())
 	case protoreflect.FloatKind:
-		return appendFloat(b, v.Float(), 32)
+		return avrojson.AppendFloat(b, v.Float(), 32)
 	case protoreflect.DoubleKind:
-		return appendFloat(b, v.Float(), 64)
+		return avrojson.AppendFloat(b, v.Float(), 64)
 	case protoreflect.EnumKind:
 		if known := field.Enum().Values().ByNumber(v.Enum()); known != nil {
 			return plan.AppendQuoted(b, string(known.Name()))

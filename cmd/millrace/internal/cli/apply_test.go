@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/apply"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 

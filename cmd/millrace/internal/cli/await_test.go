@@ -6,22 +6,24 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // `kafka-topics --list` is how scripts wait for a cluster that is about to start.
 func TestKafkasToolsWaitForTheCluster(t *testing.T) {
 	address := testrun.Address(t)
-	said, printed, ended := newOutput(), newOutput(), make(chan error, 1)
+	said, printed, ended := commandtest.NewOutput(), commandtest.NewOutput(), make(chan error, 1)
 	go func() {
 		code := runTool(t.Context(), printed, said, "kafka-topics", "--bootstrap-server", address, "--list")
-		ended <- exitCode(code)
+		ended <- command.ExitCode(code)
 	}()
-	said.await(t, "WARN no broker answers on "+address+" (connection refused)", ended)
+	said.Await(t, "WARN no broker answers on "+address+" (connection refused)", ended)
 	up, upEnded, stop := start(t, "up", "--data-dir", t.TempDir(), "--listen", address, "--http", "off", "--registry", "off", "--connect", "off", "--console", "off")
-	up.await(t, "Ctrl-C stops it.", upEnded)
-	if code := <-ended; code != exitCode(0) || printed.String() != "\n" || strings.Count(said.String(), "\n") != 1 {
+	up.Await(t, "Ctrl-C stops it.", upEnded)
+	if code := <-ended; code != command.ExitCode(0) || printed.String() != "\n" || strings.Count(said.String(), "\n") != 1 {
 		t.Errorf("%v, printed %q, said %q", code, printed, said)
 	}
 	if err := stop(); err != nil {
@@ -36,7 +38,7 @@ func TestKafkasToolsWaitForTheCluster(t *testing.T) {
 
 // runTool runs one of Kafka's tools to its end.
 func runTool(ctx context.Context, stdout, stderr io.Writer, name string, args ...string) int {
-	for _, s := range scripts.All() {
+	for _, s := range kafkatools.All() {
 		if s.Name == name {
 			return s.Run(ctx, args, strings.NewReader(""), stdout, stderr)
 		}

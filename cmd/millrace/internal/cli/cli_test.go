@@ -3,57 +3,15 @@ package cli
 import (
 	"bytes"
 	"context"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
-	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 )
-
-// output collects what a command prints and tells who waits for it.
-type output struct {
-	mu     sync.Mutex
-	buffer bytes.Buffer
-	wrote  chan struct{}
-}
-
-func newOutput() *output { return &output{wrote: make(chan struct{}, 1)} }
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	select {
-	case o.wrote <- struct{}{}:
-	default:
-	}
-	return o.buffer.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buffer.String()
-}
-
-// await returns when the output holds the text.
-func (o *output) await(t *testing.T, text string, ended <-chan error) {
-	t.Helper()
-	for deadline := time.After(time.Minute); !strings.Contains(o.String(), text); {
-		select {
-		case <-o.wrote:
-		case err := <-ended:
-			t.Fatalf("the command ended (%v) and printed %q", err, o)
-		case <-deadline:
-			testrun.TimedOut(t, "printed %q", o)
-		}
-	}
-}
 
 // millrace runs a command to its end.
 func millrace(t *testing.T, args ...string) (code int, stdout, stderr string) {
@@ -64,10 +22,10 @@ func millrace(t *testing.T, args ...string) (code int, stdout, stderr string) {
 }
 
 // start runs a command until the returned function stops it, as Ctrl-C would.
-func start(t *testing.T, args ...string) (out *output, ended chan error, stop func() error) {
+func start(t *testing.T, args ...string) (out *commandtest.Output, ended chan error, stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	out, ended = newOutput(), make(chan error, 1)
+	out, ended = commandtest.NewOutput(), make(chan error, 1)
 	root := Root()
 	if args[0] == "up" && !slices.Contains(args, "--rest-proxy") {
 		args = append(args, "--rest-proxy", "off")
@@ -85,7 +43,7 @@ func TestUpKeepsItsDataAndItsClusterBetweenRuns(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "deep", "data")
 	cluster := func() string {
 		out, ended, stop := start(t, "up", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--registry", "127.0.0.1:0", "--connect", "off", "--console", "off", "--memory", "64MiB")
-		out.await(t, "Ctrl-C stops it.", ended)
+		out.Await(t, "Ctrl-C stops it.", ended)
 		if err := stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -145,7 +103,7 @@ func TestUpSaysInOneSentenceWhatIsInItsWay(t *testing.T) {
 func TestTwoNodesCannotShareADirectory(t *testing.T) {
 	dir := t.TempDir()
 	out, ended, stop := start(t, "up", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "off", "--console", "off")
-	out.await(t, "Ctrl-C stops it.", ended)
+	out.Await(t, "Ctrl-C stops it.", ended)
 	code, _, stderr := millrace(t, "up", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "off", "--console", "off")
 	if code != 1 || !strings.Contains(stderr, dir+" is locked by another process") {
 		t.Errorf("code %d, said %q", code, stderr)
@@ -186,7 +144,7 @@ func TestAServerWantsItsDirectoriesFormatted(t *testing.T) {
 	}
 
 	out, ended, stop := start(t, "kafka-server-start", file, "--override", "http.listeners=127.0.0.1:0") // which is `millrace server`
-	out.await(t, "serving", ended)
+	out.Await(t, "serving", ended)
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -226,52 +184,5 @@ func TestCommandLines(t *testing.T) {
 	}
 	if code, out, _ := millrace(t); code != 0 || !strings.Contains(out, "millrace up") {
 		t.Errorf("no command: code %d, %q", code, out)
-	}
-}
-
-func TestSizes(t *testing.T) {
-	for text, want := range map[string]int64{"1": 1, "512MiB": 512 << 20, "2g": 2 << 30, "2 GB": 2 << 30, "64k": 64 << 10, "1TiB": 1 << 40} {
-		if got, err := parseSize("--memory", text); got != want || err != nil {
-			t.Errorf("%q is %d, %v; want %d", text, got, err, want)
-		}
-	}
-	for _, text := range []string{"", "0", "-1", "MiB", "1.5G", "9999999999999T", "12q", "1kk"} {
-		if got, err := parseSize("--memory", text); err == nil {
-			t.Errorf("%q is %d", text, got)
-		}
-	}
-}
-
-func TestDataDirFollowsTheXDGRules(t *testing.T) {
-	t.Setenv("HOME", "/home/ada")
-	t.Setenv("XDG_DATA_HOME", "")
-	for _, c := range [][3]string{{"", "", "/home/ada/.local/share/millrace"}, {"", "/x", "/x/millrace"}, {"", "relative", "/home/ada/.local/share/millrace"}, {"/flag", "/x", "/flag"}} {
-		t.Setenv("XDG_DATA_HOME", c[1])
-		if got, err := dataDir(c[0]); got != c[2] || err != nil {
-			t.Errorf("flag %q, XDG_DATA_HOME %q: %s, %v", c[0], c[1], got, err)
-		}
-	}
-}
-
-func TestLogLines(t *testing.T) {
-	var out bytes.Buffer
-	log := newLogger(&out, slog.LevelInfo)
-	log.Debug("unseen")
-	log.With("broker", 1).WithGroup("dir").Warn("offline", "path", "/a b", "left", 0, slog.Group("", slog.String("why", "")))
-	log.Info("plain")
-	log.Info("odd", "client", "\x1b[2J", "name", "\xff", "word", "Grüße")
-	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	if len(lines) != 3 {
-		t.Fatalf("%q", lines)
-	}
-	stamp := len("2026-11-24 04:13:07.201 ")
-	if got := lines[0][stamp:]; got != `WARN  offline  broker=1 dir.path="/a b" dir.left=0 dir.why=""` {
-		t.Errorf("%q", got)
-	}
-	if got := lines[1][stamp:]; got != "INFO  plain" {
-		t.Errorf("%q", got)
-	}
-	if got := lines[2][stamp:]; got != `INFO  odd  client="\x1b[2J" name="\xff" word=Grüße` {
-		t.Errorf("%q", got)
 	}
 }

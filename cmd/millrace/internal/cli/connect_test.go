@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -48,7 +47,7 @@ func TestUpCopiesFiles(t *testing.T) {
 	}
 	begin := func() (url string, stop func() error) {
 		up, ended, stop := start(t, "up", "--data-dir", filepath.Join(dir, "data"), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "127.0.0.1:0", "--console", "off")
-		up.await(t, "Ctrl-C stops it.", ended)
+		up.Await(t, "Ctrl-C stops it.", ended)
 		_, rest, _ := strings.Cut(up.String(), "Connectors     ")
 		url, _, _ = strings.Cut(rest, "\n")
 		return url, stop
@@ -110,21 +109,5 @@ func TestUpCopiesFiles(t *testing.T) {
 	await("one\ntwo\nthree\n")
 	if err := stop(); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestConnectListNamesTrouble(t *testing.T) {
-	const fine, skipped = `{"id":0,"state":"RUNNING"},`, `{"id":1,"state":"RUNNING","trace":"skipped 2 records, why"}`
-	const retrying = `,{"id":2,"state":"RUNNING","trace":"retrying since noon: down\nskipped 1 record, why"}`
-	for tasks, want := range map[string]string{
-		fine + skipped:                         "running 2 of 2 run; task 1 has skipped 2 records, why",
-		fine + skipped + retrying:              "retrying 2 of 3 run; task 2 is retrying since noon: down",
-		`{"id":0,"state":"FAILED"}` + retrying: "failed 0 of 2 run",
-	} {
-		var s connectStatus
-		err := json.Unmarshal([]byte(`{"connector":{"state":"RUNNING"},"tasks":[`+tasks+`]}`), &s)
-		if state, text := s.summary(); err != nil || state+" "+text != want {
-			t.Errorf("got %s %s, want %s: %v", state, text, want, err)
-		}
 	}
 }

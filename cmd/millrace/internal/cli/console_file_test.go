@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 )
 
 func consoleFileWriter(t *testing.T) func(name, text string) string {
@@ -50,15 +52,15 @@ oidc.ssl.truststore.type=PEM
 oidc.ssl.truststore.location=%s
 `, provider.Listener.Addr(), write("users", "robot: oil,ops\n"), write("rights", "role.ops.user.groups=ops\nrole.ops.manage=topic:a*\n"),
 		provider.URL, write("ca.pem", string(authority)))))
-	out.await(t, "answers on ", ended)
-	out.await(t, ".\n", ended)
+	out.Await(t, "answers on ", ended)
+	out.Await(t, ".\n", ended)
 	url := strings.TrimSuffix(after(out, "answers on "), ".")
 	for path, want := range map[string]string{
 		"/kafka/clusters/eu/api/session": `"name":"Europe","url":"/kafka/clusters/eu/"`,
 		"/api/session":                   `"level":"manage","pattern":"a*"`,
 		"/clusters/us/api/session":       `"level":"read","pattern":"a*"`,
 	} {
-		if got := get(t, strings.Replace(url, "//", "//robot:oil@", 1)+path); !strings.Contains(got, want) {
+		if got := commandtest.Get(t, strings.Replace(url, "//", "//robot:oil@", 1)+path); !strings.Contains(got, want) {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}

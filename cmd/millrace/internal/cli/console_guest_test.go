@@ -13,7 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client"
 )
 
@@ -22,17 +24,17 @@ func TestUpHasAConsole(t *testing.T) {
 	for _, secure := range []string{"--secure=false", "--secure"} {
 		dir := t.TempDir()
 		out, ended, stop := start(t, "up", secure, "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "127.0.0.1:0", "--connect", "127.0.0.1:0", "--console", "127.0.0.1:0")
-		out.await(t, "Ctrl-C stops it.", ended)
+		out.Await(t, "Ctrl-C stops it.", ended)
 		url, c, user, password := after(out, "Console        "), &http.Client{Transport: &http.Transport{}}, "", ""
 		if secure == "--secure" {
-			p, err := dial.Load(filepath.Join(dir, clientFile), "")
+			p, err := dial.Load(filepath.Join(dir, command.ClientFile), "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			if user, password, err = client.Properties(p).Login(); err != nil {
 				t.Fatal(err)
 			}
-			ca, err := os.ReadFile(filepath.Join(dir, trustFile))
+			ca, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,11 +81,11 @@ func TestUpHasAConsole(t *testing.T) {
 		}
 		if user != "" {
 			// Another console finds the cluster, its registry and its worker by the file that all clients have.
-			again, ended, stopAgain := start(t, "console", "-b", after(out, "Kafka clients  "), "--command-config", filepath.Join(dir, clientFile), "--connect", after(out, "Connectors     "), "--listen", "127.0.0.1:0")
-			again.await(t, "answers on ", ended)
-			again.await(t, ".\n", ended)
+			again, ended, stopAgain := start(t, "console", "-b", after(out, "Kafka clients  "), "--command-config", filepath.Join(dir, command.ClientFile), "--connect", after(out, "Connectors     "), "--listen", "127.0.0.1:0")
+			again.Await(t, "answers on ", ended)
+			again.Await(t, ".\n", ended)
 			for _, path := range []string{"/api/topics", "/api/subjects", "/api/connect/connect/connectors"} {
-				if got := get(t, strings.TrimSuffix(after(again, "answers on "), ".")+path); strings.Contains(got, "error") {
+				if got := commandtest.Get(t, strings.TrimSuffix(after(again, "answers on "), ".")+path); strings.Contains(got, "error") {
 					t.Errorf("by flags %s is %s", path, got)
 				}
 			}
@@ -104,7 +106,7 @@ func TestUpHasAConsole(t *testing.T) {
 
 func TestConsoleBesideAnyKafka(t *testing.T) {
 	node, nodeEnded, stopNode := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "off", "--console", "off")
-	node.await(t, "Ctrl-C stops it.", nodeEnded)
+	node.Await(t, "Ctrl-C stops it.", nodeEnded)
 	kafka := after(node, "Kafka clients  ")
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -126,10 +128,10 @@ func TestConsoleBesideAnyKafka(t *testing.T) {
 		{"", `"readOnly":true,"user":null`, []string{"console", "-b", kafka, "--listen", "127.0.0.1:0", "--read-only"}},
 	} {
 		out, ended, stop := start(t, c.args...)
-		out.await(t, "answers on ", ended)
-		out.await(t, ".\n", ended)
+		out.Await(t, "answers on ", ended)
+		out.Await(t, ".\n", ended)
 		url := strings.TrimSuffix(after(out, "answers on "), ".")
-		if got := get(t, strings.Replace(url, "//", "//"+c.login, 1)+"/api/cluster"); !strings.Contains(got, c.want) {
+		if got := commandtest.Get(t, strings.Replace(url, "//", "//"+c.login, 1)+"/api/cluster"); !strings.Contains(got, c.want) {
 			t.Errorf("%v: the cluster is %s", c.args, got)
 		}
 		if err := stop(); err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -18,7 +18,7 @@ func (s *shell) running(ctx context.Context, stdin io.Reader, command string) (o
 	s.t.Helper()
 	words := strings.Fields(strings.ReplaceAll(command, "{b}", s.cluster.Addrs()[0]))
 	out, ended = &lockedBuffer{wrote: make(chan struct{}, 1)}, make(chan int, 1)
-	for _, tool := range scripts.All() {
+	for _, tool := range kafkatools.All() {
 		if tool.Name == words[0] {
 			go func() { ended <- tool.Run(ctx, words[1:], stdin, out, out) }()
 			return out, ended

@@ -42,6 +42,7 @@ func TestGroupReset(t *testing.T) {
 		{[]string{"--by", "-1h"}, "t              0          1    0    3\n"},
 		{[]string{"--shift", "1"}, "t              0          1    2    1\n"},
 		{[]string{"--shift", "-5"}, "t              0          1    0    3\n"},
+		{[]string{"--shift", "9223372036854775807"}, "t              0          1    3    0\n"},
 		{[]string{"--from", file}, "t              0          1    2    1\n"},
 	} {
 		s.is(dry(c.args...), head+c.row)

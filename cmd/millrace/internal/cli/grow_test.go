@@ -29,7 +29,7 @@ func TestOneNodeBecomesThree(t *testing.T) {
 			t.Fatal(said)
 		}
 		out, ended, stop := start(t, "server", file(node))
-		out.await(t, " serving ", ended)
+		out.Await(t, " serving ", ended)
 		stops[node] = stop
 	}
 	tool := func(want string, args ...string) {

@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
 func TestHelpFitsTheScreen(t *testing.T) {
@@ -30,7 +32,7 @@ func TestHelpFitsTheScreen(t *testing.T) {
 		}
 		text := help(Root(), strings.Fields(c.CommandPath())[1:])
 		for line := range strings.SplitSeq(text, "\n") {
-			if utf8.RuneCountInString(line) > screenWidth && !strings.Contains(c.Example, line) {
+			if utf8.RuneCountInString(line) > command.ScreenWidth && !strings.Contains(c.Example, line) {
 				t.Errorf("%s: %q is too long", c.CommandPath(), line)
 			}
 		}

@@ -20,7 +20,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
@@ -32,7 +34,7 @@ type edge struct {
 	url    string
 	read   string // a path that a client may read
 	change string // a path that takes a body and changes something; "" for a server without one
-	log    *output
+	log    *commandtest.Output
 
 	user, password string // "" for a server without a login
 }
@@ -47,7 +49,7 @@ func edges(t *testing.T, logins bool) []edge {
 		args = append(args, "--secure")
 	}
 	up, ended, stop := start(t, args...)
-	up.await(t, "Ctrl-C stops it.", ended)
+	up.Await(t, "Ctrl-C stops it.", ended)
 	t.Cleanup(func() { stop() })
 
 	write := func(name, text string) string {
@@ -65,7 +67,7 @@ func edges(t *testing.T, logins bool) []edge {
 			t.Fatalf("other users may read the data directory: %v %v", at, err)
 		}
 		var err error
-		if kafka, err = dial.Load(filepath.Join(data, clientFile), ""); err != nil {
+		if kafka, err = dial.Load(filepath.Join(data, command.ClientFile), ""); err != nil {
 			t.Fatal(err)
 		}
 		user, password = loginOf(t, data)
@@ -80,14 +82,14 @@ func edges(t *testing.T, logins bool) []edge {
 		}
 		return lines
 	}
-	run := func(command, until, file string) (url string, log *output) {
+	run := func(command, until, file string) (url string, log *commandtest.Output) {
 		t.Helper()
 		log, ended, stop := start(t, append(strings.Fields(command), write("server.properties", file))...)
-		log.await(t, until, ended)
+		log.Await(t, until, ended)
 		t.Cleanup(func() { stop() })
 		return "http://" + strings.TrimPrefix(strings.TrimSuffix(after(log, until), "."), "http://"), log
 	}
-	const cli, listener = "cmd/millrace/internal/cli/", "listeners=http://127.0.0.1:0\n"
+	const cli, listener = "cmd/millrace/internal/", "listeners=http://127.0.0.1:0\n"
 	registry, registryLog := run("registry", "answers on ", listener+confluent+under("kafkastore.")+"host.name=127.0.0.1\nkafkastore.topic=_other")
 	proxy, proxyLog := run("rest-proxy", "answers on ", listener+confluent+under("client.")+"schema.registry.url=\nbootstrap.servers="+kafka["bootstrap.servers"])
 	console, consoleLog := run("console", "answers on ", listener+confluent+under("kafka."))
@@ -95,13 +97,13 @@ func edges(t *testing.T, logins bool) []edge {
 	const schemas, records, connectors, topics = "/subjects/s/versions", "/topics/t", "/connectors", "/api/topics"
 	all := []edge{
 		{"the node", "server/http.go", strings.TrimSuffix(after(up, "HTTP           "), "/metrics, /healthz, /readyz"), "/groups", "", up, user, password},
-		{"the registry of up", cli + "guests.go", after(up, "Schemas        "), "/subjects", schemas, up, user, password},
-		{"the REST proxy of up", cli + "guests.go", after(up, "REST proxy     "), "/topics", records, up, user, password},
-		{"the worker of up", cli + "guests.go", after(up, "Connectors     "), connectors, connectors, up, user, password},
-		{"the console of up", cli + "guests.go", after(up, "Console        "), topics, topics, up, user, password},
-		{"a registry", cli + "registry.go", registry, "/subjects", schemas, registryLog, user, password},
-		{"a REST proxy", cli + "rest_proxy.go", proxy, "/topics", records, proxyLog, user, password},
-		{"a console", cli + "console.go", console, topics, topics, consoleLog, user, password},
+		{"the registry of up", cli + "up/guests.go", after(up, "Schemas        "), "/subjects", schemas, up, user, password},
+		{"the REST proxy of up", cli + "up/guests.go", after(up, "REST proxy     "), "/topics", records, up, user, password},
+		{"the worker of up", cli + "up/guests.go", after(up, "Connectors     "), connectors, connectors, up, user, password},
+		{"the console of up", cli + "up/guests.go", after(up, "Console        "), topics, topics, up, user, password},
+		{"a registry", cli + "serve/registry.go", registry, "/subjects", schemas, registryLog, user, password},
+		{"a REST proxy", cli + "serve/rest_proxy.go", proxy, "/topics", records, proxyLog, user, password},
+		{"a console", cli + "serve/console.go", console, topics, topics, consoleLog, user, password},
 		{"a worker", "connect/worker/listeners.go", worker, connectors, connectors, workerLog, user, password},
 	}
 	all = append(all, listenSource(t, all[len(all)-1]))
@@ -118,7 +120,7 @@ func edges(t *testing.T, logins bool) []edge {
 	figures, mirrorLog := run("mirror run --metrics 127.0.0.1:0", "Metrics are at ", "clusters=a,b\n"+under("a.")+under("b.")+
 		"a->b.enabled=true\na->b.topics=none\nemit.heartbeats.enabled=false\ndedicated.mode.enable.internal.rest=true\nlisteners=http://"+internal)
 	return append(all,
-		edge{name: "the figures of a mirror", source: cli + "mirror.go", url: strings.TrimSuffix(figures, "/metrics"), read: "/metrics", log: mirrorLog},
+		edge{name: "the figures of a mirror", source: cli + "mirror/mirror.go", url: strings.TrimSuffix(figures, "/metrics"), read: "/metrics", log: mirrorLog},
 		edge{name: "the workers of a mirror", source: mirrorWorkers, url: "http://" + internal, change: "/connectors/x/tasks", log: mirrorLog})
 }
 
@@ -318,7 +320,7 @@ func opened(t *testing.T) (files []string) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(root, path)
 		if err != nil || d.IsDir() {
-			if name == "conformance" || name == "bench" || name == "internal/front" || name == ".git" {
+			if slices.Contains([]string{"conformance", "bench", "internal/testrun", "internal/front", ".git"}, name) {
 				return filepath.SkipDir
 			}
 			return err
@@ -344,7 +346,7 @@ func opened(t *testing.T) (files []string) {
 // loginOf returns the first user of a secure node.
 func loginOf(t *testing.T, dir string) (name, password string) {
 	t.Helper()
-	p, err := dial.Load(filepath.Join(dir, clientFile), "")
+	p, err := dial.Load(filepath.Join(dir, command.ClientFile), "")
 	if err == nil {
 		name, password, err = client.Properties(p).Login()
 	}

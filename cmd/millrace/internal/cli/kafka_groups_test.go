@@ -107,6 +107,7 @@ func TestKafkaConsumerGroups(t *testing.T) {
 		{plan + "--topic t:0 --to-current", "", rows(row("0", "1")), ""},
 		{plan + "--topic t:0 --shift-by 1", "", rows(row("0", "2")), ""},
 		{plan + "--topic t:0 --shift-by -9", "", rows(row("0", "0")), ""},
+		{plan + "--topic t:0 --shift-by 9223372036854775807", "", rows(row("0", "3")), ""},
 		{plan + "--topic t:0 --to-datetime 2020-01-01T00:00:00.000", "", rows(row("0", "0")), ""},
 		{plan + "--topic t --to-datetime 2999-01-01T00:00:00.000Z", "", "\nWarn: Partition 0 from topic t is empty. Falling back to latest known offset.\n\nWarn: Partition 1 from topic t is empty. Falling back to latest known offset.\n" + rows(row("0", "3"), row("1", "0")), ""},
 		{plan + "--topic t:0 --by-duration P1DT1H", "", rows(row("0", "0")), ""},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -76,7 +76,7 @@ func TestScriptsThatThereAreNot(t *testing.T) {
 			t.Errorf("%q: code %d, %q", args, code, stdout)
 		}
 	}
-	if code, stdout, _ := s.tool("", "kafka-server-start.sh", "--version"); code != 0 || stdout != scripts.KafkaVersion+"\n" {
+	if code, stdout, _ := s.tool("", "kafka-server-start.sh", "--version"); code != 0 || stdout != tool.KafkaVersion+"\n" {
 		t.Errorf("code %d, %q", code, stdout)
 	}
 	if code, _, stderr := s.tool("", "kafka-server-start.sh", "/no/such", "--override", "node.id=2"); code != 1 || !strings.Contains(stderr, "open /no/such") {

@@ -16,8 +16,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 )
 
 // kafkaServerStart is Kafka's script of this name.
@@ -29,7 +31,7 @@ func kafkaServerStart() *cobra.Command {
 		Long: usage + `
 
 With -daemon the node runs in the background, and logs to kafkaServer.out in $LOG_DIR, or in ./logs.`,
-		GroupID:            kafkaGroup,
+		GroupID:            command.KafkaGroup,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			background := len(args) > 0 && args[0] == "-daemon"
@@ -39,22 +41,22 @@ With -daemon the node runs in the background, and logs to kafkaServer.out in $LO
 			switch {
 			case len(args) == 0 || slices.Contains(args, "--help"):
 				cmd.Println(usage)
-				return exitCode(1)
+				return command.ExitCode(1)
 			case slices.Contains(args, "--version"):
-				cmd.Println(scripts.KafkaVersion)
+				cmd.Println(tool.KafkaVersion)
 				return nil
 			}
 			var overrides []string
 			for rest := args[1:]; len(rest) > 0; rest = rest[2:] {
 				if rest[0] != "--override" || len(rest) == 1 {
-					return usagef("%q is not a valid argument; %s", rest[0], usage)
+					return command.Usagef("%q is not a valid argument; %s", rest[0], usage)
 				}
 				overrides = append(overrides, rest[1])
 			}
 			if background {
 				return startInBackground(cmd, args)
 			}
-			return serveFile(cmd, args[0], overrides, "info", "text")
+			return node.ServeFile(cmd, args[0], overrides, "info", "text")
 		},
 	}
 }
@@ -128,7 +130,7 @@ func kafkaServerStop() *cobra.Command {
 
 It stops the nodes that this binary runs from a properties file, as SIGTERM does: they write what they have, and end. It does not wait
 for that. "millrace up" ends with Ctrl-C.`,
-		GroupID:            kafkaGroup,
+		GroupID:            command.KafkaGroup,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			role, id := "", ""
@@ -141,7 +143,7 @@ for that. "millrace up" ends with Ctrl-C.`,
 					id = value
 				default:
 					cmd.Println(usage)
-					return exitCode(1)
+					return command.ExitCode(1)
 				}
 			}
 			self, err := os.Executable()
@@ -155,7 +157,7 @@ for that. "millrace up" ends with Ctrl-C.`,
 			if err != nil {
 				return err
 			}
-			var failures failures
+			var failures command.Failures
 			stopped := 0
 			for _, n := range nodes {
 				if !n.is(role, id) {
@@ -166,7 +168,7 @@ for that. "millrace up" ends with Ctrl-C.`,
 					err = process.Signal(syscall.SIGTERM)
 				}
 				if err != nil && !errors.Is(err, os.ErrProcessDone) {
-					failures.add("process %d (%s) was not stopped: %w", n.pid, n.args[0], err)
+					failures.Add("process %d (%s) was not stopped: %w", n.pid, n.args[0], err)
 					continue
 				}
 				stopped++
@@ -174,9 +176,9 @@ for that. "millrace up" ends with Ctrl-C.`,
 			}
 			if stopped == 0 && len(failures) == 0 {
 				cmd.Println("No kafka server to stop")
-				return exitCode(1)
+				return command.ExitCode(1)
 			}
-			return failures.error()
+			return failures.Error()
 		},
 	}
 }

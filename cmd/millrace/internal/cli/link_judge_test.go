@@ -1,12 +1,15 @@
 package cli_test
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -131,4 +134,29 @@ func TestACutOverWithoutWritesIsCalledOff(t *testing.T) {
 	source.run("d\n", "produce", "orders")
 	s.ends(0, "link back eu orders")
 	s.comesToSay(`^a\nb\nc\nd\n$`, "consume orders")
+}
+
+func TestTheFileForTheWayBackTakesEveryGroup(t *testing.T) {
+	s, old := linkedShells(t)
+	groups := []string{"billing", "connect-warehouse"}
+	for _, group := range groups {
+		s.run("", "consume", "orders", "--group", group, "-n", "2")
+	}
+	example, err := os.ReadFile("../../../../docs/examples/mirror/back-to-kafka.properties")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.NewReplacer("millrace-1:9092", s.cluster.Addrs()[0], "kafka-1:9092", old.cluster.Addrs()[0]).Replace(string(example))
+	for _, of := range []string{"", "config.storage.", "offset.storage.", "status.storage.", "checkpoints.topic.", "heartbeats.topic.",
+		"offset-syncs.topic."} {
+		text += of + "replication.factor = 1\n"
+	}
+	file := mirrorFile(t, text)
+	defer background(t, "mirror", "run", file)()
+	admin := kadm.NewClient(old.cluster.Client())
+	testrun.Await(t, time.Minute, "the offsets of both groups", func() bool {
+		code, _, _ := command(t, "mirror", "promote", file, "kafka")
+		got := admin.FetchManyOffsets(t.Context(), groups...)
+		return code == 0 && len(got[groups[0]].Fetched) > 0 && len(got[groups[1]].Fetched) > 0
+	})
 }

@@ -144,7 +144,7 @@ func TestLinkBackCutsOnlyWhatItIsTold(t *testing.T) {
 	s.cluster.CreateTopic("prices", 1)
 
 	old.says("copies no topics until", "link create us --from "+s.cluster.Addrs()[0])
-	old.says(`^TOPIC.*\norders +1 +promoted +2 +2\n$`, "link back us --all --plan")
+	old.ends(1, "link back us --all --plan", `^TOPIC.*\norders +1 +promoted +2 +2\n$`)
 	old.refuses(1, "it has another id", "link back us prices")
 	old.refuses(1, "orders has 2 records that the source of us lacks", "link back us orders --cut 1")
 	old.says("Linked orders to us", "link back us orders --cut 2")

@@ -10,6 +10,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 )
 
 func writeLogsFiles(t *testing.T, files map[string]string) {
@@ -72,7 +74,7 @@ func TestConnectTry(t *testing.T) {
 func TestLogsReachAnIndex(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	bulks := newOutput()
+	bulks := commandtest.NewOutput()
 	index := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if r.URL.Path != "/_bulk" {
@@ -91,7 +93,7 @@ func TestLogsReachAnIndex(t *testing.T) {
 	up, ended, stop := start(t, "up", "--data-dir", "data", "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off",
 		"--connect", "127.0.0.1:0", "--console", "off")
 	defer stop()
-	up.await(t, "Ctrl-C stops it.", ended)
+	up.Await(t, "Ctrl-C stops it.", ended)
 	_, rest, _ := strings.Cut(up.String(), "Connectors     ")
 	url, _, _ := strings.Cut(rest, "\n")
 	run := func(wantCode int, want, args string) {
@@ -108,11 +110,11 @@ func TestLogsReachAnIndex(t *testing.T) {
 	run(1, "web.conf exists", "connect from-logstash old.conf --name web")
 	run(0, "is configured", "connect create --url "+url+" --file web-in-1.json")
 	run(0, "is configured", "connect create --url "+url+" --file web-out-1.json")
-	bulks.await(t, `{"create":{"_index":"logs-nginx.access-default","_id":"logs-nginx~`, ended)
-	bulks.await(t, `"status_code":500`, ended)
-	bulks.await(t, `{"index":{"_index":"web-500-2026.10.10"`, ended)
+	bulks.Await(t, `{"create":{"_index":"logs-nginx.access-default","_id":"logs-nginx~`, ended)
+	bulks.Await(t, `"status_code":500`, ended)
+	bulks.Await(t, `{"index":{"_index":"web-500-2026.10.10"`, ended)
 	run(0, "Following 2 files", add+" nginx b.log")
-	bulks.await(t, `"status_code":404`, ended)
+	bulks.Await(t, `"status_code":404`, ended)
 
 	writeLogsFiles(t, map[string]string{"ids.conf": `output { elasticsearch { index => "i" document_id => "%{message}" } }`})
 	run(0, "the topic logs-ids gets one partition", add+" json none.log --name ids --pipeline ids.conf")

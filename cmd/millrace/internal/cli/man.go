@@ -8,7 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/manpage"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/manpage"
 )
 
 // manCommand is for builders of packages, so the help leaves it out. Their completions come from `millrace completion`.
@@ -18,7 +19,7 @@ func manCommand() *cobra.Command {
 		Short:   "Write a manual page for each command",
 		Example: "  millrace man /usr/local/share/man/man1",
 		Hidden:  true,
-		Args:    arguments(1, 1, "a directory"),
+		Args:    command.Arguments(1, 1, "a directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err

@@ -2,22 +2,23 @@ package cli
 
 import (
 	"fmt"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
 // The commands that run a node, or read its files, need what the node needs: a Unix. All others work on Windows as well.
 var (
-	upCommand        = onlyUnix("up", "Start a node on this machine, with nothing to configure", nodeGroup)
-	serverCommand    = onlyUnix("server", "Start a node from Kafka's own properties", nodeGroup)
-	registryCommand  = onlyUnix("registry", "Start a schema registry beside any Kafka", nodeGroup)
-	restProxyCommand = onlyUnix("rest-proxy", "Start a REST proxy for any Kafka", nodeGroup)
-	consoleCommand   = onlyUnix("console", "Start a web console for any Kafka", nodeGroup)
-	storageCommand   = onlyUnix("storage", "Work on the log directories of a node that is not running", nodeGroup)
-	logCommand       = onlyUnix("log", "Check and dump the segment files of partitions", nodeGroup)
-	kafkaServerStart = onlyUnix("kafka-server-start", "Kafka's script that starts a node", kafkaGroup)
-	kafkaServerStop  = onlyUnix("kafka-server-stop", "Kafka's script that stops the nodes of this machine", kafkaGroup)
+	upCommand        = onlyUnix("up", "Start a node on this machine, with nothing to configure", command.NodeGroup)
+	serverCommand    = onlyUnix("server", "Start a node from Kafka's own properties", command.NodeGroup)
+	registryCommand  = onlyUnix("registry", "Start a schema registry beside any Kafka", command.NodeGroup)
+	restProxyCommand = onlyUnix("rest-proxy", "Start a REST proxy for any Kafka", command.NodeGroup)
+	consoleCommand   = onlyUnix("console", "Start a web console for any Kafka", command.NodeGroup)
+	storageCommand   = onlyUnix("storage", "Work on the log directories of a node that is not running", command.NodeGroup)
+	logCommand       = onlyUnix("log", "Check and dump the segment files of partitions", command.NodeGroup)
+	kafkaServerStart = onlyUnix("kafka-server-start", "Kafka's script that starts a node", command.KafkaGroup)
+	kafkaServerStop  = onlyUnix("kafka-server-stop", "Kafka's script that stops the nodes of this machine", command.KafkaGroup)
 )
 
 func onlyUnix(name, about, in string) func() *cobra.Command {
@@ -32,14 +33,4 @@ func onlyUnix(name, about, in string) func() *cobra.Command {
 			},
 		}
 	}
-}
-
-const kafkaLevel = "client"
-
-// version is the module version of this binary.
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
-	}
-	return "devel"
 }

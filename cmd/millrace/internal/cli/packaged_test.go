@@ -15,7 +15,7 @@ func TestPackagedServicesStart(t *testing.T) {
 	const examples = "../../../../docs/examples"
 	node, ended, stopNode := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off",
 		"--registry", "off", "--connect", "off", "--console", "off")
-	node.await(t, "Ctrl-C stops it.", ended)
+	node.Await(t, "Ctrl-C stops it.", ended)
 	defer stopNode()
 	units, _ := filepath.Glob(examples + "/millrace-*.service")
 	if len(units) != 4 {
@@ -35,7 +35,7 @@ func TestPackagedServicesStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		out, ended, stop := start(t, append(strings.Fields(command[1]), settings)...)
-		out.await(t, "The ", ended)
+		out.Await(t, "The ", ended)
 		if err := stop(); err != nil || !strings.Contains(out.String(), "127.0.0.1:") || strings.Contains(out.String(), "no effect") {
 			t.Errorf("%s: %v\n%s", file, err, out)
 		}

@@ -15,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
 )
 
 // laggingConn makes a broker look as if it did not know the topic orders yet: some Metadata requests ask for another topic.
@@ -34,7 +37,7 @@ func TestProduceWaitsForABrokerThatLags(t *testing.T) {
 	out, ended, stop := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off",
 		"--connect", "off", "--console", "off")
 	defer stop()
-	out.await(t, "Ctrl-C stops it.", ended)
+	out.Await(t, "Ctrl-C stops it.", ended)
 	_, rest, _ := strings.Cut(out.String(), "Kafka clients ")
 	var left atomic.Int32
 	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Fields(rest)[0]), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -45,8 +48,8 @@ func TestProduceWaitsForABrokerThatLags(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	cl := &cluster{client: client, admin: kadm.NewClient(client), from: new(connection)}
-	if _, err := cl.admin.CreateTopic(t.Context(), 3, 1, nil, "orders"); err != nil {
+	cl := &command.Cluster{Client: client, Admin: kadm.NewClient(client), From: new(command.Connection)}
+	if _, err := cl.Admin.CreateTopic(t.Context(), 3, 1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	for _, noCreate := range []bool{false, true} {
@@ -55,7 +58,7 @@ func TestProduceWaitsForABrokerThatLags(t *testing.T) {
 		cmd.SetContext(t.Context())
 		cmd.SetErr(&said)
 		left.Store(2)
-		if n, err := cl.writable(&cmd, "orders", noCreate); n != 3 || err != nil || said.Len() > 0 || left.Load() >= 0 {
+		if n, err := records.Writable(&cmd, cl, "orders", noCreate); n != 3 || err != nil || said.Len() > 0 || left.Load() >= 0 {
 			t.Errorf("noCreate %v: %d partitions, %v, and it said %q", noCreate, n, err, &said)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
 // withoutProfile are commands without a profile: each has a file of its own, or works on this machine alone. The console has one, and
@@ -102,7 +104,7 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", home)
 	t.Setenv("HOME", home)
-	write(filepath.Join(profileDir(), "cluster.properties"), "bootstrap.servers=127.0.0.1:1\n")
+	write(filepath.Join(command.ProfileDir(), "cluster.properties"), "bootstrap.servers=127.0.0.1:1\n")
 
 	// run returns nil when the command has connected to where the profile says.
 	run := func(args []string) error {
@@ -112,7 +114,7 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 		}
 		defer listener.Close()
 		at := listener.Addr().String()
-		write(filepath.Join(profileDir(), "whole.properties"), "bootstrap.servers="+at+"\nschema.registry.url=http://"+at+"\nconnect.url=http://"+at+"\nnode.url=http://"+at+"\n")
+		write(filepath.Join(command.ProfileDir(), "whole.properties"), "bootstrap.servers="+at+"\nschema.registry.url=http://"+at+"\nconnect.url=http://"+at+"\nnode.url=http://"+at+"\n")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		came := make(chan bool, 1)
@@ -159,11 +161,11 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 		if err := run(append(args, "--profile", "whole")); err != nil {
 			t.Errorf("%s does not follow --profile: %v", name, err)
 		}
-		t.Setenv(profileVariable, "whole")
+		t.Setenv(command.ProfileVariable, "whole")
 		if err := run(args); err != nil {
-			t.Errorf("%s does not follow %s: %v", name, profileVariable, err)
+			t.Errorf("%s does not follow %s: %v", name, command.ProfileVariable, err)
 		}
-		t.Setenv(profileVariable, "cluster") // which says nothing of other services
+		t.Setenv(command.ProfileVariable, "cluster") // which says nothing of other services
 		kind, _, _ := strings.Cut(name, " ")
 		missing := map[string]string{"schema": "set schema.registry.url in the properties, or give --registry", "connect": "set connect.url in the properties, or give --url"}[kind]
 		if name == "group explain" {
@@ -174,7 +176,7 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 				t.Errorf("%s: code %d, %s", name, code, said)
 			}
 		}
-		os.Unsetenv(profileVariable)
+		os.Unsetenv(command.ProfileVariable)
 	}
 	walk(Root())
 	if code, _, said := millrace(t, "console", "--profile", "none-such"); code != 1 || !strings.Contains(said, `there is no profile "none-such"`) {

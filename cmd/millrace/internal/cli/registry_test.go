@@ -17,10 +17,10 @@ func TestRegistryWaitsForItsCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, ended, stop := start(t, "registry", file)
-	out.await(t, "waiting for the cluster", ended)
+	out.Await(t, "waiting for the cluster", ended)
 	_, _, stopNode := start(t, "up", "--data-dir", t.TempDir(), "--listen", address, "--http", "off", "--registry", "off", "--connect", "off", "--console", "off")
 	defer stopNode()
-	out.await(t, "The schema registry answers on", ended)
+	out.Await(t, "The schema registry answers on", ended)
 	if err := stop(); err != nil {
 		t.Error(err)
 	}

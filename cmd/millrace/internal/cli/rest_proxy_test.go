@@ -6,17 +6,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 )
 
 func TestRESTProxyFromAFileOfConfluents(t *testing.T) {
 	node, nodeEnded, stopNode := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "off", "--console", "off", "--rest-proxy", "127.0.0.1:0")
-	node.await(t, "Ctrl-C stops it.", nodeEnded)
+	node.Await(t, "Ctrl-C stops it.", nodeEnded)
 	after := func(text, label, end string) string {
 		_, rest, _ := strings.Cut(text, label)
 		value, _, _ := strings.Cut(rest, end)
 		return value
 	}
-	if got := get(t, after(node.String(), "REST proxy     ", "\n")+"/brokers"); got != `{"brokers":[1]}` {
+	if got := commandtest.Get(t, after(node.String(), "REST proxy     ", "\n")+"/brokers"); got != `{"brokers":[1]}` {
 		t.Errorf("the proxy of up answers %s", got)
 	}
 	file := filepath.Join(t.TempDir(), "kafka-rest.properties")
@@ -29,7 +31,7 @@ func TestRESTProxyFromAFileOfConfluents(t *testing.T) {
 	base := "bootstrap.servers=PLAINTEXT://" + after(node.String(), "Kafka clients  ", "\n") + "\nlisteners=http://127.0.0.1:0\n"
 	write(base + "id=one\nschema.registry.url=\nclient.security.protocol=PLAINTEXT\nproducer.acks=1\nproducer.compression.type=lz4\nconsumer.session.timeout.ms=20000\nconsumer.threads=3\nhost.name=proxy.example\n")
 	out, ended, stop := start(t, "rest-proxy", file)
-	out.await(t, "answers on ", ended)
+	out.Await(t, "answers on ", ended)
 	url := "http://" + after(out.String(), "answers on ", ".\n")
 	response, err := http.Post(url+"/topics/t", "application/vnd.kafka.json.v2+json", strings.NewReader(`{"records":[{"value":1}]}`))
 	if err != nil {
@@ -39,10 +41,10 @@ func TestRESTProxyFromAFileOfConfluents(t *testing.T) {
 	if response.StatusCode != 200 {
 		t.Errorf("writing is answered by %s", response.Status)
 	}
-	if got := get(t, url+"/topics/t/partitions/0/offsets"); got != `{"beginning_offset":0,"end_offset":1}` {
+	if got := commandtest.Get(t, url+"/topics/t/partitions/0/offsets"); got != `{"beginning_offset":0,"end_offset":1}` {
 		t.Errorf("the offsets are %s", got)
 	}
-	if got := get(t, url+"/v3/clusters"); !strings.Contains(got, `"self":"http://proxy.example:0/v3/clusters"`) {
+	if got := commandtest.Get(t, url+"/v3/clusters"); !strings.Contains(got, `"self":"http://proxy.example:0/v3/clusters"`) {
 		t.Errorf("host.name is not in %s", got)
 	}
 	if err := stop(); err != nil {

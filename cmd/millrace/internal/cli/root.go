@@ -1,5 +1,4 @@
-// Package cli holds the commands of the millrace binary, one file each, with the same shape inside: a
-// function that makes the cobra command, then what it runs.
+// Package cli is the tree of commands, its help and Main. Each noun has a package beside this one. The tests here run whole command lines.
 package cli
 
 import (
@@ -15,49 +14,60 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
-	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/access"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/doctor"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/group"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/link"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/mirror"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/plan"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/sql"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/topic"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/txn"
+	settings "github.com/millrace-io/millrace/config"
 )
 
-// commands makes every command of the root, in the order of its help. A new command is a file and a line here.
+// commands makes every command of the root, in the order of its help. A new command is a package and a line here.
 var commands = []func() *cobra.Command{
 	upCommand,
 	serverCommand,
 	registryCommand,
 	restProxyCommand,
-	connectCommand,
-	logsCommand,
+	connect.Command,
+	connect.LogsCommand,
 	consoleCommand,
-	mirrorCommand,
-	linkCommand,
+	mirror.Command,
+	link.Command,
 	storageCommand,
 	logCommand,
-	topicCommand,
-	produceCommand,
-	consumeCommand,
-	sqlCommand,
-	groupCommand,
-	txnCommand,
-	configCommand,
-	aclCommand,
-	userCommand,
-	quotaCommand,
-	schemaCommand,
-	applyCommand,
-	clusterCommand,
-	profileCommand,
-	doctorCommand,
-	planCommand,
-	simulateCommand,
+	topic.Command,
+	records.ProduceCommand,
+	records.ConsumeCommand,
+	sql.Command,
+	group.Command,
+	txn.Command,
+	config.Command,
+	access.ACLCommand,
+	access.UserCommand,
+	access.QuotaCommand,
+	schema.Command,
+	apply.Command,
+	cluster.Command,
+	command.ProfileCommand,
+	doctor.Command,
+	plan.Command,
+	node.SimulateCommand,
 	versionCommand,
 	manCommand,
 }
-
-// Groups of commands in the help.
-const (
-	nodeGroup   = "node"
-	clientGroup = "client"
-)
 
 // Main runs what the arguments say and returns the exit code: 0; 1 when the command failed, which has been
 // said on stderr in one sentence; 2 when the command line is wrong; 128 plus the number of the signal that
@@ -66,13 +76,13 @@ const (
 // A binary called by the name of a Kafka script, with or without .sh, is that script: `kafka-topics.sh
 // --list` runs `millrace kafka-topics --list`.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	stdout, stderr = onScreen(stdout, false), onScreen(stderr, true)
+	stdout, stderr = command.OnScreen(stdout, false), command.OnScreen(stderr, true)
 	root := Root()
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.SetArgs(keepSQLComments(root, args[1:]))
-	root.Annotations = map[string]string{calledKey: args[0]}
+	root.SetArgs(sql.KeepComments(root, args[1:]))
+	root.Annotations = map[string]string{command.CalledKey: args[0]}
 	switch script := strings.TrimSuffix(filepath.Base(args[0]), ".sh"); {
 	case isCommand(root, script):
 		root.SetArgs(append([]string{script}, args[1:]...))
@@ -85,7 +95,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	defer stop()
 
 	err := root.ExecuteContext(ctx)
-	var exit exitCode
+	var exit command.ExitCode
 	switch {
 	case err == nil:
 		return 0
@@ -93,12 +103,12 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		return int(exit)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		return scripts.Interrupted(ctx)
+		return command.Interrupted(ctx)
 	}
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		fmt.Fprintln(stderr, "millrace:", line)
 	}
-	var usage usageError
+	var usage command.UsageError
 	if errors.As(err, &usage) {
 		return 2
 	}
@@ -118,7 +128,7 @@ func Root() *cobra.Command {
   millrace consume greetings -f      read them, and those to come
 
   millrace server FILE.properties    start a node from Kafka's own properties`,
-		Version:       version(),
+		Version:       command.Version(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          cobra.ArbitraryArgs,
@@ -126,30 +136,30 @@ func Root() *cobra.Command {
 			if len(args) == 0 {
 				return shortHelp(cmd)
 			}
-			return unknownCommand(cmd, args[0])
+			return command.UnknownCommand(cmd, args[0])
 		},
 	}
 	root.SetVersionTemplate(versionLine())
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 { // the flag is of a command that is misspelt
-			return unknownCommand(cmd, words[0])
+			return command.UnknownCommand(cmd, words[0])
 		}
 		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && cmd.Flags().Lookup("bootstrap-server") != nil {
-			if advice := scripts.Replaced(unknown.GetSpecifiedName()); strings.Contains(advice, "--bootstrap-server") {
-				return usagef("%s", advice)
+			if advice := tool.Replaced(unknown.GetSpecifiedName()); strings.Contains(advice, "--bootstrap-server") {
+				return command.Usagef("%s", advice)
 			}
 		}
 		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 			if hint := flagHint(cmd, unknown.GetSpecifiedName()); hint != "" {
-				return usagef("%w; %s", err, hint)
+				return command.Usagef("%w; %s", err, hint)
 			}
 		}
 		if near := nearestFlag(cmd, err); near != "" {
-			return usagef("%w; did you mean --%s?", err, near)
+			return command.Usagef("%w; did you mean --%s?", err, near)
 		}
-		return usagef("%s; `%s --help` lists the flags", flagError(err), cmd.CommandPath())
+		return command.Usagef("%s; `%s --help` lists the flags", flagError(err), cmd.CommandPath())
 	})
-	root.AddGroup(&cobra.Group{ID: nodeGroup, Title: "Run a node:"}, &cobra.Group{ID: clientGroup, Title: "Work with a cluster, this one or any other Kafka:"})
+	root.AddGroup(&cobra.Group{ID: command.NodeGroup, Title: "Run a node:"}, &cobra.Group{ID: command.ClientGroup, Title: "Work with a cluster, this one or any other Kafka:"})
 	for _, make := range commands {
 		root.AddCommand(make())
 	}
@@ -164,7 +174,7 @@ func nearestFlag(cmd *cobra.Command, err error) string {
 	if !errors.As(err, &unknown) || unknown.GetSpecifiedShortnames() != "" {
 		return ""
 	}
-	return config.Nearest(unknown.GetSpecifiedName(), func(yield func(string) bool) {
+	return settings.Nearest(unknown.GetSpecifiedName(), func(yield func(string) bool) {
 		more := true
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { more = more && (f.Hidden || yield(f.Name)) })
 	})
@@ -201,62 +211,3 @@ func isCommand(root *cobra.Command, script string) bool {
 	}
 	return false
 }
-
-// unknownCommand says so, with the nearest names.
-func unknownCommand(cmd *cobra.Command, name string) error {
-	if twin := map[string]string{"log": "logs", "logs": "log"}[cmd.Name()]; twin != "" { // two commands that differ in one letter
-		if meant, _, err := cmd.Root().Find([]string{twin, name}); err == nil && meant.Name() == name {
-			return usagef("%s has no command %q; did you mean `%s`?", cmd.CommandPath(), name, meant.CommandPath())
-		}
-	}
-	cmd.SuggestionsMinimumDistance = 2
-	if near := cmd.SuggestionsFor(name); len(near) > 0 {
-		return usagef("%s has no command %q; did you mean %s?", cmd.CommandPath(), name, strings.Join(near, " or "))
-	}
-	return usagef("%s has no command %q; `%s --help` lists them", cmd.CommandPath(), name, cmd.CommandPath())
-}
-
-// group is the RunE of a command that only holds others, such as `millrace storage`.
-func group(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return cmd.Help()
-	}
-	return unknownCommand(cmd, args[0])
-}
-
-// arguments checks the number of positional arguments and says what is missing in words.
-func arguments(least, most int, what string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) < least:
-			return usagef("%s needs %s; `%s --help` shows how", cmd.CommandPath(), what, cmd.CommandPath())
-		case most >= 0 && len(args) > most:
-			return usagef("%s takes %s and nothing more, but was given %q", cmd.CommandPath(), what, args[most])
-		}
-		return nil
-	}
-}
-
-// exclusive sees that of two flags at most one is given.
-func exclusive(cmd *cobra.Command, one, other string) {
-	before := cmd.PreRunE
-	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		if cmd.Flags().Changed(one) && cmd.Flags().Changed(other) {
-			return usagef("--%s and --%s do not go together; take one of them", one, other)
-		}
-		if before != nil {
-			return before(cmd, args)
-		}
-		return nil
-	}
-}
-
-// usageError is an error of the command line rather than of the work.
-type usageError struct{ error }
-
-func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
-
-// exitCode ends the process with a code when everything has been said already.
-type exitCode int
-
-func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }

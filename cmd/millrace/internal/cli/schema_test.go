@@ -11,7 +11,7 @@ import (
 func TestSchemas(t *testing.T) {
 	out, ended, stop := start(t, "up", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--registry", "127.0.0.1:0",
 		"--connect", "off", "--console", "off")
-	out.await(t, "Ctrl-C stops it.", ended)
+	out.Await(t, "Ctrl-C stops it.", ended)
 	after := func(word string) string {
 		_, rest, _ := strings.Cut(out.String(), word)
 		value, _, _ := strings.Cut(rest, "\n")
@@ -78,13 +78,24 @@ func TestSchemas(t *testing.T) {
 	run("{\"name\":\"ada\"}\n", 0, "produce", "people", "-b", kafka, "--registry", registry, "--value-schema", person)
 	has(run("", 0, "consume", "people", "-b", kafka, "--registry", registry), `{"name":"ada"}`)
 
+	prices := file("price.avsc", `{"type": "bytes", "logicalType": "decimal", "precision": 10, "scale": 2}`)
+	produce := []string{"produce", "prices", "-b", kafka, "--registry", registry, "--value-schema", prices}
+	has(run(`"5"`, 1, produce...), `"5" is ambiguous`, "--avro-json")
+	run("19.90", 0, produce...)
+	item := file("item.avsc", `{"type": "record", "name": "Item", "fields": [{"name": "v", "type":
+		{"type": "bytes", "logicalType": "decimal", "precision": 12, "scale": 2}}]}`)
+	has(run("v\nfree\n", 1, "produce", "items", "-b", kafka, "--registry", registry, "--value-schema", item, "-i", "csv"), `"free" is text`)
+	run(`"5"`, 0, append(produce, "--avro-json")...)
+	has(run("", 0, "consume", "prices", "-b", kafka, "--registry", registry), "19.90\n0.53\n")
+	has(run("", 0, "consume", "prices", "-b", kafka, "--registry", registry, "--avro-json"), `"\u0007\u00c6"`+"\n\"5\"\n")
+
 	exported := run("", 0, "schema", "export", "--registry", registry)
-	if n := strings.Count(exported, "\n"); n != 3 {
+	if n := strings.Count(exported, "\n"); n != 5 {
 		t.Fatalf("%d schemas are exported:\n%s", n, exported)
 	}
 	run("", 0, "schema", "delete", "orders-value:1", "--registry", registry)
 	run("", 0, "schema", "delete", "orders-value", "--permanent", "--registry", registry)
-	has(run(exported, 0, "schema", "import", "--registry", registry), "Registered 3 schemas of 2 subjects.")
+	has(run(exported, 0, "schema", "import", "--registry", registry), "Registered 5 schemas of 4 subjects.")
 	if again := run("", 0, "schema", "export", "--registry", registry); again != exported {
 		t.Errorf("exported\n%swas imported as\n%s", exported, again)
 	}

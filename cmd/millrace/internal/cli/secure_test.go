@@ -9,12 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // after is what a command printed between a text and the end of that line.
-func after(o *output, text string) string {
+func after(o *commandtest.Output, text string) string {
 	_, rest, _ := strings.Cut(o.String(), text)
 	line, _, _ := strings.Cut(rest, "\n")
 	return line
@@ -26,7 +28,7 @@ func TestUpSecure(t *testing.T) {
 	up := func(flags ...string) (kafka, schemas, connectors string, stop func()) {
 		t.Helper()
 		out, ended, end := start(t, append([]string{"up", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "127.0.0.1:0", "--connect", "127.0.0.1:0", "--console", "off"}, flags...)...)
-		out.await(t, "Ctrl-C stops it.", ended)
+		out.Await(t, "Ctrl-C stops it.", ended)
 		return after(out, "Kafka clients  "), after(out, "Schemas        "), after(out, "Connectors     "), func() {
 			t.Helper()
 			if err := end(); err != nil {
@@ -66,9 +68,9 @@ func TestUpSecure(t *testing.T) {
 	succeeds(`{"item":"tea"}`, "consume", "checked", "--count", "1", "-b", kafka, "--command-config", client)
 	succeeds("", "connect", "create", "lines", "connector.class=FileStreamSource", "file="+schema, "topic=orders", "--url", connectors, "--command-config", client)
 	succeeds("item", "consume", "orders", "--count", "1", "--follow", "--registry", "off", "-b", kafka, "--command-config", client)
-	fails(clientFile, "topic", "list", "-b", kafka, "-X", "default.api.timeout.ms=1000")
-	fails(clientFile, "schema", "list", "--registry", strings.Replace(schemas, "https:", "http:", 1))
-	fails(clientFile, "connect", "list", "--url", strings.Replace(connectors, "https:", "http:", 1))
+	fails(command.ClientFile, "topic", "list", "-b", kafka, "-X", "default.api.timeout.ms=1000")
+	fails(command.ClientFile, "schema", "list", "--registry", strings.Replace(schemas, "https:", "http:", 1))
+	fails(command.ClientFile, "connect", "list", "--url", strings.Replace(connectors, "https:", "http:", 1))
 	fails("certificate", "schema", "list", "--registry", schemas)
 	fails("certificate", "connect", "list", "--url", connectors)
 
@@ -85,13 +87,13 @@ func TestUpSecure(t *testing.T) {
 	stop()
 
 	files := func() (all string) {
-		for _, name := range []string{authorityFile, trustFile, nodeFile, clientFile} {
+		for _, name := range []string{"authority.pem", "ca.pem", "node.pem", command.ClientFile} {
 			text, err := os.ReadFile(filepath.Join(dir, name))
 			if err != nil {
 				t.Fatal(err)
 			}
 			info, _ := os.Stat(filepath.Join(dir, name))
-			if private := name != trustFile; private && info.Mode().Perm() != 0o600 {
+			if private := name != "ca.pem"; private && info.Mode().Perm() != 0o600 {
 				t.Errorf("%s may be read by others: %v", name, info.Mode())
 			}
 			all += string(text)
@@ -118,11 +120,11 @@ func TestUpRemembersWhetherItIsSecure(t *testing.T) {
 		secure bool
 	}{{"--secure", true}, {"", true}, {"--secure=false", false}, {"", false}, {"--secure", true}, {"", true}} {
 		out, ended, stop := start(t, append(slices.Clone(up), strings.Fields(step.flag)...)...)
-		out.await(t, "Ctrl-C stops it.", ended)
+		out.Await(t, "Ctrl-C stops it.", ended)
 		list, want := []string{"topic", "list", "-b", after(out, "Kafka clients  ")}, []string{"--secure turns them on again"}
 		if step.secure {
-			list = append(list, "--command-config", filepath.Join(dir, clientFile))
-			want = []string{" up --secure=false` turns that off", "  C=" + quoted(filepath.Join(dir, clientFile)) + "\n", "default.properties", librdkafkaFile}
+			list = append(list, "--command-config", filepath.Join(dir, command.ClientFile))
+			want = []string{" up --secure=false` turns that off", "  C=" + command.Quoted(filepath.Join(dir, command.ClientFile)) + "\n", "default.properties", "librdkafka.properties"}
 			if strings.Count(out.String(), dir) > 2 || strings.Count(out.String(), "\n") > 25 {
 				t.Errorf("the banner is long:\n%s", out)
 			}
@@ -138,7 +140,7 @@ func TestUpRemembersWhetherItIsSecure(t *testing.T) {
 				t.Errorf("start %d: %q is not in\n%s", i, text, out)
 			}
 		}
-		file, err := os.ReadFile(filepath.Join(dir, librdkafkaFile))
+		file, err := os.ReadFile(filepath.Join(dir, "librdkafka.properties"))
 		_, password, _ := strings.Cut(string(file), "sasl.password=")
 		if password, _, _ = strings.Cut(password, "\n"); err != nil || password == "" || strings.Contains(out.String(), password) {
 			t.Errorf("start %d: the password %q is missing or was printed: %v", i, password, err)
@@ -153,8 +155,8 @@ func TestUpRemembersWhetherItIsSecure(t *testing.T) {
 func TestRegistriesOfASecureCluster(t *testing.T) {
 	dir := t.TempDir()
 	out, ended, stopNode := start(t, "up", "--secure", "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "off", "--registry", "off", "--connect", "off", "--console", "off")
-	out.await(t, "Ctrl-C stops it.", ended)
-	login, err := dial.Load(filepath.Join(dir, clientFile), "")
+	out.Await(t, "Ctrl-C stops it.", ended)
+	login, err := dial.Load(filepath.Join(dir, command.ClientFile), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,23 +165,23 @@ func TestRegistriesOfASecureCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	client := filepath.Join(t.TempDir(), "client.properties")
-	if err := os.WriteFile(client, []byte("basic.auth.user.info=ada:tea\nschema.registry.ssl.truststore.type=PEM\nschema.registry.ssl.truststore.location="+filepath.Join(dir, trustFile)+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(client, []byte("basic.auth.user.info=ada:tea\nschema.registry.ssl.truststore.type=PEM\nschema.registry.ssl.truststore.location="+filepath.Join(dir, "ca.pem")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	free := testrun.Addresses(t, 2)
 	for _, address := range free {
 		file := filepath.Join(t.TempDir(), "schema-registry.properties")
 		text := "listeners=https://" + address + "\nhost.name=127.0.0.1\nkafkastore.bootstrap.servers=" + after(out, "Kafka clients  ") + "\nauthentication.method=BASIC\nauthentication.file=" + users +
-			"\nssl.keystore.type=PEM\nssl.keystore.location=" + filepath.Join(dir, nodeFile) + "\nssl.truststore.type=PEM\nssl.truststore.location=" + filepath.Join(dir, trustFile) + "\n"
+			"\nssl.keystore.type=PEM\nssl.keystore.location=" + filepath.Join(dir, "node.pem") + "\nssl.truststore.type=PEM\nssl.truststore.location=" + filepath.Join(dir, "ca.pem") + "\n"
 		for _, key := range []string{"security.protocol", "sasl.mechanism", "sasl.jaas.config", "ssl.truststore.type"} {
 			text += "kafkastore." + key + "=" + login[key] + "\n"
 		}
-		text += "kafkastore.ssl.truststore.location=" + filepath.Join(dir, trustFile) + "\n"
+		text += "kafkastore.ssl.truststore.location=" + filepath.Join(dir, "ca.pem") + "\n"
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		instance, ended, stop := start(t, "registry", file)
-		instance.await(t, "Other instances reach it", ended)
+		instance.Await(t, "Other instances reach it", ended)
 		defer stop()
 	}
 	for i, address := range free {
@@ -204,8 +206,8 @@ func TestNodesOfASecureClusterTrustEachOther(t *testing.T) {
 	dir := t.TempDir()
 	out, ended, stop := start(t, "up", "--secure", "--nodes", "3", "--data-dir", dir, "--listen", testrun.Addresses(t, 6)[0], "--http", "off",
 		"--registry", "127.0.0.1:0", "--connect", "off", "--console", "off", "--memory", "64MiB")
-	out.await(t, "Ctrl-C stops them.", ended)
-	client := filepath.Join(dir, clientFile)
+	out.Await(t, "Ctrl-C stops them.", ended)
+	client := filepath.Join(dir, command.ClientFile)
 	if code, _, said := millrace(t, "topic", "create", "orders", "--replication-factor", "3", "-b", after(out, "Kafka clients  "), "--command-config", client); code != 0 {
 		t.Error(said)
 	}
@@ -214,37 +216,5 @@ func TestNodesOfASecureClusterTrustEachOther(t *testing.T) {
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSecureFilesAreNeverReplaced(t *testing.T) {
-	dir := t.TempDir()
-	s, err := openSafe(dir, "127.0.0.1:0", "", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if here, there := s.unnamed("127.0.0.1:0"), s.unnamed("192.0.2.1:0"); len(here) != 0 || len(there) != 1 {
-		t.Errorf("a certificate for 127.0.0.1 does not name %v and %v", here, there)
-	}
-	if _, err := openSafe(dir, "kafka.example.com:9092", "", ""); err == nil || !strings.Contains(err.Error(), "remove the file") {
-		t.Errorf("a certificate for another host: %v", err)
-	}
-	if err := os.Remove(filepath.Join(dir, nodeFile)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openSafe(dir, "kafka.example.com:9092", "", ""); err != nil {
-		t.Errorf("a certificate that was removed is not made again: %v", err)
-	}
-	if err := os.Remove(filepath.Join(dir, authorityFile)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openSafe(dir, "127.0.0.1:0", "", ""); err != nil {
-		t.Errorf("the authority may be kept elsewhere: %v", err)
-	}
-	if err := os.Remove(filepath.Join(dir, nodeFile)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openSafe(dir, "127.0.0.1:0", "", ""); err == nil || !strings.Contains(err.Error(), authorityFile) {
-		t.Errorf("a certificate that nobody can sign: %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
 // repeatWindow is how long further signals count as the first one. timeout(1) sends SIGTERM twice, to its child and to its
@@ -32,7 +32,7 @@ func untilSignal() (ctx context.Context, stop func()) {
 			if s == os.Interrupt {
 				signal.Reset(os.Interrupt)
 			}
-			cancel(scripts.Signal(s.(syscall.Signal)))
+			cancel(command.Signal(s.(syscall.Signal)))
 		case <-stopped:
 			return
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/cmd/millrace/internal/cli/scripts"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
 // The test runs itself as a child, which signals itself twice.
@@ -25,7 +25,7 @@ func TestTwoSignalsInARowAreOne(t *testing.T) {
 		if !errors.Is(context.Cause(ctx), context.Canceled) {
 			os.Exit(1)
 		}
-		os.Exit(scripts.Interrupted(ctx))
+		os.Exit(command.Interrupted(ctx))
 	}
 	for pause, want := range map[string]string{"2ms": "exit status 143", "1500ms": "signal: terminated"} {
 		child := exec.Command(os.Args[0], "-test.run=^TestTwoSignalsInARowAreOne$")

@@ -37,6 +37,22 @@ func TestSQLPrintsAnswers(t *testing.T) {
 	s.fails(1, "offset 0 of partition 0 of orders: region > 1: ", "", "sql", "select * from orders where region > 1")
 }
 
+func TestSQLRunsSeveralStatements(t *testing.T) {
+	s := newShell(t)
+	s.is(s.run("select 1 as a; -- one;\nselect ';' as b;\n", "sql", "-o", "csv"), "a\n1\n\nb\n\";\"\n")
+	s.is(s.run("", "sql", "select 1 as a; select 2 as b", "-o", "json"), `{"a":1}`+"\n"+`{"b":2}`+"\n")
+	// A mistake of syntax stops all statements. Any other stops those from its own on.
+	for text, before := range map[string]string{
+		"select 1 as a;\nselect 2 as a; select from":   "",
+		"select 1 as a;\nselect 2 as a; select nope()": "a\n1\n\na\n2\n",
+	} {
+		if code, out, said := s.try(text, "sql", "-o", "csv"); code != 2 || out != before || !strings.Contains(said, "line 2, column 23") {
+			t.Errorf("%q exits with %d, and prints %q and %q", text, code, out, said)
+		}
+	}
+	s.fails(2, "--follow takes one statement", "select 1; select 2", "sql", "--follow")
+}
+
 func TestSQLSaysIncompleteInEveryFormat(t *testing.T) {
 	s := newShell(t)
 	s.cluster.CreateTopic("orders", 1)

@@ -120,7 +120,7 @@ func TestBothFormatsAreOne(t *testing.T) {
 			shown = append(shown, strings.Join(features, "\n"))
 			if face == "millrace storage" { // it starts
 				log, ended, stop := start(t, "server", name)
-				log.await(t, "serving", ended)
+				log.Await(t, "serving", ended)
 				if err := stop(); err != nil {
 					t.Error(err)
 				}

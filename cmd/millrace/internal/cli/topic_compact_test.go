@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 // TestTopicCompact: what `topic compact` leaves are the last records of the keys, and what `topic describe` calls uncompacted
@@ -64,4 +66,16 @@ func TestTopicCompact(t *testing.T) {
 	if out := s.run("", "topic", "describe", "orders"); strings.Contains(out, "UNCOMPACTED") {
 		t.Errorf("a topic that is not compacted:\n%s", out)
 	}
+}
+
+func TestPartitionsWithoutALeaderAreNotOverlooked(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, kafkatest.Brokers(2), kafkatest.Controllers(1), kafkatest.Property("offsets.topic.replication.factor", "2"),
+		kafkatest.Property("min.insync.replicas", "1"), kafkatest.Property("balance.mode", "off"))
+	s.run("", "topic", "create", "t", "--assignment", "1,1,2", "--config", "cleanup.policy=compact")
+	s.agree()
+	s.run("", "group", "reset", "g", "t", "--to", "0", "--execute", "-o", "json")
+	s.cluster.StopNode(2)
+	s.fails(1, "the brokers report 2 of its 3 partitions", "", "topic", "compact", "t")
+	s.fails(1, "the offsets of partition 2 of t", "", "group", "describe", "g")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
-// hang leaves a transaction in a partition that no coordinator knows, as a late request did before KIP-890.
+// hang leaves a transaction that no coordinator knows in a partition of broker 1, as a late request did before KIP-890.
 func (s *shell) hang(topic string, written time.Time) {
 	s.t.Helper()
 	o := record.NewBuilderOptions()
@@ -29,7 +29,7 @@ func (s *shell) hang(topic string, written time.Time) {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(0, 11) // from 12 on the coordinator is asked in any case
 	client := s.cluster.Client(kgo.MaxVersions(versions))
-	response, err := request.RequestWith(s.t.Context(), client)
+	response, err := request.RequestWith(s.t.Context(), client.Broker(1))
 	if err != nil || response.Topics[0].Partitions[0].ErrorCode != 0 {
 		s.t.Fatalf("%+v, %v", response, err)
 	}

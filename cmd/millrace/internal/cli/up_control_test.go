@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/up"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Records and the services outlive the stop of the first node, and the node comes back.
 func TestUpStopsAndStartsOneNode(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), strings.Repeat("d", socketPathMost)) // too long for the path of a socket
+	dir := filepath.Join(t.TempDir(), strings.Repeat("d", up.SocketPathMost)) // too long for the path of a socket
 	says := func(code int, want string, args ...string) {
 		t.Helper()
 		if got, out, said := millrace(t, args...); got != code || !strings.Contains(out+said, want) {
@@ -31,11 +32,11 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 	says(1, "no `millrace up --nodes 3` runs on "+dir, "up", "stop-node", "1", "--data-dir", dir)
 	out, ended, stop := start(t, "up", "--nodes", "3", "--data-dir", dir, "--listen", testrun.Addresses(t, 6)[0], "--http", "off",
 		"--registry", "127.0.0.1:0", "--connect", "127.0.0.1:0", "--console", "off", "--memory", "64MiB")
-	out.await(t, "Ctrl-C stops them.", ended)
+	out.Await(t, "Ctrl-C stops them.", ended)
 	if !strings.Contains(out.String(), " up stop-node 2 --data-dir "+dir+"\n") {
 		t.Errorf("the banner is\n%s", out)
 	}
-	if info, err := os.Stat(filepath.Join(dir, controlDir)); err != nil || info.Mode().Perm() != 0o700 {
+	if info, err := os.Stat(filepath.Join(dir, up.ControlDir)); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("other users may reach the socket: %v, %v", info, err)
 	}
 	brokers, schemas, worker := after(out, "Kafka clients  "), after(out, "Schemas        "), after(out, "Connectors     ")
@@ -63,21 +64,7 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	if _, err := os.Stat(filepath.Join(dir, controlDir)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, up.ControlDir)); err == nil {
 		t.Error("the socket is left behind")
-	}
-}
-
-func TestTheControlSocketReplacesNoFile(t *testing.T) {
-	dir := t.TempDir()
-	file := filepath.Join(dir, controlDir)
-	if err := os.WriteFile(file, []byte("mine"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if c, err := listenControl(dir); err == nil {
-		c.listener.Close()
-	}
-	if text, err := os.ReadFile(file); string(text) != "mine" {
-		t.Errorf("the file has %q: %v", text, err)
 	}
 }

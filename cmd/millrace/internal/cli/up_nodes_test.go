@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -16,7 +17,7 @@ func TestUpWithThreeNodes(t *testing.T) {
 		t.Helper()
 		out, ended, stop := start(t, "up", "--nodes", "3", "--data-dir", dir, "--listen", testrun.Addresses(t, 6)[0], "--http", "off",
 			"--registry", "off", "--connect", "off", "--console", "off", "--memory", "64MiB")
-		out.await(t, "Ctrl-C stops them.", ended)
+		out.Await(t, "Ctrl-C stops them.", ended)
 		if strings.Contains(out.String(), "WARN") { // nothing of it can be reached from elsewhere
 			t.Errorf("it warns:\n%s", out)
 		}
@@ -35,7 +36,7 @@ func TestUpWithThreeNodes(t *testing.T) {
 		t.Fatal(said)
 	}
 	Agree(t, strings.Split(bootstrap, ",")...)
-	var status clusterStatus
+	var status health.Status
 	code, text, said := millrace(t, "cluster", "status", "--json", "--bootstrap-server", bootstrap)
 	if err := json.Unmarshal([]byte(text), &status); code != 0 || err != nil {
 		t.Fatalf("code %d, %q, %q: %v", code, text, said, err)

@@ -5,13 +5,15 @@ import (
 	"runtime"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 )
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this binary",
-		Args:  arguments(0, 0, "no argument"),
+		Args:  command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprint(cmd.OutOrStdout(), versionLine())
 			return err
@@ -20,5 +22,5 @@ func versionCommand() *cobra.Command {
 }
 
 func versionLine() string {
-	return fmt.Sprintf("millrace %s (Kafka %s, %s, %s/%s)\n", version(), kafkaLevel, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("millrace %s (Kafka %s, %s, %s/%s)\n", command.Version(), command.KafkaLevel, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

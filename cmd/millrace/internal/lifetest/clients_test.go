@@ -10,43 +10,74 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
-	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 	"github.com/millrace-io/millrace/mirror/handler"
+	"github.com/millrace-io/millrace/registry"
 	"github.com/millrace-io/millrace/restproxy"
+	"github.com/millrace-io/millrace/streams"
 )
 
 var rows = []row{
-	{name: "source", writes: true, start: source("none")},
-	{name: "tolerant source", writes: true, start: source("all")},
-	{name: "dead-letter queue", writes: true, realTime: true, start: deadLetters},
-	{name: "REST producer", writes: true, start: restProducer},
-	{name: "console", writes: true, start: consoleProducer},
-	{name: "MirrorMaker 1 into it", writes: true, realTime: true, start: makerInto},
-	{name: "MirrorMaker 1 out of it", realTime: true, start: makerOutOf},
-	{name: "sink", realTime: true, start: sink(settings{"topics": topic})},
-	{name: "sink with the consumer protocol", realTime: true, start: sink(settings{"topics": topic, "consumer.override.group.protocol": "consumer"})},
-	{name: "sink by pattern", realTime: true, start: sink(settings{"topics.regex": "ord.*", "consumer.override.metadata.max.age.ms": "10000"})},
-	{name: "REST consumer", realTime: true, repeats: true, start: restConsumer},
-	{name: "consume", realTime: true, start: consume(), endsOn: settings{"right revoked": "uthoriz"}},
-	{name: "consume in a group", realTime: true, start: consume("--group", "g"), endsOn: settings{"right revoked": "uthoriz"}},
-	{name: "consume in a share group", realTime: true, start: consumeShared, endsOn: settings{"right revoked": "uthoriz"}},
+	{name: "source", class: "FileStreamSource", writes: true, start: source("file", nil, nil)},
+	{name: "tolerant source", class: "FileStreamSource", writes: true, start: source("file", settings{"errors.tolerance": "all"}, nil)},
+	{name: "source, exactly once", class: "FileStreamSource", writes: true, realTime: true, heavy: true,
+		start: source("file", nil, settings{"exactly.once.source.support": "enabled"})},
+	{name: "log file source", class: "LogFileSource", writes: true, start: source("paths", nil, nil)},
+	{name: "Beats source", class: "BeatsSource", writes: true, realTime: true, start: beatsSource},
+	{name: "HTTP source", class: "ListenSource", writes: true, realTime: true, start: httpSource},
+	{name: "syslog source", class: "SyslogSource", writes: true, realTime: true, start: syslogSource,
+		spared: settings{"right revoked": "syslog has no acknowledgements, so a task that fails loses its queue"}},
+	{name: "dead-letter queue", class: "FileStreamSink", topics: input, writes: true, realTime: true, start: deadLetters},
+	{name: "REST producer", writes: true, start: restProducer, spared: withoutOffsets},
+	{name: "console", writes: true, start: consoleProducer, spared: withoutOffsets},
+	{name: "registry", writes: true, start: schemaRegistry,
+		spared: settings{"records deleted": "it asks for a compacted topic, whose records cannot be deleted"}},
+	{name: "MirrorMaker 1 into it", topics: input, writes: true, realTime: true, start: makerInto},
+	{name: "MirrorMaker 1 out of it", topics: output, realTime: true, start: makerOutOf},
+	{name: "sink", class: "FileStreamSink", realTime: true, start: sink(settings{"topics": topic})},
+	{name: "sink with the consumer protocol", class: "FileStreamSink", realTime: true,
+		start: sink(settings{"topics": topic, "consumer.override.group.protocol": "consumer"})},
+	{name: "sink by pattern", class: "FileStreamSink", realTime: true,
+		start: sink(settings{"topics.regex": "ord.*", "consumer.override.metadata.max.age.ms": "10000"})},
+	{name: "S3 sink", class: "S3Sink", realTime: true, once: true, start: s3Sink},
+	{name: "Elasticsearch sink", class: "ElasticsearchSink", realTime: true, once: true, start: elasticSink},
+	{name: "HTTP sink", class: "HttpSink", realTime: true, start: httpSink},
+	{name: "REST consumer", topics: []string{"other"}, realTime: true, repeats: true, start: restConsumer},
+	{name: "consume", realTime: true, start: consume(), endsOn: withoutRight, spared: withoutOffsets},
+	{name: "consume in a group", realTime: true, start: consume("--group", "g"), endsOn: withoutRight},
+	{name: "consume in a share group", realTime: true, prepare: shareFromStart, start: consume("--share", "g"), endsOn: withoutRight},
+	{name: "kafka-console-consumer", realTime: true, heavy: true, start: consoleConsumer, endsOn: withoutRight},
+	{name: "mirror", class: "MirrorSource", realTime: true, heavy: true, start: mirrorOutOf("A."+topic, nil)},
+	{name: "mirror, exactly once", class: "MirrorSource", realTime: true, heavy: true, start: mirrorOutOf("A."+topic,
+		settings{"B.exactly.once.source.support": "enabled", "A.consumer.isolation.level": "read_committed"})},
+	{name: "mirror with provenance", realTime: true, heavy: true, start: mirrorOutOf(topic,
+		settings{"provenance.header.enable": "true", "provenance.accept.gaps": "true",
+			"refresh.topics.interval.seconds": "600"})}, // the reader must notice the events
+	{name: "reader of a mirror", realTime: true, heavy: true, start: mirrorReader},
+	{name: "streams", topics: output, realTime: true, heavy: true, start: streamsOutOf},
 }
 
 type settings = map[string]string
+
+var input, output = []string{"input"}, []string{"output"}
+
+var withoutOffsets = settings{"offsets deleted": "it stores no offsets"}
+
+// withoutRight has the events that take a reader's right away, at which a command ends.
+var withoutRight = settings{"right revoked": "uthoriz", "records deleted": "uthoriz"}
 
 // call sends JSON to a handler, and decodes a good answer into answer, which may be nil. It returns the status.
 func (s *scene) call(h http.Handler, method, path, media string, body, answer any) int {
@@ -62,50 +93,11 @@ func (s *scene) call(h http.Handler, method, path, media string, body, answer an
 	response := httptest.NewRecorder()
 	h.ServeHTTP(response, request)
 	if response.Code >= 300 {
-		s.Logf("%s %s: %d %s", method, path, response.Code, response.Body)
+		fmt.Fprintf(s.stderr(), "%s %s: %d %s\n", method, path, response.Code, response.Body)
 	} else if answer != nil {
 		s.must(json.Unmarshal(response.Body.Bytes(), answer))
 	}
 	return response.Code
-}
-
-// connector runs a worker with one connector.
-func (s *scene) connector(config settings) {
-	w, err := worker.New(worker.Config{Address: "localhost:8083", Kafka: []kgo.Opt{kgo.Dialer(s.cluster.Dialer())}, Properties: settings{
-		"bootstrap.servers": strings.Join(s.cluster.Addrs(), ","), "offset.flush.interval.ms": "1000",
-		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
-	}})
-	s.must(err)
-	s.must(w.Start(s.Context()))
-	s.Cleanup(func() { w.Close() })
-	if status := s.call(w.Handler(), "PUT", "/connectors/c/config", "application/json", config, nil); status != http.StatusCreated {
-		s.FailNow()
-	}
-}
-
-func source(tolerance string) func(*scene) flow {
-	return func(s *scene) flow {
-		file, err := os.Create(filepath.Join(s.TempDir(), "in"))
-		s.must(err)
-		s.Cleanup(func() { file.Close() })
-		s.connector(settings{"connector.class": "FileStreamSource", "file": file.Name(), "topic": topic, "errors.tolerance": tolerance})
-		return flow{send: func(values []string) []string {
-			_, err := file.WriteString(strings.Join(values, "\n") + "\n")
-			s.must(err)
-			return nil
-		}}
-	}
-}
-
-// deadLetters is a sink that can convert none of its records.
-func deadLetters(s *scene) flow {
-	s.create("input", 1)
-	s.connector(settings{"connector.class": "FileStreamSink", "file": filepath.Join(s.TempDir(), "out"), "topics": "input",
-		"value.converter": "org.apache.kafka.connect.json.JsonConverter", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": topic})
-	return flow{send: func(values []string) []string {
-		s.produce("input", values)
-		return nil
-	}}
 }
 
 // wholeLines returns the lines of a text that may end within one.
@@ -113,25 +105,12 @@ func wholeLines(text string) []string {
 	return strings.Fields(text[:strings.LastIndexByte(text, '\n')+1])
 }
 
-func sink(more settings) func(*scene) flow {
-	return func(s *scene) flow {
-		name := filepath.Join(s.TempDir(), "out")
-		config := settings{"connector.class": "FileStreamSink", "file": name}
-		maps.Copy(config, more)
-		s.connector(config)
-		return flow{received: func() []string {
-			text, _ := os.ReadFile(name) // the task creates it
-			return wholeLines(string(text))
-		}}
-	}
-}
-
 // maker copies one topic of the cluster to another, and returns what has ended it. It is started again after it has ended
 // for lack of the right to write.
 func (s *scene) maker(from, to string) (ended func() error) {
-	m := &mirror.Maker{Include: from,
-		Source:  append(s.cluster.KafkaOpts(), kgo.ConsumerGroup("g"), kgo.MetadataMinAge(100*time.Millisecond)),
-		Target:  append(s.cluster.KafkaOpts(), kgo.ProducerBatchCompression(kgo.NoCompression())),
+	m := &mirror.Maker{Include: from, Log: s.logger(),
+		Source:  s.options(kgo.ConsumerGroup("g"), kgo.MetadataMinAge(100*time.Millisecond)),
+		Target:  s.options(kgo.ProducerBatchCompression(kgo.NoCompression())),
 		Handler: func() (*handler.Handler, error) { return handler.Parse("rename", from+"="+to) }}
 	return s.background(func(ctx context.Context) error {
 		for {
@@ -144,31 +123,112 @@ func (s *scene) maker(from, to string) (ended func() error) {
 
 // background runs a client until the cell ends. ended returns its error if it has ended before.
 func (s *scene) background(run func(context.Context) error) (ended func() error) {
-	ctx, end := context.WithCancelCause(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { end(run(ctx)) })
-	s.Cleanup(func() { end(nil); running.Wait() })
+	var ctx context.Context
+	s.run(func() func() {
+		var end context.CancelCauseFunc
+		ctx, end = context.WithCancelCause(context.Background())
+		var running sync.WaitGroup
+		running.Go(func() {
+			err := run(ctx)
+			end(err)
+			fmt.Fprintln(s.stderr(), "the client has ended:", err)
+		})
+		return func() { end(nil); running.Wait() }
+	})
 	return func() error { return context.Cause(ctx) }
 }
 
-func makerInto(s *scene) flow {
-	s.create("input", 1)
-	return flow{ended: s.maker("input", topic), send: func(values []string) []string {
-		s.produce("input", values)
-		return nil
-	}}
+func (s *scene) toInput(values []string) (unsent []string) {
+	s.produce("input", values)
+	return nil
 }
 
+func makerInto(s *scene) flow { return flow{ended: s.maker("input", topic), send: s.toInput} }
+
 func makerOutOf(s *scene) flow {
-	s.create("output", 1)
-	reader := s.cluster.Client(kgo.ConsumeTopics("output"))
+	return flow{ended: s.maker(topic, "output"), received: s.reading(s.open, "output")}
+}
+
+// reading returns a function that returns the committed values of a topic so far.
+func (s *scene) reading(open func(...kgo.Opt) *kgo.Client, topic string) func() []string {
+	var reader *kgo.Client
+	var since *kafkatest.Cluster
 	var values []string
-	return flow{ended: s.maker(topic, "output"), received: func() []string {
+	return func() []string {
+		if now := s.cluster.Load(); now != since { // a plain client does not follow into a new cluster
+			since, reader = now, open(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+				kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(time.Second))
+		}
 		ctx, cancel := context.WithTimeout(s.Context(), 10*time.Millisecond)
 		defer cancel()
 		reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
 		return values
+	}
+}
+
+// mirrorOutOf copies the topic to a second cluster, where it has the name copies.
+func mirrorOutOf(copies string, more settings) func(*scene) flow {
+	return func(s *scene) flow {
+		target := kafkatest.Start(s.T, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+		props := settings{"clusters": "A,B", "A->B.enabled": "true", "topics": topic, "emit.heartbeats.enabled": "false",
+			"B.bootstrap.servers":             target.Addrs()[0],
+			"refresh.topics.interval.seconds": "1", "sync.topic.configs.interval.seconds": "1", "sync.topic.acls.enabled": "false",
+			"offset.storage.partitions": "1", "status.storage.partitions": "1"}
+		for _, of := range strings.Split(",offset-syncs.topic.,checkpoints.topic.,config.storage.,offset.storage.,status.storage.", ",") {
+			props[of+"replication.factor"] = "1"
+		}
+		for key, value := range s.properties() {
+			props["A."+key] = value
+		}
+		maps.Copy(props, more)
+		target.CreateTopic(copies, 2)
+		layout, err := mirror.Parse(props)
+		s.must(err)
+		runner := &mirror.Runner{Layout: layout, Log: s.logger()}
+		return flow{ended: s.background(runner.Run), received: s.reading(target.Client, copies), forget: func() {
+			deleted, err := kadm.NewClient(target.Client()).DeleteTopics(s.Context(), "mm2-offsets.A.internal", "mm2-provenance.internal")
+			s.must(err)
+			if !slices.ContainsFunc(deleted.Sorted(), func(d kadm.DeleteTopicResponse) bool { return d.Err == nil }) {
+				s.Fatal(deleted.Error())
+			}
+		}}
+	}
+}
+
+func mirrorReader(s *scene) flow {
+	var r *mirror.Reader
+	s.run(func() func() {
+		var err error
+		r, err = mirror.NewReader(s.Context(), "g", []string{topic}, s.options(kgo.MetadataMinAge(100*time.Millisecond))...)
+		s.must(err)
+		return r.Close
+	})
+	var values []string
+	return flow{received: func() []string {
+		ctx, cancel := context.WithTimeout(s.Context(), 200*time.Millisecond)
+		defer cancel()
+		records, err := r.Poll(ctx)
+		if err != nil {
+			fmt.Fprintln(s.stderr(), err)
+		}
+		for _, record := range records {
+			values = append(values, string(record.Value))
+		}
+		return values
 	}}
+}
+
+// streamsOutOf is started again after it has ended for lack of its input, or of the right to read it.
+func streamsOutOf(s *scene) flow {
+	config := streams.Config{ApplicationID: "app", Client: s.options(), Logger: s.logger()}
+	return flow{received: s.reading(s.open, "output"), ended: s.background(func(ctx context.Context) error {
+		for ; ; time.Sleep(200 * time.Millisecond) {
+			err := streams.Run(ctx, func(b *streams.Builder) { streams.StreamFrom[[]byte, string](b, topic).To("output") }, config)
+			if !errors.Is(err, kerr.TopicAuthorizationFailed) && !strings.Contains(fmt.Sprint(err), "does not exist") {
+				return err
+			}
+		}
+	})}
 }
 
 const restJSON, restV2 = "application/vnd.kafka.json.v2+json", "application/vnd.kafka.v2+json"
@@ -178,10 +238,15 @@ type restRecord struct {
 }
 
 func (s *scene) proxy() http.Handler {
-	p, err := restproxy.New(restproxy.Config{Kafka: s.cluster.KafkaOpts(), Producer: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression())}})
+	p, err := restproxy.New(restproxy.Config{Kafka: s.options(), Producer: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression())}})
 	s.must(err)
 	s.Cleanup(func() { p.Close() })
 	return p.Handler()
+}
+
+// refused reports whether a user sends again after a status: the brokers deny the service a right, or its login.
+func (s *scene) refused(status int) bool {
+	return status == http.StatusForbidden || s.column.logins && status != http.StatusOK
 }
 
 func restProducer(s *scene) flow {
@@ -192,10 +257,14 @@ func restProducer(s *scene) flow {
 			records = append(records, restRecord{v})
 		}
 		var answer struct{ Offsets []struct{ Error string } }
-		if s.call(h, "POST", "/topics/"+topic, restJSON, map[string][]restRecord{"records": records}, &answer) == http.StatusForbidden {
+		if s.refused(s.call(h, "POST", "/topics/"+topic, restJSON, map[string][]restRecord{"records": records}, &answer)) {
 			return values
 		}
 		if i := slices.IndexFunc(answer.Offsets, func(o struct{ Error string }) bool { return o.Error != "" }); i >= 0 {
+			if s.column.logins {
+				fmt.Fprintln(s.stderr(), answer.Offsets[i].Error)
+				return values[i:]
+			}
 			s.Fatalf("record %.10s: %s", values[i], answer.Offsets[i].Error)
 		}
 		return nil
@@ -206,14 +275,16 @@ func restProducer(s *scene) flow {
 func restConsumer(s *scene) flow {
 	const instance = "/consumers/g/instances/i"
 	h := s.proxy()
-	s.create("other", 1)
-	s.call(h, "POST", "/consumers/g", restV2, settings{"name": "i", "format": "binary", "auto.offset.reset": "earliest"}, nil)
-	s.call(h, "POST", instance+"/subscription", restV2, map[string][]string{"topics": {topic, "other"}}, nil)
+	s.run(func() func() {
+		s.call(h, "POST", "/consumers/g", restV2, settings{"name": "i", "format": "binary", "auto.offset.reset": "earliest"}, nil)
+		s.call(h, "POST", instance+"/subscription", restV2, map[string][]string{"topics": {topic, "other"}}, nil)
+		return func() { s.call(h, "DELETE", instance, restV2, nil, nil) }
+	})
 	var values []string
 	calls := 0
 	return flow{received: func() []string {
 		if calls++; calls > 2 && calls < 50 && calls%3 == 0 {
-			s.produce("other", []string{fmt.Sprintf("%d:", s.count)})
+			s.produce("other", []string{fmt.Sprintf("%d:x", s.count)})
 			s.count++
 		}
 		var records []struct{ Value []byte }
@@ -226,20 +297,56 @@ func restConsumer(s *scene) flow {
 }
 
 func consoleProducer(s *scene) flow {
-	c, err := console.New(console.Config{Kafka: s.cluster.KafkaOpts()})
+	c, err := console.New(console.Config{Kafka: s.options()})
 	s.must(err)
 	s.Cleanup(func() { c.Close() })
 	return flow{send: func(values []string) []string {
 		for i, v := range values {
-			switch s.call(c.Handler(), "POST", "/api/topics/"+topic+"/records", "application/json", restRecord{v}, nil) {
-			case http.StatusOK:
-			case http.StatusForbidden:
+			switch status := s.call(c.Handler(), "POST", "/api/topics/"+topic+"/records", "application/json", restRecord{v}, nil); {
+			case s.refused(status):
 				return values[i:]
-			default:
+			case status != http.StatusOK:
 				s.FailNow()
 			}
 		}
 		return nil
+	}}
+}
+
+// schemaRegistry registers a schema for each value. It has arrived if the present topic has it under the id that was acknowledged.
+func schemaRegistry(s *scene) flow {
+	var h http.Handler // nil while it is stopped
+	s.run(func() func() {
+		r, err := registry.New(registry.Config{Kafka: s.options(), URL: "http://127.0.0.1:0", Topic: topic, AnyTopic: true, Log: s.logger()})
+		s.must(err)
+		s.must(r.Start(s.Context()))
+		h = r.Handler()
+		return func() { h = nil; r.Close() }
+	})
+	ids := map[string]int{}
+	return flow{send: func(values []string) []string {
+		for i, v := range values {
+			number, _, _ := strings.Cut(v, ":")
+			schema := settings{"schema": fmt.Sprintf(`{"type":"record","name":"r%s","doc":%q,"fields":[]}`, number, v)}
+			var answer struct{ ID int }
+			if h == nil || s.call(h, "POST", "/subjects/"+number+"/versions", "application/json", schema, &answer) != http.StatusOK {
+				return values[i:]
+			}
+			ids[number] = answer.ID
+		}
+		return nil
+	}, received: func() []string {
+		byID := map[int]string{}
+		for _, value := range s.contents() {
+			var stored struct {
+				Subject, Schema string
+				ID              int
+			}
+			if json.Unmarshal([]byte(value), &stored) == nil && stored.Schema != "" && stored.ID == ids[stored.Subject] {
+				byID[stored.ID] = stored.Schema
+			}
+		}
+		return slices.Collect(maps.Values(byID))
 	}}
 }
 
@@ -255,26 +362,53 @@ func (t *terminal) Write(b []byte) (int, error) {
 	return t.text.Write(b)
 }
 
+func (t *terminal) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.text.String()
+}
+
+func (t *terminal) lines() []string { return wholeLines(t.String()) }
+
+// command runs a command, which takes each property after a flag. It ends with what it has printed about errors, since Kafka's tools exit
+// with 0 after them.
+func (s *scene) command(flag string, args ...string) flow {
+	for key, value := range s.properties() {
+		if key == "bootstrap.servers" {
+			args = append(args, "--bootstrap-server", value)
+		} else {
+			args = append(args, flag, key+"="+value)
+		}
+	}
+	out := &terminal{}
+	return flow{received: out.lines, ended: s.background(func(ctx context.Context) error {
+		root := cli.Root()
+		root.SetArgs(args)
+		root.SetOut(out)
+		root.SetErr(s.stderr())
+		if err := root.ExecuteContext(ctx); err != nil {
+			return err
+		}
+		return errors.New(s.said.String())
+	})}
+}
+
 func consume(args ...string) func(*scene) flow {
 	return func(s *scene) flow {
-		out, root := &terminal{}, cli.Root()
-		root.SetArgs(append([]string{"consume", topic, "--follow", "-b", strings.Join(s.cluster.Addrs(), ",")}, args...))
-		root.SetOut(out)
-		root.SetErr(s.Output())
-		return flow{ended: s.background(root.ExecuteContext), received: func() []string {
-			out.mu.Lock()
-			defer out.mu.Unlock()
-			return wholeLines(out.text.String())
-		}}
+		return s.command("-X", append([]string{"consume", topic, "--follow"}, args...)...)
 	}
 }
 
-func consumeShared(s *scene) flow {
+func consoleConsumer(s *scene) flow {
+	const flag = "--command-property"
+	return s.command(flag, "kafka-console-consumer", "--topic", topic, "--from-beginning", flag, "allow.auto.create.topics=false")
+}
+
+func shareFromStart(s *scene) {
 	const groupResource = 32
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: groupResource, ResourceName: "g",
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}
-	_, err := request.RequestWith(s.Context(), s.cluster.Client())
+	_, err := request.RequestWith(s.Context(), s.open())
 	s.must(err)
-	return consume("--share", "g")(s)
 }

@@ -2,16 +2,23 @@
 //
 // A row is a client (clients_test.go), and a column an event (events_test.go). A new one meets all of the other kind. Numbered records
 // pass before, during and after the event, and a ledger judges the cell: each record arrives once.
+//
+// A run draws a sample of the cells by its seed. With LONG=1 it has all of them, on three nodes.
 package lifetest_test
 
 import (
 	"context"
 	"fmt"
+	"io"
+	"log/slog"
 	"maps"
+	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +26,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -30,21 +36,29 @@ const topic = "orders"
 // row is a long-lived client.
 type row struct {
 	name   string
-	writes bool // the topic; otherwise it reads it
+	class  string   // of its connector
+	topics []string // that it needs beside the topic
+	writes bool     // the topic; otherwise it reads it
 	// realTime says that it cannot run in a bubble, and so meets only the quick events unless the run is long. Commands open sockets.
 	// A member of a group holds a mutex of kgo while it waits, which stops the clock of a bubble.
 	realTime bool
+	heavy    bool // it meets only the first event unless the run is long
 	repeats  bool // a rebalance in the middle of a request gives its records out again
+	once     bool // it stores a record once, even if it gets it again
+	// spared names the events that do not apply to it, with the reason.
+	spared map[string]string
 	// endsOn names the events at which it rightly ends with an error that has this text.
-	endsOn map[string]string
-	start  func(*scene) flow
+	endsOn  map[string]string
+	prepare func(*scene) // configures a new cluster for it; may be nil
+	start   func(*scene) flow
 }
 
-// flow is a client that runs. A writer has only send, and a reader only received.
+// flow is a client that runs. A writer has send, and a reader has received. A writer with received is judged by it, not by the topic.
 type flow struct {
 	send     func(values []string) (unsent []string)
 	received func() []string
 	ended    func() error // may be nil
+	forget   func()       // deletes the offsets that it keeps outside of groups; may be nil
 }
 
 // column is an event.
@@ -53,6 +67,7 @@ type column struct {
 	brokers int  // 0: one, and three in a long run
 	quick   bool // it takes little real time
 	repeats bool // the client may fail or lose its group, so a record may arrive twice
+	logins  bool // the cluster asks for passwords
 	happen  func(*scene)
 }
 
@@ -63,12 +78,12 @@ func TestClientsThroughTheLifeOfATopic(t *testing.T) {
 	if testrun.Long() {
 		places = make(chan struct{}, 4)
 	}
+	random := rand.New(rand.NewPCG(testrun.Seed(t), 0))
 	for _, r := range rows {
-		for _, c := range columns {
-			switch name := r.name + "/" + c.name; {
-			case !r.realTime:
+		for _, c := range r.events(random) {
+			if name := r.name + "/" + c.name; !r.realTime {
 				t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { cell(t, r, c) }) })
-			case c.quick || testrun.Long():
+			} else {
 				cells.Go(func() {
 					places <- struct{}{}
 					defer func() { <-places }()
@@ -79,40 +94,51 @@ func TestClientsThroughTheLifeOfATopic(t *testing.T) {
 	}
 }
 
+// events returns the columns that a row meets in this run.
+func (r row) events(random *rand.Rand) []column {
+	all := slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return r.spared[c.name] != "" })
+	drawn := 5
+	switch {
+	case testrun.Long():
+		return all
+	case r.heavy:
+		return all[:1]
+	case r.realTime:
+		all, drawn = slices.DeleteFunc(all, func(c column) bool { return !c.quick }), 1
+	}
+	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all[:drawn]
+}
+
 // scene is the cluster of a cell, and its ledger.
 type scene struct {
 	*testing.T
-	row     row
-	cluster *kafkatest.Cluster
-	admin   *kadm.Client
-	flow    flow
+	row      row
+	column   column
+	cluster  atomic.Pointer[kafkatest.Cluster]
+	clusters outlasting
+	admin    *kadm.Client
+	flow     flow
+	said     terminal               // the log and the errors of the client
+	restart  func(meanwhile func()) // set by run
 
 	size    int      // of the next records
 	count   int      // records that were numbered
 	unsent  []string // that a writer has refused so far
-	earlier []string // what deleted topics had
+	earlier []string // what the topic had before it or its records were deleted
+	excused []int    // records that were deleted before a reader could read them
+}
+
+func newScene(t *testing.T, r row, c column) *scene {
+	s := &scene{T: t, row: r, column: c, clusters: outlasting{TB: t}, size: 100}
+	t.Cleanup(func() { s.clusters.unwind(0) })
+	s.startCluster()
+	t.Cleanup(s.endCluster)
+	return s
 }
 
 func cell(t *testing.T, r row, c column) {
-	brokers := max(c.brokers, 1)
-	if testrun.Long() {
-		brokers = 3
-	}
-	options := []kafkatest.Option{kafkatest.Brokers(brokers)}
-	for key, value := range map[string]string{
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
-		"auto.create.topics.enable": "true", "default.replication.factor": strconv.Itoa(brokers),
-		"offsets.topic.replication.factor": strconv.Itoa(brokers), "offsets.topic.num.partitions": "3", "group.initial.rebalance.delay.ms": "0",
-		"share.coordinator.state.topic.replication.factor": strconv.Itoa(brokers),
-	} {
-		options = append(options, kafkatest.Property(key, value))
-	}
-	if !r.realTime {
-		options = append(options, kafkatest.InMemory())
-	}
-	s := &scene{T: t, row: r, cluster: kafkatest.Start(t, options...), size: 100}
-	s.admin = kadm.NewClient(s.cluster.Client(kgo.MetadataMinAge(10 * time.Millisecond)))
-	s.create(topic, 2, "max.message.bytes", "50000")
+	s := newScene(t, r, c)
 	s.flow = r.start(s)
 	s.send(30)
 	s.settle()
@@ -127,28 +153,28 @@ func cell(t *testing.T, r row, c column) {
 	}
 	s.settle()
 	for n, times := range s.ledger() {
-		if times > 1 && !c.repeats && !r.repeats {
+		if times > 1 && (r.once || !c.repeats && !r.repeats) {
 			t.Errorf("record %d arrived %d times", n, times)
 		}
 	}
 }
 
-// create returns when all brokers know the new topic.
-func (s *scene) create(name string, partitions int32, configs ...string) {
-	s.cluster.CreateTopic(name, partitions, configs...)
-	s.agree(name, partitions)
+// run starts the client, and stops it when the cell ends.
+func (s *scene) run(start func() (stop func())) {
+	stop := sync.OnceFunc(start())
+	s.Cleanup(func() { stop() })
+	s.restart = func(meanwhile func()) {
+		stop()
+		meanwhile()
+		stop = sync.OnceFunc(start())
+	}
 }
 
-// agree waits until all brokers say that a topic has so many partitions.
-func (s *scene) agree(name string, partitions int32) {
-	client := s.cluster.Client()
-	defer client.Close()
-	for _, broker := range client.SeedBrokers() {
-		testrun.Await(s, time.Minute, "the metadata of all brokers", func() bool {
-			topics, err := live.Describe(s.Context(), broker, name)
-			return err == nil && topics[name].Partitions == partitions
-		})
-	}
+// stderr takes what the client says to its user.
+func (s *scene) stderr() io.Writer { return io.MultiWriter(&s.said, s.Output()) }
+
+func (s *scene) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(s.stderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
 func (s *scene) must(err error) {
@@ -182,9 +208,7 @@ func (s *scene) send(n int) {
 }
 
 func (s *scene) produce(topic string, values []string) {
-	client, err := kgo.NewClient(append(s.cluster.KafkaOpts(), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
-		kgo.ProducerBatchMaxBytes(int32(max(s.size+500, 4000))), kgo.MetadataMinAge(10*time.Millisecond))...)
-	s.must(err)
+	client := s.open(kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerBatchMaxBytes(int32(max(s.size+500, 4000))))
 	defer client.Close()
 	var records []*kgo.Record
 	for _, v := range values {
@@ -198,7 +222,11 @@ func (s *scene) settle() {
 	s.Helper()
 	s.await("all records", func() bool {
 		if s.flow.ended != nil {
-			s.must(s.flow.ended())
+			if err := s.flow.ended(); err != nil && s.refusesLogin(err.Error()) {
+				s.restart(func() {}) // as its user would
+			} else {
+				s.must(err)
+			}
 		}
 		if len(s.unsent) > 0 {
 			s.unsent = s.flow.send(s.unsent)
@@ -207,36 +235,48 @@ func (s *scene) settle() {
 	})
 }
 
+// numbered finds the number of a record, also within an event or a document.
+var numbered = regexp.MustCompile(`\d+:x`)
+
 // ledger returns how often each record has arrived.
 func (s *scene) ledger() map[int]int {
 	var values []string
-	if s.row.writes {
+	if s.flow.received == nil {
 		values = append(s.contents(), s.earlier...)
 	} else {
 		values = s.flow.received()
 	}
 	times := map[int]int{}
 	for _, v := range values {
-		number, _, _ := strings.Cut(strings.TrimPrefix(v, `"`), ":") // the REST proxy writes JSON
-		n, err := strconv.Atoi(number)
+		n, err := strconv.Atoi(strings.TrimSuffix(numbered.FindString(v), ":x"))
 		s.must(err)
 		times[n]++
+	}
+	for _, n := range s.excused {
+		times[n] = max(times[n], 1)
 	}
 	return times
 }
 
-// contents returns the values in the topic, or some of them if it cannot be read now.
+// contents returns the committed values in the topic, or some of them if it cannot be read now.
 func (s *scene) contents() (values []string) {
 	ctx, cancel := context.WithTimeout(s.Context(), 10*time.Second)
 	defer cancel()
-	client, err := kgo.NewClient(append(s.cluster.KafkaOpts(), kgo.ConsumeTopics(topic))...)
-	s.must(err)
+	client := s.open(kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer client.Close()
-	ends, _ := kadm.NewClient(client).ListEndOffsets(ctx, topic)
-	total := 0
-	ends.Each(func(end kadm.ListedOffset) { total += int(max(end.Offset, 0)) })
-	for len(values) < total && ctx.Err() == nil {
-		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
+	starts, _ := kadm.NewClient(client).ListStartOffsets(ctx, topic)
+	ends, _ := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
+	left := ends[topic]
+	maps.DeleteFunc(left, func(p int32, end kadm.ListedOffset) bool { return end.Offset <= max(starts[topic][p].Offset, 0) })
+	for len(left) > 0 && ctx.Err() == nil {
+		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			if r.Offset+1 >= left[r.Partition].Offset {
+				delete(left, r.Partition)
+			}
+			if !r.Attrs.IsControl() {
+				values = append(values, string(r.Value))
+			}
+		})
 	}
 	return values
 }

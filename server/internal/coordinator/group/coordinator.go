@@ -84,6 +84,10 @@ func (c *Coordinator) Tick(now time.Time) time.Time { return c.runtime.Tick(now)
 // deleted topics (forget.go). The replicas already have the image.
 func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 	c.image.Store(image)
+	// A shard that this delta loads is left out: the former coordinator may have initialized states for a copy with one of these ids.
+	if removed := delta.RemovedTopics(); len(removed) > 0 {
+		c.runtime.All(func(s *Shard, _ time.Time) { s.removed.Add(removed) })
+	}
 	var gone []*metadata.Topic
 	var born []string
 	for before, after := range delta.ChangedTopics() {

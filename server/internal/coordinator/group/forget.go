@@ -58,7 +58,9 @@ func (s *Shard) suspectAll(now time.Time) {
 func (s *Shard) forget() coordinator.Result {
 	suspects, image := s.suspects, s.c.image.Load()
 	s.suspects = map[string]map[kafka.TopicID]bool{}
+	removed, undo := s.removed.Take()
 	res := coordinator.Result{Split: true, Undo: func() { // others may have come since
+		undo()
 		for name, gone := range suspects {
 			maps.Copy(s.suspects.name(name), gone)
 		}
@@ -82,16 +84,16 @@ func (s *Shard) forget() coordinator.Result {
 	}) {
 		res.Records = append(res.Records, where.tombstone())
 	}
-	res.Records = append(res.Records, s.forgetStates()...)
+	res.Records = append(res.Records, s.forgetStates(removed)...)
 	return res
 }
 
 // forgetStates is the records of share groups that have read topics which are gone.
-func (s *Shard) forgetStates() []coordinator.Record {
+func (s *Shard) forgetStates(removed map[kafka.TopicID]bool) []coordinator.Record {
 	found := map[string][]coordinator.Record{}
 	for id, g := range s.groups.All() {
 		if g, ok := g.(*share.Group); ok {
-			if records := g.TopicsGone(); records != nil {
+			if records := g.TopicsGone(removed); records != nil {
 				found[id] = records
 			}
 		}

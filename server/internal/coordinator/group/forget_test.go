@@ -1,6 +1,7 @@
 package group
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -37,5 +38,27 @@ func TestANewTopicHasNoOldOffsets(t *testing.T) {
 	w.c.Publish(stage.Change(t, w.image, &wire.RemoveTopicRecord{TopicID: old}, &wire.TopicRecord{Name: "t", TopicID: again}, w.partition(again, 0))) // and no timer has come yet
 	if one, all := fetched(byName), fetched(nil); one != -1 || all != -1 {
 		t.Errorf("the new topic is at %d, and of all at %d", one, all)
+	}
+}
+
+// A link copies a deleted topic back with its id. The share coordinator deletes the states when it sees the deletion alone.
+func TestAShareGroupInitializesACopyWithTheIDOfADeletedTopic(t *testing.T) {
+	for name, elected := range map[string]bool{"the coordinator stays": false, "the former coordinator has done that": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, map[string]string{})
+			w.run("topic t")
+			w.run("sharebeat a g")
+			w.run("sharebeat a g")
+			id := w.image.Topic("t").ID
+			records := []wire.Message{&wire.RemoveTopicRecord{TopicID: id}, &wire.TopicRecord{Name: "t", TopicID: id}, w.partition(id, 0)}
+			if elected {
+				w.log, w.epoch = w.log.Next(), w.epoch+1
+				records = append(records, w.partition(w.image.Topic(Topic).ID, 0))
+			}
+			w.apply(records...)
+			if got := w.run("sharebeat a g"); strings.Contains(got, "share coordinator: initialize t[0]") == elected {
+				t.Errorf("want an initialization: %t, got:\n%s", !elected, got)
+			}
+		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-func TestKnownGroupsReportsAPartitionThatIsNotLoaded(t *testing.T) {
+func TestTheListsOfGroupsReportAPartitionThatIsNotLoaded(t *testing.T) {
 	for name, c := range map[string]struct {
 		openErr         error
 		once, movesAway bool
@@ -50,6 +50,11 @@ func TestKnownGroupsReportsAPartitionThatIsNotLoaded(t *testing.T) {
 				if _, err := groups.KnownGroups(ctx); (err != nil) != c.missing {
 					t.Errorf("the error is %v, want one: %t", err, c.missing)
 				}
+				groups.ListGroups(&wire.ListGroupsRequest{}, func(_ []wire.ListGroupsResponseGroups, err error) {
+					if (kafka.CodeOf(err) == kafka.CoordinatorNotAvailable) != c.missing {
+						t.Errorf("the error of ListGroups is %v, want one: %t", err, c.missing)
+					}
+				})
 			})
 		})
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -16,32 +15,11 @@ import (
 // ListGroups lists the groups that this node coordinates, those of given states and kinds when such are named (KIP-518,
 // 848); case does not matter.
 func (c *Coordinator) ListGroups(request *wire.ListGroupsRequest, done func([]wire.ListGroupsResponseGroups, error)) {
-	partitions := c.runtime.Partitions()
-	var mu sync.Mutex
-	var list []wire.ListGroupsResponseGroups
-	var failed error
-	waits := len(partitions) + 1
-	arrived := func(groups []wire.ListGroupsResponseGroups, err error) {
-		mu.Lock()
-		list = append(list, groups...)
-		if err != nil && kafka.CodeOf(err) != kafka.NotCoordinator { // a partition that moved away meanwhile is another's
-			failed = err
-		}
-		waits--
-		last := waits == 0
-		mu.Unlock()
-		if last {
-			slices.SortFunc(list, byID)
-			done(list, failed)
-		}
-	}
-	for _, p := range partitions {
-		c.runtime.Do(p, func(s *Shard, now time.Time) coordinator.Result {
-			groups := s.list(request, now)
-			return coordinator.Reply(func(err error) { arrived(groups, err) })
-		}, func(err error) { arrived(nil, err) })
-	}
-	arrived(nil, nil)
+	ofShard := func(s *Shard, now time.Time) []wire.ListGroupsResponseGroups { return s.list(request, now) }
+	coordinator.Gather(c.runtime, ofShard, func(list []wire.ListGroupsResponseGroups, err error) {
+		slices.SortFunc(list, byID)
+		done(list, err)
+	})
 }
 
 // ErrSilent is the error for a partition whose coordinator has not answered in time.

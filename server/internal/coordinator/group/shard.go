@@ -36,6 +36,8 @@ type Shard struct {
 	loaded    time.Time
 	// suspects are topics of which offsets may have to go (forget.go).
 	suspects suspects
+	// removed are the deleted topics that share groups may still have states of.
+	removed coordinator.Removed
 }
 
 // The kinds of timers of a shard. Those of the kinds of groups begin at theirs.
@@ -178,7 +180,7 @@ func (s *Shard) Loaded(now time.Time) {
 			g.Loaded(now)
 		case *share.Group:
 			g.Loaded(now)
-			if g.TopicsGone() != nil {
+			if g.TopicsGone(nil) != nil {
 				s.timers.Set(coordinator.Timer{Kind: timerForget}, now)
 			}
 		}

@@ -20,6 +20,8 @@ type Shard struct {
 
 	// pruned is up to where the log was deleted, or is being.
 	pruned int64
+	// removed are the deleted topics whose states may still be here.
+	removed coordinator.Removed
 }
 
 // The kinds of timers of a shard. The first two are set while there are states, the last one when topics are deleted.
@@ -70,7 +72,7 @@ func (s *Shard) Expire(t coordinator.Timer, now time.Time) coordinator.Result {
 	case timerCold:
 		return s.snapshotCold(now)
 	case timerTopics:
-		return s.forgetTopics()
+		return s.forgetTopics(now)
 	}
 	return coordinator.Result{}
 }

@@ -128,7 +128,7 @@ func (c *Coordinator) change(id string, decide func(s *Shard, t *transaction, k 
 func (c *Coordinator) changeWith(partition int32, id string, newID int64, decide func(s *Shard, t *transaction, k clock) (*transaction, error), done func(*transaction, error)) {
 	c.runtime.Do(partition, func(s *Shard, now time.Time) coordinator.Result {
 		t := s.find(id)
-		next, decided := decide(s, t, clock{nowMs: now.UnixMilli(), version: c.version(), newID: newID})
+		next, decided := decide(s, t, clock{nowMs: now.UnixMilli(), version: c.version(), newID: newID, leastID: c.image.Load().LeastProducerID()})
 		if errors.Is(decided, errNeedsID) {
 			return coordinator.Reply(func(err error) {
 				if err != nil {

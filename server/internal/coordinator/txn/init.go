@@ -15,6 +15,8 @@ type clock struct {
 	nowMs   int64
 	version int16
 	newID   int64
+	// leastID is Image.LeastProducerID. A producer that starts does not inherit a lower id.
+	leastID int64
 }
 
 // initialize gives a transactional id to a producer (InitProducerId). t is nil for an id that is not known. expected is the
@@ -49,14 +51,15 @@ func initialize(t *transaction, last int16, timeoutMs int32, expected Producer, 
 	if known {
 		next.last = t.Epoch
 	}
+	replace := exhausted(t.Epoch) || !known && t.ID < c.leastID
 	switch {
 	case known && expected.Epoch == last && expected.Epoch != t.Epoch: // the answer to the last request was lost
 		next.last = last
 	case known && expected.Epoch != t.Epoch:
 		return nil, fenced("another producer has the transactional id: epoch %d, not %d", t.Epoch, expected.Epoch)
-	case exhausted(t.Epoch) && c.newID < 0:
+	case replace && c.newID < 0:
 		return nil, errNeedsID
-	case exhausted(t.Epoch):
+	case replace:
 		next.Producer = Producer{c.newID, 0}
 	default:
 		next.Epoch++

@@ -1,13 +1,15 @@
 package txn
 
 import (
+	"errors"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 )
@@ -29,46 +31,73 @@ func (c *Coordinator) ListTransactions(request *wire.ListTransactionsRequest, do
 			response.UnknownStateFilters = append(response.UnknownStateFilters, name)
 		}
 	}
+	var pattern *regexp.Regexp
+	release := func() {}
 	if p := request.TransactionalIDPattern; p != nil && *p != "" {
-		pattern, err := regexp.Compile("^(?:" + *p + ")$")
-		if err != nil {
+		var err error
+		if pattern, release, err = work.RequestPatterns.Compile("^(?:" + *p + ")$"); err != nil {
 			response = wire.NewListTransactionsResponse()
 			response.ErrorCode = kafka.InvalidRegularExpression
+			if errors.Is(err, work.ErrBusy) {
+				response.ErrorCode = kafka.CoordinatorLoadInProgress // which clients retry
+			}
 			done(response)
 			return
 		}
-		wanted.pattern = pattern
 	}
-	partitions := c.runtime.Partitions()
-	var mu sync.Mutex
-	waits := len(partitions) + 1
-	arrived := func(list []wire.ListTransactionsResponseTransactionStates, err error) {
-		mu.Lock()
-		response.TransactionStates = append(response.TransactionStates, list...)
-		if code := kafka.CodeOf(err); code != kafka.None && code != kafka.NotCoordinator { // then it moved away meanwhile, and is another's
-			response.ErrorCode = code
+	ofShard := func(s *Shard, now time.Time) []listed { return s.list(&wanted, now.UnixMilli()) }
+	answer := func(list []listed, err error) {
+		release()
+		if response.ErrorCode = kafka.CodeOf(err); err == nil {
+			slices.SortFunc(list, func(a, b listed) int { return strings.Compare(a.TransactionalID, b.TransactionalID) })
+			response.TransactionStates = list
 		}
-		waits--
-		last := waits == 0
-		mu.Unlock()
-		if !last {
-			return
-		}
-		if response.ErrorCode != kafka.None {
-			response.TransactionStates = nil
-		}
-		slices.SortFunc(response.TransactionStates, func(a, b wire.ListTransactionsResponseTransactionStates) int {
-			return strings.Compare(a.TransactionalID, b.TransactionalID)
-		})
 		done(response)
 	}
-	for _, p := range partitions {
-		c.runtime.Do(p, func(s *Shard, now time.Time) coordinator.Result {
-			list := s.list(&wanted, now.UnixMilli())
-			return coordinator.Reply(func(err error) { arrived(list, err) })
-		}, func(err error) { arrived(nil, err) })
+	coordinator.Gather(c.runtime, ofShard, func(list []listed, err error) {
+		match := func() (then func()) {
+			return func() { answer(c.matching(list, pattern)) } // so it takes no place of a load, or of a wait for a producer id
+		}
+		if err != nil || pattern == nil {
+			answer(list, err)
+		} else if !c.runtime.Aside(match) {
+			answer(nil, kafka.CoordinatorNotAvailable)
+		}
+	})
+}
+
+type listed = wire.ListTransactionsResponseTransactionStates
+
+// matchTime bounds the matching of one request.
+const matchTime = 10 * time.Second
+
+// matching keeps the transactions whose ids match. It must run outside of all locks.
+func (c *Coordinator) matching(list []listed, pattern *regexp.Regexp) ([]listed, error) {
+	until, kept := c.o.Now().Add(matchTime), list[:0]
+	late := func() bool { return c.o.Now().After(until) }
+	for _, t := range list {
+		id := t.TransactionalID
+		if long := len(id) > work.NameMost; !long && pattern.MatchString(id) || long && pattern.MatchReader(timedID{strings.NewReader(id), late}) {
+			kept = append(kept, t)
+		}
+		if late() {
+			return nil, kafka.InvalidRegularExpression
+		}
 	}
-	arrived(nil, nil)
+	return kept, nil
+}
+
+// timedID ends early when it is late. Package regexp has no other way to interrupt a match.
+type timedID struct {
+	rest *strings.Reader
+	late func() bool
+}
+
+func (id timedID) ReadRune() (c rune, size int, err error) {
+	if id.late() {
+		return 0, 0, io.EOF
+	}
+	return id.rest.ReadRune()
 }
 
 // filter says which transactions are listed.
@@ -77,7 +106,6 @@ type filter struct {
 	states     map[State]bool
 	producers  map[int64]bool
 	durationMs int64 // negative: any
-	pattern    *regexp.Regexp
 }
 
 func (s *Shard) list(f *filter, nowMs int64) (list []wire.ListTransactionsResponseTransactionStates) {
@@ -85,8 +113,7 @@ func (s *Shard) list(f *filter, nowMs int64) (list []wire.ListTransactionsRespon
 		switch {
 		case !f.anyState && !f.states[t.state],
 			len(f.producers) > 0 && !f.producers[t.ID],
-			f.durationMs >= 0 && nowMs-t.startMs <= f.durationMs,
-			f.pattern != nil && !f.pattern.MatchString(id):
+			f.durationMs >= 0 && nowMs-t.startMs <= f.durationMs:
 			continue
 		}
 		list = append(list, wire.ListTransactionsResponseTransactionStates{TransactionalID: id, ProducerID: t.ID, TransactionState: t.state.String()})

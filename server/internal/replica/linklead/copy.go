@@ -62,14 +62,17 @@ func (l *Lead) Found(turn Turn, f Finding, log Log, tail Tail, now time.Time) Ac
 	switch {
 	case l.config.Compact && log.empty() && log.End < l.config.Stored.CompleteEnd && !l.first: // after an unclean election
 		return l.missed(&log)
+	case f.Ahead && (f.Common < log.End || f.Start > log.End): // the other side may have records of its own that it has yet to cut
+		return l.stopAt(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.Common, "record")))
 	case f.Start > log.End: // the source has deleted all of these records, and the ones that would come next
 		return l.shorten(Action{Step: StepSkip, From: log.End, Offset: f.Start})
-	case f.Common < log.End && f.Ahead:
-		return l.stopAt(WaitsFor("%s %s; a planned swap deletes none", linkproto.Ahead, amount.Of(log.End-f.Common, "record")))
 	case f.Common < log.End && l.doubts(f.Epoch, log.LastEpoch, now):
 		return l.stopAt(WaitsFor("the source names a leader of epoch %d, and the copy has records of epoch %d", f.Epoch, log.LastEpoch))
 	case f.Common < log.End:
 		return l.diverge(f.Common, "the source lacks", &log)
+	case f.Epoch/linkproto.PromotedEpoch > l.role.Epoch/linkproto.PromotedEpoch:
+		// A promotion here must jump beyond the source's range of epochs, of which no record may be left.
+		return l.raiseTo(f.Epoch)
 	case inHole: // a fetch would return at once, and empty
 		return l.stopAt(Stop{})
 	}
@@ -81,6 +84,11 @@ func (l *Lead) Found(turn Turn, f Finding, log Log, tail Tail, now time.Time) Ac
 		l.stop = Stop{}
 	}
 	return l.act(Action{Step: StepFollow, Offset: l.fetch.offset})
+}
+
+func (l *Lead) raiseTo(epoch int32) Action {
+	l.raise = epoch
+	return l.stopBy(l.fetch.on, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", epoch))
 }
 
 // doubtFor is how long a source may name a leader that has been replaced.
@@ -103,9 +111,16 @@ func (l *Lead) doubts(theirs, ours int32, now time.Time) bool {
 //
 // The controller empties a log, by a new generation: after a crash, nothing else would tell a replica that is down. Only if the controller
 // is of an earlier release, and has merely raised the epoch, does the leader cut all records itself.
+//
+// A tiered copy is never cut: this leader or a former one may be storing the records in its generation's objects.
 func (l *Lead) diverge(common int64, how string, log *Log) Action {
 	from := max(common, log.Start)
 	n := max(1, log.ClientEnd-from)
+	if l.config.Tiered {
+		n = max(1, log.ClientEnd-common)
+		reason := fmt.Sprintf("%s %d records that are here, and a tiered copy cannot be cut: `millrace link restart` copies it anew", how, n)
+		return l.stopBy(l.fetch.on, Stop{Why: Diverged, Cut: n, Reason: reason})
+	}
 	if from < log.End && log.ClientEnd <= from { // nothing was written after a promotion, so only its opened record goes
 		n = 0
 	}
@@ -139,8 +154,7 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 		l.progress.hear(max(got.High, got.Next), log.High, now)
 	}
 	if got.Epoch > l.role.Epoch { // clients that have read an epoch ignore a leader with a lower one
-		l.raise = got.Epoch
-		return l.stopBy(true, WaitsFor("the controller has yet to raise the leader epoch to the source's, %d", got.Epoch))
+		return l.raiseTo(got.Epoch)
 	}
 	f, a := &l.fetch, Action{Step: StepStore, Offset: -1, Batches: got.Batches}
 	if len(got.Batches) > 0 && (f.seam != nil || got.First.BaseOffset < log.End) {
@@ -162,7 +176,10 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 		}
 	}
 	switch {
-	case f.seam != nil:
+	case f.seam != nil: // compaction may have removed that batch, and then no other answer comes until the next write
+		if l.stop.Why == Waiting {
+			l.stop, l.byFetch = Stop{}, false
+		}
 		return l.watch(&log)
 	case len(a.Batches) > 0 && got.Gaps && l.missesTombstones(&log, now):
 		return l.missed(&log)

@@ -46,6 +46,8 @@ type Config struct {
 	Compact     bool
 	TombstoneMs int64
 	Cut         int64
+	// Tiered says that object storage may have any committed record.
+	Tiered bool
 }
 
 // Log is the state of the leader's log at an event.

@@ -136,6 +136,7 @@ func TestFound(t *testing.T) {
 		"only an opened record":        {compacted, promoted, Finding{Epoch: 2, High: 9, Common: 9}, "cut 9, waiting"},
 		"a shorter log without epochs": {Config{}, ten, Finding{Epoch: -1, High: 8, Common: 10}, "look, diverged 2"},
 		"a planned swap":               {Config{Cut: 3}, ten, Finding{Epoch: 2, High: 7, Common: 7, Ahead: true}, "look, waiting"},
+		"a swap with a later start":    {Config{}, ten, Finding{Epoch: 2, Start: 11, High: 12, Common: 7, Ahead: true}, "look, waiting"},
 		"a replaced leader":            {Config{Cut: 3}, ten, Finding{Epoch: 1, High: 7, Common: 7}, "look, waiting"},
 	} {
 		l := leading(copying, c.config)
@@ -186,6 +187,21 @@ func TestFetched(t *testing.T) {
 		l := leading(copying, compacted)
 		l.Found(l.turn, same, ten, Tail{Last: c.seam, Written: now}, now)
 		l.want(t, name, l.Fetched(l.turn, c.got, ten, now.Add(c.after)), c.want)
+	}
+}
+
+// Compaction at the source may have removed the last batch. A promotion does not accept a copy that waits.
+func TestAnEmptyAnswerEndsTheWaitAfterAFailedFetch(t *testing.T) {
+	seam := answer(9, 2, "a", 9).First
+	for stop, want := range map[Stop]string{
+		Refused(errors.New("another leader")): "none, copying",
+		Damaged(errors.New("a wrong CRC")):    "none, corrupt",
+		{Why: Diverged, Cut: 10}:              "none, diverged 10",
+	} {
+		l := leading(copying, compacted)
+		l.Failed(l.turn, StepStore, stop)
+		l.Found(l.turn, same, ten, Tail{Last: &seam, Written: now}, now)
+		l.want(t, stop.Why.String(), l.Fetched(l.turn, Answer{High: 10}, ten, now), want)
 	}
 }
 

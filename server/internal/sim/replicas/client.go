@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -101,21 +102,29 @@ func (w *world) produce(p int32) {
 // send appends to a broker, and returns a function that reports whether the broker has acknowledged that. An answer that is not
 // nil is completed and given to the ledger.
 func (n *node) send(request *replica.AppendRequest, a *answer) (acknowledged func() bool) {
-	l, stored := &n.w.ledger, false
+	outcome := n.ask(request, a)
+	return func() bool { return outcome() == nil }
+}
+
+var errUnanswered = errors.New("the broker has not answered")
+
+// ask is send with a function that returns the broker's error, or errUnanswered.
+func (n *node) ask(request *replica.AppendRequest, a *answer) (outcome func() error) {
+	l, err := &n.w.ledger, errUnanswered
 	request.Timeout = math.MaxInt64
 	request.Done = func(r *replica.AppendRequest) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if stored = r.Entries[0].Err == nil; a != nil {
-			a.offset, a.err = r.Entries[0].BaseOffset, r.Entries[0].Err
+		if err = r.Entries[0].Err; a != nil {
+			a.offset, a.err = r.Entries[0].BaseOffset, err
 			l.answers = append(l.answers, *a)
 		}
 	}
 	n.m.Append(request)
-	return func() bool {
+	return func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return stored
+		return err
 	}
 }
 

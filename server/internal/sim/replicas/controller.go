@@ -38,7 +38,7 @@ const (
 func newHead(w *world) *head {
 	h := &head{w: w, image: metadata.Empty(), proposed: make(chan struct{}, 1)}
 	o := controller.Options{
-		NodeID: 100, ClusterID: clusterID, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)),
+		NodeID: 100, ClusterID: w.id, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)),
 		Now:         h.clock,
 		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
 	}

@@ -12,7 +12,8 @@
 //	operator.go    an operator adds, drains, restarts, reassigns and changes settings, also with mistakes
 //	promises.go    what clients may rely on in each of these combinations
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both
-//	link_tables.go a copy of a compacted topic is paused, drained and restarted, and keeps the source's table of keys
+//	link_moves.go  a topic moves between two clusters and back, planned or by force; its copy is paused, drained, restarted and cut
+//	link_tables.go the producers of that topic, which never restart, and the table of keys that all replicas must give
 //
 // At the end everything heals. Within a bounded time every partition has a full ISR. When nothing is written any more the replicas have the
 // same bytes, each shows all of them to consumers, and every record that was acknowledged by all in-sync replicas, or that a consumer was

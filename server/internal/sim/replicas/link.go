@@ -99,9 +99,14 @@ func (k *link) alter(kind kafka.ResourceType, name, key string, value *string) {
 	}
 }
 
+// connect makes the link, unless it exists.
+func (k *link) connect() {
+	k.alter(kafka.ResourceLink, linkName, kafka.LinkServers, config.Value("source:9092"))
+}
+
 // create makes the link and the copy, as the link's coordinator does.
 func (k *link) create(factor, minISR int, settings []wire.CreateTopicsRequestConfigs) {
-	k.alter(kafka.ResourceLink, linkName, kafka.LinkServers, config.Value("source:9092"))
+	k.connect()
 	k.alter(kafka.ResourceLink, linkName, "link.replication.factor", config.Value(fmt.Sprint(factor)))
 	k.report(settings)
 	k.alter(kafka.ResourceTopic, topic, "min.insync.replicas", config.Value(fmt.Sprint(minISR)))
@@ -282,6 +287,8 @@ func (k *link) Call(_ context.Context, _ string, id int32, _ int, request wire.M
 		return n.listOffsets(r), nil
 	case *wire.OffsetForLeaderEpochRequest:
 		return n.epochEnds(r), nil
+	case *wire.DescribeConfigsRequest:
+		return n.describeTopic(), nil
 	}
 	response, _ := n.serve(request.(*wire.FetchRequest))
 	return response, nil
@@ -307,6 +314,14 @@ func (n *node) listOffsets(r *wire.ListOffsetsRequest) *wire.ListOffsetsResponse
 		response.Topics = append(response.Topics, said)
 	}
 	return response
+}
+
+func (n *node) describeTopic() *wire.DescribeConfigsResponse {
+	result := wire.DescribeConfigsResponseResults{ResourceName: topic}
+	for key, value := range n.image.Config(topicResource, topic) {
+		result.Configs = append(result.Configs, wire.DescribeConfigsResponseConfigs{Name: key, Value: &value})
+	}
+	return &wire.DescribeConfigsResponse{Results: []wire.DescribeConfigsResponseResults{result}}
 }
 
 func (n *node) epochEnds(r *wire.OffsetForLeaderEpochRequest) *wire.OffsetForLeaderEpochResponse {

@@ -1,245 +1,250 @@
 package replicas
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
-	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 )
 
-// The cleaner goes by the wall clock, which a run does not have. So the source removes tombstones at once, compacts only at the start of a
-// cycle, and gets none in the last tombstonesLast of a cycle. The copy has that as its delete.retention.ms, and does not compact.
-const (
-	cycle          = 3 * time.Second
-	compactsFor    = 400 * time.Millisecond
-	tombstonesLast = 1500 * time.Millisecond
-	tablesChaosFor = 20 * time.Second
-
-	lagKey, forEver = "min.compaction.lag.ms", "3153600000000"
-)
-
-// tables is a link of a compacted topic.
-type tables struct {
-	*link
-	// live are the keys that the source has. deleted has the offsets of its tombstones; a deleted key is never written again.
-	live    [partitions][]string
-	deleted [partitions]map[string]int64
-	paused  bool
-}
-
-// RunLinkedTables runs one seed in which a cluster copies a compacted topic whose keys are deleted. Its brokers crash, drain and stay down,
-// and its operator pauses the link and restarts the copy, always when it is stale. The source has one broker, and no faults.
+// What holds for a topic that moves between two clusters, apart from the records that are older than retention.ms:
 //
-// No replica ever has a key whose tombstone lies below the end of its log. At the end all replicas on both sides give the same table.
-func RunLinkedTables(seed uint64, broken replica.Broken) (Report, error) {
-	t := new(timeline)
-	source := newWorld(t, seed, Options{Brokers: 1, RecordsOnly: true})
-	w := newWorld(t, ^seed, Options{Balances: true, RecordsOnly: true, Broken: broken})
-	source.mix = &mix{factor: 1, minISR: 1, compacted: true}
-	w.mix = &mix{factor: 1 + w.dice.IntN(3), compacted: true, calm: 1 + time.Duration(w.dice.IntN(2))}
-	w.mix.minISR, w.Brokers = 1+w.dice.IntN(min(w.mix.factor, 2)), w.mix.factor+1
-	k := &tables{link: &link{source: source, copy: w}}
-	source.name, w.name, w.link, w.report.Mix = "source: ", "copy: ", k.link, w.mix.String()
-	return w.outcome(seed, k.story)
+//   - After a promotion that was not forced, and at the end, each key has the value that was acknowledged last.
+//   - No replica has a deleted key together with a committed record that was written after the tombstone.
+//   - At the end all replicas on both sides give the same table of keys.
+//
+// A forced promotion may lose anything. The table of the promoted side counts from then on.
+
+const (
+	// tombstonesLast and recordsLast are the short values of delete.retention.ms and retention.ms.
+	tombstonesLast = 1500 * time.Millisecond
+	recordsLast    = 6 * time.Second
+	// answerWait is how long a producer waits before it sends a record again.
+	answerWait = 500 * time.Millisecond
+)
+
+// tables has the producers of a topic that moves, and what they were told.
+type tables struct {
+	// compacted and expires are the topic's cleanup.policy. Without compaction each record has a key of its own.
+	compacted, expires bool
+	// target is the cluster that the producers' address leads to. They begin no further record while resting is set.
+	target    *world
+	resting   bool
+	producers []*producer
+	// counted is how many producer ids each cluster has given out.
+	counted map[*world]int64
+	written int
+	acked   [partitions]table
 }
 
-func (k *tables) story() {
-	source, w := k.source, k.copy
-	source.boot()
-	w.boot()
-	w.run(time.Second)
-	source.head.createTopic()
-	source.set(topicResource, topic, "delete.retention.ms", "0")
-	k.compact(false)
-	k.create(w.mix.factor, w.mix.minISR, k.settings())
-	w.chaos = true
-	for p := range int32(partitions) {
-		k.deleted[p] = map[string]int64{}
-		k.write(p)
-	}
-	w.head.spread()
-	w.harm()
-	w.after(time.Second, k.operate)
-	k.restartIfStale()
-	w.run(tablesChaosFor)
-	w.endFaults()
-	if k.paused {
-		k.pause()
-	}
-	source.rest = true
-	w.run(w.now + restFor)
-	w.await(k.complete)
-	k.checkDeleted()
-	k.checkTables()
+// table has the last record of each key.
+type table map[string]entry
+
+// entry is a record. The value of a tombstone is "".
+type entry struct {
+	key, value string
+	at         time.Time
 }
 
-// settings are those that the link's coordinator reports of the source.
-func (k *tables) settings() []wire.CreateTopicsRequestConfigs {
-	retention := wire.CreateTopicsRequestConfigs{Name: "delete.retention.ms", Value: config.Value(fmt.Sprint(tombstonesLast.Milliseconds()))}
-	return append(k.source.mix.topicConfigs(), retention, wire.CreateTopicsRequestConfigs{Name: lagKey, Value: config.Value(forEver)})
+// producer is an idempotent producer of one partition. It has one record under way, and keys of its own. It never writes a deleted key.
+type producer struct {
+	partition int32
+	id        int64
+	epoch     int16
+	sequence  int32
+	live      []string
+	pending   *entry
 }
 
-// compact turns the compaction at the source on or off, again and again. It is off a while before compactsFor has passed.
-func (k *tables) compact(on bool) {
-	w, lag, next := k.source, forEver, cycle-k.source.now%cycle
-	if on {
-		lag, next = "0", compactsFor-50*time.Millisecond
+// drawAging draws the kind of the topic, and returns its settings.
+func (k *tables) drawAging(w *world) map[string]string {
+	kind := w.dice.IntN(6)
+	k.compacted, k.expires = kind != 0, kind < 2
+	set := map[string]string{"cleanup.policy": []string{"delete", "compact,delete", "compact"}[min(kind, 2)], "segment.ms": "400"}
+	if k.expires {
+		set["retention.ms"] = fmt.Sprint(recordsLast.Milliseconds())
 	}
-	w.set(topicResource, topic, lagKey, lag)
-	w.after(next, func() { k.compact(!on) })
+	if k.compacted && !w.one(4) {
+		set["delete.retention.ms"] = fmt.Sprint(tombstonesLast.Milliseconds())
+	}
+	return set
 }
 
-// write adds, changes or deletes a key at the source, again and again.
-func (k *tables) write(p int32) {
-	w := k.source
-	if w.rest {
-		return
-	}
-	w.after(w.between(10*time.Millisecond, 60*time.Millisecond), func() { k.write(p) })
-	n := w.nodes[0]
-	end, err := n.offsetAt(p, kafka.TimestampLatest, everything)
-	if err != nil {
-		return
-	}
-	w.ledger.sent++
-	key, r := fmt.Sprint(w.ledger.sent), record.Record{Timestamp: 1_700_000_000_000, Value: []byte(value(w.ledger.sent))}
-	if live := k.live[p]; len(live) < keys/2 || w.one(4) {
-		k.live[p] = append(live, key)
-	} else {
-		i, at := w.dice.IntN(len(live)), w.now%cycle
-		if key = live[i]; compactsFor < at && at < cycle-tombstonesLast && !w.one(3) {
-			r.Value, k.deleted[p][key], k.live[p] = nil, end, slices.Delete(live, i, i+1)
+// redirect moves the address of the producers to a cluster, and starts one more there for each partition.
+func (k *tables) redirect(w *world) {
+	if k.target = w; k.counted == nil {
+		k.counted = map[*world]int64{}
+		for p := range k.acked {
+			k.acked[p] = table{}
 		}
 	}
-	r.Key = []byte(key)
-	b := record.NewBuilder(record.NewBuilderOptions())
+	for p := range int32(partitions) {
+		c := &producer{partition: p, id: k.counted[w]}
+		if k.counted[w]++; w.Bug != SharesProducerIDs {
+			c.id += w.head.image.ProducerIDBase(w.id)
+		}
+		k.producers = append(k.producers, c)
+		k.produce(c)
+	}
+}
+
+// produce sends a producer's record until it is acknowledged, and then the next one.
+func (k *tables) produce(c *producer) {
+	w := k.target
+	again := func() {
+		w.after(w.between(5*time.Millisecond, time.Duration(len(k.producers))*30*time.Millisecond), func() { k.produce(c) })
+	}
+	if c.pending == nil && !k.resting {
+		c.pending = k.draw(c)
+	}
+	n, _ := w.leader(c.partition)
+	if c.pending == nil || n == nil {
+		again()
+		return
+	}
+	o, r := record.NewBuilderOptions(), record.Record{Key: []byte(c.pending.key), Timestamp: c.pending.at.UnixMilli()}
+	if o.ProducerID, o.ProducerEpoch, o.BaseSequence = c.id, c.epoch, c.sequence; c.pending.value != "" {
+		r.Value = []byte(c.pending.value)
+	}
+	b := record.NewBuilder(o)
 	b.Append(r)
-	entry := replica.AppendEntry{Topic: topic, Partition: p, Records: b.Build(nil)}
-	n.send(&replica.AppendRequest{Acks: 1, Version: 12, Entries: []replica.AppendEntry{entry}}, nil)
-}
-
-// operate has the operator of the copy do something, again and again until the faults end.
-func (k *tables) operate() {
-	w := k.copy
-	if !w.chaos {
-		return
-	}
-	w.after(w.between(200*time.Millisecond, 2*time.Second), k.operate)
-	switch n, action := w.nodes[w.dice.IntN(len(w.nodes))], w.dice.IntN(12); {
-	case action < 3:
-		k.pause()
-	case action < 6:
-		w.drain(n)
-	case action < 8:
-		n.roll()
-	case action < 11:
-		w.note("broker %d stays down for a while", n.id)
-		n.downUntil = w.now + w.between(cycle, 3*cycle)
-		n.kill()
-	default:
-		k.restart()
-	}
-}
-
-// pause pauses the link, or resumes it.
-func (k *tables) pause() {
-	k.paused = !k.paused
-	k.copy.set(kafka.ResourceLink, linkName, kafka.LinkPaused, fmt.Sprint(k.paused))
-}
-
-// restartIfStale follows the advice of a stale copy after a while, again and again.
-func (k *tables) restartIfStale() {
-	w := k.copy
-	w.after(w.between(100*time.Millisecond, cycle), k.restartIfStale)
-	for p := range int32(partitions) {
-		if w.head.partition(p).Copy().Stale {
-			w.report.Stale++
-			k.restart()
+	request := &replica.AppendRequest{Acks: -1, Version: 12}
+	request.Entries = []replica.AppendEntry{{Topic: topic, Partition: c.partition, Records: b.Build(nil)}}
+	outcome, life, limit := n.ask(request, nil), n.life, w.now+answerWait
+	var look func()
+	look = func() {
+		switch err := outcome(); {
+		case n.life != life || k.target != w:
+		case errors.Is(err, errUnanswered) && w.now < limit:
+			w.after(5*time.Millisecond, look)
 			return
+		case err == nil:
+			w.transcript.Routine(w.now, "%sbroker %d acknowledges %s=%.12s", w.name, n.id, c.pending.key, c.pending.value)
+			if c.pending.value == "" {
+				c.pending.at = w.head.clock()
+			}
+			k.acked[c.partition][c.pending.key], c.pending = *c.pending, nil
+			c.sequence++
+			w.worlds[0].report.Acked++
+		case kafka.CodeOf(err) == kafka.OutOfOrderSequenceNumber, kafka.CodeOf(err) == kafka.InvalidProducerEpoch: // KIP-360
+			c.epoch, c.sequence = c.epoch+1, 0
 		}
+		again()
 	}
+	look()
 }
 
-func (k *tables) restart() {
-	k.checkDeleted()
-	k.copy.report.Restarts++
-	k.copy.set(topicResource, topic, kafka.TopicLinkRestart, "true")
-	k.report(k.settings())
+// draw adds, changes or deletes a key.
+func (k *tables) draw(c *producer) *entry {
+	w := k.target
+	k.written++
+	e := &entry{key: fmt.Sprint(k.written), value: value(k.written), at: w.head.clock()}
+	if !k.compacted || len(c.live) == 0 || w.one(3) {
+		c.live = append(c.live, e.key)
+		return e
+	}
+	i := w.dice.IntN(len(c.live))
+	if e.key = c.live[i]; w.one(4) {
+		e.value, c.live = "", slices.Delete(c.live, i, i+1)
+	}
+	return e
 }
 
-// complete reports what keeps the copy from being promoted without force.
-func (k *tables) complete() error {
-	w := k.copy
-	if err := w.converged(); err != nil {
-		return err
-	}
-	for p := range int32(partitions) {
-		part := w.head.partition(p)
-		end, _ := k.source.nodes[0].offsetAt(p, kafka.TimestampLatest, everything)
-		for _, n := range w.holders(p) {
-			if high, _ := n.offsetAt(p, kafka.TimestampLatest, everything); high != end || part.Link != metadata.LinkCopying {
-				return fmt.Errorf("partition %d is %+v, and ends at %d on broker %d and at %d at the source", p, part, high, n.id, end)
-			}
-		}
-		for s := range w.nodes[part.Leader-1].m.Partitions() {
-			if s.Link != nil && s.Link.Why != linklead.Runs {
-				return fmt.Errorf("partition %d does not copy: %s", s.Partition, s.Link.Reason)
-			}
+// quiet reports a producer that has a record under way.
+func (k *tables) quiet() error {
+	for _, c := range k.producers {
+		if c.pending != nil {
+			return fmt.Errorf("producer %d cannot write to partition %d", c.id, c.partition)
 		}
 	}
 	return nil
 }
 
-// table returns the last value of each key that is not deleted, and the offset after the last record.
-func (n *node) table(p int32) (table map[string]string, end int64) {
-	all, _ := n.whole(p, everything)
-	table = map[string]string{}
+// table reads the log of a replica, and returns its keys that are not deleted, and the time of its newest record.
+func (k *tables) table(n *node, p, who int32) (t table, newest time.Time) {
+	all, _ := n.whole(p, who)
+	t, start := table{}, n.localStart(p)
 	for b, rest, _ := record.Next(all); b != nil; b, rest, _ = record.Next(rest) {
 		for r := range b.Records(nil) {
-			if table[string(r.Key)] = string(r.Value); r.Value == nil {
-				delete(table, string(r.Key))
+			if b.Control() || r.Offset < start {
+				continue
+			}
+			e := entry{string(r.Key), string(r.Value), time.UnixMilli(r.Timestamp)}
+			if t[e.key] = e; e.value == "" || k.expired(e) {
+				delete(t, e.key)
+			}
+			if e.at.After(newest) {
+				newest = e.at
 			}
 		}
-		end = b.NextOffset()
 	}
-	return table, end
+	return t, newest
+}
+
+func (k *tables) expired(e entry) bool {
+	return k.expires && k.target.head.clock().UnixMilli()-e.at.UnixMilli() >= recordsLast.Milliseconds()
+}
+
+// forgetLost takes the table of a side that was promoted by force for all that is acknowledged.
+func (k *tables) forgetLost(w *world) {
+	for p := range int32(partitions) {
+		k.acked[p], _ = k.table(w.current(p), p, consumer)
+	}
+}
+
+func (k *tables) checkAcknowledged() {
+	w := k.target
+	for p := range int32(partitions) {
+		stored, _ := k.table(w.current(p), p, consumer)
+		for _, key := range slices.Sorted(maps.Keys(k.acked[p])) {
+			want := k.acked[p][key]
+			rewritten := slices.ContainsFunc(k.producers, func(c *producer) bool { return c.pending != nil && c.pending.key == key })
+			if got := stored[key].value; got != want.value && want.value != "" && !rewritten && !k.expired(want) {
+				w.fail("%spartition %d has %.12q for the key %s, and %.12q was acknowledged", w.name, p, got, key, want.value)
+			}
+		}
+	}
+	k.checkDeleted()
+}
+
+// replicas calls do for each replica of a partition that is up, on both sides.
+func (k *tables) replicas(p int32, do func(*node)) {
+	for _, w := range k.target.worlds {
+		for _, n := range w.holders(p) {
+			if n.m != nil && n.image != nil {
+				do(n)
+			}
+		}
+	}
 }
 
 func (k *tables) checkDeleted() {
 	for p := range int32(partitions) {
-		for _, n := range k.copy.holders(p) {
-			if n.m == nil || n.image == nil {
-				continue
-			}
-			table, end := n.table(p)
-			for _, key := range slices.Sorted(maps.Keys(table)) {
-				if at, deleted := k.deleted[p][key]; deleted && at < end {
-					n.w.fail("partition %d ends at %d on broker %d, and has the key %s, which was deleted at offset %d",
-						p, end, n.id, key, at)
+		k.replicas(p, func(n *node) {
+			stored, newest := k.table(n, p, consumer)
+			for _, key := range slices.Sorted(maps.Keys(stored)) {
+				if last, known := k.acked[p][key]; known && last.value == "" && last.at.Before(newest) {
+					n.w.fail("%spartition %d has the key %s on broker %d, which was deleted; that was acknowledged at %v",
+						n.w.name, p, key, n.id, last.at.Sub(firstMoment))
 				}
 			}
-		}
+		})
 	}
 }
 
 func (k *tables) checkTables() {
 	for p := range int32(partitions) {
-		if k.copy.failure != nil {
-			return
-		}
-		theirs, _ := k.source.nodes[0].table(p)
-		for _, n := range k.copy.holders(p) {
-			if ours, _ := n.table(p); !maps.Equal(ours, theirs) || len(ours) != len(k.live[p]) {
-				n.w.fail("partition %d has another table on broker %d: %d keys, and %d at the source", p, n.id, len(ours), len(theirs))
+		want, _ := k.table(k.target.current(p), p, consumer)
+		k.replicas(p, func(n *node) {
+			if got, _ := k.table(n, p, everything); !maps.Equal(got, want) {
+				n.w.fail("%spartition %d has another table on broker %d: %d keys, and %d at the source",
+					n.w.name, p, n.id, len(got), len(want))
 			}
-		}
+		})
 	}
 }

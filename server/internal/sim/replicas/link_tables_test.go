@@ -2,13 +2,26 @@ package replicas
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
+
+func runLinkedTables(t *testing.T, seed uint64, o Options) (r Report, err error) {
+	synctest.Test(t, func(*testing.T) {
+		r, err = RunLinkedTables(seed, o, func(d time.Duration) {
+			time.Sleep(d)
+			synctest.Wait()
+		})
+	})
+	return r, err
+}
 
 // TestSeedsWithLinkedTables runs SIM_SEEDS seeds from SIM_SEED on, or a few.
 func TestSeedsWithLinkedTables(t *testing.T) {
@@ -16,7 +29,7 @@ func TestSeedsWithLinkedTables(t *testing.T) {
 	first, seeds := number("SIM_SEED", 1), number("SIM_SEEDS", enough)
 	var sum Report
 	for seed := first; seed < first+seeds; seed++ {
-		r, err := RunLinkedTables(seed, 0)
+		r, err := runLinkedTables(t, seed, Options{})
 		if err != nil {
 			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run LinkedTables ./server/internal/sim/replicas",
 				r.Mix, err, seed)
@@ -26,13 +39,14 @@ func TestSeedsWithLinkedTables(t *testing.T) {
 		}
 		sum.Crashes, sum.Moves = sum.Crashes+r.Crashes, sum.Moves+r.Moves
 		sum.Stale, sum.Restarts = sum.Stale+r.Stale, sum.Restarts+r.Restarts
+		sum.Acked, sum.Swaps, sum.Forced, sum.Diverged = sum.Acked+r.Acked, sum.Swaps+r.Swaps, sum.Forced+r.Forced, sum.Diverged+r.Diverged
 		if seed == first {
-			if again, _ := RunLinkedTables(seed, 0); again != r {
+			if again, _ := runLinkedTables(t, seed, Options{}); again != r {
 				t.Errorf("seed %d does not repeat itself: %+v, then %+v", seed, r, again)
 			}
 		}
 	}
-	if t.Logf("%d seeds, in the copy: %+v", seeds, sum); seeds >= enough && (sum.Stale == 0 || sum.Moves == 0) {
+	if t.Logf("%d seeds: %+v", seeds, sum); seeds >= enough && min(sum.Stale, sum.Moves, sum.Swaps, sum.Diverged) == 0 {
 		t.Error("the runs did not do enough")
 	}
 }
@@ -41,13 +55,22 @@ func TestPlantedBugsOfCopiesAreFound(t *testing.T) {
 	if !planted.Enabled {
 		t.Skip("needs the build tag planted")
 	}
-	bugs := map[string]replica.Broken{"keeps an earlier copy": replica.KeepsEarlierCopy, "forgets its lag": replica.ForgetsLag}
-	for name, broken := range bugs {
-		t.Run(name, func(t *testing.T) {
+	for _, bug := range []struct {
+		name string
+		Options
+		says string
+	}{
+		{"shares producer ids", Options{Bug: SharesProducerIDs}, "was acknowledged"},
+		{"cuts a compacted log", Options{Broken: replica.CutsCompactedCopy}, `another table|has "" for the key`},
+		{"trusts the way back", Options{Broken: replica.TrustsWayBack}, "which was deleted"},
+		{"keeps an earlier copy", Options{Broken: replica.KeepsEarlierCopy}, "which was deleted"},
+		{"forgets its lag", Options{Broken: replica.ForgetsLag}, "which was deleted"},
+	} {
+		t.Run(bug.name, func(t *testing.T) {
 			for seed := number("SIM_SEED", 1); seed <= 500; seed++ {
-				if _, err := RunLinkedTables(seed, broken); err != nil {
-					if t.Logf("found by %v", err); !strings.Contains(err.Error(), "which was deleted") {
-						t.Error("want a violation about a deleted key")
+				if _, err := runLinkedTables(t, seed, bug.Options); err != nil {
+					if t.Logf("found by %v", err); !regexp.MustCompile(bug.says).MatchString(err.Error()) {
+						t.Errorf("want a violation that says %q", bug.says)
 					}
 					return
 				}

@@ -30,6 +30,8 @@ type mix struct {
 	old int32
 	// stores are the object storages by their names.
 	stores map[string]*tier.Memory
+	// aging has the settings of a topic whose records and tombstones expire within the run; nil for any other.
+	aging map[string]string
 }
 
 // RunDrawn runs one seed, which also draws the kind of the topic, the acks of the producers, and what an operator does beside the
@@ -97,7 +99,7 @@ func (w *world) drawnStory() {
 	}
 }
 
-// topicConfigs returns the settings of the topic. Segments are small, and nothing depends on the wall clock.
+// topicConfigs returns the settings of the topic. Segments are small, and only aging depends on the wall clock.
 func (m *mix) topicConfigs() (configs []wire.CreateTopicsRequestConfigs) {
 	const year = "31536000000"
 	set := map[string]string{
@@ -113,6 +115,7 @@ func (m *mix) topicConfigs() (configs []wire.CreateTopicsRequestConfigs) {
 	if m.cache {
 		set["durability"] = "cache"
 	}
+	maps.Copy(set, m.aging)
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		configs = append(configs, wire.CreateTopicsRequestConfigs{Name: name, Value: config.Value(set[name])})
 	}
@@ -187,9 +190,13 @@ func (n *node) settings(image *metadata.Image, name string) (commitlog.Config, r
 func (n *node) equip(o *replica.Options) {
 	const often = 300 * time.Millisecond
 	o.Broker.RetentionCheckInterval, o.Broker.Tier.Interval = often, often
-	o.Cleaner = func(*metadata.Image) cleaner.Config {
+	o.Cleaner = func(image *metadata.Image) cleaner.Config {
 		c := cleaner.DefaultConfig()
 		c.Backoff = often
+		// As in Kafka, a follower that is behind for longer than delete.retention.ms misses tombstones, with or without a link.
+		if t := image.Topic(topic); t != nil && n.w.mix.aging != nil {
+			c.Enabled = !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.ISR) < len(p.Replicas) })
+		}
 		return c
 	}
 	at, stores := n.file.location(), n.w.mix.stores

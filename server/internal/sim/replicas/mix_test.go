@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
@@ -59,6 +60,27 @@ func TestDrawnSeeds(t *testing.T) {
 	}
 	if sum.Compacted == 0 || sum.Tiered == 0 || sum.Moves < int(seeds) {
 		t.Error("the runs did not do enough")
+	}
+}
+
+// The logs of a compacted topic leave the journal for a time, which must be that of the simulator.
+func TestASeedRepeatsItselfOnASlowMachine(t *testing.T) {
+	const seed = 6000005 // it draws a compacted topic
+	run := func(slowdown time.Duration) (r Report) {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(firstMoment)) // the records must not lie in the future
+			line := &timeline{sleep: func(d time.Duration) { time.Sleep(slowdown * d) }}
+			w := newWorld(line, seed, Options{Balances: true, RecordsOnly: true})
+			w.drawMix()
+			var err error
+			if r, err = w.outcome(seed, w.drawnStory); err != nil || r.Compacted == 0 {
+				t.Errorf("%d records are compacted, %v", r.Compacted, err)
+			}
+		})
+		return r
+	}
+	if fast, slow := run(0), run(100); fast != slow {
+		t.Errorf("seed %d does not repeat itself: %+v, then %+v", seed, fast, slow)
 	}
 }
 

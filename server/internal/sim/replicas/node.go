@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -165,14 +166,15 @@ func (n *node) beat() {
 		return
 	}
 	if n.epoch < 0 {
-		r := &wire.BrokerRegistrationRequest{BrokerID: n.id, ClusterID: clusterID, IncarnationID: n.incarnation, PreviousBrokerEpoch: n.m.PreviousBrokerEpoch(), LogDirs: []kafka.DirectoryID{n.dir().ID},
+		r := &wire.BrokerRegistrationRequest{BrokerID: n.id, ClusterID: w.id, IncarnationID: n.incarnation,
+			PreviousBrokerEpoch: n.m.PreviousBrokerEpoch(), LogDirs: []kafka.DirectoryID{n.dir().ID},
 			Listeners: []wire.BrokerRegistrationRequestListeners{{Name: "PLAINTEXT", Host: "h", Port: 9092}}}
 		for _, name := range []string{"metadata.version", "eligible.leader.replicas.version"} {
 			f := metadata.ServedFeatures()[name]
 			r.Features = append(r.Features, wire.BrokerRegistrationRequestFeatures{Name: name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 		}
 		r.Features = append(r.Features,
-			wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.GenerationsLevel})
+			wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.TieredLevel})
 		response, err := w.head.ask(r)
 		if err != nil || response.(*wire.BrokerRegistrationResponse).ErrorCode != kafka.None || w.lost(0, n.id) {
 			return
@@ -335,7 +337,7 @@ func (n *node) serve(r *wire.FetchRequest) (response *wire.FetchResponse, record
 			f.Forgotten = append(f.Forgotten, replica.FetchForgotten{TopicID: t.TopicID, Partition: p})
 		}
 	}
-	f.Done = func(*replica.FetchRequest) {}
+	f.Done, f.ClientID = func(*replica.FetchRequest) {}, linkproto.ClientID(linkName)
 	n.m.Fetch(f)
 	response = wire.NewFetchResponse()
 	response.ErrorCode, response.SessionID = kafka.CodeOf(f.Err), f.ResponseSessionID

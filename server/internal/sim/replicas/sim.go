@@ -44,18 +44,21 @@ const (
 	ReportsNoSettings
 	// ElectsArriving lets unclean elections take replicas that are being added. It needs the build tag "planted".
 	ElectsArriving
+	// SharesProducerIDs has linked clusters give out the same producer ids.
+	SharesProducerIDs
 )
 
 // Report says what a run did. Refused counts the questions about missing records that a leader would not answer, Late the forwarded
 // requests that arrived after their client had given up, Moves the reassignments that began. Copied counts the batches
 // of a copy, Raises the leader epochs that it asked for, and Reopened the partitions that a later leader opened again.
-// Restarts counts how often a copy began anew, and Stale how often that was because it had stopped.
+// Restarts counts how often a copy began anew, and Stale how often that was because it had stopped. Swaps and Forced count the promotions
+// in a planned swap and by force, and Diverged how often a copy needed link.cut.
 // Mix names the combination of a drawn run, Actions counts what its operator did, Compacted the records that compaction has
 // removed, and Tiered those that local logs no longer have.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
-	Copied, Raises, Reopened, Stale, Restarts                                     int
+	Copied, Raises, Reopened, Stale, Restarts, Swaps, Forced, Diverged            int
 	Mix                                                                           string
 	Actions                                                                       [actionKinds]int
 	Compacted, Tiered                                                             int
@@ -76,6 +79,8 @@ type timeline struct {
 	worlds     []*world
 	transcript events.Transcript
 	failure    error
+	// sleep moves the wall clock along with now. It is nil in a run that does not depend on the wall clock.
+	sleep func(time.Duration)
 }
 
 // world is the cluster and all that happens to it.
@@ -85,6 +90,8 @@ type world struct {
 	// name begins the cluster's lines in the transcript. link is nil unless the cluster copies from another (link.go).
 	name string
 	link *link
+	// id is the cluster id.
+	id   string
 	dice *rand.Rand
 	// side draws for leases and for the clients that RecordsOnly leaves out, so that the other draws stay the same.
 	side   *rand.Rand
@@ -106,7 +113,7 @@ type world struct {
 
 func newWorld(t *timeline, seed uint64, o Options) *world {
 	w := &world{Options: o, timeline: t, dice: rand.New(rand.NewPCG(seed, 11)), side: rand.New(rand.NewPCG(seed, 12)), cut: map[[2]int32]bool{}}
-	t.worlds = append(t.worlds, w)
+	t.worlds, w.id = append(t.worlds, w), clusterID
 	w.ledger.aborted = map[int]bool{}
 	for p := range partitions {
 		w.ledger.terms[p] = []*term{{began: -1}}
@@ -221,7 +228,7 @@ func (w *world) run(until time.Duration) {
 		if do == nil {
 			break
 		}
-		w.now = at
+		w.advance(at)
 		w.report.Events++
 		do()
 		for _, w := range w.worlds {
@@ -235,8 +242,15 @@ func (w *world) run(until time.Duration) {
 		}
 	}
 	if w.failure == nil {
-		w.now = until
+		w.advance(until)
 	}
+}
+
+func (t *timeline) advance(to time.Duration) {
+	if t.sleep != nil && to > t.now {
+		t.sleep(to - t.now)
+	}
+	t.now = to
 }
 
 func (w *world) between(low, high time.Duration) time.Duration {
@@ -284,6 +298,11 @@ func (w *world) harm() {
 	if !w.RecordsOnly && w.side.IntN(12) == 0 && w.isolateLeader(w.harm) {
 		return
 	}
+	w.after(w.fault(), w.harm)
+}
+
+// fault has one thing go wrong, and returns the pause before the next.
+func (w *world) fault() time.Duration {
 	n := w.nodes[w.dice.IntN(len(w.nodes))]
 	switch w.dice.IntN(12) {
 	case 0, 1: // killed: the page cache stays
@@ -319,7 +338,7 @@ func (w *world) harm() {
 	if w.mix != nil {
 		pause *= w.mix.calm
 	}
-	w.after(pause, w.harm)
+	return pause
 }
 
 // flip kills a node and turns a bit of one of its logs over, where others have what it had, and their logs are whole.

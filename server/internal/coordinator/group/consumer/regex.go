@@ -1,12 +1,13 @@
 package consumer
 
 import (
-	"regexp"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/history"
@@ -15,7 +16,7 @@ import (
 )
 
 // regexPause is the shortest time between two resolutions of one group, whichever member asks. So a group costs at most one pass over
-// all topic names in that time.
+// all topic names for each expression in that time.
 const regexPause = 10 * time.Second
 
 // resolved is what a regular expression matched at its last resolution.
@@ -35,37 +36,39 @@ type Resolution struct {
 // It touches no group, and is meant to run on a separate goroutine.
 func Resolve(regexes []string, image *metadata.Image, may func(topic string) bool, now time.Time) *Resolution {
 	r := &Resolution{topics: map[string][]string{}, resolved: resolved{version: image.Offset(), ms: now.UnixMilli()}}
-	patterns := map[string]*regexp.Regexp{}
-	for _, regex := range regexes {
+	allowed := map[string]bool{}
+	for _, regex := range regexes { // one at a time, since a compiled one can be large
 		r.topics[regex] = nil
-		// One that does not compile was stored by another coordinator; it matches nothing.
-		if compiled, err := regexp.Compile(`\A(?:` + regex + `)\z`); err == nil {
-			patterns[regex] = compiled
+		pattern, release, err := work.RequestPatterns.CompileStored(`\A(?:` + regex + `)\z`)
+		if err != nil { // another coordinator has stored it; it matches nothing
+			continue
 		}
-	}
-	for t := range image.Topics() {
-		asked, allowed := may == nil, true
-		for regex, pattern := range patterns {
+		for t := range image.Topics() {
 			if !pattern.MatchString(t.Name) {
 				continue
 			}
-			if !asked {
-				asked, allowed = true, may(t.Name)
+			if _, asked := allowed[t.Name]; !asked {
+				allowed[t.Name] = may == nil || may(t.Name)
 			}
-			if allowed {
+			if allowed[t.Name] {
 				r.topics[regex] = append(r.topics[regex], t.Name)
 			}
 		}
+		release()
 	}
 	return r
 }
 
 // checkRegex reports whether a regular expression can be used.
 func checkRegex(regex string) error {
-	compiled, err := regexp.Compile(regex)
+	compiled, release, err := work.RequestPatterns.Compile(regex)
+	if errors.Is(err, work.ErrBusy) {
+		return kafka.CoordinatorLoadInProgress.Errorf("%v", err) // which clients retry
+	}
 	if err != nil {
 		return kafka.InvalidRegularExpression.Errorf("SubscribedTopicRegex `%s` is not a valid regular expression: %v.", regex, err)
 	}
+	defer release()
 	named := map[string]bool{}
 	for _, name := range compiled.SubexpNames() {
 		if name != "" && named[name] { // which Go takes, and Kafka does not

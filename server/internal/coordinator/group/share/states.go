@@ -143,10 +143,11 @@ func (g *Group) StatesDeleted(topics []kafka.TopicID) []coordinator.Record {
 	return []coordinator.Record{g.statesRecord(next)}
 }
 
-// TopicsGone is the record that removes the states of deleted topics, nil when all topics exist.
-func (g *Group) TopicsGone() []coordinator.Record {
+// TopicsGone is the record that removes the states of deleted topics, nil if there are none. The topics in removed count as deleted even if
+// a copy has their id by now.
+func (g *Group) TopicsGone(removed map[kafka.TopicID]bool) []coordinator.Record {
 	image := g.env.Image()
-	gone := func(t kafka.TopicID) bool { return image.TopicByID(t) == nil }
+	gone := func(t kafka.TopicID) bool { return removed[t] || image.TopicByID(t) == nil }
 	if !slices.ContainsFunc(g.states.topics(), gone) {
 		return nil
 	}

@@ -1,0 +1,228 @@
+package access
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/access"
+)
+
+func ACLCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "acl",
+		Short: "Grant and deny permissions, and explain why a request is allowed or not",
+		Long: `Acl lists and changes the access control lists of a cluster. An entry allows or denies a principal an operation on a resource:
+
+  PRINCIPAL   a user such as alice, or User:alice; '*' is all of them
+  OPERATION   read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write, cluster-action,
+              create-tokens, describe-tokens or all; several with commas
+  RESOURCE    topic:NAME, group:NAME, txn:NAME, token:ID, user:NAME or cluster. NAME* matches a prefix, and * all names`,
+		Example: `  millrace acl allow orders write topic:orders*
+  millrace acl deny '*' delete 'topic:*'
+  millrace acl list topic:orders-eu
+  millrace acl explain orders write topic:orders-eu
+  millrace acl remove orders write topic:orders*`,
+		GroupID: command.ClientGroup,
+		Args:    cobra.ArbitraryArgs,
+		RunE:    command.Parent,
+	}
+	cmd.AddCommand(aclListCommand(), aclAddCommand("allow", kmsg.ACLPermissionTypeAllow), aclAddCommand("deny", kmsg.ACLPermissionTypeDeny), aclRemoveCommand(), aclExplainCommand(), aclLearnCommand())
+	return cmd
+}
+
+func parseACLResource(text string) (access.Resource, error) {
+	if text == "cluster" {
+		return access.Resource{Kind: kmsg.ACLResourceTypeCluster, Name: access.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral}, nil
+	}
+	word, name, ok := strings.Cut(text, ":")
+	for _, k := range access.Kinds {
+		if k.Word != word || !ok || name == "" {
+			continue
+		}
+		r := access.Resource{Kind: k.Kind, Name: name, Pattern: kmsg.ACLResourcePatternTypeLiteral}
+		if prefix, is := strings.CutSuffix(name, "*"); is && prefix != "" {
+			r.Name, r.Pattern = prefix, kmsg.ACLResourcePatternTypePrefixed
+		}
+		if k.Kind == kmsg.ACLResourceTypeUser && r.Name != "*" {
+			r.Name = aclPrincipal(r.Name)
+		}
+		return r, nil
+	}
+	return access.Resource{}, command.Usagef("%q is no resource; it is topic:NAME, group:NAME, txn:NAME, token:ID, user:NAME or cluster", text)
+}
+
+// aclPrincipal is a principal as entries have it: users need not say that they are.
+func aclPrincipal(text string) string {
+	if strings.Contains(text, ":") {
+		return text
+	}
+	return "User:" + text
+}
+
+func parseACLOperations(text string) (all []kmsg.ACLOperation, err error) {
+	for word := range strings.SplitSeq(text, ",") {
+		op, err := kmsg.ParseACLOperation(strings.TrimSpace(word))
+		if err != nil || op < kmsg.ACLOperationAll {
+			return nil, command.Usagef("%q is no operation; `acl --help` lists them", word)
+		}
+		all = append(all, op)
+	}
+	return all, nil
+}
+
+// withPermission returns the entries, each with the permission.
+func withPermission(rules []access.Rule, permission kmsg.ACLPermissionType) (all []access.Rule) {
+	for _, r := range rules {
+		r.Permission = permission
+		all = append(all, r)
+	}
+	return all
+}
+
+func aclListCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use: "list [RESOURCE]", Aliases: []string{"ls"}, Short: "List entries: all, or those that have an effect on a resource",
+		Example: "  millrace acl list\n  millrace acl list topic:orders-eu", Args: cobra.MaximumNArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	c.ControllerFlag(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var about *access.Resource
+		if len(args) > 0 {
+			r, err := parseACLResource(args[0])
+			if err != nil {
+				return err
+			}
+			about = &r
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		rules, err := access.Rules(cmd.Context(), cl.Requestor(), about)
+		if err != nil {
+			return err
+		}
+		t := command.NewTable("RESOURCE", "PERMISSION", "PRINCIPAL", "OPERATION", "HOST")
+		for _, r := range rules {
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), map[string]string{"resource": r.Resource.String(), "permission": strings.ToLower(r.Permission.String()), "principal": r.Principal, "operation": access.Word(r.Operation), "host": r.Host}); err != nil {
+					return err
+				}
+				continue
+			}
+			t.Add(r.Resource.String(), strings.ToLower(r.Permission.String()), r.Principal, access.Word(r.Operation), r.Host)
+		}
+		switch {
+		case out.JSON:
+		case len(rules) == 0:
+			cmd.PrintErrln("There are no entries.")
+		default:
+			t.Print(cmd.OutOrStdout())
+		}
+		return nil
+	}
+	return cmd
+}
+
+// parseACLRule reads PRINCIPAL OPERATION RESOURCE, which may name several operations.
+func parseACLRule(args []string, host string) (rules []access.Rule, err error) {
+	operations, err := parseACLOperations(args[1])
+	if err != nil {
+		return nil, err
+	}
+	resource, err := parseACLResource(args[2])
+	if err != nil {
+		return nil, err
+	}
+	for _, op := range operations {
+		rules = append(rules, access.Rule{Resource: resource, Principal: aclPrincipal(args[0]), Host: host, Operation: op})
+	}
+	return rules, nil
+}
+
+const aclRuleUse = "PRINCIPAL OPERATION RESOURCE"
+
+func aclAddCommand(word string, permission kmsg.ACLPermissionType) *cobra.Command {
+	var (
+		c    command.Connection
+		host string
+	)
+	cmd := &cobra.Command{
+		Use: word + " " + aclRuleUse, Short: strings.ToUpper(word[:1]) + word[1:] + " a principal an operation",
+		Example: "  millrace acl " + word + " orders write topic:orders*", Args: command.Arguments(3, 3, aclRuleUse), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	c.ControllerFlag(cmd)
+	cmd.Flags().StringVar(&host, "host", "*", "the client address that the entry applies to")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		rules, err := parseACLRule(args, host)
+		if err != nil {
+			return err
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		added := withPermission(rules, permission)
+		if err := access.AddRules(cmd.Context(), cl.Requestor(), added); err != nil {
+			return err
+		}
+		for _, r := range added {
+			fmt.Fprintf(cmd.OutOrStdout(), "Added: %s\n", r)
+		}
+		return nil
+	}
+	return cmd
+}
+
+func aclRemoveCommand() *cobra.Command {
+	var (
+		c    command.Connection
+		host string
+		yes  command.YesFlag
+	)
+	cmd := &cobra.Command{
+		Use: "remove " + aclRuleUse, Aliases: []string{"rm"}, Short: "Remove entries, those that allow and those that deny",
+		Long:    "Remove deletes the matching entries, whether they allow or deny. At a terminal it asks first; in a script it does not.",
+		Example: "  millrace acl remove orders write topic:orders*", Args: command.Arguments(3, 3, aclRuleUse), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	c.ControllerFlag(cmd)
+	cmd.Flags().StringVar(&host, "host", "", "only entries that apply to this client address")
+	yes.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		rules, err := parseACLRule(args, host)
+		if err != nil {
+			return err
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		if err := yes.Ask(cmd, "Remove the entries that allow or deny %s?", strings.Join(args, " ")); err != nil {
+			return err
+		}
+		removed, err := access.RemoveRules(cmd.Context(), cl.Requestor(), withPermission(rules, kmsg.ACLPermissionTypeAny))
+		for _, r := range removed {
+			fmt.Fprintf(cmd.OutOrStdout(), "Removed: %s\n", r)
+		}
+		if err == nil && len(removed) == 0 {
+			return fmt.Errorf("there is no such entry; `%s` shows those about the resource", c.Suggest("acl", "list", args[2]))
+		}
+		return err
+	}
+	return cmd
+}

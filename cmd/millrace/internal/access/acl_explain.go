@@ -1,0 +1,166 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
+	"github.com/millrace-io/millrace/internal/client/access"
+)
+
+func aclExplainCommand() *cobra.Command {
+	var (
+		c    command.Connection
+		host string
+	)
+	cmd := &cobra.Command{
+		Use: "explain " + aclRuleUse, Short: "Say whether a principal may do something, and which entry decides",
+		Long: `Explain says whether a principal may do an operation on a resource, and which entry or setting decides that. It asks the cluster for its
+entries and the settings of its authorizer, and goes by the rules of Apache Kafka's StandardAuthorizer.
+
+It ends with 0 when the operation is allowed and with 1 when it is denied.`,
+		Example: "  millrace acl explain orders write topic:orders-eu\n  millrace acl explain orders read group:billing --host 10.0.0.7",
+		Args:    command.Arguments(3, 3, aclRuleUse), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	cmd.Flags().StringVar(&host, "host", "", "the address that the client comes from; without it entries for one address do not count")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		asked, err := parseACLRule(args, host)
+		switch {
+		case err != nil:
+			return err
+		case len(asked) > 1 || asked[0].Pattern != kmsg.ACLResourcePatternTypeLiteral || asked[0].Name == "*":
+			return command.Usagef("%s explains one operation on one resource", cmd.CommandPath())
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		settings, err := authorizer(cmd.Context(), cl)
+		if err != nil {
+			return err
+		}
+		rules, err := access.Rules(cmd.Context(), cl.Requestor(), &asked[0].Resource)
+		if err != nil && settings.on {
+			return err
+		}
+		allowed, why := settings.decide(asked[0], rules)
+		word := "may"
+		if !allowed {
+			word = "may not"
+			why += settings.proviso(asked[0], rules)
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "%s %s %s %s: %s\n", asked[0].Principal, word, access.Word(asked[0].Operation), asked[0].Resource, why)
+		if !allowed {
+			return command.ExitCode(1)
+		}
+		return nil
+	}
+	return cmd
+}
+
+// authorizerSettings are what decides beside the entries.
+type authorizerSettings struct {
+	on, open bool
+	super    []string
+	hidden   []string // those that are set and that brokers do not show
+}
+
+// authorizer reads the settings of a broker's authorizer.
+func authorizer(ctx context.Context, c *command.Cluster) (s authorizerSettings, err error) {
+	brokers, err := c.Admin.ListBrokers(ctx)
+	if err != nil || len(brokers) == 0 {
+		return s, fmt.Errorf("the brokers cannot be listed: %w", err)
+	}
+	entries, err := config.Entries(ctx, c, config.Entity{Kind: kmsg.ConfigResourceTypeBroker, Name: strconv.Itoa(int(brokers[0].NodeID))}, false)
+	if err != nil {
+		return s, err
+	}
+	for _, e := range entries {
+		if e.Value == nil {
+			if e.Name == "super.users" || e.Name == "allow.everyone.if.no.acl.found" {
+				s.hidden = append(s.hidden, e.Name)
+			}
+			continue
+		}
+		switch e.Name {
+		case "authorizer.class.name":
+			s.on = strings.TrimSpace(*e.Value) != ""
+		case "allow.everyone.if.no.acl.found":
+			s.open = strings.EqualFold(strings.TrimSpace(*e.Value), "true")
+		case "super.users":
+			for user := range strings.SplitSeq(*e.Value, ";") {
+				if user = strings.TrimSpace(user); user != "" {
+					s.super = append(s.super, user)
+				}
+			}
+		}
+	}
+	return s, nil
+}
+
+// implied are the operations that allow another one as well.
+var implied = map[kmsg.ACLOperation][]kmsg.ACLOperation{
+	kmsg.ACLOperationDescribe:        {kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter},
+	kmsg.ACLOperationDescribeConfigs: {kmsg.ACLOperationAlterConfigs},
+}
+
+// decide says whether something is allowed, and by what, in the order in which a broker decides: super users, entries that deny, entries that
+// allow, what is without entries.
+func (s authorizerSettings) decide(asked access.Rule, rules []access.Rule) (allowed bool, why string) {
+	switch {
+	case !s.on:
+		return true, "authorizer.class.name is not set, so everything is allowed"
+	case slices.Contains(s.super, asked.Principal):
+		return true, "it is among super.users"
+	}
+	var allows *access.Rule
+	for i := range rules {
+		r := &rules[i]
+		if r.Principal != asked.Principal && r.Principal != "User:*" || r.Host != "*" && r.Host != asked.Host {
+			continue
+		}
+		switch covers := r.Operation == asked.Operation || r.Operation == kmsg.ACLOperationAll; {
+		case r.Permission == kmsg.ACLPermissionTypeDeny && covers:
+			return false, "the entry `" + r.String() + "` denies it"
+		case r.Permission == kmsg.ACLPermissionTypeAllow && (covers || slices.Contains(implied[asked.Operation], r.Operation)) && allows == nil:
+			allows = r
+		}
+	}
+	switch {
+	case allows != nil:
+		return true, "the entry `" + allows.String() + "` allows it"
+	case len(rules) > 0:
+		return false, fmt.Sprintf("%s about the resource, and none allows it", areEntries(len(rules)))
+	case s.open:
+		return true, "no entry is about the resource, and allow.everyone.if.no.acl.found is true"
+	}
+	return false, "no entry is about the resource"
+}
+
+// proviso says which settings may decide otherwise, as brokers do not show them.
+func (s authorizerSettings) proviso(asked access.Rule, rules []access.Rule) string {
+	text := ""
+	if slices.Contains(s.hidden, "super.users") {
+		text = fmt.Sprintf(". Brokers do not show super.users: if %s is among them, it may do everything", asked.Principal)
+	}
+	if len(rules) == 0 && slices.Contains(s.hidden, "allow.everyone.if.no.acl.found") {
+		text += ". Nor do they show allow.everyone.if.no.acl.found, which may allow what no entry is about"
+	}
+	return text
+}
+
+func areEntries(n int) string {
+	if n == 1 {
+		return "there is 1 entry"
+	}
+	return fmt.Sprintf("there are %d entries", n)
+}

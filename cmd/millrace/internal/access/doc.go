@@ -1,0 +1,2 @@
+// Package access is `millrace acl`, `millrace user` and `millrace quota`.
+package access

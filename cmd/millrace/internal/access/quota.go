@@ -1,0 +1,230 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/access"
+)
+
+// quotaKeys are the quotas by the words for them.
+var quotaKeys = []struct{ word, key, means string }{
+	{"produce", "producer_byte_rate", "bytes a second that are written"},
+	{"fetch", "consumer_byte_rate", "bytes a second that are read"},
+	{"time", "request_percentage", "percent of one processor that requests take"},
+	{"mutations", "controller_mutation_rate", "partitions a second that are created or deleted"},
+	{"connections", "connection_creation_rate", "connections a second, of an address"},
+}
+
+func QuotaCommand() *cobra.Command {
+	var help strings.Builder
+	for _, k := range quotaKeys {
+		fmt.Fprintf(&help, "  %-12s %s\n", k.word, k.means)
+	}
+	cmd := &cobra.Command{
+		Use:   "quota",
+		Short: "Limit the throughput and request rate of clients",
+		Long: `Quota lists and changes the quotas of clients:
+
+` + help.String() + `
+They belong to user=NAME, client=ID, both, or ip=ADDRESS; without a name, as user=, to all that have none of their own.`,
+		Example: `  millrace quota set user=orders produce=10MiB fetch=20MiB
+  millrace quota set user= time=50
+  millrace quota list
+  millrace quota remove user=orders fetch`,
+		GroupID: command.ClientGroup, Args: cobra.ArbitraryArgs, RunE: command.Parent,
+	}
+	cmd.AddCommand(quotaListCommand(), quotaSetCommand(), quotaRemoveCommand())
+	return cmd
+}
+
+func quotaKey(word string) (string, bool) {
+	for _, k := range quotaKeys {
+		if word == k.word || word == k.key {
+			return k.key, true
+		}
+	}
+	return "", false
+}
+
+// parseQuota takes the entity off the arguments.
+func parseQuota(args []string) (of kadm.ClientQuotaEntity, rest []string, err error) {
+	for _, arg := range args {
+		kind, name, ok := strings.Cut(arg, "=")
+		kind = map[string]string{"user": "user", "client": "client-id", "ip": "ip"}[kind]
+		if !ok || kind == "" {
+			rest = append(rest, arg)
+			continue
+		}
+		part := kadm.ClientQuotaEntityComponent{Type: kind}
+		if name != "" {
+			part.Name = &name
+		}
+		of = append(of, part)
+	}
+	if len(of) == 0 {
+		return nil, nil, command.Usagef("a quota belongs to user=NAME, client=ID or ip=ADDRESS")
+	}
+	return of, rest, nil
+}
+
+// quotaOwner writes an entity as the commands take it.
+func quotaOwner(of kadm.ClientQuotaEntity) string {
+	var parts []string
+	for _, part := range of {
+		text := map[string]string{"user": "user", "client-id": "client", "ip": "ip"}[part.Type] + "="
+		if part.Name != nil {
+			text += *part.Name
+		}
+		parts = append(parts, text)
+	}
+	slices.Sort(parts)
+	slices.Reverse(parts) // the user first
+	return strings.Join(parts, " ")
+}
+
+func quotaListCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List all quotas", Example: "  millrace quota list --output json", Args: cobra.NoArgs}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		all, err := access.Quotas(cmd.Context(), cl.Client)
+		if err != nil {
+			return err
+		}
+		slices.SortFunc(all, func(a, b kadm.DescribedClientQuota) int {
+			return strings.Compare(quotaOwner(a.Entity), quotaOwner(b.Entity))
+		})
+		t := command.NewTable("OF", "QUOTA", "LIMIT")
+		for _, q := range all {
+			slices.SortFunc(q.Values, func(a, b kadm.ClientQuotaValue) int { return strings.Compare(a.Key, b.Key) })
+			for _, v := range q.Values {
+				if out.JSON {
+					if err := command.PrintJSON(cmd.OutOrStdout(), map[string]any{"of": quotaOwner(q.Entity), "quota": v.Key, "limit": v.Value}); err != nil {
+						return err
+					}
+					continue
+				}
+				t.Add(quotaOwner(q.Entity), v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64))
+			}
+		}
+		switch {
+		case out.JSON:
+		case len(all) == 0:
+			cmd.PrintErrln("There are no quotas.")
+		default:
+			t.Print(cmd.OutOrStdout())
+		}
+		return nil
+	}
+	return cmd
+}
+
+func quotaSetCommand() *cobra.Command {
+	var c command.Connection
+	cmd := &cobra.Command{
+		Use: "set OWNER QUOTA=LIMIT...", Short: "Set quotas", Example: "  millrace quota set user=orders client=loader produce=512KiB",
+		Args: command.Arguments(2, -1, "an owner and a quota, such as user=orders produce=10MiB"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		of, rest, err := parseQuota(args)
+		if err != nil {
+			return err
+		}
+		values, err := command.KeyValues("the quota", rest)
+		if err != nil {
+			return err
+		}
+		var ops []kadm.AlterClientQuotaOp
+		for _, word := range command.SortedKeys(values) {
+			key, known := quotaKey(word)
+			if !known {
+				return command.Usagef("there is no quota %q; `quota --help` lists them", word)
+			}
+			limit, err := strconv.ParseFloat(values[word], 64)
+			if err != nil && strings.HasSuffix(key, "_byte_rate") {
+				if bytes, ok := amount.ParseBytes(strings.TrimSuffix(values[word], "/s"), amount.Binary); ok {
+					limit, err = bytes, nil
+				}
+			}
+			if err != nil {
+				return command.Usagef("%s is %q; it is a number", word, values[word])
+			}
+			ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Value: limit})
+		}
+		return alterQuota(cmd, &c, of, ops)
+	}
+	return cmd
+}
+
+func quotaRemoveCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		yes command.YesFlag
+	)
+	cmd := &cobra.Command{
+		Use: "remove OWNER [QUOTA...]", Aliases: []string{"rm"}, Short: "Remove quotas: those that are named, or all of an owner", Example: "  millrace quota remove user=orders fetch",
+		Long: "Remove deletes the named quotas of an owner, or all of them. At a terminal it asks first; in a script it does not.",
+		Args: command.Arguments(1, -1, "an owner, such as user=orders"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		of, words, err := parseQuota(args)
+		if err != nil {
+			return err
+		}
+		var ops []kadm.AlterClientQuotaOp
+		for _, word := range words {
+			key, known := quotaKey(word)
+			if !known {
+				return command.Usagef("there is no quota %q; `quota --help` lists them", word)
+			}
+			ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Remove: true})
+		}
+		which := "the quota " + strings.Join(words, ", ")
+		if len(ops) == 0 {
+			which = "all quotas"
+			for _, k := range quotaKeys {
+				if (k.word == "connections") == (of[0].Type == "ip") {
+					ops = append(ops, kadm.AlterClientQuotaOp{Key: k.key, Remove: true})
+				}
+			}
+		}
+		if err := yes.Ask(cmd, "Remove %s of %s?", which, quotaOwner(of)); err != nil {
+			return err
+		}
+		return alterQuota(cmd, &c, of, ops)
+	}
+	return cmd
+}
+
+func alterQuota(cmd *cobra.Command, c *command.Connection, of kadm.ClientQuotaEntity, ops []kadm.AlterClientQuotaOp) error {
+	cl, err := c.Open(cmd, nil)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if err := access.AlterQuotas(cmd.Context(), cl.Client, of, ops, false); err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "Altered the quotas of %s.\n", quotaOwner(of))
+	return nil
+}

@@ -1,0 +1,162 @@
+package access
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/access"
+)
+
+func UserCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "user",
+		Short: "Add and remove the users that log in by SCRAM",
+		Long: `User adds and removes the users of a cluster that log in by SCRAM-SHA-512 or SCRAM-SHA-256. What they may do is said by "millrace acl",
+and how fast they may be by "millrace quota".`,
+		Example: `  millrace user add orders
+  millrace user list
+  millrace user remove orders`,
+		GroupID: command.ClientGroup, Args: cobra.ArbitraryArgs, RunE: command.Parent,
+	}
+	cmd.AddCommand(userAddCommand(), userListCommand(), userRemoveCommand())
+	return cmd
+}
+
+// scramMechanisms are those that a user gets, the stronger one first.
+var scramMechanisms = []kadm.ScramMechanism{kadm.ScramSha512, kadm.ScramSha256}
+
+func userAddCommand() *cobra.Command {
+	var (
+		c     command.Connection
+		stdin bool
+	)
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Add a user, or give one a new password",
+		Long: "Add makes a password and prints it, once: no broker keeps it. With --password-stdin it takes the first line of its input.",
+		Example: `  millrace user add orders
+  pass kafka/orders | millrace user add orders --password-stdin`,
+		Args: command.Arguments(1, 1, "the name of a user"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from the input")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		password := rand.Text()
+		if stdin {
+			text, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), 4096))
+			if err != nil {
+				return err
+			}
+			if password, _, _ = strings.Cut(string(text), "\n"); strings.TrimSpace(password) == "" {
+				return errors.New("the input has no password")
+			}
+			password = strings.TrimSuffix(password, "\r")
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		if err := access.SetPassword(cmd.Context(), cl.Admin, args[0], password, scramMechanisms...); err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "The user %s logs in by SCRAM-SHA-512 or SCRAM-SHA-256.\n", args[0])
+		if !stdin {
+			fmt.Fprintln(cmd.OutOrStdout(), password)
+		}
+		return nil
+	}
+	return cmd
+}
+
+func userListCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the users that log in by SCRAM", Example: "  millrace user list --output json", Args: cobra.NoArgs}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		users, err := cl.Admin.DescribeUserSCRAMs(cmd.Context())
+		if err != nil {
+			return err
+		}
+		t := command.NewTable("USER", "MECHANISMS")
+		for _, u := range users.Sorted() {
+			if u.Err != nil {
+				return fmt.Errorf("%s: %w", u.User, u.Err)
+			}
+			var by []string
+			for _, info := range u.CredInfos {
+				by = append(by, info.Mechanism.String())
+			}
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), map[string]any{"user": u.User, "mechanisms": by}); err != nil {
+					return err
+				}
+				continue
+			}
+			t.Add(u.User, strings.Join(by, ", "))
+		}
+		switch {
+		case out.JSON:
+		case len(users) == 0:
+			cmd.PrintErrln("There are no users.")
+		default:
+			t.Print(cmd.OutOrStdout())
+		}
+		return nil
+	}
+	return cmd
+}
+
+func userRemoveCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		yes command.YesFlag
+	)
+	cmd := &cobra.Command{
+		Use: "remove NAME", Aliases: []string{"rm"}, Short: "Remove a user", Example: "  millrace user remove orders",
+		Long: "Remove deletes the passwords of a user. At a terminal it asks first; in a script it does not.",
+		Args: command.Arguments(1, 1, "the name of a user"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		users, err := cl.Admin.DescribeUserSCRAMs(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		if u := users[args[0]]; u.Err != nil {
+			return fmt.Errorf("there is no user %s: %w", args[0], u.Err)
+		}
+		if err := yes.Ask(cmd, "Remove the user %s? Clients can no longer log in with it.", args[0]); err != nil {
+			return err
+		}
+		for _, info := range users[args[0]].CredInfos {
+			if err := access.RemovePassword(cmd.Context(), cl.Admin, args[0], info.Mechanism); err != nil {
+				return err
+			}
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "Removed the user %s. Connections that are open stay until their login runs out.\n", args[0])
+		return nil
+	}
+	return cmd
+}

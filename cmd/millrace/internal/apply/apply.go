@@ -1,0 +1,269 @@
+// Package apply makes a cluster, its Connect workers and its schema registry match what files declare.
+//
+// For each resource it reads what exists, plans the steps that remove the difference, and carries them out. It stores nothing, so a run
+// that was cut off is repeated and plans the rest. Steps are ordered so that every state between them is safe: a user has its rules before
+// its password, and a connector is paused before it gets a new configuration.
+//
+// Brokers and workers learn of a change after it was made. A step that fails because its plan was out of date is planned again, and a run
+// ends when all of them show the changes (settle), so that the next run finds no difference.
+package apply
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Targets are the clients of one run. Those that no resource needs may be nil.
+type Targets struct {
+	Kafka *kgo.Client
+	// Properties are those of Kafka. They say how a password can be tried.
+	Properties client.Properties
+	// Placement returns where the replicas of the cluster are, and the names of its partitions.
+	Placement func(context.Context) (balance.Cluster, []kafka.TopicPartition, error)
+	Worker    *service.Service
+	Registry  *sr.Client
+}
+
+// Applier applies resources, once or again and again. It is not for concurrent use.
+type Applier struct {
+	// DryRun has the targets check the steps, and changes nothing.
+	DryRun bool
+	// Confirm is asked before a topic is deleted, unless it is nil. Its error fails the resource.
+	Confirm func(topic string) error
+
+	passwords map[string][32]byte // the hashes of those that this process has set, by user
+	restarts  map[string]restarts // by connector
+}
+
+// run is one pass over the resources.
+type run struct {
+	*Applier
+	Targets
+	admin    *kadm.Client
+	versions map[string]int // of the schemas of this run, by subject; 0 for one that a dry run would register
+	warnings []string       // of the worker, about the current resource
+}
+
+// action sends requests.
+type action func(context.Context) error
+
+// step is one request, or a few that belong together.
+type step struct {
+	changes []Change
+	do      action
+	check   action // takes the place of do in a dry run; may be nil
+}
+
+// plan is what makes one resource match.
+type plan struct {
+	creates bool
+	steps   []step
+	notes   []string
+}
+
+// job is a resource with the function that plans it.
+type job struct {
+	manifest.Header
+	plan func(context.Context, *view) (plan, error)
+}
+
+// target returns the kind that handles the target of a job.
+func (j job) target() string {
+	if j.Kind == manifest.KindUser {
+		return manifest.KindTopic
+	}
+	return j.Kind
+}
+
+func jobsOf[R any](all []R, header func(*R) manifest.Header, planner func(context.Context, *view, *R) (plan, error)) (jobs []job) {
+	for i := range all {
+		jobs = append(jobs, job{header(&all[i]), func(ctx context.Context, v *view) (plan, error) { return planner(ctx, v, &all[i]) }})
+	}
+	return jobs
+}
+
+// jobs orders the resources: each after those that it may need, and deletions last, the other way round.
+func (r *run) jobs(set *manifest.Set) []job {
+	all := slices.Concat(
+		jobsOf(set.Topics, func(t *manifest.Topic) manifest.Header { return t.Header }, r.topic),
+		jobsOf(set.Users, func(u *manifest.User) manifest.Header { return u.Header }, r.user),
+		jobsOf(set.Schemas, func(s *manifest.Schema) manifest.Header { return s.Header }, r.schema),
+		jobsOf(set.Connectors, func(c *manifest.Connector) manifest.Header { return c.Header }, r.connector),
+	)
+	absent := slices.DeleteFunc(slices.Clone(all), func(j job) bool { return !j.Absent })
+	slices.Reverse(absent)
+	return append(slices.DeleteFunc(all, func(j job) bool { return j.Absent }), absent...)
+}
+
+// Apply applies the resources and reports each. One that fails does not stop the others. It returns early only if ctx ends.
+func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, report func(Result)) Tally {
+	if a.passwords == nil {
+		a.passwords, a.restarts = make(map[string][32]byte), make(map[string]restarts)
+	}
+	r := &run{Applier: a, Targets: to, admin: kadm.NewClient(to.Kafka), versions: make(map[string]int)}
+	tally := Tally{}
+	tell := func(result Result) {
+		result.DryRun = a.DryRun
+		tally[result.Outcome]++
+		report(result)
+	}
+	for _, s := range set.Skipped {
+		tell(Result{Kind: s.Kind, Name: s.Name, File: s.File, Line: s.Line, Outcome: Skipped, Notes: []string{s.Why}})
+	}
+	jobs := r.jobs(set)
+	first, away := newView(to.Kafka, "", jobs), make(map[string]error)
+	var changed []job
+	for _, j := range jobs {
+		result, err := Result{Kind: j.Kind, Name: j.Name, File: j.File, Line: j.Line, Outcome: Unchanged}, away[j.target()]
+		if err == nil {
+			err = r.reconcile(ctx, j, first, &result)
+		}
+		if ctx.Err() != nil {
+			return tally
+		}
+		if unanswered(err) {
+			away[j.target()] = err // the other resources do not wait for it again
+		}
+		if err != nil {
+			result.Outcome, result.Error = Failed, explain(j, err).Error()
+		} else if result.Outcome != Unchanged && !a.DryRun {
+			changed = append(changed, j)
+		}
+		tell(result)
+	}
+	r.settle(ctx, changed)
+	return tally
+}
+
+const (
+	// resourceTimeout bounds the requests for one resource. A worker may wait for a rebalance.
+	resourceTimeout = 2 * time.Minute
+	// patience is how long a broker or a worker may be behind.
+	patience = 15 * time.Second
+)
+
+// reconcile plans a resource and carries the plan out, again while the plan was out of date.
+func (r *run) reconcile(ctx context.Context, j job, v *view, result *Result) error {
+	ctx, cancel := context.WithTimeout(ctx, resourceTimeout)
+	defer cancel()
+	var err error
+	poll(ctx, time.Now().Add(patience), func() bool {
+		var p plan
+		if p, err = j.plan(ctx, v); err == nil {
+			err = r.carryOut(ctx, j, p, result)
+		}
+		v = newView(r.Kafka, "", []job{j})
+		return !outdated(err)
+	})
+	return err
+}
+
+func (r *run) carryOut(ctx context.Context, j job, p plan, result *Result) error {
+	defer func() { result.Notes, r.warnings = slices.Concat(j.Notes, p.notes, r.warnings), nil }()
+	for _, s := range p.steps {
+		do := s.do
+		if r.DryRun {
+			do = s.check
+		}
+		if do != nil {
+			if err := do(ctx); err != nil {
+				return err
+			}
+		}
+		if len(s.changes) > 0 && !slices.Contains(result.Changes, s.changes[0]) { // a second plan may repeat a step
+			result.Changes = append(result.Changes, s.changes...)
+		}
+		switch {
+		case j.Absent:
+			result.Outcome = Deleted
+		case p.creates:
+			result.Outcome = Created
+		case len(s.changes) > 0 && result.Outcome == Unchanged:
+			result.Outcome = Changed
+		}
+	}
+	return nil
+}
+
+// settle waits until every broker, the worker and the registry show the changes. It gives up in silence: the changes are made.
+func (r *run) settle(ctx context.Context, changed []job) {
+	deadline := time.Now().Add(patience)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	await := func(jobs []job, look func([]job) *view) {
+		poll(ctx, deadline, func() bool {
+			v := look(jobs)
+			jobs = slices.DeleteFunc(jobs, func(j job) bool {
+				p, err := j.plan(ctx, v)
+				return err == nil && len(p.steps) == 0 || err != nil && !outdated(err)
+			})
+			return len(jobs) == 0
+		})
+	}
+	ofKafka := func(j job) bool { return j.target() == manifest.KindTopic }
+	if jobs := slices.DeleteFunc(slices.Clone(changed), func(j job) bool { return !ofKafka(j) }); len(jobs) > 0 {
+		brokers, _ := r.admin.ListBrokers(ctx)
+		for _, b := range brokers {
+			await(slices.Clone(jobs), func(left []job) *view { return newView(r.Kafka.Broker(int(b.NodeID)), address(b), left) })
+		}
+	}
+	await(slices.DeleteFunc(changed, ofKafka), func([]job) *view { return nil })
+}
+
+// poll calls done until it returns true, the deadline has passed, or ctx has ended. No target announces that it has caught up.
+func poll(ctx context.Context, deadline time.Time, done func() bool) {
+	for backoff := retry.Between(5*time.Millisecond, time.Second); !done() && time.Now().Before(deadline); {
+		if backoff.Wait(ctx) != nil {
+			return
+		}
+	}
+}
+
+// notYet is the error of a step that a later plan may succeed with.
+type notYet struct{ error }
+
+// outdated reports whether an error may come from a plan that was made of an old state, or passes by itself.
+func outdated(err error) bool {
+	if code, ok := errors.AsType[*kerr.Error](err); ok {
+		return code.Retriable || code == kerr.TopicAlreadyExists || code == kerr.InvalidPartitions || code == kerr.ResourceNotFound
+	}
+	_, waits := errors.AsType[notYet](err)
+	return waits || refusedWith(err, http.StatusConflict)
+}
+
+// unanswered reports whether an error means that the target does not answer.
+func unanswered(err error) bool {
+	_, ofSocket := errors.AsType[*net.OpError](err)
+	_, ofHTTP := errors.AsType[*url.Error](err)
+	return ofSocket || ofHTTP || errors.Is(err, io.EOF) || errors.Is(err, context.DeadlineExceeded)
+}
+
+func explain(j job, err error) error {
+	switch j.Kind {
+	case manifest.KindSchema:
+		return subjects.Explain(err)
+	case manifest.KindConnector:
+		return explainWorker(err)
+	}
+	return faults.Explain(err)
+}

@@ -1,0 +1,202 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
+	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// applying is the command `apply` with its flags.
+type applying struct {
+	command.Connection
+	registry schema.RegistryFlag
+	out      command.OutputFlag
+	yes      command.YesFlag
+	files    manifest.Source
+	applier  Applier
+	watch    bool
+	interval time.Duration
+}
+
+func Command() *cobra.Command {
+	var a applying
+	cmd := &cobra.Command{
+		Use:   "apply -f PATH",
+		Short: "Make topics, users, connectors and schemas match YAML files",
+		Long: `Apply reads Strimzi's KafkaTopic, KafkaUser and KafkaConnector, and Millrace's Schema, and changes what differs. It reads all files before it changes anything.
+
+It deletes a resource only if its spec has "state: absent". A section that a resource has (config, authorization, quotas) is complete: settings, rules and quotas that it does not list are removed. A section that it lacks is left alone.
+
+It ends with 1 if a resource has failed, and with --dry-run also if one differs.`,
+		Example: `  millrace apply -f topics.yaml --dry-run
+  millrace apply -f kafka/ --watch
+  kubectl get kafkatopics,kafkausers -o yaml | millrace apply -f -`,
+		GroupID: command.ClientGroup,
+		Args:    command.Arguments(0, 0, "files with -f"),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.run(cmd) },
+	}
+	a.Connection.Flags(cmd)
+	a.registry.Flag(cmd)
+	a.out.Flag(cmd, "text")
+	a.yes.Flag(cmd)
+	f := cmd.Flags()
+	f.String("connect", "", command.BesideWorker.Usage("the `URL` of a Connect worker's REST API"))
+	f.StringArrayVarP(&a.files.Paths, "file", "f", nil, "the `PATH` of a file or a directory, or - for the input; may be repeated")
+	f.StringVar(&a.files.Secrets, "secrets", "", "the `DIR` that has the file NAME/KEY for each secretKeyRef of a password")
+	f.StringSliceVar(&a.files.Clusters, "cluster", nil, "skip resources whose label strimzi.io/cluster is not one of these `NAMES`")
+	f.BoolVar(&a.applier.DryRun, "dry-run", false, "show the differences, have the cluster check them, and change nothing")
+	f.BoolVarP(&a.watch, "watch", "w", false, "keep running, and apply again when the files change and after each --interval")
+	f.DurationVar(&a.interval, "interval", 5*time.Minute, "with --watch, the longest time between two runs")
+	cmd.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
+	return cmd
+}
+
+func (a *applying) run(cmd *cobra.Command) error {
+	switch {
+	case len(a.files.Paths) == 0 || slices.Contains(a.files.Paths, ""):
+		return command.Usagef("%s needs -f with a file, a directory, or - for the input", cmd.CommandPath())
+	case a.watch && slices.Contains(a.files.Paths, manifest.Stdin):
+		return command.Usagef("--watch reads the files again and again, so it does not go together with -f -")
+	case !a.watch && cmd.Flags().Changed("interval"):
+		return command.Usagef("--interval needs --watch")
+	case a.interval < time.Second:
+		return command.Usagef("--interval is %v; it is at least 1s", a.interval)
+	case a.watch:
+		return a.keepApplying(cmd)
+	}
+	a.files.Input = cmd.InOrStdin()
+	set, _, err := a.files.Read()
+	if err != nil {
+		return err
+	}
+	a.applier.Confirm = func(topic string) error {
+		if a.yes.Ask(cmd, "Delete %s and all records in it?", topic) != nil {
+			return errors.New("the topic was not deleted")
+		}
+		return nil
+	}
+	tally, err := a.once(cmd, set, true)
+	if err == nil && (tally[Failed] > 0 || a.applier.DryRun && tally.Differs()) {
+		return command.ExitCode(1)
+	}
+	return err
+}
+
+// keepApplying is --watch. Only a wrong command line ends it: files and clusters may recover.
+func (a *applying) keepApplying(cmd *cobra.Command) (fatal error) {
+	if _, err := a.Read(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	defer cancel()
+	first := true
+	Watch(ctx, a.files, a.interval, func(set *manifest.Set, err error, fresh bool) bool {
+		var tally Tally
+		if err == nil {
+			tally, err = a.once(cmd, set, fresh)
+		}
+		if _, usage := errors.AsType[command.UsageError](err); usage && first {
+			fatal = err
+			cancel()
+		} else if err != nil && ctx.Err() == nil {
+			for line := range strings.SplitSeq(err.Error(), "\n") {
+				cmd.PrintErrln("millrace:", line)
+			}
+		}
+		first = false
+		return err == nil && tally[Failed] == 0
+	})
+	return fatal
+}
+
+// once applies the resources. Unless the files are fresh, it prints only changes and failures.
+func (a *applying) once(cmd *cobra.Command, set *manifest.Set, fresh bool) (Tally, error) {
+	to, done, err := a.targets(cmd, set)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	w := cmd.OutOrStdout()
+	tally := a.applier.Apply(cmd.Context(), set, to, func(r Result) {
+		switch {
+		case !fresh && (r.Outcome == Unchanged || r.Outcome == Skipped):
+		case a.out.JSON:
+			err = errors.Join(err, command.PrintJSON(w, r))
+		default:
+			fmt.Fprint(w, r.Text())
+		}
+		if r.Error != "" {
+			cmd.PrintErrln("millrace:", r.Failure())
+		}
+	})
+	if err = errors.Join(err, cmd.Context().Err()); err != nil || a.out.JSON || !fresh && !tally.Differs() && tally[Failed] == 0 {
+		return tally, err
+	}
+	summary := tally.String()
+	if a.applier.DryRun {
+		summary += " in a dry run, which changes nothing"
+	}
+	if a.watch {
+		summary = time.Now().Format(time.RFC3339) + " " + summary
+	}
+	_, err = fmt.Fprintln(w, summary+".")
+	return tally, err
+}
+
+// targets opens the clients that the resources need. Each run reads the properties anew, so that --watch takes up new credentials.
+func (a *applying) targets(cmd *cobra.Command, set *manifest.Set) (to Targets, done func(), err error) {
+	if len(set.Schemas) > 0 {
+		if to.Registry, err = a.registry.Client(); err != nil {
+			return to, nil, err
+		}
+	}
+	if len(set.Connectors) > 0 {
+		worker := command.BesideWorker
+		worker.Flag = "connect"
+		if to.Worker, err = worker.Open(cmd); err != nil {
+			return to, nil, err
+		}
+		to.Worker.Client.Timeout = 0 // some answers wait for a rebalance; each resource has a deadline
+	}
+	if len(set.Topics)+len(set.Users) > 0 {
+		cl, err := a.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
+			to.Properties = p
+			return nil, nil
+		})
+		if err != nil {
+			return to, nil, err
+		}
+		to.Kafka, to.Placement = cl.Client, func(ctx context.Context) (balance.Cluster, []kafka.TopicPartition, error) { return placed(ctx, cl) }
+	}
+	return to, func() {
+		if to.Kafka != nil {
+			to.Kafka.Close()
+		}
+		if to.Worker != nil {
+			to.Worker.Client.CloseIdleConnections()
+		}
+	}, nil
+}
+
+// placed is ReadPlacement for package apply.
+func placed(ctx context.Context, c *command.Cluster) (balance.Cluster, []kafka.TopicPartition, error) {
+	l, err := cluster.ReadPlacement(ctx, c)
+	if err != nil {
+		return balance.Cluster{}, nil, err
+	}
+	return l.Cluster, l.Names, nil
+}

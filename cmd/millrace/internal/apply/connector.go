@@ -1,0 +1,197 @@
+package apply
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/redact"
+)
+
+// askWorker sends a request to the worker, and reads the answer into out unless that is nil.
+func (r *run) askWorker(ctx context.Context, method, path string, in, out any) error {
+	answer, warnings, err := r.Worker.Call(ctx, method, path, in)
+	if r.warnings = append(r.warnings, warnings...); err != nil || out == nil {
+		return err
+	}
+	if err := json.Unmarshal(answer, out); err != nil {
+		return fmt.Errorf("the answer to %s %s is not that of a Connect worker: %w", method, path, err)
+	}
+	return nil
+}
+
+// send returns the action of a request whose answer does not matter.
+func (r *run) send(method, path string, in any) action {
+	return func(ctx context.Context) error { return r.askWorker(ctx, method, path, in, nil) }
+}
+
+// discreet hides the secrets of a connector in the error and the warnings of an action. A worker quotes the values that it refuses.
+func (r *run) discreet(c *manifest.Connector, do action) action {
+	return func(ctx context.Context) error {
+		err, known := do(ctx), redact.Secrets(c.Config)
+		for i, warning := range r.warnings {
+			r.warnings[i] = redact.Text(warning, known...)
+		}
+		return redact.Error(err, known...)
+	}
+}
+
+func refusedWith(err error, status int) bool {
+	refusal, ok := errors.AsType[*service.Refusal](err)
+	return ok && refusal.Status == status
+}
+
+func explainWorker(err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		u, _ := url.Parse(failed.URL)
+		return fmt.Errorf("no Connect worker answers at %s: %w; --connect URL says where it is", u.Host, failed.Err)
+	}
+	return err
+}
+
+func connectorPath(c *manifest.Connector) string { return "/connectors/" + url.PathEscape(c.Name) }
+
+func (r *run) connector(ctx context.Context, _ *view, c *manifest.Connector) (p plan, err error) {
+	var have map[string]string
+	err = r.askWorker(ctx, http.MethodGet, connectorPath(c)+"/config", nil, &have)
+	switch missing := refusedWith(err, http.StatusNotFound); {
+	case missing && c.Absent:
+		return p, nil
+	case missing:
+		return plan{creates: true, steps: []step{r.createConnector(c)}}, nil
+	case err != nil:
+		return p, err
+	case c.Absent:
+		return plan{steps: []step{{do: r.send(http.MethodDelete, connectorPath(c), nil)}}}, nil
+	}
+	status, err := r.status(ctx, c)
+	if err != nil {
+		return p, err
+	}
+	state := status.state()
+	if c.State != manifest.Running && state != c.State && (state != failed || c.State == manifest.Stopped) {
+		verb := map[string]string{manifest.Paused: "/pause", manifest.Stopped: "/stop"}[c.State]
+		p.steps = append(p.steps, step{changes: []Change{{"state", state, c.State}}, do: r.send(http.MethodPut, connectorPath(c)+verb, nil)})
+	}
+	if changes := configChanges(c.Config, have); len(changes) > 0 {
+		put := r.discreet(c, r.send(http.MethodPut, connectorPath(c)+"/config", c.Config))
+		p.steps = append(p.steps, step{changes, put, r.validate(c)})
+	}
+	if c.State == manifest.Running && (state == manifest.Paused || state == manifest.Stopped) {
+		p.steps = append(p.steps, step{changes: []Change{{"state", state, c.State}}, do: r.send(http.MethodPut, connectorPath(c)+"/resume", nil)})
+	}
+	if len(p.steps) == 0 { // a new configuration restarts it anyway
+		r.restart(c, status.failed(), time.Now(), &p)
+	}
+	return p, nil
+}
+
+// startPatience is how long a connector may take to get a state after a change.
+const startPatience = 5 * time.Second
+
+// status reads the status of a connector. A worker shows the state that a connector has, never the one that it was asked for. So one that
+// is to be paused or stopped gets some time to start.
+func (r *run) status(ctx context.Context, c *manifest.Connector) (status connectorStatus, err error) {
+	poll(ctx, time.Now().Add(startPatience), func() bool {
+		status = connectorStatus{}
+		if err = r.askWorker(ctx, http.MethodGet, connectorPath(c)+"/status", nil, &status); refusedWith(err, http.StatusNotFound) {
+			err = nil // a new connector has no status yet
+		}
+		return err != nil || c.State == manifest.Running || !slices.Contains([]string{"", "unassigned", "restarting"}, status.state())
+	})
+	return status, err
+}
+
+func (r *run) createConnector(c *manifest.Connector) step {
+	request := map[string]any{"name": c.Name, "config": c.Config}
+	s := step{changes: []Change{{What: "class", To: c.Config["connector.class"]}}, check: r.validate(c)}
+	if c.State != manifest.Running { // workers before Kafka 3.7 do not know the field
+		request["initial_state"] = strings.ToUpper(c.State)
+		s.changes = append(s.changes, Change{What: "state", To: c.State})
+	}
+	s.do = r.discreet(c, r.send(http.MethodPost, "/connectors", request))
+	return s
+}
+
+// configChanges names the settings that differ, without their values: any of them may be a secret.
+func configChanges(wanted, have map[string]string) (changes []Change) {
+	for _, key := range keysOf(wanted, have) {
+		value, listed := wanted[key]
+		switch old, set := have[key]; {
+		case !set:
+			changes = append(changes, Change{What: key + " added"})
+		case !listed:
+			changes = append(changes, Change{What: key + " removed"})
+		case old != value:
+			changes = append(changes, Change{What: key + " changed"})
+		}
+	}
+	return changes
+}
+
+func (r *run) validate(c *manifest.Connector) action {
+	return r.discreet(c, func(ctx context.Context) error {
+		var answer struct {
+			Configs []struct{ Value struct{ Errors []string } }
+		}
+		path := "/connector-plugins/" + url.PathEscape(c.Config["connector.class"]) + "/config/validate"
+		err := r.askWorker(ctx, http.MethodPut, path, c.Config, &answer)
+		for _, setting := range answer.Configs {
+			for _, message := range setting.Value.Errors {
+				err = errors.Join(err, errors.New(message))
+			}
+		}
+		return err
+	})
+}
+
+const failed = "failed"
+
+type connectorStatus struct {
+	Connector unitStatus
+	Tasks     []unitStatus
+}
+
+type unitStatus struct{ State string }
+
+func (s connectorStatus) state() string { return strings.ToLower(s.Connector.State) }
+
+// failed reports whether the connector or one of its tasks has failed.
+func (s connectorStatus) failed() bool {
+	return s.state() == failed || slices.Contains(s.Tasks, unitStatus{"FAILED"})
+}
+
+// restarts are the automatic restarts of a connector by this process.
+type restarts struct {
+	count int
+	last  time.Time
+}
+
+// due reports whether the pause after the last restart is over. The pauses are Strimzi's: 2, 6, 12, 20 … minutes, an hour at most.
+func (s restarts) due(now time.Time) bool {
+	return now.Sub(s.last) >= time.Duration(min(s.count*s.count+s.count, 60))*time.Minute
+}
+
+// restart adds the step of spec.autoRestart, or a note, for a connector that has failed.
+func (r *run) restart(c *manifest.Connector, hasFailed bool, now time.Time, p *plan) {
+	switch before := r.restarts[c.Name]; {
+	case !hasFailed && before.due(now):
+		delete(r.restarts, c.Name)
+	case !hasFailed:
+	case before.count < c.Restarts && before.due(now):
+		p.steps = append(p.steps, step{changes: []Change{{What: "restarted after a failure"}}, do: func(ctx context.Context) error {
+			r.restarts[c.Name] = restarts{before.count + 1, now}
+			return r.askWorker(ctx, http.MethodPost, connectorPath(c)+"/restart?includeTasks=true&onlyFailed=true", nil, nil)
+		}})
+	default:
+		p.notes = append(p.notes, "the connector or a task has failed; `millrace connect explain` says why")
+	}
+}

@@ -1,0 +1,160 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+// view is what a broker says about topics and users. Each part is read for all resources at once, and only when a plan needs it: each
+// takes a permission of its own.
+type view struct {
+	from    kmsg.Requestor
+	address string // of the broker; "" for any
+	names   []string
+
+	topics      part[kmsg.MetadataResponseTopic]
+	configs     part[configs.Described]
+	rules       part[[]access.Rule]
+	credentials part[[]kadm.ScramMechanism]
+	quotas      part[map[string]float64]
+}
+
+func newView(from kmsg.Requestor, address string, jobs []job) *view {
+	v := &view{from: from, address: address}
+	for _, j := range jobs {
+		if j.Kind == manifest.KindTopic {
+			v.names = append(v.names, j.Name)
+		}
+	}
+	return v
+}
+
+func address(b kadm.BrokerDetail) string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
+
+// part is the answer to one request, by name.
+type part[T any] struct {
+	byName map[string]T
+	err    error
+}
+
+func (p *part[T]) get(name string, read func(into map[string]T) error) (T, error) {
+	if p.byName == nil {
+		p.byName = make(map[string]T)
+		p.err = read(p.byName)
+	}
+	return p.byName[name], p.err
+}
+
+// topic returns the partitions of a topic; none if it does not exist.
+func (v *view) topic(ctx context.Context, name string) ([]kmsg.MetadataResponseTopicPartition, error) {
+	t, err := v.topics.get(name, func(into map[string]kmsg.MetadataResponseTopic) error {
+		request := kmsg.NewPtrMetadataRequest() // it creates no topic
+		for i := range v.names {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &v.names[i]})
+		}
+		response, err := request.RequestWith(ctx, v.from)
+		if err != nil {
+			return err
+		}
+		for _, t := range response.Topics {
+			if t.Topic != nil {
+				into[*t.Topic] = t
+			}
+		}
+		return nil
+	})
+	if err == nil && t.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		err = kerr.ErrorForCode(t.ErrorCode)
+	}
+	return t.Partitions, err
+}
+
+// setting is a setting of a topic.
+type setting struct {
+	value string
+	own   bool // it was set for the topic
+}
+
+// settings returns all settings of a topic.
+func (v *view) settings(ctx context.Context, name string) (map[string]setting, error) {
+	described, err := v.configs.get(name, func(into map[string]configs.Described) error {
+		all, err := configs.Query{Kind: configs.Topic}.Describe(ctx, v.from, v.names...)
+		maps.Copy(into, all)
+		return err
+	})
+	err = cmp.Or(err, described.Err)
+	all := make(map[string]setting)
+	for _, c := range described.Entries {
+		s := setting{own: c.Source == kmsg.ConfigSourceDynamicTopicConfig}
+		if c.Value != nil {
+			s.value = *c.Value
+		}
+		all[c.Name] = s
+	}
+	return all, err
+}
+
+// rulesOf returns the rules of a user.
+func (v *view) rulesOf(ctx context.Context, user string) ([]access.Rule, error) {
+	return v.rules.get("User:"+user, func(into map[string][]access.Rule) error {
+		all, err := access.Rules(ctx, v.from, nil)
+		for _, r := range all {
+			into[r.Principal] = append(into[r.Principal], r)
+		}
+		return err
+	})
+}
+
+// mechanismsOf returns the mechanisms that a user has a password for, SCRAM-SHA-256 first.
+func (v *view) mechanismsOf(ctx context.Context, user string) ([]kadm.ScramMechanism, error) {
+	return v.credentials.get(user, func(into map[string][]kadm.ScramMechanism) error {
+		response, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, v.from)
+		if err != nil {
+			return err
+		}
+		for _, u := range response.Results {
+			for _, info := range u.CredentialInfos {
+				into[u.User] = append(into[u.User], kadm.ScramMechanism(info.Mechanism))
+			}
+			slices.Sort(into[u.User])
+		}
+		return faults.Code(response.ErrorCode, response.ErrorMessage)
+	})
+}
+
+// quotasOf returns the quotas of a user, without those of its client ids.
+func (v *view) quotasOf(ctx context.Context, user string) (map[string]float64, error) {
+	return v.quotas.get(user, func(into map[string]map[string]float64) error {
+		all, err := access.Quotas(ctx, v.from)
+		for _, e := range all {
+			if len(e.Entity) != 1 || e.Entity[0].Type != "user" || e.Entity[0].Name == nil {
+				continue
+			}
+			limits := make(map[string]float64)
+			for _, q := range e.Values {
+				limits[q.Key] = q.Value
+			}
+			into[*e.Entity[0].Name] = limits
+		}
+		return err
+	})
+}
+
+// differs returns the change of a number.
+func differs(what string, from, to int) []Change {
+	return []Change{{what, fmt.Sprint(from), fmt.Sprint(to)}}
+}

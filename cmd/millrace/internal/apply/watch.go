@@ -1,0 +1,56 @@
+package apply
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+)
+
+const (
+	// lookPause is the time between two looks at the files. Looking works on every file system, and through the links of a ConfigMap.
+	lookPause = time.Second
+	// retryPause is the pause after a first round that has failed. It doubles up to the interval.
+	retryPause = 5 * time.Second
+)
+
+// Round is one pass of Watch. It gets the resources, or the error of the files, and whether the files are new. It reports success.
+type Round func(set *manifest.Set, err error, fresh bool) bool
+
+// Watch calls round at once, whenever the files have changed, and after each interval, until ctx ends.
+func Watch(ctx context.Context, source manifest.Source, interval time.Duration, round Round) {
+	var applied manifest.Stamp
+	for retry := retryPause; ctx.Err() == nil; {
+		set, stamp, err := source.Read()
+		pause := interval
+		switch fresh := applied == nil || !maps.Equal(stamp, applied); {
+		case !maps.Equal(stamp, source.Look(stamp)): // some files may be old and some new
+			awaitFiles(ctx, source, stamp, lookPause)
+			continue
+		case round(set, err, fresh) || err != nil: // wrong files stay wrong until they change
+			retry = retryPause
+		default:
+			pause, retry = min(retry, interval), min(2*retry, interval)
+		}
+		applied = stamp
+		awaitFiles(ctx, source, stamp, pause)
+	}
+}
+
+// awaitFiles returns when the files have changed or the pause is over. In both cases it waits until two looks agree, because a file that
+// is half written would lack rules and settings.
+func awaitFiles(ctx context.Context, source manifest.Source, read manifest.Stamp, pause time.Duration) {
+	for end, last := time.Now().Add(pause), read; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(lookPause):
+		}
+		now := source.Look(read)
+		if maps.Equal(now, last) && (!maps.Equal(now, read) || !time.Now().Before(end)) {
+			return
+		}
+		last = now
+	}
+}

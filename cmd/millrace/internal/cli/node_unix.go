@@ -1,0 +1,20 @@
+//go:build unix
+
+package cli
+
+import (
+	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/up"
+)
+
+// The commands that need a Unix; node_windows.go has their stand-ins.
+var (
+	upCommand        = up.Command
+	serverCommand    = node.ServerCommand
+	registryCommand  = serve.RegistryCommand
+	restProxyCommand = serve.RESTProxyCommand
+	consoleCommand   = serve.ConsoleCommand
+	storageCommand   = node.StorageCommand
+	logCommand       = node.LogCommand
+)

@@ -1,0 +1,190 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+func statusCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the nodes of a cluster, and what is wrong with their data",
+		Long: `Status shows every node with its roles and its state, whether it leads the metadata quorum, and how many metadata records it lacks.
+Then it shows the partitions that have no leader or have replicas that are behind, and the log directories that are offline.
+
+  up           the broker answers, or the quorum's leader hears from the controller
+  fenced       the controller has taken the broker out of service
+  unreachable  the cluster lists the broker as up, but it does not answer from here
+  down         the quorum's leader does not hear from the node
+  unknown      the quorum has no leader that could tell
+
+Without a majority of the controllers the metadata does not change, so status says that the leaders and replicas it shows may be out of date.`,
+		Example: `  millrace cluster status
+  millrace cluster status --json | jq .underReplicated`,
+		Args: command.Arguments(0, 0, "no argument"),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.Flags().BoolVar(&out.JSON, "json", false, "the same as --output json")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		status, err := ReadStatus(cmd.Context(), cl)
+		if err != nil {
+			return faults.Explain(err)
+		}
+		status.dropDeparted(cmd.Context(), func(ctx context.Context) (QuorumState, error) { return DescribeQuorum(ctx, cl) })
+		if len(status.UnderReplicated) > 0 && status.Stale == "" {
+			arriving, _ := ReadArrivals(cmd.Context(), cl) // it takes a permission of its own
+			status.UnderReplicated = slices.DeleteFunc(status.UnderReplicated, func(p statusPartition) bool {
+				return len(arriving.Settled(p.Topic, p.Partition, p.Replicas, p.InSync)) == len(p.InSync)
+			})
+		}
+		if out.JSON {
+			return command.PrintJSON(cmd.OutOrStdout(), status)
+		}
+		status.print(cmd.OutOrStdout())
+		return nil
+	}
+	return cmd
+}
+
+// fetchPoll is the time between two looks at the observers of the quorum.
+const fetchPoll = 100 * time.Millisecond
+
+// dropDeparted removes the brokers that have just left. The quorum's leader still lists them as observers, so they look like
+// controllers without a vote. A real controller keeps fetching, and a departed broker does not. One new fetch proves nothing,
+// because the leader may still answer the broker's last one.
+func (s *Status) dropDeparted(ctx context.Context, describe func(context.Context) (QuorumState, error)) {
+	fetches := make(map[int32][]int64) // the times of the doubtful observers
+	for _, n := range s.Nodes {
+		if !n.Voter && !slices.Contains(n.Roles, "broker") {
+			fetches[n.ID] = nil
+		}
+	}
+	for deadline := time.Now().Add(silence); len(fetches) > 0 && time.Now().Before(deadline); time.Sleep(fetchPoll) {
+		q, err := describe(ctx)
+		if err != nil || q.LeaderID != s.Leader {
+			return // a new leader may not have heard from a controller yet
+		}
+		for _, o := range q.Observers {
+			if seen, doubtful := fetches[o.ReplicaID]; doubtful && !slices.Contains(seen, o.LastFetchTimestamp) {
+				if fetches[o.ReplicaID] = append(seen, o.LastFetchTimestamp); len(seen) == 2 {
+					delete(fetches, o.ReplicaID)
+				}
+			}
+		}
+	}
+	for i := range s.Nodes {
+		if _, departed := fetches[s.Nodes[i].ID]; departed {
+			s.Nodes[i].Roles, s.Nodes[i].State = []string{"broker"}, NodeDown
+		}
+	}
+	s.Nodes = slices.DeleteFunc(s.Nodes, func(n statusNode) bool {
+		_, departed := fetches[n.ID]
+		return departed && n.Copies == 0
+	})
+}
+
+// shownPartitions is how many partitions of a kind the table names.
+const shownPartitions = 20
+
+func (s *Status) print(w io.Writer) {
+	leader := "none"
+	if s.Leader >= 0 {
+		leader = fmt.Sprintf("node %d, epoch %d", s.Leader, s.Epoch)
+	}
+	fmt.Fprintf(w, "Cluster     %s\nController  %s\n\n", s.ID, leader)
+	if s.Stale != "" {
+		fmt.Fprint(w, command.FitHelp(s.Stale+"."), "\n")
+	}
+	t := command.NewTable(">NODE", "ROLES", "STATE", "ADDRESS", "QUORUM", ">LAG", ">LEADS", ">REPLICAS", "LAST HEARD")
+	silent := false
+	for _, n := range s.Nodes {
+		vote, lag := "observer", "-"
+		switch {
+		case n.Leader:
+			vote = "leader"
+		case n.Voter:
+			vote = "voter"
+		}
+		if n.Lag >= 0 {
+			lag = strconv.FormatInt(n.Lag, 10)
+		}
+		t.Add(n.ID, strings.Join(n.Roles, ","), n.State, cmp.Or(n.Address, "-"), vote, lag, n.Leads, n.Copies, Clock(n.LastHeard))
+		silent = silent || n.LastHeard != nil
+	}
+	if !silent {
+		t.Drop("LAST HEARD")
+	}
+	t.Print(w)
+	leaderless := strconv.Itoa(len(s.Leaderless))
+	if n := len(s.Unreachable); n > 0 {
+		leaderless += fmt.Sprintf(", and %d whose leader does not answer", n)
+	}
+	fmt.Fprintf(w, "\nPartitions        %d\nWithout a leader  %s\nUnder-replicated  %d\nOffline dirs      %d\n", s.Partitions, leaderless, len(s.UnderReplicated), len(s.OfflineDirs))
+	s.printPartitions(w, "Without a leader", s.Leaderless)
+	s.printPartitions(w, "With a leader that does not answer", s.Unreachable)
+	s.printPartitions(w, "Under-replicated", s.UnderReplicated)
+	for _, d := range s.OfflineDirs {
+		fmt.Fprintf(w, "\nNode %d: %s is offline: %s\n", d.Node, d.Dir, d.Reason)
+	}
+}
+
+// Clock prints a time of today without its date, and nil as a dash.
+func Clock(at *time.Time) string {
+	switch {
+	case at == nil:
+		return "-"
+	case at.Format(time.DateOnly) == time.Now().Format(time.DateOnly):
+		return at.Format(time.TimeOnly)
+	}
+	return at.Format(time.DateTime)
+}
+
+func (s *Status) printPartitions(w io.Writer, what string, all []statusPartition) {
+	if len(all) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s:\n", what)
+	t := command.NewTable("TOPIC", ">PARTITION", ">LEADER", "REPLICAS", "IN SYNC")
+	for _, p := range all[:min(len(all), shownPartitions)] {
+		leader := "-"
+		if p.Leader >= 0 {
+			leader = strconv.Itoa(int(p.Leader))
+		}
+		t.Add(p.Topic, p.Partition, leader, command.JoinIDs(p.Replicas), command.JoinIDs(p.InSync))
+	}
+	t.Print(w)
+	if more := len(all) - shownPartitions; more > 0 {
+		fmt.Fprintf(w, "and %d more; --json has them all\n", more)
+	}
+}
+
+// VoterState is a voter as DescribeQuorum shows it.
+type VoterState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+
+// Named is how many partitions a finding names before it only counts them.
+const Named = 5
+
+// ReachTime is how long a broker has to answer at its advertised address.
+const ReachTime = 5 * time.Second

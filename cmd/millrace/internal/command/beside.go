@@ -1,0 +1,153 @@
+package command
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/service"
+)
+
+// Beside is an HTTP API beside a cluster. A command finds it by a flag, else by its client's properties, else where `up` has it.
+type Beside struct {
+	What    string // for people
+	Name    string // in front of its keys, as in connect.url
+	Flag    string // has its URL
+	usual   string // where `up` has it
+	secured bool   // it uses TLS if the brokers do, with their ssl.* settings unless it has its own
+}
+
+var (
+	BesideRegistry = Beside{"schema registry", "schema.registry", "registry", DefaultRegistry, false}
+	BesideWorker   = Beside{"Connect worker", "connect", "url", DefaultConnect, true}
+	BesideNode     = Beside{"HTTP port", "node", "http", DefaultHTTP, false}
+)
+
+// IsBeside reports whether a key belongs to an API beside the cluster, or to the serializers that use the schema registry. service.Open and
+// serde.Dial check these keys.
+func IsBeside(key string) bool {
+	for _, prefix := range []string{"schema.registry.", "connect.", "node.", "basic.auth.", "bearer.auth."} {
+		if strings.HasPrefix(key, prefix) {
+			return true
+		}
+	}
+	return key == "auto.register.schemas" || key == "normalize.schemas" || key == "use.latest.version" || strings.HasSuffix(key, ".subject.name.strategy")
+}
+
+// Usage is the text of the flag.
+func (b Beside) Usage(text string) string {
+	return fmt.Sprintf("%s (default %s.url of the profile, or http://%s)", text, b.Name, b.usual)
+}
+
+// Properties returns the properties of the command's client, with the URL of the API.
+func (b Beside) Properties(cmd *cobra.Command) (dial.Properties, error) {
+	read, err := propertyFlagsOf(cmd).Read()
+	if err != nil {
+		return nil, err
+	}
+	p, key := read.Properties, b.Name+".url"
+	if url := cmd.Flag(b.Flag); url.Changed {
+		if p[key] = url.Value.String(); strings.Contains(p[key], "@") { // its login goes before that of the properties
+			for _, login := range []string{"basic.auth.credentials.source", "bearer.auth.credentials.source", "bearer.auth.token"} {
+				delete(p, login)
+				delete(p, b.Name+"."+login)
+			}
+		}
+	} else if p[key] == "" {
+		if by := read.namesCluster(cmd); by != "" {
+			return nil, Usagef("%s names a cluster, but not its %s: set %s in the properties, or give --%s", by, b.What, key, b.Flag)
+		}
+		scheme := "http://"
+		if b.secured && strings.HasSuffix(strings.ToUpper(p["security.protocol"]), "SSL") { // as in the file of `up --secure`
+			scheme = "https://"
+		}
+		p[key] = scheme + b.usual
+	}
+	b.trust(p)
+	return p, nil
+}
+
+// trust adds the ssl.* settings of the brokers for an API that is secured like them.
+func (b Beside) trust(p dial.Properties) {
+	own := b.Name + ".ssl."
+	if !b.secured || hasPrefix(p, own) {
+		return
+	}
+	for key, value := range maps.Clone(p) {
+		for _, part := range []string{"truststore.", "keystore.", "key.", "endpoint."} {
+			if rest, is := strings.CutPrefix(key, "ssl."); is && strings.HasPrefix(rest, part) {
+				p[own+rest] = value
+			}
+		}
+	}
+}
+
+// Own returns the properties of the API out of those of a client, each with the name of the API in front.
+func (b Beside) Own(client dial.Properties) dial.Properties {
+	p, own := maps.Clone(client), dial.Properties{}
+	b.trust(p)
+	for key, value := range p {
+		switch {
+		case strings.HasPrefix(key, b.Name+"."):
+			own[key] = value
+		case (strings.HasPrefix(key, "basic.auth.") || strings.HasPrefix(key, "bearer.auth.")) && p[b.Name+"."+key] == "":
+			own[b.Name+"."+key] = value
+		}
+	}
+	return own
+}
+
+func hasPrefix(p dial.Properties, prefix string) bool {
+	for key := range p {
+		if strings.HasPrefix(key, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// Open makes a client of the API. It connects to nothing yet.
+func (b Beside) Open(cmd *cobra.Command) (*service.Service, error) {
+	p, err := b.Properties(cmd)
+	if err != nil {
+		return nil, err
+	}
+	return service.Open(p, b.Name)
+}
+
+// namesCluster returns what names a cluster whose other services are unknown: "" where nothing does, or an address is one of this machine.
+func (r *readProperties) namesCluster(cmd *cobra.Command) string {
+	if r.Properties["bootstrap.servers"] != "" {
+		return r.from
+	}
+	for _, named := range [][2]string{{"--bootstrap-server", FlagText(cmd, "bootstrap-server")}, {"$" + bootstrapVariable, os.Getenv(bootstrapVariable)}} {
+		if named[1] == "" {
+			continue
+		}
+		servers, err := dial.Properties{"bootstrap.servers": named[1]}.Bootstrap()
+		for _, server := range servers {
+			host, _, _ := net.SplitHostPort(server)
+			if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() {
+				return named[0]
+			}
+		}
+		if err == nil {
+			return ""
+		}
+	}
+	return ""
+}
+
+// DefaultConnect is where `up` has its worker, as Kafka's own workers do.
+const DefaultConnect = "127.0.0.1:8083"
+
+// ConnectClient translates the properties of a worker's connections.
+func ConnectClient(properties map[string]string) ([]kgo.Opt, error) {
+	return dial.Properties(properties).Options()
+}

@@ -1,0 +1,59 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"time"
+)
+
+// ProgressLine shows how far long work has come: over and over in one line of a terminal, a line now and then elsewhere,
+// and nothing for what is quick.
+type ProgressLine struct {
+	out      io.Writer
+	terminal bool
+	began    time.Time
+	last     time.Time
+	shown    bool
+}
+
+func NewProgress(out io.Writer) *ProgressLine {
+	return &ProgressLine{out: out, terminal: Terminal(out), began: time.Now(), last: time.Now()}
+}
+
+func (p *ProgressLine) Line(text string) {
+	every := 10 * time.Second
+	if p.terminal {
+		every = 200 * time.Millisecond
+	}
+	now := time.Now()
+	if now.Sub(p.last) < every {
+		return
+	}
+	p.last = now
+	if p.terminal {
+		p.shown = true
+		fmt.Fprintf(p.out, EraseLine+"%s", text)
+		return
+	}
+	fmt.Fprintf(p.out, "%s after %v\n", text, now.Sub(p.began).Round(time.Second))
+}
+
+// End leaves the line.
+func (p *ProgressLine) End() {
+	if p.shown {
+		fmt.Fprint(p.out, EraseLine)
+	}
+}
+
+// About is an estimate of time as the end of a sentence, or nothing for one below a second.
+func About(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return ""
+	case d < 2*time.Minute:
+		return fmt.Sprintf(", about %.0f s", d.Seconds())
+	case d < 2*time.Hour:
+		return fmt.Sprintf(", about %.0f min", d.Minutes())
+	}
+	return fmt.Sprintf(", about %.0f h", d.Hours())
+}

@@ -1,0 +1,150 @@
+package command
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/internal/amount"
+)
+
+// Table is what a command prints for people: columns as wide as their widest cell.
+//
+//	TOPIC      PARTITIONS  REPLICAS
+//	greetings           3         1
+type Table struct {
+	header []string
+	right  []bool // columns of numbers
+	Rows   [][]string
+}
+
+// NewTable makes a table; columns whose heading begins with > are aligned to the right.
+func NewTable(header ...string) *Table {
+	t := &Table{header: header, right: make([]bool, len(header))}
+	for i := range header {
+		header[i], t.right[i] = strings.CutPrefix(header[i], ">")
+	}
+	return t
+}
+
+// Add adds a row.
+func (t *Table) Add(cells ...any) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = fmt.Sprint(cell)
+	}
+	t.Rows = append(t.Rows, row)
+}
+
+// Drop removes a column.
+func (t *Table) Drop(head string) {
+	i := slices.Index(t.header, head)
+	t.header, t.right = slices.Delete(t.header, i, i+1), slices.Delete(t.right, i, i+1)
+	for k, row := range t.Rows {
+		t.Rows[k] = slices.Delete(row, i, i+1)
+	}
+}
+
+// widths returns the width of each column.
+func (t *Table) widths() []int {
+	widths := make([]int, len(t.header))
+	for i, head := range t.header {
+		widths[i] = utf8.RuneCountInString(head)
+		for _, row := range t.Rows {
+			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+		}
+	}
+	return widths
+}
+
+// Width returns the length of the longest line.
+func (t *Table) Width() int {
+	sum := -2
+	for _, w := range t.widths() {
+		sum += w + 2
+	}
+	return sum
+}
+
+func (t *Table) Print(w io.Writer) {
+	widths := t.widths()
+	var b strings.Builder
+	for _, row := range slices.Concat([][]string{t.header}, t.Rows) {
+		line := make([]string, len(row))
+		for i, cell := range row {
+			padding := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
+			if t.right[i] {
+				line[i] = padding + cell
+			} else {
+				line[i] = cell + padding
+			}
+		}
+		b.WriteString(strings.TrimRight(strings.Join(line, "  "), " ") + "\n")
+	}
+	io.WriteString(w, b.String())
+}
+
+// OutputFlag is the flag of how a command prints.
+type OutputFlag struct{ JSON bool }
+
+// Flag adds --output to a command, whose other form is called what plain says: table or text.
+func (o *OutputFlag) Flag(cmd *cobra.Command, plain string) {
+	cmd.Flags().VarP(&outputValue{o, plain}, "output", "o", "how to print: "+plain+", or json, one object in each line")
+	cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{plain, "json"}, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// outputValue is the pflag.Value of --output.
+type outputValue struct {
+	flag  *OutputFlag
+	plain string
+}
+
+func (v *outputValue) String() string {
+	if v.flag != nil && v.flag.JSON {
+		return "json"
+	}
+	return v.plain
+}
+
+func (v *outputValue) Type() string { return v.plain + "|json" }
+
+func (v *outputValue) Set(s string) error {
+	switch s {
+	case v.plain, "json":
+		v.flag.JSON = s == "json"
+		return nil
+	}
+	return fmt.Errorf("it is %s or json", v.plain)
+}
+
+// PrintJSON prints an object in a line.
+func PrintJSON(w io.Writer, object any) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(object)
+}
+
+// JoinIDs writes broker ids with commas between.
+func JoinIDs(ids []int32) string {
+	words := make([]string, len(ids))
+	for i, id := range ids {
+		words[i] = strconv.Itoa(int(id))
+	}
+	return strings.Join(words, ",")
+}
+
+// The commands write many amounts.
+var Size, Grouped, Plural = amount.Bytes, amount.Grouped, amount.Of
+
+func OrNull(s *string) string {
+	if s == nil {
+		return "null"
+	}
+	return *s
+}

@@ -1,0 +1,2 @@
+// Package commandtest has what the tests of commands share.
+package commandtest

@@ -1,0 +1,176 @@
+package config
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/configs"
+)
+
+func setCommand() *cobra.Command {
+	var (
+		c      command.Connection
+		file   string
+		dryRun bool
+	)
+	cmd := &cobra.Command{
+		Use:   "set " + entityUse + " KEY=VALUE...",
+		Short: "Set configs",
+		Long: `Set sets configs, all of them or none. KEY+=VALUE adds to a list, and KEY-=VALUE removes from it.
+
+What was set goes to the data of the cluster and outlives restarts; a broker's properties file stays as it is.
+
+A key that ends in .ms also takes a time in s, min, h, d, w or y, and one that ends in .bytes a size such as 500MB or 8GiB.`,
+		Example: `  millrace config set topic orders retention.ms=7d
+  millrace config set topic orders cleanup.policy+=compact
+  millrace config set group workers share.auto.offset.reset=earliest
+  millrace config set broker 1 log.cleaner.threads=2`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: completeEntity(&c, "="),
+	}
+	c.Flags(cmd)
+	c.ControllerFlag(cmd)
+	cmd.Flags().StringVar(&file, "file", "", "a properties `FILE` of configs to set")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "have the cluster check everything, and set nothing")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		e, words, err := parseEntity(cmd, args)
+		if err != nil {
+			return err
+		}
+		values, err := command.KeyValues("the config", words)
+		if err != nil {
+			return err
+		}
+		if file != "" {
+			p, err := dial.Load(file, "")
+			if err != nil {
+				return fmt.Errorf("cannot read --file: %w", err)
+			}
+			for key, value := range p {
+				if _, twice := values[key]; twice {
+					return command.Usagef("%s is set in %s and on the command line", key, file)
+				}
+				values[key] = value
+			}
+		}
+		if len(values) == 0 {
+			return command.Usagef("%s needs KEY=VALUE", cmd.CommandPath())
+		}
+		if err := ResolveUnits(cmd, values); err != nil {
+			return err
+		}
+		return alterEntity(cmd, &c, e, values, nil, dryRun)
+	}
+	return cmd
+}
+
+func deleteCommand() *cobra.Command {
+	var (
+		c      command.Connection
+		dryRun bool
+	)
+	cmd := &cobra.Command{
+		Use:               "delete " + entityUse + " KEY...",
+		Aliases:           []string{"unset"},
+		Short:             "Reset configs to their inherited or default values",
+		Example:           `  millrace config delete topic orders retention.ms`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: completeEntity(&c, ""),
+	}
+	c.Flags(cmd)
+	c.ControllerFlag(cmd)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "have the cluster check everything, and delete nothing")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		e, keys, err := parseEntity(cmd, args)
+		if err != nil {
+			return err
+		}
+		if len(keys) == 0 {
+			return command.Usagef("%s needs the key of a config", cmd.CommandPath())
+		}
+		return alterEntity(cmd, &c, e, nil, keys, dryRun)
+	}
+	return cmd
+}
+
+func alterEntity(cmd *cobra.Command, c *command.Connection, e Entity, values map[string]string, unset []string, dryRun bool) error {
+	cl, err := c.Open(cmd, nil)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if e.Kind == kmsg.ConfigResourceTypeTopic && cl.Controllers == nil {
+		if _, err := cl.Topic(cmd.Context(), e.Name); err != nil {
+			return err
+		}
+	}
+	if err := AlterConfigs(cmd.Context(), cl, e, values, unset, dryRun); err != nil {
+		return err
+	}
+	did := "Altered"
+	if dryRun {
+		did = "Would alter"
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "%s %s: %s.\n", did, e, Alterations(values, unset))
+	return nil
+}
+
+// Alterations says what was altered in words.
+func Alterations(values map[string]string, unset []string) string {
+	var words []string
+	for _, key := range command.SortedKeys(values) {
+		words = append(words, key+"="+values[key])
+	}
+	if len(unset) > 0 {
+		words = append(words, "without "+strings.Join(unset, ", "))
+	}
+	return strings.Join(words, ", ")
+}
+
+// AlterConfigs sets and deletes configs of an entity; a key that ends in + or - adds to a list or takes away.
+func AlterConfigs(ctx context.Context, c *command.Cluster, e Entity, values map[string]string, unset []string, dryRun bool) error {
+	var keys []string
+	changes := configs.Changes(values, unset)
+	for i := range changes {
+		change := &changes[i]
+		if list, ok := strings.CutSuffix(change.Name, "+"); ok && change.Value != nil {
+			change.Name, change.Op = list, kmsg.IncrementalAlterConfigOpAppend
+		} else if list, ok := strings.CutSuffix(change.Name, "-"); ok && change.Value != nil {
+			change.Name, change.Op = list, kmsg.IncrementalAlterConfigOpSubtract
+		}
+		keys = append(keys, change.Name)
+	}
+	editor := configs.Editor{To: c.Requestor(), Kind: e.Kind, CheckOnly: dryRun}
+	refused, err := editor.AlterEach(ctx, map[string][]configs.Change{e.Name: changes})
+	if refused[e.Name] != nil {
+		return fmt.Errorf("%s was not changed: %w", e, NearestConfig(ctx, c, refused[e.Name], e.Kind, e.Name, keys))
+	}
+	return err
+}
+
+// NearestConfig adds to the error of a key that does not exist the one that was meant.
+func NearestConfig(ctx context.Context, c *command.Cluster, err error, kind kmsg.ConfigResourceType, name string, keys []string) error {
+	if !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.InvalidRequest) || strings.Contains(err.Error(), "did you mean") {
+		return err
+	}
+	known := configKeys(ctx, c, kind, name)
+	for _, key := range keys {
+		if len(known) == 0 || slices.Contains(known, key) || !strings.Contains(err.Error(), key) {
+			continue
+		}
+		if near := config.Nearest(key, slices.Values(known)); near != "" {
+			return fmt.Errorf("%w; did you mean %s?", err, near)
+		}
+	}
+	return err
+}

@@ -1,0 +1,70 @@
+package connect
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+)
+
+func (c workerClient) replay() *cobra.Command {
+	var to string
+	cmd := &cobra.Command{
+		Use: "replay NAME", Short: "Put the records of a sink's dead-letter queue back to the topics that they came from",
+		Long: `Replay puts the records of a sink's dead-letter queue back to the topics that they came from, with their own headers. It ends with the
+records that are there when it begins, and the next replay goes on behind them.`,
+		Example: `  millrace connect replay search
+  millrace connect replay search --to orders-again`,
+		Args: command.Arguments(1, 1, "the name of a connector"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ask := map[string]any{"topic": to}
+			total := map[string]int{}
+			tell := func() {
+				var parts []string
+				for _, topic := range command.SortedKeys(total) {
+					parts = append(parts, fmt.Sprintf("%d to %s", total[topic], topic))
+				}
+				if len(parts) == 0 {
+					parts = []string{"none"}
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "Records put back: %s.\n", strings.Join(parts, ", "))
+			}
+			for {
+				out, err := c.call(cmd, "POST", "/connectors/"+url.PathEscape(args[0])+"/replay", ask)
+				if refused, ok := errors.AsType[*workerError](err); ok && refused.status == http.StatusNotFound && !strings.Contains(refused.message, args[0]) {
+					return errors.New("this worker cannot replay: it is one of Apache Kafka, or an older one")
+				}
+				if err != nil {
+					if len(total) > 0 {
+						tell()
+					}
+					return err
+				}
+				var done struct {
+					Topics map[string]int
+					Until  json.RawMessage
+					More   bool
+				}
+				if err := json.Unmarshal(out, &done); err != nil {
+					return err
+				}
+				for topic, n := range done.Topics {
+					total[topic] += n
+				}
+				if !done.More {
+					tell()
+					return nil
+				}
+				ask["until"] = done.Until
+			}
+		},
+	}
+	cmd.Flags().StringVar(&to, "to", "", "the `TOPIC` for all of them")
+	return cmd
+}

@@ -1,0 +1,62 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/groups"
+)
+
+func deleteCommand() *cobra.Command {
+	var (
+		c        command.Connection
+		yes      command.YesFlag
+		ifExists bool
+	)
+	cmd := &cobra.Command{
+		Use:               "delete GROUP...",
+		Aliases:           []string{"rm"},
+		Short:             "Delete groups and the offsets that they have committed",
+		Long:              `Delete deletes groups and all offsets that they have committed. A group that has members stays. At a terminal it asks first; in a script it does not.`,
+		Example:           `  millrace group delete billing`,
+		Args:              command.Arguments(1, -1, "the name of a group"),
+		ValidArgsFunction: command.CompleteGroups(&c, -1),
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a group that does not exist is not an error")
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		names = slices.Compact(slices.Sorted(slices.Values(names)))
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		if err := yes.Ask(cmd, "Delete %s and the offsets committed there?", strings.Join(names, ", ")); err != nil {
+			return err
+		}
+		var failures command.Failures
+		failed := groups.Delete(cmd.Context(), cl.Client, names...)
+		for _, name := range names {
+			switch err := failed[name]; {
+			case err == nil:
+				fmt.Fprintf(cmd.OutOrStdout(), "Deleted group %s.\n", name)
+			case errors.Is(err, kerr.GroupIDNotFound) && ifExists:
+			case errors.Is(err, kerr.GroupIDNotFound):
+				failures.Add("there is no group %s; --if-exists ignores that", name)
+			case errors.Is(err, kerr.NonEmptyGroup):
+				failures.Add("group %s has members; stop them, then delete it", name)
+			default:
+				failures.Add("group %s was not deleted: %w", name, err)
+			}
+		}
+		return failures.Error()
+	}
+	return cmd
+}

@@ -1,0 +1,200 @@
+package group
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// groupDescription is a line of `group describe --output json`.
+type groupDescription struct {
+	groupLine
+	Assignor   string           `json:"assignor"`
+	Epoch      *int32           `json:"epoch,omitempty"` // classic groups have none
+	Members    []groupMember    `json:"members"`
+	Lag        int64            `json:"lag"`
+	Retained   int64            `json:"retained"`   // the part of the lag that retention has not deleted
+	LagSeconds *float64         `json:"lagSeconds"` // null if it is unknown for some partition
+	Partitions []groupPartition `json:"partitions"`
+}
+
+type groupPartition struct {
+	Topic      string   `json:"topic"`
+	Partition  int32    `json:"partition"`
+	Offset     *int64   `json:"offset"` // null if nothing is committed
+	Start      *int64   `json:"start"`  // null, like end, if the leader did not answer
+	End        *int64   `json:"end"`
+	Lag        *int64   `json:"lag"`
+	Retained   *int64   `json:"retained"`
+	LagSeconds *float64 `json:"lagSeconds"`
+	Member     *string  `json:"member"`
+	Members    []string `json:"members,omitempty"` // instead of member, if several members of a share group read the partition
+	Metadata   string   `json:"metadata,omitempty"`
+}
+
+func describeCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use:   "describe GROUP...",
+		Short: "Show where groups are, and how far behind in records and in time",
+		Long: `Describe shows the offset of a group in each partition, and its lag: in records, and in time, which is the age of the first record that the group has not committed.
+
+If retention has deleted records that the group has not read, the column RETAINED shows how many records of the lag are still there.
+
+The offset of a share group is its first unfinished record, and its lag counts only unfinished records. A streams group has offsets in its input topics and in its repartition topics.`,
+		Example:           `  millrace group describe billing`,
+		Args:              command.Arguments(1, -1, "the name of a group"),
+		ValidArgsFunction: command.CompleteGroups(&c, -1),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		cl, all, err := openGroups(cmd, &c)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		var failures command.Failures
+		for i, name := range names {
+			var d *groupDescription
+			g, err := describeGroup(cmd.Context(), cl, all, name)
+			if err == nil {
+				d, err = measure(cmd, cl, g)
+			}
+			if err != nil {
+				failures.Add("%w", err)
+				continue
+			}
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), d); err != nil {
+					return err
+				}
+				continue
+			}
+			if i > 0 {
+				fmt.Fprintln(cmd.OutOrStdout())
+			}
+			d.print(cmd)
+		}
+		return failures.Error()
+	}
+	return cmd
+}
+
+// measure finds out how far a group is behind, in the partitions that it has committed or that its members have.
+func measure(cmd *cobra.Command, c *command.Cluster, g *groups.Group) (*groupDescription, error) {
+	ctx := cmd.Context()
+	if err := c.FetchOffsets(ctx, g); err != nil {
+		return nil, err
+	}
+	starts, startsErr := g.LogOffsets(ctx, offsets.Leaders{Client: c.Client}, kafka.TimestampEarliest)
+	ends, endsErr := g.LogOffsets(ctx, offsets.Leaders{Client: c.Client}, kafka.TimestampLatest)
+	if err := cmp.Or(startsErr, endsErr); err != nil {
+		return nil, err
+	}
+	lags, next := g.Lags(starts, ends), map[kafka.TopicPartition]int64{}
+	for _, l := range lags {
+		if l.Retained != nil && *l.Retained > 0 {
+			next[l.TopicPartition] = max(*l.At, *l.Start)
+		}
+	}
+	since, err := timestampsAt(cmd, c.From, next)
+	if err != nil {
+		return nil, err
+	}
+	d := &groupDescription{groupLine: lineOf(g), Assignor: g.Assignor, Epoch: g.Epoch, Members: membersOf(g), LagSeconds: new(0.0), Partitions: []groupPartition{}}
+	now := time.Now()
+	for _, l := range lags {
+		p := groupPartition{Topic: l.Topic, Partition: l.Partition, Offset: l.At, Start: l.Start, End: l.End, Lag: l.Behind, Retained: l.Retained, Metadata: l.Metadata}
+		for _, m := range l.Members {
+			p.Members = append(p.Members, m.Name())
+		}
+		if len(p.Members) == 1 {
+			p.Member, p.Members = &p.Members[0], nil
+		}
+		if at, ok := since[l.TopicPartition]; ok {
+			p.LagSeconds = new(max(0, now.Sub(at.Time).Seconds()))
+		}
+		d.add(p)
+	}
+	return d, nil
+}
+
+// add adds a partition to the list and to the totals.
+func (d *groupDescription) add(p groupPartition) {
+	if p.Lag != nil {
+		retained := *cmp.Or(p.Retained, p.Lag)
+		if retained == 0 { // no record waits
+			p.LagSeconds = new(0.0)
+		}
+		d.Lag, d.Retained = d.Lag+*p.Lag, d.Retained+retained
+		if p.LagSeconds == nil || d.LagSeconds != nil && *p.LagSeconds > *d.LagSeconds {
+			d.LagSeconds = p.LagSeconds
+		}
+	}
+	d.Partitions = append(d.Partitions, p)
+}
+
+func (d *groupDescription) print(cmd *cobra.Command) {
+	w := cmd.OutOrStdout()
+	fmt.Fprintf(w, "%-11s %s\n%-11s %s\n%-11s %s\n%-11s %s\n%-11s %d\n%-11s %d\n", "Group", d.Group, "Type", d.Type, "State", d.State, "Assignor", cmp.Or(d.Assignor, "-"), "Coordinator", d.Coordinator, "Members", len(d.Members))
+	if d.Epoch != nil {
+		fmt.Fprintf(w, "%-11s %d\n", "Epoch", *d.Epoch)
+	}
+	behind := command.Plural(d.Lag, "record")
+	if d.LagSeconds != nil && d.Retained > 0 {
+		behind += ", " + lagTime(d.LagSeconds)
+	}
+	if d.Retained < d.Lag {
+		behind += fmt.Sprintf("; %s still there, %s deleted before the group read them", command.Grouped(d.Retained), command.Grouped(d.Lag-d.Retained))
+	}
+	fmt.Fprintf(w, "%-11s %s\n", "Lag", behind)
+	if len(d.Partitions) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	t := command.NewTable("TOPIC", ">PARTITION", ">OFFSET", ">END", ">LAG", ">RETAINED", ">LAG TIME", "MEMBER")
+	for _, p := range d.Partitions {
+		member := "-"
+		if p.Member != nil {
+			member = *p.Member
+		} else if len(p.Members) > 0 {
+			member = command.Plural(int64(len(p.Members)), "member")
+		}
+		t.Add(p.Topic, p.Partition, orDash(p.Offset), orDash(p.End), orDash(p.Lag), orDash(p.Retained), lagTime(p.LagSeconds), member)
+	}
+	if d.Retained == d.Lag {
+		t.Drop("RETAINED")
+	}
+	t.Print(w)
+}
+
+func orDash(n *int64) string {
+	if n == nil {
+		return "-"
+	}
+	return strconv.FormatInt(*n, 10)
+}
+
+// lagTime writes seconds as people read them: 0s, 1.5s, 2m3s.
+func lagTime(seconds *float64) string {
+	if seconds == nil {
+		return "-"
+	}
+	d := time.Duration(*seconds * float64(time.Second))
+	if d < 10*time.Second {
+		return d.Round(10 * time.Millisecond).String()
+	}
+	return d.Round(time.Second).String()
+}

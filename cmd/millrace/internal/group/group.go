@@ -1,0 +1,227 @@
+// Package group is `millrace group`.
+package group
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "group",
+		Short:   "List, describe, explain, reset and delete consumer groups, share groups and streams groups",
+		GroupID: command.ClientGroup,
+		Args:    cobra.ArbitraryArgs,
+		RunE:    command.Parent,
+	}
+	cmd.AddCommand(listCommand(), describeCommand(), membersCommand(), explainCommand(), resetCommand(), deleteCommand())
+	return cmd
+}
+
+func listCommand() *cobra.Command {
+	var (
+		c             command.Connection
+		out           command.OutputFlag
+		states, kinds []string
+	)
+	cmd := &cobra.Command{
+		Use:     "list [REGEXP]",
+		Aliases: []string{"ls"},
+		Short:   "List groups",
+		Example: `  millrace group list
+  millrace group list '^billing-' --state stable`,
+		Args:              command.Arguments(0, 1, "at most one regular expression"),
+		ValidArgsFunction: command.CompleteGroups(&c, 1),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in these comma-separated `STATES`, such as stable,empty")
+	cmd.Flags().StringSliceVar(&kinds, "type", nil, "list only groups of these `TYPES`: classic, consumer, share, streams")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		matches, err := command.NameFilter(args)
+		if err != nil {
+			return err
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		all, err := cl.Groups(cmd.Context())
+		if err != nil {
+			return err
+		}
+		t := command.NewTable("GROUP", "TYPE", "STATE", "PROTOCOL", ">COORDINATOR")
+		for _, listed := range all {
+			g := lineOf(listed)
+			found, err := matches(g.Group)
+			if err != nil {
+				return err
+			}
+			if !found || !anyFold(states, g.State) || !anyFold(kinds, g.Type) {
+				continue
+			}
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), g); err != nil {
+					return err
+				}
+				continue
+			}
+			t.Add(g.Group, g.Type, g.State, cmp.Or(g.ProtocolType, "-"), g.Coordinator)
+		}
+		switch {
+		case out.JSON:
+		case len(t.Rows) > 0:
+			t.Print(cmd.OutOrStdout())
+		case len(all) > 0:
+			cmd.PrintErrln("No group is like that.")
+		default:
+			cmd.PrintErrln("There are no groups yet; a consumer with a group id creates one.")
+		}
+		return nil
+	}
+	return cmd
+}
+
+// anyFold reports whether a word is in a list, ignoring case. An empty list matches every word.
+func anyFold(list []string, word string) bool {
+	return len(list) == 0 || slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), word) })
+}
+
+// groupLine is a line of `group list --output json`.
+type groupLine struct {
+	Group        string `json:"group"`
+	Type         string `json:"type"`
+	State        string `json:"state"`
+	ProtocolType string `json:"protocolType"`
+	Coordinator  int32  `json:"coordinator"`
+}
+
+func lineOf(g *groups.Group) groupLine {
+	return groupLine{g.Name, g.Type, g.State, g.Protocol, g.Coordinator.NodeID}
+}
+
+// openGroups reaches the cluster and lists its groups. The caller closes the cluster.
+func openGroups(cmd *cobra.Command, c *command.Connection) (*command.Cluster, []*groups.Group, error) {
+	cl, err := c.Open(cmd, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err := cl.Groups(cmd.Context())
+	if err != nil {
+		cl.Close()
+		return nil, nil, err
+	}
+	return cl, all, nil
+}
+
+// describeGroup finds a group in the list and reads its members.
+func describeGroup(ctx context.Context, c *command.Cluster, all []*groups.Group, name string) (*groups.Group, error) {
+	g := groups.Find(all, name)
+	if g == nil {
+		return nil, fmt.Errorf("there is no group %s; %s lists them", name, c.From.Suggest("group", "list"))
+	}
+	if groups.Describe(ctx, c.Client, g); g.Err != nil {
+		return nil, fmt.Errorf("the group %s: %w", name, faults.Explain(g.Err))
+	}
+	g.SortMembers()
+	return g, nil
+}
+
+// groupMember is a line of `group members --output json`.
+type groupMember struct {
+	Group      string             `json:"group"`
+	Member     string             `json:"member"`
+	Instance   *string            `json:"instance,omitempty"` // of a static member
+	Client     string             `json:"client"`
+	Host       string             `json:"host"`
+	Epoch      *int32             `json:"epoch,omitempty"`
+	Topics     []string           `json:"topics"` // its subscription
+	Assignment map[string][]int32 `json:"assignment"`
+	Tasks      *memberTasks       `json:"tasks,omitempty"` // of a streams group
+}
+
+type memberTasks struct {
+	Active  []string `json:"active"`
+	Standby []string `json:"standby"`
+	Warmup  []string `json:"warmup"`
+}
+
+func membersOf(g *groups.Group) []groupMember {
+	all := make([]groupMember, len(g.Members))
+	for i, m := range g.Members {
+		all[i] = groupMember{g.Name, m.ID, m.Instance, m.Client, m.Host, m.Epoch, append([]string{}, m.Topics...), groups.ByTopic(m.Assigned), (*memberTasks)(m.Tasks)}
+	}
+	return all
+}
+
+func membersCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use:               "members GROUP",
+		Short:             "List the members of a group and their partitions",
+		Example:           `  millrace group members billing`,
+		Args:              command.Arguments(1, 1, "the name of a group"),
+		ValidArgsFunction: command.CompleteGroups(&c, 1),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		cl, all, err := openGroups(cmd, &c)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		g, err := describeGroup(cmd.Context(), cl, all, args[0])
+		if err != nil {
+			return err
+		}
+		t := command.NewTable("MEMBER", "INSTANCE", "CLIENT", "HOST", ">EPOCH", ">PARTITIONS", "ASSIGNMENT")
+		for _, m := range membersOf(g) {
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), m); err != nil {
+					return err
+				}
+				continue
+			}
+			epoch, instance, count := "-", "-", 0
+			if m.Epoch != nil {
+				epoch = strconv.Itoa(int(*m.Epoch))
+			}
+			if m.Instance != nil {
+				instance = *m.Instance
+			}
+			var words []string
+			for _, topic := range command.SortedKeys(m.Assignment) {
+				count += len(m.Assignment[topic])
+				words = append(words, topic+":"+command.JoinIDs(m.Assignment[topic]))
+			}
+			if m.Tasks != nil && len(m.Tasks.Standby) > 0 {
+				words = append(words, "standby:"+strings.Join(m.Tasks.Standby, ","))
+			}
+			t.Add(m.Member, instance, m.Client, m.Host, epoch, count, cmp.Or(strings.Join(words, " "), "-"))
+		}
+		switch {
+		case out.JSON:
+		case len(t.Rows) > 0:
+			t.Print(cmd.OutOrStdout())
+		default:
+			cmd.PrintErrf("The group %s has no members.\n", g.Name)
+		}
+		return nil
+	}
+	return cmd
+}

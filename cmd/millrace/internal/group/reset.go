@@ -1,0 +1,314 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// resetOptions are the flags of `millrace group reset`.
+type resetOptions struct {
+	command.Connection
+	out          command.OutputFlag
+	to, by, file string
+	shift        int64
+	execute      bool
+	share        bool
+}
+
+const resetTargetHelp = "earliest, latest, an offset, -N for the last N records, or a time: 2026-11-25T10:00:00Z, 2026-11-25, or @ and milliseconds since 1970"
+
+func resetCommand() *cobra.Command {
+	var o resetOptions
+	cmd := &cobra.Command{
+		Use:   "reset GROUP [TOPIC[:PARTITIONS]...]",
+		Short: "Set what a group reads next",
+		Long: `Reset sets the offsets at which a group continues, in the named topics or else in the partitions where it has committed
+offsets; the console resets all partitions of their topics. It prints its plan and changes nothing until --execute is given.
+Then the group must have no members.
+
+An offset outside the log becomes the log's start or end.
+
+A streams group is reset in its input topics, unless others are named. The application keeps its state: ` + "`millrace kafka-streams-groups --reset-offsets --delete-all-internal-topics`" + `
+deletes the state in the cluster, and KafkaStreams.cleanUp() the state on the disks of the instances.
+
+A share group gets all records from the offset on again, including those that it had finished. With --share, a group that
+does not exist yet is created as a share group.`,
+		Example: `  millrace group reset billing --to earliest
+  millrace group reset billing orders:0,2-4 --to 2026-11-25T10:00:00Z --execute
+  millrace group reset billing --by -1h --execute
+  millrace group reset billing orders --shift -100
+  millrace group reset billing --from plan.csv --execute`,
+		Args: command.Arguments(1, -1, "the name of a group, and topics"),
+		// The first word is a group, those after it are topics.
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+			if len(args) == 0 {
+				return command.CompleteGroups(&o.Connection, 1)(cmd, args, word)
+			}
+			return command.CompleteTopics(&o.Connection, -1)(cmd, args, word)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error { return groupReset(cmd, o, args[0], args[1:]) },
+	}
+	o.Flags(cmd)
+	o.out.Flag(cmd, "table")
+	f := cmd.Flags()
+	f.StringVar(&o.to, "to", "", "the `POSITION` to continue at: "+resetTargetHelp)
+	f.StringVar(&o.by, "by", "", "continue at a time in the past, given as a `DURATION` such as -1h or -90s")
+	f.Int64Var(&o.shift, "shift", 0, "move the committed offset by this many records; a negative number moves it back")
+	f.StringVar(&o.file, "from", "", "continue at the offsets in a `FILE`, whose lines are TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET")
+	f.BoolVar(&o.execute, "execute", false, "change the offsets instead of only printing the plan")
+	f.BoolVar(&o.share, "share", false, "a group that does not exist yet becomes a share group")
+	cmd.RegisterFlagCompletionFunc("to", cobra.FixedCompletions([]string{"earliest", "latest"}, cobra.ShellCompDirectiveNoFileComp))
+	for _, name := range []string{"by", "shift"} {
+		cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
+	}
+	return cmd
+}
+
+// target reads the flags that say where to.
+func (o resetOptions) target(cmd *cobra.Command, group string, topics []string) (groups.Target, error) {
+	given := slices.DeleteFunc([]string{"to", "by", "shift", "from"}, func(name string) bool { return !cmd.Flags().Changed(name) })
+	if len(given) != 1 {
+		return groups.Target{}, command.Usagef("%s takes exactly one of --to, --by, --shift and --from; it has %s", cmd.CommandPath(), command.Plural(int64(len(given)), "of them"))
+	}
+	switch given[0] {
+	case "to":
+		at, err := parseResetTarget(o.to, time.Now())
+		return groups.Target{To: at}, err
+	case "by":
+		d, err := time.ParseDuration(o.by)
+		if err != nil || d > 0 {
+			return groups.Target{}, command.Usagef("--by is %q; it counts back from now, such as -1h or -90s", o.by)
+		}
+		return groups.Target{To: offsets.Since(time.Now().Add(d))}, nil
+	case "shift":
+		return groups.Target{Shift: &o.shift}, nil
+	}
+	if len(topics) > 0 {
+		return groups.Target{}, command.Usagef("--from names the topics itself; leave out %s", strings.Join(topics, ", "))
+	}
+	text, err := textfile.Read(o.file)
+	if err != nil {
+		return groups.Target{}, fmt.Errorf("cannot read --from: %w", err)
+	}
+	plans, err := textfile.Offsets(text, []string{group})
+	if err != nil {
+		return groups.Target{}, fmt.Errorf("%s: %w", o.file, err)
+	}
+	if len(plans[group]) == 0 {
+		return groups.Target{}, fmt.Errorf("%s has no line for group %s", o.file, group)
+	}
+	return groups.Target{Offsets: plans[group]}, nil
+}
+
+// parseResetTarget reads a position, or a time without the @ that positions have before it.
+func parseResetTarget(text string, now time.Time) (offsets.Position, error) {
+	at, err := command.ParsePosition("--to", text, now)
+	if err == nil {
+		return at, nil
+	}
+	t, err := command.ParseTime(text, now)
+	if err != nil {
+		return offsets.Position{}, command.Usagef("--to is %q; it is %s", text, resetTargetHelp)
+	}
+	return offsets.Since(t), nil
+}
+
+func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []string) error {
+	target, err := o.target(cmd, group, topics)
+	if err != nil {
+		return err
+	}
+	cl, err := o.Open(cmd, nil)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	g, err := checkReset(cmd, cl, group, o)
+	if err == nil {
+		err = cl.FetchOffsets(cmd.Context(), g)
+	}
+	if err != nil {
+		return err
+	}
+	r := groupResetter{Cluster: cl, group: g, target: target}
+	if err := r.makePlan(cmd.Context(), topics); err != nil {
+		return err
+	}
+	var failures command.Failures
+	if o.execute {
+		refused, err := groups.Commit(cmd.Context(), cl.Admin, g, r.plan.Offsets())
+		if err != nil {
+			return fmt.Errorf("group %s was not reset: %w", group, faults.Explain(err))
+		}
+		r.failed = make(map[kafka.TopicPartition]error)
+		for _, p := range refused {
+			r.failed[p.TopicPartition] = p.Err
+			failures.Add("partition %d of %s was not reset: %w", p.Partition, p.Topic, faults.Explain(p.Err))
+		}
+	}
+	if err := r.print(cmd, o); err != nil {
+		return err
+	}
+	switch done := len(r.plan) - len(r.failed); {
+	case !o.execute:
+		cmd.PrintErrln("Nothing was changed; --execute does it.")
+	case !o.out.JSON && done > 0:
+		cmd.PrintErrf("Reset group %s in %s: it continues at the offsets under NEW.\n", group, command.Plural(int64(done), "partition"))
+	}
+	return failures.Error()
+}
+
+// checkReset finds the group, and checks that it has no members; a dry run only warns of them. A reset creates a group that does not exist.
+func checkReset(cmd *cobra.Command, c *command.Cluster, name string, o resetOptions) (*groups.Group, error) {
+	all, err := c.Groups(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	g := groups.Find(all, name)
+	switch {
+	case g == nil && o.share:
+		return &groups.Group{Name: name, Type: groups.Share}, nil
+	case g == nil:
+		return &groups.Group{Name: name, Type: groups.Classic}, nil
+	case o.share && g.Type != groups.Share:
+		return nil, fmt.Errorf("group %s is no share group, but of type %s; leave out --share to reset it", name, g.Type)
+	case g.Idle():
+		return g, nil
+	case o.execute:
+		return nil, fmt.Errorf("group %s has members (it is %s), which would overwrite the new offsets; stop them, then reset it", name, g.State)
+	}
+	cmd.PrintErrf("Group %s has members (it is %s); it can be reset when they have stopped.\n", name, g.State)
+	return g, nil
+}
+
+// groupResetter resets one group.
+type groupResetter struct {
+	*command.Cluster
+	group  *groups.Group
+	target groups.Target
+	plan   groups.Plan
+	failed map[kafka.TopicPartition]error // of the commit
+}
+
+// makePlan fills the plan.
+func (r *groupResetter) makePlan(ctx context.Context, words []string) error {
+	scope, err := r.scope(ctx, words)
+	if err != nil {
+		return err
+	}
+	var partitions []kafka.TopicPartition
+	for _, topic := range command.SortedKeys(scope) {
+		partitions = append(partitions, offsets.Partitions(topic, scope[topic]...)...)
+	}
+	r.plan, err = r.group.PlanReset(ctx, r.Leaders(false), partitions, r.target)
+	if _, ok := errors.AsType[groups.NoOffset](err); ok {
+		return fmt.Errorf("group %s has %w; --to sets one", r.group.Name, err)
+	}
+	return err
+}
+
+// scope returns the partitions to reset by topic: those of the words, of the file, or that have offsets.
+func (r *groupResetter) scope(ctx context.Context, words []string) (map[string][]int32, error) {
+	scope := make(map[string][]int32)
+	for _, word := range words {
+		topic, list, _ := strings.Cut(word, ":")
+		all, err := r.partitionsOf(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		some, err := command.ParsePartitions("what is after the topic", list, all)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", topic, err)
+		}
+		scope[topic] = append(scope[topic], some...)
+	}
+	if len(words) > 0 {
+		return scope, nil
+	}
+	if r.group.Type == groups.Streams && r.target.Offsets == nil {
+		if groups.Describe(ctx, r.Client, r.group); r.group.Err != nil {
+			return nil, fmt.Errorf("the topics of the group %s: %w", r.group.Name, faults.Explain(r.group.Err))
+		}
+	}
+	of := r.group.ResetScope()
+	if r.target.Offsets != nil {
+		of = r.target.Offsets.Sorted()
+	}
+	if len(of) == 0 {
+		return nil, fmt.Errorf("group %s has committed no offsets; name the topics that it is to read", r.group.Name)
+	}
+	for _, tp := range of {
+		scope[tp.Topic] = append(scope[tp.Topic], tp.Partition)
+	}
+	for _, topic := range command.SortedKeys(scope) {
+		all, err := r.partitionsOf(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range scope[topic] {
+			if !slices.Contains(all, p) {
+				return nil, fmt.Errorf("topic %s has no partition %d; it has %s, from 0", topic, p, command.Plural(int64(len(all)), "partition"))
+			}
+		}
+	}
+	return scope, nil
+}
+
+func (r *groupResetter) partitionsOf(ctx context.Context, topic string) ([]int32, error) {
+	detail, err := r.Topic(ctx, topic)
+	return detail.Partitions.Numbers(), err
+}
+
+// resetLine is a line of `group reset --output json`.
+type resetLine struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Committed *int64 `json:"committed"` // before; null when there was none
+	Offset    int64  `json:"offset"`
+	Lag       int64  `json:"lag"` // of the new offset
+	Executed  bool   `json:"executed"`
+}
+
+func (r *groupResetter) print(cmd *cobra.Command, o resetOptions) error {
+	columns := []string{"TOPIC", ">PARTITION", ">COMMITTED", ">NEW", ">LAG"}
+	if len(r.failed) > 0 {
+		columns = append(columns, "RESET")
+	}
+	t := command.NewTable(columns...)
+	for _, s := range r.plan {
+		line := resetLine{r.group.Name, s.Topic, s.Partition, s.Before, s.After, s.End - s.After, o.execute && r.failed[s.TopicPartition] == nil}
+		before := "-"
+		if s.Before != nil {
+			before = fmt.Sprint(*s.Before)
+		}
+		if o.out.JSON {
+			if err := command.PrintJSON(cmd.OutOrStdout(), line); err != nil {
+				return err
+			}
+			continue
+		}
+		cells := []any{s.Topic, s.Partition, before, line.Offset, line.Lag}
+		if len(r.failed) > 0 {
+			cells = append(cells, map[bool]string{true: "yes", false: "no"}[line.Executed])
+		}
+		t.Add(cells...)
+	}
+	if !o.out.JSON {
+		t.Print(cmd.OutOrStdout())
+	}
+	return nil
+}

@@ -1,0 +1,191 @@
+package grouptools
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// delete deletes whole groups.
+func (g *consumerGroups) delete() error {
+	names, err := g.groupNames()
+	if err != nil {
+		return err
+	}
+	deleted, failed := g.requestDelete(names)
+	g.reportDeletion("consumer", deleted, failed)
+	return nil
+}
+
+func (g *consumerGroups) reportDeletion(kind string, deleted []string, failed map[string]string) {
+	slices.Sort(deleted)
+	if len(failed) == 0 {
+		g.Printf("Deletion of requested %s groups (%s) was successful.\n", kind, strings.Join(deleted, ", "))
+		return
+	}
+	g.printError("Deletion of some %s groups failed:", kind)
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		g.Printf("* Group '%s' could not be deleted due to: %s\n", name, failed[name])
+	}
+	if len(deleted) > 0 {
+		g.Printf("\nThese %s groups were deleted successfully: %s\n", kind, strings.Join(deleted, ", "))
+	}
+}
+
+// requestDelete deletes groups and returns the names of those that are gone, and why the others are not. Groups
+// whose coordinator cannot answer yet are asked for again.
+func (g *consumerGroups) requestDelete(names []string) (deleted []string, failed map[string]string) {
+	c, cancel := g.bounded()
+	defer cancel()
+	failed = make(map[string]string)
+	errs := groups.Delete(c, g.admin.Raw, names...)
+	for _, name := range names {
+		if errs[name] != nil {
+			failed[name] = javaText(errs[name])
+		} else {
+			deleted = append(deleted, "'"+name+"'")
+		}
+	}
+	return deleted, failed
+}
+
+// deleteOffsets deletes the offsets that a group has committed of topics, or of some of their partitions.
+func (g *consumerGroups) deleteOffsets() error {
+	if len(g.Of["group"]) > 1 {
+		return errors.New("Found multiple arguments for option group, but you asked for only one")
+	}
+	results := make(map[kafka.TopicPartition]error)
+	partitions, err := g.partitionsToDelete(g.Of["topic"], results)
+	if err != nil {
+		return err
+	}
+	g.deleteOffsetsOf(g.Get("group"), partitions, results)
+	return nil
+}
+
+// partitionsToDelete reads topics and topics with some of their partitions. The error of a topic that is not there is filed under
+// partition -1.
+func (g *consumerGroups) partitionsToDelete(topics []string, results map[kafka.TopicPartition]error) ([]kafka.TopicPartition, error) {
+	var partitions []kafka.TopicPartition
+	for _, word := range topics {
+		if strings.Contains(word, ":") {
+			some, err := g.parsePartitions(word)
+			if err != nil {
+				return nil, err
+			}
+			partitions = append(partitions, some...)
+			continue
+		}
+		all, err := g.partitionsOf(word)
+		if err != nil {
+			results[kafka.TopicPartition{Topic: word, Partition: -1}] = err
+		}
+		partitions = append(partitions, all...)
+	}
+	return partitions, nil
+}
+
+// deleteOffsetsOf deletes the offsets of partitions, and prints the result of each with those that are filed already.
+func (g *consumerGroups) deleteOffsetsOf(group string, partitions []kafka.TopicPartition, results map[kafka.TopicPartition]error) {
+	slices.SortFunc(partitions, offsets.Compare)
+	partitions = slices.Compact(partitions)
+	top := g.requestOffsetDelete(group, partitions, results)
+	switch {
+	case top == nil:
+		g.Printf("Request succeeded for deleting offsets from group %s.\n", group)
+	case oneOf(top, kerr.InvalidGroupID, kerr.GroupIDNotFound, kerr.GroupAuthorizationFailed, kerr.NonEmptyGroup):
+		g.printError("%s", faults.Explain(top))
+	case oneOf(top, kerr.GroupSubscribedToTopic, kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition):
+		g.printError("Encountered some partition-level error, see the follow-up details.")
+	default:
+		name := top.Error()
+		if code, ok := errors.AsType[*kerr.Error](top); ok {
+			name = code.Message
+		}
+		g.printError("Encountered some unknown error: %s", name)
+	}
+	g.printDeletions(results)
+}
+
+func oneOf(err error, codes ...error) bool {
+	return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(err, code) })
+}
+
+// requestOffsetDelete sends the request and files the result of each partition. It returns the first error, in
+// the order of the partitions; an error of the group is one of all its partitions.
+func (g *consumerGroups) requestOffsetDelete(group string, partitions []kafka.TopicPartition, results map[kafka.TopicPartition]error) error {
+	c, cancel := g.bounded()
+	defer cancel()
+	request := kmsg.NewPtrOffsetDeleteRequest()
+	request.Group = group
+	for i, tp := range partitions {
+		if i == 0 || partitions[i-1].Topic != tp.Topic {
+			topic := kmsg.NewOffsetDeleteRequestTopic()
+			topic.Topic = tp.Topic
+			request.Topics = append(request.Topics, topic)
+		}
+		p := kmsg.NewOffsetDeleteRequestTopicPartition()
+		p.Partition = tp.Partition
+		topic := &request.Topics[len(request.Topics)-1]
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	var response *kmsg.OffsetDeleteResponse
+	err := faults.Settled(c, func() (err error) {
+		if response, err = request.RequestWith(c, g.admin.Raw); err == nil {
+			err = faults.Code(response.ErrorCode, nil)
+		}
+		return err
+	})
+	if err != nil {
+		for _, tp := range partitions {
+			results[tp] = err
+		}
+		return err
+	}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			results[kafka.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = faults.Code(p.ErrorCode, nil)
+		}
+	}
+	for _, tp := range partitions {
+		if results[tp] != nil {
+			return results[tp]
+		}
+	}
+	return nil
+}
+
+func (g *consumerGroups) printDeletions(results map[kafka.TopicPartition]error) {
+	width := 15
+	for tp := range results {
+		width = max(width, len(tp.Topic))
+	}
+	row := func(topic, partition, status string) { g.Printf("\n%-*s %-10s %-15s", width, topic, partition, status) }
+	row("TOPIC", "PARTITION", "STATUS")
+	// Kafka sorts by the text of topic and partition, so that partition 10 comes before 2.
+	byText := func(a, b kafka.TopicPartition) int {
+		return cmp.Compare(fmt.Sprint(a.Topic, a.Partition), fmt.Sprint(b.Topic, b.Partition))
+	}
+	for _, tp := range slices.SortedFunc(maps.Keys(results), byText) {
+		partition, status := fmt.Sprint(tp.Partition), "Successful"
+		if tp.Partition < 0 {
+			partition = missing
+		}
+		if err := results[tp]; err != nil {
+			status = "Error: " + javaText(err)
+		}
+		row(tp.Topic, partition, status)
+	}
+	g.Printf("\n")
+}

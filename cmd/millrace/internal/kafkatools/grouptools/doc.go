@@ -1,0 +1,2 @@
+// Package grouptools has Kafka's tools for groups.
+package grouptools

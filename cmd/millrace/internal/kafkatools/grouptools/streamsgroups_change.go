@@ -1,0 +1,232 @@
+package grouptools
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// delete deletes whole groups, of those that are streams groups and empty, and their internal topics with --delete-all-internal-topics.
+func (g *streamsGroups) delete() error {
+	groups, err := g.listed(nil)
+	if err != nil {
+		return nestedError(err)
+	}
+	states := make(map[string]string, len(groups))
+	for _, group := range groups {
+		states[group.Name] = group.State
+	}
+	names := slices.Sorted(maps.Keys(states))
+	if !g.Has("all-groups") {
+		names = slices.Compact(slices.Sorted(slices.Values(g.Of["group"])))
+	}
+	refused := make(map[string]string)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		switch state, known := states[name]; {
+		case !known:
+			refused[name] = fmt.Sprintf("java.lang.IllegalArgumentException: Group '%s' does not exist or is not a streams group.", name)
+		case state == "Dead":
+			refused[name] = fmt.Sprintf("java.lang.IllegalStateException: Streams group '%s' group state is DEAD.", name)
+		case state != "Empty":
+			refused[name] = fmt.Sprintf("%s: Streams group '%s' is not EMPTY.", faults.Exception(kerr.NonEmptyGroup), name)
+		default:
+			return false
+		}
+		return true
+	})
+	internal := make(map[string][]string)
+	if g.Has("delete-all-internal-topics") {
+		for _, name := range names { // their coordinators forget them with the group
+			if topics := g.internalTopics(name); len(topics) > 0 {
+				internal[name] = topics
+			}
+		}
+	}
+	asked := slices.Clone(names)
+	_, failed := g.requestDelete(names)
+	deleted := slices.DeleteFunc(asked, func(name string) bool { return failed[name] != "" })
+	left := g.deleteInternalTopics(deleted, internal)
+	maps.Copy(failed, refused)
+	if len(failed) == 0 {
+		g.Printf("Deletion of requested streams groups (%s) was successful.\n", quoted(deleted))
+	} else {
+		g.printError("Deletion of some streams groups failed:")
+		for _, name := range slices.Sorted(maps.Keys(failed)) {
+			g.Printf("* Group '%s' could not be deleted due to: %s\n", name, failed[name])
+		}
+		if len(deleted) > 0 {
+			g.Printf("\nThese streams groups were deleted successfully: %s.\n", quoted(deleted))
+		}
+	}
+	switch {
+	case len(internal) == 0 || len(deleted) == 0:
+	case len(left) == 0:
+		g.Printf("Deletion of associated internal topics of the streams groups (%s) was successful.\n",
+			quoted(slices.DeleteFunc(deleted, func(name string) bool { return len(internal[name]) == 0 })))
+	default:
+		g.Printf("Deletion of some associated internal topics failed:\n")
+		for _, name := range slices.Sorted(maps.Keys(left)) {
+			g.Printf("* Internal topics of the streams group '%s' could not be deleted due to: %s\n", name, javaText(left[name]))
+		}
+	}
+	return nil
+}
+
+// deleteInternalTopics deletes the topics of groups that are gone. It returns the errors by group.
+func (g *streamsGroups) deleteInternalTopics(groups []string, internal map[string][]string) map[string]error {
+	failed := make(map[string]error)
+	for _, name := range groups {
+		if len(internal[name]) == 0 {
+			continue
+		}
+		left, err := g.deleteTopics(internal[name])
+		for _, topic := range left {
+			g.Printf("Failed to delete internal topic: %s\n", topic)
+		}
+		if err != nil {
+			failed[name] = err
+		}
+	}
+	return failed
+}
+
+// inputOffsets returns the partitions of input topics that a group has committed offsets of.
+func (g *streamsGroups) inputOffsets(name string) ([]kafka.TopicPartition, error) {
+	group, err := g.describedOne(name)
+	if err != nil {
+		return nil, nestedError(err)
+	}
+	committed, err := g.committed(name)
+	inputs := group.Inputs()
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(committed), offsets.Compare), func(tp kafka.TopicPartition) bool {
+		_, input := slices.BinarySearch(inputs, tp.Topic)
+		return !input
+	}), err
+}
+
+// deleteOffsets deletes the offsets that a group has committed of input topics.
+func (g *streamsGroups) deleteOffsets() error {
+	results := make(map[kafka.TopicPartition]error)
+	find := func() ([]kafka.TopicPartition, error) { return g.partitionsToDelete(g.Of["input-topic"], results) }
+	if g.Has("all-input-topics") {
+		find = func() ([]kafka.TopicPartition, error) { return g.inputOffsets(g.Get("group")) }
+	}
+	partitions, err := find()
+	if err != nil {
+		return err
+	}
+	g.deleteOffsetsOf(g.Get("group"), partitions, results)
+	return nil
+}
+
+// reset plans new offsets for groups that have no members. With --execute it commits them, and deletes the internal topics that the options name.
+func (g *streamsGroups) reset() error {
+	names, err := g.groupNames()
+	if err != nil {
+		return err
+	}
+	groups, err := g.described(names...)
+	if err != nil {
+		return nestedError(err)
+	}
+	plans := make(map[string]offsets.Map, len(names))
+	for _, name := range names {
+		group := groups[name]
+		missing := errors.Is(group.Err, kerr.GroupIDNotFound)
+		switch {
+		case group.Err != nil && !missing:
+			return nestedError(group.Err)
+		case missing || group.State == "Empty" || group.State == "Dead":
+			if plans[name], err = g.resetGroup(name); err != nil {
+				return err
+			}
+			if !missing && g.Has("execute") {
+				g.deleteInternalAfterReset(name)
+			}
+		default:
+			g.printError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", name, group.State)
+			plans[name] = nil
+		}
+	}
+	if g.Has("export") {
+		g.export(plans)
+		return nil
+	}
+	row := func(group, topic string, partition, offset any) {
+		g.Printf("\n%-30s %-30s %-10v %-15v", group, topic, partition, offset)
+	}
+	if len(plans) > 0 {
+		row("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
+	}
+	for _, name := range slices.Sorted(maps.Keys(plans)) {
+		for _, tp := range plans[name].Sorted() {
+			row(name, tp.Topic, tp.Partition, plans[name][tp])
+		}
+	}
+	g.Printf("\n")
+	return nil
+}
+
+func (g *streamsGroups) resetGroup(name string) (offsets.Map, error) {
+	partitions, err := g.scope(name)
+	if err != nil {
+		return nil, err
+	}
+	p, err := g.plan(name, partitions)
+	if err != nil || !g.Has("execute") || len(p) == 0 {
+		return p, err
+	}
+	return p, g.commit(name, p)
+}
+
+// scope returns the partitions that are reset: those of --all-input-topics or --input-topic. --from-file names its own.
+func (g *streamsGroups) scope(name string) ([]kafka.TopicPartition, error) {
+	switch {
+	case g.Has("all-input-topics"):
+		return g.inputOffsets(name)
+	case g.Has("from-file") && !g.Has("input-topic"):
+		return nil, nil
+	case !g.Has("input-topic"):
+		return nil, g.Options.Misuse("One of the reset scopes should be defined: --all-topics, --topic.")
+	}
+	partitions, err := g.namedPartitions(g.Of["input-topic"])
+	if err != nil {
+		return nil, err
+	}
+	if err := g.checkPartitions(partitions); err != nil {
+		return nil, err
+	}
+	committed, err := g.committed(name)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(partitions, func(tp kafka.TopicPartition) bool { _, ok := committed[tp]; return !ok }) {
+		g.printError("One or more topics are not part of the group '%s'.", name)
+		return nil, nil
+	}
+	return partitions, nil
+}
+
+// deleteInternalAfterReset deletes the internal topics that the command line means.
+func (g *streamsGroups) deleteInternalAfterReset(name string) {
+	topics := g.Of["delete-internal-topic"]
+	if g.Has("delete-all-internal-topics") {
+		topics = g.internalTopics(name)
+	}
+	if len(topics) == 0 {
+		return
+	}
+	switch _, err := g.deleteTopics(topics); {
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		g.printError("Deleting internal topics for group '%s' failed because the topics do not exist.", name)
+	case err != nil:
+		g.printError("Deleting internal topics for group '%s' failed due to %s", name, javaText(err))
+	}
+}

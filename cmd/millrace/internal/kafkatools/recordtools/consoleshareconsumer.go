@@ -1,0 +1,110 @@
+package recordtools
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+func consoleShareConsumerOptions() *tool.Options {
+	return tool.NewOptions("This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to consume from."},
+		tool.Option{Name: "consumer-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "(DEPRECATED) As --command-property."},
+		tool.Option{Name: "command-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "A property of the consumer, as key=value; may be repeated."},
+		tool.Option{Name: "consumer-config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; --command-property goes before it."},
+		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter."},
+		tool.Option{Name: "property", Kind: tool.Text, Label: "prop", Many: true, Help: "(DEPRECATED) As --formatter-property."},
+		tool.Option{Name: "formatter-property", Kind: tool.Text, Label: "prop", Many: true, Help: consoleFormatterHelp},
+		tool.Option{Name: "formatter-config", Kind: tool.Text, Label: "config file", Help: "A file of such properties; --formatter-property goes before it."},
+		tool.Option{Name: "max-messages", Kind: tool.Integer, Label: "num_messages", Help: "Exit after this many records; without it, keep reading."},
+		tool.Option{Name: "timeout-ms", Kind: tool.Integer, Label: "timeout_ms", Help: "End when no record came for so long."},
+		tool.Option{Name: "reject", Help: "Reject the records that are printed: the group does not deliver them again."},
+		tool.Option{Name: "release", Help: "Release the records that are printed: the group delivers them again."},
+		tool.Option{Name: "reject-message-on-error", Help: "Reject a record that cannot be printed, and continue."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
+		tool.Option{Name: "key-deserializer", Kind: tool.Text, Label: "deserializer for keys", Help: "The class that reads keys."},
+		tool.Option{Name: "value-deserializer", Kind: tool.Text, Label: "deserializer for values", Help: "The class that reads values."},
+		tool.Option{Name: "enable-systest-events", Help: "Print shutdown_complete at the end."},
+		tool.Option{Name: "group", Kind: tool.Text, Label: "share group id", Help: "The share group to be a member of (default: console-share-consumer)."},
+	)
+}
+
+// consoleShareConsumer is one run of kafka-console-share-consumer. It reads and prints as kafka-console-consumer does, and
+// acknowledges each record.
+type consoleShareConsumer struct{ *consoleConsumer }
+
+func ConsoleShareConsumer(c *tool.Call) error {
+	o := consoleShareConsumerOptions()
+	v, err := o.Parse(c.Args)
+	if err != nil {
+		return o.Misuse("%s", err)
+	}
+	if err := v.HelpOrVersion(c.Args); err != nil {
+		return err
+	}
+	s := consoleShareConsumer{&consoleConsumer{Call: c, Values: v, share: true}}
+	s.settle, s.finish = s.acknowledge, s.flush
+	if err := s.prepare(); err != nil {
+		return err
+	}
+	return s.consume()
+}
+
+func (s consoleShareConsumer) prepare() error {
+	o := s.Values.Options
+	if !s.Has("topic") {
+		return o.Misuse("--topic is a required argument")
+	}
+	if err := s.Require("bootstrap-server"); err != nil {
+		return err
+	}
+	if s.Has("reject") && s.Has("release") {
+		return o.Misuse("At most one of --reject and --release may be specified.")
+	}
+	s.group = "console-share-consumer"
+	p, err := s.load("consumer-config", "console-share-consumer")
+	if err != nil {
+		return err
+	}
+	s.props = p
+	if s.options, err = p.Consumer(); err != nil {
+		return err
+	}
+	member, err := p.ShareGroup(s.group)
+	if err != nil {
+		return err
+	}
+	s.options = append(append(s.options, member...), kgo.ConsumeTopics(s.Get("topic")))
+	return s.chooseFormat()
+}
+
+// acknowledge accepts, releases or rejects a record, as the options say.
+func (s consoleShareConsumer) acknowledge(_ *kgo.Client, r *kgo.Record, failed error) error {
+	switch {
+	case failed != nil && !s.Has("reject-message-on-error"):
+		return tool.Terse("Unknown error when running consumer: %s", failed) // leaving the group releases the record
+	case failed != nil:
+		fmt.Fprintf(s.Stderr, "Error processing message, rejecting this message: %s\n", failed)
+		r.Ack(kgo.AckReject)
+	case s.Has("reject"):
+		r.Ack(kgo.AckReject)
+	case s.Has("release"):
+		r.Ack(kgo.AckRelease)
+	default:
+		r.Ack(kgo.AckAccept)
+	}
+	return nil
+}
+
+// flush sends the acknowledgements that wait.
+func (s consoleShareConsumer) flush(ctx context.Context, cl *kgo.Client) error {
+	if err := cl.FlushAcks(ctx); err != nil {
+		return fmt.Errorf("group %s did not receive all acknowledgements, and delivers some of the printed records again: %w", s.group, faults.Explain(err))
+	}
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package recordtools has Kafka's tools that write and read records.
+package recordtools

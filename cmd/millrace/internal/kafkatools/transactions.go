@@ -1,0 +1,255 @@
+package kafkatools
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/txns"
+)
+
+// transactionConnection is how kafka-transactions reaches the cluster.
+var transactionConnection = []tool.Argument{
+	{Long: "command-config", Value: "FILE", Help: "A file of properties for the client."},
+	{Long: "bootstrap-server", Value: "host:port", Required: true, Help: "The brokers to ask first."},
+}
+
+// transactionCommand is a command of the tool. numbers are the options that take whole numbers.
+type transactionCommand struct {
+	name, about string
+	options     []tool.Argument
+	numbers     []string
+	run         func(c *tool.Call, client *kgo.Client, a tool.Arguments) error
+}
+
+var transactionCommands = []transactionCommand{
+	{"list", "list transactions", []tool.Argument{
+		{Long: "duration-filter", Value: "DURATION_FILTER", Help: "List transactions that began more milliseconds ago; all, where it is negative."},
+		{Long: "transactional-id-pattern", Value: "TRANSACTIONAL_ID_PATTERN", Help: "List transactional ids that match a regular expression (RE2) as a whole."},
+	}, []string{"duration-filter"}, listTransactions},
+	{"describe", "describe the state of an active transactional-id", []tool.Argument{
+		{Long: "transactional-id", Value: "TRANSACTIONAL_ID", Required: true, Help: "The transactional id."},
+	}, nil, describeTransaction},
+	{"describe-producers", "describe the states of active producers for a topic partition", []tool.Argument{
+		{Long: "broker-id", Value: "BROKER_ID", Help: "Ask the replica on this broker instead of the leader."},
+		{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic."},
+		{Long: "partition", Value: "PARTITION", Required: true, Help: "The partition."},
+	}, []string{"broker-id", "partition"}, describeProducers},
+	{"abort", "abort a hanging transaction (requires administrative privileges)", []tool.Argument{
+		{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic."},
+		{Long: "partition", Value: "PARTITION", Required: true, Help: "The partition."},
+		{Long: "start-offset", Value: "START_OFFSET", Help: "Where the transaction begins; brokers before 3.0 need the other three."},
+		{Long: "producer-id", Value: "PRODUCER_ID", Help: "The producer's id."},
+		{Long: "producer-epoch", Value: "PRODUCER_EPOCH", Help: "The producer's epoch."},
+		{Long: "coordinator-epoch", Value: "COORDINATOR_EPOCH", Help: "The coordinator's epoch."},
+	}, []string{"partition", "start-offset", "producer-id", "producer-epoch", "coordinator-epoch"}, abortTransaction},
+	{"find-hanging", "find hanging transactions", []tool.Argument{
+		{Long: "broker-id", Value: "BROKER_ID", Help: "Look at the partitions of this broker."},
+		{Long: "max-transaction-timeout", Value: "MAX_TRANSACTION_TIMEOUT", Help: "How many minutes a transaction may take; 15 by default."},
+		{Long: "topic", Value: "TOPIC", Help: "Look at this topic."},
+		{Long: "partition", Value: "PARTITION", Help: "Look at this partition of the topic."},
+	}, []string{"broker-id", "max-transaction-timeout", "partition"}, findHanging},
+}
+
+func runTransactions(c *tool.Call) error {
+	const script = "kafka-transactions.sh"
+	var names []string
+	for _, command := range transactionCommands {
+		names = append(names, command.name)
+	}
+	fail := func(err error) error {
+		return tool.Terse("%s\n%s: error: %v", tool.ArgumentUsage(script, transactionConnection, "COMMAND ..."), script, err)
+	}
+	if slices.Contains(c.Args, "-h") || slices.Contains(c.Args, "--help") {
+		for _, command := range transactionCommands {
+			if slices.Contains(c.Args, command.name) {
+				c.PrintHelp(tool.ArgumentUsage(script+" "+command.name, command.options, ""), command.about, command.options)
+				return nil
+			}
+		}
+		c.PrintHelp(tool.ArgumentUsage(script, transactionConnection, "COMMAND ..."), "Look at the transactions of a cluster, and find and abort those that hang.", transactionConnection)
+		for _, command := range transactionCommands {
+			c.Printf("  %-40s %s\n", command.name, command.about)
+		}
+		return nil
+	}
+	to, rest, err := tool.ParseArguments(c.Args, transactionConnection)
+	if err != nil {
+		return fail(err)
+	}
+	if len(rest) == 0 {
+		return fail(fmt.Errorf("too few arguments"))
+	}
+	i := slices.Index(names, rest[0])
+	if i < 0 {
+		return fail(fmt.Errorf("invalid choice: '%s' (choose from '%s')", rest[0], strings.Join(names, "', '")))
+	}
+	command := transactionCommands[i]
+	a, rest, err := tool.ParseArguments(rest[1:], command.options)
+	if err == nil && len(rest) > 0 {
+		err = fmt.Errorf("unrecognized arguments: '%s'", rest[0])
+	}
+	for _, name := range command.numbers {
+		if _, wrong := strconv.ParseInt(a.Last(name), 10, 64); err == nil && a.Has(name) && wrong != nil {
+			err = fmt.Errorf("argument --%s: could not convert '%s' to a number", name, a.Last(name))
+		}
+	}
+	if err != nil {
+		return fail(err)
+	}
+	client, err := c.Client(to.Last("bootstrap-server"), to.Last("command-config"))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return command.run(c, client, a)
+}
+
+// failed is how the tool ends that could not do something.
+func failed(doing string, err error) error {
+	return tool.Terse("%s: %v. Enable debug logging for additional detail.", doing, faults.Explain(err))
+}
+
+func listTransactions(c *tool.Call, client *kgo.Client, a tool.Arguments) error {
+	list, err := txns.List(c, client, txns.Filter{Longer: a.Whole("duration-filter", -1), Pattern: a.Last("transactional-id-pattern")})
+	if err != nil {
+		return failed("Failed to list transactions", err)
+	}
+	var rows [][]string
+	for _, t := range list {
+		rows = append(rows, []string{t.ID, fmt.Sprint(t.Coordinator), fmt.Sprint(t.ProducerID), t.State})
+	}
+	prettyTable(c, []string{"TransactionalId", "Coordinator", "ProducerId", "TransactionState"}, rows)
+	return nil
+}
+
+func describeTransaction(c *tool.Call, client *kgo.Client, a tool.Arguments) error {
+	id := a.Last("transactional-id")
+	d, err := txns.Describe(c, client, id)
+	if err != nil {
+		return failed("Failed to describe transaction state of transactional-id `"+id+"`", err)
+	}
+	began, took := "None", "None"
+	if d.StartTimestamp >= 0 {
+		began, took = fmt.Sprint(d.StartTimestamp), fmt.Sprint(time.Now().UnixMilli()-d.StartTimestamp)
+	}
+	var partitions []string
+	for _, p := range d.Partitions() {
+		partitions = append(partitions, p.String())
+	}
+	prettyTable(c, []string{"CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState", "TransactionTimeoutMs", "CurrentTransactionStartTimeMs", "TransactionDurationMs", "TopicPartitions"},
+		[][]string{{fmt.Sprint(d.Coordinator), id, fmt.Sprint(d.ProducerID), fmt.Sprint(d.ProducerEpoch), d.State, fmt.Sprint(d.TimeoutMillis), began, took, strings.Join(partitions, ",")}})
+	return nil
+}
+
+func describeProducers(c *tool.Call, client *kgo.Client, a tool.Arguments) error {
+	p, broker := partitionOf(a), int32(a.Whole("broker-id", -1))
+	list, err := txns.Producers(c, client, []txns.Partition{p}, broker)
+	if err != nil {
+		where := "leader"
+		if broker >= 0 {
+			where = fmt.Sprintf("broker %d", broker)
+		}
+		return failed(fmt.Sprintf("Failed to describe producers for partition %s on %s", p, where), err)
+	}
+	var rows [][]string
+	for _, one := range list {
+		began := "None"
+		if one.CurrentTxnStartOffset >= 0 {
+			began = fmt.Sprint(one.CurrentTxnStartOffset)
+		}
+		rows = append(rows, []string{fmt.Sprint(one.ProducerID), fmt.Sprint(one.ProducerEpoch), fmt.Sprint(one.CoordinatorEpoch), fmt.Sprint(one.LastSequence), fmt.Sprint(one.LastTimestamp), began})
+	}
+	prettyTable(c, []string{"ProducerId", "ProducerEpoch", "LatestCoordinatorEpoch", "LastSequence", "LastTimestamp", "CurrentTransactionStartOffset"}, rows)
+	return nil
+}
+
+func partitionOf(a tool.Arguments) txns.Partition {
+	return txns.Partition{Topic: a.Last("topic"), Partition: int32(a.Whole("partition", 0))}
+}
+
+func abortTransaction(c *tool.Call, client *kgo.Client, a tool.Arguments) error {
+	one := txns.Producer{Partition: partitionOf(a)}
+	switch {
+	case !a.Has("start-offset") && !a.Has("producer-id"):
+		return tool.Terse("The transaction to abort must be identified either with --start-offset (for brokers on 3.0 or above) or with --producer-id, --producer-epoch, and --coordinator-epoch (for older brokers)")
+	case a.Has("start-offset"):
+		offset := a.Whole("start-offset", 0)
+		list, err := txns.Producers(c, client, []txns.Partition{one.Partition}, -1)
+		if err != nil {
+			return failed(fmt.Sprintf("Failed to validate producer state for partition %s", one.Partition), err)
+		}
+		i := slices.IndexFunc(list, func(p txns.Producer) bool { return p.CurrentTxnStartOffset == offset })
+		if i < 0 {
+			return tool.Terse("Could not find any open transactions starting at offset %d on partition %s", offset, one.Partition)
+		}
+		one = list[i]
+	case !a.Has("producer-epoch"):
+		return tool.Terse("Missing required argument --producer-epoch")
+	case !a.Has("coordinator-epoch"):
+		return tool.Terse("Missing required argument --coordinator-epoch")
+	default:
+		epoch := a.Whole("producer-epoch", 0)
+		if epoch < 0 || epoch > math.MaxInt16 {
+			return tool.Terse("--producer-epoch is %d; an epoch is at most %d", epoch, math.MaxInt16)
+		}
+		one.ProducerID, one.ProducerEpoch, one.CoordinatorEpoch = a.Whole("producer-id", 0), int32(epoch), int32(a.Whole("coordinator-epoch", 0))
+	}
+	if err := txns.Abort(c, client, one); err != nil {
+		return failed(fmt.Sprintf("Failed to abort transaction AbortTransactionSpec(topicPartition=%s, producerId=%d, producerEpoch=%d, coordinatorEpoch=%d)",
+			one.Partition, one.ProducerID, one.ProducerEpoch, max(one.CoordinatorEpoch, 0)), err)
+	}
+	return nil
+}
+
+func findHanging(c *tool.Call, client *kgo.Client, a tool.Arguments) error {
+	switch {
+	case !a.Has("topic") && !a.Has("broker-id"):
+		return tool.Terse("The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search")
+	case a.Has("partition") && !a.Has("topic"):
+		return tool.Terse("The --partition argument requires --topic to be provided")
+	}
+	broker, partitions := int32(a.Whole("broker-id", -1)), []txns.Partition{partitionOf(a)}
+	if !a.Has("partition") {
+		var err error
+		if partitions, err = txns.All(c, client, a.Last("topic"), broker); err != nil {
+			return failed("Failed to list topics", err)
+		}
+	}
+	hanging, err := txns.Hanging(c, client, partitions, broker, time.Duration(a.Whole("max-transaction-timeout", 15))*time.Minute)
+	if err != nil {
+		return failed(fmt.Sprintf("Failed to describe producers for %d partitions", len(partitions)), err)
+	}
+	var rows [][]string
+	for _, p := range hanging {
+		minutes := time.Since(time.UnixMilli(p.LastTimestamp)) / time.Minute
+		rows = append(rows, []string{p.Topic, fmt.Sprint(p.Partition.Partition), fmt.Sprint(p.ProducerID), fmt.Sprint(p.ProducerEpoch), fmt.Sprint(p.CoordinatorEpoch), fmt.Sprint(p.CurrentTxnStartOffset), fmt.Sprint(p.LastTimestamp), fmt.Sprint(int64(minutes))})
+	}
+	prettyTable(c, []string{"Topic", "Partition", "ProducerId", "ProducerEpoch", "CoordinatorEpoch", "StartOffset", "LastTimestamp", "Duration(min)"}, rows)
+	return nil
+}
+
+// prettyTable prints columns as wide as their widest cell, each with a tab behind it.
+func prettyTable(c *tool.Call, head []string, rows [][]string) {
+	rows = append([][]string{head}, rows...)
+	widths := make([]int, len(head))
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	for _, row := range rows {
+		for i, cell := range row {
+			c.Printf("%s%s\t", cell, strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell)))
+		}
+		c.Printf("\n")
+	}
+}

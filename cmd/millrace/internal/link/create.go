@@ -1,0 +1,261 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// linkShape are the flags that say what a link is like.
+type linkShape struct {
+	file, profile string
+	set           []string
+	brokerFiles   bool
+	plan          bool
+}
+
+// linkFlags are the flags that stand for one setting.
+var linkFlags = []struct{ flag, key, help string }{
+	{"from", kafka.LinkServers, "the brokers of the source, as `HOST:PORT` with commas between"},
+	{"topics", kafka.LinkTopics, "the topics to copy: `PATTERNS` of Java with commas between, each for a whole name"},
+	{"groups", kafka.LinkGroups, "the groups whose offsets are copied, as `PATTERNS`"},
+	{"sync", linkproto.SyncKey, "what else is copied: `KINDS` acls and quotas, with a comma between"},
+	{"rate", kafka.LinkRate, "the `BYTES` a second that each broker copies at most, such as 50MiB"},
+	{"writes", kafka.LinkWrites, "what producers do that write to a copy: `MODE` wait lets them retry until the promotion, refuse fails them"},
+	{"replication-factor", "link.replication.factor", "`N` replicas for each partition of a new copy (default as at the source)"},
+}
+
+func (s *linkShape) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	for _, one := range linkFlags {
+		f.String(one.flag, "", one.help)
+		complete := cobra.NoFileCompletions
+		switch one.key {
+		case kafka.LinkWrites:
+			complete = cobra.FixedCompletions([]string{"wait", "refuse"}, cobra.ShellCompDirectiveNoFileComp)
+		case linkproto.SyncKey:
+			complete = cobra.FixedCompletions([]string{"acls", "quotas", "acls,quotas"}, cobra.ShellCompDirectiveNoFileComp)
+		}
+		cmd.RegisterFlagCompletionFunc(one.flag, complete)
+	}
+	f.StringVar(&s.file, "config", "", "a `FILE` of Kafka client properties for the source, such as security.protocol, sasl.* and ssl.*")
+	f.StringVar(&s.profile, "from-profile", "", "the `NAME` of a profile, in place of --config")
+	f.StringArrayVar(&s.set, "set", nil, "a setting of the link, as `KEY=VALUE`; overrides --config; may be repeated")
+	f.BoolVar(&s.brokerFiles, "broker-files", false, "the paths of key stores are those on the brokers; otherwise the stores are read here and sent")
+	f.BoolVar(&s.plan, "plan", false, "have a broker try the source and the rights there, and store nothing")
+	command.Exclusive(cmd, "config", "from-profile")
+	cmd.MarkFlagFilename("config", "properties")
+	cmd.RegisterFlagCompletionFunc("set", cobra.NoFileCompletions)
+	cmd.RegisterFlagCompletionFunc("from-profile", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+		return command.Profiles(), cobra.ShellCompDirectiveNoFileComp
+	})
+}
+
+// settings reads the file and the flags.
+func (s *linkShape) settings(cmd *cobra.Command) (map[string]string, error) {
+	settings, err := s.fromFile(cmd)
+	if err != nil {
+		return nil, err
+	}
+	set, err := command.KeyValues("--set", s.set)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(settings, set)
+	for _, one := range linkFlags {
+		if cmd.Flags().Changed(one.flag) {
+			settings[one.key] = command.FlagText(cmd, one.flag)
+		}
+	}
+	if cmd.Flags().Changed("rate") {
+		rate, err := command.ParseSize("--rate", settings[kafka.LinkRate])
+		if err != nil {
+			return nil, err
+		}
+		settings[kafka.LinkRate] = fmt.Sprint(rate)
+	}
+	if !s.brokerFiles {
+		if err := links.InlineStores(settings); err != nil {
+			return nil, fmt.Errorf("%w; with --broker-files the brokers read it", err)
+		}
+	}
+	return settings, nil
+}
+
+func (s *linkShape) fromFile(cmd *cobra.Command) (map[string]string, error) {
+	file := s.file
+	if s.profile != "" {
+		profile, err := command.ChooseProfile(s.profile)
+		if err != nil {
+			return nil, err
+		}
+		file = profile.File
+	}
+	p, err := dial.LoadUnder(file, nil)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the properties of the source: %w", err)
+	}
+	maps.DeleteFunc(p, func(key, _ string) bool { return command.IsBeside(key) })
+	settings, ignored, err := links.Settings(p)
+	if err != nil {
+		return nil, command.Usagef("%s: %w", file, err)
+	}
+	if len(ignored) > 0 {
+		cmd.PrintErrf("millrace: ignored, as they have no effect on a link: %s\n", strings.Join(ignored, ", "))
+	}
+	return settings, nil
+}
+
+func createCommand() *cobra.Command {
+	var (
+		c     command.Connection
+		out   command.OutputFlag
+		shape linkShape
+	)
+	cmd := &cobra.Command{
+		Use:   "create LINK",
+		Short: "Begin to copy topics of another cluster",
+		Long: `Create stores a link, and the brokers begin to copy the topics that match, those of the future as well.
+
+A broker first logs in to the source and tries its rights there. It needs READ and DESCRIBE_CONFIGS on the topics, and DESCRIBE on the
+groups. For --sync it needs DESCRIBE (acls) and DESCRIBE_CONFIGS (quotas) on the cluster. The command names each right that is missing.`,
+		Example: `  millrace link create eu --from kafka-1.eu:9092 --topics 'orders.*,_schemas' --groups '.*'
+  millrace link create eu --config eu.properties --topics '.*' --rate 50MiB --plan`,
+		Args:              command.Arguments(1, 1, "a name for the link"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "text")
+	shape.flags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		settings, err := shape.settings(cmd)
+		if err != nil {
+			return err
+		}
+		if settings[kafka.LinkServers] == "" {
+			return command.Usagef("say where the source is: --from HOST:PORT, or bootstrap.servers in the file of --config")
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		l, err := links.Create(cmd.Context(), cl.Client, args[0], settings, shape.plan)
+		switch {
+		case err != nil:
+			return fmt.Errorf("the link %s was not created: %w", args[0], err)
+		case shape.plan:
+			return printChecked(cmd, out, args[0])
+		}
+		return printLinked(cmd, &c, out, l)
+	}
+	return cmd
+}
+
+func printChecked(cmd *cobra.Command, out command.OutputFlag, link string) error {
+	if out.JSON {
+		return command.PrintJSON(cmd.OutOrStdout(), map[string]any{"link": link, "ready": true})
+	}
+	fmt.Fprintln(cmd.OutOrStdout(), "The source answers, and no right is missing there. Nothing was changed.")
+	return nil
+}
+
+// printLinked waits for the link's first look at the source, and says what it has found.
+func printLinked(cmd *cobra.Command, c *command.Connection, out command.OutputFlag, l *links.Link) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), 30*time.Second)
+	defer cancel()
+	s, err := l.Refresh(ctx)
+	if err != nil {
+		return fmt.Errorf("the link is stored, but has not reported yet; %s shows it: %w", c.Suggest("link", "status", l.Name), err)
+	}
+	if out.JSON {
+		return command.PrintJSON(cmd.OutOrStdout(), s)
+	}
+	w, linked := cmd.OutOrStdout(), int64(0)
+	if s.Trouble != "" {
+		fmt.Fprintf(w, "%s: %s\n", s.Link, s.Trouble)
+	}
+	for _, t := range s.Topics {
+		if t.State == links.NotCopied {
+			fmt.Fprintf(w, "%s is not copied: %s\n", t.Topic, t.Note)
+		} else {
+			linked++
+		}
+	}
+	behind, err := l.Behind(ctx)
+	if printLinkFindings(w, behind); err != nil {
+		fmt.Fprintf(w, "note: the groups and settings were not compared with the source's: %v\n", err)
+	}
+	if linked > 0 && s.GroupPatterns == "" {
+		fmt.Fprintln(w, "note: without --groups, the link copies no offsets of groups")
+	}
+	switch {
+	case linked > 0:
+		fmt.Fprintf(w, "Linked %s of %s. %s shows how far the copies are.\n", command.Plural(linked, "topic"), l.Name, c.Suggest("link", "status", l.Name))
+	case s.TopicPatterns == "":
+		fmt.Fprintf(w, "The link %s copies no topics until `link alter --topics` or `link back` names some.\n", l.Name)
+	default:
+		fmt.Fprintf(w, "The link %s copies no topic yet. A topic that its user may not describe at the source is hidden from it.\n", l.Name)
+	}
+	return nil
+}
+
+func alterCommand() *cobra.Command {
+	var (
+		c     command.Connection
+		out   command.OutputFlag
+		shape linkShape
+		unset []string
+	)
+	cmd := &cobra.Command{
+		Use:   "alter LINK",
+		Short: "Change what a link copies, or how it logs in",
+		Long: `Alter changes settings of a link. --config replaces all of security.protocol, sasl.* and ssl.*. A new address needs the secrets again.
+A copy that no longer matches --topics goes on until it is promoted or deleted.`,
+		Example: `  millrace link alter eu --topics 'orders.*,invoices'
+  millrace link alter eu --config eu.properties
+  millrace link alter eu --unset link.rate`,
+		Args:              command.Arguments(1, 1, "the name of a link"),
+		ValidArgsFunction: completeLink(&c, nil),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "text")
+	shape.flags(cmd)
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "the `KEY` of a setting to delete; may be repeated")
+	cmd.RegisterFlagCompletionFunc("unset", cobra.NoFileCompletions)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		settings, err := shape.settings(cmd)
+		if err != nil {
+			return err
+		}
+		if len(settings)+len(unset) == 0 {
+			return command.Usagef("nothing to alter: say --topics, --groups, --config or another flag of `%s --help`", cmd.CommandPath())
+		}
+		return withLink(cmd, &c, args[0], func(l *links.Link) error {
+			for _, key := range command.SortedKeys(l.Settings) {
+				if _, again := settings[key]; shape.file+shape.profile != "" && links.Connects(key) && key != kafka.LinkServers && !again {
+					unset = append(unset, key)
+				}
+			}
+			switch l, err := l.Alter(cmd.Context(), settings, unset, shape.plan); {
+			case err != nil:
+				return fmt.Errorf("the link %s was not altered: %w", args[0], err)
+			case shape.plan:
+				return printChecked(cmd, out, args[0])
+			default:
+				return printLinked(cmd, &c, out, l)
+			}
+		})
+	}
+	return cmd
+}

@@ -1,0 +1,209 @@
+package link
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/links"
+)
+
+func promoteCommand() *cobra.Command {
+	var (
+		c         command.Connection
+		out       command.OutputFlag
+		yes       command.YesFlag
+		choice    links.Choice
+		all, plan bool
+		wait      time.Duration
+	)
+	cmd := &cobra.Command{
+		Use:   "promote LINK TOPIC...",
+		Short: "End the copying of topics, and let them take writes",
+		Long: `Promote makes copies ordinary topics of this cluster. Stop their producers and consumers at the source first.
+
+It waits until the source's ends stand still, no transaction is open there, the groups have no members there, all records are here, and the
+offsets of the groups are copied once more. It refuses if the offsets of a group would stay behind, or with --all a topic that the link
+matches. It names the replicas, settings, ACLs and quotas that differ. --plan makes the same checks, and exits with 1 if one blocks.
+
+--force is for a source that is lost. Records that were not copied stay behind, and open transactions are aborted.`,
+		Example: `  millrace link promote eu orders --plan
+  millrace link promote eu orders
+  millrace link promote eu --all --force`,
+		Args:              command.Arguments(1, -1, "the name of a link"),
+		ValidArgsFunction: completeLink(&c, itsCopies),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "text")
+	yes.Flag(cmd)
+	f := cmd.Flags()
+	f.BoolVar(&all, "all", false, "promote all copies of the link")
+	f.BoolVar(&plan, "plan", false, "show what keeps the promotion back, and change nothing")
+	f.BoolVar(&choice.Force, "force", false, "wait for nothing")
+	f.BoolVar(&choice.IgnoreMembers, "ignore-members", false, "do not wait for groups that have members at the source")
+	f.BoolVar(&choice.IgnoreGroups, "ignore-groups", false, "promote although groups have offsets at the source that the link does not copy")
+	f.DurationVar(&wait, "wait", time.Minute, "how long to wait for the source before giving up")
+	command.Exclusive(cmd, "force", "wait")
+	command.Exclusive(cmd, "force", "plan")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		choice.Topics = args[1:]
+		if err := topicsOrAll(cmd, choice.Topics, all); err != nil {
+			return err
+		}
+		return withLink(cmd, &c, args[0], func(l *links.Link) error {
+			if plan {
+				return printPromotionPlan(cmd, out, l, choice)
+			}
+			if choice.Force {
+				if err := yes.Ask(cmd, "Promote without the records that are not copied yet?"); err != nil {
+					return err
+				}
+			}
+			return promoteCopies(cmd, out, l, choice, wait)
+		})
+	}
+	return cmd
+}
+
+func printLinkFindings(w io.Writer, all []links.Finding) {
+	for _, f := range all {
+		label := "note:"
+		if f.Lasts {
+			label = "stop:"
+		} else if f.Blocks {
+			label = "wait:"
+		}
+		fmt.Fprintln(w, label, f)
+	}
+}
+
+func printPromotionPlan(cmd *cobra.Command, out command.OutputFlag, l *links.Link, choice links.Choice) error {
+	p, err := l.Plan(cmd.Context(), choice)
+	if err != nil {
+		return err
+	}
+	if w := cmd.OutOrStdout(); out.JSON {
+		err = command.PrintJSON(w, p)
+	} else {
+		printLinkFindings(w, p.Findings)
+		fmt.Fprintf(w, "%s to promote %s: %s, %s.\n", map[bool]string{true: "Ready", false: "Not ready"}[p.Ready],
+			someTopics(p.Topics), command.Plural(int64(p.Partitions), "partition"), command.Plural(int64(p.Groups), "group"))
+	}
+	if err == nil && !p.Ready {
+		return command.ExitCode(1)
+	}
+	return err
+}
+
+func promoteCopies(cmd *cobra.Command, out command.OutputFlag, l *links.Link, choice links.Choice, wait time.Duration) error {
+	progress := command.NewProgress(cmd.ErrOrStderr())
+	p, err := l.Promote(cmd.Context(), choice, wait, func(obstacles []links.Finding) { progress.Line("waiting: " + obstacles[0].String()) })
+	progress.End()
+	if _, waited := errors.AsType[*links.NotReady](err); waited {
+		return fmt.Errorf("%w\nRun it again when that is settled. --ignore-members leaves running consumers at the source", err)
+	}
+	if err != nil {
+		return err
+	}
+	return printPromotion(cmd.OutOrStdout(), out, p)
+}
+
+// printPromotion returns an error if records may have stayed behind.
+func printPromotion(w io.Writer, out command.OutputFlag, p *links.Promotion) (err error) {
+	if p.Incomplete() {
+		err = fmt.Errorf("the promotion is done, but the source may have records that are not here. "+
+			"Stop its producers, and keep its topics; `millrace link verify %s` names the records", p.Link)
+	}
+	if out.JSON {
+		return errors.Join(command.PrintJSON(w, p), err)
+	}
+	if printLinkFindings(w, p.Findings); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "Promoted %s: %s, %s, %.1f s. Start the producers and consumers with the address of this cluster.\n",
+		someTopics(p.Topics), command.Plural(int64(p.Partitions), "partition"), command.Plural(int64(p.Groups), "group"), float64(p.TookMs)/1000)
+	return nil
+}
+
+func backCommand() *cobra.Command {
+	var (
+		c         command.Connection
+		out       command.OutputFlag
+		yes       command.YesFlag
+		all, plan bool
+		cut       uint32
+	)
+	cmd := &cobra.Command{
+		Use:   "back LINK TOPIC...",
+		Short: "Make topics follow the cluster that they have moved to",
+		Long: `Back is typed at the cluster that topics have left, with a link to their new home. The topics here become copies: they refuse writes,
+keep their records, and get what the other side has written since.
+
+Before the promotion there, this is a planned swap: the other side copies the rest, and nothing is lost. After the promotion the topics here
+may have records that the other side never copied, or has deleted. --plan counts them and then exits with 1, and --cut deletes them.`,
+		Example: `  millrace link back us orders --plan
+  millrace link back us orders --cut 7
+  millrace link back us --all`,
+		Args:              command.Arguments(1, -1, "the name of a link"),
+		ValidArgsFunction: completeLink(&c, anyTopics),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	yes.Flag(cmd)
+	cutFlag(cmd, &cut)
+	cmd.Flags().BoolVar(&all, "all", false, "take all topics of which the link's source has a copy")
+	cmd.Flags().BoolVar(&plan, "plan", false, "count the records that would be deleted, and change nothing")
+	command.Exclusive(cmd, "plan", "cut")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		topics := args[1:]
+		if err := topicsOrAll(cmd, topics, all); err != nil {
+			return err
+		}
+		return withLink(cmd, &c, args[0], func(l *links.Link) (err error) {
+			var returns []links.Return
+			if plan {
+				returns, err = l.PlanBack(cmd.Context(), topics)
+			} else if err = yes.Ask(cmd, "Refuse writes to these topics here from now on?"); err == nil {
+				returns, err = l.Back(cmd.Context(), topics, int64(cut))
+			}
+			if err != nil {
+				return err
+			}
+			err = printReturns(cmd.OutOrStdout(), out, l.Name, returns, plan)
+			if err == nil && plan && slices.ContainsFunc(returns, func(r links.Return) bool { return r.Lost > 0 }) {
+				return command.ExitCode(1)
+			}
+			return err
+		})
+	}
+	return cmd
+}
+
+func printReturns(w io.Writer, out command.OutputFlag, link string, returns []links.Return, plan bool) error {
+	t := command.NewTable("TOPIC", ">PARTITIONS", "THERE", ">ONLY HERE", ">CUT")
+	var names []string
+	for _, r := range returns {
+		if out.JSON {
+			if err := command.PrintJSON(w, r); err != nil {
+				return err
+			}
+		}
+		t.Add(r.Topic, r.Partitions, map[bool]string{true: "a copy", false: "promoted"}[r.Swap], command.Grouped(r.Lost), r.Cut)
+		names = append(names, r.Topic)
+	}
+	switch {
+	case out.JSON:
+	case plan:
+		t.Print(w)
+	case slices.ContainsFunc(returns, func(r links.Return) bool { return r.Swap }):
+		fmt.Fprintf(w, "Linked %s to %s. Neither side takes writes until `link promote` is run there.\n", someTopics(names), link)
+	default:
+		fmt.Fprintf(w, "Linked %s to %s.\n", someTopics(names), link)
+	}
+	return nil
+}

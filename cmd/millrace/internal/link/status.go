@@ -1,0 +1,170 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/links"
+)
+
+func statusCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use:     "status [LINK [TOPIC...]]",
+		Aliases: []string{"list", "ls"},
+		Short:   "Show how far the copies are",
+		Long: `Status shows the copies of a link, or of all links. With names of topics it shows their partitions and groups.
+
+BEHIND is how many offsets the source has beyond those that consumers can read here, and how long ago there were none.`,
+		Example: `  millrace link status
+  millrace link status eu orders`,
+		ValidArgsFunction: completeLink(&c, itsCopies),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		show := func(l *links.Link) error {
+			topics := args[min(1, len(args)):]
+			s, err := l.Status(cmd.Context(), topics...)
+			switch {
+			case err != nil:
+				return fmt.Errorf("link %s: %w", l.Name, err)
+			case out.JSON:
+				return command.PrintJSON(cmd.OutOrStdout(), s)
+			}
+			printLinkStatus(cmd.OutOrStdout(), s, len(topics) > 0)
+			return nil
+		}
+		if len(args) > 0 {
+			return withLink(cmd, &c, args[0], show)
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		names, err := links.List(cmd.Context(), cl.Client)
+		if err != nil {
+			return err
+		}
+		if len(names) == 0 && !out.JSON {
+			cmd.PrintErrln("There are no links; " + c.Suggest("link", "create", "NAME", "--from", "HOST:PORT", "--topics", ".*") + " creates one.")
+		}
+		var failures command.Failures
+		for i, name := range names {
+			if i > 0 && !out.JSON {
+				fmt.Fprintln(cmd.OutOrStdout())
+			}
+			l, err := links.Open(cmd.Context(), cl.Client, name)
+			if err == nil {
+				err = show(l)
+			}
+			failures = append(failures, err)
+		}
+		return failures.Error()
+	}
+	return cmd
+}
+
+func printLinkStatus(w io.Writer, s *links.Status, detailed bool) {
+	fact := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(w, "%-8s %s\n", name, value)
+		}
+	}
+	fact("Link", s.Link+map[bool]string{true: " (paused)"}[s.Paused])
+	fact("Source", s.Source)
+	fact("Topics", s.TopicPatterns)
+	fact("Groups", s.GroupPatterns)
+	fact("Sync", s.Sync)
+	fact("Left", someTopics(s.Left)+map[bool]string{true: " (promoted or deleted here)"}[len(s.Left) > 0])
+	fact("Trouble", s.Trouble)
+	topics := command.NewTable("TOPIC", ">PARTITIONS", "STATE", "BEHIND", ">GROUPS", "NOTE")
+	partitions := command.NewTable("TOPIC", ">PARTITION", "STATE", ">END", ">AT SOURCE", "BEHIND", "NOTE")
+	for _, t := range s.Topics {
+		topics.Add(t.Topic, len(t.Partitions), t.State, behindText(t.Behind, t.BehindMs), t.Groups, t.Note)
+		for _, p := range t.Partitions {
+			if detailed {
+				partitions.Add(t.Topic, p.Partition, p.State, offsetText(p.End), offsetText(p.SourceEnd), behindText(p.Behind, p.BehindMs), p.Note)
+			}
+		}
+	}
+	groups := command.NewTable("GROUP", "TOPICS", "OFFSETS")
+	for _, g := range s.Groups {
+		if g.Note == "" && g.Pending > 0 {
+			g.Note = "behind in " + command.Plural(int64(g.Pending), "partition")
+		}
+		if detailed || g.Note != "" {
+			groups.Add(g.Group, someTopics(g.Topics), cmp.Or(g.Note, "copied"))
+		}
+	}
+	writers := command.NewTable("REFUSED WRITER", "USER", "HOST", "TOPIC")
+	for _, one := range s.Writers {
+		writers.Add(one.Client, one.Principal, strings.TrimPrefix(one.Host, "/"), one.Topic)
+	}
+	for _, t := range []*command.Table{topics, partitions, groups, writers} {
+		if len(t.Rows) > 0 {
+			fmt.Fprintln(w)
+			t.Print(w)
+		}
+	}
+}
+
+// CopyDescription is what `topic describe` says about a linked topic. It has only the link where the user may not see more.
+type CopyDescription struct {
+	Link     string      `json:"link"`
+	State    links.State `json:"state,omitempty"`
+	Behind   *int64      `json:"behind"`
+	BehindMs int64       `json:"behindMs"`
+	Note     string      `json:"note,omitempty"`
+}
+
+func DescribeCopy(ctx context.Context, c *command.Cluster, link, topic string) *CopyDescription {
+	if l, err := links.Open(ctx, c.Client, link); err == nil {
+		if s, err := l.Status(ctx, topic); err == nil {
+			t := s.Topics[0]
+			return &CopyDescription{link, t.State, t.Behind, t.BehindMs, t.Note}
+		}
+	}
+	return &CopyDescription{Link: link}
+}
+
+func (d *CopyDescription) String() string {
+	parts := []string{d.Link + ", read-only until it is promoted", string(d.State), "", d.Note}
+	if d.Behind != nil {
+		parts[2] = "behind by " + behindText(d.Behind, d.BehindMs)
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
+}
+
+func offsetText(offset *int64) string {
+	if offset == nil {
+		return "-"
+	}
+	return fmt.Sprint(*offset)
+}
+
+// behindText writes how far a copy is behind: 5,210 records, 3 h.
+func behindText(records *int64, ms int64) string {
+	d := time.Duration(ms) * time.Millisecond
+	switch {
+	case records == nil:
+		return "-"
+	case d < time.Second && *records == 0:
+		return "0 records"
+	case d < 10*time.Second:
+		return fmt.Sprintf("%s, %.1f s", command.Plural(*records, "record"), d.Seconds())
+	}
+	return command.Plural(*records, "record") + strings.Replace(command.About(d), "about ", "", 1)
+}

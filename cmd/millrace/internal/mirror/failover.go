@@ -1,0 +1,168 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/mirror"
+)
+
+const acceptGapsUsage = "succeed although records are lost to the region"
+
+func promoteCommand() *cobra.Command {
+	var wait time.Duration
+	var acceptGaps bool
+	cmd := &cobra.Command{
+		Use:   "promote FILE REGION",
+		Short: "Prepare a region for clients that worked in another",
+		Long: `Promote is for the day when a region is lost, and for the drill before it. Stop the clients first. It waits until REGION has the records
+of the others, and commits the offsets of groups there. A region that is away is left out: what was known of its groups holds.
+Nothing is stopped: when the lost region is back, the flows carry on.`,
+		Example: `  millrace mirror promote mm2.properties us`,
+		Args:    command.Arguments(2, 2, "the path of a properties file and the region to go to"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			t, err := takeOver(cmd, args, wait)
+			if err != nil {
+				return err
+			}
+			for _, f := range t.Flows {
+				if f.Err != nil {
+					fmt.Fprintf(cmd.ErrOrStderr(), "%s is away, and what it had not sent is missing: %v\n", f.Source, faults.Explain(f.Err))
+				}
+			}
+			return ready(cmd, args[1], t, acceptGaps)
+		},
+	}
+	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for records on their way")
+	cmd.Flags().BoolVar(&acceptGaps, "accept-gaps", false, acceptGapsUsage)
+	return cmd
+}
+
+func failbackCommand() *cobra.Command {
+	var wait time.Duration
+	var acceptGaps bool
+	cmd := &cobra.Command{
+		Use:   "failback FILE REGION",
+		Short: "Prepare the way back to a region that was lost",
+		Long: `Failback is promote for a region that is there again: all others must be there as well, or it fails, since nothing may be missing. The file
+needs flows back to REGION, which copy what was written elsewhere meanwhile.`,
+		Example: `  millrace mirror failback mm2.properties eu`,
+		Args:    command.Arguments(2, 2, "the path of a properties file and the region to go back to"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			t, err := takeOver(cmd, args, wait)
+			if err != nil {
+				return err
+			}
+			var away []error
+			for _, f := range t.Flows {
+				if f.Err != nil {
+					away = append(away, fmt.Errorf("%s: %w", f.Flow, faults.Explain(f.Err)))
+				}
+			}
+			if len(away) > 0 {
+				return fmt.Errorf("%s may not have all records yet: %w", args[1], errors.Join(away...))
+			}
+			return ready(cmd, args[1], t, acceptGaps)
+		},
+	}
+	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for records on their way")
+	cmd.Flags().BoolVar(&acceptGaps, "accept-gaps", false, acceptGapsUsage)
+	return cmd
+}
+
+func takeOver(cmd *cobra.Command, args []string, wait time.Duration) (*mirror.Takeover, error) {
+	layout, err := readLayout(args[0])
+	if err != nil {
+		return nil, err
+	}
+	r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
+	t, err := r.Promote(cmd.Context(), args[1], wait)
+	return t, faults.Explain(err)
+}
+
+// ready says what clients find in the region, and fails if records are missing.
+func ready(cmd *cobra.Command, region string, t *mirror.Takeover, acceptGaps bool) error {
+	if len(t.Moved) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "Offsets were committed for %s.\n", strings.Join(t.Moved, ", "))
+	}
+	if len(t.Busy) > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "These groups still have members, and what they read from now on is read again: %s.\n", strings.Join(t.Busy, ", "))
+	}
+	printGaps(cmd, t.Flows)
+	if n := t.Missing(); n > 0 {
+		return fmt.Errorf("%s does not have %d records yet: are producers still at work, and does `millrace mirror run` run?", region, n)
+	}
+	if n := t.Lost(); n > 0 && !acceptGaps {
+		return fmt.Errorf("%s will never have the records of %d offsets; all else is ready, and --accept-gaps accepts the loss", region, n)
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "Clients can go to %s.\n", region)
+	return nil
+}
+
+// listedMost is how many gaps or differences of a flow are printed.
+const listedMost = 10
+
+func printGaps(cmd *cobra.Command, flows []mirror.Status) {
+	for _, f := range flows {
+		for _, g := range f.Gaps[:min(len(f.Gaps), listedMost)] {
+			cmd.PrintErrf("millrace: %s: %s\n", f.Flow, g)
+		}
+		if more := len(f.Gaps) - listedMost; more > 0 {
+			cmd.PrintErrf("millrace: %s: %d more gaps\n", f.Flow, more)
+		}
+	}
+}
+
+func verifyCommand() *cobra.Command {
+	var topics []string
+	cmd := &cobra.Command{
+		Use:   "verify FILE",
+		Short: "Compare what both sides of each flow hold",
+		Long: `Verify reads the topics on both sides and compares hashes of their records. Records that are on their way, or that
+retention has deleted on one side after they were copied, don't count. Records that were deleted before they were copied are a
+difference. Of compacted topics it compares the last value of each key.`,
+		Example: `  millrace mirror verify mm2.properties
+  millrace mirror verify mm2.properties --topic orders`,
+		Args: command.Arguments(1, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			layout, err := readLayout(args[0])
+			if err != nil {
+				return err
+			}
+			r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
+			flows, err := r.Verify(cmd.Context(), topics...)
+			if err != nil {
+				return err
+			}
+			t := command.NewTable("FLOW", ">COMPARED", ">COPIED TWICE", ">DIFFERENCES")
+			var errs []error
+			for _, f := range flows {
+				t.Add(f.Flow, f.Records, f.Twice, len(f.Differences))
+				if f.Err != nil {
+					errs = append(errs, fmt.Errorf("%s: %w", f.Flow, faults.Explain(f.Err)))
+				}
+				if f.Unplaced > 0 {
+					cmd.PrintErrf("millrace: %s: %d records of the target are not in the source; "+
+						"others wrote them, or the source has deleted them\n", f.Flow, f.Unplaced)
+				}
+				for i, d := range f.Differences {
+					if i == listedMost {
+						errs = append(errs, fmt.Errorf("%s: %d more differences", f.Flow, len(f.Differences)-listedMost))
+						break
+					}
+					errs = append(errs, fmt.Errorf("%s: %s", f.Flow, d))
+				}
+			}
+			t.Print(cmd.OutOrStdout())
+			return errors.Join(errs...)
+		},
+	}
+	cmd.Flags().StringSliceVar(&topics, "topic", nil, "the topics to compare, by their names in the source; by default all that are copied")
+	return cmd
+}

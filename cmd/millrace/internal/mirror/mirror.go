@@ -1,0 +1,227 @@
+// Package mirror is `millrace mirror`.
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/mirror"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "mirror",
+		GroupID: command.ClientGroup,
+		Short:   "Copy topics between clusters",
+		Long:    `Mirror copies topics between clusters, from a file as MirrorMaker 2 takes it (mm2.properties).`,
+		Example: `  millrace mirror plan mm2.properties
+  millrace mirror run mm2.properties
+  millrace mirror status mm2.properties
+  millrace mirror promote mm2.properties us`,
+		Args: cobra.ArbitraryArgs,
+		RunE: command.Parent,
+	}
+	cmd.AddCommand(planCommand(), runCommand(), statusCommand(), promoteCommand(), failbackCommand(), verifyCommand())
+	return cmd
+}
+
+func planCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "plan FILE",
+		Short: "Draw the flows of a file and prove that no record goes round",
+		Long: `Plan reads a file and reaches no cluster. It draws the flows, and says why no record can come back to where it was. If one can, it
+names the way and fails.`,
+		Example: `  millrace mirror plan mm2.properties`,
+		Args:    command.Arguments(1, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			layout, err := readLayout(args[0])
+			if err != nil {
+				return err
+			}
+			plan, err := layout.Plan()
+			if err != nil {
+				return err
+			}
+			fmt.Fprint(cmd.OutOrStdout(), plan)
+			var faults []error
+			for _, fault := range plan.Faults {
+				faults = append(faults, errors.New(fault))
+			}
+			return errors.Join(faults...)
+		},
+	}
+}
+
+// readLayout reads a file for MirrorMaker 2, whose mirror another program may run with handlers of its own.
+func readLayout(file string) (*mirror.Layout, error) { return parseLayout(file, mirror.Inspect) }
+
+func parseLayout(file string, parse func(map[string]string) (*mirror.Layout, error)) (*mirror.Layout, error) {
+	properties, err := worker.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	layout, err := parse(properties)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return layout, nil
+}
+
+func runCommand() *cobra.Command {
+	var logLevel, metrics string
+	var clusters []string
+	cmd := &cobra.Command{
+		Use:   "run FILE",
+		Short: "Run the flows of a file",
+		Long: `Run copies topics between clusters until it is stopped, as the file says. Positions are kept in the target clusters, where
+Apache Kafka's MirrorMaker 2 finds them, too. Several processes with the same file share the work.`,
+		Example: `  millrace mirror run mm2.properties
+  millrace mirror run mm2.properties --clusters us   only what is copied to us`,
+		Args: command.Arguments(1, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			level, err := command.ParseLevel(logLevel)
+			if err != nil {
+				return err
+			}
+			return runMirror(cmd, args[0], clusters, metrics, command.NewLogger(cmd.ErrOrStderr(), level))
+		},
+	}
+	cmd.Flags().StringVar(&metrics, "metrics", "", "where GET /metrics is served for Prometheus, as HOST:PORT")
+	cmd.Flags().StringSliceVar(&clusters, "clusters", nil, "the clusters to copy to; by default all of the file")
+	cmd.Flags().StringVar(&logLevel, "log-level", "warn", "what is logged on stderr: debug, info, warn or error")
+	return cmd
+}
+
+func runMirror(cmd *cobra.Command, file string, clusters []string, metrics string, log command.Logger) error {
+	layout, err := parseLayout(file, mirror.Parse)
+	if err != nil {
+		return err
+	}
+	plan, err := layout.Plan()
+	if err != nil {
+		return err
+	}
+	for _, fault := range plan.Faults {
+		log.Warn(fault)
+	}
+	var out sync.Mutex
+	r := mirror.Runner{Layout: layout, Targets: clusters, Client: command.ConnectClient, Log: log, Started: func(source, target string) {
+		out.Lock()
+		defer out.Unlock()
+		fmt.Fprintf(cmd.OutOrStdout(), "The flow %s->%s runs.\n", source, target)
+	}}
+	if metrics != "" {
+		l, err := net.Listen("tcp", metrics)
+		if err != nil {
+			return fmt.Errorf("--metrics: %w", err)
+		}
+		mux := http.NewServeMux()
+		mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/plain; version=0.0.4")
+			r.Metrics(w)
+		})
+		server := front.New(front.Config{Name: "mirror", Log: log}, mux)
+		server.Serve(l, nil)
+		defer server.Close(time.Second)
+		fmt.Fprintf(cmd.OutOrStdout(), "Metrics are at http://%s/metrics.\n", l.Addr())
+	}
+	return faults.Explain(r.Run(cmd.Context()))
+}
+
+func statusCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "status FILE",
+		Short: "Show how far each flow is",
+		Long: `Status compares the positions that flows have stored with the ends of the topics that they copy: how many records the target does
+not have yet, and how old the first of them is. LOST counts the offsets that the source deleted before they were copied,
+and those whose copies the target has lost. Where several regions write to the same topics, their logs interleave differently: a second
+table says how many records a group would read again at most if it went on in another region.`,
+		Example: `  millrace mirror status mm2.properties`,
+		Args:    command.Arguments(1, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			layout, err := readLayout(args[0])
+			if err != nil {
+				return err
+			}
+			r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
+			flows, err := r.Status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			t := command.NewTable("FLOW", ">TOPICS", ">RECORDS BEHIND", ">TIME BEHIND", ">LOST")
+			var errs []error
+			for _, f := range flows {
+				if f.Err != nil {
+					t.Add(f.Flow, "?", "?", "?", "?")
+					errs = append(errs, fmt.Errorf("%s: %w", f.Flow, faults.Explain(f.Err)))
+					continue
+				}
+				t.Add(f.Flow, f.Topics, f.Records, f.Behind.Round(time.Second), f.Lost())
+			}
+			t.Print(cmd.OutOrStdout())
+			printGaps(cmd, flows)
+			groups, err := r.Groups(cmd.Context())
+			if err != nil {
+				errs = append(errs, faults.Explain(err))
+			}
+			if len(groups) > 0 {
+				fmt.Fprintln(cmd.OutOrStdout())
+				t := command.NewTable("GROUP", "GOING ON IN", ">READS AGAIN AT MOST")
+				for _, g := range groups {
+					t.Add(g.Group, g.Region, g.Again)
+				}
+				t.Print(cmd.OutOrStdout())
+			}
+			return errors.Join(errs...)
+		},
+	}
+}
+
+// Script is Kafka's script that starts MirrorMaker 2.
+func Script() *cobra.Command {
+	const usage = "usage: connect-mirror-maker [-h] [--clusters CLUSTER [CLUSTER ...]] mm2.properties"
+	return &cobra.Command{
+		Use:                "connect-mirror-maker",
+		Short:              "Kafka's script that starts MirrorMaker 2, as `millrace mirror run` does",
+		GroupID:            command.KafkaGroup,
+		DisableFlagParsing: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var file string
+			var clusters []string
+			for i, word := range args {
+				switch {
+				case word == "-h" || word == "--help":
+					cmd.Println(usage)
+					return nil
+				case word == "-daemon":
+					return fmt.Errorf("-daemon is not there: have a service manager run it, or `nohup connect-mirror-maker %s &`", strings.Join(args[i+1:], " "))
+				case word == "--clusters":
+				case strings.HasPrefix(word, "-"):
+					return command.Usagef("unrecognized argument %s; %s", word, usage)
+				case slices.Contains(args[:i], "--clusters") && (file != "" || i < len(args)-1):
+					clusters = append(clusters, word)
+				case file == "":
+					file = word
+				default:
+					return command.Usagef("unrecognized argument %s; %s", word, usage)
+				}
+			}
+			if file == "" {
+				return command.Usagef("too few arguments; %s", usage)
+			}
+			return runMirror(cmd, file, clusters, "", command.NewLogger(cmd.ErrOrStderr(), 0))
+		},
+	}
+}

@@ -1,0 +1,2 @@
+// Package node has the commands that run a node or work on its files.
+package node

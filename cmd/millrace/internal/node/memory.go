@@ -1,0 +1,130 @@
+//go:build unix
+
+package node
+
+import (
+	"context"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+)
+
+// leastBudget is the least that memory.budget.bytes may be.
+const leastBudget = 16 << 20
+
+// BudgetOf returns the budget for requests and responses of a process that may take so many bytes.
+func BudgetOf(process int64) int64 { return min(process, max(process/2, leastBudget)) }
+
+// forRequests is what requests and responses may take: the budget, and half as much for those that are not collected yet.
+func forRequests(budget int64) int64 { return min(budget, 1<<61) / 2 * 3 }
+
+// LimitMemory tells the garbage collector what the process should stay within while it starts.
+func LimitMemory(budget int64) { setMemoryLimit(forRequests(budget) + 128<<20) }
+
+// keepMemory does so while it serves.
+func keepMemory(budget, live int64) { setMemoryLimit(memoryGoal(budget, live)) }
+
+// setMemoryLimit sets a limit for the garbage collector, unless one was set from outside (GOMEMLIMIT).
+func setMemoryLimit(limit int64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limit)
+	}
+}
+
+// leastRoom is what a node may take beside requests and responses, however little it keeps. Two thousand clients at work take
+// half of it.
+const leastRoom = 48 << 20
+
+// memoryGoal is the limit for a node that serves: live is how much of the heap is in use. A node that keeps much, as one of very
+// many partitions does, gets twice of it, or it would do nothing but collect garbage.
+func memoryGoal(budget, live int64) int64 {
+	requests := forRequests(budget)
+	return requests + max(leastRoom, 2*(live-requests))
+}
+
+// startingPercent is how much the heap may grow between two collections while a node starts: nearly all that it makes then
+// it keeps, so that collecting finds little.
+const startingPercent = 400
+
+// WhileStarting collects garbage rarely while a node starts.
+func WhileStarting(start func() error) error {
+	usual := debug.SetGCPercent(startingPercent)
+	defer debug.SetGCPercent(usual)
+	if usual < 0 || usual > startingPercent { // set from outside (GOGC)
+		debug.SetGCPercent(usual)
+	}
+	return start()
+}
+
+// memory is a look at the heap.
+type memory struct {
+	allocated int64 // ever
+	spare     int64 // what a collection would give back to the machine
+	live      int64 // what the last collection found in use
+}
+
+const (
+	// memoryLook is how often the heap is looked at.
+	memoryLook = 5 * time.Second
+	// memoryQuiet is the most that a node at rest allocates between two looks.
+	memoryQuiet = 2 << 20
+	// memorySpare is how much there must be to be gained.
+	memorySpare = 4 << 20
+)
+
+func lookAtMemory() memory {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	metrics.Read(samples)
+	of := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	garbage := max(0, of(2)-of(3))
+	return memory{allocated: of(0), spare: of(1) + garbage, live: of(3)}
+}
+
+// worthGiving reports whether so little happened since an earlier look, and so much is to be gained, that a collection is
+// worth its time. kept is what the last one left over.
+func (m memory) worthGiving(before memory, kept int64) bool {
+	return m.allocated-before.allocated <= memoryQuiet && m.spare-kept >= memorySpare
+}
+
+// TendMemory steers the garbage collector of a process whose nodes serve, until stop is called. budget is that of all nodes,
+// and rest is their Server.Rest.
+func TendMemory(budget int64, rest func() int64) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var tending sync.WaitGroup
+	tending.Go(func() {
+		defer collectRarely()()
+		giveBackMemory(ctx, memoryLook, func(live int64) { keepMemory(budget, live) }, rest)
+	})
+	return func() {
+		cancel()
+		tending.Wait()
+	}
+}
+
+// giveBackMemory limits the memory of the process, and returns to the machine what an idle node does not need. The Go runtime alone would
+// keep twice of what is in use. It calls limit with the bytes in use, and rest to free the buffers that the node keeps for its next requests;
+// rest returns how many bytes the node still keeps.
+func giveBackMemory(ctx context.Context, look time.Duration, limit func(live int64), rest func() int64) {
+	tick := time.NewTicker(look)
+	defer tick.Stop()
+	last, kept := lookAtMemory(), int64(0)
+	for {
+		limit(last.live)
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		now := lookAtMemory()
+		now.spare += rest()
+		if now.worthGiving(last, kept) {
+			debug.FreeOSMemory()
+			now = lookAtMemory()
+			kept = now.spare
+		}
+		last = now
+	}
+}

@@ -1,0 +1,66 @@
+package node
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/server/simulate"
+)
+
+func SimulateCommand() *cobra.Command {
+	var o simulate.Options
+	cmd := &cobra.Command{
+		Use:   "simulate",
+		Short: "Run a simulated cluster through crashes and cuts, and check that it loses nothing",
+		Long: `Runs controllers and brokers through crashes, power cuts, network cuts, flipped bits and late requests, in
+memory and on a simulated clock. It opens no file and no port. The seed decides all that happens.
+
+The last line is the hash of the transcript: the same seed gives the same hash. If an invariant is violated,
+the command prints the last events and exits with 1.`,
+		Example: `  millrace simulate --seed 7 --nodes 5
+  millrace simulate --seed 1 --plant late-requests`,
+		Args: command.Arguments(0, 0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("seed") {
+				o.Seed = rand.Uint64N(1e9)
+			}
+			return runSimulation(cmd, o)
+		},
+	}
+	cmd.Flags().Uint64Var(&o.Seed, "seed", 0, "the number that decides the run (default: a random one)")
+	cmd.Flags().IntVar(&o.Nodes, "nodes", simulate.MinNodes, fmt.Sprintf("how many nodes, from %d to %d", simulate.MinNodes, simulate.MaxNodes))
+	cmd.Flags().StringVar(&o.Bug, "plant", "", "plant a bug, to see it found: "+strings.Join(simulate.Bugs(), " or "))
+	return cmd
+}
+
+func runSimulation(cmd *cobra.Command, o simulate.Options) error {
+	switch {
+	case o.Nodes < simulate.MinNodes || o.Nodes > simulate.MaxNodes:
+		return command.Usagef("--nodes is a number from %d to %d, not %d", simulate.MinNodes, simulate.MaxNodes, o.Nodes)
+	case o.Bug != "" && !slices.Contains(simulate.Bugs(), o.Bug):
+		return command.Usagef("--plant is %s, not %q", strings.Join(simulate.Bugs(), " or "), o.Bug)
+	}
+	result, err := simulate.Run(o)
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "Seed %d\n%s\n", o.Seed, strings.Join(result.Parts, "\n"))
+	if v := result.Violation; v != nil {
+		fmt.Fprintf(&text, "\nThe last events:\n%s\n\nViolation at %.3f s: %s\n", strings.Join(v.Last, "\n"), v.At.Seconds(), v.What)
+	} else {
+		text.WriteString("All invariants held.\n")
+	}
+	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s%016x\n", &text, result.Hash); err != nil {
+		return err
+	}
+	if result.Violation != nil {
+		return command.ExitCode(1)
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// shareReader reads as a member of a share group, whose members share the records rather than the partitions. It acknowledges the
+// records that it has printed; the group delivers all others again.
+type shareReader struct {
+	*reader
+	group  string
+	follow bool
+}
+
+// shareAcquired is how many records a member takes at once.
+const shareAcquired = 500
+
+// sharePatience is how long a reader without --follow waits for the next record. A new member gets its partitions with its second
+// heartbeat, which it sends within 5 seconds of the first one.
+const sharePatience = 15 * time.Second
+
+// checkShare checks that the other flags fit --share.
+func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
+	for _, name := range []string{"group", "partition", "to"} {
+		if cmd.Flags().Changed(name) {
+			return command.Usagef("--share and --%s do not go together: the share group says what its members read", name)
+		}
+	}
+	if cmd.Flags().Changed("from") {
+		return command.Usagef("--share and --from do not go together: a new share group begins where its config share.auto.offset.reset says (latest, unless it is set), and `millrace group reset --share` sets another place")
+	}
+	if o.isolation != "" {
+		return command.Usagef("--share and --isolation do not go together: the group's config share.isolation.level says it for all members")
+	}
+	return nil
+}
+
+// shareOptions makes the client a member of the group. With --count it acquires no more records than it prints: one that it
+// releases counts as delivered.
+func (o *consumeOptions) shareOptions(p dial.Properties, topic string, warn func(format string, args ...any)) ([]kgo.Opt, error) {
+	options, err := p.ShareGroup(o.share)
+	if o.count > 0 {
+		options = append(options, kgo.ShareMaxRecords(int32(min(o.count, shareAcquired))), kgo.ShareMaxRecordsStrict())
+	}
+	return append(options, kgo.ConsumeTopics(topic), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		for _, r := range results {
+			if r.Err != nil {
+				warn("records of partition %d that were printed are delivered again: %v", r.Partition, faults.Explain(r.Err))
+			}
+		}
+	})), err
+}
+
+// read prints records until the group has no more of them, there are enough, or it is interrupted.
+func (s *shareReader) read(ctx context.Context) (err error) {
+	defer func() {
+		leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+		defer cancel()
+		if flushErr := s.Client.FlushAcks(leaving); flushErr != nil {
+			err = errors.Join(err, fmt.Errorf("group %s did not receive all acknowledgements, and delivers some of the printed records again: %w", s.group, faults.Explain(flushErr)))
+		}
+	}()
+	for last := time.Now(); ; {
+		most := shareAcquired
+		if s.most > 0 {
+			most = int(min(s.most-s.printed, shareAcquired))
+		}
+		polled, err := s.poll(ctx, most, s.follow)
+		if err != nil {
+			return err
+		}
+		fetches := polled.Fetches
+		for records := fetches.RecordIter(); !records.Done(); {
+			record := records.Next()
+			if err := s.print(record); err != nil {
+				return fmt.Errorf("cannot write the records: %w", err)
+			}
+			s.printed++
+		}
+		if err := s.out.Flush(); err != nil {
+			return fmt.Errorf("cannot write the records: %w", err)
+		}
+		s.Client.MarkAcks(kgo.AckAccept) // of all that came
+		if e, failed := s.fatal(polled); failed {
+			return fmt.Errorf("reading %s in share group %s: %w", s.topic, s.group, faults.Explain(e.Err))
+		}
+		switch {
+		case s.most > 0 && s.printed >= s.most:
+			return nil
+		case fetches.NumRecords() > 0:
+			last = time.Now()
+		case s.follow:
+		case time.Since(last) >= sharePatience:
+			return nil
+		default:
+			if done, err := s.atEnds(ctx); done || err != nil && !s.outages.explains(err) {
+				return err
+			}
+		}
+	}
+}
+
+// atEnds reports whether the group is done with every record of the topic.
+func (s *shareReader) atEnds(ctx context.Context) (bool, error) {
+	detail, err := s.Cluster.Topic(ctx, s.topic)
+	if err != nil {
+		return false, err
+	}
+	g := &groups.Group{Name: s.group, Type: groups.Share}
+	if err := s.FetchOffsets(ctx, g); err != nil {
+		return false, err
+	}
+	for _, p := range detail.Partitions.Numbers() {
+		if left := g.Offsets[kafka.TopicPartition{Topic: s.topic, Partition: p}].Unfinished; left == nil || *left > 0 {
+			return false, nil
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,2 @@
+// Package records is `millrace produce` and `millrace consume`.
+package records

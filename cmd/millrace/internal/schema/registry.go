@@ -1,0 +1,57 @@
+package schema
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/registry/serde"
+)
+
+// RegistryFlag is how a command finds the schema registry.
+type RegistryFlag struct {
+	URL     string
+	command *cobra.Command
+}
+
+func (f *RegistryFlag) Flag(cmd *cobra.Command) {
+	f.command = cmd
+	cmd.Flags().StringVar(&f.URL, "registry", "", command.BesideRegistry.Usage("the `URL` of the schema registry; with a name and password as http://NAME:PASSWORD@HOST:PORT"))
+	cmd.RegisterFlagCompletionFunc("registry", cobra.NoFileCompletions)
+	if cmd.Flags().Lookup("command-config") == nil { // commands that reach a cluster have it for both
+		new(command.PropertyFlags).Flags(cmd, cmd.Flags(), "schema.registry.url, schema.registry.ssl.* and basic.auth.user.info")
+	}
+}
+
+// Dial makes a client of the registry. It connects to nothing yet.
+func (f *RegistryFlag) Dial() (*serde.Registry, error) {
+	p, err := command.BesideRegistry.Properties(f.command)
+	if err != nil {
+		return nil, err
+	}
+	return serde.Dial(p)
+}
+
+// Client is dial for commands that use the registry's API.
+func (f *RegistryFlag) Client() (*sr.Client, error) {
+	r, err := f.Dial()
+	if err != nil {
+		return nil, err
+	}
+	return r.Client(), nil
+}
+
+// The commands send many requests to the registry.
+var ask = subjects.Ask
+
+// ExplainRegistry turns an error of the registry into what people read.
+func ExplainRegistry(err error) error {
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
+		err = cmp.Or(command.WithoutTLS(command.BesideRegistry.What, string(refusal.Raw)), err)
+	}
+	return subjects.Explain(err)
+}

@@ -1,0 +1,430 @@
+// Package schema is `millrace schema`.
+package schema
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "schema",
+		GroupID: command.ClientGroup,
+		Short:   "List, register, compare and move schemas",
+		RunE:    command.Parent,
+	}
+	cmd.AddCommand(listCommand(), showCommand(), registerCommand(), checkCommand(), diffCommand(), deleteCommand(), exportCommand(), importCommand())
+	return cmd
+}
+
+// storedSchema is a schema as the registry lists it, and as export writes it.
+type storedSchema struct {
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+	ID      int    `json:"id"`
+	format.Schema
+}
+
+func (s *storedSchema) fill() {
+	if s.Type == "" {
+		s.Type = format.Avro
+	}
+}
+
+// Read reads a schema file. Its type follows from its name, unless it is given.
+func Read(file, kind string) (s format.Schema, err error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return s, err
+	}
+	s.Text = string(text)
+	switch kind = strings.ToUpper(kind); kind {
+	case "AVRO", "JSON", "PROTOBUF":
+		s.Type = format.Type(kind)
+	case "":
+		s.Type = subjects.TypeOf(file, s.Text)
+	default:
+		return s, command.Usagef("--type is %q; it is avro, json or protobuf", kind)
+	}
+	return s, nil
+}
+
+// schemaFileFlags are those of commands that take a schema file.
+type schemaFileFlags struct {
+	RegistryFlag
+	kind       string
+	references []string
+	normalize  bool
+}
+
+func (f *schemaFileFlags) flags(cmd *cobra.Command) {
+	f.Flag(cmd)
+	cmd.Flags().StringVar(&f.kind, "type", "", "avro, json or protobuf (default by the name of the file: .avsc, .json, .proto)")
+	cmd.Flags().StringArrayVar(&f.references, "reference", nil, "a schema that this one refers to, as `NAME=SUBJECT:VERSION`; may be repeated")
+	cmd.Flags().BoolVar(&f.normalize, "normalize", false, "schemas that mean the same are the same")
+	cmd.RegisterFlagCompletionFunc("type", cobra.FixedCompletions([]string{"avro", "json", "protobuf"}, cobra.ShellCompDirectiveNoFileComp))
+}
+
+func (f *schemaFileFlags) read(file string) (format.Schema, error) {
+	s, err := Read(file, f.kind)
+	if err != nil {
+		return s, err
+	}
+	for _, word := range f.references {
+		name, target, found := strings.Cut(word, "=")
+		subject, version, versioned := cutVersion(target)
+		if !found || !versioned {
+			return s, command.Usagef("--reference is %q; it is NAME=SUBJECT:VERSION", word)
+		}
+		s.References = append(s.References, format.Reference{Name: name, Subject: subject, Version: version})
+	}
+	return s, nil
+}
+
+// cutVersion takes SUBJECT:VERSION apart.
+func cutVersion(text string) (subject string, version int, found bool) {
+	at := strings.LastIndexByte(text, ':')
+	if at <= 0 {
+		return text, -1, false
+	}
+	if text[at+1:] == "latest" {
+		return text[:at], -1, true
+	}
+	version, err := strconv.Atoi(text[at+1:])
+	if err != nil || version < 1 {
+		return text, -1, false
+	}
+	return text[:at], version, true
+}
+
+func listCommand() *cobra.Command {
+	var r RegistryFlag
+	var out command.OutputFlag
+	cmd := &cobra.Command{
+		Use:     "list [PREFIX]",
+		Short:   "List the subjects with their latest schemas",
+		Example: "  millrace schema list\n  millrace schema list orders- --output json",
+		Args:    command.Arguments(0, 1, "the first letters of subjects"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := r.Client()
+			if err != nil {
+				return err
+			}
+			prefix := ":*:"
+			if len(args) > 0 {
+				prefix = args[0]
+			}
+			var all []storedSchema
+			if err := ask(cmd.Context(), client, http.MethodGet, "/schemas?latestOnly=true&subjectPrefix="+url.QueryEscape(prefix), nil, &all); err != nil {
+				return ExplainRegistry(err)
+			}
+			t := command.NewTable("SUBJECT", "TYPE", ">VERSION", ">ID")
+			for i := range all {
+				all[i].fill()
+				if out.JSON {
+					if err := command.PrintJSON(cmd.OutOrStdout(), all[i]); err != nil {
+						return err
+					}
+				}
+				t.Add(all[i].Subject, all[i].Type, all[i].Version, all[i].ID)
+			}
+			if !out.JSON {
+				t.Print(cmd.OutOrStdout())
+			}
+			return nil
+		},
+	}
+	r.Flag(cmd)
+	out.Flag(cmd, "table")
+	return cmd
+}
+
+func showCommand() *cobra.Command {
+	var r RegistryFlag
+	var out command.OutputFlag
+	var id int
+	cmd := &cobra.Command{
+		Use:     "show SUBJECT[:VERSION]",
+		Short:   "Print a schema",
+		Example: "  millrace schema show orders-value\n  millrace schema show orders-value:3 --output json\n  millrace schema show --id 17",
+		Args:    command.Arguments(0, 1, "a subject"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := r.Client()
+			if err != nil {
+				return err
+			}
+			var s storedSchema
+			path := fmt.Sprintf("/schemas/ids/%d", id)
+			if id == 0 {
+				if len(args) == 0 {
+					return command.Usagef("say which schema: SUBJECT, SUBJECT:VERSION or --id ID")
+				}
+				path = versionPath(args[0])
+			}
+			if err := ask(cmd.Context(), client, http.MethodGet, path, nil, &s); err != nil {
+				return explainSubject(cmd.Context(), client, strings.Join(args, ""), err)
+			}
+			s.fill()
+			if s.ID == 0 {
+				s.ID = id
+			}
+			if out.JSON {
+				return command.PrintJSON(cmd.OutOrStdout(), s)
+			}
+			text := []byte(s.Text)
+			if s.Type != format.Protobuf {
+				var b bytes.Buffer
+				if json.Indent(&b, text, "", "  ") == nil {
+					text = b.Bytes()
+				}
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSuffix(string(text), "\n"))
+			return err
+		},
+	}
+	r.Flag(cmd)
+	out.Flag(cmd, "text")
+	cmd.Flags().IntVar(&id, "id", 0, "the id of the schema, in place of a subject")
+	cmd.Flags().Lookup("id").DefValue = "0"
+	return cmd
+}
+
+func versionPath(text string) string {
+	subject, version, found := cutVersion(text)
+	if !found || version < 0 {
+		return "/subjects/" + url.PathEscape(subject) + "/versions/latest"
+	}
+	return fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(subject), version)
+}
+
+func registerCommand() *cobra.Command {
+	var f schemaFileFlags
+	cmd := &cobra.Command{
+		Use:     "register SUBJECT FILE",
+		Short:   "Register a schema as the next version of a subject",
+		Example: "  millrace schema register orders-value order.avsc\n  millrace schema register orders-value order.proto --reference item.proto=items:2",
+		Args:    command.Arguments(2, 2, "a subject and a schema file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := f.Client()
+			if err != nil {
+				return err
+			}
+			s, err := f.read(args[1])
+			if err != nil {
+				return err
+			}
+			draft := subjects.Draft{Subject: args[0], Schema: s, Normalize: f.normalize}
+			made, err := draft.Register(cmd.Context(), client)
+			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusConflict {
+				if compatible, reasons, err := draft.Check(cmd.Context(), client); err == nil && !compatible {
+					return incompatible(args[1], args[0], reasons)
+				}
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[1], ExplainRegistry(err))
+			}
+			cmd.Printf("%s is version %d of %s, with the id %d.\n", args[1], made.Version, args[0], made.ID)
+			return nil
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+func checkCommand() *cobra.Command {
+	var f schemaFileFlags
+	cmd := &cobra.Command{
+		Use:   "check SUBJECT FILE",
+		Short: "Check whether a schema is compatible with a subject",
+		Long: `Check asks the registry whether a schema is compatible with the existing versions, under the subject's compatibility
+level. It registers nothing, and exits with 1 if the schema is incompatible.`,
+		Example: "  millrace schema check orders-value order.avsc",
+		Args:    command.Arguments(2, 2, "a subject and a schema file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := f.Client()
+			if err != nil {
+				return err
+			}
+			s, err := f.read(args[1])
+			if err != nil {
+				return err
+			}
+			compatible, reasons, err := subjects.Draft{Subject: args[0], Schema: s, Normalize: f.normalize}.Check(cmd.Context(), client)
+			if err != nil {
+				return ExplainRegistry(err)
+			}
+			if compatible {
+				cmd.Printf("%s can be the next version of %s.\n", args[1], args[0])
+				return nil
+			}
+			return incompatible(args[1], args[0], reasons)
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+// incompatible is the error of a schema that the subject's compatibility level refuses.
+func incompatible(file, subject string, reasons []string) error {
+	return errors.New(strings.Join(append([]string{file + " cannot be the next version of " + subject + ":"}, reasons...), "\n"))
+}
+
+// explainSubject explains an error about SUBJECT[:VERSION]. For an unknown subject it suggests similar ones.
+func explainSubject(ctx context.Context, client *sr.Client, arg string, err error) error {
+	const subjectNotFound = 40401
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); !ok || refusal.ErrorCode != subjectNotFound {
+		return ExplainRegistry(err)
+	}
+	subject, _, _ := cutVersion(arg)
+	all, _ := client.Subjects(ctx) // without the list there is no suggestion
+	near := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s != subject+"-value" && s != subject+"-key" })
+	if similar := config.Nearest(subject, slices.Values(all)); len(near) == 0 && similar != "" {
+		near = []string{similar}
+	}
+	if len(near) == 0 {
+		return fmt.Errorf("there is no subject %q; `millrace schema list` lists the subjects", subject)
+	}
+	return fmt.Errorf("there is no subject %q; did you mean %s?", subject, strings.Join(near, " or "))
+}
+
+func diffCommand() *cobra.Command {
+	var f schemaFileFlags
+	cmd := &cobra.Command{
+		Use:   "diff OLD NEW",
+		Short: "Show the incompatibilities between two schemas",
+		Long: `Diff compares two schemas, each a file or SUBJECT[:VERSION], in both directions: what readers with the new one cannot
+read of old records (backward), and what readers with the old one cannot read of new records (forward). It ends with 1 when
+it has found something.`,
+		Example: "  millrace schema diff orders-value order.avsc\n  millrace schema diff orders-value:1 orders-value:3",
+		Args:    command.Arguments(2, 2, "two schemas, each a file or SUBJECT:VERSION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			registry, err := f.Dial()
+			if err != nil {
+				return err
+			}
+			var both [2]format.Parsed
+			var kinds [2]format.Type
+			for i, arg := range args {
+				var s format.Schema
+				if _, err := os.Stat(arg); err == nil {
+					s, err = f.read(arg)
+					if err != nil {
+						return err
+					}
+				} else {
+					var stored storedSchema
+					if err := ask(cmd.Context(), registry.Client(), http.MethodGet, versionPath(arg), nil, &stored); err != nil {
+						return fmt.Errorf("%s: %w", arg, explainSubject(cmd.Context(), registry.Client(), arg, err))
+					}
+					stored.fill()
+					s = stored.Schema
+				}
+				if both[i], err = registry.Parse(cmd.Context(), s); err != nil {
+					return fmt.Errorf("%s: %w", arg, ExplainRegistry(err))
+				}
+				kinds[i] = s.Type
+			}
+			if kinds[0] != kinds[1] {
+				return fmt.Errorf("%s is of type %s and %s of type %s: neither reads records of the other", args[0], kinds[0], args[1], kinds[1])
+			}
+			return printDifferences(cmd.OutOrStdout(), both[0], both[1])
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+func printDifferences(w io.Writer, old, new format.Parsed) error {
+	found := false
+	for _, direction := range []struct {
+		what           string
+		reader, writer format.Parsed
+		names          [2]string
+	}{
+		{"backward: new readers, old records", new, old, [2]string{"new", "old"}},
+		{"forward: old readers, new records", old, new, [2]string{"old", "new"}},
+	} {
+		differences := direction.reader.Differences(direction.writer, false)
+		if len(differences) == 0 {
+			fmt.Fprintf(w, "%s: all can be read\n", direction.what)
+			continue
+		}
+		found = true
+		fmt.Fprintf(w, "%s:\n", direction.what)
+		for _, d := range differences {
+			fmt.Fprintf(w, "  %s\n", subjects.Sentence(d.Describe(direction.names[0], direction.names[1])))
+		}
+	}
+	if found {
+		return command.ExitCode(1)
+	}
+	return nil
+}
+
+func deleteCommand() *cobra.Command {
+	var r RegistryFlag
+	var permanent bool
+	var yes command.YesFlag
+	cmd := &cobra.Command{
+		Use:   "delete SUBJECT[:VERSION]",
+		Short: "Delete a version, or all of a subject",
+		Long: `Delete marks schemas as deleted: records with their ids can still be read, and a schema that comes again has its id again.
+With --permanent they are gone, and records with their ids cannot be read any more. At a terminal it asks first; in a script it does not.`,
+		Example: "  millrace schema delete orders-value:3\n  millrace schema delete orders-value --permanent",
+		Args:    command.Arguments(1, 1, "a subject"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := r.Client()
+			if err != nil {
+				return err
+			}
+			if permanent {
+				if err := yes.Ask(cmd, "Delete %s permanently? Records with its schemas can no longer be read.", args[0]); err != nil {
+					return err
+				}
+			}
+			subject, version, found := cutVersion(args[0])
+			path := "/subjects/" + url.PathEscape(subject)
+			if found {
+				path = versionPath(args[0])
+			}
+			err = ask(cmd.Context(), client, http.MethodDelete, path, nil, nil)
+			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && permanent && (refusal.ErrorCode == 40404 || refusal.ErrorCode == 40406) {
+				err = nil // it is marked already
+			}
+			if err == nil && permanent {
+				err = ask(cmd.Context(), client, http.MethodDelete, path+"?permanent=true", nil, nil)
+			}
+			if err != nil {
+				return explainSubject(cmd.Context(), client, args[0], err)
+			}
+			if found && version > 0 {
+				cmd.Printf("Deleted version %d of %s.\n", version, subject)
+			} else {
+				cmd.Printf("Deleted %s.\n", args[0])
+			}
+			return nil
+		},
+	}
+	r.Flag(cmd)
+	yes.Flag(cmd)
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "delete permanently: records with these ids cannot be read any more")
+	return cmd
+}

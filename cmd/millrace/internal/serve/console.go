@@ -1,0 +1,147 @@
+//go:build unix
+
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/console/ui"
+	"github.com/millrace-io/millrace/internal/front"
+)
+
+// DefaultConsole is where `up` has its web console.
+const DefaultConsole = "127.0.0.1:8080"
+
+// consoleFlags are those of `millrace console` without a file.
+type consoleFlags struct {
+	command.Connection
+	listen, registry, connect string
+	readOnly                  bool
+}
+
+func ConsoleCommand() *cobra.Command {
+	var (
+		logLevel string
+		o        consoleFlags
+	)
+	cmd := &cobra.Command{
+		Use:     "console [FILE.properties]",
+		GroupID: command.NodeGroup,
+		Short:   "Start a web console for any Kafka",
+		Long: `Console starts a web console: topics and their records, groups, schemas, connectors, brokers, users and access control lists. It
+finds the cluster by flags, as the commands for clients do, or by a properties file, which can also configure TLS, logins, sign-on by
+OpenID Connect and several clusters. Without a rights file, all browsers have the rights of the console's own login at the cluster.
+
+"millrace up" has a console already, on ` + DefaultConsole + `.`,
+		Example: `  millrace console --bootstrap-server kafka-1:9092 --read-only
+  millrace console console.properties`,
+		Args: command.Arguments(0, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			level, err := command.ParseLevel(logLevel)
+			if err != nil {
+				return err
+			}
+			f := &consoleFile{}
+			if len(args) == 0 {
+				f, err = o.file(cmd)
+			} else if err = o.none(cmd); err == nil {
+				f, err = loadConsoleFile(args[0])
+			}
+			if err != nil {
+				return err
+			}
+			return serveConsole(cmd, f, command.NewLogger(cmd.ErrOrStderr(), level))
+		},
+	}
+	o.Flags(cmd)
+	f := cmd.Flags()
+	f.StringVar(&o.listen, "listen", DefaultConsole, "where browsers connect, as HOST:PORT")
+	f.StringVar(&o.registry, "registry", "", "the `URL` of the schema registry (default schema.registry.url of the client's properties, or none)")
+	f.StringVar(&o.connect, "connect", "", "the `URL` of a Connect worker")
+	f.BoolVar(&o.readOnly, "read-only", false, "refuse every change")
+	f.StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	return cmd
+}
+
+// none returns an error where a flag is set that a file has a key for.
+func (o *consoleFlags) none(cmd *cobra.Command) error {
+	for _, name := range []string{"bootstrap-server", "command-config", "profile", "property", "listen", "registry", "connect", "read-only"} {
+		if cmd.Flags().Changed(name) {
+			return command.Usagef("--%s does not go with a file, which has a key for it", name)
+		}
+	}
+	return nil
+}
+
+// file translates the flags into the properties of a file.
+func (o *consoleFlags) file(cmd *cobra.Command) (*consoleFile, error) {
+	if err := command.CheckHostPort("--listen", o.listen); err != nil {
+		return nil, err
+	}
+	client, err := o.Load(cmd)
+	if err != nil {
+		return nil, err
+	}
+	read, err := o.Read() // with the keys of services, which load leaves out
+	if err != nil {
+		return nil, err
+	}
+	p := dial.Properties{"listeners": "http://" + o.listen}
+	for key, value := range client {
+		if !command.IsBeside(key) {
+			p["kafka."+key] = value
+		}
+	}
+	for _, s := range []struct {
+		command.Beside
+		url string
+	}{{command.BesideRegistry, o.registry}, {command.BesideWorker, o.connect}} {
+		if url := cmp.Or(s.url, read.Properties[s.Name+".url"]); url != "" {
+			maps.Copy(p, s.Own(read.Properties))
+			p[s.Name+".url"] = url
+		}
+	}
+	if o.readOnly {
+		p["read.only"] = "true"
+	}
+	f := &consoleFile{}
+	err = f.read(p)
+	f.inert = nil // load has warned of them
+	return f, err
+}
+
+// serveConsole runs a console until the command ends.
+func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) error {
+	if len(f.inert) > 0 {
+		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
+	}
+	f.Log, f.UI = log, ui.Files
+	c, err := console.New(f.Config)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := front.Bind(f.listeners); err != nil {
+		return err
+	}
+	defer front.Unbind(f.listeners)
+	web := front.New(front.Config{Name: "console", Login: f.login, Guarded: true, Probes: []string{"/icon.svg"}, Refuse: RefuseGuest, Log: log}, c.Handler())
+	web.OnClose(c.EndStreams)
+	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
+		for _, a := range f.listeners {
+			address, open := command.Reachable(a.Listener.Addr().String())
+			if open && f.login == nil && f.SignOn == nil {
+				log.Warn("the console is open to the network without a login: every client has the console's rights at the cluster; authentication.method=BASIC adds a login", "listener", a.Listener.Addr())
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "The console answers on %s://%s.\n", a.Scheme, address)
+		}
+	})
+}

@@ -1,0 +1,215 @@
+//go:build unix
+
+package serve
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/server"
+)
+
+func RegistryCommand() *cobra.Command {
+	var logLevel string
+	cmd := &cobra.Command{
+		Use:     "registry FILE.properties",
+		GroupID: command.NodeGroup,
+		Short:   "Start a schema registry beside any Kafka",
+		Long: `Registry starts a schema registry with the REST API of Confluent's, from a properties file of that registry:
+kafkastore.bootstrap.servers, kafkastore.topic, listeners, host.name and others. Its schemas are in the topic _schemas of the
+cluster. Several instances with one schema.registry.group.id have one leader; each answers every request.
+
+"millrace up" has a registry already, on ` + command.DefaultRegistry + `.`,
+		Example: `  millrace registry schema-registry.properties`,
+		Args:    command.Arguments(1, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			level, err := command.ParseLevel(logLevel)
+			if err != nil {
+				return err
+			}
+			return serveRegistry(cmd, args[0], command.NewLogger(cmd.ErrOrStderr(), level))
+		},
+	}
+	cmd.Flags().StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	return cmd
+}
+
+// Keys after "kafkastore." that have no meaning here.
+var inertStoreKeys = strings.Fields(`
+	connection.url group.id write.max.retries init.timeout.ms init.wait.for.reader checkpoint.dir checkpoint.version update.handlers`)
+
+// registryFile is what a properties file says.
+type registryFile struct {
+	registry.Config
+	listeners []*front.Address
+	host      string // by which others reach it
+	login     *front.Login
+	inert     []string
+}
+
+func loadRegistryFile(file string) (*registryFile, error) {
+	p, err := dial.LoadUnder(file, nil)
+	if err != nil {
+		return nil, err
+	}
+	f, store, known := &registryFile{}, dial.Properties{}, registryKeys.names(front.Keys...)
+	for _, key := range slices.Sorted(maps.Keys(p)) {
+		name, isStore := strings.CutPrefix(key, "kafkastore.")
+		switch {
+		case slices.Contains(known, key):
+		case isStore && !slices.Contains(inertStoreKeys, name):
+			store[name] = p[key]
+		default:
+			if near := config.Nearest(key, slices.Values(known)); near != "" && !isStore && !strings.Contains(key, "_") {
+				return nil, fmt.Errorf("%s: %q is not a setting of a schema registry; did you mean %s?", file, key, near)
+			}
+			f.inert = append(f.inert, key)
+		}
+	}
+	meaningless, err := store.Check()
+	if err == nil {
+		f.Kafka, err = store.Options()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: kafkastore: %w", file, err)
+	}
+	f.inert = append(f.inert, meaningless...)
+	if err := f.read(p); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return f, nil
+}
+
+// read takes the registry's own keys.
+func (f *registryFile) read(p dial.Properties) error {
+	var err error
+	if f.login, err = front.ReadLogin(p); err != nil {
+		return err
+	}
+	f.Topic, f.Group = p["kafkastore.topic"], p["schema.registry.group.id"]
+	f.Compatibility = p["schema.compatibility.level"]
+	if f.Compatibility == "" {
+		f.Compatibility = p["avro.compatibility.level"]
+	}
+	for _, key := range []string{"leader.eligibility", "master.eligibility", "mode.mutability", "kafkastore.topic.skip.validation"} {
+		if p[key] == "" {
+			continue
+		}
+		yes, err := config.ParseBool(p[key])
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+		switch key {
+		case "mode.mutability":
+			f.FixedModes = !yes
+		case "kafkastore.topic.skip.validation":
+			f.AnyTopic = yes
+		default:
+			f.Follower = !yes
+		}
+	}
+	for key, d := range map[string]*time.Duration{"kafkastore.timeout.ms": &f.Timeout, "kafkagroup.session.timeout.ms": &f.SessionTimeout} {
+		given, ok, err := p.Milliseconds(key)
+		if err != nil {
+			return err
+		}
+		if ok {
+			*d = given
+		}
+	}
+	f.Timeout = max(f.Timeout, 5*time.Second) // Confluent's default of 500 ms is for each try
+	if factor := p["kafkastore.topic.replication.factor"]; factor != "" {
+		n, err := strconv.ParseInt(strings.TrimSpace(factor), 10, 16)
+		if err != nil || n < 1 {
+			return fmt.Errorf("kafkastore.topic.replication.factor is %q; it is a number from 1 on", factor)
+		}
+		f.ReplicationFactor = int(n)
+	}
+	return f.listen(p)
+}
+
+// listen reads where the registry answers, and where the other instances reach it.
+func (f *registryFile) listen(p dial.Properties) error {
+	var err error
+	if f.listeners, err = registryKeys.listeners(p); err != nil {
+		return err
+	}
+	protocol := p["inter.instance.protocol"]
+	if protocol == "" {
+		protocol = p["schema.registry.inter.instance.protocol"]
+	}
+	reached := f.listeners[0]
+	for _, u := range f.listeners {
+		if u.Scheme == protocol {
+			reached = u
+			break
+		}
+	}
+	host, port := p["host.name"], reached.Port()
+	if host == "" {
+		var err error
+		if host, err = os.Hostname(); err != nil {
+			return fmt.Errorf("host.name is not set, and this machine does not know its name: %w", err)
+		}
+	}
+	if p["host.port"] != "" {
+		port = p["host.port"]
+	}
+	f.host, f.URL = host, reached.Scheme+"://"+net.JoinHostPort(host, port)
+	if reached.Scheme == "https" { // the others have certificates of the same kind
+		var err error
+		if f.TLS, err = client.Properties(p).TLS(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serveRegistry runs a registry from a properties file until the command ends.
+func serveRegistry(cmd *cobra.Command, file string, log command.Logger) error {
+	f, err := loadRegistryFile(file)
+	if err != nil {
+		return err
+	}
+	if len(f.inert) > 0 {
+		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
+	}
+	f.Log, f.Version = log, server.Version()
+	r, err := registry.New(f.Config)
+	if err != nil {
+		return err
+	}
+	if err := front.Bind(f.listeners); err != nil {
+		return err
+	}
+	defer front.Unbind(f.listeners)
+	if err := faults.Await(cmd.Context(), log, func() error { return r.Start(cmd.Context()) }); err != nil {
+		if cmd.Context().Err() != nil {
+			return nil
+		}
+		return faults.Explain(err)
+	}
+	defer r.Close()
+	web := front.New(front.Config{Name: "schema registry", Login: f.login, JSON: true, Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, r.Handler())
+	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
+		for _, a := range f.listeners {
+			fmt.Fprintf(cmd.OutOrStdout(), "The schema registry answers on %s.\n", a.Listener.Addr())
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "Other instances reach it at %s.\n", f.URL)
+	})
+}

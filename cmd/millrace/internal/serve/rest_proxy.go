@@ -1,0 +1,250 @@
+//go:build unix
+
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/registry/serde"
+	"github.com/millrace-io/millrace/restproxy"
+)
+
+// DefaultRESTProxy is where `up` has its REST proxy, as every client of one expects.
+const DefaultRESTProxy = "127.0.0.1:8082"
+
+func RESTProxyCommand() *cobra.Command {
+	var logLevel string
+	cmd := &cobra.Command{
+		Use:     "rest-proxy FILE.properties",
+		GroupID: command.NodeGroup,
+		Short:   "Start a REST proxy for any Kafka",
+		Long: `Rest-proxy starts a proxy with the HTTP API of Confluent's REST Proxy, versions 2 and 3, from a properties file of that proxy:
+bootstrap.servers, schema.registry.url, listeners, and the keys of Kafka's clients after client., producer. and consumer.
+
+"millrace up" has a proxy already, on ` + DefaultRESTProxy + `.`,
+		Example: `  millrace rest-proxy kafka-rest.properties`,
+		Args:    command.Arguments(1, 1, "the path of a properties file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			level, err := command.ParseLevel(logLevel)
+			if err != nil {
+				return err
+			}
+			return serveRESTProxy(cmd, args[0], command.NewLogger(cmd.ErrOrStderr(), level))
+		},
+	}
+	cmd.Flags().StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	return cmd
+}
+
+// restProxyInert are keys after a client's prefix that are the proxy's own, and have no meaning here.
+var restProxyInert = strings.Fields(`
+	client.timeout.ms client.init.timeout.ms consumer.threads consumer.iterator.timeout.ms consumer.iterator.backoff.ms producer.threads`)
+
+// restProxyGuards are keys that close a part of the API. Passing them over would open it.
+var restProxyGuards = strings.Fields(`api.endpoints.allowlist api.endpoints.blocklist api.v2.enable api.v3.enable rate.limit.enable api.v3.produce.rate.limit.enabled`)
+
+// restProxyFile is what a properties file says.
+type restProxyFile struct {
+	restproxy.Config
+	listeners []*front.Address
+	login     *front.Login
+	inert     []string
+}
+
+func loadRESTProxyFile(file string) (*restProxyFile, error) {
+	p, err := dial.LoadUnder(file, nil)
+	if err != nil {
+		return nil, err
+	}
+	f := &restProxyFile{}
+	if err := f.read(p); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return f, nil
+}
+
+func (f *restProxyFile) read(p dial.Properties) error {
+	known := restProxyKeys.names(front.Keys...)
+	of := map[string]dial.Properties{"client": {}, "producer": {}, "consumer": {}, "admin": {}, "schema.registry": {}}
+	for _, key := range slices.Sorted(maps.Keys(p)) {
+		prefix, rest, _ := strings.Cut(key, ".")
+		if name, registry := strings.CutPrefix(key, "schema.registry."); registry {
+			prefix, rest = "schema.registry", name
+		}
+		switch {
+		case slices.Contains(known, key):
+		case slices.Contains(restProxyGuards, key):
+			if on, err := config.ParseBool(p[key]); p[key] != "" && (err != nil || on != strings.HasPrefix(key, "api.v")) {
+				return fmt.Errorf("%s is not supported: leave it out, and have a server in front of the proxy decide what clients may ask for", key)
+			}
+		case slices.Contains(restProxyInert, key):
+			f.inert = append(f.inert, key)
+		case of[prefix] != nil && rest != "":
+			of[prefix][rest] = p[key]
+		default:
+			if near := config.Nearest(key, slices.Values(known)); near != "" && !strings.Contains(key, "_") {
+				return fmt.Errorf("%q is not a setting of a REST proxy; did you mean %s?", key, near)
+			}
+			f.inert = append(f.inert, key)
+		}
+	}
+	if err := f.clients(p["bootstrap.servers"], of); err != nil {
+		return err
+	}
+	if err := f.registry(p); err != nil {
+		return err
+	}
+	if err := f.limits(p); err != nil {
+		return err
+	}
+	var err error
+	if f.login, err = front.ReadLogin(p); err != nil {
+		return err
+	}
+	f.ID = p["id"]
+	return f.listen(p)
+}
+
+// clients reads the keys of Kafka's clients. All connect with those after client.; the others may only add to them.
+func (f *restProxyFile) clients(bootstrap string, of map[string]dial.Properties) error {
+	if bootstrap == "" {
+		return errors.New("bootstrap.servers is not set")
+	}
+	common := of["client"]
+	common["bootstrap.servers"] = bootstrap
+	for _, kind := range []string{"client", "admin", "producer", "consumer"} {
+		all := maps.Clone(common)
+		for key, value := range of[kind] {
+			connects := key == "bootstrap.servers" || key == "security.protocol" || strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.")
+			if connects && kind != "client" && common[key] != value {
+				return fmt.Errorf("%s.%s differs from client.%s: the proxy connects with one login, that of client", kind, key, key)
+			}
+			all[key] = value
+		}
+		meaningless, err := all.Check()
+		if err != nil {
+			return fmt.Errorf("%s: %w", kind, err)
+		}
+		for _, key := range meaningless {
+			if _, own := of[kind][key]; own {
+				f.inert = append(f.inert, kind+"."+key)
+			}
+		}
+		switch kind {
+		case "client":
+			f.Kafka, err = all.Options()
+		case "producer":
+			f.Producer, err = all.Writer()
+		case "consumer":
+			all["enable.auto.commit"] = "true" // clients say for each instance
+			if f.Consumer, err = all.Consumer(); err == nil {
+				group, groupErr := all.Group("rest") // each instance has its own
+				f.Consumer, err = append(f.Consumer, group...), groupErr
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", kind, err)
+		}
+	}
+	return nil
+}
+
+// registry reads how the schema registry is reached. An empty URL stands for none.
+func (f *restProxyFile) registry(p dial.Properties) error {
+	switch urls, set := p["schema.registry.url"]; {
+	case !set:
+		p = maps.Clone(p)
+		p["schema.registry.url"] = "http://localhost:8081" // Confluent's default
+	case urls == "":
+		return nil
+	}
+	r, err := serde.Dial(p)
+	if err == nil {
+		f.Registry = r.Client()
+	}
+	return err
+}
+
+func (f *restProxyFile) limits(p dial.Properties) error {
+	l := &f.Limits
+	for _, one := range []struct {
+		key   string
+		least int64
+		to    func(int64)
+	}{
+		{"consumer.request.timeout.ms", 0, func(n int64) { l.Wait = time.Duration(max(n, 1)) * time.Millisecond }},
+		{"consumer.instance.timeout.ms", 1, func(n int64) { l.Idle = time.Duration(n) * time.Millisecond }},
+		{"consumer.request.max.bytes", 1, func(n int64) { l.Answer = n }},
+		{"consumer.instances.max", 1, func(n int64) { l.Consumers = int(n) }},
+		{"fetch.min.bytes", -1, func(n int64) { l.Least = int(max(n, 0)) }},
+		{"api.v3.produce.batch.maximum.entries", 1, func(n int64) { l.Entries = int(n) }},
+		{"api.v3.produce.request.size.limit.max.bytes", 0, func(n int64) { l.Body = n }}, // 0 is the default
+		{"request.max.bytes", 1, func(n int64) { l.Body = n }},
+	} {
+		if p[one.key] == "" {
+			continue
+		}
+		n, err := strconv.ParseInt(strings.TrimSpace(p[one.key]), 10, 64)
+		if err != nil || n < one.least || n > 1<<40 {
+			return fmt.Errorf("%s is %q; it is a whole number from %d on", one.key, p[one.key], one.least)
+		}
+		one.to(n)
+	}
+	l.Memory = max(256<<20, 2*l.Body)
+	return nil
+}
+
+func (f *restProxyFile) listen(p dial.Properties) error {
+	var err error
+	if f.listeners, err = restProxyKeys.listeners(p); err != nil {
+		return err
+	}
+	for _, u := range f.listeners {
+		if p["host.name"] != "" && p["advertised.listeners"] == "" {
+			f.URLs = append(f.URLs, u.Scheme+"://"+net.JoinHostPort(p["host.name"], u.Port()))
+		}
+	}
+	f.URLs = append(f.URLs, config.ParseList(p["advertised.listeners"])...)
+	return nil
+}
+
+// serveRESTProxy runs a proxy from a properties file until the command ends.
+func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) error {
+	f, err := loadRESTProxyFile(file)
+	if err != nil {
+		return err
+	}
+	if len(f.inert) > 0 {
+		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
+	}
+	if err := front.Bind(f.listeners); err != nil {
+		return err
+	}
+	defer front.Unbind(f.listeners)
+	f.Log = log
+	p, err := restproxy.New(f.Config)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Guarded: true, Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
+	web.OnClose(p.EndStreams)
+	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
+		for _, a := range f.listeners {
+			fmt.Fprintf(cmd.OutOrStdout(), "The REST proxy answers on %s.\n", a.Listener.Addr())
+		}
+	})
+}

@@ -1,0 +1,289 @@
+package sql
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/sql/plan"
+	"github.com/millrace-io/millrace/sql/query"
+)
+
+// answerWriter prints the answer of a query. An answer that is incomplete says so on stdout in every format, so that a file keeps it.
+type answerWriter struct {
+	rowFormat
+	out   *bufio.Writer
+	notes io.Writer // the cost and the hints: below a table, else on stderr
+	table *tableFormat
+}
+
+// rowFormat appends the lines of an answer.
+type rowFormat interface {
+	header(b []byte, columns []string) []byte
+	row(b []byte, row query.Row) []byte
+	incomplete(b []byte, why string) []byte
+}
+
+func newAnswerWriter(name string, stdout, stderr io.Writer) (*answerWriter, error) {
+	w := &answerWriter{out: bufio.NewWriterSize(stdout, 1<<16), notes: stderr}
+	switch name {
+	case "table":
+		w.table = new(tableFormat)
+		w.rowFormat, w.notes = w.table, w.out
+	case "json":
+		w.rowFormat = new(jsonFormat)
+	case "csv":
+		w.rowFormat = csvFormat{}
+	default:
+		return nil, command.Usagef("--output is %q; it is table, csv or json", name)
+	}
+	return w, nil
+}
+
+// answer runs a query, prints it, and reports whether it is complete. Rows go out as they come if the query and the format allow that.
+func (w *answerWriter) answer(ctx context.Context, q *query.Query, follow bool) (complete bool, err error) {
+	run := w.collect
+	if q.Streams() && (follow || w.table == nil) {
+		run = w.stream
+	}
+	a, err := run(ctx, q)
+	if err != nil {
+		w.out.Flush()
+		return false, err
+	}
+	prefix := "millrace: "
+	if w.table != nil {
+		prefix = ""
+	}
+	for _, note := range a.Notes {
+		fmt.Fprintln(w.notes, prefix+oneLine(note))
+	}
+	why := strings.Join(a.Incomplete, " ")
+	if w.table != nil {
+		fmt.Fprintln(w.notes, a.Summary())
+	} else if why != "" {
+		fmt.Fprintf(w.notes, "millrace: the answer is incomplete. %s %s\n", oneLine(why), a.Summary())
+	}
+	w.warn(why)
+	if err := w.out.Flush(); err != nil {
+		return false, fmt.Errorf("cannot write the answer: %w", err)
+	}
+	return why == "", nil
+}
+
+// separate writes what stands between two answers: an empty line, except in JSON.
+func (w *answerWriter) separate() {
+	if _, json := w.rowFormat.(*jsonFormat); !json {
+		w.out.WriteByte('\n')
+	}
+}
+
+// warn writes the line of an incomplete answer, if there is a reason.
+func (w *answerWriter) warn(why string) {
+	if why == "" {
+		return
+	}
+	if strings.Contains(why, "The budget of") {
+		why += " A bound on rowtime reads less, and --budget allows more."
+	}
+	w.out.Write(w.incomplete(nil, why))
+}
+
+func (w *answerWriter) write(row query.Row) error {
+	_, err := w.out.Write(w.row(w.out.AvailableBuffer(), row))
+	return err
+}
+
+func (w *answerWriter) collect(ctx context.Context, q *query.Query) (*query.Answer, error) {
+	a, err := q.Collect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w.warn(strings.Join(a.Incomplete, " "))
+	w.begin(q.Columns(), a.Rows)
+	return a, nil
+}
+
+// begin writes the header and the first rows, which give a table its widths. The writer keeps its first error for Flush.
+func (w *answerWriter) begin(columns []string, rows []query.Row) {
+	if w.table != nil {
+		w.table.measure(columns, rows)
+	}
+	w.out.Write(w.header(nil, columns))
+	for _, row := range rows {
+		w.write(row)
+	}
+}
+
+// firstRowsMost is how many rows a table that follows a topic measures at most.
+const firstRowsMost = 20
+
+func (w *answerWriter) stream(ctx context.Context, q *query.Query) (*query.Answer, error) {
+	var first []query.Row
+	begun := false
+	begin := func() {
+		if !begun {
+			w.begin(q.Columns(), first)
+			first, begun = nil, true
+		}
+	}
+	a, err := q.Stream(ctx, func(row query.Row) error {
+		if !begun && w.table != nil && len(first) < firstRowsMost {
+			first = append(first, query.Clone(row))
+			return nil
+		}
+		begin()
+		return w.write(row)
+	}, func() error {
+		if first != nil {
+			begin()
+		}
+		return w.out.Flush()
+	})
+	if err == nil || begun || first != nil {
+		begin()
+	}
+	if err != nil && begun {
+		w.warn("The query failed: " + err.Error() + ".")
+	}
+	return a, err
+}
+
+// oneLine writes the control characters of a text as escapes, so that a record cannot add a line to a table.
+func oneLine(s string) string {
+	if !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' }) {
+		return s
+	}
+	var b strings.Builder
+	for i := range len(s) {
+		if s[i] >= ' ' {
+			b.WriteByte(s[i])
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(rune(s[i])), "'"))
+		}
+	}
+	return b.String()
+}
+
+// tableFormat prints rows one by one, since an answer may be too large to have it in memory once more as a table.
+type tableFormat struct {
+	widths []int
+	left   []bool // columns that have more than numbers
+}
+
+// widthMost is the width to which a column is padded at most. A longer cell is printed whole.
+const widthMost = 120
+
+func tableCell(v plan.Value) string {
+	if v.Kind == plan.Null {
+		return "null"
+	}
+	return oneLine(v.String())
+}
+
+func (t *tableFormat) measure(columns []string, rows []query.Row) {
+	t.widths, t.left = make([]int, len(columns)), make([]bool, len(columns))
+	for i, name := range columns {
+		t.widths[i], t.left[i] = utf8.RuneCountInString(oneLine(name)), len(rows) == 0
+		for _, row := range rows {
+			t.widths[i] = max(t.widths[i], min(widthMost, utf8.RuneCountInString(tableCell(row[i]))))
+			t.left[i] = t.left[i] || row[i].Kind != plan.Null && !row[i].Kind.Numeric()
+		}
+	}
+}
+
+func (t *tableFormat) line(b []byte, cell func(i int) string) []byte {
+	for i, width := range t.widths {
+		text := cell(i)
+		padding := strings.Repeat(" ", max(0, width-utf8.RuneCountInString(text)))
+		switch last := i == len(t.widths)-1; {
+		case !t.left[i]:
+			text = padding + text
+		case !last:
+			text += padding
+		}
+		if i > 0 {
+			b = append(b, "  "...)
+		}
+		b = append(b, text...)
+	}
+	return append(b, '\n')
+}
+
+func (t *tableFormat) header(b []byte, columns []string) []byte {
+	return t.line(b, func(i int) string { return oneLine(strings.ToUpper(columns[i])) })
+}
+
+func (t *tableFormat) row(b []byte, row query.Row) []byte {
+	return t.line(b, func(i int) string { return tableCell(row[i]) })
+}
+
+func (*tableFormat) incomplete(b []byte, why string) []byte {
+	return fmt.Appendf(b, "The answer is incomplete. %s\n", oneLine(why))
+}
+
+// jsonFormat prints an object for each row. The line of an incomplete answer is a string, so that no reader takes it for a row.
+type jsonFormat struct{ names [][]byte }
+
+func (j *jsonFormat) header(b []byte, columns []string) []byte {
+	j.names = nil
+	for _, name := range columns {
+		j.names = append(j.names, append(plan.AppendQuoted(nil, name), ':'))
+	}
+	return b
+}
+
+func (j *jsonFormat) row(b []byte, row query.Row) []byte {
+	b = append(b, '{')
+	for i, v := range row {
+		b = append(v.AppendJSON(append(b, j.names[i]...)), ',')
+	}
+	return append(b[:len(b)-1], "}\n"...)
+}
+
+func (*jsonFormat) incomplete(b []byte, why string) []byte {
+	return append(plan.AppendQuoted(b, "The answer is incomplete. "+why), '\n')
+}
+
+// csvFormat prints as PostgreSQL does: null is nothing, and an empty text is "". encoding/csv cannot tell the two apart.
+type csvFormat struct{}
+
+// appendCSV appends a text. One that a spreadsheet would run as a formula gets an apostrophe in front.
+func appendCSV(b []byte, s string) []byte {
+	if s != "" && strings.IndexByte("=+-@\t\r", s[0]) >= 0 && (len(s) == 1 || strings.Trim(s[1:], "0123456789.") != "" || s[0] != '-') {
+		s = "'" + s
+	}
+	if s == "" || strings.ContainsAny(s, "\",;\t\r\n") {
+		s = `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
+	}
+	return append(b, s...)
+}
+
+func (csvFormat) header(b []byte, columns []string) []byte {
+	for _, name := range columns {
+		b = append(appendCSV(b, name), ',')
+	}
+	return append(b[:len(b)-1], '\n')
+}
+
+func (csvFormat) row(b []byte, row query.Row) []byte {
+	for _, v := range row {
+		switch {
+		case v.Kind.Numeric():
+			b = append(b, v.String()...)
+		case v.Kind != plan.Null:
+			b = appendCSV(b, v.String())
+		}
+		b = append(b, ',')
+	}
+	return append(b[:len(b)-1], '\n')
+}
+
+func (csvFormat) incomplete(b []byte, why string) []byte {
+	return append(appendCSV(b, "The answer is incomplete. "+oneLine(why)), '\n')
+}

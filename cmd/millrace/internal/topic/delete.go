@@ -1,0 +1,74 @@
+package topic
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/topics"
+)
+
+func deleteCommand() *cobra.Command {
+	var (
+		c        command.Connection
+		yes      command.YesFlag
+		ifExists bool
+	)
+	cmd := &cobra.Command{
+		Use:     "delete TOPIC...",
+		Aliases: []string{"rm"},
+		Short:   "Delete topics and all their records",
+		Long: `Delete deletes topics and all their records, for ever. At a terminal it asks first; in a script it does not.
+Either all of the topics exist and are deleted, or none is.`,
+		Example: `  millrace topic delete orders
+  millrace topic delete orders --yes --if-exists`,
+		Args:              command.Arguments(1, -1, "the name of a topic"),
+		ValidArgsFunction: command.CompleteTopics(&c, -1),
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that does not exist is not an error")
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		var existing []string
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+			detail, err := cl.Topic(cmd.Context(), name)
+			if ifExists && errors.Is(err, kerr.UnknownTopicOrPartition) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			existing = append(existing, detail.Topic)
+		}
+		if len(existing) == 0 {
+			return nil
+		}
+		if err := yes.Ask(cmd, "Delete %s and all records in it?", strings.Join(existing, ", ")); err != nil {
+			return err
+		}
+		deleted, err := topics.Delete(cmd.Context(), cl.Client, existing...)
+		if err != nil {
+			return err
+		}
+		var failures command.Failures
+		for _, topic := range deleted {
+			if topic.Err != nil {
+				failures.Add("topic %s was not deleted: %w", topic.Name, topic.Err)
+				continue
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "Deleted topic %s.\n", topic.Name)
+		}
+		return failures.Error()
+	}
+	return cmd
+}

@@ -1,0 +1,173 @@
+package topic
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/link"
+	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+func describeCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use:               "describe TOPIC...",
+		Short:             "Show the partitions of topics and the configs that were set",
+		Example:           `  millrace topic describe orders`,
+		Args:              command.Arguments(1, -1, "the name of a topic"),
+		ValidArgsFunction: command.CompleteTopics(&c, -1),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		var failures command.Failures
+		for i, name := range names {
+			d, err := describeTopic(cmd.Context(), cl, name)
+			if err != nil {
+				failures.Add("%w", err)
+				continue
+			}
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), d); err != nil {
+					return err
+				}
+				continue
+			}
+			if i > 0 {
+				fmt.Fprintln(cmd.OutOrStdout())
+			}
+			d.print(cmd)
+		}
+		return failures.Error()
+	}
+	return cmd
+}
+
+// topicDescription is a line of `topic describe --output json`.
+type topicDescription struct {
+	Topic             string                 `json:"topic"`
+	ID                string                 `json:"id"`
+	ReplicationFactor int                    `json:"replicationFactor"`
+	Configs           map[string]*string     `json:"configs"` // that were set for the topic
+	Partitions        []partitionDescription `json:"partitions"`
+	Copy              *link.CopyDescription  `json:"copy,omitempty"`
+}
+
+type partitionDescription struct {
+	Partition   int32   `json:"partition"`
+	Leader      *int32  `json:"leader"` // null if the partition has no leader
+	Replicas    []int32 `json:"replicas"`
+	ISR         []int32 `json:"isr"`
+	StartOffset *int64  `json:"startOffset"` // null if the leader did not answer
+	EndOffset   *int64  `json:"endOffset"`
+	Size        *int64  `json:"size"`        // of the largest replica, in bytes
+	Uncompacted *int64  `json:"uncompacted"` // bytes of it; null unless the topic is compacted, and the node reports it
+}
+
+func describeTopic(ctx context.Context, c *command.Cluster, name string) (*topicDescription, error) {
+	detail, err := c.Topic(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	d := &topicDescription{Topic: name, ID: kafka.UUID(detail.ID).String(), ReplicationFactor: detail.Partitions.NumReplicas(), Configs: map[string]*string{}}
+	partitions, leaders := offsets.Partitions(name, detail.Partitions.Numbers()...), offsets.Leaders{Client: c.Client}
+	starts, _ := leaders.List(ctx, partitions, kafka.TimestampEarliest) // a partition without a leader has no offsets
+	ends, failed := leaders.List(ctx, partitions, kafka.TimestampLatest)
+	for tp, err := range failed {
+		if !kerr.IsRetriable(err) {
+			return nil, &offsets.Error{TopicPartition: tp, Err: err}
+		}
+	}
+	dirs, _ := moves.Logs(ctx, c.Client, partitions) // it takes a permission of its own
+	largest := moves.Largest(dirs)
+	for _, p := range detail.Partitions.Sorted() {
+		tp := kafka.TopicPartition{Topic: name, Partition: p.Partition}
+		line := partitionDescription{Partition: p.Partition, Replicas: p.Replicas, ISR: p.ISR}
+		if r, known := largest[tp]; known {
+			if line.Size = &r.Size; r.Uncompacted >= 0 {
+				line.Uncompacted = &r.Uncompacted
+			}
+		}
+		if p.Leader >= 0 {
+			line.Leader = &p.Leader
+		}
+		line.StartOffset, line.EndOffset = starts.Of(tp), ends.Of(tp)
+		d.Partitions = append(d.Partitions, line)
+	}
+	configs, err := config.Entries(ctx, c, config.Entity{Kind: kmsg.ConfigResourceTypeTopic, Name: name}, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range configs {
+		if e.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			d.Configs[e.Name] = e.Value
+		}
+	}
+	if by := d.Configs[kafka.TopicLink]; by != nil {
+		d.Copy = link.DescribeCopy(ctx, c, *by, name)
+	}
+	return d, nil
+}
+
+func (d *topicDescription) print(cmd *cobra.Command) {
+	w := cmd.OutOrStdout()
+	fmt.Fprintf(w, "%-11s %s\n%-11s %s\n%-11s %d\n%-11s %d\n", "Topic", d.Topic, "Id", d.ID, "Partitions", len(d.Partitions), "Replicas", d.ReplicationFactor)
+	if d.Copy != nil {
+		fmt.Fprintf(w, "%-11s %s\n", "Copy of", d.Copy)
+	}
+	for i, key := range command.SortedKeys(d.Configs) {
+		head := ""
+		if i == 0 {
+			head = "Configs"
+		}
+		fmt.Fprintf(w, "%-11s %s=%s\n", head, key, command.OrNull(d.Configs[key]))
+	}
+	fmt.Fprintln(w)
+	columns := []string{">PARTITION", ">LEADER", "REPLICAS", "IN SYNC", ">START", ">END", ">SIZE"}
+	compacted := slices.ContainsFunc(d.Partitions, func(p partitionDescription) bool { return p.Uncompacted != nil })
+	if compacted {
+		columns = append(columns, ">UNCOMPACTED")
+	}
+	t := command.NewTable(columns...)
+	for _, p := range d.Partitions {
+		leader, start, end, bytes := "none", "-", "-", "-"
+		if p.Leader != nil {
+			leader = strconv.Itoa(int(*p.Leader))
+		}
+		if p.StartOffset != nil {
+			start = strconv.FormatInt(*p.StartOffset, 10)
+		}
+		if p.EndOffset != nil {
+			end = strconv.FormatInt(*p.EndOffset, 10)
+		}
+		if p.Size != nil {
+			bytes = command.Size(*p.Size)
+		}
+		cells := []any{p.Partition, leader, command.JoinIDs(p.Replicas), command.JoinIDs(p.ISR), start, end, bytes}
+		if compacted && p.Uncompacted != nil {
+			cells = append(cells, command.Size(*p.Uncompacted))
+		} else if compacted {
+			cells = append(cells, "-")
+		}
+		t.Add(cells...)
+	}
+	t.Print(w)
+}

@@ -1,0 +1,128 @@
+package topic
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+func listCommand() *cobra.Command {
+	var (
+		c        command.Connection
+		out      command.OutputFlag
+		internal bool
+	)
+	cmd := &cobra.Command{
+		Use:     "list [REGEXP]",
+		Aliases: []string{"ls"},
+		Short:   "List topics",
+		Long: `List prints the topics, without the brokers' internal ones. On a terminal it also hides the topics in which the schema
+registry, Connect and mirrors keep their state, as the console does. A pipe, --output json and a REGEXP include these.`,
+		Example: `  millrace topic list
+  millrace topic list '^orders-'`,
+		Args:              command.Arguments(0, 1, "at most one regular expression"),
+		ValidArgsFunction: command.CompleteTopics(&c, 1),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.Flags().BoolVarP(&internal, "internal", "i", false,
+		"also list the brokers' internal topics and, on a terminal, those of services")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		matches, err := command.NameFilter(args)
+		if err != nil {
+			return err
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		all, err := cl.Admin.ListTopicsWithInternal(cmd.Context())
+		if err != nil {
+			return faults.Explain(err)
+		}
+		sizes := topicSizes(cmd.Context(), cl)
+		copies, _ := links.Of(cmd.Context(), cl.Client, all.Names()) // it takes a permission of its own
+		t := command.NewTable("TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
+		hideServices, hidden := !internal && !out.JSON && len(args) == 0 && command.Terminal(cmd.OutOrStdout()), int64(0)
+		for _, d := range all.Sorted() {
+			if hideServices && client.IsServiceTopic(d.Topic) {
+				hidden++
+				continue
+			}
+			found, err := matches(d.Topic)
+			if err != nil {
+				return err
+			}
+			if !found || !internal && (d.IsInternal || kafka.IsInternalTopic(d.Topic)) {
+				continue
+			}
+			line := topicLine{d.Topic, kafka.UUID(d.ID).String(), len(d.Partitions), d.Partitions.NumReplicas(), sizes[d.Topic], d.IsInternal, copies[d.Topic]}
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), line); err != nil {
+					return err
+				}
+				continue
+			}
+			bytes := "-"
+			if line.Size != nil {
+				bytes = command.Size(*line.Size)
+			}
+			t.Add(line.Topic, line.Partitions, line.ReplicationFactor, bytes, line.ID, line.Link)
+		}
+		if len(copies) == 0 {
+			t.Drop("COPY OF")
+		}
+		switch {
+		case out.JSON:
+		case len(t.Rows) > 0:
+			if t.Width() > command.ScreenWidth && command.Terminal(cmd.OutOrStdout()) { // `topic describe` has the id
+				t.Drop("ID")
+			}
+			t.Print(cmd.OutOrStdout())
+		case len(args) > 0:
+			cmd.PrintErrf("No topic matches %s.\n", args[0])
+		default:
+			cmd.PrintErrln("There are no topics yet; " + c.Suggest("topic", "create", "NAME") + " creates one.")
+		}
+		if hidden > 0 {
+			cmd.PrintErrf("Not shown: %s of the schema registry, Connect or mirrors. --internal lists all.\n", command.Plural(hidden, "topic"))
+		}
+		return nil
+	}
+	return cmd
+}
+
+// topicLine is a line of `topic list --output json`.
+type topicLine struct {
+	Topic             string `json:"topic"`
+	ID                string `json:"id"`
+	Partitions        int    `json:"partitions"`
+	ReplicationFactor int    `json:"replicationFactor"`
+	Size              *int64 `json:"size"` // of the largest replica of each partition, in bytes; null if no broker reported it
+	Internal          bool   `json:"internal"`
+	Link              string `json:"link,omitempty"` // that copies the topic from another cluster
+}
+
+// topicSizes returns the bytes of each topic, of the largest replica of each partition, as far as the brokers report them.
+func topicSizes(ctx context.Context, c *command.Cluster) map[string]*int64 {
+	all, err := moves.Logs(ctx, c.Client, nil)
+	if err != nil {
+		return nil // it takes a permission of its own
+	}
+	sizes := make(map[string]*int64)
+	for tp, r := range moves.Largest(all) {
+		if sizes[tp.Topic] == nil {
+			sizes[tp.Topic] = new(int64)
+		}
+		*sizes[tp.Topic] += r.Size
+	}
+	return sizes
+}

@@ -1,0 +1,243 @@
+// Package txn is `millrace txn`.
+package txn
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/txns"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "txn",
+		Aliases: []string{"transaction"},
+		Short:   "List and describe transactions, and find and abort those that hang",
+		GroupID: command.ClientGroup,
+		Args:    cobra.ArbitraryArgs,
+		RunE:    command.Parent,
+	}
+	cmd.AddCommand(listCommand(), describeCommand(), abortCommand())
+	return cmd
+}
+
+func listCommand() *cobra.Command {
+	var (
+		c       command.Connection
+		out     command.OutputFlag
+		states  []string
+		longer  time.Duration
+		hanging bool
+	)
+	cmd := &cobra.Command{
+		Use:     "list [REGEXP]",
+		Aliases: []string{"ls"},
+		Short:   "List transactional ids, or transactions that hang",
+		Long: `List lists the transactional ids of the cluster with the state of their transactions.
+
+With --hanging it looks into every partition instead, for transactions that have been open for longer than any may be and
+that no coordinator will end. Readers of committed records get nothing behind such a transaction; millrace txn abort ends it.`,
+		Example: `  millrace txn list
+  millrace txn list 'billing-.*' --state Ongoing
+  millrace txn list --hanging`,
+		Args: command.Arguments(0, 1, "at most one regular expression"),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.Flags().StringSliceVar(&states, "state", nil, "list only transactions in these comma-separated `STATES`: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort")
+	cmd.Flags().DurationVar(&longer, "longer", 0, "list transactions that began longer ago; with --hanging 15m by default")
+	cmd.Flags().BoolVar(&hanging, "hanging", false, "list open transactions that no coordinator will end")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if hanging && (len(args) > 0 || len(states) > 0) {
+			return command.Usagef("--hanging takes neither a regular expression nor --state: hanging transactions have no known transactional id")
+		}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		if hanging {
+			if !cmd.Flags().Changed("longer") {
+				longer = 15 * time.Minute
+			}
+			return listHanging(cmd, cl, longer, out)
+		}
+		filter := txns.Filter{States: states, Longer: -1}
+		if longer > 0 {
+			filter.Longer = longer.Milliseconds()
+		}
+		if len(args) > 0 {
+			filter.Pattern = args[0]
+		}
+		list, err := txns.List(cmd.Context(), cl.Client, filter)
+		if err != nil {
+			return err
+		}
+		t := command.NewTable("TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR")
+		for _, l := range list {
+			if out.JSON {
+				if err := command.PrintJSON(cmd.OutOrStdout(), l); err != nil {
+					return err
+				}
+				continue
+			}
+			t.Add(l.ID, l.State, l.ProducerID, l.Coordinator)
+		}
+		switch {
+		case out.JSON:
+		case len(t.Rows) > 0:
+			t.Print(cmd.OutOrStdout())
+		default:
+			cmd.PrintErrln("No transactional id is like that.")
+		}
+		return nil
+	}
+	return cmd
+}
+
+// hangingLine is a line of `txn list --hanging --output json`.
+type hangingLine struct {
+	Topic       string    `json:"topic"`
+	Partition   int32     `json:"partition"`
+	StartOffset int64     `json:"startOffset"`
+	ProducerID  int64     `json:"producerId"`
+	Epoch       int32     `json:"producerEpoch"`
+	LastWrite   time.Time `json:"lastWrite"`
+}
+
+func listHanging(cmd *cobra.Command, c *command.Cluster, longer time.Duration, out command.OutputFlag) error {
+	partitions, err := txns.All(cmd.Context(), c.Client, "", -1)
+	if err != nil {
+		return err
+	}
+	list, err := txns.Hanging(cmd.Context(), c.Client, partitions, -1, longer)
+	if err != nil {
+		return err
+	}
+	t := command.NewTable("PARTITION", ">START OFFSET", ">PRODUCER", ">EPOCH", "LAST WRITE")
+	for _, p := range list {
+		at := time.UnixMilli(p.LastTimestamp)
+		if out.JSON {
+			if err := command.PrintJSON(cmd.OutOrStdout(), hangingLine{p.Topic, p.Partition.Partition, p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, at}); err != nil {
+				return err
+			}
+			continue
+		}
+		t.Add(fmt.Sprintf("%s/%d", p.Topic, p.Partition.Partition), p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, at.Format(time.DateTime))
+	}
+	switch {
+	case out.JSON:
+	case len(t.Rows) > 0:
+		t.Print(cmd.OutOrStdout())
+		cmd.PrintErrf("\nmillrace txn abort %s/%d %d ends the first of them.\n", list[0].Topic, list[0].Partition.Partition, list[0].CurrentTxnStartOffset)
+	default:
+		cmd.PrintErrf("No transaction hangs in %d partitions.\n", len(partitions))
+	}
+	return nil
+}
+
+func describeCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		out command.OutputFlag
+	)
+	cmd := &cobra.Command{
+		Use:     "describe ID",
+		Short:   "Describe a transactional id and its transaction",
+		Example: `  millrace txn describe billing-1`,
+		Args:    command.Arguments(1, 1, "a transactional id"),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "text")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		d, err := txns.Describe(cmd.Context(), cl.Client, args[0])
+		if errors.Is(err, kerr.TransactionalIDNotFound) {
+			return fmt.Errorf("no producer has the transactional id %q; `millrace txn list` shows those that are known", args[0])
+		}
+		if err != nil {
+			return err
+		}
+		partitions := []string{}
+		for _, p := range d.Partitions() {
+			partitions = append(partitions, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
+		}
+		if out.JSON {
+			return command.PrintJSON(cmd.OutOrStdout(), map[string]any{"transactionalId": args[0], "state": d.State, "producerId": d.ProducerID, "producerEpoch": d.ProducerEpoch,
+				"coordinator": d.Coordinator, "timeoutMs": d.TimeoutMillis, "startMs": d.StartTimestamp, "partitions": partitions})
+		}
+		w := cmd.OutOrStdout()
+		fmt.Fprintf(w, "Transactional id  %s\nState             %s\nProducer          %d, epoch %d\nCoordinator       %d\nTimeout           %v\n",
+			args[0], d.State, d.ProducerID, d.ProducerEpoch, d.Coordinator, time.Duration(d.TimeoutMillis)*time.Millisecond)
+		if d.StartTimestamp >= 0 {
+			fmt.Fprintf(w, "Began             %s\n", time.UnixMilli(d.StartTimestamp).Format(time.DateTime))
+		}
+		if len(partitions) > 0 {
+			fmt.Fprintf(w, "Partitions        %s\n", strings.Join(partitions, ", "))
+		}
+		return nil
+	}
+	return cmd
+}
+
+func abortCommand() *cobra.Command {
+	var (
+		c   command.Connection
+		yes command.YesFlag
+	)
+	cmd := &cobra.Command{
+		Use:   "abort TOPIC/PARTITION OFFSET",
+		Short: "Abort a hanging transaction in one partition",
+		Long: `Abort ends the transaction that begins at an offset of a partition: consumers with read_committed skip its records
+and continue after it. Use it only for transactions that hang (millrace txn list --hanging): it would break the atomicity of one that a coordinator still
+knows. At a terminal it asks first; in a script it does not.`,
+		Example: `  millrace txn abort orders/3 4711`,
+		Args:    command.Arguments(2, 2, "a partition as TOPIC/PARTITION and the offset that the transaction begins at"),
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		at := strings.LastIndexByte(args[0], '/')
+		number, wrong := strconv.ParseInt(args[0][at+1:], 10, 32)
+		offset, bad := strconv.ParseInt(args[1], 10, 64)
+		if at <= 0 || wrong != nil || bad != nil {
+			return command.Usagef("%s %s is no partition and offset, such as orders/3 4711", args[0], args[1])
+		}
+		p := txns.Partition{Topic: args[0][:at], Partition: int32(number)}
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		producers, err := txns.Producers(cmd.Context(), cl.Client, []txns.Partition{p}, -1)
+		if err != nil {
+			return err
+		}
+		for _, one := range producers {
+			if one.CurrentTxnStartOffset != offset {
+				continue
+			}
+			if err := yes.Ask(cmd, "Abort the transaction of producer %d in %s?", one.ProducerID, args[0]); err != nil {
+				return err
+			}
+			if err := txns.Abort(cmd.Context(), cl.Client, one); err != nil {
+				return fmt.Errorf("the transaction was not aborted: %w", err)
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "Aborted the transaction of producer %d in %s.\n", one.ProducerID, args[0])
+			return nil
+		}
+		return fmt.Errorf("no transaction that is open in %s begins at offset %d; `millrace txn list --hanging` shows where they begin", args[0], offset)
+	}
+	return cmd
+}

@@ -1,0 +1,148 @@
+//go:build unix
+
+package up
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/connect/connectors/file"
+	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/mirror"
+)
+
+// upConfigTopic has the connectors of `up`.
+const upConfigTopic = "connect-configs"
+
+// upWorker are the settings of the worker of `up`: those of Kafka's own file for a start, on one node, with plain JSON.
+var upWorker = map[string]string{
+	"group.id":             "connect-cluster",
+	"config.storage.topic": upConfigTopic, "config.storage.replication.factor": "1",
+	"offset.storage.topic": "connect-offsets", "offset.storage.replication.factor": "1", "offset.storage.partitions": "5",
+	"status.storage.topic": "connect-status", "status.storage.replication.factor": "1", "status.storage.partitions": "1",
+	"key.converter":                    "org.apache.kafka.connect.json.JsonConverter",
+	"key.converter.schemas.enable":     "false",
+	"value.converter":                  "org.apache.kafka.connect.json.JsonConverter",
+	"value.converter.schemas.enable":   "false",
+	"offset.flush.interval.ms":         "10000",
+	"scheduled.rebalance.max.delay.ms": "0",
+}
+
+// workerClient connects a client of the worker to this cluster, unless a connector overrides bootstrap.servers with another one. That
+// one never gets the worker's login.
+func (all *doors) workerClient(properties map[string]string) ([]kgo.Opt, error) {
+	options, err := command.ConnectClient(properties)
+	if slices.ContainsFunc(config.ParseList(properties["bootstrap.servers"]), all.isOwn) {
+		options = append(options, all.inside()...)
+	}
+	return options, err
+}
+
+// isOwn reports whether an entry of bootstrap.servers is a node of this process: by its own address, or by localhost.
+func (all *doors) isOwn(server string) bool {
+	if _, address, hasProtocol := strings.Cut(server, "://"); hasProtocol {
+		server = address
+	}
+	host, port, _ := net.SplitHostPort(server)
+	local := host == "localhost" || net.ParseIP(host).IsLoopback()
+	return slices.ContainsFunc(all.brokers, func(own string) bool { return own == server || local && strings.HasSuffix(own, ":"+port) })
+}
+
+// connectGuest returns what starts the worker of `up`. Its connectors for files work in the directories of --connect-files, or not at all with "none"; without any
+// they open every file that the process may: they are there to be tried.
+func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
+	return func(context.Context) (guest, error) {
+		reached, err := url.Parse(d.URL())
+		if err != nil {
+			return nil, err
+		}
+		properties, err := upWorkerIn(all.files)
+		if err != nil {
+			return nil, err
+		}
+		properties["bootstrap.servers"] = strings.Join(all.brokers, ",")
+		if len(all.brokers) > 1 { // the worker must survive the stop of a node
+			for _, topic := range []string{"config", "offset", "status"} {
+				properties[topic+".storage.replication.factor"] = "3"
+			}
+		}
+		mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: all.log}
+		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
+			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json")})
+		if err != nil {
+			return nil, err
+		}
+		if warning := openConnect(d.listener.Addr(), all.by, w); warning != "" {
+			all.log.Warn(warning)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) // not that of the first request, whose client may go away
+		defer cancel()
+		if err := w.Start(ctx); err != nil {
+			w.Close()
+			return nil, err
+		}
+		return w, nil
+	}
+}
+
+// upWorkerIn returns the settings of a worker whose connectors for files work in some directories.
+func upWorkerIn(directories []string) (map[string]string, error) {
+	properties := maps.Clone(upWorker)
+	var all []string
+	for _, directory := range directories {
+		if directory != file.None {
+			absolute, err := filepath.Abs(directory)
+			if err != nil {
+				return nil, err
+			}
+			directory = absolute
+		}
+		all = append(all, directory)
+	}
+	if len(all) > 0 {
+		properties[file.Directories.Info().Name] = strings.Join(all, ",")
+	}
+	return properties, nil
+}
+
+// openConnect warns of a worker that other machines reach without a login; it is "" for others.
+func openConnect(at net.Addr, by *safe, w *worker.Worker) string {
+	if address, tcp := at.(*net.TCPAddr); by != nil || tcp && address.IP.IsLoopback() {
+		return ""
+	}
+	return fmt.Sprintf("other machines reach the connectors on %s without a login. By creating some they can %s. --secure adds logins, --connect %s keeps other machines out", at, w.Rights(), command.DefaultConnect)
+}
+
+// wakeConnect lets the worker in without a request if there are connectors to run.
+func (d *door) wakeConnect(options []kgo.Opt, log command.Logger) {
+	client, err := kgo.NewClient(options...)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	of := offsets.Partitions(upConfigTopic, 0)
+	ends, _ := offsets.Leaders{Client: client}.List(ctx, of, kafka.TimestampLatest)
+	client.Close()
+	if ends[of[0]] == 0 {
+		return
+	}
+	if _, err := d.enter(ctx); err != nil {
+		log.Error("the connectors do not start", "err", err)
+		return
+	}
+	d.exit(log)
+}

@@ -1,0 +1,373 @@
+//go:build unix
+
+package up
+
+import (
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/big"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/front"
+)
+
+// What `up --secure` keeps in the data directory, beside ClientFile. An existing file is never overwritten, so users can
+// replace it with their own.
+const (
+	authorityFile = "authority.pem" // the key that signs certificates, and its own certificate
+	trustFile     = "ca.pem"        // only that certificate, which clients use to trust the node
+	nodeFile      = "node.pem"      // the key of the nodes and their certificate
+)
+
+// librdkafkaFile is ClientFile in the keys of librdkafka. It is written at each start.
+const librdkafkaFile = "librdkafka.properties"
+
+// nodeUser is the user that the nodes and their guests log in as. Its password changes at each start.
+const nodeUser = "millrace"
+
+// certificateLife is how long the certificates are valid.
+const certificateLife = 10 * 365 * 24 * time.Hour
+
+// safe is the security of a node of `up`: TLS, logins and access control. A nil *safe means no security.
+type safe struct {
+	dir            string
+	user, password string // the first user, of ClientFile
+	own            string // the password of nodeUser
+	certificate    tls.Certificate
+	trusted        *x509.CertPool
+}
+
+// hasCredentials reports whether a node was ever started with --secure in a data directory.
+func hasCredentials(dir string) bool {
+	for _, name := range []string{trustFile, nodeFile, command.ClientFile} {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// openSafe reads the files, and makes those that are missing. The certificate is for the host of listen; registry and connect are the
+// addresses of the schema registry and of the worker for connectors, "" for none.
+func openSafe(dir, listen, registry, connect string) (*safe, error) {
+	s := &safe{dir: dir, own: rand.Text(), trusted: x509.NewCertPool()}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(dir, 0o700); err != nil { // records and passwords are in it
+		return nil, err
+	}
+	host, _, err := net.SplitHostPort(listen)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.certify(host); err != nil {
+		return nil, err
+	}
+	ca, err := os.ReadFile(s.path(trustFile))
+	if err != nil {
+		return nil, err
+	}
+	if !s.trusted.AppendCertsFromPEM(ca) {
+		return nil, fmt.Errorf("%s has no certificate", s.path(trustFile))
+	}
+	if s.certificate, err = tls.LoadX509KeyPair(s.path(nodeFile), s.path(nodeFile)); err != nil {
+		return nil, fmt.Errorf("%s: %w", s.path(nodeFile), err)
+	}
+	reached, _ := command.Reachable(listen)
+	name, _, _ := net.SplitHostPort(reached)
+	if err := s.check(cmp.Or(name, "127.0.0.1")); err != nil {
+		return nil, fmt.Errorf("clients would not trust %s: %w; remove the file, and the next start makes another", s.path(nodeFile), err)
+	}
+	if err := s.make(command.ClientFile, 0o600, func() (string, error) { return clientProperties(string(ca), rand.Text(), registry, connect), nil }); err != nil {
+		return nil, err
+	}
+	p, err := dial.Load(s.path(command.ClientFile), "")
+	if err != nil {
+		return nil, err
+	}
+	s.user, s.password, err = client.Properties(p).Login()
+	if err == nil && (s.user == "" || s.password == "" || s.user == nodeUser) {
+		err = fmt.Errorf("sasl.jaas.config needs a username, other than %s, and a password", nodeUser)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.path(command.ClientFile), err)
+	}
+	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+command.ClientFile+".\n"+s.librdkafka())
+}
+
+// librdkafka returns the properties with which kcat and the clients built on librdkafka connect. They do not read Java's keys.
+func (s *safe) librdkafka() string {
+	lines := []string{"security.protocol=SASL_SSL", "sasl.mechanisms=PLAIN", "sasl.username=" + s.user, "sasl.password=" + s.password,
+		"ssl.ca.location=" + s.path(trustFile)}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+func (s *safe) path(name string) string { return filepath.Join(s.dir, name) }
+
+// make writes a file that is missing.
+func (s *safe) make(name string, mode fs.FileMode, text func() (string, error)) error {
+	if _, err := os.Stat(s.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	content, err := text()
+	if err != nil {
+		return err
+	}
+	return s.write(name, mode, content)
+}
+
+// write replaces a file atomically, so that a crash never leaves a part of it.
+func (s *safe) write(name string, mode fs.FileMode, content string) error {
+	f, err := os.CreateTemp(s.dir, name+".*.tmp")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.WriteString(content)
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), s.path(name))
+}
+
+// certify makes the certificates that are missing.
+func (s *safe) certify(host string) error {
+	if _, err := os.Stat(s.path(nodeFile)); err == nil {
+		if _, err := os.Stat(s.path(trustFile)); err == nil {
+			return nil // the authority may be kept elsewhere
+		}
+	}
+	_, gone := os.Stat(s.path(authorityFile))
+	if _, err := os.Stat(s.path(trustFile)); err == nil && gone != nil {
+		return fmt.Errorf("%s is missing, and so is %s, which signs a new one: clients trust no other", s.path(nodeFile), s.path(authorityFile))
+	}
+	if err := s.make(authorityFile, 0o600, func() (string, error) {
+		return issue(&x509.Certificate{Subject: pkix.Name{CommonName: "Millrace authority"}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil)
+	}); err != nil {
+		return err
+	}
+	authority, err := tls.LoadX509KeyPair(s.path(authorityFile), s.path(authorityFile))
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.path(authorityFile), err)
+	}
+	if err := s.make(trustFile, 0o644, func() (string, error) {
+		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Certificate[0]})), nil
+	}); err != nil {
+		return err
+	}
+	return s.make(nodeFile, 0o600, func() (string, error) {
+		c := &x509.Certificate{Subject: pkix.Name{CommonName: nodeUser}, KeyUsage: x509.KeyUsageDigitalSignature,
+			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
+		c.DNSNames, c.IPAddresses = names(host)
+		return issue(c, &authority)
+	})
+}
+
+// names are those by which clients may reach a node that listens at a host.
+func names(host string) (dns []string, ips []net.IP) {
+	dns, ips = []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
+	if self, err := os.Hostname(); err == nil && self != "localhost" {
+		dns = append(dns, self)
+	}
+	ip := net.ParseIP(host)
+	switch {
+	case host == "" || ip != nil && ip.IsUnspecified():
+		all, _ := net.InterfaceAddrs()
+		for _, a := range all {
+			if n, ok := a.(*net.IPNet); ok && !n.IP.IsLoopback() && !n.IP.IsLinkLocalUnicast() {
+				ips = append(ips, n.IP)
+			}
+		}
+	case ip != nil && !ip.IsLoopback():
+		ips = append(ips, ip)
+	case ip == nil && host != "localhost":
+		dns = append(dns, host)
+	}
+	return dns, ips
+}
+
+// unnamed returns the addresses of this machine that a node listens at and its certificate does not name.
+func (s *safe) unnamed(listen string) (missing []string) {
+	host, _, _ := net.SplitHostPort(listen)
+	_, ips := names(host)
+	for _, ip := range ips {
+		if !ip.IsLoopback() && s.certificate.Leaf.VerifyHostname(ip.String()) != nil {
+			missing = append(missing, ip.String())
+		}
+	}
+	return missing
+}
+
+// issue makes a key and its certificate as PEM text, signed by the authority; nil: by the key itself.
+func issue(c *x509.Certificate, by *tls.Certificate) (string, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return "", err
+	}
+	if c.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
+		return "", err
+	}
+	now := time.Now()
+	c.NotBefore, c.NotAfter, c.BasicConstraintsValid = now.Add(-time.Hour), now.Add(certificateLife), true // clocks differ
+	parent, signer := c, any(key)
+	if by != nil {
+		parent, signer = by.Leaf, by.PrivateKey
+	}
+	der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), signer)
+	if err != nil {
+		return "", err
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return "", err
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), nil
+}
+
+// check verifies that clients trust the node's certificate.
+func (s *safe) check(host string) error {
+	between := x509.NewCertPool()
+	for _, der := range s.certificate.Certificate[1:] {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			between.AddCert(c)
+		}
+	}
+	_, err := s.certificate.Leaf.Verify(x509.VerifyOptions{Roots: s.trusted, Intermediates: between, DNSName: host})
+	return err
+}
+
+// clientProperties is the first ClientFile.
+func clientProperties(ca, password, registry, connect string) string {
+	ca = strings.ReplaceAll(strings.TrimSpace(ca), "\n", "\\n\\\n")
+	text := `# How clients connect to the cluster in this directory, for Kafka's own tools and programs as well. The user may do everything.
+security.protocol=SASL_SSL
+sasl.mechanism=PLAIN
+sasl.jaas.config=` + loginModule("username", "admin", "password", password) + `
+ssl.truststore.type=PEM
+ssl.truststore.certificates=` + ca + "\n"
+	if registry != "" {
+		text += `
+# The schema registry, for serializers.
+schema.registry.url=https://` + registry + `
+basic.auth.credentials.source=USER_INFO
+basic.auth.user.info=admin:` + password + `
+schema.registry.ssl.truststore.type=PEM
+schema.registry.ssl.truststore.certificates=` + ca + "\n"
+	}
+	if connect != "" {
+		text += `
+# The worker for connectors, for the command connect.
+connect.url=https://` + connect + "\n"
+	}
+	return text
+}
+
+// loginModule writes a sasl.jaas.config for PLAIN.
+func loginModule(keysAndValues ...string) string {
+	text := "org.apache.kafka.common.security.plain.PlainLoginModule required"
+	for i := 0; i < len(keysAndValues); i += 2 {
+		text += fmt.Sprintf(` %s="%s"`, keysAndValues[i], strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(keysAndValues[i+1]))
+	}
+	return text + ";"
+}
+
+// listener is the name of the listener for clients.
+func (s *safe) listener() string {
+	if s == nil {
+		return "PLAINTEXT"
+	}
+	return "SASL_SSL"
+}
+
+// apply turns on TLS and logins for all listeners of a node, and access control.
+func (s *safe) apply(p *config.Properties) {
+	if s == nil {
+		return
+	}
+	listeners, _ := p.Get("listeners")
+	p.Set("listeners", strings.Replace(listeners, "PLAINTEXT://", s.listener()+"://", 1))
+	for _, set := range [][2]string{
+		{"listener.security.protocol.map", s.listener() + ":SASL_SSL,CONTROLLER:SASL_SSL"},
+		{"ssl.keystore.type", "PEM"}, {"ssl.keystore.location", s.path(nodeFile)},
+		{"ssl.truststore.type", "PEM"}, {"ssl.truststore.location", s.path(trustFile)},
+		{"sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512,SCRAM-SHA-256"},
+		{"sasl.mechanism.inter.broker.protocol", "PLAIN"}, {"sasl.mechanism.controller.protocol", "PLAIN"},
+		{"sasl.jaas.config", loginModule("username", nodeUser, "password", s.own, "user_"+nodeUser, s.own, "user_"+s.user, s.password)},
+		{"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+		{"super.users", "User:" + nodeUser + ";User:" + s.user},
+		{"confluent.basic.auth.user.info", nodeUser + ":" + s.own},
+		{"confluent.ssl.truststore.type", "PEM"}, {"confluent.ssl.truststore.location", s.path(trustFile)},
+	} {
+		p.Set(set[0], set[1])
+	}
+}
+
+// login is how the guests log in to the nodes.
+func (s *safe) login() sasl.Mechanism {
+	return plain.Auth{User: nodeUser, Pass: s.own}.AsMechanism()
+}
+
+// protect turns on TLS and a login for the API of a guest. The first user and the nodes can log in.
+func (s *safe) protect(d *door) {
+	if s == nil || d == nil {
+		return
+	}
+	d.tls = &tls.Config{Certificates: []tls.Certificate{s.certificate}}
+	d.login = &front.Login{Realm: "Millrace", Users: map[string]front.User{s.user: {Password: s.password}, nodeUser: {Password: s.own}}}
+}
+
+// flag is what millrace's commands need to connect.
+func (s *safe) flag() string {
+	if s == nil {
+		return ""
+	}
+	return " --command-config " + command.Quoted(s.path(command.ClientFile))
+}
+
+// try begins the commands of the banner, and returns the flag with which they log in. A variable keeps the path out of each line.
+func (s *safe) try(w io.Writer) (flag string) {
+	fmt.Fprintf(w, "Try, in another terminal:\n\n")
+	if s == nil {
+		return ""
+	}
+	fmt.Fprintf(w, "  C=%s\n", command.Quoted(s.path(command.ClientFile)))
+	return ` --command-config "$C"`
+}
+
+// greet prints how others connect.
+func (s *safe) greet(w io.Writer, self string) {
+	if s == nil {
+		return
+	}
+	fmt.Fprintf(w, "Clients use TLS and log in, at first as %s. The data directory has their files:\n", s.user)
+	fmt.Fprintf(w, "  %-22s for millrace, Kafka's tools and Java; it has the password\n", command.ClientFile)
+	fmt.Fprintf(w, "  %-22s for kcat -F, Python and other librdkafka clients\n", librdkafkaFile)
+	fmt.Fprintf(w, "  %-22s the certificate that browsers and curl must trust\n", trustFile)
+	if dir := command.ProfileDir(); dir != "" {
+		fmt.Fprintf(w, "As the default profile, %s needs no --command-config:\n", command.ClientFile)
+		fmt.Fprintf(w, "  mkdir -p %s && cp -i \"$C\" \"$_\"/%s.properties\n", command.Quoted(dir), command.DefaultProfile)
+	}
+	fmt.Fprintf(w, "Later starts stay secure; `%s up --secure=false` turns that off.\n\n", self)
+}

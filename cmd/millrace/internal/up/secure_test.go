@@ -1,0 +1,42 @@
+//go:build unix
+
+package up
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestSecureFilesAreNeverReplaced(t *testing.T) {
+	dir := t.TempDir()
+	s, err := openSafe(dir, "127.0.0.1:0", "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if here, there := s.unnamed("127.0.0.1:0"), s.unnamed("192.0.2.1:0"); len(here) != 0 || len(there) != 1 {
+		t.Errorf("a certificate for 127.0.0.1 does not name %v and %v", here, there)
+	}
+	if _, err := openSafe(dir, "kafka.example.com:9092", "", ""); err == nil || !strings.Contains(err.Error(), "remove the file") {
+		t.Errorf("a certificate for another host: %v", err)
+	}
+	if err := os.Remove(filepath.Join(dir, nodeFile)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openSafe(dir, "kafka.example.com:9092", "", ""); err != nil {
+		t.Errorf("a certificate that was removed is not made again: %v", err)
+	}
+	if err := os.Remove(filepath.Join(dir, authorityFile)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openSafe(dir, "127.0.0.1:0", "", ""); err != nil {
+		t.Errorf("the authority may be kept elsewhere: %v", err)
+	}
+	if err := os.Remove(filepath.Join(dir, nodeFile)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openSafe(dir, "127.0.0.1:0", "", ""); err == nil || !strings.Contains(err.Error(), authorityFile) {
+		t.Errorf("a certificate that nobody can sign: %v", err)
+	}
+}

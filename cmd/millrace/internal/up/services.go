@@ -1,0 +1,87 @@
+//go:build unix
+
+package up
+
+import (
+	"context"
+	"crypto/tls"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/console/ui"
+	"github.com/millrace-io/millrace/registry"
+	"github.com/millrace-io/millrace/restproxy"
+	"github.com/millrace-io/millrace/server"
+)
+
+// insideFetch is how many bytes a query in the console of `up` fetches at a time. A round trip costs next to nothing there, and producers
+// would wait while the process copies a large response.
+const insideFetch = 256 << 10
+
+// consoleGuest returns what starts the console of `up`. It is a client of the other guests as well.
+func consoleGuest(all *doors, d *door) func(context.Context) (guest, error) {
+	return func(context.Context) (guest, error) {
+		cfg := console.Config{Kafka: append(all.inside(), kgo.FetchMaxBytes(insideFetch)), Login: all.by != nil, Hosts: []string{d.host}, UI: ui.Files, Log: all.log}
+		if schemas := all.of["registry"]; schemas != nil {
+			cfg.Registry = all.by.service(schemas)
+		}
+		if connectors := all.of["connect"]; connectors != nil {
+			worker := all.by.service(connectors)
+			worker.Name = "connect"
+			cfg.Connect = append(cfg.Connect, *worker)
+		}
+		if all.observers != nil {
+			cfg.Nodes = &console.Service{URL: strings.Join(all.observers, ",")}
+			if all.by != nil {
+				cfg.Nodes.User, cfg.Nodes.Password = nodeUser, all.by.own
+			}
+		}
+		return console.New(cfg)
+	}
+}
+
+// service is how the console reaches another guest.
+func (s *safe) service(d *door) *console.Service {
+	o := &console.Service{URL: d.URL()}
+	if s != nil {
+		o.User, o.Password = nodeUser, s.own
+		o.Client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.trusted}, IdleConnTimeout: time.Minute}}
+	}
+	return o
+}
+
+// registryGuest returns what starts the registry of `up`.
+func registryGuest(all *doors, d *door) func(context.Context) (guest, error) {
+	return func(context.Context) (guest, error) {
+		r, err := registry.New(registry.Config{Kafka: all.inside(), URL: d.URL(), Version: server.Version(), Log: all.log})
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second) // not the first client's, who may go away
+		defer cancel()
+		return r, r.Start(ctx)
+	}
+}
+
+// restProxyGuest returns what starts the REST proxy of `up`.
+func restProxyGuest(all *doors, _ *door) func(context.Context) (guest, error) {
+	return func(context.Context) (guest, error) {
+		cfg := restproxy.Config{Kafka: all.inside(), Log: all.log}
+		if schemas := all.of["registry"]; schemas != nil {
+			options := []sr.ClientOpt{sr.URLs(schemas.URL())}
+			if reached := all.by.service(schemas); reached.Client != nil {
+				options = append(options, sr.HTTPClient(reached.Client), sr.BasicAuth(reached.User, reached.Password))
+			}
+			var err error
+			if cfg.Registry, err = sr.NewClient(options...); err != nil {
+				return nil, err
+			}
+		}
+		return restproxy.New(cfg)
+	}
+}

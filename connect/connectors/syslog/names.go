@@ -1,0 +1,48 @@
+package syslog
+
+import (
+	"strings"
+	"sync"
+)
+
+// A source keeps namesMost names, and asks DNS for lookupsMost at a time.
+const namesMost, lookupsMost = 1 << 16, 64
+
+// names are those that DNS has for senders.
+type names struct {
+	mu      sync.Mutex
+	of      map[string]string // by address
+	lookups int
+}
+
+// get returns the name of a sender, or else its address. If ask is true, the caller looks the name up and calls answer.
+func (n *names) get(address string) (name string, ask bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if name, known := n.of[address]; known {
+		return name, false
+	}
+	if n.lookups == lookupsMost {
+		return address, false
+	}
+	if n.of == nil {
+		n.of = map[string]string{}
+	}
+	for other := range n.of {
+		if len(n.of) < namesMost {
+			break
+		}
+		delete(n.of, other)
+	}
+	n.of[address] = address
+	n.lookups++
+	return address, true
+}
+
+func (n *names) answer(address string, found []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.lookups--; len(found) > 0 {
+		n.of[address] = strings.TrimSuffix(found[0], ".")
+	}
+}

@@ -1,0 +1,134 @@
+package example
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+type avroTypes struct {
+	*maker
+	named map[string]*format.Node // by their full names
+}
+
+// fullName returns the full name of a type, and the namespace of the types inside it.
+func fullName(name, namespace string) (full, inner string) {
+	if at := strings.LastIndexByte(name, '.'); at >= 0 {
+		return name, name[:at]
+	}
+	return namespace + "." + name, namespace
+}
+
+func nameOf(n *format.Node, namespace string) (full, inner string) {
+	if own := n.Get("namespace"); own != nil {
+		namespace = own.Text
+	}
+	return fullName(textOf(n, "name"), namespace)
+}
+
+// define finds the named types, also in the branches of unions that the example does not take.
+func (a avroTypes) define(n *format.Node, namespace string) {
+	if n == nil {
+		return
+	}
+	if n.Kind == format.Array {
+		for _, branch := range n.Items {
+			a.define(branch, namespace)
+		}
+	}
+	if n.Get("name") != nil {
+		var name string
+		name, namespace = nameOf(n, namespace)
+		a.named[name] = n
+	}
+	for _, field := range itemsOf(n, "fields") {
+		a.define(field.Get("type"), namespace)
+	}
+	a.define(cmp.Or(n.Get("items"), n.Get("values")), namespace)
+}
+
+func (a avroTypes) value(n *format.Node, namespace string) *format.Node {
+	if n == nil || !a.affords(0) {
+		return nil
+	}
+	if n.Kind == format.Array {
+		return a.union(n, namespace)
+	}
+	if value := a.logical(textOf(n, "logicalType")); value != nil {
+		return value
+	}
+	switch kind := cmp.Or(textOf(n, "type"), n.Text); kind {
+	case "null":
+		return null()
+	case "boolean":
+		return no()
+	case "int", "long", "float", "double":
+		return zero()
+	case "string", "bytes":
+		return text("")
+	case "fixed":
+		size, _ := strconv.Atoi(textOf(n, "size")) // the parser has checked it
+		return a.given(text(strings.Repeat("0", min(max(size, 0), bytesMost))))
+	case "enum":
+		if symbols := itemsOf(n, "symbols"); len(symbols) > 0 {
+			return a.given(symbols[0])
+		}
+		return nil
+	case "array":
+		return array(a.value(n.Get("items"), namespace))
+	case "map":
+		return a.set(object(), "key", a.value(n.Get("values"), namespace))
+	case "record", "error":
+		name, inner := nameOf(n, namespace)
+		return a.within(name, func() *format.Node { return a.record(n, inner) })
+	default:
+		name, inner := fullName(kind, namespace)
+		if a.named[name] == nil { // a type without a namespace
+			name, inner = fullName(kind, "")
+		}
+		return a.value(a.named[name], inner)
+	}
+}
+
+func (a avroTypes) record(n *format.Node, namespace string) *format.Node {
+	record := object()
+	for _, field := range itemsOf(n, "fields") {
+		value := a.value(field.Get("type"), namespace)
+		if value == nil {
+			return nil
+		}
+		a.set(record, textOf(field, "name"), value)
+	}
+	return record
+}
+
+// union takes null last, since the other branches show more.
+func (a avroTypes) union(n *format.Node, namespace string) (last *format.Node) {
+	for _, branch := range n.Items {
+		if last = cmp.Or(a.value(branch, namespace), last); last != nil && last.Kind != format.Null {
+			break
+		}
+	}
+	return last
+}
+
+func (a avroTypes) logical(name string) *format.Node {
+	switch {
+	case name == "decimal":
+		return zero()
+	case name == "uuid":
+		return text(zeroUUID)
+	case name == "date":
+		return a.time(time.DateOnly)
+	case strings.HasPrefix(name, "time-"):
+		return a.time(time.TimeOnly)
+	case strings.HasPrefix(name, "timestamp-"):
+		return a.time(time.RFC3339)
+	case strings.HasPrefix(name, "local-timestamp-"):
+		return a.time("2006-01-02T15:04:05")
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+// Package avrojson converts Avro records to and from JSON that has logical types as people write them.
+//
+//	logical type      Avro's JSON       here
+//	decimal           "\u0007\u00c6"    19.90
+//	date              19000             "2022-01-08"
+//	time-millis       34200000          "09:30:00.000000"
+//	timestamp-millis  1641634200000     "2022-01-08T09:30:00.000000Z"
+//
+// SQL, the console and the commands use it, so a record looks the same in all of them.
+package avrojson
+
+import (
+	"strings"
+
+	"github.com/twmb/avro"
+
+	"github.com/millrace-io/millrace/internal/footprint"
+)
+
+// Schema converts the records of one schema. It is safe for concurrent use.
+type Schema struct {
+	schema *avro.Schema
+	root   *avro.SchemaNode
+	cost   *footprint.Avro
+
+	logical, decimal bool // a type of the schema is a logical type; is a decimal
+	mixed            bool // a union has several types besides null
+}
+
+// New returns the converter of a schema.
+func New(schema *avro.Schema) *Schema {
+	s := &Schema{schema: schema, root: schema.Root()}
+	s.cost = footprint.NewAvro(s.root)
+	s.survey(s.root)
+	return s
+}
+
+// Footprint returns what the records of the schema cost when they are decoded.
+func (s *Schema) Footprint() *footprint.Avro { return s.cost }
+
+func (s *Schema) survey(n *avro.SchemaNode) {
+	if n == nil {
+		return
+	}
+	s.logical = s.logical || logicalType(n) != ""
+	s.decimal = s.decimal || isDecimal(n)
+	s.mixed = s.mixed || mixed(n)
+	for i := range n.Fields {
+		s.survey(&n.Fields[i].Type)
+	}
+	for i := range n.Branches {
+		s.survey(&n.Branches[i])
+	}
+	s.survey(n.Items)
+	s.survey(n.Values)
+}
+
+// none is the type of a value that fits no branch.
+var none avro.SchemaNode
+
+// branch returns the first type of a union that fits, or the type itself if it fits, or &none.
+func (s *Schema) branch(n *avro.SchemaNode, fits func(*avro.SchemaNode) bool) *avro.SchemaNode {
+	if n == nil {
+		return &none
+	}
+	for i := range n.Branches {
+		if found := s.branch(&n.Branches[i], fits); found != &none {
+			return found
+		}
+	}
+	if named := s.cost.Named(n.Type); named != nil && n.Name == "" {
+		n = named
+	}
+	if len(n.Branches) > 0 || !fits(n) {
+		return &none
+	}
+	return n
+}
+
+// mixed reports whether a type is a union of several types besides null.
+func mixed(n *avro.SchemaNode) bool {
+	if n == nil || len(n.Branches) < 2 {
+		return false
+	}
+	return len(n.Branches) > 2 || n.Branches[0].Type != "null" && n.Branches[1].Type != "null"
+}
+
+// tag is the name by which Avro's JSON selects a branch of a union.
+func tag(n *avro.SchemaNode) string {
+	switch {
+	case n.Name == "":
+		return n.Type
+	case n.Namespace == "" || strings.Contains(n.Name, "."):
+		return n.Name
+	}
+	return n.Namespace + "." + n.Name
+}
+
+// logicalType returns "" for a logical type that is unknown or misplaced, which Avro ignores.
+func logicalType(n *avro.SchemaNode) string {
+	if n.LogicalType == "" || !n.OkLogicalType() {
+		return ""
+	}
+	return n.LogicalType
+}
+
+func isDecimal(n *avro.SchemaNode) bool   { return strings.HasSuffix(logicalType(n), "decimal") }
+func isTimestamp(n *avro.SchemaNode) bool { return strings.Contains(logicalType(n), "timestamp") }
+func isTimeOfDay(n *avro.SchemaNode) bool { return strings.HasPrefix(logicalType(n), "time-") }
+func isDate(n *avro.SchemaNode) bool      { return logicalType(n) == "date" }
+func isLocal(n *avro.SchemaNode) bool     { return strings.HasPrefix(n.LogicalType, "local-") }
+func isArray(n *avro.SchemaNode) bool     { return n.Items != nil }
+func isMap(n *avro.SchemaNode) bool       { return n.Values != nil }
+func isRecord(n *avro.SchemaNode) bool    { return n.Type == "record" || n.Type == "error" }

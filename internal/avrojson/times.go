@@ -1,0 +1,86 @@
+package avrojson
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/avro"
+)
+
+// The layouts have a fixed width, so that the order of texts is that of times.
+const (
+	// TimeLayout is the layout of a point in time.
+	TimeLayout  = "2006-01-02T15:04:05.000000Z"
+	nanosLayout = "2006-01-02T15:04:05.000000000Z"
+	clockLayout = "15:04:05.000000"
+	day         = 24 * time.Hour
+)
+
+// unit returns what one step of a date, a time or a timestamp is.
+func unit(n *avro.SchemaNode) time.Duration {
+	switch {
+	case strings.HasSuffix(n.LogicalType, "-millis"):
+		return time.Millisecond
+	case strings.HasSuffix(n.LogicalType, "-micros"):
+		return time.Microsecond
+	case strings.HasSuffix(n.LogicalType, "-nanos"):
+		return time.Nanosecond
+	}
+	return day
+}
+
+// count returns the number that Avro stores for a time.
+func count(t time.Time, unit time.Duration) int64 {
+	if unit == day {
+		return t.Unix() / int64(day/time.Second)
+	}
+	return t.Unix()*int64(time.Second/unit) + int64(t.Nanosecond())/int64(unit)
+}
+
+// exactLayout returns the layout that loses nothing of a timestamp.
+func exactLayout(n *avro.SchemaNode) string {
+	layout := TimeLayout
+	if unit(n) == time.Nanosecond {
+		layout = nanosLayout
+	}
+	if isLocal(n) {
+		return strings.TrimSuffix(layout, "Z")
+	}
+	return layout
+}
+
+// readTime returns the number that Avro stores for a date, a time or a timestamp in ISO 8601.
+func readTime(n *avro.SchemaNode, text string) (int64, error) {
+	const noZone = "2006-01-02T15:04:05"
+	var t time.Time
+	var err error
+	example := "2026-12-24T09:30:00Z"
+	switch iso := strings.Replace(text, " ", "T", 1); {
+	case isDate(n):
+		example = "2026-12-24"
+		t, err = time.Parse(time.DateOnly, text)
+	case isTimeOfDay(n):
+		example = "09:30:00"
+		t, err = time.Parse(noZone, "1970-01-01T"+text)
+	case isLocal(n):
+		example = "2026-12-24T09:30:00"
+		t, err = time.Parse(noZone, strings.TrimSuffix(iso, "Z"))
+	default:
+		if _, err := time.Parse(noZone, iso); err == nil {
+			return 0, errors.New("has no time zone; add Z or an offset such as +01:00")
+		}
+		t, err = time.Parse(time.RFC3339, iso)
+	}
+	switch unit := unit(n); {
+	case err != nil:
+		return 0, fmt.Errorf("is no %s; write it as %q or as a number", n.LogicalType, example)
+	case unit != day && t.Nanosecond()%int(unit) != 0:
+		return 0, fmt.Errorf("is more precise than %s", n.LogicalType)
+	case unit == time.Nanosecond && !time.Unix(0, t.UnixNano()).Equal(t):
+		return 0, fmt.Errorf("is outside the range of %s", n.LogicalType)
+	default:
+		return count(t, unit), nil
+	}
+}

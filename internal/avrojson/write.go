@@ -1,0 +1,240 @@
+package avrojson
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/big"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/avro"
+
+	"github.com/millrace-io/millrace/internal/work"
+)
+
+// Form has the choices in which the JSON for conditions differs from the JSON that can be read back.
+type Form struct {
+	// Quote appends a JSON string.
+	Quote func(dst []byte, text string) []byte
+	// Bytes appends bytes for conditions. It also makes NaN null, and gives all timestamps the layout TimeLayout.
+	// If it is nil, Encode turns the JSON into the same record again.
+	Bytes func(dst, bytes []byte) []byte
+}
+
+// Append appends the JSON of a record, and charges the account for it.
+func (s *Schema) Append(dst, record []byte, form Form, account *work.Account) ([]byte, error) {
+	if !s.cost.Reserve(account, record) {
+		return nil, account.Err()
+	}
+	var v any
+	rest, err := s.schema.Decode(record, &v)
+	if err == nil && len(rest) > 0 {
+		err = fmt.Errorf("%d bytes follow the record", len(rest))
+	}
+	if err != nil {
+		return nil, err
+	}
+	w := writer{Schema: s, Form: form, exact: form.Bytes == nil, account: account, charged: len(dst)}
+	dst = w.value(dst, s.root, v)
+	return dst, account.Err()
+}
+
+// writer writes one record. The schema gives the order of fields and the scale of decimals, which decoded values lack.
+type writer struct {
+	*Schema
+	Form
+	exact   bool
+	account *work.Account
+	charged int // bytes of the JSON
+}
+
+func (w *writer) value(b []byte, n *avro.SchemaNode, v any) []byte {
+	grown := len(b) - w.charged
+	if w.charged = len(b); !w.account.Take(2 * grown) { // the slice has as much room again
+		return b
+	}
+	switch v := v.(type) {
+	case nil:
+		return append(b, "null"...)
+	case bool:
+		return strconv.AppendBool(b, v)
+	case int32:
+		return strconv.AppendInt(b, int64(v), 10)
+	case int64:
+		return strconv.AppendInt(b, v, 10)
+	case float32:
+		return w.float(b, float64(v), 32)
+	case float64:
+		return w.float(b, v, 64)
+	case string:
+		if w.exact && w.shadowed(n, v) {
+			return append(w.Quote(w.name(append(b, '{'), 0, "string"), v), '}')
+		}
+		return w.Quote(b, v)
+	case []byte:
+		return w.bytes(b, v)
+	case []any:
+		items := w.branch(n, isArray).Items
+		b = append(b, '[')
+		for i, item := range v {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			b = w.value(b, items, item)
+		}
+		return append(b, ']')
+	case map[string]any:
+		return append(w.members(append(b, '{'), n, v), '}')
+	}
+	of := w.logicalBranch(n, v)
+	if w.exact && mixed(n) && of != &none { // another branch may take the same JSON
+		return append(w.logicalValue(w.name(append(b, '{'), 0, tag(of)), of, v), '}')
+	}
+	return w.logicalValue(b, of, v)
+}
+
+// members writes a record or a map.
+func (w *writer) members(b []byte, n *avro.SchemaNode, v map[string]any) []byte {
+	record := w.branch(n, func(n *avro.SchemaNode) bool {
+		for i := range n.Fields {
+			if _, has := v[n.Fields[i].Name]; !has {
+				return false
+			}
+		}
+		return isRecord(n) && len(n.Fields) == len(v)
+	})
+	if record != &none {
+		for i := 0; i < len(record.Fields) && w.account.Err() == nil; i++ {
+			field := &record.Fields[i]
+			b = w.value(w.name(b, i, field.Name), &field.Type, v[field.Name])
+		}
+		return b
+	}
+	values := w.branch(n, isMap).Values
+	for i, key := range slices.Sorted(maps.Keys(v)) {
+		b = w.value(w.name(b, i, key), values, v[key])
+	}
+	return b
+}
+
+// name begins the member with this index.
+func (w *writer) name(b []byte, index int, name string) []byte {
+	if index > 0 {
+		b = append(b, ',')
+	}
+	return append(w.Quote(b, name), ':')
+}
+
+// shadowed reports whether Encode would take a string for a decimal, a UUID or a symbol that precedes it in a union.
+func (w *writer) shadowed(n *avro.SchemaNode, text string) bool {
+	if !mixed(n) || w.branch(n, func(n *avro.SchemaNode) bool { return n.Type == "string" }) == &none {
+		return false
+	}
+	of := w.textBranch(n, text)
+	return isDecimal(of) || of.Type == "enum" || of.Type == "fixed" && logicalType(of) == "uuid"
+}
+
+// logicalBranch returns the first type that can hold a value exactly. Decoded values do not say from which branch of a union they come.
+func (w *writer) logicalBranch(n *avro.SchemaNode, v any) *avro.SchemaNode {
+	switch v := v.(type) {
+	case *big.Rat:
+		return w.branch(n, isDecimal)
+	case time.Duration:
+		return w.branch(n, func(n *avro.SchemaNode) bool { return isTimeOfDay(n) && v%unit(n) == 0 })
+	case time.Time:
+		return w.branch(n, func(n *avro.SchemaNode) bool { return (isTimestamp(n) || isDate(n)) && v.Truncate(unit(n)).Equal(v) })
+	case avro.Duration:
+		return w.branch(n, func(n *avro.SchemaNode) bool { return logicalType(n) == "duration" })
+	}
+	return w.branch(n, func(n *avro.SchemaNode) bool { return n.Type == "fixed" && logicalType(n) == "uuid" })
+}
+
+// logicalValue writes a time as a number if the exact form has no text for it.
+func (w *writer) logicalValue(b []byte, n *avro.SchemaNode, v any) []byte {
+	switch v := v.(type) {
+	case [16]byte:
+		return fmt.Appendf(b, `"%x-%x-%x-%x-%x"`, v[:4], v[4:6], v[6:8], v[8:10], v[10:])
+	case *big.Rat:
+		digits, _ := v.FloatPrec()
+		if digits = max(digits, n.Scale); !w.account.Take(digits) {
+			return b
+		}
+		return append(b, v.FloatString(digits)...)
+	case time.Duration:
+		if w.exact && (v < 0 || v >= day) {
+			return strconv.AppendInt(b, int64(v/unit(n)), 10)
+		}
+		return AppendTime(b, time.Unix(0, 0).Add(v), clockLayout)
+	case time.Time:
+		switch year := v.UTC().Year(); {
+		case w.exact && n == &none: // of a record that was taken for another with the same fields
+			return AppendTime(b, v, nanosLayout)
+		case w.exact && (year < 0 || year > 9999):
+			return strconv.AppendInt(b, count(v, unit(n)), 10)
+		case isDate(n):
+			return AppendTime(b, v, time.DateOnly)
+		case w.exact:
+			return AppendTime(b, v, exactLayout(n))
+		}
+		return AppendTime(b, v, TimeLayout)
+	case avro.Duration:
+		if bytes := v.Bytes(); w.exact {
+			return w.bytes(b, bytes[:])
+		}
+	}
+	return w.Quote(b, fmt.Sprint(v))
+}
+
+func (w *writer) bytes(b, bytes []byte) []byte {
+	if !w.exact {
+		return w.Bytes(b, bytes)
+	}
+	return appendBytes(b, bytes)
+}
+
+// appendBytes writes a character for each byte, as Avro's JSON does.
+func appendBytes(b, bytes []byte) []byte {
+	const digits = "0123456789abcdef"
+	b = append(b, '"')
+	for _, c := range bytes {
+		switch {
+		case c == '"' || c == '\\':
+			b = append(b, '\\', c)
+		case c < ' ' || c > '~':
+			b = append(b, '\\', 'u', '0', '0', digits[c>>4], digits[c&15])
+		default:
+			b = append(b, c)
+		}
+	}
+	return append(b, '"')
+}
+
+func (w *writer) float(b []byte, f float64, bits int) []byte {
+	switch {
+	case w.exact && math.IsNaN(f):
+		return append(b, `"NaN"`...)
+	case w.exact && math.IsInf(f, 1):
+		return append(b, `"Infinity"`...)
+	case w.exact && math.IsInf(f, -1):
+		return append(b, `"-Infinity"`...)
+	}
+	return AppendFloat(b, f, bits)
+}
+
+// AppendFloat appends the shortest JSON number that is read back as f, and null for NaN and the infinities.
+func AppendFloat(b []byte, f float64, bits int) []byte {
+	if math.IsInf(f, 0) || math.IsNaN(f) {
+		return append(b, "null"...)
+	}
+	if size := math.Abs(f); size != 0 && (size < 1e-6 || size >= 1e15) {
+		return strconv.AppendFloat(b, f, 'e', -1, bits)
+	}
+	return strconv.AppendFloat(b, f, 'f', -1, bits)
+}
+
+// AppendTime appends a time in UTC as a JSON string.
+func AppendTime(b []byte, t time.Time, layout string) []byte {
+	return append(t.UTC().AppendFormat(append(b, '"'), layout), '"')
+}

@@ -1,0 +1,59 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+// Owners selects the owners of quotas by one part of their name.
+type Owners = kmsg.DescribeClientQuotasRequestComponent
+
+// Quotas returns the quotas of the owners whose names have exactly the given parts, or all quotas without parts.
+func Quotas(ctx context.Context, from kmsg.Requestor, of ...Owners) (all kadm.DescribedClientQuotas, err error) {
+	request := kmsg.NewPtrDescribeClientQuotasRequest()
+	request.Components, request.Strict = of, len(of) > 0
+	response, err := request.RequestWith(ctx, from)
+	if err != nil {
+		return nil, faults.Explain(err)
+	}
+	for _, e := range response.Entries {
+		var q kadm.DescribedClientQuota
+		for _, part := range e.Entity {
+			q.Entity = append(q.Entity, kadm.ClientQuotaEntityComponent{Type: part.Type, Name: part.Name})
+		}
+		for _, v := range e.Values {
+			q.Values = append(q.Values, kadm.ClientQuotaValue{Key: v.Key, Value: v.Value})
+		}
+		slices.SortFunc(q.Values, func(a, b kadm.ClientQuotaValue) int { return strings.Compare(a.Key, b.Key) })
+		all = append(all, q)
+	}
+	return all, faults.Code(response.ErrorCode, response.ErrorMessage)
+}
+
+// AlterQuotas sets and removes quotas of one owner. With checkOnly the cluster checks the request and changes nothing.
+func AlterQuotas(ctx context.Context, to kmsg.Requestor, of kadm.ClientQuotaEntity, ops []kadm.AlterClientQuotaOp, checkOnly bool) error {
+	var entry kmsg.AlterClientQuotasRequestEntry
+	for _, part := range of {
+		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.Type, Name: part.Name})
+	}
+	for _, op := range ops {
+		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: op.Key, Value: op.Value, Remove: op.Remove})
+	}
+	request := kmsg.NewPtrAlterClientQuotasRequest()
+	request.Entries, request.ValidateOnly = append(request.Entries, entry), checkOnly
+	response, err := request.RequestWith(ctx, to)
+	if err != nil {
+		return faults.Explain(err)
+	}
+	for _, e := range response.Entries {
+		err = cmp.Or(err, faults.Code(e.ErrorCode, e.ErrorMessage))
+	}
+	return err
+}

@@ -1,0 +1,42 @@
+package groups
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+// Delete deletes groups, and returns the errors of those that stay. It asks again while a coordinator is not ready.
+func Delete(ctx context.Context, client *kgo.Client, names ...string) map[string]error {
+	failed := make(map[string]error)
+	faults.Settled(ctx, func() (unsettled error) { // failed has its error
+		if len(names) == 0 {
+			return nil
+		}
+		request := kmsg.NewPtrDeleteGroupsRequest()
+		request.Groups, names = names, nil
+		file := func(name string, err error) {
+			if failed[name] = err; err == nil {
+				delete(failed, name)
+			} else if faults.Unsettled(err) {
+				names, unsettled = append(names, name), err
+			}
+		}
+		for _, shard := range client.RequestSharded(ctx, request) {
+			if shard.Err != nil {
+				for _, name := range shard.Req.(*kmsg.DeleteGroupsRequest).Groups {
+					file(name, faults.Explain(shard.Err))
+				}
+				continue
+			}
+			for _, g := range shard.Resp.(*kmsg.DeleteGroupsResponse).Groups {
+				file(g.Group, faults.Code(g.ErrorCode, nil))
+			}
+		}
+		return unsettled
+	})
+	return failed
+}

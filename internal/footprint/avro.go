@@ -1,0 +1,182 @@
+package footprint
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/twmb/avro"
+
+	"github.com/millrace-io/millrace/internal/work"
+)
+
+// recordMapBytes is what package avro allocates for a record or a map itself.
+const recordMapBytes = 320
+
+// Avro is the footprint of the records of one schema in package avro. It is safe for concurrent use.
+type Avro struct {
+	root  *avro.SchemaNode
+	named map[string]*avro.SchemaNode
+	// defaults is the most that defaults add to a record within an array or a map.
+	defaults int
+	// defaultsBy is the same for the records that have a field with this name or alias.
+	defaultsBy map[string]int
+}
+
+// NewAvro returns the footprint of a schema.
+func NewAvro(root *avro.SchemaNode) *Avro {
+	t := &Avro{root: root, named: map[string]*avro.SchemaNode{}, defaultsBy: map[string]int{}}
+	t.add(root)
+	t.weighDefaults(root, false, map[*avro.SchemaNode]bool{})
+	return t
+}
+
+// Named returns the type that has this name, or nil.
+func (t *Avro) Named(name string) *avro.SchemaNode { return t.named[name] }
+
+func (t *Avro) add(n *avro.SchemaNode) {
+	if n == nil {
+		return
+	}
+	if n.Name != "" {
+		t.named[n.Name], t.named[n.Namespace+"."+n.Name] = n, n
+	}
+	for i := range n.Fields {
+		t.add(&n.Fields[i].Type)
+	}
+	for i := range n.Branches {
+		t.add(&n.Branches[i])
+	}
+	t.add(n.Items)
+	t.add(n.Values)
+}
+
+// weighDefaults sets t.defaults and t.defaultsBy. It visits each type that is repeated once.
+func (t *Avro) weighDefaults(n *avro.SchemaNode, repeated bool, seen map[*avro.SchemaNode]bool) {
+	if n == nil || seen[n] {
+		return
+	}
+	if seen[n] = repeated; repeated && n.Name == "" {
+		t.weighDefaults(t.named[n.Type], true, seen)
+	}
+	size := 0
+	for i := range n.Fields {
+		f := &n.Fields[i]
+		if t.weighDefaults(&f.Type, repeated, seen); repeated && f.HasDefault {
+			size += valueBytes + len(fmt.Sprint(f.Default))
+		}
+	}
+	t.defaults = max(t.defaults, size)
+	for i := 0; i < len(n.Fields) && size > 0; i++ {
+		for _, name := range append([]string{n.Fields[i].Name}, n.Fields[i].Aliases...) {
+			t.defaultsBy[name] = max(t.defaultsBy[name], size)
+		}
+	}
+	for i := range n.Branches {
+		t.weighDefaults(&n.Branches[i], repeated, seen)
+	}
+	t.weighDefaults(cmp.Or(n.Items, n.Values), true, seen)
+}
+
+// ReserveJSON charges a record that is given as JSON, and reports whether the account allows it.
+// The caller must reject a key that is no field of its record.
+func (t *Avro) ReserveJSON(a *work.Account, text []byte) bool {
+	defaults := 0
+	values, objects := countJSON(text, func(rest []byte) { defaults += t.defaultsOf(rest) })
+	return a.Take(len(text) + values*valueBytes + objects*recordMapBytes + defaults)
+}
+
+// defaultsOf returns the most that defaults add to the object whose members begin the text. Its first key says which records it may be.
+// Most objects are the tags of unions, which are no records.
+func (t *Avro) defaultsOf(members []byte) int {
+	rest, hasKey := bytes.CutPrefix(bytes.TrimLeft(members, " \t\r\n"), []byte(`"`))
+	if !hasKey || t.defaults == 0 {
+		return t.defaults
+	}
+	key, _, _ := bytes.Cut(rest, []byte(`"`))
+	if bytes.IndexByte(key, '\\') >= 0 {
+		return t.defaults
+	}
+	return t.defaultsBy[string(key)]
+}
+
+// Reserve charges a record, with the names that its JSON repeats, and reports whether the account allows it.
+func (t *Avro) Reserve(a *work.Account, payload []byte) bool {
+	t.reserve(a, t.root, payload, 0)
+	return a.Err() == nil
+}
+
+// reserve charges the value with which b begins: a null or an empty record has no bytes at all.
+// It returns the rest of b. After invalid bytes, which it leaves to Decode, or with an exhausted account, ok is false.
+func (t *Avro) reserve(a *work.Account, n *avro.SchemaNode, b []byte, depth int) (rest []byte, ok bool) {
+	const depthMost = 10_000 // far beyond that of Decode
+	if depth > depthMost || !a.Take(valueBytes) {
+		return nil, false
+	}
+	skip := func(count int64) ([]byte, bool) {
+		return b[min(max(count, 0), int64(len(b))):], uint64(count) <= uint64(len(b))
+	}
+	number := func() (v int64) {
+		v, size := binary.Varint(b)
+		b, ok = b[max(size, 0):], size > 0
+		return v
+	}
+	switch n.Type {
+	case "null":
+		return b, true
+	case "boolean":
+		return skip(1)
+	case "float":
+		return skip(4)
+	case "double":
+		return skip(8)
+	case "fixed":
+		return skip(int64(n.Size))
+	case "int", "long":
+		number()
+	case "enum":
+		if i := number(); ok && uint64(i) < uint64(len(n.Symbols)) {
+			ok = a.Take(len(n.Symbols[i]))
+		}
+	case "string", "bytes":
+		if length := number(); ok {
+			return skip(length)
+		}
+	case "record", "error":
+		ok = a.Take(recordMapBytes)
+		for i := 0; i < len(n.Fields) && ok; i++ {
+			a.Take(len(n.Fields[i].Name))
+			b, ok = t.reserve(a, &n.Fields[i].Type, b, depth+1)
+		}
+	case "array", "map":
+		for count := number(); ok && count != 0; {
+			if count < 0 { // the size of the block follows
+				count = -count
+				number()
+			}
+			for ; ok && count > 0; count-- {
+				if n.Values != nil {
+					b, ok = t.reserve(a, avroKey, b, depth+1)
+				}
+				if ok {
+					b, ok = t.reserve(a, cmp.Or(n.Items, n.Values), b, depth+1)
+				}
+			}
+			if ok {
+				count = number()
+			}
+		}
+	default:
+		if named := t.named[n.Type]; named != nil && len(n.Branches) == 0 {
+			return t.reserve(a, named, b, depth+1)
+		}
+		if i := number(); ok && uint64(i) < uint64(len(n.Branches)) {
+			return t.reserve(a, &n.Branches[i], b, depth+1)
+		}
+		return nil, false
+	}
+	return b, ok
+}
+
+var avroKey = &avro.SchemaNode{Type: "string"}

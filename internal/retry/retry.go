@@ -1,0 +1,50 @@
+// Package retry has the pauses between attempts.
+package retry
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// Sleep waits for a time, or until ctx ends. It returns the error of ctx.
+func Sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// Backoff gives pauses that double up to a limit. Each is up to a fifth shorter at random, so that clients that failed together do
+// not return together.
+type Backoff struct {
+	first, most time.Duration
+	failures    int
+}
+
+// Between returns a back-off from a first pause to a longest one.
+func Between(first, most time.Duration) *Backoff { return &Backoff{first: first, most: most} }
+
+// After returns the pause after a number of failures in a row. It does not change b.
+func (b *Backoff) After(failures int) time.Duration {
+	pause, doublings := b.most, max(failures-1, 0)
+	if b.first <= b.most>>doublings {
+		pause = b.first << doublings
+	}
+	return pause - rand.N(max(pause, 0)/5+1).Truncate(time.Millisecond)
+}
+
+// Next counts a failure, and returns the pause after it.
+func (b *Backoff) Next() time.Duration {
+	b.failures++
+	return b.After(b.failures)
+}
+
+// Wait counts a failure, and sleeps for the pause after it. It returns the error of ctx.
+func (b *Backoff) Wait(ctx context.Context) error { return Sleep(ctx, b.Next()) }
+
+// Reset makes the next pause the first one again.
+func (b *Backoff) Reset() { b.failures = 0 }

@@ -1,0 +1,158 @@
+// Package s3mock is an object store for tests of the S3 sink.
+package s3mock
+
+import (
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"sort"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const topicIDHeader = "X-Amz-Meta-Millrace-Topic-Id"
+
+// Bucket answers the few requests of S3 that the sink makes. Its name is "events", and its access key is "me".
+type Bucket struct {
+	URL string
+
+	sync.Mutex
+	Files   map[string]string
+	Uploads map[string]map[int]string
+	IDs     int
+	Aborted int
+	Fail    func(r *http.Request) (status int, code string) // 0: the request is served
+
+	Requests []*http.Request // that were served
+	Tags     map[string]string
+	topicIDs map[string]string // of files and uploads, by name
+}
+
+// New starts a server that ends with the test.
+func New(t *testing.T) *Bucket {
+	f := &Bucket{Files: map[string]string{}, Tags: map[string]string{}, topicIDs: map[string]string{}, Uploads: map[string]map[int]string{}}
+	server := httptest.NewServer(f)
+	t.Cleanup(server.Close)
+	f.URL = server.URL
+	return f
+}
+
+func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	f.Lock()
+	defer f.Unlock()
+	refuse := func(status int, code string) {
+		w.Header().Set("Content-Type", "application/xml")
+		w.WriteHeader(status)
+		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, code)
+	}
+	if f.Fail != nil {
+		if status, code := f.Fail(r); status != 0 {
+			refuse(status, code)
+			return
+		}
+	}
+	name, found := strings.CutPrefix(r.URL.Path, "/events/")
+	if !found || !strings.Contains(r.Header.Get("Authorization"), "Credential=me/") {
+		refuse(http.StatusForbidden, "AccessDenied")
+		return
+	}
+	if sum := md5.Sum(body); r.Method == http.MethodPut && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]) { // as with Object Lock
+		refuse(http.StatusBadRequest, "InvalidRequest")
+		return
+	}
+	if sum := sha256.Sum256(body); r.Method == http.MethodPut && !r.URL.Query().Has("tagging") && r.Header.Get("X-Amz-Content-Sha256") != hex.EncodeToString(sum[:]) {
+		refuse(http.StatusBadRequest, "XAmzContentSHA256Mismatch")
+		return
+	}
+	query := r.URL.Query()
+	id := query.Get("uploadId")
+	if id != "" && f.Uploads[id] == nil {
+		refuse(http.StatusNotFound, "NoSuchUpload")
+		return
+	}
+	w.Header().Set("ETag", `"tag"`)
+	f.Requests = append(f.Requests, r)
+	if id := r.Header.Get(topicIDHeader); id != "" {
+		f.topicIDs[name] = id
+	}
+	switch _, exists := f.Files[name]; {
+	case r.Method == http.MethodHead && !exists:
+		w.WriteHeader(http.StatusNotFound)
+	case r.Method == http.MethodHead:
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set(topicIDHeader, f.topicIDs[name])
+	case r.Method == http.MethodGet && exists:
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set("Content-Length", strconv.Itoa(len(f.Files[name])))
+		io.WriteString(w, f.Files[name])
+	case r.Method == http.MethodGet && len(query) == 0:
+		refuse(http.StatusNotFound, "NoSuchKey")
+	case query.Has("tagging"):
+		f.Tags[name] = string(body)
+	case r.Method == http.MethodPost && query.Has("uploads"):
+		f.IDs++
+		f.Uploads[strconv.Itoa(f.IDs)] = map[int]string{}
+		fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%d</UploadId></InitiateMultipartUploadResult>", f.IDs)
+	case r.Method == http.MethodPut && id != "":
+		n, _ := strconv.Atoi(query.Get("partNumber"))
+		f.Uploads[id][n] = string(body)
+	case r.Method == http.MethodPut:
+		f.Files[name] = string(body)
+	case r.Method == http.MethodPost:
+		all := ""
+		for n := 1; n <= len(f.Uploads[id]); n++ {
+			if size, first := len(f.Uploads[id][n]), len(f.Uploads[id][1]); size > first || size < first && n < len(f.Uploads[id]) { // as R2
+				refuse(http.StatusBadRequest, "InvalidPart")
+				return
+			}
+			all += f.Uploads[id][n]
+		}
+		f.Files[name] = all
+		delete(f.Uploads, id)
+		fmt.Fprintf(w, "<CompleteMultipartUploadResult><Bucket>events</Bucket><Key>%s</Key><ETag>tag</ETag></CompleteMultipartUploadResult>", name)
+	case r.Method == http.MethodDelete:
+		f.Aborted++
+		delete(f.Uploads, id)
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		refuse(http.StatusNotImplemented, "NotImplemented")
+	}
+}
+
+// Has fails the test unless the bucket has exactly these files, by their names after topics/t/.
+func (f *Bucket) Has(t *testing.T, want map[string]string) {
+	t.Helper()
+	f.Lock()
+	defer f.Unlock()
+	got := map[string]string{}
+	for name, content := range f.Files {
+		got[strings.TrimPrefix(name, "topics/t/")] = content
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the bucket has\n%q, want\n%q", got, want)
+	}
+}
+
+// List returns the names of all files, and their content one after the other.
+func (f *Bucket) List() (names []string, content string) {
+	f.Lock()
+	defer f.Unlock()
+	for name := range f.Files {
+		names = append(names, name)
+	}
+	sort.Strings(names)
+	for _, name := range names {
+		content += f.Files[name]
+	}
+	return names, content
+}

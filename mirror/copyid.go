@@ -1,0 +1,94 @@
+package mirror
+
+import (
+	"context"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
+)
+
+// copyID is the id of the target's topic whose offsets a sync, a block or a checkpoint has. It is zero in those of MirrorMaker 2 and of
+// earlier releases, and where the target gives topics no ids.
+type copyID kadm.TopicID
+
+// copyHeader has the 16 bytes of a copyID. MirrorMaker 2 reads no headers in its topics.
+const copyHeader = "millrace.target.topic.id"
+
+func (id copyID) known() bool { return id != copyID{} }
+
+// differs reports whether two ids are known to be of different topics.
+func (id copyID) differs(other copyID) bool { return id.known() && other.known() && id != other }
+
+// record returns a record with the id in its header.
+func (id copyID) record(topic string, key, value []byte) *kgo.Record {
+	r := &kgo.Record{Topic: topic, Key: key, Value: value}
+	if id.known() {
+		r.Headers = []kgo.RecordHeader{{Key: copyHeader, Value: id[:]}}
+	}
+	return r
+}
+
+func copyIDOf(r *kgo.Record) (id copyID) {
+	for _, h := range r.Headers {
+		if h.Key == copyHeader && len(h.Value) == len(id) {
+			return copyID(h.Value)
+		}
+	}
+	return id
+}
+
+// copyIDs finds out which topic of the target a copier's records are in; an acknowledgement does not say it. A record gets the id that
+// was seen before it was sent. If the topic still has that id later, the record is in it. An id that is out of date makes groups read
+// records again, and never skip one.
+type copyIDs struct {
+	client *kgo.Client                   // of the target; nil: the copier writes neither syncs nor an index
+	seen   map[string]*connect.MarkTopic // by name; nil: the topic is missing, or was not seen yet
+	due    time.Time                     // of the next lookup
+}
+
+// look asks the target for the ids. Without an answer they stay.
+func (c *copyIDs) look(ctx context.Context) {
+	if c.client == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second) // each acknowledgement ends the context of Poll
+	defer cancel()
+	began := time.Now()
+	found, _ := live.Describe(ctx, c.client, slices.Collect(maps.Keys(c.seen))...)
+	for name, topic := range found {
+		if c.seen[name] = nil; copyID(topic.ID).known() {
+			c.seen[name] = &connect.MarkTopic{ID: topic.ID}
+		}
+	}
+	c.due = time.Now().Add(max(time.Second, 20*time.Since(began))) // a distant target must not slow the copying
+}
+
+// delivered is what a copier knows of the last record that it has written to a partition.
+type delivered struct {
+	sent, id copyID // that was seen before the record was sent, and that it has got
+	next     int64  // the offset behind it; 0: there is none
+}
+
+// add takes the next record, with the mark that it was sent with and its offset. now asks the target for the id. It is called if
+// the topic was missing, or if offsets have gone back: the topic was then created while the record was on its way.
+func (d *delivered) add(mark connect.Mark, offset int64, now func() copyID) {
+	var sent copyID
+	if mark.OfOtherTopic(d.sent) || !d.sent.known() {
+		_, _ = hex.Decode(sent[:], []byte(mark.TopicID()))
+	}
+	if sent.known() {
+		d.sent, d.id = sent, sent
+	} else if offset < d.next || d.next == 0 {
+		if id := now(); id.known() {
+			d.id = id
+		}
+	}
+	d.next = offset + 1
+}

@@ -1,0 +1,81 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
+)
+
+// sourceTrouble is a hook that puts a consumer's failures into the status of its task. No poll returns those to connect and to log in,
+// and the records of other topics would hide those of one topic.
+type sourceTrouble struct {
+	task  *connect.SourceContext
+	alias string
+
+	mu      sync.Mutex
+	failing map[connect.TopicPartition]failedSpan // the partition -1 is the whole topic
+}
+
+// failedSpan is when a partition failed first and last.
+type failedSpan struct{ first, last time.Time }
+
+// failureShown is how long a partition fails before the status says so. An election of a leader is shorter.
+const failureShown = 2 * time.Second
+
+// failureLasts is how long a partition without records counts as failing. The client repeats a lasting error about every 5 s.
+const failureLasts = 15 * time.Second
+
+// polled notes which of the task's partitions fail, and which have records again.
+func (s *sourceTrouble) polled(p live.Polled, own map[connect.TopicPartition]*copied) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.Fetches.EachPartition(func(part kgo.FetchTopicPartition) {
+		if len(part.Records) > 0 {
+			delete(s.failing, connect.TopicPartition{Topic: part.Topic, Partition: part.Partition})
+			delete(s.failing, connect.TopicPartition{Topic: part.Topic, Partition: -1})
+		}
+	})
+	for _, e := range slices.Concat(p.Errors, p.Leaderless) {
+		tp := connect.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+		if e.Topic == "" || e.Partition >= 0 && own[tp] == nil || errors.Is(e.Err, kerr.UnknownTopicID) { // a deleted topic has nothing to copy
+			continue
+		}
+		span, now := s.failing[tp], time.Now()
+		if span.last = now; span.first.IsZero() {
+			span.first = now
+		}
+		if s.failing[tp] = span; now.Sub(span.first) >= failureShown {
+			s.task.Retrying(fmt.Errorf("reading %s of %s: %w", e.Topic, s.alias, e.Err))
+		}
+	}
+}
+
+func (s *sourceTrouble) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err != nil && !errors.Is(err, context.Canceled) {
+		s.task.Retrying(fmt.Errorf("connecting to %s: %w", s.alias, err))
+	}
+}
+
+func (s *sourceTrouble) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	if err != nil || kmsg.Key(key) != kmsg.Fetch {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.failing, func(_ connect.TopicPartition, span failedSpan) bool { return time.Since(span.last) > failureLasts })
+	if len(s.failing) == 0 {
+		s.task.Retrying(nil)
+	}
+}

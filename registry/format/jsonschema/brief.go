@@ -1,0 +1,57 @@
+package jsonschema
+
+import (
+	"reflect"
+
+	library "github.com/santhosh-tekuri/jsonschema/v6"
+	kinds "github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+// brevity validates by one part of a schema, and drops all but its first errors. The library would keep an error for each branch and
+// each element. It shows errors only to an extension, so a part becomes an empty one with this extension.
+type brevity struct {
+	part     *library.Schema
+	failures map[*library.Schema]int
+	repeated *library.ValidationError // stands for each later error
+}
+
+// Validate is called by the library, under the lock of the meter.
+func (b brevity) Validate(ctx *library.ValidatorContext, v any) {
+	err, failed := ctx.Validate(b.part, v, nil).(*library.ValidationError)
+	if !failed {
+		return
+	}
+	if b.failures[b.part]++; b.failures[b.part] > causesMost {
+		err = b.repeated
+	}
+	prune(err, causesMost)
+	ctx.AddErr(err)
+}
+
+// parseBrief returns a schema that has the same instances and keeps few errors. It is slower, and cannot be compared with others.
+func parseBrief(text string, references []format.Source) (*Schema, error) {
+	s, err := Parse(text, references)
+	if err != nil {
+		return nil, err
+	}
+	if s.meter == nil {
+		s.meter = &meter{} // for its lock; it counts no steps
+	}
+	s.meter.failures = map[*library.Schema]int{}
+	repeated := &library.ValidationError{ErrorKind: &kinds.Group{}}
+	parts, _ := allParts(s.compiled)
+	for outer := range parts {
+		part, fields := *outer, reflect.ValueOf(outer).Elem()
+		for i := range fields.NumField() { // the library needs the unexported fields for dynamic references
+			if field := fields.Field(i); field.CanSet() {
+				field.SetZero()
+			}
+		}
+		outer.Location, outer.DraftVersion = part.Location, part.DraftVersion
+		outer.RecursiveAnchor, outer.DynamicAnchor = part.RecursiveAnchor, part.DynamicAnchor
+		outer.Extensions = []library.SchemaExt{brevity{&part, s.meter.failures, repeated}}
+	}
+	return s, nil
+}

@@ -1,0 +1,71 @@
+package serde
+
+import (
+	"context"
+
+	"github.com/millrace-io/millrace/internal/avrojson"
+	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/registry/format"
+)
+
+// DecodePlain is DecodeText that writes Avro's logical types as people do: a decimal as a number, and a date or a time in ISO 8601.
+func (r *Registry) DecodePlain(ctx context.Context, record []byte) (text []byte, in format.Type, err error) {
+	return r.decodeText(ctx, record, plain)
+}
+
+// EncodePlain is EncodeJSON that also reads what DecodePlain writes. It refuses an Avro decimal in quotes that reads as a number, such as
+// "9.90", which EncodeJSON takes for four raw bytes. It also refuses null for a float or a double, which EncodeJSON takes for NaN.
+func (r *Registry) EncodePlain(ctx context.Context, id int, text []byte) ([]byte, error) {
+	return r.encodeText(ctx, id, text, plain)
+}
+
+// EncodePlain is to EncodeJSON what [Registry.EncodePlain] is to [Registry.EncodeJSON].
+func (s *Serde) EncodePlain(ctx context.Context, topic string, text []byte) ([]byte, error) {
+	return s.write(ctx, nil, topic, func(dst []byte) ([]byte, []int, error) { return fromJSON(ctx, plain(s.codec), dst, text) })
+}
+
+// EncodeRow is EncodePlain for a row of a table, such as CSV. It refuses any text for an Avro decimal.
+func (s *Serde) EncodeRow(ctx context.Context, topic string, text []byte) ([]byte, error) {
+	c := s.codec
+	if avro, ok := c.(*avroCodec); ok {
+		c = plainAvro{avro, true}
+	}
+	return s.write(ctx, nil, topic, func(dst []byte) ([]byte, []int, error) { return fromJSON(ctx, c, dst, text) })
+}
+
+// own keeps the JSON encoding that the codec's format defines.
+func own(c codec) codec { return c }
+
+// plain selects the JSON that people write. Only Avro defines another one.
+func plain(c codec) codec {
+	if avro, ok := c.(*avroCodec); ok {
+		return plainAvro{avroCodec: avro}
+	}
+	return c
+}
+
+type plainAvro struct {
+	*avroCodec
+	row bool
+}
+
+func (c plainAvro) fromJSON(a *work.Account, dst, text []byte) ([]byte, []int, error) {
+	encode := c.json.Encode
+	if c.row {
+		encode = c.json.EncodeRow
+	}
+	record, err := encode(dst, text, a)
+	return record, nil, orTooCostly(a, err)
+}
+
+func (c plainAvro) toJSON(a *work.Account, _ []int, record []byte) ([]byte, error) {
+	text, err := c.json.Append(nil, record, avrojson.Form{Quote: format.AppendString}, a)
+	return text, orTooCostly(a, err)
+}
+
+func orTooCostly(a *work.Account, err error) error {
+	if a.Err() != nil {
+		return tooCostly(a)
+	}
+	return err
+}

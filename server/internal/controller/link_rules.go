@@ -1,0 +1,105 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// rulesAtOnce is how many rules one request of a link changes. Their records fit into one batch, so a rule is committed with its mark.
+const rulesAtOnce = 1000
+
+// copyRules decides what a link reports of the ACLs and quotas at its source.
+func (v *view) copyRules(source *wire.CreateAclsRequestLink) change {
+	var changes []metadata.RuleChange
+	if !config.IsTrue(v.image.Link(source.Name)[kafka.LinkPaused]) {
+		changes = v.image.RuleChanges(source)
+	}
+	n := min(len(changes), rulesAtOnce)
+	outcome := &wire.CreateAclsResponseLink{Remaining: int32(len(changes) - n)}
+	var records []record
+	for _, c := range changes[:n] {
+		if c.Apply {
+			r, text, err := v.ruleRecord(c.Rule)
+			if err != nil {
+				c = c.Refused()
+				outcome.Refused = append(outcome.Refused, c.String()+": "+err.Error())
+			} else {
+				records, outcome.Changed = append(records, r), append(outcome.Changed, text)
+			}
+		}
+		records = append(records, configRecord(kafka.ResourceLink, source.Name, c.MarkKey, c.Mark()))
+	}
+	return change{records: records, response: &wire.CreateAclsResponse{Link: outcome}}
+}
+
+// ruleRecord makes the record that sets or removes a rule, and describes it for the log. It checks the rule as if a user had sent it.
+func (v *view) ruleRecord(r metadata.Rule) (one record, text string, err error) {
+	if text = "set " + r.String(); r.Value == 0 {
+		text = "remove " + r.String()
+	}
+	switch {
+	case r.Entity != nil:
+		e := wire.AlterClientQuotasRequestEntries{Ops: []wire.AlterClientQuotasRequestOps{{Key: r.Key, Value: r.Value, Remove: r.Value == 0}}}
+		quota := &wire.ClientQuotaRecord{Key: r.Key, Value: r.Value, Remove: r.Value == 0}
+		for _, part := range r.Entity {
+			e.Entity = append(e.Entity, wire.AlterClientQuotasRequestEntity{EntityType: part.Type, EntityName: part.Name})
+			quota.Entity = append(quota.Entity, wire.ClientQuotaRecordEntity{EntityType: part.Type, EntityName: part.Name})
+		}
+		return record{quota, 0}, text, checkQuota(&e)
+	case r.Value == 0:
+		return record{&wire.RemoveAccessControlEntryRecord{ID: r.ACL.ID}, 0}, text, nil
+	}
+	return v.aclRecord(r.ACL), text, checkACL(&r.ACL)
+}
+
+// keepSharedRules returns the records that keep other links from removing the rules of a link that is being deleted.
+func (v *view) keepSharedRules(deleted string) (records []record) {
+	for _, other := range slices.Sorted(v.image.ConfigResources(kafka.ResourceLink)) {
+		if other != deleted {
+			records = append(records, configChanges(kafka.ResourceLink, other, nil, v.image.MarksWithout(deleted, other))...)
+		}
+	}
+	return records
+}
+
+// keepPromotion returns the records by which links remember whether they have promoted a topic that is being deleted.
+func (v *view) keepPromotion(topic string) (records []record) {
+	key := metadata.LinkDeletedMark + topic
+	for link := range v.image.ConfigResources(kafka.ResourceLink) {
+		if v.image.Promoted(link, topic) {
+			records = append(records, configRecord(kafka.ResourceLink, link, key, config.Value("true")))
+		} else if v.image.Link(link)[key] != "" {
+			records = append(records, configRecord(kafka.ResourceLink, link, key, nil))
+		}
+	}
+	return records
+}
+
+// checkSync refuses link.sync while a broker runs an earlier release. That broker would copy no rules. It would also let a caller
+// without ALTER on the cluster change the link's source.
+func (v *view) checkSync() error {
+	for b := range v.image.Brokers() {
+		if b.Features[metadata.LinkFeature].Max < metadata.RulesLevel {
+			return kafka.UnsupportedVersion.Errorf("broker %d runs a release without %s; upgrade it first", b.ID, linkproto.SyncKey)
+		}
+	}
+	return nil
+}
+
+// checkSyncingBroker refuses the registration of such a broker while a link has link.sync.
+func (v *view) checkSyncingBroker(supported metadata.FeatureRange) error {
+	if supported.Max >= metadata.RulesLevel {
+		return nil
+	}
+	for name := range v.image.ConfigResources(kafka.ResourceLink) {
+		if v.image.Link(name)[linkproto.SyncKey] != "" {
+			return kafka.UnsupportedVersion.Errorf("it runs a release without %s, which the link %s has", linkproto.SyncKey, name)
+		}
+	}
+	return nil
+}

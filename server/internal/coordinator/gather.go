@@ -1,0 +1,48 @@
+package coordinator
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Gather calls done once, with what list returns for all partitions that this node coordinates, in any order. A partition that moves away
+// meanwhile is left out. Unlike in Kafka, one whose load has failed or was put off is an error, so that a list is never incomplete.
+func Gather[M Machine, T any](r *Runtime[M], list func(m M, now time.Time) []T, done func([]T, error)) {
+	partitions := r.Partitions()
+	var mu sync.Mutex
+	var all []T
+	var failed error
+	waits := len(partitions) + 1
+	arrived := func(some []T, err error) {
+		mu.Lock()
+		if all = append(all, some...); err != nil {
+			failed = err
+		}
+		waits--
+		last := waits == 0
+		mu.Unlock()
+		if last {
+			done(all, failed)
+		}
+	}
+	for _, p := range partitions {
+		answer := func(some []T, err error) {
+			switch {
+			case kafka.CodeOf(err) != kafka.NotCoordinator:
+			case slices.Contains(r.Partitions(), p):
+				err = kafka.CoordinatorNotAvailable.Errorf("the coordinator has not loaded partition %d: %v", p, err)
+			default:
+				err = nil
+			}
+			arrived(some, err)
+		}
+		r.Do(p, func(m M, now time.Time) Result {
+			some := list(m, now)
+			return Reply(func(err error) { answer(some, err) })
+		}, func(err error) { answer(nil, err) })
+	}
+	arrived(nil, nil)
+}

@@ -1,0 +1,123 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/peer"
+)
+
+// ruleKinds are the words of link.sync, with their names in messages and the requests that read them at the source.
+var ruleKinds = []struct {
+	word, name string
+	read       func(*source, context.Context, int32, peer.Lane, *wire.CreateAclsRequestLink) error
+}{
+	{linkproto.SyncACLs, "ACLs", (*source).acls},
+	{linkproto.SyncQuotas, "quotas", (*source).quotas},
+}
+
+// errNoAuthorizer is not the same as having no ACLs: a source that is restarted without its authorizer must not remove the ACLs here.
+var errNoAuthorizer = errors.New("it has no authorizer")
+
+// acls adds all ACLs of the source to rules.
+func (s *source) acls(ctx context.Context, node int32, lane peer.Lane, rules *wire.CreateAclsRequestLink) error {
+	const matchAny = 1
+	request := &wire.DescribeAclsRequest{ResourceTypeFilter: matchAny, PatternTypeFilter: matchAny, Operation: matchAny,
+		PermissionType: matchAny}
+	response, err := ask[*wire.DescribeAclsResponse](ctx, s, node, lane, request)
+	switch {
+	case err != nil:
+		return err
+	case response.ErrorCode == kafka.ClusterAuthorizationFailed:
+		return response.ErrorCode.Errorf("it denies the link DESCRIBE on the cluster")
+	case response.ErrorCode == kafka.SecurityDisabled:
+		return errNoAuthorizer
+	case response.ErrorCode != kafka.None:
+		return response.ErrorCode
+	}
+	for _, r := range response.Resources {
+		for _, a := range r.Acls {
+			rules.Acls = append(rules.Acls, wire.CreateAclsRequestAcls{ResourceType: r.ResourceType, ResourceName: r.ResourceName,
+				PatternType: r.PatternType, Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.PermissionType})
+		}
+	}
+	return nil
+}
+
+// quotas adds all client quotas of the source to rules.
+func (s *source) quotas(ctx context.Context, node int32, lane peer.Lane, rules *wire.CreateAclsRequestLink) error {
+	response, err := ask[*wire.DescribeClientQuotasResponse](ctx, s, node, lane, wire.NewDescribeClientQuotasRequest())
+	switch {
+	case err != nil:
+		return err
+	case response.ErrorCode == kafka.ClusterAuthorizationFailed:
+		return response.ErrorCode.Errorf("it denies the link DESCRIBE_CONFIGS on the cluster")
+	case response.ErrorCode != kafka.None:
+		return response.ErrorCode
+	}
+	for _, e := range response.Entries {
+		var entity []wire.CreateAclsRequestEntity
+		for _, part := range e.Entity {
+			entity = append(entity, wire.CreateAclsRequestEntity(part))
+		}
+		for _, v := range e.Values {
+			rules.Quotas = append(rules.Quotas, wire.CreateAclsRequestQuotas{Entity: entity, Key: v.Key, Value: v.Value})
+		}
+	}
+	return nil
+}
+
+// syncedRules reads the rules that link.sync names. With an error it returns those of the other kind.
+func (s *source) syncedRules(ctx context.Context, node int32, lane peer.Lane,
+	settings map[string]string) (rules *wire.CreateAclsRequestLink, err error) {
+	rules = &wire.CreateAclsRequestLink{}
+	for _, kind := range ruleKinds {
+		if !linkproto.Syncs(settings, kind.word) {
+			continue
+		}
+		if failure := kind.read(s, ctx, node, lane, rules); failure != nil {
+			err = cmp.Or(err, fmt.Errorf("%s has %s, but the source does not give its %s: %v",
+				linkproto.SyncKey, kind.word, kind.name, failure))
+		} else {
+			rules.Kinds = append(rules.Kinds, kind.word)
+		}
+	}
+	return rules, err
+}
+
+// copyRules sends the rules of the source to the controller if they change something here. The controller compares them again with its
+// own image, in which a topic may have been promoted since.
+func (r *runner) copyRules(ctx context.Context, src *source, s *step) error {
+	settings := s.image.Link(r.name)
+	if config.IsTrue(settings[kafka.LinkPaused]) || slices.ContainsFunc(slices.Collect(maps.Values(s.source.topics)), s.isAhead) {
+		return nil
+	}
+	rules, unread := src.syncedRules(ctx, s.source.node, roundLane, settings)
+	rules.Name = r.name
+	for due := len(rules.Kinds) > 0 && len(s.image.RuleChanges(rules)) > 0; due; {
+		response, err := r.m.o.Cluster.Decide(ctx, &wire.CreateAclsRequest{Link: rules})
+		if err != nil {
+			return fmt.Errorf("the controller did not take the ACLs and quotas of the source: %w", err)
+		}
+		outcome := response.(*wire.CreateAclsResponse).Link
+		if outcome == nil {
+			return fmt.Errorf("the controller runs a release without %s", linkproto.SyncKey)
+		}
+		for _, text := range outcome.Changed {
+			r.log.Info("a link has changed an ACL or a quota", "change", text)
+		}
+		for _, text := range outcome.Refused {
+			r.log.Warn("a link cannot copy an ACL or a quota", "reason", text)
+		}
+		due = outcome.Remaining > 0
+	}
+	return unread
+}

@@ -1,0 +1,302 @@
+package metadata
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// A link with link.sync copies rules: ACLs and quotas. It applies the changes of its source, and leaves alone what a user has made, changed
+// or deleted here. To tell these apart, it stores a mark for each rule among its settings:
+//
+//	link.rule.KIND.DIGEST = "copy VALUE"   the link made the rule here, which follows the source
+//	link.rule.KIND.DIGEST = "own VALUE"    the rule here, or its absence, is a user's decision
+//
+// KIND is acls or quotas. DIGEST is that of Rule.markKey. VALUE is what the source had last; for an ACL it is 1.
+
+// LinkRuleMark begins the keys of the marks. Users can neither read nor set them.
+const LinkRuleMark = "link.rule."
+
+// LinkDeletedMark and the name of a topic are the key that says that the topic was promoted and then deleted. Its clients are still here.
+const LinkDeletedMark = LinkRuleMark + "promoted."
+
+// Kafka's codes in an ACL.
+const (
+	ACLTopic, ACLGroup, ACLTransactionalID = 2, 3, 5 // resource types
+	ACLPrefixed                            = 4       // a pattern type
+	ACLAllow                               = 3       // a permission
+
+	aclFirstOperation, aclLastOperation = 2, 15
+)
+
+// Covers reports whether the pattern of an ACL matches one of some sorted names.
+func (a ACL) Covers(names []string) bool {
+	i, found := slices.BinarySearch(names, a.ResourceName)
+	if a.PatternType == ACLPrefixed {
+		return i < len(names) && strings.HasPrefix(names[i], a.ResourceName)
+	}
+	return found || a.ResourceName == "*" && len(names) > 0
+}
+
+// overlaps reports whether two ACLs can apply to the same principal and resource. It does not compare operations and hosts.
+func (a ACL) overlaps(b ACL) bool {
+	const everyone = "User:*"
+	return a.ResourceType == b.ResourceType && (a.Principal == b.Principal || a.Principal == everyone || b.Principal == everyone) &&
+		(a.Covers([]string{b.ResourceName}) || b.Covers([]string{a.ResourceName}))
+}
+
+// OfClients reports whether an ACL is about topics, groups or transactional ids. The others give rights to administer a cluster.
+func (a ACL) OfClients() bool {
+	return a.ResourceType == ACLTopic || a.ResourceType == ACLGroup || a.ResourceType == ACLTransactionalID
+}
+
+// Rule is an ACL or, if it has an Entity, one quota.
+type Rule struct {
+	ACL    ACL
+	Entity []QuotaEntity
+	Key    string
+	// Value is that of the quota, and 1 for an ACL. 0 says that the rule does not exist.
+	Value float64
+}
+
+// Kind returns the word of link.sync that has the rule copied.
+func (r Rule) Kind() string {
+	if r.Entity != nil {
+		return linkproto.SyncQuotas
+	}
+	return linkproto.SyncACLs
+}
+
+// markKey identifies a rule, without its value and the id of its ACL. It is stored, so it cannot change.
+func (r Rule) markKey() string {
+	a := r.ACL
+	text := fmt.Appendf(nil, "%d %d %d %d %x %x %x %x %x", a.ResourceType, a.PatternType, a.Operation, a.Permission,
+		a.ResourceName, a.Principal, a.Host, QuotaKey(r.Entity), r.Key)
+	digest := sha256.Sum256(text)
+	return fmt.Sprintf("%s%s.%x", LinkRuleMark, r.Kind(), digest[:16])
+}
+
+// Rules are rules by their identity.
+type Rules map[string]Rule
+
+func (all Rules) add(r Rule) { all[r.markKey()] = r }
+
+// Rules returns the ACLs and quotas of this cluster.
+func (i *Image) Rules() Rules {
+	all := make(Rules)
+	for a := range i.ACLs() {
+		all.add(Rule{ACL: *a, Value: 1})
+	}
+	for q := range i.Quotas() {
+		for key, value := range q.Values {
+			all.add(Rule{Entity: q.Entity, Key: key, Value: value})
+		}
+	}
+	return all
+}
+
+// SourceRules returns the ACLs and quotas that a link has read at its source.
+func SourceRules(source *wire.CreateAclsRequestLink) Rules {
+	all := make(Rules)
+	for _, a := range source.Acls {
+		all.add(Rule{Value: 1, ACL: ACL{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType,
+			Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType}})
+	}
+	for _, q := range source.Quotas {
+		r := Rule{Entity: []QuotaEntity{}, Key: q.Key, Value: q.Value}
+		for _, part := range q.Entity {
+			r.Entity = append(r.Entity, QuotaEntity{Type: part.EntityType, Name: part.EntityName})
+		}
+		if r.Value > 0 {
+			all.add(r)
+		}
+	}
+	return all
+}
+
+// RuleChange is what a link does about one rule.
+type RuleChange struct {
+	// Rule has the source's value, and the id that its ACL has here.
+	Rule
+	// Apply says that this cluster takes that value. Otherwise only the mark changes.
+	Apply   bool
+	MarkKey string
+	follows bool
+}
+
+// Mark returns the new mark of the rule, nil if it gets none.
+func (c RuleChange) Mark() *string {
+	if c.Value == 0 {
+		return nil
+	}
+	return new(ruleMark(c.follows, c.Value))
+}
+
+// Refused returns the change for a rule that this cluster cannot take. The link does not try it again.
+func (c RuleChange) Refused() RuleChange {
+	c.Apply, c.follows = false, false
+	return c
+}
+
+// grants reports whether a change can give a right: it adds an ACL that allows, or removes one that denies.
+func (c RuleChange) grants() bool {
+	return c.Apply && c.Entity == nil && (c.Value != 0) == (c.ACL.Permission == ACLAllow)
+}
+
+// dependsOn reports whether a change that grants is safe only together with another, which takes a right away.
+func (c RuleChange) dependsOn(other RuleChange) bool {
+	return (c.ACL.Permission != ACLAllow || other.ACL.Permission != ACLAllow) && c.ACL.overlaps(other.ACL)
+}
+
+func ruleMark(follows bool, value float64) string {
+	text := strconv.FormatFloat(value, 'g', -1, 64)
+	if follows {
+		return "copy " + text
+	}
+	return "own " + text
+}
+
+// RuleChanges compares the rules that a link has read with its marks, and with the rules here. The changes that can give a right come last,
+// so that applying only the first ones gives no right that neither cluster gave. For the same reason, such a change is left out while it
+// depends on one that a promotion or another link prevents.
+func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) []RuleChange {
+	settings, scope := i.Link(source.Name), i.ruleScope(source.Name)
+	if len(scope.copies) == 0 {
+		return nil
+	}
+	theirs, ours := SourceRules(source), i.Rules()
+	keys := slices.Concat(slices.Collect(maps.Keys(theirs)), slices.Collect(maps.Keys(settings)))
+	slices.Sort(keys)
+	var first, last, prevented []RuleChange
+	for _, key := range slices.Compact(keys) {
+		rest, isRule := strings.CutPrefix(key, LinkRuleMark)
+		if kind, _, _ := strings.Cut(rest, "."); !isRule || !slices.Contains(source.Kinds, kind) || !linkproto.Syncs(settings, kind) {
+			continue
+		}
+		here, mark := ours[key], settings[key]
+		c := RuleChange{Rule: theirs[key], MarkKey: key}
+		if here.Value != 0 {
+			c.Rule, c.Value = here, theirs[key].Value
+		}
+		exists := c.Value != 0 || here.Value != 0
+		if exists && mark == "" && !scope.takes(c.Rule) {
+			continue
+		}
+		c.follows = mark == "" && here.Value == 0 || mark == ruleMark(true, here.Value)
+		switch c.Apply = c.follows && c.Value != here.Value; {
+		case exists && scope.frozen(c.Rule), c.Apply && c.Value == 0 && i.markedByAnother(source.Name, key):
+			if c.Apply && c.Entity == nil && !c.grants() {
+				prevented = append(prevented, c)
+			}
+		case c.grants():
+			last = append(last, c)
+		case c.Value == 0 || ruleMark(c.follows, c.Value) != mark:
+			first = append(first, c)
+		}
+	}
+	return append(first, slices.DeleteFunc(last, func(c RuleChange) bool { return slices.ContainsFunc(prevented, c.dependsOn) })...)
+}
+
+// markedByAnother reports whether the source of another link has a rule too. That link did not make the rule, and would not restore it.
+func (i *Image) markedByAnother(link, markKey string) bool {
+	for name := range i.ConfigResources(kafka.ResourceLink) {
+		if name != link && i.Link(name)[markKey] != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// MarksWithout returns the marks that another link needs once a link is deleted. The clients of the deleted link's promoted topics depend
+// on the rules that both sources had, so these no longer follow the other source.
+func (i *Image) MarksWithout(deleted, other string) map[string]string {
+	marks, scope := make(map[string]string), i.ruleScope(deleted)
+	for key, r := range i.Rules() {
+		if i.Link(deleted)[key] != "" && i.Link(other)[key] == ruleMark(true, r.Value) && scope.frozen(r) {
+			marks[key] = ruleMark(false, r.Value)
+		}
+	}
+	return marks
+}
+
+// ruleScope has the topics that decide which rules a link copies, sorted.
+type ruleScope struct{ copies, promoted []string }
+
+func (i *Image) ruleScope(link string) (s ruleScope) {
+	for t := range i.LinkedTopics(link) {
+		s.copies = append(s.copies, t.Name)
+	}
+	for key := range i.Link(link) {
+		if name, left := strings.CutPrefix(key, kafka.LinkLeft); left && i.Promoted(link, name) {
+			s.promoted = append(s.promoted, name)
+		}
+	}
+	slices.Sort(s.promoted)
+	return s
+}
+
+// Promoted reports whether a link has left a topic by a promotion. The others were left behind, or deleted as copies.
+func (i *Image) Promoted(link, topic string) bool {
+	settings, p := i.Link(link), i.Topic(topic).Partition(0)
+	return settings[kafka.LinkLeft+topic] != "" && i.LinkOf(topic) != link &&
+		(p != nil && p.LeaderEpoch >= linkproto.PromotedEpoch || settings[LinkDeletedMark+topic] != "")
+}
+
+// takes reports whether a link copies a rule that is new to it. It takes the ACLs that deny on any topic: one that it takes may allow on a
+// prefix, and they are its exceptions.
+func (s ruleScope) takes(r Rule) bool {
+	a := r.ACL
+	switch {
+	case r.Entity != nil:
+		return true
+	case !a.OfClients() || a.Operation < aclFirstOperation || a.Operation > aclLastOperation:
+		return false
+	}
+	return a.ResourceType != ACLTopic || a.Permission != ACLAllow || a.Covers(s.copies)
+}
+
+// frozen reports whether a rule may concern the clients of a promoted topic. They depend on it here, whatever is cleaned up at the source.
+func (s ruleScope) frozen(r Rule) bool {
+	if r.ACL.ResourceType == ACLTopic {
+		return r.ACL.Covers(s.promoted)
+	}
+	return len(s.promoted) > 0
+}
+
+var (
+	aclPermissions = map[int8]string{2: "deny", ACLAllow: "allow"}
+	aclResources   = map[int8]string{ACLTopic: "topic", ACLGroup: "group", 4: "cluster", ACLTransactionalID: "transactional id",
+		6: "delegation token", 7: "user"}
+	aclOperations = map[int8]string{2: "ALL", 3: "READ", 4: "WRITE", 5: "CREATE", 6: "DELETE", 7: "ALTER", 8: "DESCRIBE", 9: "CLUSTER_ACTION",
+		10: "DESCRIBE_CONFIGS", 11: "ALTER_CONFIGS", 12: "IDEMPOTENT_WRITE", 13: "CREATE_TOKENS", 14: "DESCRIBE_TOKENS"}
+)
+
+func (r Rule) String() string {
+	if r.Entity != nil {
+		var words []string
+		for _, e := range r.Entity {
+			words = append(words, e.Type+" "+*cmp.Or(e.Name, new("<default>")))
+		}
+		slices.Sort(words)
+		return fmt.Sprintf("%s=%s of %s", r.Key, strconv.FormatFloat(r.Value, 'f', -1, 64), strings.Join(words, " and "))
+	}
+	word := func(names map[int8]string, code int8) string { return cmp.Or(names[code], strconv.Itoa(int(code))) }
+	a := r.ACL
+	text := fmt.Sprintf("%s %s %s on %s %s", word(aclPermissions, a.Permission), a.Principal, word(aclOperations, a.Operation),
+		word(aclResources, a.ResourceType), a.ResourceName)
+	if a.PatternType == ACLPrefixed {
+		text += "*"
+	}
+	if a.Host != "*" {
+		text += " from " + a.Host
+	}
+	return text
+}

@@ -1,0 +1,79 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace-io/millrace/sql/syntax"
+)
+
+// zones has the time zones that were loaded, by name.
+var zones sync.Map
+
+func zoneOf(name string) (*time.Location, error) {
+	if zone, loaded := zones.Load(name); loaded {
+		return zone.(*time.Location), nil
+	}
+	kept := strings.Clone(name)
+	if strings.EqualFold(name, "utc") {
+		return time.UTC, nil
+	}
+	zone, err := time.LoadLocation(kept)
+	if err != nil || kept == "Local" || strings.ContainsAny(kept, ".") || strings.Contains(kept, "//") {
+		return nil, fmt.Errorf("this machine knows no time zone %.40q; they have names such as Europe/Berlin", kept)
+	}
+	zones.Store(kept, zone)
+	return zone, nil
+}
+
+var errZoneOperand = errors.New("before at time zone, the type timestamp is ambiguous; write timestamptz, or leave the cast out")
+
+// atTimeZone returns what the clocks of a zone show at a time. Of such a reading it returns the time, as PostgreSQL does.
+func atTimeZone(v []Value) (Value, error) {
+	zone, err := zoneOf(v[0].s)
+	if err != nil {
+		return Value{}, err
+	}
+	offset := func(us int64) int64 {
+		_, seconds := time.UnixMicro(us).In(zone).Zone()
+		return int64(seconds) * second
+	}
+	at := v[1].n
+	if v[1].origin == fromTimestamp {
+		return Value{}, errZoneOperand
+	}
+	if v[1].origin != fromZone && v[1].origin != fromDate {
+		reading, err := checkedTime(float64(at+offset(at)), at+offset(at))
+		reading.origin = fromZone
+		return reading, err
+	}
+	// A reading that occurs twice has the offset after the change of the clocks. One that is skipped has the offset before it.
+	by := offset(at + day)
+	if offset(at-by) != by {
+		by = offset(at - day)
+	}
+	return checkedTime(float64(at-by), at-by)
+}
+
+// zoneOperand checks the time before at time zone. Elsewhere timestamp and timestamptz are one type, but here PostgreSQL converts them in
+// opposite directions. A constant of the type timestamp is a reading of clocks; any other use of that type is refused.
+// atTimeZone refuses it in the column of an inner select.
+func (s scope) zoneOperand(e *syntax.Expr, n node) node {
+	if e.Kind == syntax.Cast && e.Text == "timestamp" && e.Args[0].Kind == syntax.String {
+		n.constant.origin = fromZone
+		return constant(n.constant)
+	}
+	if e.Kind == syntax.Call && e.Text == "timezone" { // its own operand is checked
+		return n
+	}
+	e.Walk(func(e *syntax.Expr) bool {
+		if e.Kind == syntax.Cast && e.Text == "timestamp" {
+			s.fail(e, "%v", errZoneOperand)
+		}
+		return true
+	})
+	return n
+}

@@ -1,0 +1,115 @@
+package query_test
+
+import (
+	"strings"
+	"testing"
+)
+
+// noted is a statement, its rows, and a part of its only note; "" for no note.
+type noted struct{ statement, rows, note string }
+
+func (m mill) answers(cases ...noted) {
+	m.t.Helper()
+	for _, c := range cases {
+		notes := m.is(c.statement, c.rows, "").Notes
+		if c.note == "" && len(notes) > 0 || c.note != "" && (len(notes) != 1 || !strings.Contains(notes[0], c.note)) {
+			m.t.Errorf("%s\nhas the notes %q, want %q", c.statement, notes, c.note)
+		}
+	}
+}
+
+func (m mill) refuses(statement, reason string) {
+	m.t.Helper()
+	if _, err := m.try(m.t.Context(), statement); err == nil || !strings.Contains(err.Error(), reason) {
+		m.t.Errorf("%.100s: %v, want %s", statement, err, reason)
+	}
+}
+
+func TestNumbersAndTimesAreOrderedAsSuch(t *testing.T) {
+	m := start(t)
+	m.write("temps", "7=9", "07=100", "x=25.5", "10=-3")
+	m.write("t",
+		`{"id":1,"sent":"2026-12-24T10:00:00+01:00","got":"2026-12-24T09:00:05Z","n":"9","us":"12/24/2025","due":"soon","epoch":1798102800}`,
+		`{"id":2,"sent":"2026-12-24T09:30:00Z","got":"2026-12-24T09:30:00.250Z","n":"10","us":"01/05/2026","due":"2026-12-24","epoch":0}`)
+	const seconds = "to_timestamp(n) reads seconds"
+	m.answers(
+		noted{"select min(value), max(value), max(value::text) from temps", "[[-3 100 9]]", ""},
+		noted{"select value from temps order by value desc", "[[100] [25.5] [9] [-3]]", ""},
+		noted{"select count(*) from temps where value between '9' and '30'", "[[2]]", ""},
+		noted{"select value from temps where key = '7'", "[[9]]", ""},
+		noted{"select key from temps order by key, value", "[[7] [07] [10] [x]]", "only some of the texts are numbers"},
+		noted{"select count(*) from temps where key < '8'", "[[2]]", "only some of the texts are numbers"},
+		noted{"select count(*) from t where got < sent", "[[0]]", ""},
+		noted{"select id from t order by sent desc", "[[2] [1]]", ""},
+		noted{"select max(sent), max(sent::text) from t", "[[2026-12-24T09:30:00Z 2026-12-24T10:00:00+01:00]]", ""},
+		noted{"select greatest(sent, got), got - sent from t limit 1", "[[2026-12-24T09:00:05Z 00:00:05]]", ""},
+		noted{"select id from t where sent is not distinct from '2026-12-24 09:00'", "[[1]]", ""},
+		noted{"select count(distinct case id when 1 then sent else '2026-12-24 09:00' end) from t", "[[1]]", "count as one value"},
+		noted{"select distinct case id when 1 then n else 9 end from t", "[[9] [9]]", "count as different values"},
+		noted{"select count(distinct case id when 1 then sent else us end) from t", "[[2]]", "count as different values"},
+		noted{"select count(*) from t a join t b on a.us = b.sent", "[[0]]", "no key in common"},
+		noted{"select count(*) from t where us = '2026/01/05'", "[[0]]", "dates that are not ISO 8601"},
+		noted{"select max(n) from t", "[[9]]", "::numeric orders them as numbers"},
+		noted{"select max(us) from t", "[[12/24/2025]]", "dates that are not ISO 8601"},
+		noted{"select max(due) from t", "[[soon]]", "only some of the strings are times"},
+		noted{"select id from t where due = 'soon' and sent <> ''", "[[1]]", ""},
+		noted{"select count(*) from t where sent >= '2026-12'", "[[2]]", "compared by their bytes"},
+		noted{"select count(*) from t where us > '2026-01-01'", "[[0]]", "compared by their bytes"},
+		noted{"select count(*) from t where sent in ('2026-12-4', 'a', 'b', 'c')", "[[0]]", "compared by their bytes"},
+		noted{"select count(*) from t where epoch > '2026-01-01'", "[[0]]", seconds},
+		noted{"select count(*) from t where rowtime > 2099-12-24", "[[2]]", seconds},
+		noted{"select max(epoch::date) from t", "[[1970-01-21]]", seconds},
+		noted{"select max(extract(year from epoch)) from t", "[[1970]]", seconds},
+		noted{"select count(now() - epoch) from t", "[[2]]", seconds},
+		noted{"select count(*) from t where rowtime > 0 and to_timestamp(epoch) > '2026-01-01'", "[[1]]", ""},
+	)
+	for _, constant := range []string{"2026-12-4", "2026/12/24", "12/24/2026", "yesterday", "2026-12-24 6:00 PM"} {
+		m.refuses("select id from t where '"+constant+"' < sent", "is not a timestamp")
+	}
+}
+
+func TestDifferentStringsCountAsOneTimeOnlyWithANote(t *testing.T) {
+	m := start(t)
+	m.write("slots", "2026-01-05 09:00-12:00=a", "2026-01-05 10:00-11:00=b") // both read as 21:00 in UTC
+	m.write("days", `7={"day":"2026-01-05"}`, `2026-01-05={"at":"2026-01-05T10:00:00Z"}`, `x={"day":"2026-01-05"}`)
+	const merged = "count as one value"
+	m.answers(
+		noted{"select count(*) from slots group by key", "[[2]]", merged},
+		noted{"select count(*) from (select distinct key from slots) s", "[[1]]", merged},
+		noted{"select count(distinct key) from slots", "[[1]]", merged},
+		noted{"select count(*) from slots a join slots b using (key)", "[[4]]", merged},
+		noted{"select count(*) from slots group by key::text", "[[1] [1]]", ""},
+		noted{"select count(*) from slots a join slots b on a.key::text = b.key", "[[2]]", ""},
+		noted{"select count(*) from table(slots)", "[[2]]", ""},
+		noted{"select count(*), count(distinct day) from days where day = '2026-01-05 00:00' group by day", "[[2 1]]", ""},
+		noted{"select coalesce(day, at::date::text), count(*) from days group by 1", "[[2026-01-05 3]]", ""},
+		noted{"select count(distinct coalesce(day::text, key)) from days", "[[1]]", ""},
+		noted{"select count(*) from days where key between '0' and '9'", "[[2]]", "compared by their bytes"},
+	)
+}
+
+func TestANameThatMatchesNothingHasANote(t *testing.T) {
+	m := start(t)
+	m.write("t", `a={"key":"x","value":9,"address":{"city":"Berlin"},"items":[{"sku":"A"}],"tags":["gift"],"text":"{\"a\":1}","none":null}`)
+	m.write("keyless", `{"n":1}`)
+	m.answers(
+		noted{"select count(*) from t where key = 'x'", "[[0]]", "write it as value.key"},
+		noted{"select * from t where key = 'x'", "[]", "write it as value.key"},
+		noted{"select length(value) > 9 from t", "[[true]]", "write it as value.value"},
+		noted{"select key, value.key, value->>'value', address.city, tags[0], none from t", "[[a x 9 Berlin gift ]]", ""},
+		noted{"select * from t", "*", ""},
+		noted{"select address.cty from t", "[[]]", "address.cty: none of the rows"},
+		noted{"select address.cty.name from t", "[[]]", "address.cty: none of the rows"},
+		noted{"select address->>'cty' from t", "[[]]", "none of the rows"},
+		noted{"select tags[1] from t", "[[]]", "none of the rows"},
+		noted{"select none.a from t", "[[]]", "none of the rows"},
+		noted{"select adress.city from t", "[[]]", `has a field "adress"`},
+		noted{"select headers.sorce from t", "[[]]", `has a header "sorce"`},
+		noted{"select sum(items.price) from t", "[[]]", "an array has no fields"},
+		noted{"select text.a from t", "[[]]", "::json"},
+		noted{"select count(*) from t where tags = 'gift'", "[[0]]", "never equals a string"},
+		noted{`select count(*) from t where tags = '["gift"]'`, "[[1]]", ""},
+		noted{"select count(*) from t where address > 'a'", "[[1]]", "ordered by their text"},
+		noted{"select count(*) from keyless where key = 'a'", "[[0]]", "has a key"},
+	)
+}

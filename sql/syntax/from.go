@@ -1,0 +1,194 @@
+package syntax
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+func joinKind(word string) Join {
+	switch kind := Join(word); kind {
+	case Inner, Left, Right, Full:
+		return kind
+	}
+	return ""
+}
+
+// names reads the list of with, and puts its names in scope.
+func (p *parser) names() {
+	if p.token.word == "recursive" && p.peek().word != "as" {
+		p.fail(p.token.at, "with recursive is not supported")
+	}
+	for more := true; more; more = p.accept(",") {
+		name := p.name()
+		p.expect("as")
+		p.with = append(p.with, Table{Alias: name.Text, Select: p.subquery()})
+	}
+}
+
+// name reads a name that is not optional.
+func (p *parser) name() *Expr {
+	t := p.token
+	if t.kind != tokenQuoted && (t.kind != tokenWord || reserved(t.word)) {
+		p.expected("a name")
+	}
+	e := p.node(Name, p.next().text, t.at)
+	e.Quoted = t.kind == tokenQuoted
+	return e
+}
+
+// subquery reads a select in parentheses.
+func (p *parser) subquery() *Select {
+	if p.nesting++; p.nesting >= selectsMost {
+		p.fail(p.token.at, "a statement has at most %d selects", selectsMost)
+	}
+	p.expect("(")
+	s := p.query()
+	p.expect(")")
+	p.nesting--
+	return s
+}
+
+func (p *parser) from(s *Select) {
+	p.table(s)
+	for {
+		at, kind := p.token.at, joinKind(p.token.word)
+		switch {
+		case kind != "":
+			p.next()
+			p.accept("outer")
+			p.expect("join")
+		case p.accept("join"):
+			kind = Inner
+		case p.accept("cross"):
+			p.expect("join")
+		case !p.accept(","):
+			return
+		}
+		if p.token.word == "lateral" && UnnestFunction(p.peek().word) {
+			p.next()
+		}
+		switch {
+		case UnnestFunction(p.token.word) && p.peek().word == "(":
+			s.Unnests = append(s.Unnests, p.unnest(kind))
+		case kind == "":
+			p.fail(at, "a list of topics and cross join are not supported; write join … on")
+		case len(s.From) > 1:
+			p.fail(at, "a select joins at most two topics; put one join into a select in from")
+		case len(s.Unnests) > 0:
+			p.fail(at, "a join comes before unnest; to join the elements, put unnest into a select in from")
+		default:
+			p.join(s, kind)
+		}
+	}
+}
+
+func (p *parser) join(s *Select, kind Join) {
+	s.Join = kind
+	if p.table(s); !p.accept("using") {
+		p.expect("on")
+		s.On = p.expr()
+		return
+	}
+	p.expect("(")
+	for more := true; more; more = p.accept(",") {
+		s.Using = append(s.Using, p.name())
+	}
+	p.expect(")")
+}
+
+// UnnestFunction reports whether a name in lower case is that of a function which makes a row of each element of an array.
+func UnnestFunction(name string) bool {
+	plain := strings.TrimSuffix(name, "_text")
+	return name == "unnest" || name == "explode" || plain == "jsonb_array_elements" || plain == "json_array_elements"
+}
+
+// unnest reads the call and its alias. The kind is that of the join before it, "" for a comma.
+func (p *parser) unnest(kind Join) Unnest {
+	function := p.next()
+	p.expect("(")
+	u := Unnest{Array: p.expr(), AsText: strings.HasSuffix(function.word, "_text"), Outer: kind == Left}
+	p.expect(")")
+	if p.token.word == "with" {
+		p.fail(p.token.at, "with ordinality is not supported")
+	}
+	if u.Name = p.alias(); u.Name == "" {
+		p.fail(p.token.at, "the elements need a name, as in unnest(items) as item")
+	}
+	if p.accept("(") {
+		u.Table, u.Name = u.Name, p.name().Text
+		p.expect(")")
+	}
+	if kind == Right || kind == Full || kind != "" && !(p.accept("on") && p.accept("true")) {
+		p.fail(function.at, "unnest follows a comma, or stands in left join unnest(…) as name on true")
+	}
+	return u
+}
+
+// table reads a topic, a select or a name of with, and adds it to from.
+func (p *parser) table(s *Select) {
+	t := Table{At: p.token.at}
+	switch {
+	case p.token.word == "(":
+		t.Select = p.subquery()
+	case p.token.word == "table" && p.peek().word == "(":
+		p.expect("table", "(")
+		t.Topic, t.Latest = p.topic(), true
+		p.expect(")")
+	default:
+		t.Topic = p.topic()
+		for _, named := range slices.Backward(p.with) {
+			if strings.EqualFold(named.Alias, t.Topic) {
+				t.Topic, t.Select, t.Alias = "", named.Select, named.Alias
+				s.copied += t.Select.length
+				break
+			}
+		}
+	}
+	if t.Select != nil {
+		if s.inner += 1 + t.Select.inner; s.inner >= selectsMost {
+			p.fail(t.At, "a statement has at most %d selects; one of with counts each time that it is used", selectsMost)
+		}
+		if s.copied += t.Select.copied; s.copied > 2*LengthMost {
+			p.fail(t.At, "the selects of with have more than %d bytes; each counts each time that it is used", 2*LengthMost)
+		}
+	}
+	p.keyFormat(&t)
+	if t.Alias = cmp.Or(p.alias(), t.Alias); t.KeyFormat == "" {
+		p.keyFormat(&t)
+	}
+	s.From = append(s.From, t)
+}
+
+// keyFormat reads with (key_format = '…'), if that follows.
+func (p *parser) keyFormat(t *Table) {
+	if p.token.word != "with" || p.peek().word != "(" {
+		return
+	}
+	if t.Select != nil {
+		p.fail(p.token.at, "key_format follows a topic, not a select")
+	}
+	p.expect("with", "(", "key_format", "=")
+	t.KeyFormat = KeyFormat(strings.ToLower(p.token.text))
+	formats := []KeyFormat{KeyText, KeyBytes, KeyInt16, KeyInt32, KeyInt64, KeyFloat32, KeyFloat64}
+	if !slices.Contains(formats, t.KeyFormat) {
+		p.fail(p.token.at, "key_format is one of %s", formats)
+	}
+	p.next()
+	p.expect(")")
+}
+
+// topic reads the name of a topic, which may have dots and hyphens without quotes.
+func (p *parser) topic() string {
+	if p.token.kind == tokenQuoted || p.token.kind == tokenString {
+		return p.next().text
+	}
+	rest := p.source[p.token.at:]
+	name := rest[:len(rest)-len(strings.TrimLeftFunc(rest, func(c rune) bool { return inWord(c) || c == '.' || c == '-' }))]
+	if name == "" || name == p.token.text && reserved(p.token.word) {
+		p.expected("a topic")
+	}
+	p.token.end = p.token.at + len(name)
+	p.next()
+	return name
+}

@@ -1,0 +1,45 @@
+package streams
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/millrace-io/millrace/internal/metrics"
+)
+
+// metrics writes the text format of Prometheus.
+func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
+	const prefix = "millrace_streams_"
+	id := a.config.ApplicationID
+	w.Header().Set("Content-Type", metrics.ContentType)
+	count := func(name, help string, value int64) {
+		metrics.Write(w, metrics.Counter(prefix+name+"_total", help).Add(float64(value), "application", id))
+	}
+	count("records", "Records taken from source and repartition topics.", a.counts.records.Load())
+	count("dropped_records", "Records left out: late, without a key, or skipped after an error.", a.counts.dropped.Load())
+	count("commits", "Commits.", a.counts.commits.Load())
+	count("aborts", "Transactions that did not count and were done again.", a.counts.aborts.Load())
+	count("restored_records", "Records read from changelogs.", a.counts.restored.Load())
+
+	active, copies, restores := 0, 0, []Restoring(nil)
+	if i := a.running.Load(); i != nil {
+		i.mu.Lock()
+		active, copies, restores = len(i.working), len(i.live)-len(i.working), slices.Collect(maps.Values(i.restores))
+		i.mu.Unlock()
+	}
+	tasks := metrics.Gauge(prefix+"tasks", "Tasks that run here, and those with a copy or on their way.")
+	tasks.Add(float64(active), "application", id, "state", "running").Add(float64(copies), "application", id, "state", "other")
+	restoring := metrics.Gauge(prefix+"restoring_records", "Records of the changelogs that tasks read before they begin.")
+	slices.SortFunc(restores, func(a, b Restoring) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	for _, r := range restores {
+		partition := strconv.Itoa(int(r.Partition))
+		restoring.Add(float64(r.Done), "application", id, "topic", r.Topic, "partition", partition, "state", "done")
+		restoring.Add(float64(r.Total-r.Done), "application", id, "topic", r.Topic, "partition", partition, "state", "left")
+	}
+	metrics.Write(w, tasks, restoring)
+}
