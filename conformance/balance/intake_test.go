@@ -73,7 +73,7 @@ func (c *cluster) sizesOn(ctx context.Context, ids []int32) map[replica]int64 {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	sizes := make(map[replica]int64)
-	dirs, _ := moves.Logs(ctx, c.client)
+	dirs, _ := moves.Loads(ctx, c.client)
 	for _, d := range dirs {
 		for _, r := range d.Replicas {
 			if slices.Contains(ids, d.Broker) && r.Size > 0 {

@@ -33,6 +33,8 @@
 //
 // The drivers are members of groups as well, as the package groups describes it.
 //
+// With LONG=1, TestMove moves all clients, Kafka Streams and two connectors from three releases of Apache Kafka, by a link.
+//
 // A client that cannot be installed is a failure, not a skip. CLIENT_RECORDS sets how many packages the matrix takes
 // (3000), CLIENT_BYTES makes TestBulk take so many bytes through each client, and CLIENT_SERVER=kafka runs all of it
 // against Apache Kafka.

@@ -237,12 +237,15 @@ func TestConnectorThatFails(t *testing.T) {
 	p.visit("/connectors")
 	p.click("Create connector")
 	p.fill("Name", "lines")
-	p.choose("Class", "org.apache.kafka.connect.file.FileStreamSourceConnector")
+	p.choose("Class", "File Stream Source")
 	p.see("Settings of this class") // they move the buttons
-	p.paste("Configuration", "file="+file)
+	p.paste("file", file)
 	p.click("Validate and create")
 	p.see("topic:") // the worker reports the missing setting
-	p.paste("Configuration", "file="+file+"\ntopic=lines")
+	p.click("Text")
+	p.paste("Configuration", until[string](p, "the settings as text", "control('Configuration')?.value")+"\ntopic=lines")
+	p.click("Form")
+	until[bool](p, "both settings in the form", "control('topic')?.value === 'lines' && control('file').value === "+quote(file))
 	p.click("Validate and create")
 	p.see("running", "Tasks")
 	p.click("Pause")

@@ -41,4 +41,17 @@ func TestALinkIsCreatedVerifiedAndPromoted(t *testing.T) {
 	p.click("Promote")
 	p.see("Promoted 1 topic")
 	write(t, client(t, kafka), &kgo.Record{Topic: "orders"})
+
+	p.visit("/links")
+	p.see("paused")
+	until[bool](p, "an answer with a loss after many notes", `(() => {
+		const real = fetch, findings = [...Array(40).fill({text: 'a note', blocks: false}), {text: 'took 1 record', blocks: true}]
+		const answer = {topics: ['invoices'], groups: 0, findings}
+		window.fetch = async (url, how) => String(url).includes('/promote') ? Response.json(answer) : real(url, how)
+		return true
+	})()`)
+	p.click("Promote invoices")
+	p.see("took 1 record")
+	p.click("Promote")
+	p.see("records may be missing", "took 1 record", "And 11 more")
 }

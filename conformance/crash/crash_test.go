@@ -76,8 +76,12 @@ func (w *world) run(t *testing.T, n int, seed uint64) {
 	}
 	for i := range n {
 		whole := i%25 == 24 || i == n-1
-		if !t.Run(fmt.Sprintf("kill-%d", i+1), func(t *testing.T) { w.cycle(t, i, whole) }) {
+		ended := false
+		if !t.Run(fmt.Sprintf("kill-%d", i+1), func(t *testing.T) { w.cycle(t, i, whole); ended = true }) {
 			t.Fatalf("SEED=%d", seed)
+		}
+		if !ended && w.power != nil {
+			testrun.TimedOut(t, "a cycle did not end in time, so the disk may not be mounted")
 		}
 		if w.probe.acked == 0 {
 			testrun.TimedOut(t, "the node did not start in time, so there are no topics")

@@ -89,6 +89,9 @@ func (d disk) unmount(t *testing.T) {
 	t.Helper()
 	eventually(t, d.dir+" is unmounted", func() bool {
 		err := unix.Unmount(d.dir, 0)
+		if err == unix.EINVAL { // it was not mounted again after a time-out
+			return true
+		}
 		if err != nil && err != unix.EBUSY {
 			t.Fatalf("unmount %s: %v", d.dir, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -39,11 +40,13 @@ type up struct {
 	kafka, node, registry, rest, connect, web string
 }
 
-func start(t *testing.T) *up {
+// start runs up, as an argument of the wrapper command if there is one.
+func start(t *testing.T, wrapper ...string) *up {
 	t.Helper()
 	u := &up{t: t, kafka: process.FreeAddr(t), node: process.FreeAddr(t), registry: process.FreeAddr(t), rest: process.FreeAddr(t), connect: process.FreeAddr(t), web: process.FreeAddr(t)}
-	u.Process = process.Start(t, "millrace up", exec.Command(node.Binary(t), "up", "--data-dir", t.TempDir(), "--memory", memory, "--listen", u.kafka, "--http", u.node,
-		"--registry", u.registry, "--rest-proxy", u.rest, "--connect", u.connect, "--console", u.web))
+	command := append(wrapper, node.Binary(t), "up", "--data-dir", t.TempDir(), "--memory", memory, "--listen", u.kafka, "--http", u.node,
+		"--registry", u.registry, "--rest-proxy", u.rest, "--connect", u.connect, "--console", u.web)
+	u.Process = process.Start(t, "millrace up", exec.Command(command[0], command[1:]...))
 	u.AwaitOutput(t, node.Ready, time.Minute)
 	u.watch()
 	return u
@@ -129,8 +132,15 @@ func (u *up) work() {
 		u.t.Fatal(err)
 	}
 	u.quick("writing a record and reading it", func() error {
-		if err := producer.ProduceSync(context.Background(), kgo.StringRecord(fmt.Sprint(written+1))).FirstErr(); err != nil {
-			return err
+		produced := make(chan error, 1) // no context ends the wait for a record that was sent to a node that has ended
+		producer.Produce(context.Background(), kgo.StringRecord(fmt.Sprint(written+1)), func(_ *kgo.Record, err error) { produced <- err })
+		select {
+		case err := <-produced:
+			if err != nil {
+				return err
+			}
+		case <-time.After(time.Minute):
+			return errors.New("a record is not acknowledged within a minute")
 		}
 		written++
 		return readAll()

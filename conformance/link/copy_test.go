@@ -109,7 +109,8 @@ func (c *cluster) awaitStable(topic string) {
 		stable, err := c.admin.ListCommittedOffsets(c.context(), topic)
 		c.ends(topic).Each(func(end kadm.ListedOffset) {
 			if at := stable[topic][end.Partition].Offset; at != end.Offset {
-				err = fmt.Errorf("partition %d is stable to %d of %d", end.Partition, at, end.Offset)
+				open, _ := c.admin.DescribeTransactions(c.context())
+				err = fmt.Errorf("partition %d is stable to %d of %d; the transactions are %+v", end.Partition, at, end.Offset, open.Sorted())
 			}
 		})
 		return err

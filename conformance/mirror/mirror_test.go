@@ -123,8 +123,11 @@ func TestMirrorsTakeOverFromEachOther(t *testing.T) {
 			for i := total - 100; i < total; {
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				fetches := reader.PollFetches(ctx)
-				if ctx.Err() != nil || mirror.Exited() {
-					t.Fatalf("%s: record %d of %s did not come\n%s", name, i, topic, mirror.Output())
+				if mirror.Exited() {
+					t.Fatalf("%s ended before record %d of %s\n%s", name, i, topic, mirror.Output())
+				}
+				if ctx.Err() != nil {
+					testrun.TimedOut(t, "%s: record %d of %s did not come\n%s", name, i, topic, mirror.Output())
 				}
 				cancel()
 				fetches.EachRecord(func(r *kgo.Record) {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/millrace-io/millrace/conformance/node"
@@ -59,11 +60,12 @@ func TestAnswersAreThoseOfPostgres(t *testing.T) {
 		}
 	})
 	t.Run("Random", func(t *testing.T) {
-		g := generator{rand.New(rand.NewPCG(uint64(setting(t, "SQL_SEED", 1)), 0))}
+		g := generator{rand.New(rand.NewPCG(uint64(setting(t, "SQL_SEED", 1)), 0)), typedRules}
 		for range setting(t, "SQL_STATEMENTS", 300) {
-			j.compare(t, g.statement(), "orders", false)
+			j.compare(t, g.statement(3), "orders", false)
 		}
 	})
+	t.Run("Mixed", func(t *testing.T) { compareMixed(t, j) })
 	t.Run("Command", func(t *testing.T) {
 		for _, topic := range []string{"orders", "orders_avro", "orders_proto"} {
 			var want string
@@ -83,6 +85,9 @@ type judge struct {
 
 var (
 	ordersName = regexp.MustCompile(`\borders\b`)
+	// forPostgres replaces what only topics have: table(…), and JSON as an array of SQL.
+	forPostgres = strings.NewReplacer("table(prices)", "latest_prices", "any(tags)", "any(array(select jsonb_array_elements_text(tags)))",
+		"all(tags)", "all(array(select jsonb_array_elements_text(tags)))")
 	// inexact finds what PostgreSQL computes with other numbers of digits, or with floats.
 	inexact = regexp.MustCompile(`/|\^|avg|stddev|variance|percentile_cont|ratio|sqrt|float`)
 )
@@ -90,35 +95,46 @@ var (
 // compare runs a statement on both sides, with another topic for orders.
 func (j judge) compare(t *testing.T, statement, topic string, wrong bool) {
 	t.Helper()
-	theirs, errTheirs := j.db.PgConn().Exec(t.Context(), strings.ReplaceAll(statement, "table(prices)", "latest_prices")).ReadAll()
+	theirs, errTheirs := j.db.PgConn().Exec(t.Context(), forPostgres.Replace(statement)).ReadAll()
 	statement = ordersName.ReplaceAllString(statement, topic)
-	var ours *query.Answer
-	q, err := query.Prepare(t.Context(), j.cfg, statement)
-	if err == nil {
-		ours, err = q.Collect(t.Context())
-	}
-	_, mistake := errors.AsType[*syntax.Error](err)
-	_, failure := errors.AsType[*query.Failure](err)
+	ours, refused, err := j.ask(t, statement)
 	switch {
-	case wrong && errTheirs != nil && (mistake || failure):
+	case wrong && errTheirs != nil && refused:
 		return
 	case wrong || err != nil || errTheirs != nil:
 		t.Errorf("%s\nours: %v\nPostgreSQL: %v", statement, err, errTheirs)
 		return
-	case len(ours.Incomplete) > 0 || len(ours.Rows) != len(theirs[0].Rows):
-		t.Errorf("%s\n%d rows %v, PostgreSQL has %d", statement, len(ours.Rows), ours.Incomplete, len(theirs[0].Rows))
-		return
+	}
+	if text := difference(statement, ours, theirs[0]); text != "" {
+		t.Errorf("%s\n%s", statement, text)
+	}
+}
+
+// ask runs a statement on our side. It reports whether the error is a refusal of the statement or of a record.
+func (j judge) ask(t *testing.T, statement string) (a *query.Answer, refused bool, err error) {
+	q, err := query.Prepare(t.Context(), j.cfg, statement)
+	if err == nil {
+		a, err = q.Collect(t.Context())
+	}
+	_, mistake := errors.AsType[*syntax.Error](err)
+	_, failure := errors.AsType[*query.Failure](err)
+	return a, mistake || failure, err
+}
+
+// difference returns how two answers differ, "" if they are equal.
+func difference(statement string, ours *query.Answer, theirs *pgconn.Result) string {
+	if len(ours.Incomplete) > 0 || len(ours.Rows) != len(theirs.Rows) {
+		return fmt.Sprintf("%d rows %v, PostgreSQL has %d", len(ours.Rows), ours.Incomplete, len(theirs.Rows))
 	}
 	var got, want [][]cell
 	for i, row := range ours.Rows {
 		got, want = append(got, nil), append(want, nil)
-		for k, field := range theirs[0].FieldDescriptions[:min(len(row), len(theirs[0].FieldDescriptions))] {
-			want[i] = append(want[i], cellOf(field.DataTypeOID, theirs[0].Rows[i][k]))
+		for k, field := range theirs.FieldDescriptions[:min(len(row), len(theirs.FieldDescriptions))] {
+			want[i] = append(want[i], cellOf(field.DataTypeOID, theirs.Rows[i][k]))
 			got[i] = append(got[i], ourCell(field.DataTypeOID, row[k]))
 		}
-		if len(row) != len(theirs[0].FieldDescriptions) {
-			t.Errorf("%s\nhas the columns %v, PostgreSQL has %d", statement, q.Columns(), len(theirs[0].FieldDescriptions))
-			return
+		if len(row) != len(theirs.FieldDescriptions) {
+			return fmt.Sprintf("%d columns, PostgreSQL has %d", len(row), len(theirs.FieldDescriptions))
 		}
 	}
 	if !strings.Contains(strings.ReplaceAll(statement, "(order by", ""), "order by") {
@@ -128,10 +144,10 @@ func (j judge) compare(t *testing.T, statement, topic string, wrong bool) {
 	}
 	for i := range got {
 		if !slices.EqualFunc(got[i], want[i], func(a, b cell) bool { return a == b || inexact.MatchString(statement) && a.near(b) }) {
-			t.Errorf("%s\nrow %d is %v\nPostgreSQL has %v", statement, i, got[i], want[i])
-			return
+			return fmt.Sprintf("row %d is %v\nPostgreSQL has %v", i, got[i], want[i])
 		}
 	}
+	return ""
 }
 
 // cell is a value in a form that is the same for both sides.
@@ -180,6 +196,8 @@ func cellOf(oid uint32, b []byte) cell {
 		if at, err := time.Parse(time.RFC3339, strings.NewReplacer(" ", "T", "+00", "Z").Replace(text)); err == nil {
 			text = at.Format(time.RFC3339Nano)
 		}
+	case oid == pgtype.TimestampOID:
+		text = strings.Replace(text, " ", "T", 1)
 	case oid == pgtype.JSONBOID:
 		var v any
 		if json.Unmarshal(b, &v) == nil {

@@ -5,11 +5,24 @@ import (
 	"regexp"
 )
 
-// generator writes random statements whose types are right, and whose results are exact.
-type generator struct{ dice *rand.Rand }
+// generator writes random statements.
+type generator struct {
+	dice  *rand.Rand
+	rules grammar
+}
 
-// rules has for each symbol what it may become. The forms before "" name no symbol, so they end the recursion.
-var rules = map[string][]string{
+// grammar has for each symbol what it may become. The forms before "" name no symbol, so they end the recursion. S is a statement.
+type grammar map[string][]string
+
+// typedRules make statements whose types are right, and whose results are exact.
+var typedRules = grammar{
+	"S": {"select id, <N>, <T>, <D>, <B> from orders",
+		"select id from orders where <B> and <B>",
+		"select <A>, <A> from orders where <B>",
+		"select <T>, <B>, <A>, <A> from orders group by 1, 2",
+		"select <N>, <A> from orders where <B> group by 1 having count(*) > 1 order by 1 desc limit 9",
+		"select id from orders order by <B>, coalesce(<N>, null) desc, <D> nulls first, id limit 20 offset 3",
+		"select distinct <T>, <D> from orders where <B>"},
 	"N": {"amount", "qty", "id", "customer", "big", "rowoffset::numeric", "0", "3", "2.5", "100", "-7.25", "",
 		"(<N> + <N>)", "<N> - <N>", "<N> * <N>", "(- <N>)", "abs(<N>)", "round(<N> * 1.0, 1)", "floor(<N> * 1.0)", "ceil(<N> * 1.0)", "(<N>) % 7", "length(<T>)",
 		"coalesce(<N>, <N>)", "nullif(<N>, <N>)", "greatest(<N>, <N>)", "case when <B> then <N> else <N> end", "extract(day from <D>)", "strpos(<T>, <T>)"},
@@ -29,7 +42,7 @@ var symbol = regexp.MustCompile(`<[A-Z]>`)
 
 func (g generator) expand(text string, depth int) string {
 	return symbol.ReplaceAllStringFunc(text, func(s string) string {
-		forms := rules[s[1:2]]
+		forms := g.rules[s[1:2]]
 		for i := range forms {
 			if forms[i] == "" && depth == 0 {
 				return oneOf(g.dice, forms[:i]...)
@@ -42,14 +55,6 @@ func (g generator) expand(text string, depth int) string {
 	})
 }
 
-func (g generator) statement() string {
-	return g.expand(oneOf(g.dice,
-		"select id, <N>, <T>, <D>, <B> from orders",
-		"select id from orders where <B> and <B>",
-		"select <A>, <A> from orders where <B>",
-		"select <T>, <B>, <A>, <A> from orders group by 1, 2",
-		"select <N>, <A> from orders where <B> group by 1 having count(*) > 1 order by 1 desc limit 9",
-		"select id from orders order by <B>, coalesce(<N>, null) desc, <D> nulls first, id limit 20 offset 3",
-		"select distinct <T>, <D> from orders where <B>",
-	), 3)
+func (g generator) statement(depth int) string {
+	return g.expand(oneOf(g.dice, g.rules["S"]...), depth)
 }

@@ -169,7 +169,11 @@ func results(o output, all []*kgo.Record) map[string]int {
 		if r.Key == nil {
 			r.Partition = -1 // any will do
 		}
-		line := fmt.Sprintf("partition %d, time %d, %q -> %x", r.Partition, r.Timestamp.UnixMilli(), r.Key, r.Value)
+		line := fmt.Sprintf("partition %d, %q -> %x", r.Partition, r.Key, r.Value)
+		// A foreign-key join takes its time from the side that arrives last, and no cluster promises which. TestJudge compares it.
+		if !strings.HasPrefix(o.name, "foreign key") {
+			line += fmt.Sprint(", time ", r.Timestamp.UnixMilli())
+		}
 		if join {
 			lines[line]++
 		} else if last[string(r.Key)] = line; r.Value == nil {
@@ -230,8 +234,11 @@ func written(t *testing.T, addr string, topics []string) map[string][]*kgo.Recor
 	defer cancel()
 	for len(left) > 0 {
 		fetches := client.PollFetches(ctx)
+		if ctx.Err() != nil {
+			testrun.TimedOut(t, "reading results: %d partitions are left", len(left))
+		}
 		if err := fetches.Err(); err != nil {
-			t.Fatalf("reading results: %v; %d partitions are left", err, len(left))
+			t.Fatalf("reading results: %v", err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if at := place(r.Topic, r.Partition); r.Offset+1 >= left[at] {

@@ -2,18 +2,19 @@
 async () => {
   const { bytes, count, percent, plural, ranges, span, time, visible } = await import('/format.js')
   const { h, render } = await import('/dom.js')
-  const { indent, pretty } = await import('/json.js')
+  const { indent, members, pretty } = await import('/json.js')
   const { diff } = await import('/diff.js')
   const { plan } = await import('/plan.js')
   const { read, write } = await import('/properties.js')
   const { path, query } = await import('/api.js')
   const { breakable } = await import('/parts.js')
   const { formatted } = await import('/record.js')
-  const { isCondition, readSize, readSpan, readTime } = await import('/typed.js')
+  const { conditionOf, isCondition, readSize, readSpan, readTime } = await import('/typed.js')
   const { conditionsFor } = await import('/record_search.js')
   const { graph, lagGraph, trimmed } = await import('/chart.js')
   const { matches } = await import('/session.js')
   const { csv } = await import('/pages/sql.js')
+  const { complete, topicsIn } = await import('/sql_editor.js')
   const wrong = []
   const same = (what, got, want) => {
     if (JSON.stringify(got) !== JSON.stringify(want)) wrong.push(`${what} is ${JSON.stringify(got)}, not ${JSON.stringify(want)}`)
@@ -64,6 +65,13 @@ async () => {
   for (const text of ['orderId = 4711', 'value.a.b>1', "key = 'x'", "not (item like 'a%')", 'total between 1 and 2', 'note is null', 'value.item = tea']) same(text, isCondition(text), true)
   for (const text of ['4711', 'level=error', 'this is wrong', 'not found in cache', '"id":7', '<b>']) same(text, isCondition(text), false)
   same('conditions for a text', conditionsFor("o'7", [{ value: { text: `{"a":{"b c":"o'7"},"d":"o'77"}` } }, { value: null }]), [`value.a."b c" = 'o''7'`])
+  same('conditions that were meant', ['a = "it\'s"', 'a.b:paid', '"a b": 7,', '"key": null', 'two words'].map(conditionOf),
+    ["a = 'it''s'", "a.b = 'paid'", 'value."a b" = 7', 'value.key is null', null])
+  same('fields', [...members('{"n": 12345678901234567890, "a":{"b":[{"c":1},2],"e":{}},"a.b":"x,}","cut":"of')],
+    [['n', '12345678901234567890'], ['a.b', '[{"c":1},2]'], ['"a.b"', '"x,}"']])
+  same('topics of a statement', topicsIn('select * FROM table(a.b) x join "c-d" using (key)'), ['a.b', 'c-d'])
+  same('completions', ['from ', 'join a-', 'select a.', 'sel', "x = 'sel", 'select '].map(text => complete(text, ['a-b', 'order'], ['a.c']).offers),
+    [['"a-b"', '"order"'], ['"a-b"'], ['a.c'], ['select'], [], []])
   same('patterns of rights', [['a*', 'ab'], ['*', ''], ['a*b*c', 'abbc'], ['a', 'ab'], ['ab*b', 'ab'], ['a.c', 'abc']].map(both => matches(...both)), [true, true, true, false, false, false])
   same('CSV', csv([{ name: 'a' }, { name: 'b' }], [['=1+1', '-5'], ['x"\n', null]]), `"a","b"\r\n"'=1+1",-5\r\n"x""\n",\r\n`)
 

@@ -34,9 +34,20 @@ var (
 // settings are those of both servers beside the defaults. The records of plans are years old, to tell their timestamps
 // from those of a clock: nothing must delete them for it. Groups are assigned at once, in the request that asks for it. Neither
 // groups nor logs are looked through for what is to go while a run lasts: that comes to each server at a time of its own.
-var settings = map[string]string{"log.retention.ms": "-1", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "group.consumer.assignment.interval.ms": "0",
-	"group.consumer.assignor.offload.enable": "false", "offsets.retention.check.interval.ms": "86400000", "log.retention.check.interval.ms": "86400000",
-	"log.flush.start.offset.checkpoint.interval.ms": "86400000", "group.streams.initial.rebalance.delay.ms": "0", "group.streams.assignment.interval.ms": "0", "group.streams.assignor.offload.enable": "false"}
+var settings = map[string]string{
+	"log.retention.ms":                              "-1",
+	"offsets.topic.num.partitions":                  "1",
+	"transaction.state.log.num.partitions":          "1",
+	"group.consumer.assignment.interval.ms":         "0",
+	"group.consumer.assignor.offload.enable":        "false",
+	"offsets.retention.check.interval.ms":           "86400000",
+	"log.retention.check.interval.ms":               "86400000",
+	"log.flush.start.offset.checkpoint.interval.ms": "86400000",
+	"group.streams.initial.rebalance.delay.ms":      "0",
+	"group.streams.assignment.interval.ms":          "0",
+	"group.streams.assignor.offload.enable":         "false",
+	oracle.IdleIntervalKey:                          oracle.IdleInterval,
+}
 
 // sequences is how many sequences a run takes where no flag says: SEQUENCES in the environment, or 2.
 func sequences() int {
@@ -196,12 +207,14 @@ func begin(t *testing.T, settings map[string]string) (*Runner, *oracle.Kafka) {
 		Kafka: newSide("Apache Kafka", k.Addr, k.ControllerAddr, k.Dir, k.ClusterID),
 		Known: known, Codes: make(map[wire.APIKey]map[kafka.ErrorCode]int), Log: t.Logf,
 	}
+	r.Kafka.apache = true
 	if *trace {
 		r.Trace = t.Logf
 	}
 	if *selfTest {
 		other := oracle.StartNodes(t, settings)
 		r.Millrace = newSide("Apache Kafka again", other.Addr, other.ControllerAddr, other.Dir, other.ClusterID)
+		r.Millrace.apache = true
 	} else {
 		ours := map[string]string{"balance.mode": "off"} // as after a move from Kafka: the plans say where replicas and leaders are
 		maps.Copy(ours, settings)

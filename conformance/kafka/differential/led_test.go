@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -124,7 +125,7 @@ func (c *lostReplica) whileLost(step *Step) {
 		return build(s)
 	}
 	step.After = func(s *Side, response wire.Message) {
-		if settle(s, &Step{Settle: caughtUp()}) != nil {
+		if await((&oracle.Progress{Call: s.call}).Published) != nil {
 			c.tooSoon = true
 		}
 		leader, epoch, err := c.leader(s)

@@ -88,7 +88,7 @@ func (r *Runner) Run(q *Sequence) error {
 		}
 		if step.Key == wire.KeyAlterConfigs || step.Key == wire.KeyIncrementalAlterConfigs || step.Key == wire.KeyAlterClientQuotas {
 			for _, side := range []*Side{r.Kafka, r.Millrace} {
-				if err := settle(side, &Step{Settle: caughtUp()}); err != nil {
+				if err := side.awaitChange(); err != nil {
 					return fmt.Errorf("%s, step %d (%s): the broker of %s does not learn of it: %w", q, i, step.What, side.Name, err)
 				}
 			}
@@ -196,39 +196,10 @@ func (r *Runner) awaitController(answer Answer) error {
 	}})
 }
 
-// caughtUp waits until the broker has applied what the controller has committed: a change of settings is answered when it
-// is committed, and a broker that is asked at once may still show what was.
-func caughtUp() func(s *Side) (bool, error) {
-	committed := int64(-1)
-	return func(s *Side) (bool, error) {
-		if committed < 0 {
-			r := wire.NewDescribeQuorumRequest()
-			r.Topics = []wire.DescribeQuorumRequestTopics{{TopicName: "__cluster_metadata", Partitions: []wire.DescribeQuorumRequestPartitions{{}}}}
-			reply, err := s.call(r, wire.KeyDescribeQuorum, 2)
-			if err != nil {
-				return false, err
-			}
-			one := reply.(*wire.DescribeQuorumResponse).Topics[0].Partitions[0]
-			if one.ErrorCode != kafka.None {
-				return false, nil // no controller is elected
-			}
-			committed = one.HighWatermark
-		}
-		ask := wire.NewApiVersionsRequest()
-		ask.ClientSoftwareName, ask.ClientSoftwareVersion = "differential", "1"
-		reply, err := s.call(ask, wire.KeyApiVersions, 3)
-		if err != nil {
-			return false, err
-		}
-		// The epoch of the features is the offset of the newest record that the broker has applied.
-		return reply.(*wire.ApiVersionsResponse).FinalizedFeaturesEpoch >= committed-1, nil
-	}
-}
-
-func settle(s *Side, step *Step) error {
+// await polls until done returns true.
+func await(done func() (bool, error)) error {
 	for deadline := time.Now().Add(settleFor); ; {
-		done, err := step.Settle(s)
-		if done || err != nil {
+		if ok, err := done(); ok || err != nil {
 			return err
 		}
 		if time.Now().After(deadline) {
@@ -236,6 +207,10 @@ func settle(s *Side, step *Step) error {
 		}
 		time.Sleep(2 * time.Millisecond) // a server's state has no event to wait for
 	}
+}
+
+func settle(s *Side, step *Step) error {
+	return await(func() (bool, error) { return step.Settle(s) })
 }
 
 // compareFiles compares the two sides' log files of the topics of a sequence, batch by batch.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -25,6 +26,7 @@ type Side struct {
 	Brokers        []string // the broker listeners of all its nodes, by their ids; Addr is the first
 	Controllers    []string // likewise
 
+	apache      bool // the server is Apache Kafka
 	conns       map[string]*conn
 	TopicIDs    map[string]kafka.TopicID                                       // by topic, of the running sequence
 	producers   []int64                                                        // producer ids in the order they were handed out in the running sequence
@@ -239,4 +241,13 @@ func (s *Side) call(request wire.Message, key wire.APIKey, version int16) (wire.
 		return nil, fmt.Errorf("%s closed the connection instead of answering %s", s.Name, key)
 	}
 	return answer.Response, nil
+}
+
+// awaitChange waits until the broker has acted on all that the controller has committed.
+func (s *Side) awaitChange() error {
+	progress := &oracle.Progress{Call: s.call}
+	if s.apache {
+		return await(progress.Finished)
+	}
+	return await(progress.Published)
 }

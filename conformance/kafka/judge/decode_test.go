@@ -54,7 +54,7 @@ func tame(random *definitions.Random, m wire.Message) {
 	n := random.Int64N(1 << 40)
 	switch m := m.(type) {
 	case *wire.PartitionRecord:
-		m.Link, m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale = 0, 0, 0, 0, false
+		m.Link, m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered = 0, 0, 0, 0, false, false
 	case *wire.OffsetCommitValue:
 		m.Linked = false
 	case *wire.StreamsGroupMetadataValue:

@@ -21,6 +21,7 @@ import (
 // ledger is one topic that transactions write to, wherever the cluster lives.
 type ledger struct {
 	addr      string
+	ids       map[string]bool // the transactional ids that have written
 	committed []string
 }
 
@@ -34,6 +35,7 @@ func (l *ledger) one(t *testing.T, id, end string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
+	l.ids[id] = true
 	if err := client.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +64,7 @@ func (l *ledger) known(t *testing.T) kadm.DescribedTransactions {
 	defer client.Close()
 	for deadline := time.Now().Add(time.Minute); ; {
 		all, err := kadm.NewClient(client).DescribeTransactions(t.Context())
-		busy := err != nil || len(all) == 0
+		busy := err != nil || len(all) < len(l.ids) // a coordinator lists only the partitions that it has begun to load
 		for id, one := range all {
 			busy = busy || one.Err != nil || one.State == "PrepareCommit" || one.State == "PrepareAbort"
 			one.Coordinator = 0
@@ -102,7 +104,7 @@ func (l *ledger) verify(t *testing.T) {
 func TestTransactionsMove(t *testing.T) {
 	few := map[string]string{"transaction.state.log.num.partitions": "3"}
 	k := oracle.Start(t, few)
-	l := &ledger{addr: k.Addr}
+	l := &ledger{addr: k.Addr, ids: make(map[string]bool)}
 	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(k.Addr, ",")...))
 	if err != nil {
 		t.Fatal(err)

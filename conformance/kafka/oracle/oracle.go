@@ -28,15 +28,18 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-//go:embed broker.pom.xml tools.pom.xml streams.pom.xml connect.pom.xml
+//go:embed *.pom.xml
 var poms embed.FS
 
-// jars resolves the jars of "broker", "tools", "streams" or "connect" once and returns their folder.
+// jars resolves the jars of "broker", "tools", "streams", "connect" or an earlier broker once and returns their folder.
 var jars = map[string]func() (string, error){
 	"broker":  sync.OnceValues(func() (string, error) { return resolve("broker") }),
 	"tools":   sync.OnceValues(func() (string, error) { return resolve("tools") }),
 	"streams": sync.OnceValues(func() (string, error) { return resolve("streams") }),
 	"connect": sync.OnceValues(func() (string, error) { return resolve("connect") }),
+
+	"broker-2.1": sync.OnceValues(func() (string, error) { return resolve("broker-2.1") }),
+	"broker-3.9": sync.OnceValues(func() (string, error) { return resolve("broker-3.9") }),
 }
 
 func resolve(what string) (string, error) {

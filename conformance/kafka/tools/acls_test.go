@@ -11,7 +11,11 @@ import (
 // The tools that manage access control lists and delegation tokens, on nodes with an authorizer.
 func TestAccessToolsPrintWhatKafkasPrint(t *testing.T) {
 	kafkas, our := startJava(t), linkOurs(t)
-	authorizer := map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
+	authorizer := map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users":           "User:ANONYMOUS",
+		oracle.IdleIntervalKey:  oracle.IdleInterval,
+	}
 	t.Run("Millrace", func(t *testing.T) {
 		n := node.StartNodes(t, authorizer)
 		compareScenarios(t, place{n.Addr, n.ControllerAddr, false}, kafkas, our, accessScenarios)

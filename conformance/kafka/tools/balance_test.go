@@ -42,7 +42,7 @@ func TestKafkaCarriesOutAPlan(t *testing.T) {
 	if t.Log(out); strings.Contains(out, "no disk that could take") {
 		t.Skip("the disk of this machine is too full for a plan")
 	}
-	awaitCaughtUp(t, k.Addr)
+	place{broker: k.Addr, kafka: true}.awaitCaughtUp(t)
 	verified := startJava(t).run(t, "", "kafka-reassign-partitions",
 		[]string{"--bootstrap-server", k.Addr, "--verify", "--preserve-throttles", "--reassignment-json-file", file}).stdout
 	if done := strings.Count(verified, "is completed"); done < 12 || !strings.Contains(out, fmt.Sprintf("Reassigned %d partitions", done)) {

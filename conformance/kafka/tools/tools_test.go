@@ -30,7 +30,7 @@ func TestOursPrintWhatKafkasPrint(t *testing.T) {
 		compareAll(t, place{n.Addr, n.ControllerAddr, false}, kafkas, our)
 	})
 	t.Run("Kafka", func(t *testing.T) {
-		k := oracle.StartNodes(t, nil)
+		k := oracle.StartNodes(t, map[string]string{oracle.IdleIntervalKey: oracle.IdleInterval})
 		compareAll(t, place{k.Addr, k.ControllerAddr, true}, kafkas, our)
 	})
 }
@@ -89,21 +89,18 @@ func (s scenario) run(t *testing.T, at place, on side, prefix string) []result {
 		})
 		r.stdout, r.stderr = normalize(trace.ReplaceAllString(r.stdout, ""), prefix, dir), normalize(r.stderr, prefix, dir)
 		results[i] = r
-		if c.tool == "kafka-topics" && r.code == 0 && slices.Contains(args, "--delete") {
-			awaitGone(t, at.broker, args[slices.Index(args, "--topic")+1])
-		}
-		if r.code == 0 && changes(c.tool, args) {
-			awaitCaughtUp(t, at.broker)
+		if changes(c.tool, args) {
+			at.awaitCaughtUp(t)
 		}
 	}
 	return results
 }
 
-// changes reports whether a call changes what the controller decides: topics, settings, access control lists or leaders.
+// changes reports whether a call may change what the controller decides: topics, settings, access control lists or leaders.
 func changes(tool string, args []string) bool {
 	switch tool {
 	case "kafka-topics", "kafka-configs":
-		return slices.Contains(args, "--create") || slices.Contains(args, "--alter")
+		return slices.Contains(args, "--create") || slices.Contains(args, "--alter") || slices.Contains(args, "--delete")
 	case "kafka-acls":
 		return !slices.Contains(args, "--list")
 	case "kafka-reassign-partitions":
@@ -112,82 +109,30 @@ func changes(tool string, args []string) bool {
 	return false
 }
 
-// awaitGone waits until no broker knows a topic of these names any more: Kafka's learn of a deletion some time after the
-// controller has answered, and until then list the topic.
-func awaitGone(t *testing.T, brokers, names string) {
+// awaitCaughtUp waits until all brokers have acted on what the controller has committed.
+func (at place) awaitCaughtUp(t *testing.T) {
 	t.Helper()
-	of, err := regexp.Compile("^(?:" + names + ")$")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, broker := range strings.Split(brokers, ",") {
-		awaitGoneAt(t, broker, of)
-	}
-}
-
-func awaitGoneAt(t *testing.T, broker string, of *regexp.Regexp) {
-	t.Helper()
-	c, err := socket.Dial(broker, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) { // a broker tells of no deletion by itself
-		all := wire.NewMetadataResponse()
-		request := wire.NewMetadataRequest()
-		request.Topics = nil
-		if err := c.Call(request, all, 12, 20*time.Second); err != nil {
+	for broker := range strings.SplitSeq(at.broker, ",") {
+		c, err := socket.Dial(broker, time.Minute)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(all.Topics, func(topic wire.MetadataResponseTopics) bool { return of.MatchString(*topic.Name) }) {
-			return
+		defer c.Close()
+		progress := &oracle.Progress{Call: func(request wire.Message, key wire.APIKey, version int16) (wire.Message, error) {
+			answer := wire.NewResponse(key)
+			return answer, c.Call(request, answer, version, time.Minute)
+		}}
+		caughtUp := progress.Published
+		if at.kafka {
+			caughtUp = progress.Finished
 		}
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "%s is still there, at %s, a minute after it was deleted", of, broker)
-		}
-	}
-}
-
-// awaitCaughtUp waits until all brokers have applied what the controller has committed: a change is answered before Kafka's
-// brokers have learned of it, and one that is asked at once still shows what was.
-func awaitCaughtUp(t *testing.T, brokers string) {
-	t.Helper()
-	committed := int64(-1)
-	for _, broker := range strings.Split(brokers, ",") {
-		committed = awaitApplied(t, broker, committed)
-	}
-}
-
-// awaitApplied waits until a broker has applied the metadata log up to an offset, -1 for what is committed, and returns the offset.
-func awaitApplied(t *testing.T, broker string, committed int64) int64 {
-	t.Helper()
-	c, err := socket.Dial(broker, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	ask := func(request, answer wire.Message, version int16) {
-		if err := c.Call(request, answer, version, 20*time.Second); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if committed < 0 {
-		quorum, log := wire.NewDescribeQuorumRequest(), wire.NewDescribeQuorumResponse()
-		quorum.Topics = []wire.DescribeQuorumRequestTopics{{TopicName: "__cluster_metadata", Partitions: []wire.DescribeQuorumRequestPartitions{{}}}}
-		ask(quorum, log, 2)
-		committed = log.Topics[0].Partitions[0].HighWatermark
-	}
-	versions, applied := wire.NewApiVersionsRequest(), wire.NewApiVersionsResponse()
-	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "tools", "1"
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) { // a broker tells of no change by itself
-		ask(versions, applied, 3)
-		// The epoch of the features is the offset of the newest record that the broker has applied.
-		if applied.FinalizedFeaturesEpoch >= committed-1 {
-			return committed
-		}
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "the broker %s has not applied a change within a minute", broker)
-		}
+		testrun.Await(t, time.Minute, "the broker "+broker+" applies a change", func() bool {
+			done, err := caughtUp()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return done
+		})
 	}
 }
 

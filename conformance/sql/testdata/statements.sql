@@ -390,3 +390,58 @@ select currency, avg(price) from table(prices) group by currency
 select o.id, p.price from orders o join table(prices) p on p.key = 'item-' || o.qty
 select o.id, p.price from orders o left join table(prices) p on p.key = 'item-' || o.customer where p.price is null or p.price > 30
 select p.key, count(o.id) from table(prices) p left join orders o on p.key = 'item-' || o.qty group by p.key
+
+-- Dates, zones and patterns
+select id, date(rowtime), rowtime::time, created::timestamptz::time > '12:00' from orders
+select date(created), count(*) from orders group by 1
+select id, rowtime at time zone 'Europe/Berlin', created::timestamptz at time zone 'America/New_York' from orders
+select date(created::timestamptz at time zone 'Asia/Kolkata'), extract(hour from rowtime at time zone 'Asia/Tokyo'), id from orders
+select date_trunc('day', created::timestamptz at time zone 'Europe/Berlin') at time zone 'Europe/Berlin', count(*) from orders group by 1
+select timestamp '2026-03-29 02:30' at time zone 'Europe/Berlin', timestamp '2026-10-25 02:30' at time zone 'Europe/Berlin'
+select timestamp '2026-03-08 02:30' at time zone 'America/New_York', timestamp '2026-11-01 01:30' at time zone 'America/New_York'
+select timestamp '2026-03-29 01:30' at time zone 'Europe/Berlin', timestamp '2026-10-25 01:30' at time zone 'utc' at time zone 'Asia/Tokyo'
+select (timestamptz '2026-07-01 12:00' at time zone 'Europe/Berlin') + interval '1 day', time '08:15'
+select to_char(created::timestamptz, 'YYYY-MM-DD"T"HH24:MI:SS.MS US yy Q IYYY-IW-ID WW DDD D') from orders
+select to_char(created::timestamptz, 'Month MONTH month Mon MON mon|Day DAY dy Dy|FMMonth FMDay FMDD FMHH12 HH12 HH AM pm FMMS') from orders
+select to_char(rowtime at time zone 'Europe/Berlin', 'DD.MM.YYYY HH24'), count(*) from orders group by 1
+select id, (date(rowtime at time zone 'Europe/Berlin') + interval '9 hours') at time zone 'Europe/Berlin' from orders
+select (date '2026-07-01' + time '09:00') at time zone 'Asia/Tokyo', (date '2026-07-01' - interval '1 month') at time zone 'Asia/Tokyo'
+!select now() at time zone 'Europe/Nowhere'
+select regexp_replace(note, '[aeiou]', '_'), regexp_replace(note, 'g|r', '<\&>', 'gi'), regexp_replace(note, '(\w+) (\w+)', '\2\\\1') from orders
+select regexp_replace('abc', 'b*', 'X', 'g'), regexp_replace('aaa', '^a', '', 'g'), regexp_replace('äö', '', '-', 'g'), regexp_replace('', '$', 'x', 'g')
+select regexp_replace('ab', '(x)?b', '[\1\5\q]'), regexp_replace('aa', 'a', '', 'g'), regexp_replace('a', null, 'b'), regexp_replace('ab', 'x*', '', 'g')
+select id, regexp_replace(note, region, upper(region)) from orders
+!select regexp_replace('a', 'a)(b', '')
+
+-- Arrays
+select id from orders where 'sale' = any(tags)
+select id, 'red' <> all(tags), region < any(tags), region = all(tags) from orders
+select id, qty = any(array[1, 2, null]), qty > all(array[1, null]), region = some(array['eu', 'us']) from orders
+select id, tag from orders, jsonb_array_elements_text(tags) as t(tag)
+select t.tag, count(*), sum(amount) from orders cross join jsonb_array_elements_text(tags) as t(tag) where tag <> 'new' and qty > 1 group by tag
+select id, tag from orders left join lateral jsonb_array_elements_text(tags) as t(tag) on true
+select x, y, count(*) from orders, jsonb_array_elements_text(tags) a(x), jsonb_array_elements_text(tags) b(y) where x < y group by 1, 2
+select c.name, tag from orders o join customers c on o.customer = c.id, jsonb_array_elements_text(o.tags) t(tag) where c.vip
+!select 1 from orders, jsonb_array_elements(address) t(x)
+
+-- Using
+select id, amount, name from orders join customers using (id)
+select id, region, amount, name from orders left join customers using (id, region)
+select id, region, amount, name from orders right join customers using (id, region)
+select region, count(o.id), count(c.id) from orders o full join customers c using (region) where region <> 'eu' group by region
+select * from (select qty, id from orders) a full join (select name, id from customers) b using (id)
+
+-- Selects in from
+select count(*) from (select customer from orders group by 1 having count(*) > 7) t
+select n, count(*) from (select customer, count(*) as n from orders group by 1) t group by n order by n desc limit 3
+select * from (select id, amount from orders order by amount desc nulls last, id limit 5 offset 2) top order by id
+select t.key, value, rowoffset from (select key, qty as value, id as rowoffset from orders) t where rowoffset between 3 and 9
+select count(*) from (select distinct region, qty from (select * from (select region, qty, paid from orders) a where paid) b) c
+with totals as (select customer as id, sum(amount) as total from orders group by 1) select name, total from customers left join totals using (id)
+with t as (select id, qty from orders where qty > 3), u as (select a.id from t a join t b on a.id = b.id + 1) select count(*), max(id) from u
+with customers as (select id + 1 as id from customers) select min(id) from customers
+with t as (select id, tag from orders, jsonb_array_elements_text(tags) e(tag)) select tag, count(name) from t left join customers using (id) group by 1
+select address->>'city', count(*) from (select address from orders) t group by 1
+select one from (select 1 as one) t
+!select amount from (select id from orders) t
+!select 1 / n from (select qty as n from orders) t

@@ -1,0 +1,46 @@
+package oracle
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/conformance/process"
+)
+
+// StartWithZooKeeper starts ZooKeeper and one broker of "broker-2.1" or "broker-3.9", and returns the broker's address.
+func StartWithZooKeeper(t testing.TB, release string, more map[string]string) string {
+	t.Helper()
+	base, keeper, addr := t.TempDir(), process.FreeAddr(t), process.FreeAddr(t)
+	start := func(class, addr, settings string) {
+		file := filepath.Join(base, class+".properties")
+		if err := os.WriteFile(file, []byte(settings), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		command := java(t, release, small("512m"), class, file)
+		process.Start(t, class, exec.Command(command[0], command[1:]...)).AwaitPort(t, addr, 2*time.Minute)
+	}
+	host, port, _ := net.SplitHostPort(keeper)
+	start("org.apache.zookeeper.server.ZooKeeperServerMain", keeper,
+		fmt.Sprintf("dataDir=%s/zookeeper\nclientPortAddress=%s\nclientPort=%s\nadmin.enableServer=false\n", base, host, port))
+	settings := fmt.Sprintf(`broker.id=1
+zookeeper.connect=%s
+zookeeper.session.timeout.ms=60000
+listeners=PLAINTEXT://%s
+log.dirs=%s/data
+offsets.topic.replication.factor=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+group.initial.rebalance.delay.ms=0
+`, keeper, addr, base)
+	for key, value := range more {
+		settings += key + "=" + value + "\n"
+	}
+	start("kafka.Kafka", addr, settings)
+	AwaitBrokers(t, []string{addr}, 2*time.Minute)
+	return addr
+}
