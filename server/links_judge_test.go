@@ -14,8 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -132,6 +135,95 @@ func TestVerifyFindsLateWritesWhateverIsDeleted(t *testing.T) {
 				"0 [partition 0, offset 2: 1 record reached the source after the promotion, or a forced one did not wait]")
 		})
 	}
+}
+
+// A forgotten producer creates the topic again, and its records get offsets that are deleted here.
+func TestVerifyFindsRecordsInATopicThatWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{
+		"with ids":    "the source has another topic of this name, with records that were not copied",
+		"without ids": "the source ends before the copy did, and may have other records than those that were deleted here",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := oldSource{versions: kversion.Stable()}
+			if name == "without ids" {
+				old.versions = kversion.V2_7_0()
+			}
+			source, settings := old.start(t)
+			here := newSite(t, 1)
+			write := func(value string) {
+				producer := source.Client(append(slices.Clone(impatient), kgo.Dialer(new(net.Dialer).DialContext))...)
+				defer producer.Close()
+				if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)}).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			write("a")
+			write("b")
+			here.must(kafka.ResourceLink, "far", settings...)
+			here.hasLink("orders", 2, func(l *wire.DescribeLogDirsResponseLink) int64 { return l.HighWatermark })
+			here.promote("orders")
+			here.deleteOrders(2)
+			here.verifies(here.open(), "0 []")
+			if _, err := source.admin.DeleteTopic(t.Context(), "orders"); err != nil {
+				t.Fatal(err)
+			}
+			source.until("the new topic", "<nil>", func() string {
+				_, err := source.admin.CreateTopic(t.Context(), 1, 1, nil, "orders")
+				return fmt.Sprint(err)
+			})
+			here.verifies(here.open(), "0 []")
+			write("late")
+			here.verifies(here.open(), "0 [partition 0, offset 0: "+want+"]")
+		})
+	}
+}
+
+// The source acknowledges a record with acks=1, and its high watermark stands still while the ISR is too small.
+func TestTheChecksFindRecordsAboveTheHighWatermark(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 2, kafkatest.Controllers(1)), newSite(t, 1)
+	create := kmsg.NewPtrCreateTopicsRequest() // broker 1 leads throughout: a new leader would not report its watermark
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "orders", NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2}}},
+		Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}}}}
+	if created, err := create.RequestWith(t.Context(), source.client); err != nil || created.Topics[0].ErrorCode != 0 {
+		t.Fatal(created, err)
+	}
+	source.write("orders", 0, "a")
+	here.link(source, "link.topics=orders")
+	here.catchesUp(source, "orders")
+	source.StopNode(2)
+	producer := source.Client(append(slices.Clone(impatient), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())...)
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("b")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	here.plans(links.Choice{IgnoreGroups: true}, false, linkproto.Uncommitted+": orders")
+	here.promote("orders")
+	here.until("the findings of verify", "true", func() string {
+		findings, _ := here.open().Verify(t.Context(), nil, func(links.Verified) {}, nil)
+		late := func(f links.Finding) bool { return f.Blocks && f.Text == linkproto.UncommittedLate+": orders" }
+		return fmt.Sprint(slices.ContainsFunc(findings, late))
+	})
+}
+
+// The group has moved with another topic, so the link cannot give it the offsets in this one.
+func TestAGroupWithMembersHereLosesNoOffsets(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1), newSite(t, 1)
+	source.CreateTopic("orders", 1)
+	source.write("orders", 0, "a")
+	source.commit("app", "orders", 1, 0)
+	here.CreateTopic("prices", 1)
+	here.write("prices", 0, "p")
+	member := here.Client(append(slices.Clone(impatient), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("prices"))...)
+	here.until("the member", "1", func() string { return fmt.Sprint(member.PollFetches(t.Context()).NumRecords()) })
+	here.link(source, "link.topics=orders", "link.groups=app")
+	here.plans(links.Choice{}, false, "the group app lacks its offsets here")
+	here.plans(links.Choice{IgnoreGroups: true}, true, "it has members here")
+	member.Close()
+	here.hasCommitted("app", "orders", 0, "1m")
 }
 
 // After the swap, the side that has the first record would follow the log start of the side that lacks it.

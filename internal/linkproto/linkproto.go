@@ -25,6 +25,11 @@ func IsLink(clientID string) bool { return strings.HasPrefix(clientID, clientPre
 const (
 	// GroupsUnknown begins the note of a source that did not report all groups with their offsets.
 	GroupsUnknown = "the source did not report all groups"
+	// Uncommitted begins the note that names the copies whose source has records above its high watermark. A link cannot read those,
+	// and the source has acknowledged them to producers with acks=1.
+	Uncommitted = "the source has records that too few of its replicas have stored"
+	// UncommittedLate begins the same note for promoted topics.
+	UncommittedLate = "the promotion has left records at the source that too few of its replicas have stored"
 	// Ahead begins the reason of a partition that waits in a planned swap, because it has records that its source has yet to copy.
 	Ahead = "the other side has yet to copy"
 )

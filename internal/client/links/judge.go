@@ -76,6 +76,14 @@ type evidence struct {
 	offsets kadm.FetchOffsetsResponses
 }
 
+// lacksOffsets reports whether a group has no offset in a topic here.
+func (e *evidence) lacksOffsets(group, topic string) bool {
+	return len(e.offsets[group].Fetched[topic]) == 0
+}
+
+// leftAlone begins the note of a group for which the link commits nothing, because it is in use here.
+const leftAlone = "left alone"
+
 // judge names all that a promotion would wait for, lose or change. The plan, the promotion and verify have no other checks.
 func (l *Link) judge(e *evidence) []Finding {
 	all := findings{}
@@ -105,9 +113,14 @@ func (l *Link) judge(e *evidence) []Finding {
 		all.note("", "these SCRAM users of the source do not exist here: %s", strings.Join(users, ", "))
 	}
 	for _, note := range e.now.source.Notes {
-		if strings.HasPrefix(note, linkproto.GroupsUnknown) && !e.IgnoreGroups {
+		switch {
+		case strings.HasPrefix(note, linkproto.GroupsUnknown) && !e.IgnoreGroups:
 			all.waitFor("", "%s; --ignore-groups accepts that for the groups that the link does not copy", note)
-		} else {
+		case strings.HasPrefix(note, linkproto.Uncommitted):
+			all.waitFor("", "%s", note)
+		case strings.HasPrefix(note, linkproto.UncommittedLate):
+			all.refuse("", "%s", note)
+		default:
 			all.note("", "%s", note)
 		}
 	}
@@ -260,6 +273,10 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 		case g.Pending > 0:
 			text := fmt.Sprintf("the group %s lacks the source's offset in %s", g.GroupID, amount.Of(int64(g.Pending), "partition"))
 			all.waitFor("", "%s", strings.TrimSuffix(text+": "+g.Note, ": "))
+		case strings.HasPrefix(g.Note, leftAlone) && !e.IgnoreGroups && e.offsets != nil &&
+			slices.ContainsFunc(g.Topics, func(topic string) bool { return chosen(topic) && e.lacksOffsets(g.GroupID, topic) }):
+			all.refuse("", "the group %s lacks its offsets here, and is %s; stop its clients here, or leave the offsets behind with "+
+				"--ignore-groups", g.GroupID, g.Note)
 		case g.Note != "":
 			all.note("", "the group %s: %s", g.GroupID, g.Note)
 		}
@@ -280,7 +297,7 @@ func (l *Link) judgeGroups(all *findings, e *evidence) {
 				}
 				*all = append(*all, Finding{Text: text, Blocks: !e.IgnoreMembers, passing: true})
 			}
-		case !slices.ContainsFunc(g.Topics, func(topic string) bool { return len(e.offsets[g.GroupID].Fetched[topic]) == 0 }):
+		case !slices.ContainsFunc(g.Topics, func(topic string) bool { return e.lacksOffsets(g.GroupID, topic) }):
 			all.note("", "%s; it continues at the offsets that it has here", text)
 		case e.IgnoreGroups:
 			all.note("", "%s", text)
@@ -335,7 +352,7 @@ func (e *evidence) groups() (n int) {
 	}
 	for _, g := range e.round.CopiedGroups {
 		chosen := slices.ContainsFunc(e.copies, func(t localTopic) bool { return slices.Contains(g.Topics, t.name) })
-		if chosen && g.Pending == 0 && !strings.HasPrefix(g.Note, "left alone") {
+		if chosen && g.Pending == 0 && !strings.HasPrefix(g.Note, leftAlone) {
 			n++
 		}
 	}

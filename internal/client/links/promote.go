@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -225,6 +226,11 @@ func (p *promoting) judgeLate(now *sourceView, away error) (all findings) {
 			all.waitFor(t.name, took, amount.Of(n, "record"))
 		case n > 0:
 			all.refuse(t.name, took, amount.Of(n, "record"))
+		}
+	}
+	for _, note := range now.Notes {
+		if strings.HasPrefix(note, linkproto.UncommittedLate) {
+			all.refuse("", "%s", note)
 		}
 	}
 	return all

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -14,8 +15,9 @@ import (
 // The source ended at offset 2 when the promotion was decided.
 func TestTheLookAfterAPromotion(t *testing.T) {
 	type partitions = []wire.DescribeConfigsResponseSourcePartitions
-	view := func(link string, all partitions) *sourceView {
-		return &sourceView{topics: map[string]*sourceTopic{"t": {Link: link, SourcePartitions: all}}}
+	view := func(link string, all partitions, notes ...string) *sourceView {
+		return &sourceView{&wire.DescribeConfigsResponseSource{Notes: notes},
+			map[string]*sourceTopic{"t": {Link: link, SourcePartitions: all}}}
 	}
 	const took, unknown = "took 1 record", "it is not known"
 	for name, c := range map[string]struct {
@@ -25,13 +27,14 @@ func TestTheLookAfterAPromotion(t *testing.T) {
 		want  string
 	}{
 		"a late record":          {now: view("", partitions{{EndOffset: 3, PromotedAt: 2}}), want: took},
+		"an uncommitted one":     {now: view("", partitions{{EndOffset: 2}}, linkproto.UncommittedLate), want: "too few"},
 		"one that was copied":    {now: view("", partitions{{EndOffset: 3, PromotedAt: 3}})},
 		"one in a new partition": {now: view("", partitions{{EndOffset: 2}, {EndOffset: 1, PromotedAt: -1}}), want: took},
 		"one of a third cluster": {now: view("far", partitions{{EndOffset: 3, PromotedAt: -1}}), want: took},
 		"a swap":                 {now: view("far", partitions{{EndOffset: 3, PromotedAt: -1, LeaderEpoch: promotedEpoch}})},
 		"an earlier release":     {now: view("", partitions{{EndOffset: 2, PromotedAt: -1}})},
 		"no source":              {away: kerr.NetworkException, want: unknown},
-		"no topic":               {now: &sourceView{}, want: unknown},
+		"no topic":               {now: &sourceView{new(wire.DescribeConfigsResponseSource), nil}, want: unknown},
 		"no leader":              {now: view("", partitions{{ErrorCode: kafka.LeaderNotAvailable}}), want: unknown},
 		"a second run":           {now: view("", partitions{{EndOffset: 2, PromotedAt: 2}}), again: true},
 		"and a late record":      {now: view("", partitions{{EndOffset: 3, PromotedAt: 2}}), again: true, want: took},

@@ -127,7 +127,7 @@ func (l *Link) verify(ctx context.Context, stored *kgo.Client, t localTopic, pro
 	}
 	all, err := comparisons(ctx, t, [2]log{localLog{scan.Topic{Client: stored, Detail: detail, Patience: readPatience}}, sourceLog{l, t.name}})
 	if err == nil && t.settings[kafka.TopicLink] == "" {
-		err = patiently(ctx, func() error { return l.endAtPromotion(ctx, t.name, all) })
+		err = patiently(ctx, func() error { return l.endAtPromotion(ctx, t, all) })
 	}
 	if err != nil {
 		return v, err
@@ -163,19 +163,23 @@ func (l *Link) verify(ctx context.Context, stored *kgo.Client, t localTopic, pro
 }
 
 // endAtPromotion ends the comparisons of a promoted topic where its copy has ended. Either side may have deleted that offset. Where an
-// earlier release has promoted the topic, only the logs show it.
-func (l *Link) endAtPromotion(ctx context.Context, topic string, all []*comparison) error {
-	view, err := l.lookAtOffsets(ctx, topic)
+// earlier release has promoted the topic, only the logs show it. It also finds a topic that was created again at the source.
+func (l *Link) endAtPromotion(ctx context.Context, t localTopic, all []*comparison) error {
+	view, err := l.lookAtOffsets(ctx, t.name)
 	if err != nil {
 		return err
 	}
-	theirs, err := view.topic(topic)
+	theirs, err := view.topic(t.name)
 	if err != nil {
 		return err
 	}
 	for i, p := range theirs.SourcePartitions {
-		if i < len(all) && p.PromotedAt >= 0 {
-			all[i].ranges[here].To, all[i].parted = p.PromotedAt, true
+		switch {
+		case i >= len(all):
+		case theirs.TopicID != t.id && !theirs.TopicID.IsZero():
+			all[i].foreign = true
+		case p.PromotedAt >= 0:
+			all[i].ranges[here].To, all[i].parted, all[i].shrunk = p.PromotedAt, true, p.EndOffset < p.PromotedAt
 		}
 	}
 	return nil
@@ -189,6 +193,9 @@ type comparison struct {
 	compacted, promoted bool
 	// parted is true if the source's log has not followed this one beyond the promotion.
 	parted bool
+	// foreign is true if the source's topic has another id, so that none of its records was copied. shrunk is true if the source's
+	// log ends before the copy did. A source without ids shows only in this way that the topic was created again.
+	foreign, shrunk bool
 
 	cursors                    [2]*cursor
 	batches, records, uncopied int64
@@ -226,6 +233,12 @@ func comparisons(ctx context.Context, t localTopic, logs [2]log) (_ []*compariso
 }
 
 func (c *comparison) run(ctx context.Context) (err error) {
+	if c.foreign {
+		if theirs := c.ranges[there]; theirs.From < theirs.To {
+			c.differ(theirs.From, theirs.To-1, "the source has another topic of this name, with records that were not copied")
+		}
+		return nil
+	}
 	if !c.compacted {
 		c.begin()
 		err = c.compareBatches(ctx)
@@ -240,6 +253,9 @@ func (c *comparison) run(ctx context.Context) (err error) {
 	}
 	if ours, theirs := c.ranges[here].From, c.ranges[there].From; ours > theirs && !c.promoted {
 		c.differ(theirs, ours-1, only(there))
+	}
+	if from, to := c.ranges[there].From, min(c.ranges[here].From, c.ranges[there].To); from < to && c.shrunk {
+		c.differ(from, to-1, "the source ends before the copy did, and may have other records than those that were deleted here")
 	}
 	if ours, theirs := c.ranges[here].To, c.ranges[there].To; ours > theirs && !c.promoted {
 		c.differ(theirs, ours-1, only(here))

@@ -54,9 +54,10 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 		}
 	}
 	leaders := slices.Sorted(maps.Keys(byLeader))
-	errs := make([]error, len(leaders))
-	each(len(leaders), func(i int) { errs[i] = s.viewPartitions(ctx, leaders[i], byLeader[leaders[i]]) })
+	errs, uncommitted := make([]error, len(leaders)), make([][]string, len(leaders))
+	each(len(leaders), func(i int) { uncommitted[i], errs[i] = s.viewPartitions(ctx, leaders[i], byLeader[leaders[i]]) })
 	note("the source did not report all partitions and their producers", cmp.Or(errs...))
+	view.Notes = append(view.Notes, uncommittedNotes(image, v, slices.Concat(uncommitted...))...)
 	if offsetsOnly {
 		return view, nil
 	}
@@ -125,27 +126,38 @@ func (parts viewed) byTopic() map[string][]int32 {
 	return topics
 }
 
-// viewPartitions fills in the offsets and producers of the partitions of one leader. The stable offset is read after the end. Otherwise
-// records that arrive in between would look like an open transaction.
-func (s *source) viewPartitions(ctx context.Context, leader int32, parts viewed) error {
+// debuggingReplica is the replica id for which ListOffsets returns the end of the log instead of the high watermark.
+const debuggingReplica = -2
+
+// viewPartitions fills in the offsets and producers of the partitions of one leader. It returns the topics that have records
+// above their high watermark. It reads the end of the log, the watermark and the stable offset in this order. Otherwise records
+// that arrive in between would look uncommitted, or like an open transaction.
+func (s *source) viewPartitions(ctx context.Context, leader int32, parts viewed) (uncommitted []string, _ error) {
 	type partition = wire.DescribeConfigsResponseSourcePartitions
-	codes := make(map[*partition]kafka.ErrorCode)
+	codes, logEnds := make(map[*partition]kafka.ErrorCode), make(map[*partition]int64)
 	for _, q := range []struct {
+		replica   int32
 		timestamp int64
 		isolation kafka.IsolationLevel
 		set       func(*partition, int64)
 	}{
-		{kafka.TimestampEarliest, kafka.ReadUncommitted, func(p *partition, n int64) { p.StartOffset = n }},
-		{kafka.TimestampLatest, kafka.ReadUncommitted, func(p *partition, n int64) { p.EndOffset = n }},
-		{kafka.TimestampLatest, kafka.ReadCommitted, func(p *partition, n int64) { p.StableOffset = min(n, p.EndOffset) }},
+		{kafka.NoNode, kafka.TimestampEarliest, kafka.ReadUncommitted, func(p *partition, n int64) { p.StartOffset = n }},
+		{debuggingReplica, kafka.TimestampLatest, kafka.ReadUncommitted, func(p *partition, n int64) { logEnds[p] = n }},
+		{kafka.NoNode, kafka.TimestampLatest, kafka.ReadUncommitted, func(p *partition, n int64) { p.EndOffset = n }},
+		{kafka.NoNode, kafka.TimestampLatest, kafka.ReadCommitted,
+			func(p *partition, n int64) { p.StableOffset = min(n, p.EndOffset) }},
 	} {
-		response, err := ask[*wire.ListOffsetsResponse](ctx, s, leader, viewLane, listOffsets(parts, q.timestamp, q.isolation))
+		request := listOffsets(parts, q.timestamp, q.isolation)
+		request.ReplicaID = q.replica
+		response, err := ask[*wire.ListOffsetsResponse](ctx, s, leader, viewLane, request)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, t := range response.Topics {
 			for _, answer := range t.Partitions {
-				if p := parts[kafka.TopicPartition{Topic: t.Name, Partition: answer.PartitionIndex}]; p != nil {
+				p := parts[kafka.TopicPartition{Topic: t.Name, Partition: answer.PartitionIndex}]
+				// A source that only imitates Kafka may refuse the replica id.
+				if p != nil && (q.replica != debuggingReplica || answer.ErrorCode == kafka.None) {
 					codes[p] = cmp.Or(codes[p], answer.ErrorCode)
 					q.set(p, answer.Offset)
 				}
@@ -155,7 +167,30 @@ func (s *source) viewPartitions(ctx context.Context, leader int32, parts viewed)
 	for p, code := range codes {
 		p.ErrorCode = code
 	}
-	return s.viewProducers(ctx, leader, parts)
+	for tp, p := range parts {
+		if p.ErrorCode == kafka.None && logEnds[p] > p.EndOffset {
+			uncommitted = append(uncommitted, tp.Topic)
+		}
+	}
+	return uncommitted, s.viewProducers(ctx, leader, parts)
+}
+
+// uncommittedNotes names the topics with records above the source's high watermark. It leaves out a promoted topic that
+// the source has begun to copy back.
+func uncommittedNotes(image *metadata.Image, v *survey, topics []string) (notes []string) {
+	slices.Sort(topics)
+	named := make(map[string][]string)
+	for _, name := range slices.Compact(topics) {
+		if image.LinkOf(name) != "" {
+			named[linkproto.Uncommitted] = append(named[linkproto.Uncommitted], name)
+		} else if v.topics[name].settings[kafka.TopicLink] == "" {
+			named[linkproto.UncommittedLate] = append(named[linkproto.UncommittedLate], name)
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(named)) {
+		notes = append(notes, text+": "+kafka.SomeOf(named[text]))
+	}
+	return notes
 }
 
 func listOffsets(parts viewed, timestamp int64, isolation kafka.IsolationLevel) *wire.ListOffsetsRequest {
