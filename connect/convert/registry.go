@@ -2,8 +2,12 @@ package convert
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -148,13 +152,24 @@ func (r *registered[T]) written(data []byte) (made T, rest []byte, err error) {
 	return made, rest, err
 }
 
-// registryError makes an error retriable unless the registry itself refused.
+// registryError makes an error retriable unless it is about the schema: the registry lacks or refuses it, or it cannot be parsed.
+// errors.tolerance skips a record only for those.
 func registryError(err error) error {
-	if err == nil {
-		return nil
-	}
-	if refused, ok := errors.AsType[*sr.ResponseError](err); ok && refused.StatusCode < 500 && refused.StatusCode != 429 && refused.StatusCode != 408 {
+	if refused, ok := errors.AsType[*sr.ResponseError](err); ok {
+		switch refused.StatusCode {
+		case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired,
+			http.StatusRequestTimeout, http.StatusTooManyRequests:
+			return connect.Retry(err)
+		}
+		if refused.StatusCode >= 500 {
+			return connect.Retry(err)
+		}
 		return err
 	}
-	return connect.Retry(err)
+	_, unanswered := errors.AsType[net.Error](err)
+	_, garbled := errors.AsType[*json.SyntaxError](err) // such as the page of a proxy
+	if unanswered || garbled || errors.Is(err, io.ErrUnexpectedEOF) {
+		return connect.Retry(err)
+	}
+	return err
 }

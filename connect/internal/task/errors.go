@@ -99,6 +99,10 @@ func (s *Spec) tolerated(err error, describe func() []any) error {
 	if !s.Errors.Tolerate {
 		return fmt.Errorf("%s: %w", "Tolerance exceeded in error handler", err) // Kafka's words, which people search for
 	}
+	// An outage is no fault of the record: it would skip all records while it lasts. What a task rejects is its own decision.
+	if e, ok := errors.AsType[*stageError](err); ok && e.stage != stagePut && errors.Is(err, connect.ErrRetriable) {
+		return fmt.Errorf("no record is skipped for an outage; errors.retry.timeout says how long a task retries: %w", err)
+	}
 	why := "as errors.tolerance=all says"
 	if s.Errors.DeadLetters != nil {
 		why += ": see the topic " + s.Errors.DeadLetters.Topic

@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -21,6 +22,7 @@ type part struct {
 	from      connect.TopicPartition // all marks point here
 	topicID   [16]byte               // of the records that were read last
 	window    track.Window
+	read      int64 // the offset after the last record in window; 0: none was added
 	put       int64 // the last offset handed to the task
 	held      int64 // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64 // -1: not known
@@ -127,7 +129,7 @@ func (r *sink) reset(p *part) {
 	for _, f := range p.fetched {
 		r.bytes -= f.bytes
 	}
-	p.fetched, p.window, p.put, p.held = nil, track.Window{}, -1, -1
+	p.fetched, p.window, p.read, p.put, p.held = nil, track.Window{}, 0, -1, -1
 	p.epoch++
 	r.unflushed = slices.DeleteFunc(r.unflushed, func(m connect.Mark) bool { return m.TopicPartition() == p.from })
 	signal(r.nudge)
@@ -234,6 +236,32 @@ func (r *sink) revoked(gone map[string][]int32, lost bool) {
 		delete(r.parts, p.from)
 	}
 	r.measure()
+}
+
+// startOver follows a partition whose log has lost its end, as after an unclean election. Other records then come with
+// known offsets, and the window and the task would skip them. So the task loses the partition and gets it again, at the first
+// record that is new or not stored. It runs in the loop.
+func (r *sink) startOver(p *part, from int64) {
+	r.mu.Lock()
+	owned, read := r.parts[p.from] == p, p.read
+	next, _ := p.window.Next()
+	r.mu.Unlock()
+	if !owned {
+		return
+	}
+	what := fmt.Sprintf("%s went back from offset %d to %d; if the brokers have lost records, new ones get their offsets",
+		p.from, read, from)
+	r.Events.Add(what)
+	r.Log.Warn(what)
+	one := map[string][]int32{p.from.Topic: {p.from.Partition}}
+	r.revoked(one, true)
+	r.assigned(one)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p = r.parts[p.from]
+	if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
+		p.seeking, p.seek = true, min(next, from)
+	}
 }
 
 // findReplaced asks whether the topics of held records still exist. A rebalance or a stop may come before the reader has noticed.

@@ -251,6 +251,11 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 			r.mu.Unlock()
 			return
 		}
+		if first := f.Records[0].Offset; first < p.read && p.topicID == ids[f.Topic] {
+			r.mu.Unlock()
+			r.inLoop(func() { r.startOver(p, first) })
+			return
+		}
 		bytes := int64(0)
 		if p.committed < 0 {
 			p.committed = f.Records[0].Offset
@@ -260,7 +265,7 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 			bytes += int64(len(rec.Key)+len(rec.Value)) + 200
 		}
 		p.fetched = append(p.fetched, fetched{f.Records, bytes})
-		p.end, p.topicID = f.HighWatermark, ids[f.Topic]
+		p.read, p.end, p.topicID = f.Records[len(f.Records)-1].Offset+1, f.HighWatermark, ids[f.Topic]
 		r.bytes += bytes
 		epoch := p.epoch
 		r.measure()

@@ -1,0 +1,113 @@
+package task_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func TestAnOutageSkipsNoRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		s := &task.Source{Spec: spec(), Offsets: positions{}, Producer: writer(t, c), Class: connect.Source{
+			Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+				return &words{from: t.Partition(connect.Fields{"file": "a"})}, nil
+			},
+		}}
+		down := errors.New("the registry is down")
+		s.Errors = task.Errors{Tolerate: true, RetryTimeout: time.Second, RetryMax: time.Second}
+		s.Steps = []task.Step{{Apply: transform(func(*connect.Record) (bool, error) { return false, connect.Retry(down) })}}
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		if err := s.Run(ctx, task.NewControl(false)); !errors.Is(err, down) || s.Stats.Skipped.Load() > 0 {
+			t.Errorf("it skipped %d records, and ended with %v", s.Stats.Skipped.Load(), err)
+		}
+	})
+}
+
+// journal notes the calls of the worker. It stores records only in Flush.
+type journal struct {
+	mu    sync.Mutex
+	calls []string
+}
+
+func (j *journal) note(call string) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.calls = append(j.calls, call)
+	return nil
+}
+
+func (j *journal) Put(_ context.Context, records []connect.SinkRecord) error {
+	for _, r := range records {
+		j.note(fmt.Sprint(r.Mark.Offset()))
+	}
+	return nil
+}
+
+func (j *journal) Flush(context.Context) error { return nil }
+
+func (j *journal) Assigned(context.Context, []connect.TopicPartition) error {
+	return j.note("assigned")
+}
+
+func (j *journal) Revoked(_ context.Context, _ []connect.TopicPartition, lost bool) error {
+	return j.note(map[bool]string{false: "revoked", true: "lost"}[lost])
+}
+
+func TestASinkGetsTheRecordsBehindATruncation(t *testing.T) {
+	for interval, want := range map[time.Duration][]string{
+		time.Second: {"assigned", "0", "1", "2", "3", "lost", "assigned", "2", "3", "revoked"},
+		time.Hour:   {"assigned", "0", "1", "2", "3", "lost", "assigned", "0", "1", "2", "3", "revoked"}, // none was flushed
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kafkatest.Start(t, kafkatest.InMemory())
+			c.CreateTopic("words", 1)
+			if err := c.Client(kgo.DefaultProduceTopic("words")).ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{},
+				&kgo.Record{}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			j, clients := &journal{}, make(chan *kgo.Client, 1)
+			s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute,
+				Class: connect.Sink{Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) {
+					return j, nil
+				}},
+				Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
+					member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words")}
+					client, err := kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
+					clients <- client
+					return client, err
+				},
+			}
+			s.FlushInterval = interval
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			ended := make(chan error)
+			go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
+			time.Sleep(time.Minute)
+			// The client does this by itself when a new leader has a shorter log.
+			(<-clients).SetOffsets(map[string]map[int32]kgo.EpochOffset{"words": {0: {Epoch: -1, Offset: 2}}})
+			time.Sleep(time.Minute)
+			stop()
+			if err := <-ended; err != nil || !slices.Equal(j.calls, want) {
+				t.Errorf("calls %q, want %q: %v", j.calls, want, err)
+			}
+			offsets, err := kadm.NewClient(c.Client()).FetchOffsets(t.Context(), "sink")
+			if at, _ := offsets.Lookup("words", 0); err != nil || at.At != 4 {
+				t.Errorf("the offset %d is committed: %v", at.At, err)
+			}
+		})
+	}
+}
