@@ -38,6 +38,9 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 	for failures := 0; ; {
 		var answer bulkAnswer
 		err := s.client.do(ctx, http.MethodPost, bulkPath, body, &answer)
+		if err != nil {
+			mayBeStored(batch)
+		}
 		var status *statusError
 		switch {
 		case ctx.Err() != nil:
@@ -66,6 +69,13 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 		case <-ctx.Done():
 			return nil
 		}
+	}
+}
+
+// mayBeStored notes that the cluster may have applied operations, although it has not said so.
+func mayBeStored(ops []*operation) {
+	for _, op := range ops {
+		op.unsent = false
 	}
 }
 
@@ -121,7 +131,7 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 		case status == http.StatusConflict && op.offsetAt > 0:
 			o.conflicted = append(o.conflicted, op)
 		case status == http.StatusConflict && op.action == doCreate:
-			if !op.unique {
+			if !op.unique || op.unsent { // a copy of a data directory has the ids of its topics, and goes on at the same offsets
 				existing++
 			}
 			fallthrough
@@ -150,6 +160,7 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 		s.Event("skipped records whose ids the data stream has already: they are replayed, or their keys are not unique", "records", existing)
 		s.Skipped(existing, "whose ids the data stream has already")
 	}
+	mayBeStored(o.again)
 	s.Retrying(delayed)
 	s.settle(o)
 	return failed

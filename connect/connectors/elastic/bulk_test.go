@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
@@ -80,6 +81,33 @@ func TestAConflictInTheFirstBatchOfATimeSeriesCountsAsSkipped(t *testing.T) {
 	r := record("metrics", "", connect.Free(map[string]any{"n": 0}))
 	r.Headers = []connect.Header{{Key: actionHeader, Value: connect.String("create")}}
 	s.Put(r)
+	s.Flush()
+	if s.Crash(); skipped.Load() != 1 { // Crash waits for the goroutines of the task
+		t.Errorf("%d records count as skipped", skipped.Load())
+	}
+}
+
+// A second machine with a copy of the data directory makes the same ids for other records.
+func TestAConflictOfARecordThatCannotBeAReplayCountsAsSkipped(t *testing.T) {
+	var skipped skiptest.Count
+	f, class := elasticmock.New(t, 1), Sink
+	class.Open = func(ctx context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+		skipped.Watch(&t.TaskContext)
+		task, err := open(ctx, c, t)
+		if err != nil {
+			return nil, err
+		}
+		return identified{task.(*sink)}, nil
+	}
+	for _, id := range []string{"metrics~1+0+0", "metrics~1+0+1"} {
+		f.Documents[elasticmock.Target{Index: "logs", ID: id}] = elasticmock.Stored{Version: 1}
+	}
+	s := connecttest.NewSink(t, class, map[string]string{"connection.url": f.URL, "key.ignore": "true", "write.headers": "true"})
+	for _, age := range []time.Duration{time.Hour, -time.Hour} { // from before the task began, and from after that
+		r := record("logs", "", connect.Free(map[string]any{"n": 0}))
+		r.Time, r.Headers = time.Now().Add(-age), []connect.Header{{Key: actionHeader, Value: connect.String("create")}}
+		s.Put(r)
+	}
 	s.Flush()
 	if s.Crash(); skipped.Load() != 1 { // Crash waits for the goroutines of the task
 		t.Errorf("%d records count as skipped", skipped.Load())

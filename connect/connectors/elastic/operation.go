@@ -35,7 +35,8 @@ type operation struct {
 	offsetAt int   // where in lines the offset is given as the version; 0: it is not
 	revoked  int   // how often the partition had been revoked when the record came
 	byOffset bool  // lines has an id that is made of topic, partition and offset
-	unique   bool  // no other record has its id, in any cluster: a document with that id is this one, sent before
+	unique   bool  // its id has that of the topic: a document with that id is this one, sent before
+	unsent   bool  // no earlier task or request can have stored it: a document with its id is another one, even if it is unique
 	diverted bool  // by a routing or an ingest pipeline: its index and id alone do not name the document
 	// replaced is the operation before this one, which need not be sent unless the index refuses this one. Nil: none.
 	replaced *operation

@@ -16,6 +16,7 @@ type sink struct {
 	*builder
 	client   *client
 	prepared map[string]bool // indices that are ready; only Put uses it. Nil: the cluster creates them
+	assigned time.Time       // when the task last got partitions; only Assigned and Put use it
 
 	documents, allowed, retries int
 	bytes                       int64
@@ -80,6 +81,7 @@ func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 		case op == nil:
 			s.Done(r.Mark)
 		default:
+			op.unsent = r.Time.After(s.assigned)
 			ops = append(ops, op)
 		}
 	}
@@ -107,7 +109,10 @@ func (s *sink) invalid(m connect.Mark, cause error) error {
 	return nil
 }
 
-func (s *sink) Assigned(context.Context, []connect.TopicPartition) error { return nil }
+func (s *sink) Assigned(context.Context, []connect.TopicPartition) error {
+	s.assigned = time.Now()
+	return nil
+}
 
 // Revoked keeps waiting operations from overwriting what the next owner of their partition writes.
 func (s *sink) Revoked(_ context.Context, partitions []connect.TopicPartition, _ bool) error {
