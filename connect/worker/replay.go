@@ -221,6 +221,10 @@ func (r *replay) original(ctx context.Context, dead *kgo.Record) (back *kgo.Reco
 				if n, err := strconv.ParseInt(string(h.Value), 10, 32); err == nil {
 					partition = n
 				}
+			case "stage":
+				if string(h.Value) == "KAFKA_CONSUME" { // the report of a batch that was not unpacked has none of its records
+					return nil, false, nil
+				}
 			case "connector.name":
 				if string(h.Value) != r.connector {
 					return nil, false, nil

@@ -55,6 +55,12 @@ func TestAReplayIsForTheSinkThatRefused(t *testing.T) {
 		}
 	}
 	write("first")
+	c.CreateTopic("dead", 1)
+	report := &kgo.Record{Topic: "dead", Headers: []kgo.RecordHeader{ // of a skipped batch: it has nothing to put back
+		{Key: "__connect.errors.topic", Value: []byte("log")}, {Key: "__connect.errors.stage", Value: []byte("KAFKA_CONSUME")}}}
+	if err := c.Client().ProduceSync(t.Context(), report).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
 	n := start(t, c, map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets")}, class)
 	n.put("other", map[string]string{"connector.class": class.Class, "topics": "log,table"})
 	n.put("picky", map[string]string{"connector.class": class.Class, "topics": "log,table", "errors.tolerance": "all",
