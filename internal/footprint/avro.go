@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/twmb/avro"
 
@@ -22,12 +24,17 @@ type Avro struct {
 	defaults int
 	// defaultsBy is the same for the records that have a field with this name or alias.
 	defaultsBy map[string]int
+	// filled is what the default of a field adds, with the defaults of the fields that it leaves out.
+	filled map[*avro.SchemaField]int
+
+	decimal, bigDecimal bool // the schema has either kind of decimal; has a big-decimal
+	scale               int  // the largest of its decimals
 }
 
 // NewAvro returns the footprint of a schema.
 func NewAvro(root *avro.SchemaNode) *Avro {
-	t := &Avro{root: root, named: map[string]*avro.SchemaNode{}, defaultsBy: map[string]int{}}
-	t.add(root)
+	t := &Avro{root: root, named: map[string]*avro.SchemaNode{}, defaultsBy: map[string]int{}, filled: map[*avro.SchemaField]int{}}
+	t.add(root, "")
 	t.weighDefaults(root, false, map[*avro.SchemaNode]bool{})
 	return t
 }
@@ -35,21 +42,71 @@ func NewAvro(root *avro.SchemaNode) *Avro {
 // Named returns the type that has this name, or nil.
 func (t *Avro) Named(name string) *avro.SchemaNode { return t.named[name] }
 
-func (t *Avro) add(n *avro.SchemaNode) {
+// add finds the named types, and gives each reference its full name, since two namespaces may have a type of the same name.
+func (t *Avro) add(n *avro.SchemaNode, space string) {
 	if n == nil {
 		return
 	}
-	if n.Name != "" {
-		t.named[n.Name], t.named[n.Namespace+"."+n.Name] = n, n
+	switch dot := strings.LastIndexByte(n.Name, '.'); {
+	case dot >= 0:
+		space, t.named[n.Name] = n.Name[:dot], n
+	case n.Name != "":
+		space, t.named[strings.TrimPrefix(n.Namespace+"."+n.Name, ".")] = n.Namespace, n
+	case t.named[space+"."+n.Type] != nil && !strings.Contains(n.Type, ".") && !slices.Contains(avroKinds, n.Type):
+		n.Type = space + "." + n.Type
 	}
+	t.decimal = t.decimal || strings.HasSuffix(n.LogicalType, "decimal")
+	t.bigDecimal, t.scale = t.bigDecimal || n.LogicalType == "big-decimal", max(t.scale, min(n.Scale, scaleMost))
 	for i := range n.Fields {
-		t.add(&n.Fields[i].Type)
+		t.add(&n.Fields[i].Type, space)
 	}
 	for i := range n.Branches {
-		t.add(&n.Branches[i])
+		t.add(&n.Branches[i], space)
 	}
-	t.add(n.Items)
-	t.add(n.Values)
+	t.add(n.Items, space)
+	t.add(n.Values, space)
+}
+
+var avroKinds = strings.Fields("null boolean int long float double bytes string array map union")
+
+// defaultOf returns what the default of a field adds to a record.
+func (t *Avro) defaultOf(f *avro.SchemaField) int {
+	if _, known := t.filled[f]; !known && f.HasDefault {
+		t.filled[f] = 0 // ends a recursion
+		t.filled[f] = min(valueBytes+len(fmt.Sprint(f.Default))+t.leftOut(&f.Type, f.Default), 1<<30)
+	}
+	return t.filled[f]
+}
+
+// leftOut returns what defaults add to a value for the fields that its records leave out.
+func (t *Avro) leftOut(n *avro.SchemaNode, v any) (size int) {
+	if n == nil {
+		return 0
+	}
+	if n.Name == "" {
+		n = cmp.Or(t.named[n.Type], n)
+	}
+	for i := range n.Branches {
+		size = max(size, t.leftOut(&n.Branches[i], v))
+	}
+	switch v := v.(type) {
+	case []any:
+		for _, item := range v {
+			size += t.leftOut(n.Items, item)
+		}
+	case map[string]any:
+		for _, member := range v {
+			size += t.leftOut(n.Values, member)
+		}
+		for i := range n.Fields {
+			if member, given := v[n.Fields[i].Name]; given {
+				size += t.leftOut(&n.Fields[i].Type, member)
+			} else {
+				size += t.defaultOf(&n.Fields[i])
+			}
+		}
+	}
+	return size
 }
 
 // weighDefaults sets t.defaults and t.defaultsBy. It visits each type that is repeated once.
@@ -64,7 +121,7 @@ func (t *Avro) weighDefaults(n *avro.SchemaNode, repeated bool, seen map[*avro.S
 	for i := range n.Fields {
 		f := &n.Fields[i]
 		if t.weighDefaults(&f.Type, repeated, seen); repeated && f.HasDefault {
-			size += valueBytes + len(fmt.Sprint(f.Default))
+			size += t.defaultOf(f)
 		}
 	}
 	t.defaults = max(t.defaults, size)
@@ -84,7 +141,7 @@ func (t *Avro) weighDefaults(n *avro.SchemaNode, repeated bool, seen map[*avro.S
 func (t *Avro) ReserveJSON(a *work.Account, text []byte) bool {
 	defaults := 0
 	values, objects := countJSON(text, func(rest []byte) { defaults += t.defaultsOf(rest) })
-	return a.Take(len(text) + values*valueBytes + objects*recordMapBytes + defaults)
+	return a.Take(len(text) + values*valueBytes + objects*recordMapBytes + defaults + t.digitsIn(text, values))
 }
 
 // defaultsOf returns the most that defaults add to the object whose members begin the text. Its first key says which records it may be.
@@ -132,6 +189,9 @@ func (t *Avro) reserve(a *work.Account, n *avro.SchemaNode, b []byte, depth int)
 	case "double":
 		return skip(8)
 	case "fixed":
+		if !a.Take(digitsOf(n, nil)) {
+			return nil, false
+		}
 		return skip(int64(n.Size))
 	case "int", "long":
 		number()
@@ -141,7 +201,8 @@ func (t *Avro) reserve(a *work.Account, n *avro.SchemaNode, b []byte, depth int)
 		}
 	case "string", "bytes":
 		if length := number(); ok {
-			return skip(length)
+			rest, ok = skip(length)
+			return rest, ok && a.Take(digitsOf(n, b[:len(b)-len(rest)]))
 		}
 	case "record", "error":
 		ok = a.Take(recordMapBytes)

@@ -23,6 +23,9 @@ type avroCodec struct {
 
 func newAvro(text string, references []format.Source) (codec, error) {
 	parsed, err := avroformat.Parse(text, references, avroformat.Options{})
+	if err == nil {
+		err = parsed.CheckDefaults()
+	}
 	if err != nil {
 		return nil, err
 	}

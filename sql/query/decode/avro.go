@@ -9,7 +9,11 @@ import (
 )
 
 func (d *Decoder) avroCodec(parsed *avroformat.Schema) codec {
-	schema, err := avro.Parse(parsed.Format("resolved"))
+	var schema *avro.Schema
+	err := parsed.CheckDefaults()
+	if err == nil {
+		schema, err = avro.Parse(parsed.Format("resolved"))
+	}
 	if err != nil {
 		return func(_, _ []byte) ([]byte, error) { return nil, err }
 	}
