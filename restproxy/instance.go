@@ -3,6 +3,8 @@ package restproxy
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/internal/work"
 )
 
@@ -396,6 +399,21 @@ type answered struct {
 	Offset    int64  `json:"offset"`
 }
 
+// length returns at least the length of its JSON.
+func (a *answered) length() int64 {
+	const frame = 100 // the names, the partition and the offset
+	n := frame + len(a.Topic)
+	for _, part := range []any{a.Key, a.Value} {
+		switch part := part.(type) {
+		case []byte:
+			n += base64.StdEncoding.EncodedLen(len(part))
+		case json.RawMessage:
+			n += len(part)
+		}
+	}
+	return int64(n)
+}
+
 // take returns the next records, with up to most bytes of keys and values. Where the client gave no bound of its own there is always one.
 func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bounded bool) ([]answered, error) {
 	i.work.Lock()
@@ -404,7 +422,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
 	i.mark(ctx)
-	out, size := []answered{}, int64(0)
+	out, size, length := []answered{}, int64(0), int64(0)
 	until, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
@@ -413,7 +431,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 				return nil, err
 			}
 		}
-		full, err := i.hand(ctx, &out, &size, most, bounded)
+		full, err := i.hand(ctx, &out, &size, &length, most, bounded)
 		if err != nil && len(out) == 0 {
 			return nil, err
 		}
@@ -483,7 +501,8 @@ func (i *instance) skip() error {
 }
 
 // hand moves pending records into an answer. It reports whether the next one does not fit.
-func (i *instance) hand(ctx context.Context, out *[]answered, size *int64, most int64, bounded bool) (full bool, err error) {
+// size counts the bytes of keys and values, and length those of their JSON, which a schema can make thousands of times as many.
+func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int64, most int64, bounded bool) (full bool, err error) {
 	for {
 		i.mu.Lock()
 		if len(i.pending) == 0 {
@@ -503,12 +522,20 @@ func (i *instance) hand(ctx context.Context, out *[]answered, size *int64, most 
 		if err != nil { // it stays the next one: the client may seek behind it
 			return false, errDeserialize.with("Error deserializing the record at offset %d of partition %s-%d as %s: %v", r.Offset, r.Topic, r.Partition, i.format, err)
 		}
+		grown := *length + a.length()
+		if len(*out) > 0 && grown/2 > i.proxy.cfg.Limits.Answer {
+			return true, nil
+		}
+		if !front.Reserve(ctx, grown) { // before the position moves, or a refused answer would lose its records
+			return false, errBusy.with("The proxy has no memory for the record at offset %d of partition %s-%d; try again soon.",
+				r.Offset, r.Topic, r.Partition)
+		}
 		i.mu.Lock()
 		if len(i.pending) > 0 && i.pending[0] == r { // its partition was not lost meanwhile
 			i.pending[0] = nil // it holds the memory of its whole batch
 			i.pending = i.pending[1:]
 			i.next[spot{r.Topic, r.Partition}] = kgo.EpochOffset{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}
-			*out, *size = append(*out, a), *size+n
+			*out, *size, *length = append(*out, a), *size+n, grown
 		}
 		i.mu.Unlock()
 	}

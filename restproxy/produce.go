@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
@@ -74,6 +75,9 @@ type recordV2 struct {
 	Value     json.RawMessage `json:"value"`
 }
 
+// writtenBytes is at least the length of the answer for a record that was written.
+const writtenBytes = 100
+
 // written is what became of a record.
 type written struct {
 	Partition *int32  `json:"partition"`
@@ -117,7 +121,7 @@ func (p *Proxy) produceV2(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	records := make([]*kgo.Record, len(request.Records))
+	records, memory := make([]*kgo.Record, len(request.Records)), 0
 	for i, given := range request.Records {
 		r := &kgo.Record{Topic: topic, Partition: all}
 		if given.Partition != nil {
@@ -130,6 +134,11 @@ func (p *Proxy) produceV2(c *call) (any, error) {
 		}
 		if r.Value, err = values.encode(given.Value); err != nil {
 			return nil, err
+		}
+		// The defaults of a schema can make a record far longer than its JSON. And a client repeats the records of a refused answer.
+		memory += writtenBytes + max(0, len(r.Key)+len(r.Value)-len(given.Key)-len(given.Value))
+		if !front.Reserve(c.ctx, int64(memory)) {
+			return nil, errBusy.with("The proxy has no memory for these records, and has written none; try again soon, or send fewer.")
 		}
 		records[i] = r
 	}

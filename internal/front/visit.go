@@ -1,6 +1,7 @@
 package front
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"strconv"
@@ -39,10 +40,10 @@ func (s *Server) visit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := &visit{ResponseWriter: w, s: s, r: r, control: http.NewResponseController(w)}
 		v.control.SetWriteDeadline(time.Now().Add(stretchTime))
+		r = r.WithContext(context.WithValue(r.Context(), visitKey{}, v))
 		if r.Body != nil && r.Body != http.NoBody {
 			v.body = s.Memory.Body(r.Body)
 			v.control.SetReadDeadline(time.Now().Add(stretchTime))
-			r = r.WithContext(r.Context())
 			r.Body = &visitBody{v, r.Body}
 			defer v.body.Release()
 		}
@@ -55,6 +56,27 @@ func (s *Server) visit(next http.Handler) http.Handler {
 			v.refuse()
 		}
 	})
+}
+
+type visitKey struct{}
+
+// Reserve makes sure that the request of a context has the memory for an answer of so many bytes, and reports whether it has.
+// The server drops an answer for which it has no memory, so a handler calls Reserve before a change that the client must learn of.
+// It is for the goroutine of the handler. Outside a Server it reports true.
+func Reserve(ctx context.Context, answer int64) bool {
+	v, served := ctx.Value(visitKey{}).(*visit)
+	return !served || v.reserve(answer)
+}
+
+func (v *visit) reserve(answer int64) bool {
+	if answer <= max(small, v.held) {
+		return true
+	}
+	if !v.s.Memory.TryAcquire(answer - v.held) {
+		return false
+	}
+	v.held = answer
+	return true
 }
 
 // visitBody is the body that a handler reads.
@@ -105,12 +127,9 @@ func (v *visit) WriteHeader(status int) {
 		v.ResponseWriter.WriteHeader(status)
 		return
 	}
-	if n, _ := strconv.ParseInt(v.Header().Get("Content-Length"), 10, 64); n > small && !v.begun.Load() {
-		if !v.s.Memory.TryAcquire(n) {
-			v.lack()
-			return
-		}
-		v.held += n
+	if n, _ := strconv.ParseInt(v.Header().Get("Content-Length"), 10, 64); !v.begun.Load() && !v.reserve(n) {
+		v.lack()
+		return
 	}
 	if !v.begun.Swap(true) {
 		v.ResponseWriter.WriteHeader(status)
