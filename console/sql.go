@@ -3,8 +3,11 @@ package console
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"unicode/utf8"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/sql/plan"
@@ -16,6 +19,7 @@ import (
 const (
 	sqlMemory = 64 << 20
 	sqlRows   = 1000
+	sqlAnswer = 32 << 20 // bytes of its texts as JSON, whose escapes can take six times the memory of the rows
 )
 
 var errSQL = fault{http.StatusBadRequest, "INVALID_SQL"}
@@ -92,13 +96,23 @@ func newSQLView(columns []string, a *query.Answer) sqlView {
 	for _, name := range columns {
 		v.Columns = append(v.Columns, sqlColumn{name, none})
 	}
+	room := sqlAnswer
 	for i, row := range a.Rows {
 		v.Rows[i] = make([]*string, len(row))
 		for k, value := range row {
 			if value.Kind == plan.Null {
 				continue
 			}
-			v.Rows[i][k] = new(escaped([]byte(value.String())))
+			text := value.String()
+			if !utf8.ValidString(text) {
+				text = escaped([]byte(text))
+			}
+			if room -= quotedLength(text); room < 0 {
+				why := fmt.Sprintf("The rows have more than %s of text; select fewer or shorter columns.", amount.Bytes(sqlAnswer))
+				v.Rows, v.Complete, v.Incomplete = v.Rows[:i], false, append(v.Incomplete, why)
+				return v
+			}
+			v.Rows[i][k] = &text
 			if column := &v.Columns[k]; column.Type == none {
 				column.Type = value.Kind.String()
 			} else if column.Type != value.Kind.String() {
@@ -107,4 +121,18 @@ func newSQLView(columns []string, a *query.Answer) sqlView {
 		}
 	}
 	return v
+}
+
+// quotedLength returns about the length of a text in JSON.
+func quotedLength(text string) int {
+	n := len(text)
+	for _, c := range []byte(text) {
+		switch {
+		case c == '"' || c == '\\' || c == '\n' || c == '\r' || c == '\t':
+			n++
+		case c < ' ':
+			n += len(`\u0000`) - 1
+		}
+	}
+	return n
 }
