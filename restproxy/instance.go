@@ -502,7 +502,8 @@ func (i *instance) skip() error {
 
 // hand moves pending records into an answer. It reports whether the next one does not fit.
 // size counts the bytes of keys and values, and length those of their JSON, which a schema can make thousands of times as many.
-func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int64, most int64, bounded bool) (full bool, err error) {
+func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int64, most int64,
+	bounded bool) (full bool, err error) {
 	for {
 		i.mu.Lock()
 		if len(i.pending) == 0 {

@@ -38,7 +38,8 @@ func TestARequestWithoutMemoryMovesNoRecords(t *testing.T) {
 	p := startWithin(t, memory)
 	schema := `{"type":"record","name":"R","fields":[{"name":"a","type":"string","default":"` + strings.Repeat("x", 50_000) + `"}]}`
 	records := func(n int) string {
-		return fmt.Sprintf(`{"value_schema":%s,"records":[%s{"value":{}}]}`, strconv.Quote(schema), strings.Repeat(`{"value":{}},`, n-1))
+		return fmt.Sprintf(`{"value_schema":%s,"records":[%s{"value":{}}]}`, strconv.Quote(schema),
+			strings.Repeat(`{"value":{}},`, n-1))
 	}
 	p.expect("POST", "/topics/t", avro, records(30), "503 .*has written none.*")
 	p.expect("POST", "/topics/t", avro, records(1), `200 .*"offset":0,.*`)

@@ -61,8 +61,8 @@ func (s *Server) visit(next http.Handler) http.Handler {
 type visitKey struct{}
 
 // Reserve makes sure that the request of a context has the memory for an answer of so many bytes, and reports whether it has.
-// The server drops an answer for which it has no memory, so a handler calls Reserve before a change that the client must learn of.
-// It is for the goroutine of the handler. Outside a Server it reports true.
+// The server drops an answer for which it has no memory, so a handler calls Reserve before a change that the client must
+// learn of. It is for the goroutine of the handler. Outside a Server it reports true.
 func Reserve(ctx context.Context, answer int64) bool {
 	v, served := ctx.Value(visitKey{}).(*visit)
 	return !served || v.reserve(answer)
