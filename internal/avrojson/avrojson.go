@@ -25,6 +25,7 @@ type Schema struct {
 
 	logical, decimal bool // a type of the schema is a logical type; is a decimal
 	mixed            bool // a union has several types besides null
+	objects          bool // a union has several records or maps
 }
 
 // New returns the converter of a schema.
@@ -45,6 +46,9 @@ func (s *Schema) survey(n *avro.SchemaNode) {
 	s.logical = s.logical || logicalType(n) != ""
 	s.decimal = s.decimal || isDecimal(n)
 	s.mixed = s.mixed || mixed(n)
+	if first := s.branch(n, isObject); mixed(n) && first != &none {
+		s.objects = s.objects || s.branch(n, func(b *avro.SchemaNode) bool { return isObject(b) && b != first }) != &none
+	}
 	for i := range n.Fields {
 		s.survey(&n.Fields[i].Type)
 	}
@@ -108,7 +112,13 @@ func isDecimal(n *avro.SchemaNode) bool   { return strings.HasSuffix(logicalType
 func isTimestamp(n *avro.SchemaNode) bool { return strings.Contains(logicalType(n), "timestamp") }
 func isTimeOfDay(n *avro.SchemaNode) bool { return strings.HasPrefix(logicalType(n), "time-") }
 func isDate(n *avro.SchemaNode) bool      { return logicalType(n) == "date" }
-func isLocal(n *avro.SchemaNode) bool     { return strings.HasPrefix(n.LogicalType, "local-") }
-func isArray(n *avro.SchemaNode) bool     { return n.Items != nil }
-func isMap(n *avro.SchemaNode) bool       { return n.Values != nil }
-func isRecord(n *avro.SchemaNode) bool    { return n.Type == "record" || n.Type == "error" }
+func isTime(n *avro.SchemaNode) bool      { return isDate(n) || isTimeOfDay(n) || isTimestamp(n) }
+func isFloat(n *avro.SchemaNode) bool     { return n.Type == "float" || n.Type == "double" }
+func isText(n *avro.SchemaNode) bool {
+	return n.Type == "string" || n.Type == "bytes" || n.Type == "fixed"
+}
+func isObject(n *avro.SchemaNode) bool { return isRecord(n) || isMap(n) }
+func isLocal(n *avro.SchemaNode) bool  { return strings.HasPrefix(n.LogicalType, "local-") }
+func isArray(n *avro.SchemaNode) bool  { return n.Items != nil }
+func isMap(n *avro.SchemaNode) bool    { return n.Values != nil }
+func isRecord(n *avro.SchemaNode) bool { return n.Type == "record" || n.Type == "error" }

@@ -70,7 +70,43 @@ var forms = []struct{ schema, avro, ours string }{
 	{`{"type": "array", "items": ` + date + `}`, `[0,1]`, `["1970-01-01","1970-01-02"]`},
 	{`{"type": "map", "values": ` + date + `}`, `{"<":0}`, `{"<":"1970-01-01"}`},
 	{`["null", {"type": "record", "name": "I", "fields": [{"name": "I", "type": ` + date + `}]}]`, `{"I":0}`, `{"I":"1970-01-01"}`},
+	{events, `{"shop.Paid":{"id":1,"note":null}}`, `{"id":1,"note":null}`},
+	{events, `{"shop.Refunded":{"id":1,"note":{"string":"x"}}}`, `{"shop.Refunded":{"id":1,"note":"x"}}`},
+	{events, `{"shop.Closed":{"id":1}}`, `{"shop.Closed":{"id":1}}`},
+	{events, `{"shop.Sent":{"to":"x"}}`, `{"to":"x"}`},
+	{events, `{"map":{"n":1}}`, `{"n":1}`},
+	{events, `{"map":{"id":1}}`, `{"map":{"id":1}}`},
+	{events, `null`, `null`},
+	{nested, `{"a":{"p.B":{"v":1}},"b":[{"p.A":{"v":2}},{"p.B":{"v":3}}]}`, `{"a":{"p.B":{"v":1}},"b":[{"v":2},{"p.B":{"v":3}}]}`},
+	{`["string", {"type": "map", "values": "string"}]`, `{"map":{"string":"x"}}`, `{"map":{"string":"x"}}`},
+	{`["string", "bytes"]`, `{"bytes":"\u00ff"}`, `{"bytes":"\u00ff"}`},
+	{`["bytes", "string"]`, `{"string":"é"}`, `{"string":"é"}`},
+	{`["string", {"type": "enum", "name": "E", "symbols": ["x"]}]`, `{"E":"x"}`, `{"E":"x"}`},
+	{`["string", "double"]`, `{"double":"NaN"}`, `{"double":"NaN"}`},
+	{`["double", "string"]`, `{"string":"NaN"}`, `{"string":"NaN"}`},
+	{`["null", "string", "long", "double", "boolean"]`, `{"double":1.5}`, `1.5`},
+	{`[` + date + `, "long"]`, `{"long":5}`, `{"long":5}`},
+	{`[` + money + `, "double"]`, `{"double":0.001}`, `{"double":0.001}`},
+	{`["float", "double"]`, `{"double":0.1234567891}`, `{"double":0.1234567891}`},
+	{`["double", "long"]`, `{"long":9007199254740993}`, `{"long":9007199254740993}`},
+	{`[` + date + `, ` + millis + `]`, `{"long":0}`, `{"long":"1970-01-01T00:00:00.000000Z"}`},
 }
+
+const (
+	events = `["null",
+		{"type": "record", "name": "shop.Paid", "fields": [
+			{"name": "id", "type": "long"}, {"name": "note", "type": ["null", "string"], "default": null}]},
+		{"type": "record", "name": "Refunded", "namespace": "shop", "fields": [
+			{"name": "id", "type": "long"}, {"name": "note", "type": ["null", "string"]}]},
+		{"type": "record", "name": "shop.Closed", "fields": [{"name": "id", "type": "long"}]},
+		{"type": "record", "name": "shop.Sent", "fields": [{"name": "to", "type": "string"}]},
+		{"type": "map", "values": "long"}]`
+	// nested inherits a namespace, and names types again.
+	nested = `{"type": "record", "name": "Both", "namespace": "p", "fields": [
+		{"name": "a", "type": [{"type": "record", "name": "A", "fields": [{"name": "v", "type": "long"}]},
+			{"type": "record", "name": "B", "fields": [{"name": "v", "type": "long"}]}]},
+		{"name": "b", "type": {"type": "array", "items": ["A", "B"]}}]}`
+)
 
 func TestBothFormsAreReadToTheSameBytes(t *testing.T) {
 	for _, c := range forms {
@@ -104,6 +140,10 @@ func TestWhatPeopleWrite(t *testing.T) {
 		{money, `"9.90"`, `f: "9.90" is ambiguous`},
 		{money, `"5"`, `is ambiguous`},
 		{money, `"$9.90"`, `is ambiguous`},
+		{money, `"$50"`, `is ambiguous`},
+		{money, `"5%"`, `is ambiguous`},
+		{money, `"(5)"`, `is ambiguous`},
+		{money, `"-"`, `is ambiguous`},
 		{money, `"£9.90"`, `is ambiguous`},
 		{money, `"¥100"`, `is ambiguous`},
 		{money, `"9.90\r"`, `is ambiguous`},
@@ -125,7 +165,7 @@ func TestWhatPeopleWrite(t *testing.T) {
 		{logical("long", "local-timestamp-millis"), `"2026-12-24T09:30:00+01:00"`, `is no local-timestamp-millis`},
 		{date, `"12/24/2026"`, `is no date; write it as "2026-12-24"`},
 		{`["long", ` + date + `]`, `"2022-01-08"`, `{"int":"2022-01-08"}`},
-		{twins, `{"B": {"at": "2026-12-24T09:30:00Z"}}`, `{"at":"2026-12-24T09:30:00.000000000Z"}`},
+		{twins, `{"B": {"at": "2026-12-24T09:30:00Z"}}`, `{"B":{"at":"2026-12-24T09:30:00.000000Z"}}`},
 	} {
 		s := New(avro.MustParse(record(c.schema)))
 		got, err := s.Encode(nil, []byte(`{"f":`+c.text+`}`), new(work.Account))
@@ -149,6 +189,11 @@ func TestTheTagsOfUnionsAreCharged(t *testing.T) {
 		})
 		if allocated > 4*account.Used() { // a slice that grows leaves garbage
 			t.Errorf("an array of %s allocates %d bytes, and %d are charged", items, allocated, account.Used())
+		}
+		record, _ := s.EncodeAvro(nil, text, new(work.Account))
+		account = new(work.Account)
+		if allocated = testrun.Allocated(func() { s.Append(nil, record, exact, account) }); allocated > 4*account.Used() {
+			t.Errorf("writing an array of %s allocates %d bytes, and %d are charged", items, allocated, account.Used())
 		}
 	}
 }

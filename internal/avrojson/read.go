@@ -32,7 +32,7 @@ func (s *Schema) encodeWith(r reader, dst, text []byte, account *work.Account) (
 	if !s.cost.ReserveJSON(account, text) {
 		return nil, account.Err()
 	}
-	if s.logical || bytes.Contains(text, []byte("null")) {
+	if s.logical || s.objects || bytes.Contains(text, []byte("null")) {
 		if !s.cost.ReserveJSON(account, text) { // it is parsed twice
 			return nil, account.Err()
 		}
@@ -113,7 +113,7 @@ func (r *reader) place() string {
 func (r *reader) value(n *avro.SchemaNode, v any) (_ any, err error) {
 	switch v := v.(type) {
 	case nil:
-		if n.Type == "float" || n.Type == "double" {
+		if isFloat(n) {
 			return nil, fmt.Errorf("a %s cannot be null, unless its type is a union with null", n.Type)
 		}
 	case string:
@@ -127,34 +127,39 @@ func (r *reader) value(n *avro.SchemaNode, v any) (_ any, err error) {
 			}
 		}
 	case map[string]any:
-		typeOf := r.memberTypes(n, v)
+		typeOf, of := r.memberTypes(n, v)
 		for _, name := range slices.Sorted(maps.Keys(v)) {
 			if v[name], err = r.value(typeOf(name), v[name]); err != nil {
 				r.failed = append(r.failed, "."+name)
 				return nil, err
 			}
 		}
+		if of != &none && of != r.branch(n, isObject) { // package avro tries only the first record or map of a union
+			r.changed = true
+			return map[string]any{tag(of): v}, nil
+		}
 	}
 	return v, nil
 }
 
 // memberTypes returns the types of the members of an object, which is a tagged branch of a union, a record or a map.
-func (r *reader) memberTypes(n *avro.SchemaNode, v map[string]any) func(name string) *avro.SchemaNode {
+// It also returns that record or map, or &none.
+func (r *reader) memberTypes(n *avro.SchemaNode, v map[string]any) (func(name string) *avro.SchemaNode, *avro.SchemaNode) {
 	if len(n.Branches) > 0 && len(v) == 1 {
 		tagged := r.branch(n, func(n *avro.SchemaNode) bool {
-			return slices.ContainsFunc([]string{tag(n), n.Name, n.Type + "." + n.LogicalType}, func(name string) bool {
+			return slices.ContainsFunc(tagsOf(n), func(name string) bool {
 				member, has := v[name]
-				_, isObject := member.(map[string]any)
-				return has && (isObject || !isRecord(n) && !isMap(n))
+				_, nested := member.(map[string]any)
+				return has && (nested || !isObject(n))
 			})
 		})
 		if tagged != &none {
-			return func(string) *avro.SchemaNode { return tagged }
+			return func(string) *avro.SchemaNode { return tagged }, &none
 		}
 	}
-	of := r.branch(n, func(b *avro.SchemaNode) bool { return isMap(b) || isRecord(b) && (!mixed(n) || hasFields(b, v)) })
+	of := r.objectBranch(n, v)
 	if isMap(of) {
-		return func(string) *avro.SchemaNode { return of.Values }
+		return func(string) *avro.SchemaNode { return of.Values }, of
 	}
 	fields := make(map[string]*avro.SchemaNode, len(v))
 	for i := range of.Fields {
@@ -169,7 +174,7 @@ func (r *reader) memberTypes(n *avro.SchemaNode, v map[string]any) func(name str
 			return field
 		}
 		return &none
-	}
+	}, of
 }
 
 // hasFields reports whether an object has only fields of a record, and all that have no default.
@@ -186,10 +191,10 @@ func hasFields(record *avro.SchemaNode, v map[string]any) bool {
 }
 
 // number matches what people write for an amount, with separators and spaces, and what they write for a missing one.
-var number = regexp.MustCompile(`^ *[-+]?[0-9.,]*[0-9][0-9.,]*([eE][-+]?[0-9]+)? *$|^(?i:|n/a|nan|null|none)$|` +
-	`^` + marks + `[0-9][0-9.,' \x{a0}]+[0-9]` + marks + `$`)
+var number = regexp.MustCompile(`^ *[-+]?[0-9.,]*[0-9][0-9.,]*([eE][-+]?[0-9]+)? *$|^(?i:|-|n/a|nan|null|none)$|` +
+	`^` + marks + `[0-9]([0-9.,' \x{a0}]*[0-9])?` + marks + `$`)
 
-// marks stand around an amount of three characters or more. Shorter ones are too often the raw bytes of a decimal.
+// marks stand around an amount.
 const marks = `([-+()%$£¥¢\s\x{a0}]|[A-Z]{3})*`
 
 var uuid = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
@@ -207,7 +212,7 @@ func (r *reader) uuid(text string) (json.RawMessage, error) {
 // textBranch returns the first type that Avro's JSON writes as a string.
 func (s *Schema) textBranch(n *avro.SchemaNode, text string) *avro.SchemaNode {
 	return s.branch(n, func(n *avro.SchemaNode) bool {
-		return n.Type == "string" || n.Type == "bytes" || n.Type == "fixed" || n.Type == "enum" && slices.Contains(n.Symbols, text)
+		return isText(n) || n.Type == "enum" && slices.Contains(n.Symbols, text)
 	})
 }
 
@@ -228,13 +233,13 @@ func (r *reader) text(n *avro.SchemaNode, text string) (any, error) {
 	var stored int64
 	var refusal error
 	of = r.branch(n, func(n *avro.SchemaNode) bool {
-		if !isDate(n) && !isTimeOfDay(n) && !isTimestamp(n) {
+		if !isTime(n) {
 			return false
 		}
 		stored, refusal = readTime(n, text)
 		return refusal == nil
 	})
-	switch isFloat := func(n *avro.SchemaNode) bool { return n.Type == "float" || n.Type == "double" }; {
+	switch {
 	case of == &none && refusal != nil && r.branch(n, isFloat) == &none: // a float takes "NaN"
 		return nil, fmt.Errorf("%.40q %w", text, refusal)
 	case of == &none:

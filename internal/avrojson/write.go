@@ -19,7 +19,7 @@ type Form struct {
 	// Quote appends a JSON string.
 	Quote func(dst []byte, text string) []byte
 	// Bytes appends bytes for conditions. It also makes NaN null, and gives all timestamps the layout TimeLayout.
-	// If it is nil, Encode turns the JSON into the same record again.
+	// If it is nil, Encode turns the JSON into the same record again. Only a plain number may move to another branch of its union.
 	Bytes func(dst, bytes []byte) []byte
 }
 
@@ -37,6 +37,15 @@ func (s *Schema) Append(dst, record []byte, form Form, account *work.Account) ([
 		return nil, err
 	}
 	w := writer{Schema: s, Form: form, exact: form.Bytes == nil, account: account, charged: len(dst)}
+	if w.tagged = w.exact && s.mixed; w.tagged { // the first decoding has shown what the tags will cost
+		if !account.Take(tagBytes*s.tags(s.root, v)) || !s.cost.Reserve(account, record) {
+			return nil, account.Err()
+		}
+		v = nil
+		if _, err := s.schema.Decode(record, &v, avro.TaggedUnions()); err != nil {
+			return nil, err
+		}
+	}
 	dst = w.value(dst, s.root, v)
 	return dst, account.Err()
 }
@@ -46,6 +55,7 @@ type writer struct {
 	*Schema
 	Form
 	exact   bool
+	tagged  bool // the decoded values of unions have their tags
 	account *work.Account
 	charged int // bytes of the JSON
 }
@@ -69,9 +79,6 @@ func (w *writer) value(b []byte, n *avro.SchemaNode, v any) []byte {
 	case float64:
 		return w.float(b, v, 64)
 	case string:
-		if w.exact && w.shadowed(n, v) {
-			return append(w.Quote(w.name(append(b, '{'), 0, "string"), v), '}')
-		}
 		return w.Quote(b, v)
 	case []byte:
 		return w.bytes(b, v)
@@ -86,13 +93,12 @@ func (w *writer) value(b []byte, n *avro.SchemaNode, v any) []byte {
 		}
 		return append(b, ']')
 	case map[string]any:
+		if w.tagged && n != nil && len(n.Branches) > 0 {
+			return w.union(b, n, v)
+		}
 		return append(w.members(append(b, '{'), n, v), '}')
 	}
-	of := w.logicalBranch(n, v)
-	if w.exact && mixed(n) && of != &none { // another branch may take the same JSON
-		return append(w.logicalValue(w.name(append(b, '{'), 0, tag(of)), of, v), '}')
-	}
-	return w.logicalValue(b, of, v)
+	return w.logicalValue(b, w.logicalBranch(n, v), v)
 }
 
 // members writes a record or a map.
@@ -127,16 +133,7 @@ func (w *writer) name(b []byte, index int, name string) []byte {
 	return append(w.Quote(b, name), ':')
 }
 
-// shadowed reports whether Encode would take a string for a decimal, a UUID or a symbol that precedes it in a union.
-func (w *writer) shadowed(n *avro.SchemaNode, text string) bool {
-	if !mixed(n) || w.branch(n, func(n *avro.SchemaNode) bool { return n.Type == "string" }) == &none {
-		return false
-	}
-	of := w.textBranch(n, text)
-	return isDecimal(of) || of.Type == "enum" || of.Type == "fixed" && logicalType(of) == "uuid"
-}
-
-// logicalBranch returns the first type that can hold a value exactly. Decoded values do not say from which branch of a union they come.
+// logicalBranch returns the first type that can hold a value exactly. A value without a tag does not name its branch.
 func (w *writer) logicalBranch(n *avro.SchemaNode, v any) *avro.SchemaNode {
 	switch v := v.(type) {
 	case *big.Rat:
@@ -169,8 +166,6 @@ func (w *writer) logicalValue(b []byte, n *avro.SchemaNode, v any) []byte {
 		return AppendTime(b, time.Unix(0, 0).Add(v), clockLayout)
 	case time.Time:
 		switch year := v.UTC().Year(); {
-		case w.exact && n == &none: // of a record that was taken for another with the same fields
-			return AppendTime(b, v, nanosLayout)
 		case w.exact && (year < 0 || year > 9999):
 			return strconv.AppendInt(b, count(v, unit(n)), 10)
 		case isDate(n):
