@@ -134,6 +134,9 @@ func (p *parser) table(s *Select) {
 	case p.token.word == "table" && p.peek().word == "(":
 		p.expect("table", "(")
 		t.Topic, t.Latest = p.topic(), true
+		if slices.ContainsFunc(p.with, func(named Table) bool { return strings.EqualFold(named.Alias, t.Topic) }) {
+			p.fail(t.At, "table(…) takes a topic, and %s is a name of with; give that select another name", t.Topic)
+		}
 		p.expect(")")
 	default:
 		t.Topic = p.topic()
