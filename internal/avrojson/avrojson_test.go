@@ -178,6 +178,15 @@ func TestWhatPeopleWrite(t *testing.T) {
 	}
 }
 
+func TestARowHasNoNumberForADate(t *testing.T) {
+	s := New(avro.MustParse(record(`["null", ` + date + `]`)))
+	for text, refused := range map[string]bool{`20261224`: true, `46380`: true, `"2026-12-24"`: false, `null`: false} {
+		if _, err := s.EncodeRow(nil, []byte(`{"f":`+text+`}`), new(work.Account)); (err != nil) != refused {
+			t.Errorf("%s gives %v", text, err)
+		}
+	}
+}
+
 func TestTheTagsOfUnionsAreCharged(t *testing.T) {
 	text := []byte("[" + strings.Repeat("1,", 20_000) + "1]")
 	for _, items := range []string{`"int"`, `["null", "int"]`, `["string", "int"]`} {

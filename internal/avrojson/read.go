@@ -23,7 +23,7 @@ func (s *Schema) Encode(dst, text []byte, account *work.Account) ([]byte, error)
 	return s.encodeWith(reader{Schema: s}, dst, text, account)
 }
 
-// EncodeRow is Encode for a row of a table, which never has the raw bytes of a decimal.
+// EncodeRow is Encode for a row of a table, which never has the raw bytes of a decimal, or a date as days since 1970.
 func (s *Schema) EncodeRow(dst, text []byte, account *work.Account) ([]byte, error) {
 	return s.encodeWith(reader{Schema: s, row: true}, dst, text, account)
 }
@@ -115,6 +115,10 @@ func (r *reader) value(n *avro.SchemaNode, v any) (_ any, err error) {
 	case nil:
 		if isFloat(n) {
 			return nil, fmt.Errorf("a %s cannot be null, unless its type is a union with null", n.Type)
+		}
+	case json.Number:
+		if r.row && !mixed(n) && r.branch(n, isDate) != &none { // in a table it is 20261224, or a spreadsheet's days since 1900
+			return nil, fmt.Errorf(`%.40s is a number, and the field is a date; write it as "2026-12-24"`, v)
 		}
 	case string:
 		return r.text(n, v)
