@@ -31,6 +31,11 @@ func PruneIndex(ctx context.Context, r *Runner) error {
 	return k.pruneIndex(ctx, a, f, c)
 }
 
+// WithCopyID adds the id of the target's topic to a record of the index.
+func WithCopyID(r *kgo.Record, id [16]byte) *kgo.Record {
+	return copyID(id).record(r.Topic, r.Key, r.Value)
+}
+
 // IndexRecord says in the index of the source A that n records of a topic's first partition were copied from up to down.
 func IndexRecord(topic string, up, down, n int64) *kgo.Record {
 	b := block{place: place{TopicPartition: connect.TopicPartition{Topic: topic}}, runs: []run{{up, down, n}}}

@@ -46,6 +46,32 @@ func (x index) lostFrom(p place, down int64) packed {
 	return lost
 }
 
+// noteDeletedCopies moves the blocks that have the id of another topic than the present copy to their lostPlace. Offsets alone
+// do not show such a loss if other writers have filled the new topic beyond the end of the deleted one.
+func (r *Runner) noteDeletedCopies(ctx context.Context, f Flow, x index) error {
+	var places []place
+	var remotes []string
+	for at := range x {
+		if at.origin == "" {
+			places, remotes = append(places, at), append(remotes, f.remote(at.Topic))
+		}
+	}
+	now, err := r.describe(ctx, f.Target, remotes)
+	for i, at := range places {
+		known := x[lostPlace(at.TopicPartition)]
+		rest, cut := x.since(at, func(b packed) bool {
+			// Where offsets have shown the loss of a topic, the first blocks of the new one may still have its id; see copyIDs.
+			shown := slices.ContainsFunc(known, func(lost packed) bool { return lost.copy == b.copy })
+			return b.copy.differs(copyID(now[remotes[i]].ID)) && !shown
+		})
+		if cut {
+			deleted := index{at: x[at][:len(x[at])-len(rest[at])]}
+			x[lostPlace(at.TopicPartition)], x[at] = append(known, deleted.lostFrom(at, 0)), rest[at]
+		}
+	}
+	return err
+}
+
 // gapPlace is the place of a partition's gaps in the index. Neither log shows a gap that a flow has passed, so the flow stores it as a
 // block of one run: the missing offsets, and the end of the target at that time. The origin has no slash, unlike that of copies.
 func gapPlace(tp connect.TopicPartition, sourceCluster string) place {
@@ -71,6 +97,8 @@ type progress struct {
 	held    map[connect.TopicPartition]int64 // of a mesh: the source's own records before it have arrived, perhaps by other flows
 	index   index
 	cluster string // in the places of its gaps
+
+	unlisted []string // topics that the flow has read, and that the source does not list now
 }
 
 // gaps returns the gaps that a flow has passed, and those that it is about to meet. starts are those of the source. A gap counts until

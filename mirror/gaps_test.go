@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/kafkatest"
@@ -89,4 +90,42 @@ func TestWhichCopiesCountAsLost(t *testing.T) {
 	}
 	produce(t, b, &kgo.Record{Topic: "A.holes"}, mirror.IndexRecord("holes", 1, 0, 2), mirror.IndexRecord("holes", 2, 0, 1))
 	expect("all that is left was copied again", runner("holes", ""), "[]")
+}
+
+// The flow had copied the offsets 0 to 9 into a topic that was deleted. The new topic has 20 records, some of other writers.
+func TestADeletedCopyIsKnownByItsID(t *testing.T) {
+	t.Parallel()
+	a, b := kafkatest.Start(t), kafkatest.Start(t)
+	b.CreateTopic("mm2-offsets.A.internal", 1)
+	b.CreateTopic("mm2-offset-index.A.internal", 1)
+	type block struct {
+		up, down int64
+		old      bool // it has the id of the deleted topic
+	}
+	for topic, later := range map[string][]block{
+		"idle":    nil,
+		"resumed": {{10, 18, false}},
+		"late-id": {{10, 0, true}, {12, 2, false}},
+	} {
+		a.CreateTopic(topic, 1)
+		b.CreateTopic("A."+topic, 1)
+		found, err := kadm.NewClient(b.Client()).ListTopics(t.Context(), "A."+topic)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids := map[bool][16]byte{true: {1}, false: found["A."+topic].ID}
+		records := []*kgo.Record{mirror.WithCopyID(mirror.IndexRecord(topic, 0, 0, 10), ids[true])}
+		for _, l := range later {
+			records = append(records, mirror.WithCopyID(mirror.IndexRecord(topic, l.up, l.down, 2), ids[l.old]))
+		}
+		for range 20 {
+			records = append(records, &kgo.Record{Topic: "A." + topic})
+		}
+		produce(t, b, records...)
+		want := "[" + topic + "-0: the target has lost the copies of offsets 0 to 9]"
+		r := &mirror.Runner{Layout: layout(t, a, b, "A->B.enabled=true\ntopics="+topic), Client: plain}
+		if flows, err := r.Status(t.Context()); err != nil || flows[0].Err != nil || fmt.Sprint(flows[0].Gaps) != want {
+			t.Errorf("%s: the status is %+v (%v), want the gaps %s", topic, flows, err, want)
+		}
+	}
 }

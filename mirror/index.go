@@ -174,6 +174,7 @@ func (x index) add(record *kgo.Record) error {
 	if n := len(x[p]); n > 0 { // offsets that come twice: the target's topic was created again, or has lost its end
 		if last := x[p][n-1].last; b.first.down < last.down || p.origin == "" && b.first.down < last.down+last.n {
 			if lost := x.lostFrom(p, b.first.down); p.origin == "" && lost.first.n > 0 {
+				lost.copy = x[p][n-1].copy
 				x[lostPlace(p.TopicPartition)] = append(x[lostPlace(p.TopicPartition)], lost)
 			}
 			x[p] = nil

@@ -140,6 +140,12 @@ func (p *part) next(from provenance.Source) (offset int64, known bool) {
 	return offset, known
 }
 
+// hasRead reports whether the mesh has read the partition in a cluster.
+func (p *part) hasRead(cluster string) bool {
+	sources := slices.AppendSeq(slices.Collect(maps.Keys(p.Read)), maps.Keys(p.Begun))
+	return slices.ContainsFunc(sources, func(s provenance.Source) bool { return s.Cluster == cluster })
+}
+
 // heldBefore returns the offset after the last record of an origin that the partition has.
 func (p *part) heldBefore(origin provenance.Source) int64 {
 	if last, has := p.Held[origin]; has {

@@ -17,7 +17,7 @@ import (
 
 // Takeover is what a region has when clients go there.
 type Takeover struct {
-	Flows []Status // into the region; those with Err are from regions that are away
+	Flows []Status // into the region; of those with Away or a Doubt, it may lack more than Missing says
 	Moved []string // groups whose offsets were committed
 	Busy  []string // groups that still have members elsewhere, as GROUP in REGION
 }
@@ -56,7 +56,7 @@ func (r *Runner) Promote(ctx context.Context, region string, wait time.Duration)
 	for deadline := time.Now().Add(wait); ; {
 		for i, f := range flows {
 			t.Flows[i] = Status{Flow: f}
-			asking, cancel := context.WithTimeout(ctx, 10*time.Second)
+			asking, cancel := context.WithTimeout(ctx, 30*time.Second)
 			t.Flows[i].Err = r.status(asking, &t.Flows[i])
 			cancel()
 		}
@@ -64,7 +64,8 @@ func (r *Runner) Promote(ctx context.Context, region string, wait time.Duration)
 		if unstarted >= 0 && time.Now().After(deadline) {
 			return nil, fmt.Errorf("%s: %w", t.Flows[unstarted].Flow, t.Flows[unstarted].Err)
 		}
-		if unstarted < 0 && t.Missing() == 0 || time.Now().After(deadline) || ctx.Err() != nil {
+		unknown := slices.ContainsFunc(t.Flows, func(s Status) bool { return s.Err != nil && !s.Away && !refusal(s.Err) })
+		if !unknown && t.Missing() == 0 || time.Now().After(deadline) || ctx.Err() != nil {
 			break
 		}
 		select {

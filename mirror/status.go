@@ -1,12 +1,14 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // Status is how far a flow is.
@@ -24,6 +27,30 @@ type Status struct {
 	Behind  time.Duration // the age of the first of them
 	Err     error         // why the rest is not known
 	Gaps    []Gap         // their records are not among Records
+	Away    bool          // Err is that the source does not answer
+	Hidden  []string      // topics that the flow has read and may not see any more; the counts leave them out
+}
+
+// Doubt returns why the counts may be too low although the source answers, or nil.
+func (s Status) Doubt() error {
+	if s.Away {
+		return nil
+	}
+	return cmp.Or(s.Err, hiddenError(s.Hidden))
+}
+
+// refusal reports whether an error is an answer of a broker that another try does not change.
+func refusal(err error) bool {
+	code, is := errors.AsType[*kerr.Error](err)
+	return is && !code.Retriable
+}
+
+func hiddenError(topics []string) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the flow has lost its rights to %s: grant them again, or add the names to topics.exclude",
+		strings.Join(topics, ", "))
 }
 
 // Lost returns the number of offsets in the gaps.
@@ -54,11 +81,15 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 	m := mesh{runner: r, target: s.Target, flow: s.Flow}
 	u, err := m.reach(ctx, s.Source)
 	if err != nil {
+		s.Away = !refusal(err)
 		return err
 	}
 	defer u.admin.Close()
 	stored, err := r.progress(ctx, s.Flow, u)
 	if err != nil {
+		return err
+	}
+	if s.Hidden, err = r.hidden(ctx, s.Flow, stored); err != nil {
 		return err
 	}
 	s.Topics = len(u.topics)
@@ -87,6 +118,32 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
 	})
 	return r.oldest(ctx, s, begin, until)
+}
+
+// hidden returns the topics that a flow has read and may not describe now. A list of all topics leaves them out without an error.
+func (r *Runner) hidden(ctx context.Context, f Flow, p progress) (names []string, err error) {
+	found, err := r.describe(ctx, f.Source, p.unlisted)
+	for name, topic := range found {
+		if errors.Is(topic.Err, kerr.TopicAuthorizationFailed) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, err
+}
+
+// describe asks a cluster about topics by their names, which may repeat.
+func (r *Runner) describe(ctx context.Context, alias string, names []string) (map[string]live.Topic, error) {
+	client, err := r.open(alias, "admin")
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	found, err := live.Describe(ctx, client, slices.Compact(slices.Sorted(slices.Values(names)))...)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", alias, err)
+	}
+	return found, nil
 }
 
 // progress reads what a flow has stored. Topics that it does not copy are taken out of u.
@@ -122,7 +179,15 @@ func (r *Runner) progress(ctx context.Context, f Flow, u *upstream) (p progress,
 			p.next[at.TopicPartition] = max(p.next[at.TopicPartition], b.last.up+b.last.n)
 		}
 	}
-	return p, err
+	if err != nil {
+		return p, err
+	}
+	for tp := range p.next {
+		if _, listed := u.topics[tp.Topic]; !listed && f.copies(tp.Topic, false) {
+			p.unlisted = append(p.unlisted, tp.Topic)
+		}
+	}
+	return p, r.noteDeletedCopies(ctx, f, p.index)
 }
 
 func (r *Runner) meshProgress(ctx context.Context, f Flow, u *upstream) (progress, error) {
@@ -139,6 +204,9 @@ func (r *Runner) meshProgress(ctx context.Context, f Flow, u *upstream) (progres
 	for tp, state := range parts {
 		if next, begun := state.next(u.key(tp.Topic)); begun {
 			p.next[tp], p.held[tp] = next, state.heldBefore(u.key(tp.Topic))
+		}
+		if _, listed := u.topics[tp.Topic]; !listed && state.hasRead(u.cluster) {
+			p.unlisted = append(p.unlisted, tp.Topic)
 		}
 	}
 	p.index, err = r.indexOf(ctx, f.Target, indexTopic)

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,7 +148,11 @@ func (v *verifying) run(ctx context.Context, chosen []string) (err error) {
 			return fmt.Errorf("topic %s: %w", topic.Name, err)
 		}
 	}
-	return nil
+	if len(chosen) > 0 { // Verify names those that no flow finds
+		return nil
+	}
+	hidden, err := v.hidden(ctx, v.Flow, v.progress)
+	return cmp.Or(err, hiddenError(hidden))
 }
 
 var everything, _ = newFilter([]string{".*"}, nil)

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/mirror"
 )
 
-const acceptGapsUsage = "succeed although records are lost to the region"
+const acceptGapsUsage = "succeed although records are lost to the region, or may be"
 
 func promoteCommand() *cobra.Command {
 	var wait time.Duration
@@ -32,7 +32,7 @@ Nothing is stopped: when the lost region is back, the flows carry on.`,
 				return err
 			}
 			for _, f := range t.Flows {
-				if f.Err != nil {
+				if f.Away {
 					fmt.Fprintf(cmd.ErrOrStderr(), "%s is away, and what it had not sent is missing: %v\n", f.Source, faults.Explain(f.Err))
 				}
 			}
@@ -95,8 +95,14 @@ func ready(cmd *cobra.Command, region string, t *mirror.Takeover, acceptGaps boo
 		fmt.Fprintf(cmd.ErrOrStderr(), "These groups still have members, and what they read from now on is read again: %s.\n", strings.Join(t.Busy, ", "))
 	}
 	printGaps(cmd, t.Flows)
+	printDoubts(cmd, t.Flows)
 	if n := t.Missing(); n > 0 {
 		return fmt.Errorf("%s does not have %d records yet: are producers still at work, and does `millrace mirror run` run?", region, n)
+	}
+	for _, f := range t.Flows {
+		if f.Doubt() != nil && !acceptGaps {
+			return fmt.Errorf("it is not known whether %s has all records of %s; --accept-gaps accepts that", region, f.Source)
+		}
 	}
 	if n := t.Lost(); n > 0 && !acceptGaps {
 		return fmt.Errorf("%s will never have the records of %d offsets; all else is ready, and --accept-gaps accepts the loss", region, n)
@@ -115,6 +121,14 @@ func printGaps(cmd *cobra.Command, flows []mirror.Status) {
 		}
 		if more := len(f.Gaps) - listedMost; more > 0 {
 			cmd.PrintErrf("millrace: %s: %d more gaps\n", f.Flow, more)
+		}
+	}
+}
+
+func printDoubts(cmd *cobra.Command, flows []mirror.Status) {
+	for _, f := range flows {
+		if err := f.Doubt(); err != nil {
+			cmd.PrintErrf("millrace: %s: %v\n", f.Flow, faults.Explain(err))
 		}
 	}
 }

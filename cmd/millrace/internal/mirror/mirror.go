@@ -169,6 +169,9 @@ table says how many records a group would read again at most if it went on in an
 					continue
 				}
 				t.Add(f.Flow, f.Topics, f.Records, f.Behind.Round(time.Second), f.Lost())
+				if err := f.Doubt(); err != nil {
+					cmd.PrintErrf("millrace: %s: %v\n", f.Flow, err)
+				}
 			}
 			t.Print(cmd.OutOrStdout())
 			printGaps(cmd, flows)
