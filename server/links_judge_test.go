@@ -220,10 +220,37 @@ func TestAGroupWithMembersHereLosesNoOffsets(t *testing.T) {
 	member := here.Client(append(slices.Clone(impatient), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("prices"))...)
 	here.until("the member", "1", func() string { return fmt.Sprint(member.PollFetches(t.Context()).NumRecords()) })
 	here.link(source, "link.topics=orders", "link.groups=app")
-	here.plans(links.Choice{}, false, "the group app lacks its offsets here")
+	here.plans(links.Choice{}, false, "the group app lacks the source's offset in 1 partition, and is left alone")
 	here.plans(links.Choice{IgnoreGroups: true}, true, "it has members here")
 	member.Close()
 	here.hasCommitted("app", "orders", 0, "1m")
+}
+
+// The link has copied an offset before the group moved with another topic. The group then reads on at the source.
+func TestAGroupWithMembersHereKeepsNoOldOffset(t *testing.T) {
+	t.Parallel()
+	source, here := linkedGroup(t)
+	here.CreateTopic("prices", 1)
+	here.write("prices", 0, "p")
+	member := here.Client(append(slices.Clone(impatient), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("prices"))...)
+	here.until("the member", "1", func() string { return fmt.Sprint(member.PollFetches(t.Context()).NumRecords()) })
+	here.plans(links.Choice{}, true, "it has members here")
+	source.commit("app", "orders", 2, 0)
+	const lacks = "the group app lacks the source's offset in 1 partition, and is left alone"
+	here.plans(links.Choice{}, false, lacks)
+	here.plans(links.Choice{IgnoreGroups: true}, true, lacks)
+	member.Close()
+	here.hasCommitted("app", "orders", 0, "2m")
+}
+
+// A consumer that has moved before the promotion is further here than at the source.
+func TestAGroupThatReadsTheCopyBlocksNoPromotion(t *testing.T) {
+	t.Parallel()
+	_, here := linkedGroup(t)
+	member := here.Client(append(slices.Clone(impatient), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("orders"))...)
+	here.until("the member", "1", func() string { return fmt.Sprint(member.PollFetches(t.Context()).NumRecords()) })
+	here.until("its commit", "<nil>", func() string { return fmt.Sprint(member.CommitUncommittedOffsets(t.Context())) })
+	here.plans(links.Choice{}, true, "it has members here")
 }
 
 // After the swap, the side that has the first record would follow the log start of the side that lacks it.

@@ -215,7 +215,13 @@ func TestALinkCopiesOffsets(t *testing.T) {
 	for _, group := range []string{"app.plain", "app.moved", "app.joined"} {
 		source.commit(group, "orders", 3, 0)
 	}
-	here.commitOnceMore()
+	here.until("the pending offsets", "map[app.joined:1 app.moved:0 app.plain:0]", func() string {
+		pending := make(map[string]int32)
+		for _, g := range here.state(wire.DescribeConfigsRequestLink{Commit: true}).CopiedGroups {
+			pending[g.GroupID] = g.Pending
+		}
+		return fmt.Sprint(pending)
+	})
 	for group, want := range map[string]string{"app.plain": "3m", "app.moved": "2m", "app.joined": "1m", "unwanted": "none"} {
 		here.hasCommitted(group, "orders", 0, want)
 	}

@@ -268,15 +268,21 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 		}
 	}
 	for _, g := range e.round.CopiedGroups {
+		text, alone := "the group "+g.GroupID+" lacks its offsets here", strings.HasPrefix(g.Note, leftAlone)
+		if g.Pending > 0 {
+			text = fmt.Sprintf("the group %s lacks the source's offset in %s", g.GroupID, amount.Of(int64(g.Pending), "partition"))
+		}
+		// Pending leaves out a group that is a share group here, and under an earlier release any that is left alone.
+		lacks := g.Pending > 0 || e.offsets != nil &&
+			slices.ContainsFunc(g.Topics, func(topic string) bool { return chosen(topic) && e.lacksOffsets(g.GroupID, topic) })
 		switch {
 		case len(g.Topics) > 0 && !slices.ContainsFunc(g.Topics, chosen):
+		case alone && lacks && e.IgnoreGroups:
+			all.note("", "%s, and is %s", text, g.Note)
+		case alone && lacks:
+			all.refuse("", "%s, and is %s; stop its clients here, or leave the offsets behind with --ignore-groups", text, g.Note)
 		case g.Pending > 0:
-			text := fmt.Sprintf("the group %s lacks the source's offset in %s", g.GroupID, amount.Of(int64(g.Pending), "partition"))
 			all.waitFor("", "%s", strings.TrimSuffix(text+": "+g.Note, ": "))
-		case strings.HasPrefix(g.Note, leftAlone) && !e.IgnoreGroups && e.offsets != nil &&
-			slices.ContainsFunc(g.Topics, func(topic string) bool { return chosen(topic) && e.lacksOffsets(g.GroupID, topic) }):
-			all.refuse("", "the group %s lacks its offsets here, and is %s; stop its clients here, or leave the offsets behind with "+
-				"--ignore-groups", g.GroupID, g.Note)
 		case g.Note != "":
 			all.note("", "the group %s: %s", g.GroupID, g.Note)
 		}

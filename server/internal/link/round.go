@@ -267,7 +267,8 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 	return results
 }
 
-// send commits the offsets of one group. An offset that is left alone on purpose is not pending.
+// send commits the offsets of one group. An offset that a client has committed here is not pending. One that the group lacks
+// because it has members here is pending: they may read other topics, and would later begin this one at an old offset.
 func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfigsResponseCopiedGroups) {
 	result.Pending, result.Note = c.pending, c.note
 	if len(c.request.Topics) == 0 {
@@ -278,14 +279,16 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 		result.Pending, result.Note = c.pending+int32(len(c.exact)), fmt.Sprintf("its offsets cannot be committed here: %v", err)
 		return
 	}
-	settled := r.settled[result.GroupID]
+	settled, lacked := r.settled[result.GroupID], int32(0)
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			o, exact := c.exact[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.PartitionIndex}]
 			switch {
+			case p.ErrorCode == kafka.UnknownMemberID:
+				lacked++
+				fallthrough
 			case p.ErrorCode == kafka.NonEmptyGroup:
-				result.Pending, result.Note = 0, "left alone: it has members here"
-				return
+				result.Pending, result.Note = lacked, "left alone: it has members here"
 			case p.ErrorCode == kafka.InconsistentGroupProtocol:
 				result.Pending, result.Note = 0, "left alone: it is a share group here"
 				return

@@ -10,8 +10,9 @@ import (
 )
 
 // LinkCommit commits offsets that a link has read at its source. Topics are named by their ids. A group with members here is left alone
-// (NON_EMPTY_GROUP), and so is an offset that a client has committed here (POLICY_VIOLATION). A topic that the link does not copy, as
-// after its promotion, is refused with UNKNOWN_TOPIC_ID.
+// (NON_EMPTY_GROUP, or UNKNOWN_MEMBER_ID where it lacks the source's offset for that reason), and so is an offset that a client
+// has committed here (POLICY_VIOLATION). A topic that the link does not copy, as after its promotion, is refused with
+// UNKNOWN_TOPIC_ID.
 func (c *Coordinator) LinkCommit(request *wire.OffsetCommitRequest, done func(*wire.OffsetCommitResponse, error)) {
 	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		var refusal kafka.ErrorCode
@@ -29,6 +30,8 @@ func (c *Coordinator) LinkCommit(request *wire.OffsetCommitRequest, done func(*w
 				code := refusal
 				if code == kafka.None {
 					code = s.copyOffset(request, t.TopicID, p, now, &res)
+				} else if code == kafka.NonEmptyGroup && s.lacksOffset(request, t.TopicID, p) {
+					code = kafka.UnknownMemberID
 				}
 				topic.Partitions = append(topic.Partitions, wire.OffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex, ErrorCode: code})
 			}
@@ -67,6 +70,19 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 	}
 	res.Records = append(res.Records, where.record(theirs))
 	return kafka.None
+}
+
+// lacksOffset reports whether copyOffset would give the group another position in a partition.
+func (s *Shard) lacksOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire.OffsetCommitRequestPartitions) bool {
+	image := s.c.image.Load()
+	t := image.TopicByID(id)
+	if t == nil || image.LinkOf(t.Name) != r.Link {
+		return false
+	}
+	where, theirs := place{r.GroupID, t.Name, p.PartitionIndex}, Offset{Offset: p.CommittedOffset}
+	ours, has := s.offsets.get(where)
+	since := image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince]
+	return !s.offsets.unstable(where) && (!has || !ours.isOf(id) || ours.Offset != theirs.Offset && replaces(theirs, ours, since))
 }
 
 // replaces reports whether the offset of the source replaces ours. A topic that was linked back at the time since has commits of clients
