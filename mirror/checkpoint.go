@@ -138,6 +138,7 @@ type translation struct {
 	index   index
 	back    *tail // the index of the flow in the other direction, for topics that came from the target
 	reverse index
+	refused error // the source does not let this user read that index; only groups with offsets in such topics need it
 }
 
 type checkpointKey struct {
@@ -284,7 +285,11 @@ func (k *translation) read(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the offset syncs: %w", err)
 	}
-	return errors.Join(k.exact.readIndex(ctx, k.index), k.back.readIndex(ctx, k.reverse))
+	err, k.refused = k.back.readIndex(ctx, k.reverse), nil
+	if errors.Is(err, kerr.TopicAuthorizationFailed) { // also the answer for a topic that does not exist
+		err, k.refused = nil, err
+	}
+	return errors.Join(k.exact.readIndex(ctx, k.index), err)
 }
 
 // learn takes an offset sync. Checkpoints in a partition whose offsets have gone back are void: they may point past unread records.
@@ -476,6 +481,9 @@ func (k *translation) checkpoints(ctx context.Context) (news []checkpoint, err e
 		}
 		for _, o := range fetched[group].Fetched.Offsets().Sorted() {
 			if to := k.flow.counterpart(o.Topic); to != "" && o.At >= 0 {
+				if k.refused != nil && k.flow.returns(o.Topic) != "" {
+					return nil, fmt.Errorf("translating the offsets of the group %s in %s: %w", group, o.Topic, k.refused)
+				}
 				all, counterparts[o.Topic] = append(all, committed{k.flow.Source, group, o}), to
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -123,6 +124,60 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 		}
 	}
 	m.verify()
+}
+
+func TestAGroupLeavesALostRegion(t *testing.T) {
+	t.Parallel()
+	m := startRegions(t, map[string]string{"sync.group.offsets.enabled": "false", "emit.checkpoints.interval.seconds": "1"}, "eu", "us")
+	produce(t, m.clusters["eu"], &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"})
+	read(t, m.clusters["us"], "orders", 2)
+	commitAt(t, m.clusters["eu"], "orders", 1)
+	testrun.Await(t, patience, "a checkpoint", func() bool {
+		ends, _ := kadm.NewClient(m.clusters["us"].Client()).ListEndOffsets(t.Context(), "eu.checkpoints.internal")
+		end, _ := ends.Lookup("eu.checkpoints.internal", 0)
+		return end.Offset > 0
+	})
+	m.stop()
+	m.clusters["eu"].StopNode(1)
+	took, err := m.runner.Promote(t.Context(), "us", patience)
+	if err != nil || !took.Flows[0].Away || fmt.Sprint(took.Moved) != "[readers]" {
+		t.Fatalf("%+v %v", took, err)
+	}
+}
+
+func commitAt(t *testing.T, c *kafkatest.Cluster, topic string, at int64) {
+	t.Helper()
+	offsets := kadm.Offsets{}
+	offsets.AddOffset(topic, 0, at, -1)
+	testrun.Await(t, patience, "the commit", func() bool {
+		return kadm.NewClient(c.Client()).CommitAllOffsets(t.Context(), "readers", offsets) == nil
+	})
+}
+
+func TestOnlyGroupsThatGoBackNeedTheIndexInTheSource(t *testing.T) {
+	t.Parallel()
+	const index = "mm2-offset-index.B.internal"
+	a := kafkatest.Start(t, kafkatest.Property("allow.everyone.if.no.acl.found", "true"),
+		kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
+	b := kafkatest.Start(t)
+	admin := kadm.NewClient(a.Client())
+	rule := kadm.NewACLs().Topics(index).ResourcePatternType(kadm.ACLPatternLiteral).Deny("User:*").DenyHosts("*").Operations(kadm.OpAll)
+	if _, err := admin.CreateACLs(t.Context(), rule); err != nil {
+		t.Fatal(err)
+	}
+	a.CreateTopic("t", 2)
+	produce(t, a, numbered("t", 0, 10)...)
+	commitAt(t, a, "t", 4)
+	r, _ := run(t, a, b, "A->B.enabled=true\nemit.heartbeats.enabled=false\nsync.group.offsets.enabled=false")
+	read(t, b, "A.t", 10)
+	if took, err := r.Promote(t.Context(), "B", patience); err != nil || fmt.Sprint(took.Moved) != "[readers]" {
+		t.Fatalf("%+v %v", took, err)
+	}
+	a.CreateTopic("B.t", 1)
+	commitAt(t, a, "B.t", 0)
+	if _, err := r.Promote(t.Context(), "B", patience); err == nil || !strings.Contains(err.Error(), index) {
+		t.Errorf("with a group that goes back: %v", err)
+	}
 }
 
 func (m *regions) verify() {

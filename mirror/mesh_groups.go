@@ -244,8 +244,9 @@ func (f *following) sharpen(ctx context.Context, s *step) error {
 	return nil
 }
 
-// look finds out where the groups of the upstreams resume in the region. err names the upstreams that cannot be reached.
-func (f *following) look(ctx context.Context) (steps []step, from []committed, err error) {
+// look finds out where the groups of the upstreams resume in the region. It does not ask the upstreams in except. err names the
+// others that cannot be reached.
+func (f *following) look(ctx context.Context, except ...string) (steps []step, from []committed, err error) {
 	target, err := f.region(ctx, f.mesh.target)
 	if err != nil {
 		return nil, nil, err
@@ -253,6 +254,9 @@ func (f *following) look(ctx context.Context) (steps []step, from []committed, e
 	all := map[checkpointKey]*reading{}
 	var away []error
 	for _, alias := range append([]string{f.mesh.target}, f.mesh.from...) {
+		if slices.Contains(except, alias) {
+			continue
+		}
 		g := target
 		if alias != f.mesh.target {
 			if g, err = f.region(ctx, alias); err != nil {

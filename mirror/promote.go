@@ -204,7 +204,13 @@ func (m *mesh) moveGroups(ctx context.Context, flows []Status) ([]string, error)
 	defer f.Close()
 	ctx, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(c))
 	defer cancel()
-	steps, _, err := f.look(ctx)
+	var unchecked []string // their groups get the last checkpoints
+	for _, s := range flows {
+		if s.Err != nil {
+			unchecked = append(unchecked, s.Source)
+		}
+	}
+	steps, _, err := f.look(ctx, unchecked...)
 	if f.regions[m.target] == nil {
 		return nil, err
 	}

@@ -82,8 +82,7 @@ func takeOver(cmd *cobra.Command, args []string, wait time.Duration) (*mirror.Ta
 		return nil, err
 	}
 	r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
-	t, err := r.Promote(cmd.Context(), args[1], wait)
-	return t, faults.Explain(err)
+	return r.Promote(cmd.Context(), args[1], wait) // faults.Explain would drop the names of topics and groups
 }
 
 // ready says what clients find in the region, and fails if records are missing.
