@@ -1,6 +1,7 @@
 package file
 
 import (
+	"compress/gzip"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
@@ -249,4 +251,80 @@ func TestAFileThatIsGoneBeforeItsEndCountsAsSkipped(t *testing.T) {
 	if got := texts(s.Poll(1)); got[0] != "two" || skipped.Load() != 1 {
 		t.Errorf("read %q, with %d skipped", got, skipped.Load())
 	}
+}
+
+// aged writes a file that was last changed some hours ago. It is compressed if its name says so.
+func aged(t *testing.T, name, text string, hours time.Duration) {
+	t.Helper()
+	if strings.HasSuffix(name, ".gz") {
+		var packed strings.Builder
+		w := gzip.NewWriter(&packed)
+		w.Write([]byte(text))
+		w.Close()
+		text = packed.String()
+	}
+	write(t, name, text)
+	if err := os.Chtimes(name, time.Time{}, time.Now().Add(-hours*time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A task that is paused, or waits for Kafka, keeps its file open while later rotations compress or remove it.
+func TestRotationsPassATaskThatIsBehind(t *testing.T) {
+	for _, c := range []struct {
+		own, between string // the names of the open file's text and of the next rotation
+		want         []string
+		skipped      int64
+	}{
+		{".2.gz", ".1", []string{"two", "three"}, 0},
+		{".2", ".1", []string{"two", "three"}, 0},
+		{".2.gz", ".1.gz", []string{"three"}, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.log")
+			aged(t, name+".3.gz", "history\n", 5)
+			aged(t, name+".4", "history\n", 6)
+			aged(t, name, "one\n", 4)
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			s.Poll(1)
+			aged(t, name+c.own, "one\n", 3)
+			if err := os.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+			aged(t, name+c.between, "two\n", 2)
+			aged(t, name, "three\n", 1)
+			if got := settled(s); !slices.Equal(got, c.want) || int64(skipped.Load()) != c.skipped {
+				t.Errorf("%v: read %q, with %d skipped", c, got, skipped.Load())
+			}
+		})
+	}
+}
+
+// settled returns what comes until several grace periods have passed. It needs a bubble.
+func settled(s *connecttest.Source) (got []string) {
+	for range 10 {
+		got = append(got, texts(s.Quiet())...)
+		time.Sleep(gracePeriod)
+	}
+	return got
+}
+
+// Apache's rotatelogs and cronolog write to files with dates, and link the plain name to the newest.
+func TestTheNameIsALinkToTheNewestFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		name := filepath.Join(t.TempDir(), "app.log")
+		s := source1(t, name)
+		for day := 1; day <= 3; day++ {
+			dated, line := fmt.Sprint(name, ".2024-01-0", day), fmt.Sprint("day ", day)
+			aged(t, dated, line+"\n", 0)
+			os.Remove(name)
+			if err := os.Link(dated, name); err != nil {
+				t.Fatal(err)
+			}
+			if got := settled(s); !slices.Equal(got, []string{line}) {
+				t.Errorf("read %q on %s", got, line)
+			}
+		}
+	})
 }

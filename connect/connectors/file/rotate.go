@@ -1,6 +1,7 @@
 package file
 
 import (
+	"compress/gzip"
 	"errors"
 	"io"
 	"io/fs"
@@ -47,15 +48,18 @@ func (s *source) find() error {
 		}
 		return nil
 	}
-	for _, name := range s.rotatedFiles() {
-		old, err := s.within.Open(name, os.O_RDONLY)
+	for _, r := range s.rotatedFiles() {
+		if r.packed() {
+			continue
+		}
+		old, err := s.within.Open(r.name, os.O_RDONLY)
 		if err != nil {
 			continue
 		}
 		if s.head.Size > 0 && s.fits(old) {
 			f.Close()
 			s.file, s.old = old, true
-			s.Event("reading continues in a file that was rotated", "file", name, "position", s.pos)
+			s.Event("reading continues in a file that was rotated", "file", r.name, "position", s.pos)
 			return nil
 		}
 		old.Close()
@@ -66,59 +70,103 @@ func (s *source) find() error {
 	return nil
 }
 
-// rotatedFiles are the files that had this name before, the oldest first. Those that are compressed are left out.
-func (s *source) rotatedFiles() []string {
+// rotatedFile is a file with the source's name and the suffix of a rotation.
+type rotatedFile struct {
+	name string
+	info fs.FileInfo
+}
+
+func (r rotatedFile) packed() bool { return rotation.IsCompressed(r.name) }
+
+// number returns the 2 of app.log.2 and of app.log.2.gz.
+func (r rotatedFile) number() (int, error) {
+	name := r.name
+	if r.packed() {
+		name = strings.TrimSuffix(name, filepath.Ext(name))
+	}
+	return strconv.Atoi(strings.TrimPrefix(filepath.Ext(name), "."))
+}
+
+// rotatedFiles are the files that had this name before, the oldest first.
+func (s *source) rotatedFiles() []rotatedFile {
 	dir, base := filepath.Split(s.name)
 	entries, err := os.ReadDir(filepath.Clean(dir + "."))
 	if err != nil {
 		return nil
 	}
-	type aged struct {
-		name string
-		info fs.FileInfo
-	}
-	var files []aged
+	var files []rotatedFile
 	for _, e := range entries {
 		rest, found := strings.CutPrefix(e.Name(), base)
-		if !found || !rotation.IsSuffix(rest) || rotation.IsCompressed(rest) {
+		if !found || !rotation.IsSuffix(rest) {
 			continue
 		}
 		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
-			files = append(files, aged{filepath.Join(dir, e.Name()), info})
+			files = append(files, rotatedFile{filepath.Join(dir, e.Name()), info})
 		}
 	}
-	slices.SortFunc(files, func(a, b aged) int {
+	slices.SortFunc(files, func(a, b rotatedFile) int {
 		if age := a.info.ModTime().Compare(b.info.ModTime()); age != 0 {
 			return age
 		}
-		x, errX := strconv.Atoi(strings.TrimPrefix(filepath.Ext(a.name), "."))
-		y, errY := strconv.Atoi(strings.TrimPrefix(filepath.Ext(b.name), "."))
+		x, errX := a.number()
+		y, errY := b.number()
 		if errX == nil && errY == nil { // .2 was .1 before
 			return y - x
 		}
 		return strings.Compare(a.name, b.name)
 	})
-	names := make([]string, len(files))
-	for i, f := range files {
-		names[i] = f.name
-	}
-	return names
+	return files
 }
 
-// after opens the rotated file that came after this one, and nil if that is the one with the name itself.
-func (s *source) after(here fs.FileInfo) *os.File {
-	found := false
-	for _, name := range s.rotatedFiles() {
-		info, err := os.Stat(name)
+// after opens the rotated file that came after the open one, and nil if that is the one with the name itself. It also returns the
+// compressed files between the two, which the source does not read.
+func (s *source) after(here fs.FileInfo) (next *os.File, packed []string) {
+	files := s.rotatedFiles()
+	at := slices.IndexFunc(files, func(r rotatedFile) bool { return os.SameFile(r.info, here) })
+	live, _ := os.Stat(s.name)
+	for _, r := range files[at+1:] {
 		switch {
-		case err != nil:
-		case os.SameFile(info, here):
-			found = true
-		case found:
-			if f, err := s.within.Open(name, os.O_RDONLY); err == nil {
-				return f
+		case at < 0 && !r.info.ModTime().After(here.ModTime()): // the open file was compressed or removed, so only its time places it
+		case live != nil && os.SameFile(r.info, live): // the name is a link to the newest file
+			return nil, packed
+		case r.packed():
+			packed = append(packed, r.name)
+		default:
+			f, err := s.within.Open(r.name, os.O_RDONLY)
+			if err != nil {
+				continue
 			}
+			if at >= 0 || s.head.Size == 0 || !s.fits(f) {
+				return f, packed
+			}
+			f.Close() // a copy of the removed file
 		}
 	}
-	return nil
+	return nil, packed
+}
+
+// passOver reports a compressed file that is left out, unless it has the text of the open file.
+func (s *source) passOver(name string) {
+	if filepath.Ext(name) == ".gz" { // the programs for other formats keep the time of the original
+		start, err := s.unpackStart(name)
+		if err != nil || len(start) == 0 || s.head.Size > 0 && s.head.Begins(start) { // after an error it may still be written
+			return
+		}
+	}
+	s.Event("a rotated file was compressed before it was read: its lines are left out", "file", name)
+	s.Skipped(1, rotation.Lost)
+}
+
+// unpackStart returns the first bytes of the text in a gzip file.
+func (s *source) unpackStart(name string) ([]byte, error) {
+	f, err := s.within.Open(name, os.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := gzip.NewReader(f)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.LimitReader(text, rotation.FingerprintSize))
 }

@@ -181,7 +181,7 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 	if s.gone.IsZero() {
 		s.gone = time.Now()
 	}
-	next := s.after(here)
+	next, packed := s.after(here)
 	defer func() {
 		if next != nil && next != s.file {
 			next.Close()
@@ -194,6 +194,9 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 	records, err := s.read(true)
 	if len(records) > 0 || err != nil {
 		return records, err
+	}
+	for _, name := range packed {
+		s.passOver(name)
 	}
 	s.leave()
 	s.pos, s.head = 0, rotation.Fingerprint{}
