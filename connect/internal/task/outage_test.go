@@ -111,3 +111,57 @@ func TestASinkGetsTheRecordsBehindATruncation(t *testing.T) {
 		})
 	}
 }
+
+// holder stores the records of its first assignment, and keeps later ones open, as a sink does that writes large files.
+type holder struct {
+	journal
+	task *connect.SinkContext
+}
+
+func (h *holder) Put(_ context.Context, records []connect.SinkRecord) error {
+	if last := records[len(records)-1].Mark; slices.Contains(h.calls, "lost") {
+		h.task.Hold(last)
+	} else {
+		h.task.DoneThrough(last)
+	}
+	return nil
+}
+
+func TestATruncationTakesTheCommittedOffsetBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		c.CreateTopic("words", 1)
+		if err := c.Client(kgo.DefaultProduceTopic("words")).ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{},
+			&kgo.Record{}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		clients := make(chan *kgo.Client, 1)
+		open := func(_ context.Context, _ connect.Config, task *connect.SinkContext) (connect.SinkTask, error) {
+			return &holder{task: task}, nil
+		}
+		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open, Async: true},
+			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
+				member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words")}
+				client, err := kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
+				clients <- client
+				return client, err
+			},
+		}
+		s.FlushInterval = time.Second
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		ended := make(chan error)
+		go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
+		time.Sleep(time.Minute)
+		(<-clients).SetOffsets(map[string]map[int32]kgo.EpochOffset{"words": {0: {Epoch: -1, Offset: 2}}})
+		time.Sleep(time.Minute)
+		stop()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+		offsets, err := kadm.NewClient(c.Client()).FetchOffsets(t.Context(), "sink")
+		if at, _ := offsets.Lookup("words", 0); err != nil || at.At != 2 {
+			t.Errorf("the offset %d is committed, and the records from 2 on are not stored: %v", at.At, err)
+		}
+	})
+}

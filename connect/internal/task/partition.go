@@ -258,7 +258,10 @@ func (r *sink) startOver(p *part, from int64) {
 	r.assigned(one)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// The group may have an offset beyond from. The next commit must take it back, even if no record is done by then.
+	committed := p.committed
 	p = r.parts[p.from]
+	p.committed, r.soon = committed, true
 	if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
 		p.seeking, p.seek = true, min(next, from)
 	}
