@@ -206,7 +206,7 @@ func (s *sink) send(ctx context.Context, b *batch) error {
 	return nil
 }
 
-// deliver repeats a request until it succeeds, the service refuses it, or the retries are used up.
+// deliver repeats a request until it succeeds, the service refuses it, or the retries are used up. refused blames the records.
 func (s *sink) deliver(ctx context.Context, b *batch) (refused bool, err error) {
 	const longest = 5 * time.Minute
 	pause := s.backoff
@@ -219,7 +219,7 @@ func (s *sink) deliver(ctx context.Context, b *batch) (refused bool, err error) 
 		if err == nil {
 			err = redact.Error(fmt.Errorf("%s %s was answered with %d", b.method, b.url, status))
 			if stale := status == http.StatusUnauthorized && s.login.forget(); !stale && !s.retryOn.has(status) {
-				return true, err
+				return !ofAccess(status), err
 			}
 		}
 		if failures >= s.retries {
@@ -238,6 +238,11 @@ func (s *sink) deliver(ctx context.Context, b *batch) (refused bool, err error) 
 		}
 		pause = min(2*pause, longest)
 	}
+}
+
+// ofAccess reports whether a status is about the login or its rights. All records would get it, so errors.tolerance must not skip them.
+func ofAccess(status int) bool {
+	return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusProxyAuthRequired
 }
 
 // request sends a request once. wait is the Retry-After of the response.

@@ -156,6 +156,16 @@ func TestDeadServiceFailsTheTask(t *testing.T) {
 	}
 }
 
+func TestARefusedLoginRejectsNoRecord(t *testing.T) {
+	for _, status := range []int{401, 403, 407} {
+		k := connecttest.NewSink(t, Sink, props(serve(t, func(int, string) int { return status })))
+		err := k.Err(connecttest.Records("t", "a")...)
+		if !strings.Contains(err.Error(), fmt.Sprint("answered with ", status)) || len(k.Rejected()) > 0 {
+			t.Errorf("%d records are rejected: %v", len(k.Rejected()), err)
+		}
+	}
+}
+
 func TestLogins(t *testing.T) {
 	for want, more := range map[string][]string{
 		"Basic dTpw": {"auth.type", "BASIC", "connection.user", "u", "connection.password", "p"},

@@ -126,6 +126,9 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 func (s *sink) transaction(ctx context.Context, rows []row) (err error) {
 	if s.conn == nil || s.conn.IsClosed() {
 		if s.conn, err = redial(ctx, &s.t.TaskContext, s.c, "millrace-jdbc-sink"); err != nil {
+			if classify(err) == badRecord { // a wrong setting of the session has the class of wrong data, and so has a login trigger
+				return errorf(fatal, "%w", err)
+			}
 			return err
 		}
 		clear(s.tables)
