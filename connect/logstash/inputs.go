@@ -39,6 +39,7 @@ func (m *mover) inputs() (sources []*connector, feeds []*feed) {
 		}
 	}
 	if own || number == 0 {
+		m.keepOrder(sources)
 		feeds = slices.Insert(feeds, 0, &feed{props: map[string]string{"topics": m.name}, summary: "topic " + m.name})
 	}
 	return sources, feeds

@@ -83,7 +83,6 @@ func (m *mover) move() {
 	}
 	m.chooseECS()
 	sources, feeds := m.inputs()
-	m.keepOrder(sources)
 	m.filters()
 	sinks := m.outputs(sources, feeds)
 	text := m.text()

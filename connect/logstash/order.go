@@ -31,10 +31,17 @@ func orderNote(output *pipeline.Plugin, option, topic string) string {
 }
 
 // keepOrder gives the topic of the sources one partition if the pipeline relies on the order of events.
+// Without a source, as for stdin, the user creates the topic.
 func (m *mover) keepOrder(sources []*connector) {
 	ordered := m.settings["pipeline.workers"] == "1"
 	for _, f := range m.files {
-		if output, option := needsOrder(f.Tree); output != nil && !ordered && len(sources) > 0 {
+		switch output, option := needsOrder(f.Tree); {
+		case output == nil:
+		case len(sources) == 0:
+			m.note(placeOf(output.Start), false, "%s: %s makes the order of events matter, so create the topic %s with one partition. "+
+				"With more, old events can overwrite new ones.", output.Name, option, m.name)
+			return
+		case !ordered:
 			ordered = true
 			m.note(placeOf(output.Start), false, "%s", orderNote(output, option, m.name))
 		}
