@@ -158,12 +158,13 @@ func (k *kv) read(e *event, text string, into *node, depth int) {
 	if depth > maxPath || !e.matches(k.between, text) {
 		return
 	}
+	scan := k.pair.Scan(text) // each bracket that is not closed has the search read to the end
 	for from := 0; ; {
-		spans := e.search(k.pair, text, from)
-		if spans == nil {
+		spans := scan.Find(&e.account, e.spans, from)
+		if e.step(1); spans == nil {
 			return
 		}
-		from = spans[1]
+		e.spans, from = spans, spans[1]
 		key, content := text[max(spans[2], 0):max(spans[3], 0)], ""
 		for groups := spans[4:]; len(groups) > 0; groups = groups[2:] {
 			if groups[0] >= 0 {

@@ -40,7 +40,6 @@ func TestACostlyEventIsAnErrorAndTheNextOneIsNot(t *testing.T) {
 			`{"n":[` + strings.Repeat(`"1e999",`, 2000) + `1]}`, "memory"},
 		"an expression of the event": {`mutate { gsub => [ "a", "%{b}", "" ] }`, `{"a":"a","b":"(?:ab|c){5000}"}`, "memory"},
 		"a deep stack":               {`if [message] =~ /^(?:(a)|(a)b|[ac])*$/ { drop {} }`, strings.Repeat("a", 60_000), "memory"},
-		"open brackets":              {`kv {}`, strings.Repeat("a=( ", 2000), "steps"},
 		"a search to the end":        {`mutate { gsub => [ "message", "a*b|a", "" ] }`, long, "steps"},
 		"duplicates":                 {`kv { allow_duplicate_values => false }`, numbered(3000, "a=%d "), "steps"},
 		"networks of the event": {`cidr { address_field => "list" network => "%{n}" }`,
@@ -124,6 +123,9 @@ func TestFiltersGrowLinearly(t *testing.T) {
 			continue
 		}
 		grows(f.name, f.name+" { "+in.options+" }", Settings{Plain: f != &deDotFilter, GeoIPDatabase: database}, text)
+	}
+	for _, part := range []string{"a=( ", `a=[ b=< c=\" `} {
+		grows("kv with "+part, "kv {}", Settings{Plain: true}, func(n int) string { return strings.Repeat(part, n) })
 	}
 	grows("the codec event", "", Settings{}, members)
 	grows("the codec plain", "", Settings{Plain: true}, func(n int) string { return strings.Repeat("\xff", n) })

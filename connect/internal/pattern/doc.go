@@ -11,7 +11,7 @@
 // in proportion to the text. A text that needs more is matched again by the linear one, which remembers the outcome of each
 // branch at each position (memo.go). So the time grows linearly with the text, and no match needs a timeout. The exception is a
 // capture inside an atomic group or a look-around: such a group is run again from each position, which can take quadratic time.
-// So can a loop over all matches. A caller bounds both with a work.Account, which each search charges.
+// So can a loop over all matches, unless it uses a Scan. A caller bounds both with a work.Account, which each search charges.
 // Back references are refused, because with them the outcome of a branch depends on the captures.
 //
 // As in Ruby, \w, \d and \s are ASCII, \b and [[:alpha:]] know Unicode, \h is a hex digit, and ^ and $ match at each line.

@@ -8,10 +8,11 @@ package pattern
 type memo struct {
 	failures []table[uint64] // by branch: a bit for each position
 	ends     []table[int32]  // by branch: the end + 1 for each position
+	shared   bool            // it belongs to a Scan, and serves all its searches
 }
 
 func newMemo(branches int) memo {
-	return memo{make([]table[uint64], branches), make([]table[int32], branches)}
+	return memo{failures: make([]table[uint64], branches), ends: make([]table[int32], branches)}
 }
 
 func (m *memo) failed(in *instruction, pos int) bool {

@@ -139,13 +139,18 @@ func (m *machine) release() {
 
 // search leaves the offsets of the first match in m.slots.
 func (re *Regexp) search(m *machine, a *work.Account, s string, from int) bool {
-	// A step is a branch, a frame or a byte of a run. A line that fits its expression takes about two for each byte.
-	const stepsAtLeast, stepsPerByte = 4096, 48
-	found := re.searchWithin(m, a, re.fast, s, from, stepsAtLeast+stepsPerByte*min(len(s)-from, math.MaxInt/(4*stepsPerByte)))
+	found := re.searchWithin(m, a, re.fast, s, from, fastSteps(len(s)-from))
 	if found || m.steps >= 0 || a != nil && a.Err() != nil {
 		return found
 	}
 	return re.searchWithin(m, a, re.linear(), s, from, math.MaxInt/2)
+}
+
+// fastSteps returns the steps that the fast program may take for a text of this length.
+func fastSteps(length int) int {
+	// A step is a branch, a frame or a byte of a run. A line that fits its expression takes about two for each byte.
+	const stepsAtLeast, stepsPerByte = 4096, 48
+	return stepsAtLeast + stepsPerByte*min(length, math.MaxInt/(4*stepsPerByte))
 }
 
 // searchWithin runs a program for at most so many steps. When the stack is full, it charges a larger one and begins again.
@@ -173,7 +178,7 @@ func (re *Regexp) searchWithin(m *machine, a *work.Account, p *program, s string
 
 func (re *Regexp) searchWith(m *machine, p *program, s string, from, steps int) bool {
 	m.program, m.text, m.from, m.steps, m.stack = p, s, from, steps, m.stack[:0]
-	if p != re.fast {
+	if p != re.fast && !m.memo.shared {
 		m.memo = newMemo(p.branches)
 	}
 	if cap(m.slots) < p.slots {
