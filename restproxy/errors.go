@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,6 +29,15 @@ func (e *apiError) ofRecord() *apiError {
 		return &apiError{e.status, e.status, fmt.Sprintf("Error: %d : %s", e.Code, e.Message)}
 	}
 	return e
+}
+
+// brief returns the error without the middle of a long message, which may quote a whole schema.
+func (e *apiError) brief() *apiError {
+	const end = 1 << 10
+	if len(e.Message) <= 2*end {
+		return e
+	}
+	return &apiError{e.status, e.Code, strings.ToValidUTF8(e.Message[:end]+"…"+e.Message[len(e.Message)-end:], "")}
 }
 
 // errorCode makes errors of one code. Its first three digits are the HTTP status.

@@ -55,3 +55,20 @@ func TestARequestWithoutMemoryMovesNoRecords(t *testing.T) {
 		t.Errorf("with memory: %.200s", got)
 	}
 }
+
+func TestTheEntriesOfABatchAreWithinTheMemory(t *testing.T) {
+	p := startWithin(t, front.NewMemory(512<<10, nil))
+	path := p.clusterPath() + "/topics/t/records:batch"
+	schema := `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"string","default":"` +
+		strings.Repeat("x", 50_000) + `"}]}}`
+	batch := func(values ...string) string {
+		for i, value := range values {
+			values[i] = fmt.Sprintf(`{"id":"%d","value":{%s}}`, i, value)
+		}
+		return `{"entries":[` + strings.Join(values, ",") + `]}`
+	}
+	p.expect("POST", path, v3, batch(`"type":"AVRO","data":[],"schema":`+strconv.Quote(schema)), `207 .*"offset":0,.*`)
+	items := func(n int) string { return `"data":[{}` + strings.Repeat(",{}", n-1) + `]` }
+	p.expect("POST", path, v3, batch(items(15), items(6), items(6)), `207 .*"id":"0".*has not written it.*"offset":1,.*"offset":2,.*`)
+	p.expect("POST", path, v3, batch(`"schema_id":1,"subject":"other"`), `207 .*Error when fetching.*x…x.*does not have the schema.*`)
+}

@@ -22,6 +22,9 @@ import (
 // streamAhead is how many records of a stream may be on their way to the cluster. A client that sends more waits.
 const streamAhead = 1000
 
+// readMost bounds a read from a stream, and so what is read ahead of a record and stays in memory after it.
+const readMost = 64 << 10
+
 // recordV3 is a record that version 3 writes.
 type recordV3 struct {
 	Partition *int32       `json:"partition_id"`
@@ -46,6 +49,13 @@ type dataV3 struct {
 	Version  *int            `json:"schema_version"`
 	Schema   *string         `json:"schema"`
 	Data     json.RawMessage `json:"data"`
+}
+
+func (d *dataV3) length() int {
+	if d == nil {
+		return 0
+	}
+	return len(d.Data)
 }
 
 // instant is a time in JSON: in the form of RFC 3339, or in seconds.
@@ -89,10 +99,9 @@ type writtenV3 struct {
 	Value     *writtenData `json:"value,omitempty"`
 }
 
-// sending is a record on its way.
+// sending is a record on its way. A request has up to a thousand, so it keeps neither the record nor a long error.
 type sending struct {
 	answer writtenV3
-	record *kgo.Record
 	err    error
 	done   chan struct{}
 }
@@ -101,19 +110,25 @@ type sending struct {
 func (p *Proxy) send(ctx context.Context, cluster, topic string, given *recordV3) *sending {
 	s := &sending{answer: writtenV3{Cluster: cluster, Topic: topic}, done: make(chan struct{})}
 	r := &kgo.Record{Topic: topic, Partition: anyPartition}
-	if s.err = p.fill(ctx, r, given, &s.answer); s.err != nil {
-		close(s.done)
-		return s
+	if err := p.fill(ctx, r, given, &s.answer); err != nil {
+		return failed(err)
 	}
+	// The defaults of a schema can make a record far longer than its JSON. It counts here until the client's buffer has it.
+	release, held := front.Hold(ctx, int64(len(r.Key)+len(r.Value)-given.Key.length()-given.Value.length()))
+	if !held {
+		return failed(errBusy.with("The proxy has no memory for this record, and has not written it; try again soon."))
+	}
+	defer release()
 	asked := r.Partition
-	s.record = r
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
-	p.writer.ProduceWithin(ctx, r, func(_ *kgo.Record, err error) {
+	p.writer.ProduceWithin(ctx, r, func(r *kgo.Record, err error) {
 		defer close(s.done)
 		cancel()
 		if err != nil {
 			s.err = writeProblem(topic, asked, err)
+			return
 		}
+		s.answer.Partition, s.answer.Offset, s.answer.Timestamp = r.Partition, r.Offset, javaTime(r.Timestamp)
 	})
 	return s
 }
@@ -224,9 +239,6 @@ func (s *schemas) named(ctx context.Context, topic string, key bool, d *dataV3) 
 // result waits for the record and returns the answer.
 func (s *sending) result() (writtenV3, error) {
 	<-s.done
-	if s.err == nil {
-		s.answer.Partition, s.answer.Offset, s.answer.Timestamp = s.record.Partition, s.record.Offset, javaTime(s.record.Timestamp)
-	}
 	return s.answer, s.err
 }
 
@@ -248,9 +260,39 @@ func (b *bounded) Read(into []byte) (int, error) {
 	if b.read >= b.most {
 		return 0, errTooLarge.with("Produce request size is larger than allowed threshold")
 	}
-	n, err := b.from.Read(into[:min(int64(len(into)), b.most-b.read)])
+	n, err := b.from.Read(into[:min(int64(len(into)), b.most-b.read, readMost)])
 	b.read += int64(n)
 	return n, err
+}
+
+// splitter cuts a stream into its records.
+type splitter struct {
+	from    bounded
+	longest int64
+	decoder *json.Decoder
+	source  io.Reader // of the decoder
+	offset  int64     // of the stream, at which the decoder began
+}
+
+func newSplitter(from io.Reader, longest int64) *splitter {
+	s := &splitter{from: bounded{from: from}, longest: longest}
+	s.source = &s.from
+	s.decoder = json.NewDecoder(s.source)
+	return s
+}
+
+// next returns the next record. A decoder keeps the buffer of its longest record, so a new one takes over after a long record.
+func (s *splitter) next() (text json.RawMessage, err error) {
+	const long = 64 << 10
+	began := s.offset + s.decoder.InputOffset()
+	s.from.most = began + s.longest
+	err = s.decoder.Decode(&text)
+	if end := s.offset + s.decoder.InputOffset(); end-began > long {
+		ahead, _ := io.ReadAll(s.decoder.Buffered())
+		s.source, s.offset = io.MultiReader(bytes.NewReader(ahead), s.source), end
+		s.decoder = json.NewDecoder(s.source)
+	}
+	return text, err
 }
 
 // produceStream answers a stream of records, each as soon as it is written, while the client may send more.
@@ -290,11 +332,9 @@ func (p *Proxy) produceStream(w http.ResponseWriter, r *http.Request) {
 	}()
 	held := p.memory.Body(r.Body)
 	defer held.Release()
-	from := &bounded{from: held, most: p.cfg.Limits.Body}
-	d := json.NewDecoder(from)
+	records := newSplitter(held, p.cfg.Limits.Body)
 	for {
-		var text json.RawMessage
-		err := d.Decode(&text)
+		text, err := records.next()
 		if err == io.EOF || err != nil && (r.Context().Err() != nil || p.streams.Err() != nil) {
 			return
 		}
@@ -309,23 +349,24 @@ func (p *Proxy) produceStream(w http.ResponseWriter, r *http.Request) {
 			answers <- failed(told)
 			return
 		}
-		held.Release()
-		from.most = d.InputOffset() + p.cfg.Limits.Body
 		var given recordV3
 		if err = checkJSON(text); err == nil {
 			err = decodeJSON(text, &given)
 		}
+		var s *sending
 		if err != nil {
-			answers <- failed(err)
-			continue
+			s = failed(err)
+		} else {
+			s = p.send(r.Context(), cluster, r.PathValue("topic"), &given)
 		}
-		answers <- p.send(r.Context(), cluster, r.PathValue("topic"), &given)
+		held.Release() // only now, since send waits while the client's buffer is full
+		answers <- s
 	}
 }
 
 // failed is a record that was refused.
 func failed(err error) *sending {
-	s := &sending{err: err, done: make(chan struct{})}
+	s := &sending{err: problem(err).brief(), done: make(chan struct{})}
 	close(s.done)
 	return s
 }

@@ -2,6 +2,7 @@ package restproxy
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,7 +38,7 @@ type registered struct {
 type schemaName struct {
 	subject string
 	id      int
-	text    string
+	text    [sha256.Size]byte // a digest, since clients can write one schema in many long ways
 	format  format
 }
 
@@ -108,7 +109,7 @@ func (s *schemas) byText(ctx context.Context, f format, text string, subject fun
 		return nil, badRequest("Error parsing schema with format = %s: %v", f, err)
 	}
 	under := subject(name)
-	return s.remember(schemaName{subject: under, text: text, format: f}, func() (*registered, error) {
+	return s.remember(schemaName{subject: under, text: sha256.Sum256([]byte(text)), format: f}, func() (*registered, error) {
 		found, err := s.client.LookupSchema(ctx, under, schema)
 		if err != nil {
 			if _, err = s.client.RegisterSchema(ctx, under, schema, -1, 0); err == nil {
