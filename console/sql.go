@@ -9,7 +9,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query"
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -20,6 +22,8 @@ const (
 	sqlMemory = 64 << 20
 	sqlRows   = 1000
 	sqlAnswer = 32 << 20 // bytes of its texts as JSON, whose escapes can take six times the memory of the rows
+	// sqlFree needs no loan. It covers the responses of brokers, with which each query begins, and a small answer.
+	sqlFree = sqlMemory/16 + footprint.FreeBytes
 )
 
 var errSQL = fault{http.StatusBadRequest, "INVALID_SQL"}
@@ -55,7 +59,10 @@ func (c *Console) runSQL(r *call) (any, error) {
 		return nil, err
 	}
 	defer func() { <-c.searches }()
-	q, err := query.Prepare(r.ctx, c.queryConfig(r.ctx, r), ask.Statement)
+	cfg, loan := c.queryConfig(r.ctx, r), sqlLoan{pool: work.Process().Records}
+	cfg.Reserve = loan.reserve
+	defer context.AfterFunc(r.ctx, loan.repay) // the rows stay in memory until the answer is written
+	q, err := query.Prepare(r.ctx, cfg, ask.Statement)
 	if err != nil {
 		return nil, sqlProblem(err)
 	}
@@ -65,6 +72,27 @@ func (c *Console) runSQL(r *call) (any, error) {
 	}
 	return newSQLView(q.Columns(), a), nil
 }
+
+// sqlLoan is what a query has of the memory that the queries and pipelines of the process share.
+// It never waits, since queries that each have a part would wait for one another.
+type sqlLoan struct {
+	pool  *work.Pool
+	bytes int64
+}
+
+func (l *sqlLoan) reserve(bytes int64) error {
+	need := bytes - sqlFree - l.bytes
+	if need <= 0 {
+		return nil
+	}
+	if need = max(need, footprint.FreeBytes/4); !l.pool.TryAcquire(need) {
+		return &work.Exhausted{What: "memory for all queries and pipelines", Limit: amount.Bytes(l.pool.Size())}
+	}
+	l.bytes += need
+	return nil
+}
+
+func (l *sqlLoan) repay() { l.pool.Release(l.bytes) }
 
 // queryConfig lets a query read what the user may read, within the bounds of a search.
 func (c *Console) queryConfig(ctx context.Context, r *call) query.Config {

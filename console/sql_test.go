@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -167,6 +169,29 @@ func TestSQL(t *testing.T) {
 	s.fails(400, "INVALID_SQL", "POST", "/api/sql", statementBody("create stream s as select * from orders"))
 	s.fails(400, "INVALID_SQL", "POST", "/api/sql", statementBody("select 1 / orderId from orders"))
 	s.fails(404, "UNKNOWN_TOPIC_OR_PARTITION", "POST", "/api/sql", statementBody("select * from none"))
+}
+
+func TestQueriesKeepTheirRowsWithinTheMemoryOfTheProcess(t *testing.T) {
+	const size = 16 << 20
+	pools := work.Process()
+	pools.Records = work.NewPool(size, nil)
+	defer work.SetProcess(pools)()
+	c := kafkatest.Start(t)
+	c.CreateTopic("t", 1)
+	produceAll(t, c.Client(), &kgo.Record{Topic: "t", Value: []byte(`{"a":"` + strings.Repeat("a", 600_000) + `"}`)})
+	produceAll(t, c.Client(), &kgo.Record{Topic: "t", Value: []byte(`{"a":"` + strings.Repeat("b", 600_000) + `"}`)})
+	s := open(t, console.Config{Kafka: c.KafkaOpts()})
+	expect := func(statement, want string) {
+		t.Helper()
+		var answer struct{ Incomplete []string }
+		if s.do("POST", "/api/sql", statementBody(statement), &answer); strings.Join(answer.Incomplete, " ") != want {
+			t.Errorf("%s: %q, want %q", statement, answer.Incomplete, want)
+		}
+	}
+	expect("select a from t", "")
+	testrun.Await(t, time.Minute, "all memory", func() bool { return pools.Records.TryAcquire(size) })
+	expect("select a from t", "The budget of memory for all queries and pipelines ran out (16.0 MiB).")
+	expect("select count(*) from t", "")
 }
 
 func TestAnAnswerWithTooManyRowsIsIncomplete(t *testing.T) {

@@ -41,6 +41,9 @@ type Config struct {
 	Follow   bool          // go on with new records until the context ends
 	Patience time.Duration // for a partition without a leader; 0 for a few seconds
 
+	// Reserve, unless nil, bounds the sum of several queries; see scan.Meter.
+	Reserve func(bytes int64) error
+
 	// Admit is asked for each topic before anything of it is read. Its mask, unless nil, gets a copy of every record before the record is
 	// decoded, and replaces what the user may not see. A nil Admit allows all.
 	Admit func(topic string) (mask func(*record.Record), err error)
@@ -154,6 +157,7 @@ func (q *Query) Collect(ctx context.Context) (*Answer, error) { return q.Stream(
 func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() error) (*Answer, error) {
 	began := time.Now()
 	q.meter = q.cfg.Budget.Start()
+	q.meter.Reserve = q.cfg.Reserve
 	q.meter.Kept = q.meter.Memory / 8 // for the responses of brokers
 	q.grace = scan.Budget{Time: q.cfg.Budget.Time + min(q.cfg.Budget.Time, time.Hour)}.Start()
 	for _, in := range q.topics() {

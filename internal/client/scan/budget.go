@@ -25,6 +25,9 @@ type Meter struct {
 	Budget
 	Read, Fetched, Kept int64 // records, bytes from brokers, bytes of memory
 
+	// Reserve, unless nil, is called with all bytes that the reader is about to keep. Its *Exhausted refuses them.
+	Reserve func(bytes int64) error
+
 	until time.Time
 }
 
@@ -69,6 +72,11 @@ func (m *Meter) Within(ctx context.Context) (context.Context, context.CancelFunc
 func (m *Meter) Keep(n int) error {
 	if n > 0 && m.Memory > 0 && m.Kept+2*int64(n) > m.Memory {
 		return &Exhausted{What: "memory", Limit: amount.Bytes(m.Memory)}
+	}
+	if n > 0 && m.Reserve != nil {
+		if err := m.Reserve(m.Kept/2 + int64(n)); err != nil {
+			return err
+		}
 	}
 	m.Kept += 2 * int64(n)
 	return nil
