@@ -10,7 +10,8 @@ import (
 // expansion charges the paths and patterns of one schema.
 type expansion struct {
 	account  work.Account
-	patterns map[string]library.Regexp // nil once the schema is compiled
+	patterns map[string]*pattern // nil once the schema is compiled
+	schema   *Schema
 }
 
 // paths charges the address of each value that a $ref could make a schema.
@@ -38,12 +39,13 @@ func (e *expansion) pattern(text string) (library.Regexp, error) {
 		return work.SettingPattern(text)
 	}
 	if e.patterns[text] == nil {
-		re, _, err := e.account.Regexp(text)
+		re, instructions, err := e.account.Regexp(text)
 		if err != nil {
 			return nil, err
 		}
-		e.patterns[text] = re
+		e.patterns[text] = &pattern{re, int64(instructions), e.schema}
 	}
+	e.schema.instructions += e.patterns[text].instructions
 	return e.patterns[text], nil
 }
 

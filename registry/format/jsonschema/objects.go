@@ -58,8 +58,12 @@ func (c *comparison) covering(s *library.Schema, name string) *library.Schema {
 }
 
 // matches looks for a pattern in a name.
-func (c *comparison) matches(pattern library.Regexp, name string) bool {
-	return c.steps.Take(1+len(name)/16) && pattern.MatchString(name)
+func (c *comparison) matches(re library.Regexp, name string) bool {
+	steps := int64(1 + len(name)/16)
+	if own, is := re.(*pattern); is { // those of a draft's own schema are the library's
+		re, steps = own.Regexp, steps+own.instructions*int64(len(name))/1024
+	}
+	return c.steps.Take(int(min(steps, stepsMost+1))) && re.MatchString(name)
 }
 
 // set makes a list of names searchable.

@@ -24,6 +24,8 @@ type Schema struct {
 	expansion int64
 	branches  int                     // about the most that are tried on one value
 	brief     func() (*Schema, error) // a copy for large values; see brevity
+
+	instructions int64 // of its patterns, for each place that has one
 }
 
 // home is the address of a schema that gives itself none. Nothing is fetched from anywhere.
@@ -60,7 +62,8 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 	if err := checkSize(all); err != nil {
 		return nil, err
 	}
-	e := &expansion{work.SchemaAccount(format.MaxExpansion), map[string]library.Regexp{}}
+	s := &Schema{tree: tree}
+	e := &expansion{work.SchemaAccount(format.MaxExpansion), map[string]*pattern{}, s}
 	defer e.account.Reset()
 	for _, document := range all {
 		if e.paths(document, 0); e.account.Err() != nil {
@@ -79,7 +82,7 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 	if err != nil {
 		return nil, explain(tree, err)
 	}
-	s := &Schema{tree: tree, compiled: compiled, expansion: e.account.Used()}
+	s.compiled, s.expansion = compiled, e.account.Used()
 	s.branches = fanOut(compiled, map[*library.Schema]int{})
 	if parts, shared := allParts(compiled); shared { // otherwise the work is not exponential
 		s.meter = newMeter(parts)

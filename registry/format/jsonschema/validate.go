@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -36,7 +37,8 @@ func (s *Schema) Validate(v any) (err error) {
 	if x.add(v, 1); x.digits > digitsMost {
 		return errDigits
 	}
-	if x.values > errorsMost/(1+s.branches)/(1+x.depth/stepLevels+x.digits/500) {
+	unmetered := s.meter == nil && s.instructions > matchingFree/(1+x.bytes) // a brief copy always has a meter
+	if unmetered || x.values > errorsMost/(1+s.branches)/(1+x.depth/stepLevels+x.digits/500) {
 		if s, err = s.brief(); err != nil {
 			return err
 		}
@@ -71,6 +73,10 @@ type meter struct {
 	widest int // the most branches of a part; any value may try them all
 
 	failures map[*library.Schema]int // of each part in this validation; only a brief copy has them
+
+	matching, unclocked int64 // instructions times bytes of patterns: in this validation, and since the last look at the clock
+	until               time.Time
+	late                bool // a match was cut short, so the outcome is void
 }
 
 // allParts returns the parts of a schema, and whether one is reached in two ways.
@@ -162,22 +168,32 @@ func (m *meter) validate(s *library.Schema, v any, x extent) error {
 	defer m.mu.Unlock()
 	clear(m.failures)
 	m.left = stepsFree/(1+x.depth/stepLevels) + (stepsEach+stepsBranch*m.widest)*x.values
-	if err := s.Validate(v); m.left >= 0 {
+	m.matching, m.late, m.until = 0, false, time.Now().Add(matchingTime+time.Duration(x.bytes)*matchingEach)
+	switch err := s.Validate(v); {
+	case m.late:
+		return errMatching
+	case m.left >= 0:
 		return err
 	}
 	return errSteps
 }
 
-// extent counts a value and those within it, its levels, and the digits of its longest number.
-type extent struct{ values, depth, digits int }
+// extent counts a value and those within it, its levels, the digits of its longest number, and the bytes of its names and texts.
+type extent struct {
+	values, depth, digits int
+	bytes                 int64
+}
 
 func (x *extent) add(v any, level int) {
 	x.values, x.depth = x.values+1, max(x.depth, level)
 	switch v := v.(type) {
 	case map[string]any:
-		for _, member := range v {
+		for name, member := range v {
+			x.bytes += int64(len(name))
 			x.add(member, level+1)
 		}
+	case string:
+		x.bytes += int64(len(v))
 	case []any:
 		for _, element := range v {
 			x.add(element, level+1)

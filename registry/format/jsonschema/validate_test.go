@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -78,5 +79,23 @@ func TestTheBriefCopyHasTheSameInstances(t *testing.T) {
 				t.Errorf("%s by %s: %v, want %v", value, text, got, want)
 			}
 		}
+	}
+}
+
+// clockProbe ends the time for matching at the first element of a value.
+type clockProbe struct{ *meter }
+
+func (p clockProbe) Validate(*library.ValidatorContext, any) { p.until = time.Time{} }
+
+func TestALongMatchEndsWithItsTime(t *testing.T) {
+	s, brief := bothCopies(t, `{"items":[{"type":"null"},{"not":{"pattern":"^[ab]{1,1000}c"}}]}`)
+	long := strings.Repeat("a", 100_000)
+	if s.Validate([]any{nil, long}) != nil || s.Validate([]any{nil, "ac" + long}) == nil {
+		t.Error("a match that is quick has another outcome in a long text")
+	}
+	first := brief.compiled.Extensions[0].(brevity).part.Items.([]*library.Schema)[0]
+	first.Extensions = append(first.Extensions, clockProbe{brief.meter})
+	if err := s.Validate([]any{nil, long}); fmt.Sprint(err) != errMatching.Error() {
+		t.Errorf("without time: %.200v", err)
 	}
 }
