@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // applied returns the value that a transform makes of a JSON envelope.
@@ -62,6 +64,59 @@ func TestAMemoCountsTheSchemasThatItMakes(t *testing.T) {
 	for _, s := range []*connect.Schema{connect.Int8Schema, connect.Int16Schema} {
 		if _, err := m.get(s, func() (*connect.Schema, error) { return large, nil }); err != nil || len(m.made) != 1 {
 			t.Errorf("%d are kept: %v", len(m.made), err)
+		}
+	}
+}
+
+// Each transform gets a record with many fields and headers, with a schema and without.
+func TestTransformsGrowLinearly(t *testing.T) {
+	settings := map[string]string{
+		"Cast": "spec=1:string", "DropHeaders": "headers=1", "ExtractField": "field=1", "Filter": "", "Flatten": "",
+		"HeaderFrom": "fields=1; headers=h; operation=move", "HoistField": "field=a", "InsertField": "topic.field=t",
+		"InsertHeader": "header=h; value.literal=1", "MaskField": "fields=1", "RegexRouter": "regex=(.*); replacement=a$1",
+		"ReplaceField": "exclude=2; renames=1:a", "SetSchemaMetadata": "schema.name=a", "TimestampRouter": "",
+		"TimestampConverter": "field=1; target.type=Timestamp", "ValueToKey": "fields=1",
+	}
+	wide := func(n int, withSchema bool) connect.Record {
+		r, schema := connect.Record{Topic: "t", Time: time.Unix(1, 0)}, "null"
+		var members, fields []string
+		for i := range n {
+			members, fields = append(members, fmt.Sprintf(`"%d":1`, i)), append(fields, fmt.Sprintf(`{"type":"int64","field":"%d"}`, i))
+			r.Headers = append(r.Headers, connect.Header{Key: fmt.Sprint(i)})
+		}
+		if withSchema {
+			schema = `{"type":"struct","fields":[` + strings.Join(fields, ",") + `]}`
+		}
+		d, err := converter(t).Decode("", nil, []byte(`{"schema":`+schema+`,"payload":{`+strings.Join(members, ",")+`}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Key, r.Value = d, d
+		return r
+	}
+	for _, class := range Transforms {
+		name := strings.TrimPrefix(class.Class, javaPackage)
+		kind, _, _ := strings.Cut(name, "$")
+		if _, has := settings[kind]; !has {
+			t.Errorf("the table lacks the transform %s", kind)
+			continue
+		}
+		for _, withSchema := range []bool{true, false} {
+			if !withSchema && kind == "SetSchemaMetadata" {
+				continue
+			}
+			testrun.Linear(t, name, 200, func(n int) func() {
+				r := wide(n, withSchema)
+				f, err := open(t, name, settings[kind])
+				if err != nil {
+					t.Fatal(name, err)
+				}
+				return func() {
+					if _, err := f.Apply(&r); err != nil {
+						t.Errorf("%s: %v", name, err)
+					}
+				}
+			})
 		}
 	}
 }
