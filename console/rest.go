@@ -177,9 +177,15 @@ func pack(text []byte, level int) []byte {
 
 // decode reads the body of a request, which has no other fields than into.
 func (r *call) decode(into any) error {
-	d := json.NewDecoder(http.MaxBytesReader(r.w, r.Body, bodyMost))
+	body, err := io.ReadAll(http.MaxBytesReader(r.w, r.Body, bodyMost))
+	if err == nil && !front.ReserveJSON(r.ctx, body) {
+		return errBusy.with("The console has no memory for the lists of this request; try again soon.")
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	err := d.Decode(into)
+	if err == nil {
+		err = d.Decode(into)
+	}
 	if err == nil {
 		if _, more := d.Token(); more == io.EOF {
 			permitOf(r.Request).asked = into

@@ -218,6 +218,9 @@ func readBody(w http.ResponseWriter, request *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, errBadRequest.with("the request was not read to its end: %v", err)
 	}
+	if !front.ReserveJSON(request.Context(), body) {
+		return nil, errorCode(http.StatusServiceUnavailable).with("no memory is left for the lists of this request; try again soon")
+	}
 	return body, nil
 }
 

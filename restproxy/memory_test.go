@@ -69,6 +69,17 @@ func TestTheEntriesOfABatchAreWithinTheMemory(t *testing.T) {
 	}
 	p.expect("POST", path, v3, batch(`"type":"AVRO","data":[],"schema":`+strconv.Quote(schema)), `207 .*"offset":0,.*`)
 	items := func(n int) string { return `"data":[{}` + strings.Repeat(",{}", n-1) + `]` }
-	p.expect("POST", path, v3, batch(items(15), items(6), items(6)), `207 .*"id":"0".*has not written it.*"offset":1,.*"offset":2,.*`)
-	p.expect("POST", path, v3, batch(`"schema_id":1,"subject":"other"`), `207 .*Error when fetching.*x…x.*does not have the schema.*`)
+	p.expect("POST", path, v3, batch(items(15), items(6), items(6)),
+		`207 .*"id":"0".*has not written it.*"offset":1,.*"offset":2,.*`)
+	p.expect("POST", path, v3, batch(`"schema_id":1,"subject":"other"`),
+		`207 .*Error when fetching.*x…x.*does not have the schema.*`)
+}
+
+func TestTheListsOfARequestAreWithinTheMemory(t *testing.T) {
+	p := startWithin(t, front.NewMemory(512<<10, nil))
+	path, list := p.clusterPath()+"/topics/t/records", "["+strings.Repeat("{},", 5000)+"{}]"
+	const value = `"value":{"type":"JSON","data":`
+	p.expect("POST", path+":batch", v3, `{"entries":`+list+`}`, "503 .*no memory for the lists.*")
+	p.expect("POST", path, v3, `{`+value+`"\"]"},"headers":`+list+`}`, "(?s)200 .*no memory for the lists.*")
+	p.expect("POST", path, v3, `{`+value+list+`}}`, `(?s)200 .*"offset":0,.*`)
 }

@@ -350,7 +350,7 @@ func (p *Proxy) produceStream(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		var given recordV3
-		if err = checkJSON(text); err == nil {
+		if err = admitJSON(r.Context(), text); err == nil {
 			err = decodeJSON(text, &given)
 		}
 		var s *sending

@@ -238,7 +238,18 @@ func (p *Proxy) readBody(w http.ResponseWriter, r *http.Request) (body []byte, r
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil, release, nil
 	}
-	return body, release, checkJSON(body)
+	return body, release, admitJSON(r.Context(), body)
+}
+
+// admitJSON is checkJSON that also reserves the memory for decoding. Keys and values have an account of their own.
+func admitJSON(ctx context.Context, text []byte) error {
+	if err := checkJSON(text); err != nil {
+		return err
+	}
+	if !front.ReserveJSON(ctx, text, "key", "value") {
+		return errBusy.with("The proxy has no memory for the lists of this request; try again soon, or send shorter ones.")
+	}
+	return nil
 }
 
 // answer writes what an operation returned.

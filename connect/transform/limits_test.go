@@ -81,7 +81,8 @@ func TestTransformsGrowLinearly(t *testing.T) {
 		r, schema := connect.Record{Topic: "t", Time: time.Unix(1, 0)}, "null"
 		var members, fields []string
 		for i := range n {
-			members, fields = append(members, fmt.Sprintf(`"%d":1`, i)), append(fields, fmt.Sprintf(`{"type":"int64","field":"%d"}`, i))
+			members = append(members, fmt.Sprintf(`"%d":1`, i))
+			fields = append(fields, fmt.Sprintf(`{"type":"int64","field":"%d"}`, i))
 			r.Headers = append(r.Headers, connect.Header{Key: fmt.Sprint(i)})
 		}
 		if withSchema {

@@ -68,8 +68,8 @@ func Reserve(ctx context.Context, answer int64) bool {
 	return !served || v.reserve(answer)
 }
 
-// Hold takes memory that the handler of a request needs for a while, and reports whether the server had it. If so, the caller calls
-// release. Outside a Server it reports true.
+// Hold takes memory that the handler of a request needs for a while, and reports whether the server had it. If so, the caller
+// calls release. Outside a Server it reports true.
 func Hold(ctx context.Context, bytes int64) (release func(), held bool) {
 	v, served := ctx.Value(visitKey{}).(*visit)
 	if !served || bytes <= small {

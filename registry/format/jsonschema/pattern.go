@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// matchingFree is the instructions times the bytes that a validation may match without a look at the clock. That product is the
-	// worst case, and a usual pattern takes a small part of it. So beyond matchingFree the time decides.
+	// matchingFree is the instructions times the bytes that a validation may match without a look at the clock. That product
+	// is the worst case, and a usual pattern takes a small part of it. So beyond matchingFree the time decides.
 	matchingFree = 1 << 26
 	// The time is matchingTime, and matchingEach for each byte of the value's texts.
 	matchingTime, matchingEach = 5 * time.Second, time.Microsecond
