@@ -24,6 +24,7 @@ type Schema struct {
 	cost   *footprint.Avro
 
 	logical, decimal bool // a type of the schema is a logical type; is a decimal
+	float            bool // a type of the schema is a float or a double
 	mixed            bool // a union has several types besides null
 	objects          bool // a union has several records or maps
 }
@@ -45,6 +46,7 @@ func (s *Schema) survey(n *avro.SchemaNode) {
 	}
 	s.logical = s.logical || logicalType(n) != ""
 	s.decimal = s.decimal || isDecimal(n)
+	s.float = s.float || isFloat(n)
 	s.mixed = s.mixed || mixed(n)
 	if first := s.branch(n, isObject); mixed(n) && first != &none {
 		s.objects = s.objects || s.branch(n, func(b *avro.SchemaNode) bool { return isObject(b) && b != first }) != &none

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/avro"
 
@@ -18,7 +19,8 @@ import (
 )
 
 // Encode appends the record that a JSON text describes, and charges the account for it. It takes Avro's own JSON too, except where
-// people mean something else by it: a decimal in quotes that reads as a number, and null for a float that cannot be null.
+// people mean something else by it: a decimal in quotes that reads as a number, null for a float that cannot be null, and a
+// number that is too large for its float.
 func (s *Schema) Encode(dst, text []byte, account *work.Account) ([]byte, error) {
 	return s.encodeWith(reader{Schema: s}, dst, text, account)
 }
@@ -32,7 +34,7 @@ func (s *Schema) encodeWith(r reader, dst, text []byte, account *work.Account) (
 	if !s.cost.ReserveJSON(account, text) {
 		return nil, account.Err()
 	}
-	if s.logical || s.objects || bytes.Contains(text, []byte("null")) {
+	if s.logical || s.objects || bytes.Contains(text, []byte("null")) || s.float && mayOverflow(text) {
 		if !s.cost.ReserveJSON(account, text) { // it is parsed twice
 			return nil, account.Err()
 		}
@@ -91,6 +93,9 @@ func (s *Schema) rewrite(r reader, text []byte) ([]byte, error) {
 	if !r.changed {
 		return text, nil
 	}
+	if !utf8.Valid(text) { // package json has replaced those bytes, so package avro would not see them
+		return nil, errors.New("it is not valid UTF-8")
+	}
 	return json.Marshal(v)
 }
 
@@ -120,6 +125,9 @@ func (r *reader) value(n *avro.SchemaNode, v any) (_ any, err error) {
 		if r.row && !mixed(n) && r.branch(n, isDate) != &none { // in a table it is 20261224, or a spreadsheet's days since 1900
 			return nil, fmt.Errorf(`%.40s is a number, and the field is a date; write it as "2026-12-24"`, v)
 		}
+		if r.float && mayOverflow(v) {
+			return r.large(n, v)
+		}
 	case string:
 		return r.text(n, v)
 	case []any:
@@ -144,6 +152,41 @@ func (r *reader) value(n *avro.SchemaNode, v any) (_ any, err error) {
 		}
 	}
 	return v, nil
+}
+
+// mayOverflow reports whether a text may have a number above 3.4e38, the greatest float: one with an exponent, or with 39 digits.
+func mayOverflow[T ~string | ~[]byte](text T) bool {
+	digits := 0
+	for i := range len(text) {
+		switch c := text[i]; {
+		case '0' <= c && c <= '9':
+			if digits++; digits == 39 {
+				return true
+			}
+		case digits > 0 && (c == 'e' || c == 'E'):
+			return true
+		default:
+			digits = 0
+		}
+	}
+	return false
+}
+
+// large refuses a number that package avro would store as an infinity. In a union it selects a double that holds it.
+func (r *reader) large(n *avro.SchemaNode, v json.Number) (any, error) {
+	overflows := func(bits int) bool {
+		_, err := strconv.ParseFloat(string(v), bits)
+		return err != nil
+	}
+	of := r.branch(n, func(n *avro.SchemaNode) bool { return isFloat(n) || isDecimal(n) })
+	switch {
+	case !isFloat(of), !overflows(32), of.Type == "double" && !overflows(64):
+		return v, nil
+	case !overflows(64) && r.branch(n, func(n *avro.SchemaNode) bool { return n.Type == "double" }) != &none:
+		r.changed = true
+		return map[string]json.Number{"double": v}, nil
+	}
+	return nil, fmt.Errorf("%.40s is too large for a %s", v, of.Type)
 }
 
 // memberTypes returns the types of the members of an object, which is a tagged branch of a union, a record or a map.
