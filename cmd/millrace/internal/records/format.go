@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 )
 
 const formatHelp = `A format has these placeholders for the parts of a record:
@@ -329,6 +330,9 @@ func newJSONRecord(r *kgo.Record) jsonRecord {
 
 // parseJSONRecord reads a line that newJSONRecord wrote, or a shorter one written by hand.
 func parseJSONRecord(line []byte) (*kgo.Record, error) {
+	if !utf8.Valid(line) { // package json would replace those bytes
+		return nil, textfile.ErrNotUTF8
+	}
 	d := json.NewDecoder(strings.NewReader(string(line)))
 	d.DisallowUnknownFields()
 	var j struct {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
@@ -112,6 +113,8 @@ func keyField(value []byte, name string, asJSON bool) ([]byte, error) {
 	switch text := jsonText(field); {
 	case text == nil:
 		return nil, nil
+	case !utf8.Valid(field): // package json has replaced those bytes, so different keys would become one
+		return nil, textfile.ErrNotUTF8
 	case asJSON:
 		return field, nil
 	default:

@@ -158,7 +158,7 @@ func (a *Array) element() (element []byte, line int, err error) {
 // compact checks the text of an element that begins in a line, and removes its white space.
 func compact(text []byte, line int) ([]byte, error) {
 	if !utf8.Valid(text) {
-		return nil, fmt.Errorf("line %d: %w", line, errNotUTF8)
+		return nil, fmt.Errorf("line %d: %w", line, ErrNotUTF8)
 	}
 	var out bytes.Buffer
 	if json.Compact(&out, text) != nil {

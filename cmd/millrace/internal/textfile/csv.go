@@ -255,13 +255,14 @@ func (c *CSV) row() (Row, error) {
 		}
 		line, _ := c.reader.FieldPos(0)
 		if slices.ContainsFunc(cells, func(cell string) bool { return !utf8.ValidString(cell) || strings.Contains(cell, "\x00") }) {
-			return Row{}, fmt.Errorf("line %d: %w", line, errNotUTF8)
+			return Row{}, fmt.Errorf("line %d: %w", line, ErrNotUTF8)
 		}
 		return Row{line, cells}, nil
 	}
 }
 
-var errNotUTF8 = errors.New("it is not UTF-8; save the file as UTF-8, for example with `iconv -f WINDOWS-1252 -t UTF-8`")
+// ErrNotUTF8 is the error of a text in another encoding, such as Latin-1.
+var ErrNotUTF8 = errors.New("it is not UTF-8; save the file as UTF-8, for example with `iconv -f WINDOWS-1252 -t UTF-8`")
 
 var year = regexp.MustCompile(`^(19|20)\d\d$`)
 

@@ -44,7 +44,7 @@ func ReadAll(stream io.Reader, most int) (string, error) {
 	case len(data) > most:
 		return "", fmt.Errorf("it has more than %d bytes", most)
 	case !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0:
-		return "", errNotUTF8
+		return "", ErrNotUTF8
 	}
 	return string(data), nil
 }
