@@ -157,10 +157,18 @@ func (p *parser) table(s *Select) {
 		}
 	}
 	p.keyFormat(&t)
+	p.refuseOtherJoin()
 	if t.Alias = cmp.Or(p.alias(), t.Alias); t.KeyFormat == "" {
 		p.keyFormat(&t)
 	}
 	s.From = append(s.From, t)
+}
+
+// refuseOtherJoin refuses the joins of other databases. Their first word would be read as an alias, and the join as an inner one.
+func (p *parser) refuseOtherJoin() {
+	if slices.Contains([]string{"outer", "anti", "semi", "asof"}, p.token.word) && p.peek().word == "join" {
+		p.fail(p.token.at, "%s join is not supported; a join is inner, left, right or full", p.token.word)
+	}
 }
 
 // keyFormat reads with (key_format = '…'), if that follows.

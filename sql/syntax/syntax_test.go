@@ -45,6 +45,8 @@ func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 		"select 1 from a, b":                    "write join … on",
 		"select 1 from a join b on x join c":    "at most two topics",
 		"select 1 from a join b using (a.id)":   "expected ), but found .",
+		"select 1 from a outer join b on x":     "outer join is not supported",
+		"select 1 from a anti join b on x":      "anti join is not supported",
 		"select 1 from a cross join b":          "write join … on",
 		"select 1 from a, unnest(b)":            "the elements need a name",
 		"select 1 from a, unnest(b) c join d":   "a join comes before unnest",
