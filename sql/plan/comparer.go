@@ -45,7 +45,8 @@ const (
 	sawJSONAndText                        // an object or an array, and a text that is not JSON
 	sawJSONOrdered
 	sawSmallEpoch
-	sawSameTime // two different strings of records that are equal as times
+	sawSameTime        // two different strings of records that are equal as times
+	sawClockAndInstant // the result of at time zone, and a time that has a zone
 )
 
 // comparer returns the comparer of an expression.
@@ -77,7 +78,10 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 		return compareNumbers(*a, *b), nil
 	case a.Kind == Text && b.Kind == Text:
 		return c.compareTexts(a, b)
-	case c.at.Kind != Null:
+	case a.origin == fromZone && zoned(b), b.origin == fromZone && zoned(a):
+		c.seen |= sawClockAndInstant
+	}
+	if c.at.Kind != Null {
 		b = &c.at
 	}
 	switch {
@@ -92,6 +96,15 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 		c.seen |= sawJSONAndText
 	}
 	return Compare(*a, *b)
+}
+
+// zoned reports whether a value names an instant, as now() and a string with an offset do. A date or a time without a zone may be
+// meant on any clock.
+func zoned(v *Value) bool {
+	if v.Kind == Text {
+		return timeShaped(v.s) && strings.ContainsAny(v.s[len("2006-01-02"):], "ZU+-") // U as in UTC
+	}
+	return v.Kind == Time && v.origin == 0 || v.Kind.Numeric()
 }
 
 func structured(s string) bool { return s != "" && (s[0] == '{' || s[0] == '[') }
@@ -226,6 +239,8 @@ func (c *comparer) note() string {
 	switch saw := func(s sightings) bool { return c.seen&s == s }; {
 	case saw(sawSmallEpoch):
 		return note(smallEpochNote)
+	case saw(sawClockAndInstant):
+		return note("a local time was compared with a time in UTC. Write at time zone on both sides, or on neither.")
 	case saw(sawSameTime):
 		return note(sameTimeNote)
 	case c.purpose == forEquality && saw(sawAlike):

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -41,7 +42,7 @@ func (s scope) operator(e *syntax.Expr) node {
 	case "like", "ilike", "~", "~*", "!~", "!~*":
 		return s.match(e, args)
 	case "||":
-		return s.strict(e, args, func(v []Value) (Value, error) { return join("", v) })
+		return s.strict(e, args, concatenate)
 	case "^":
 		return s.strict(e, args, typed(power, asNumber))
 	}
@@ -52,6 +53,14 @@ func (s scope) operator(e *syntax.Expr) node {
 		return s.sum(e, args)
 	}
 	return s.strict(e, args, func(v []Value) (Value, error) { return arithmetic(e.Text[0], v[0], v[1]) })
+}
+
+// concatenate refuses two arrays or objects: PostgreSQL merges them, and their joined texts would only look like that.
+func concatenate(v []Value) (Value, error) {
+	if v[0].Kind == JSON && v[1].Kind == JSON {
+		return Value{}, errors.New("|| does not merge arrays or objects; ::text joins their texts")
+	}
+	return join("", v)
 }
 
 // logic is and, or or. It stops at the first operand that decides, so an earlier one can guard a later one.

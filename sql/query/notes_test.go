@@ -68,6 +68,28 @@ func TestNumbersAndTimesAreOrderedAsSuch(t *testing.T) {
 	}
 }
 
+func TestALocalTimeIsComparedWithAnInstantOnlyWithANote(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"sent":"2025-12-31T23:30:00Z"}`)
+	const local, note = "select count(*) from t where sent at time zone 'Europe/Berlin' ", "on both sides"
+	m.answers(
+		noted{local + "> '2026-01-01 01:00+01'", "[[1]]", note},
+		noted{local + "= sent", "[[0]]", note},
+		noted{local + "< rowtime - interval '200 years'", "[[0]]", note},
+		noted{local + "between '2026-01-01' and '2026-01-01 01:00'", "[[1]]", ""},
+		noted{local + "> date '2026-01-01'", "[[1]]", ""},
+		noted{local + "> timestamp '2026-01-01 01:00'", "[[0]]", ""},
+		noted{local + "> '2026-01-01 01:00+01' at time zone 'Europe/Berlin'", "[[0]]", ""},
+	)
+}
+
+func TestArraysAreNotJoinedAsTexts(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"tags":[1]}`)
+	m.refuses("select tags || tags from t", "does not merge arrays")
+	m.answers(noted{"select 'tags: ' || tags from t", "[[tags: [1]]]", ""})
+}
+
 func TestDifferentStringsCountAsOneTimeOnlyWithANote(t *testing.T) {
 	m := start(t)
 	m.write("slots", "2026-01-05 09:00-12:00=a", "2026-01-05 10:00-11:00=b") // both read as 21:00 in UTC
