@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 const (
@@ -21,7 +22,7 @@ type Round func(set *manifest.Set, err error, fresh bool) bool
 // Watch calls round at once, whenever the files have changed, and after each interval, until ctx ends.
 func Watch(ctx context.Context, source manifest.Source, interval time.Duration, round Round) {
 	var applied manifest.Stamp
-	for retry := retryPause; ctx.Err() == nil; {
+	for backoff := retry.Between(retryPause, interval); ctx.Err() == nil; {
 		set, stamp, err := source.Read()
 		pause := interval
 		switch fresh := applied == nil || !maps.Equal(stamp, applied); {
@@ -29,9 +30,9 @@ func Watch(ctx context.Context, source manifest.Source, interval time.Duration, 
 			awaitFiles(ctx, source, stamp, lookPause)
 			continue
 		case round(set, err, fresh) || err != nil: // wrong files stay wrong until they change
-			retry = retryPause
+			backoff.Reset()
 		default:
-			pause, retry = min(retry, interval), min(2*retry, interval)
+			pause = backoff.Next()
 		}
 		applied = stamp
 		awaitFiles(ctx, source, stamp, pause)

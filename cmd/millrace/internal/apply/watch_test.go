@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -36,13 +37,15 @@ func TestWatchFollowsAConfigMap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		began, rounds, fails := time.Now(), make(chan string), 2
+		last, rounds, fails := time.Now(), make(chan string), 2
 		go Watch(ctx, manifest.Source{Paths: []string{dir}}, time.Minute, func(set *manifest.Set, err error, fresh bool) bool {
+			pause := time.Since(last)
+			last = time.Now()
 			if err != nil {
-				rounds <- fmt.Sprint(time.Since(began), " error")
+				rounds <- fmt.Sprint(pause, " error")
 				return false
 			}
-			rounds <- fmt.Sprint(time.Since(began), set.Topics[0].Partitions, fresh)
+			rounds <- fmt.Sprint(pause, set.Topics[0].Partitions, fresh)
 			fails--
 			return fails < 0
 		})
@@ -53,7 +56,9 @@ func TestWatchFollowsAConfigMap(t *testing.T) {
 				publish(next)
 			}
 		}
-		if want := "0s 1 true, 5s 1 false, 15s 1 false, 1m15s 1 false, 1m17s 2 true, 1m19s error, 1m21s 3 true"; strings.Join(got, ", ") != want {
+		// A back-off is up to a fifth shorter at random.
+		const want = "^0s 1 true, [45]s 1 false, (8|9|10)s 1 false, 1m0s 1 false, 2s 2 true, 2s error, 2s 3 true$"
+		if !regexp.MustCompile(want).MatchString(strings.Join(got, ", ")) {
 			t.Errorf("got  %s\nwant %s", strings.Join(got, ", "), want)
 		}
 	})
