@@ -279,7 +279,7 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 		result.Pending, result.Note = c.pending+int32(len(c.exact)), fmt.Sprintf("its offsets cannot be committed here: %v", err)
 		return
 	}
-	settled, lacked := r.settled[result.GroupID], int32(0)
+	settled, lacked, members := r.settled[result.GroupID], int32(0), false
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			o, exact := c.exact[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.PartitionIndex}]
@@ -288,7 +288,7 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 				lacked++
 				fallthrough
 			case p.ErrorCode == kafka.NonEmptyGroup:
-				result.Pending, result.Note = lacked, "left alone: it has members here"
+				members = true
 			case p.ErrorCode == kafka.InconsistentGroupProtocol:
 				result.Pending, result.Note = 0, "left alone: it is a share group here"
 				return
@@ -304,5 +304,8 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 				result.Note = fmt.Sprintf("its offset in %s cannot be committed here: %s", o.TopicPartition, p.ErrorCode)
 			}
 		}
+	}
+	if members && (lacked > 0 || c.pending == 0) { // otherwise it is not known yet whether the group lacks an offset
+		result.Pending, result.Note = lacked, "left alone: it has members here"
 	}
 }

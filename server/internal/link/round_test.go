@@ -1,0 +1,42 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// refusing answers a commit with one partition that has an error code.
+type refusing struct {
+	Cluster
+	code kafka.ErrorCode
+}
+
+func (r refusing) Commit(context.Context, *wire.OffsetCommitRequest) (*wire.OffsetCommitResponse, error) {
+	partitions := []wire.OffsetCommitResponsePartitions{{ErrorCode: r.code}}
+	return &wire.OffsetCommitResponse{Topics: []wire.OffsetCommitResponseTopics{{Partitions: partitions}}}, nil
+}
+
+func TestWhatIsPendingForAGroupWithMembersHere(t *testing.T) {
+	const unstable = "a transaction at the source is changing its offsets"
+	for name, c := range map[string]struct {
+		code kafka.ErrorCode
+		sent commit
+		want string
+	}{
+		"it has all offsets":        {kafka.NonEmptyGroup, commit{}, "0, left alone: it has members here"},
+		"it lacks one":              {kafka.UnknownMemberID, commit{}, "1, left alone: it has members here"},
+		"another one is not stable": {kafka.NonEmptyGroup, commit{pending: 1, note: unstable}, "1, " + unstable},
+	} {
+		r := runner{m: New(Options{Cluster: refusing{code: c.code}})}
+		c.sent.request = &wire.OffsetCommitRequest{Topics: make([]wire.OffsetCommitRequestTopics, 1)}
+		var result wire.DescribeConfigsResponseCopiedGroups
+		r.send(t.Context(), c.sent, &result)
+		if got := fmt.Sprintf("%d, %s", result.Pending, result.Note); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
