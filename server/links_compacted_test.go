@@ -70,3 +70,23 @@ func TestALateWayBackStopsAtMissedTombstones(t *testing.T) {
 	old.must(ofTopic, "users", "link=far")
 	old.hasLink("users", int64(linklead.Stale), func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) })
 }
+
+// A paused link copies no settings, so the copy judges the gap by the old delete.retention.ms at first.
+func TestACopyStopsAtTombstonesThatNewSettingsRemoved(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1, kafkatest.Property("log.cleaner.backoff.ms", "10")), newSite(t, 1)
+	source.CreateTopic("users", 1, "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
+	source.put("alice", []byte("1"), time.Now().Add(-time.Hour))
+	here.link(source, "link.topics=users")
+	here.catchesUp(source, "users")
+	here.must(ofLink, "far", "link.paused=true")
+	stop := func(l *wire.DescribeLogDirsResponseLink) int64 { return int64(l.Stop) }
+	here.hasLink("users", int64(linklead.Paused), stop)
+	source.must(ofTopic, "users", "delete.retention.ms=1")
+	source.put("alice", nil, time.Now())
+	source.compacts(1)
+	here.must(ofTopic, "users", "link.paused") // its records come first
+	here.catchesUp(source, "users")
+	here.must(ofLink, "far", "link.paused")
+	here.hasLink("users", int64(linklead.Stale), stop)
+}

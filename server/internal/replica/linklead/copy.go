@@ -190,9 +190,24 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 }
 
 // missesTombstones reports whether the source may have removed a tombstone that was never copied, given that it has compacted records after
-// the log's end. The key's old value would stay here for ever. A tombstone lasts for delete.retention.ms after its first compaction.
+// the log's end. The key's old value would stay here for ever. It remembers a gap that it accepts, since the settings here may be
+// older than the source's.
 func (l *Lead) missesTombstones(log *Log, now time.Time) bool {
-	return l.config.Compact && !(log.empty() && l.first) && now.Sub(l.progress.completeAt).Milliseconds() > l.config.TombstoneMs
+	if log.empty() && l.first {
+		return false
+	}
+	lag := now.Sub(l.progress.completeAt)
+	if l.config.outlastsTombstones(lag) {
+		return true
+	}
+	l.progress.gapLag, l.progress.gapAt = max(l.progress.recentGapLag(), lag), now
+	return false
+}
+
+// outlastsTombstones reports whether a copy with that lag can miss a tombstone. One lasts for delete.retention.ms after its first
+// compaction.
+func (c *Config) outlastsTombstones(lag time.Duration) bool {
+	return c.Compact && lag.Milliseconds() > c.TombstoneMs
 }
 
 // missed handles tombstones that may be missing. An empty log needs none. But a replica outside the ISR may have uncommitted records of an

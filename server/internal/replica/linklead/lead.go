@@ -79,7 +79,7 @@ func (l *Lead) Image(role Role, config Config) Action {
 	l.renew = l.renew && copying
 	l.first = l.first || role.State == metadata.LinkRestarting || copying && role.Epoch == 0
 	wasStale := l.stale
-	l.config, l.stale = config, copying && (l.stale || config.Stored.Stale)
+	l.config, l.stale = config, copying && (l.stale || config.Stored.Stale || config.outlastsTombstones(l.progress.recentGapLag()))
 	if role == l.role && l.stale == wasStale && l.stop.Why <= Waiting { // a changed setting may be what a stopped copy needs
 		return Action{}
 	}
@@ -89,7 +89,7 @@ func (l *Lead) Image(role Role, config Config) Action {
 	case role.State == metadata.LinkNone:
 		return Action{}
 	case !copying:
-		l.stop, l.byFetch, l.progress.sourceEnd = Stop{}, false, -1
+		l.stop, l.byFetch, l.progress.sourceEnd, l.progress.gapLag = Stop{}, false, -1, 0
 	case role.Paused:
 		l.stop, l.byFetch = Stop{Why: Paused, Reason: "the copy is paused"}, false
 		return Action{}

@@ -190,6 +190,33 @@ func TestFetched(t *testing.T) {
 	}
 }
 
+// The source has changed its settings while the copy was a minute behind. Its records arrive before them.
+func TestNewSettingsJudgeARecentGap(t *testing.T) {
+	brief, restarting := Config{Compact: true, TombstoneMs: 1000}, Role{Epoch: 6, State: metadata.LinkRestarting}
+	for name, c := range map[string]struct {
+		before, after Config
+		between       Role
+		later         time.Duration
+		stale         bool
+	}{
+		"a shorter retention":      {compacted, brief, copying, time.Second, true},
+		"it has become compacted":  {Config{TombstoneMs: 1000}, brief, copying, time.Second, true},
+		"a retention that is long": {Config{}, compacted, copying, time.Second, false},
+		"a change long after it":   {compacted, brief, copying, time.Hour, false},
+		"after a restart":          {compacted, brief, restarting, time.Second, false},
+	} {
+		l, resumed := leading(copying, c.before), now.Add(time.Minute)
+		l.Found(l.turn, same, ten, Tail{Written: now}, now)
+		l.want(t, name, l.Fetched(l.turn, answer(15, 2, "a", 10), ten, resumed), "store true at -1, copying")
+		l.Heard(resumed.Add(c.later))
+		l.Image(c.between, c.before)
+		l.Image(copying, c.after)
+		if saved := l.ProposeSave(16, resumed).Request.Stale; (l.stop.Why == Stale) != c.stale || saved != c.stale {
+			t.Errorf("%s: the copy is %s, and stores stale=%t", name, l.stop.Why, saved)
+		}
+	}
+}
+
 // Compaction at the source may have removed the last batch. A promotion does not accept a copy that waits.
 func TestAnEmptyAnswerEndsTheWaitAfterAFailedFetch(t *testing.T) {
 	seam := answer(9, 2, "a", 9).First

@@ -19,6 +19,21 @@ type progress struct {
 	// The source has no records from holeFrom to holeEnd, its high watermark. holeEnd is 0 without such a hole.
 	holeFrom, holeEnd int64
 	missed            int64
+	// gapLag is the longest lag with which a gap was copied lately, and gapAt the time of the last gap.
+	gapLag time.Duration
+	gapAt  time.Time
+}
+
+// settingsWithin is how long the source may answer before a link has copied its settings. After a pause or an outage, the records
+// arrive first.
+const settingsWithin = 5 * time.Minute
+
+// recentGapLag returns gapLag while the settings that were in force at the source may still be on their way, and otherwise 0.
+func (g *progress) recentGapLag() time.Duration {
+	if g.heardAt.Sub(g.gapAt) > settingsWithin {
+		return 0
+	}
+	return g.gapLag
 }
 
 // reached returns how far a copy is that has all records below an offset.
