@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 
@@ -164,6 +165,44 @@ func TestALinkToAnOldSource(t *testing.T) {
 				t.Errorf("a read of the source: %+v", read)
 			}
 		})
+	}
+}
+
+// The copy has an id of its own. The link resumes it after a promotion, unless it has got records here. It first doubts the
+// source's lower leader epoch for ten seconds.
+func TestTheWayBackToASourceWithoutIDs(t *testing.T) {
+	t.Parallel()
+	source, settings := oldSource{versions: kversion.V2_4_0()}.start(t)
+	here := newSite(t, 1)
+	write := func(value string) {
+		r := &kgo.Record{Topic: "orders", Value: []byte(value)}
+		if err := source.client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	back := func() error {
+		link, err := links.Open(t.Context(), here.client, "far")
+		if err == nil {
+			_, err = link.Back(t.Context(), nil, 0)
+		}
+		return err
+	}
+	write("a")
+	source.commit("one", "orders", 1, 0)
+	here.must(ofLink, "far", settings...)
+	here.hasCommitted("one", "orders", 0, "1m")
+	here.promote("orders")
+	write("b")
+	if err := back(); err != nil {
+		t.Fatal(err)
+	}
+	source.commit("one", "orders", 2, 0)
+	here.hasCommitted("one", "orders", 0, "2m")
+	here.reads("orders", 0, "0=a 1=b")
+	here.promote("orders")
+	here.write("orders", 0, "c")
+	if err := back(); !strings.Contains(fmt.Sprint(err), "that the source of far lacks") {
+		t.Errorf("after a write here: %v", err)
 	}
 }
 

@@ -126,7 +126,7 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 	}
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t localTopic) bool {
 		theirs := source.topics[t.name]
-		return !named && (theirs == nil || theirs.TopicID != t.id)
+		return !named && (theirs == nil || theirs.ErrorCode == kafka.UnknownTopicOrPartition || !l.related(t, theirs))
 	})
 	starts, err := l.starts(ctx, topics)
 	if err != nil {
@@ -139,7 +139,10 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 			return nil, err
 		case t.tiered():
 			return nil, refusef("the topic %s is tiered, and cannot become a copy; delete it here, and let the link copy it anew", t.name)
-		case theirs.TopicID != t.id:
+		case !l.related(t, theirs) && theirs.TopicID.IsZero():
+			return nil, refusef("the source has no topic ids, so %s can follow it only if this link has promoted the topic, "+
+				"and the source is Kafka 2.4 or later", t.name)
+		case !l.related(t, theirs):
 			return nil, refusef("the topic %s of the source is not a copy of the one here: it has another id", t.name)
 		case len(theirs.SourcePartitions) < t.partitions:
 			return nil, refusef("the topic %s has %d partitions here, and only %d at the source", t.name, t.partitions, len(theirs.SourcePartitions))
@@ -157,6 +160,14 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 		all = append(all, r)
 	}
 	return all, nil
+}
+
+// related reports whether one of two topics was copied from the other. Without an id, only a promotion by this link shows that.
+// The copy then needs the source's leader epochs to find where the logs part, and they are unknown before Kafka 2.4.
+func (l *Link) related(t localTopic, theirs *sourceTopic) bool {
+	unknown := func(p wire.DescribeConfigsResponseSourcePartitions) bool { return p.LeaderEpoch < 0 }
+	return theirs.TopicID == t.id ||
+		theirs.TopicID.IsZero() && l.promoted(t) && !slices.ContainsFunc(theirs.SourcePartitions, unknown)
 }
 
 func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic) error {
