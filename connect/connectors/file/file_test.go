@@ -328,3 +328,63 @@ func TestTheNameIsALinkToTheNewestFile(t *testing.T) {
 		}
 	})
 }
+
+// The open file has only the header of a table, with which all its rotations begin.
+func TestARotationThatBeginsAlikeIsNoCopy(t *testing.T) {
+	for between, want := range map[string][]string{".1": {"head", "two", "head"}, ".1.gz": {"head"}} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.csv")
+			aged(t, name, "head\n", 4)
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			s.Poll(1)
+			aged(t, name+".2.gz", "head\n", 3)
+			if err := os.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+			aged(t, name+between, "head\ntwo\n", 2)
+			aged(t, name, "head\n", 1)
+			if got := settled(s); !slices.Equal(got, want) || (skipped.Load() == 1) != (between == ".1.gz") {
+				t.Errorf("%s: read %q, with %d skipped", between, got, skipped.Load())
+			}
+		})
+	}
+}
+
+func TestARotationOfLog4jThatIsLeftOutCountsAsSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var skipped skiptest.Count
+		dir := t.TempDir()
+		name := filepath.Join(dir, "app.log")
+		aged(t, filepath.Join(dir, "app-2024-01-01.log"), "history\n", 5)
+		aged(t, name, "one\n", 4)
+		s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+		s.Poll(1)
+		if err := os.Rename(name, filepath.Join(dir, "app-2024-01-02.log")); err != nil {
+			t.Fatal(err)
+		}
+		aged(t, filepath.Join(dir, "app-2024-01-02.log.gz"), "one\n", 3)
+		aged(t, filepath.Join(dir, "app-2024-01-03.log"), "two\n", 2)
+		aged(t, filepath.Join(dir, "app-2.log"), "of another program\n", 2)
+		aged(t, name, "three\n", 1)
+		if got := settled(s); !slices.Equal(got, []string{"three"}) || skipped.Load() != 1 {
+			t.Errorf("read %q, with %d skipped", got, skipped.Load())
+		}
+	})
+}
+
+func TestAFileThatIsCutAndGrowsToTheSameSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		name := filepath.Join(t.TempDir(), "app.log")
+		aged(t, name, "one\n", 2)
+		s := source1(t, name)
+		s.Poll(1)
+		aged(t, name+".1", "one\n", 1)
+		if err := os.WriteFile(name, []byte("two\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := settled(s); !slices.Equal(got, []string{"two"}) {
+			t.Errorf("read %q", got)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"bytes"
 	"compress/gzip"
 	"errors"
 	"io"
@@ -49,7 +50,7 @@ func (s *source) find() error {
 		return nil
 	}
 	for _, r := range s.rotatedFiles() {
-		if r.packed() {
+		if !r.readable() {
 			continue
 		}
 		old, err := s.within.Open(r.name, os.O_RDONLY)
@@ -70,13 +71,17 @@ func (s *source) find() error {
 	return nil
 }
 
-// rotatedFile is a file with the source's name and the suffix of a rotation.
+// rotatedFile is a file with the source's name and the suffix or the date of a rotation.
 type rotatedFile struct {
-	name string
-	info fs.FileInfo
+	name    string
+	info    fs.FileInfo
+	infixed bool // it has a date before the extension, as in app-2024-01-31.log
 }
 
 func (r rotatedFile) packed() bool { return rotation.IsCompressed(r.name) }
+
+// readable reports whether the source reads the file. A name with a date inside may as well be that of an archived copy.
+func (r rotatedFile) readable() bool { return !r.packed() && !r.infixed }
 
 // number returns the 2 of app.log.2 and of app.log.2.gz.
 func (r rotatedFile) number() (int, error) {
@@ -97,11 +102,14 @@ func (s *source) rotatedFiles() []rotatedFile {
 	var files []rotatedFile
 	for _, e := range entries {
 		rest, found := strings.CutPrefix(e.Name(), base)
-		if !found || !rotation.IsSuffix(rest) {
-			continue
+		suffixed := found && rotation.IsSuffix(rest)
+		if !suffixed {
+			if log, dated := rotation.CutInfix(e.Name()); log != base || !dated {
+				continue
+			}
 		}
 		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
-			files = append(files, rotatedFile{filepath.Join(dir, e.Name()), info})
+			files = append(files, rotatedFile{filepath.Join(dir, e.Name()), info, !suffixed})
 		}
 	}
 	slices.SortFunc(files, func(a, b rotatedFile) int {
@@ -119,8 +127,8 @@ func (s *source) rotatedFiles() []rotatedFile {
 }
 
 // after opens the rotated file that came after the open one, and nil if that is the one with the name itself. It also returns the
-// compressed files between the two, which the source does not read.
-func (s *source) after(here fs.FileInfo) (next *os.File, packed []string) {
+// files between the two that the source does not read.
+func (s *source) after(here fs.FileInfo) (next *os.File, unread []rotatedFile) {
 	files := s.rotatedFiles()
 	at := slices.IndexFunc(files, func(r rotatedFile) bool { return os.SameFile(r.info, here) })
 	live, _ := os.Stat(s.name)
@@ -128,45 +136,44 @@ func (s *source) after(here fs.FileInfo) (next *os.File, packed []string) {
 		switch {
 		case at < 0 && !r.info.ModTime().After(here.ModTime()): // the open file was compressed or removed, so only its time places it
 		case live != nil && os.SameFile(r.info, live): // the name is a link to the newest file
-			return nil, packed
-		case r.packed():
-			packed = append(packed, r.name)
+			return nil, unread
+		case !r.readable():
+			unread = append(unread, r)
+		case at < 0 && s.isCopy(r):
 		default:
-			f, err := s.within.Open(r.name, os.O_RDONLY)
-			if err != nil {
-				continue
+			if f, err := s.within.Open(r.name, os.O_RDONLY); err == nil {
+				return f, unread
 			}
-			if at >= 0 || s.head.Size == 0 || !s.fits(f) {
-				return f, packed
-			}
-			f.Close() // a copy of the removed file
 		}
 	}
-	return nil, packed
+	return nil, unread
 }
 
-// passOver reports a compressed file that is left out, unless it has the text of the open file.
-func (s *source) passOver(name string) {
-	if filepath.Ext(name) == ".gz" { // the programs for other formats keep the time of the original
-		start, err := s.unpackStart(name)
-		if err != nil || len(start) == 0 || s.head.Size > 0 && s.head.Begins(start) { // after an error it may still be written
-			return
-		}
+// passOver reports a file that is left out, unless it has the text of the open file.
+func (s *source) passOver(r rotatedFile) {
+	if !s.isCopy(r) {
+		s.Event("a rotated file is not read, because of its name or its compression: its lines are left out", "file", r.name)
+		s.Skipped(1, rotation.Lost)
 	}
-	s.Event("a rotated file was compressed before it was read: its lines are left out", "file", name)
-	s.Skipped(1, rotation.Lost)
 }
 
-// unpackStart returns the first bytes of the text in a gzip file.
-func (s *source) unpackStart(name string) ([]byte, error) {
-	f, err := s.within.Open(name, os.O_RDONLY)
+// isCopy reports whether the open file begins with the text of a rotated one. A fingerprint would match all files that share
+// a header. Of the compressed formats it reads gzip; the programs for the others keep the time of the original.
+func (s *source) isCopy(r rotatedFile) bool {
+	const enough = 1 << 20
+	f, err := s.within.Open(r.name, os.O_RDONLY)
 	if err != nil {
-		return nil, err
+		return false
 	}
 	defer f.Close()
-	text, err := gzip.NewReader(f)
-	if err != nil {
-		return nil, err
+	text := io.Reader(f)
+	if filepath.Ext(r.name) == ".gz" {
+		if text, err = gzip.NewReader(f); err != nil {
+			return true // it may still be written
+		}
 	}
-	return io.ReadAll(io.LimitReader(text, rotation.FingerprintSize))
+	theirs, _ := io.ReadAll(io.LimitReader(text, enough)) // an unfinished file counts as far as it goes
+	ours := make([]byte, len(theirs))
+	n, _ := s.file.ReadAt(ours, 0)
+	return bytes.Equal(ours[:n], theirs)
 }

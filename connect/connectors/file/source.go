@@ -171,7 +171,7 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 			return nil, io.EOF // it will come again
 		case err != nil:
 			return nil, err
-		case os.SameFile(here, there) && there.Size() >= s.pos:
+		case os.SameFile(here, there) && there.Size() >= s.pos && s.fits(s.file):
 			return nil, io.EOF
 		case os.SameFile(here, there): // cut: what was not read is in a copy, or lost
 			s.leave()
@@ -181,7 +181,7 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 	if s.gone.IsZero() {
 		s.gone = time.Now()
 	}
-	next, packed := s.after(here)
+	next, unread := s.after(here)
 	defer func() {
 		if next != nil && next != s.file {
 			next.Close()
@@ -195,8 +195,8 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 	if len(records) > 0 || err != nil {
 		return records, err
 	}
-	for _, name := range packed {
-		s.passOver(name)
+	for _, r := range unread {
+		s.passOver(r)
 	}
 	s.leave()
 	s.pos, s.head = 0, rotation.Fingerprint{}
