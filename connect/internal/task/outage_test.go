@@ -116,10 +116,11 @@ func TestASinkGetsTheRecordsBehindATruncation(t *testing.T) {
 type holder struct {
 	journal
 	task *connect.SinkContext
+	all  bool // it keeps those of the first assignment open, too
 }
 
 func (h *holder) Put(_ context.Context, records []connect.SinkRecord) error {
-	if last := records[len(records)-1].Mark; slices.Contains(h.calls, "lost") {
+	if last := records[len(records)-1].Mark; h.all || slices.Contains(h.calls, "lost") {
 		h.task.Hold(last)
 	} else {
 		h.task.DoneThrough(last)
@@ -128,6 +129,11 @@ func (h *holder) Put(_ context.Context, records []connect.SinkRecord) error {
 }
 
 func TestATruncationTakesTheCommittedOffsetBack(t *testing.T) {
+	t.Run("after records were read", func(t *testing.T) { takesOffsetBack(t, false, 2) })
+	t.Run("before the first record", func(t *testing.T) { takesOffsetBack(t, true, 0) })
+}
+
+func takesOffsetBack(t *testing.T, unread bool, want int64) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kafkatest.Start(t, kafkatest.InMemory())
 		c.CreateTopic("words", 1)
@@ -135,9 +141,16 @@ func TestATruncationTakesTheCommittedOffsetBack(t *testing.T) {
 			&kgo.Record{}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
+		if unread {
+			beyond := kadm.Offsets{}
+			beyond.AddOffset("words", 0, 10, -1)
+			if err := kadm.NewClient(c.Client()).CommitAllOffsets(t.Context(), "sink", beyond); err != nil {
+				t.Fatal(err)
+			}
+		}
 		clients := make(chan *kgo.Client, 1)
 		open := func(_ context.Context, _ connect.Config, task *connect.SinkContext) (connect.SinkTask, error) {
-			return &holder{task: task}, nil
+			return &holder{task: task, all: unread}, nil
 		}
 		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open, Async: true},
 			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
@@ -153,15 +166,40 @@ func TestATruncationTakesTheCommittedOffsetBack(t *testing.T) {
 		ended := make(chan error)
 		go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
 		time.Sleep(time.Minute)
-		(<-clients).SetOffsets(map[string]map[int32]kgo.EpochOffset{"words": {0: {Epoch: -1, Offset: 2}}})
-		time.Sleep(time.Minute)
+		if !unread {
+			(<-clients).SetOffsets(map[string]map[int32]kgo.EpochOffset{"words": {0: {Epoch: -1, Offset: 2}}})
+			time.Sleep(time.Minute)
+		}
 		stop()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 		offsets, err := kadm.NewClient(c.Client()).FetchOffsets(t.Context(), "sink")
-		if at, _ := offsets.Lookup("words", 0); err != nil || at.At != 2 {
-			t.Errorf("the offset %d is committed, and the records from 2 on are not stored: %v", at.At, err)
+		if at, _ := offsets.Lookup("words", 0); err != nil || at.At != want {
+			t.Errorf("the offset %d is committed, and the records from %d on are not stored: %v", at.At, want, err)
+		}
+	})
+}
+
+func TestAStartAtATimeIsNoTruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		c.CreateTopic("words", 1)
+		start, j := kgo.NewOffset().AfterMilli(time.Now().UnixMilli()), &journal{}
+		if err := c.Client(kgo.DefaultProduceTopic("words")).ProduceSync(t.Context(), &kgo.Record{}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return j, nil }
+		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open},
+			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
+				member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.ConsumeResetOffset(start)}
+				return kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
+			},
+		}
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		if err := s.Run(ctx, task.NewControl(false)); err != nil || !slices.Equal(j.calls, []string{"assigned", "0", "revoked"}) {
+			t.Errorf("calls %q: %v", j.calls, err)
 		}
 	})
 }

@@ -22,7 +22,7 @@ type part struct {
 	from      connect.TopicPartition // all marks point here
 	topicID   [16]byte               // of the records that were read last
 	window    track.Window
-	read      int64 // the offset after the last record in window; 0: none was added
+	read      int64 // the offset after the last record in window, or the committed one at which reading began; else 0
 	put       int64 // the last offset handed to the task
 	held      int64 // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64 // -1: not known
@@ -167,9 +167,10 @@ func (r *sink) assigned(added map[string][]int32) {
 	}
 }
 
-// adjust gives the client the offsets that the task asked for in Assigned.
+// adjust gives the client the offsets that the task asked for in Assigned, and notes the committed ones.
 func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	r.rememberIDs(ctx, at)
+	uncommitted, _ := r.reader.Client().OptValue(kgo.ConsumeStartOffset).(kgo.Offset) // auto.offset.reset, which may be a time
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for topic, partitions := range at {
@@ -181,6 +182,8 @@ func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (
 			if p.fresh = false; p.seeking {
 				partitions[n] = kgo.NewOffset().At(p.seek).WithEpoch(-1)
 				p.seeking = false
+			} else if offset := partitions[n].EpochOffset().Offset; offset >= 0 && partitions[n] != uncommitted {
+				p.read, p.committed = offset, offset // the log may lose its end before the first record comes
 			}
 		}
 	}
@@ -243,8 +246,10 @@ func (r *sink) revoked(gone map[string][]int32, lost bool) {
 // record that is new or not stored. It runs in the loop.
 func (r *sink) startOver(p *part, from int64) {
 	r.mu.Lock()
-	owned, read := r.parts[p.from] == p, p.read
-	next, _ := p.window.Next()
+	owned, read, resume := r.parts[p.from] == p, p.read, from
+	if next, known := p.window.Next(); known {
+		resume = min(next, from)
+	}
 	r.mu.Unlock()
 	if !owned {
 		return
@@ -263,7 +268,7 @@ func (r *sink) startOver(p *part, from int64) {
 	p = r.parts[p.from]
 	p.committed, r.soon = committed, true
 	if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
-		p.seeking, p.seek = true, min(next, from)
+		p.seeking, p.seek = true, resume
 	}
 }
 

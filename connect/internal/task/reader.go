@@ -251,7 +251,8 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 			r.mu.Unlock()
 			return
 		}
-		if first := f.Records[0].Offset; first < p.read && p.topicID == ids[f.Topic] {
+		same := p.topicID == ids[f.Topic] || p.topicID == [16]byte{} // it is zero until the first record
+		if first := f.Records[0].Offset; first < p.read && same {
 			r.mu.Unlock()
 			r.inLoop(func() { r.startOver(p, first) })
 			return
