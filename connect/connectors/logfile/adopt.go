@@ -2,6 +2,7 @@ package logfile
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -25,7 +26,17 @@ func (s *source) adopt(l *listing, now time.Time) {
 	}
 }
 
-func (s *source) writtenSinceStart(f *file) bool { return f.stamp.modified >= s.since.UnixNano() }
+// beginningOf returns when the connector began to follow the log of a file.
+func (s *source) beginningOf(f *file) beginning {
+	if b, followed := s.earlier[cmp.Or(f.link, f.log)]; followed {
+		return b
+	}
+	return s.beginning
+}
+
+func (s *source) writtenSinceStart(f *file) bool {
+	return f.stamp.modified >= s.beginningOf(f).since.UnixNano()
+}
 
 // wants reports whether the name and the age of a file make it one to read. Of the files that paths does not match, only those with a
 // number or a date as their suffix, or a date before their extension, count: app-2.log is no rotated file of app.
@@ -37,7 +48,7 @@ func (s *source) wants(f *file) bool {
 		return false
 	}
 	_, carried := s.sincedb.find(f)
-	return carried || s.writtenSinceStart(f) && (!f.infixed || f.stamp.modified >= s.dated.UnixNano())
+	return carried || s.writtenSinceStart(f) && (!f.infixed || f.stamp.modified >= s.beginningOf(f).dated.UnixNano())
 }
 
 func (s *source) adoptFile(f *file, now time.Time) error {
@@ -72,8 +83,8 @@ func (s *source) adoptFile(f *file, now time.Time) error {
 
 // pathOf returns the path for the events of a file: a rotated file that paths does not match has that of its log.
 func (s *source) pathOf(f *file) string {
-	if f.matched != "" {
-		return f.matched
+	if name := cmp.Or(f.matched, f.link); name != "" {
+		return name
 	}
 	for _, st := range s.streams {
 		if st.log == f.log && st.current() {
@@ -107,7 +118,7 @@ func (s *source) hasOwnText(f *file) (bool, error) {
 		return false, err
 	}
 	for _, st := range s.streams {
-		if st.log != f.log || st.file == nil {
+		if st.log != f.log && (f.link == "" || st.path != f.link) || st.file == nil {
 			continue
 		}
 		if copied, err := s.isCopy(f, st); copied || err != nil {

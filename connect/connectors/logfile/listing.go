@@ -30,6 +30,7 @@ type file struct {
 	path    string // its last name is no symbolic link
 	matched string // the name by which paths matches it; "" if it does not
 	log     string // path, without the suffix of a rotation
+	link    string // for a rotated file that paths does not match: the symbolic link to the newest one
 	info    fs.FileInfo
 	inode   inode
 	stamp   stamp
@@ -50,6 +51,8 @@ type listing struct {
 	byInode map[inode]*file
 	// compressed has the compressed files that may have lines for the source. The value says that a file has the name of a rotation.
 	compressed map[string]bool
+	// links has the logs that are only a symbolic link to their newest rotation, with the name by which paths matches that link.
+	links map[string]string
 }
 
 // searchTime is how long a stream that has lost its file is looked for in the whole directory.
@@ -57,7 +60,8 @@ const searchTime = time.Minute
 
 // list finds the files that paths matches, and those that streams may have moved to.
 func (s *source) list(now time.Time) *listing {
-	l := &listing{source: s, dirs: map[string][]fs.DirEntry{}, byInode: map[inode]*file{}, compressed: map[string]bool{}}
+	l := &listing{source: s, dirs: map[string][]fs.DirEntry{}, byInode: map[inode]*file{}, compressed: map[string]bool{},
+		links: map[string]string{}}
 	for _, g := range s.globs {
 		found := false
 		walk(g.root, g.parts, l.dir, func(path string) { found = l.addMatch(path) || found })
@@ -112,6 +116,7 @@ func (l *listing) addMatch(name string) bool {
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 { // the target is rotated in its own directory, as the logs of containers are
 		if path, err = filepath.EvalSymlinks(name); err == nil {
 			info, err = os.Lstat(path)
+			l.noteLink(name, path)
 		}
 	}
 	f := l.enter(path, info, err)
@@ -119,6 +124,17 @@ func (l *listing) addMatch(name string) bool {
 		f.matched = name
 	}
 	return f != nil
+}
+
+// noteLink notes a link such as app.log to app.log.2024-01-31 or app-2024-01-31.log.
+// The link may lead to one of these files only between two scans.
+func (l *listing) noteLink(name, target string) {
+	dir, base := filepath.Split(target)
+	log := filepath.Base(name)
+	rest, prefixed := strings.CutPrefix(base, log)
+	if plain, dated := rotation.CutInfix(base); prefixed && rotation.IsSuffix(rest) || dated && plain == log {
+		l.links[filepath.Join(dir, log)] = name
+	}
 }
 
 // addRotated adds the files whose names are that of a log with the suffix of a rotation.
@@ -129,6 +145,9 @@ func (l *listing) addRotated() {
 	}
 	for _, st := range l.source.streams {
 		logs[st.log], dirs[filepath.Dir(st.log)] = true, true
+	}
+	for log := range l.links {
+		logs[log] = true
 	}
 	for dir := range dirs {
 		for _, e := range l.dir(dir) {
@@ -175,9 +194,12 @@ func (l *listing) addInfixed(dir, name string, logs map[string]bool) {
 
 // addOf adds a rotated file of a log.
 func (l *listing) addOf(log, path string) *file {
-	f := l.add(path)
+	f, link := l.add(path), l.links[log]
+	if f != nil && f.matched != "" && link != "" { // the target of the link is the live file
+		return nil
+	}
 	if f != nil {
-		f.log = log
+		f.log, f.link = log, link
 		delete(l.compressed, path)
 	} else if rotation.IsCompressed(path) {
 		l.compressed[path] = true

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -411,4 +412,105 @@ func TestAFileThatIsGoneBeforeItsEndCountsAsSkipped(t *testing.T) {
 			})
 		})
 	}
+}
+
+// cronolog and many logging libraries write to files with dates, and point a symbolic link to the newest.
+func TestTheNameIsALinkToTheNewestFile(t *testing.T) {
+	for _, dated := range []string{"app.log.2000-01-0%d", "app-2000-01-0%d.log", "days/app.log-2000010%d"} {
+		for _, compress := range []bool{false, true} {
+			inBubble(t, nil, func(l *logs) {
+				day := 1
+				l.write(fmt.Sprintf(dated, day), "history\n")
+				time.Sleep(time.Hour)
+				next := func(line string) {
+					day++
+					l.write(fmt.Sprintf(dated, day), line+"\n")
+					os.Remove(l.path("app.log"))
+					l.must(os.Symlink(fmt.Sprintf(dated, day), l.path("app.log")))
+					if before := fmt.Sprintf(dated, day-1); compress {
+						l.pack(before, before+".gz")
+					}
+				}
+				next("one")
+				l.expect("one")
+				next("two")
+				l.expect("two")
+				l.Crash()
+				next("three")
+				next("four")
+				var got []string
+				for _, e := range l.events() {
+					got = append(got, e.Message+strings.TrimPrefix(e.Log.File.Path, l.dir))
+				}
+				if slices.Sort(got); !slices.Equal(got, []string{"four/app.log", "three/app.log"}) {
+					l.Errorf("%s: %q came", dated, got)
+				}
+				l.write(filepath.Join(filepath.Dir(dated), "app.log.1"), l.text("app.log")) // a copy
+				l.write("app.log", "fi")
+				for range 2 {
+					time.Sleep(linger)
+					l.expect()
+					l.Crash()
+					l.expect()
+					time.Sleep(gracePeriod)
+					l.expect()
+				}
+				l.write("app.log", "ve\n")
+				l.expect("five")
+			})
+		}
+	}
+}
+
+// changePaths gives l a source that opens with the paths that the result points to.
+func (l *logs) changePaths(first string) *string {
+	class := Source
+	class.Open = func(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+		return Source.Open(ctx, c.With("paths", l.props("paths", first)["paths"]), t)
+	}
+	l.Source = connecttest.NewSource(l.T, class, l.props())
+	return &first
+}
+
+func TestAChangeOfPathsReadsEachRotationOnce(t *testing.T) {
+	inBubble(t, nil, func(l *logs) {
+		paths := l.changePaths("$/app.log")
+		l.write("app.log", "one\n")
+		l.expect("one")
+		l.Crash()
+		l.rename("app.log", "app.log.2")
+		l.write("app.log.1", "two\n")
+		l.write("app.log", "three\n")
+		l.write("other.log.1", "history\n")
+		l.write("other.log", "other\n")
+		time.Sleep(time.Hour)
+		*paths = "$/app.log,$/other.log"
+		l.expect("two", "three", "other")
+	})
+	inBubble(t, nil, func(l *logs) {
+		paths := l.changePaths("$/app.log*")
+		l.write("app.log.1", "one\n")
+		l.write("app.log", "two\n")
+		l.expect("one", "two")
+		l.Crash()
+		time.Sleep(time.Hour)
+		*paths = "$/app.log"
+		l.expect()
+	})
+}
+
+// The rotation waits while the deleted file is open, because it may be its copy.
+func TestARotationThatBeginsWithTheTextOfADeletedFile(t *testing.T) {
+	inBubble(t, nil, func(l *logs) {
+		l.write("app.log", "head\n")
+		l.expect("head")
+		l.pack("app.log", "app.log.2.gz")
+		l.write("app.log.1", "head\ntwo\n")
+		l.write("app.log", "")
+		l.expect()
+		time.Sleep(linger)
+		if got := append(l.events(), l.events()...); len(got) != 2 {
+			l.Errorf("%v came", got)
+		}
+	})
 }

@@ -36,9 +36,9 @@ type source struct {
 
 	first   bool                  // the connector has never run, and the first scan is not done
 	sincedb sincedb               // nil except for that scan
-	since   time.Time             // rotated files that were last written before it are history
-	dated   time.Time             // since, for those with a date before their extension
-	started *connect.SourceRecord // stores both; nil when it is on its way
+	started *connect.SourceRecord // stores the beginning; nil when it is on its way
+	earlier map[string]beginning  // if paths has just grown: of the logs from before, by both names of their streams
+	beginning
 
 	streams    []*stream // ordered by log, and within one from old to new
 	next       int       // the stream at which the next Poll begins
@@ -55,6 +55,12 @@ type source struct {
 	batch         *lines.Batch
 	reader        *lines.Reader
 	buffer, start []byte
+}
+
+// beginning is when the connector first ran with its paths.
+type beginning struct {
+	since time.Time // rotated files that were last written before it are history
+	dated time.Time // since, for those with a date before their extension
 }
 
 func open(c connect.Config, t *connect.SourceContext, within confine.Directories) (connect.SourceTask, error) {
@@ -90,12 +96,24 @@ func (s *source) resume(c connect.Config, now time.Time) error {
 		at := connect.Fields{"since": s.since.UnixMilli(), "datedSince": dated.UnixMilli(), "paths": patterns}
 		s.dated, s.started = dated, &connect.SourceRecord{From: from, At: at}
 	}
-	if at := from.Stored(); at.Text("paths") == patterns {
-		s.since, s.dated = time.UnixMilli(at.Int("since")), time.UnixMilli(at.Int("datedSince"))
-		if at["datedSince"] == nil { // an earlier release has read the text of dated copies, and kept no positions in them
+	at := from.Stored()
+	stored := beginning{time.UnixMilli(at.Int("since")), time.UnixMilli(at.Int("datedSince"))}
+	if at["datedSince"] == nil { // an earlier release has read the text of dated copies, and kept no positions in them
+		stored.dated = now
+	}
+	if at.Text("paths") == patterns {
+		if s.beginning = stored; at["datedSince"] == nil {
 			storeStart(now)
 		}
 		return nil
+	}
+	// The logs that stay may have unread rotations. But a pattern that was removed takes the positions in its files with it.
+	removed := func(pattern string) bool { return !slices.Contains(paths.Get(c), pattern) }
+	if !slices.ContainsFunc(strings.Split(at.Text("paths"), ","), removed) {
+		s.earlier = map[string]beginning{}
+		for _, st := range s.streams {
+			s.earlier[st.log], s.earlier[st.path] = stored, stored
+		}
 	}
 	s.first = len(s.Partitions()) == 0
 	s.since = now.Add(-time.Second) // the times of files are coarse
