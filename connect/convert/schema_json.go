@@ -87,7 +87,7 @@ func (c *schemaConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) 
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	v, err = m.fit("the value", s, m.shaped(s, v), c.json.replaceNull)
+	v, err = m.fit("the value", s, m.shaped(s, v, new(int)), c.json.replaceNull)
 	return connect.Datum{Schema: s, Value: v}, err
 }
 
@@ -156,21 +156,21 @@ func (c *schemaConverter) append(dst []byte, where string, s *connect.Schema, v 
 }
 
 // shaped turns JSON into the form that JsonConverter reads: a map with other keys than texts is an array of pairs there, a union an
-// object with the branch.
-func (m *meter) shaped(s *connect.Schema, v connect.Value) connect.Value {
+// object with the branch. It adds to lost the members for which the schema has no field.
+func (m *meter) shaped(s *connect.Schema, v connect.Value, lost *int) connect.Value {
 	switch {
 	case !m.Step(valueSteps) || !m.Take((len(v.Items())+2*len(v.Entries()))*weight.Slot):
 		return v // and fit fails
 	case s.Type() == connect.TypeArray && v.Type() == connect.TypeArray:
 		items := make([]connect.Value, len(v.Items()))
 		for i, item := range v.Items() {
-			items[i] = m.shaped(s.Values(), item)
+			items[i] = m.shaped(s.Values(), item, lost)
 		}
 		return connect.ArrayValue(items...)
 	case s.Type() == connect.TypeMap && v.Type() == connect.TypeMap:
 		entries := slices.Clone(v.Entries())
 		for i := range entries {
-			entries[i].Value = m.shaped(s.Values(), entries[i].Value)
+			entries[i].Value = m.shaped(s.Values(), entries[i].Value, lost)
 		}
 		if s.Keys().Type() != connect.TypeString {
 			return v
@@ -182,7 +182,7 @@ func (m *meter) shaped(s *connect.Schema, v connect.Value) connect.Value {
 		for i, item := range v.Items() {
 			key, _ := item.Field("key")
 			value, _ := item.Field("value")
-			key, value = m.shaped(s.Keys(), key), m.shaped(s.Values(), value)
+			key, value = m.shaped(s.Keys(), key, lost), m.shaped(s.Values(), value, lost)
 			pairs[i], entries[i] = connect.ArrayValue(key, value), connect.Entry{Key: key, Value: value}
 		}
 		if s.Keys().Type() == connect.TypeString { // they may be null
@@ -192,25 +192,51 @@ func (m *meter) shaped(s *connect.Schema, v connect.Value) connect.Value {
 	case s.Type() != connect.TypeStruct || v.IsNull():
 		return v
 	case s.Name() == oneOf:
-		for _, f := range s.Fields() {
-			before := m.Used()
-			branch := m.shaped(f.Schema, v)
-			_, err := m.fit("", f.Schema, branch, true)
-			if m.Give(int(m.Used() - before)); err == nil { // fit charges the chosen branch again
-				return connect.MapValue(connect.Entry{Key: connect.StringValue(f.Name), Value: branch})
-			}
-		}
-		return connect.StringValue("no type of the union") // which fit refuses
+		return m.branch(s, v, lost)
 	case v.Type() == connect.TypeMap:
 		entries := slices.Clone(v.Entries())
 		for i, e := range entries {
 			if at := s.FieldIndex(e.Key.Str()); at >= 0 {
-				entries[i].Value = m.shaped(s.Fields()[at].Schema, e.Value)
+				entries[i].Value = m.shaped(s.Fields()[at].Schema, e.Value, lost)
+			} else {
+				*lost += valueCount(e.Value)
 			}
 		}
 		return connect.MapValue(entries...)
 	}
 	return v
+}
+
+// branch is shaped for a union. An object also fits a branch that lacks some of its members, so the branch that loses least wins.
+func (m *meter) branch(s *connect.Schema, v connect.Value, lost *int) connect.Value {
+	best, least := connect.StringValue("no type of the union"), -1 // which fit refuses
+	for _, f := range s.Fields() {
+		before, loses := m.Used(), 0
+		branch := m.shaped(f.Schema, v, &loses)
+		m.Step(loses)
+		_, err := m.fit("", f.Schema, branch, true)
+		m.Give(int(m.Used() - before)) // fit charges the chosen branch again
+		if err == nil && (least < 0 || loses < least) {
+			best, least = connect.MapValue(connect.Entry{Key: connect.StringValue(f.Name), Value: branch}), loses
+		}
+		if least == 0 {
+			break
+		}
+	}
+	*lost += max(0, least)
+	return best
+}
+
+// valueCount counts a value and those within it.
+func valueCount(v connect.Value) int {
+	n := 1
+	for _, item := range v.Items() {
+		n += valueCount(item)
+	}
+	for _, e := range v.Entries() {
+		n += valueCount(e.Value)
+	}
+	return n
 }
 
 // appendJSONSchema writes a schema as Confluent's converter does. index is the place in a struct, or -1.
@@ -338,6 +364,7 @@ type jsonSchemaParser struct {
 	root     *format.Node
 	optional bool
 	open     map[string]bool // references that are being read
+	merges   int             // merged schemas that are being read
 }
 
 func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
@@ -345,15 +372,13 @@ func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
 }
 
 func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
+	if n.Get("allOf") != nil || n.Get("$ref") != nil && n.Get("properties") != nil {
+		return p.merged(n)
+	}
 	if ref := n.Get("$ref"); ref != nil {
-		target, local := p.root, strings.TrimPrefix(ref.Text, "#")
-		for _, step := range strings.Split(strings.TrimPrefix(local, "/"), "/") {
-			if step != "" {
-				target = target.Get(strings.NewReplacer("~1", "/", "~0", "~").Replace(step))
-			}
-		}
-		if local == ref.Text || target == nil {
-			return nil, ref.Errorf("the reference %s leads out of the schema, which this converter does not follow", ref.Text)
+		target, err := p.target(ref)
+		if err != nil {
+			return nil, err
 		}
 		if target == p.root || p.open[ref.Text] {
 			return nil, ref.Errorf("%s contains itself, which a schema of Kafka Connect cannot do here", ref.Text)
@@ -365,6 +390,9 @@ func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 	branches := n.Get("oneOf")
 	if branches == nil {
 		branches = n.Get("anyOf")
+	}
+	if branches != nil && n.Get("properties") != nil {
+		branches = withProperties(branches, n)
 	}
 	kind := n.Get("type")
 	if branches == nil && kind != nil && kind.Kind == format.Array { // "type": ["null", "string"]
@@ -395,7 +423,7 @@ func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 	if def := n.Get("default"); def != nil && def.Kind != format.Null {
 		v, err := connect.ParseJSONExact([]byte(def.String()))
 		if err == nil {
-			v, err = p.fit("the default", s, p.shaped(s, v), true)
+			v, err = p.fit("the default", s, p.shaped(s, v, new(int)), true)
 		}
 		if err != nil {
 			return nil, def.Errorf("%w", err)
@@ -403,6 +431,20 @@ func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 		s = s.WithDefault(v)
 	}
 	return s, nil
+}
+
+// target returns the schema that a reference names.
+func (p *jsonSchemaParser) target(ref *format.Node) (*format.Node, error) {
+	target, local := p.root, strings.TrimPrefix(ref.Text, "#")
+	for _, step := range strings.Split(strings.TrimPrefix(local, "/"), "/") {
+		if step != "" {
+			target = target.Get(strings.NewReplacer("~1", "/", "~0", "~").Replace(step))
+		}
+	}
+	if local == ref.Text || target == nil {
+		return nil, ref.Errorf("the reference %s leads out of the schema, which this converter does not follow", ref.Text)
+	}
+	return target, nil
 }
 
 func (p *jsonSchemaParser) bare(n *format.Node) (*connect.Schema, error) {

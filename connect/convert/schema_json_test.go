@@ -76,6 +76,35 @@ func TestJSONSchemaOfOthers(t *testing.T) {
 	}
 }
 
+func TestJSONSchemaKeepsTheMembersThatItsPartsName(t *testing.T) {
+	const (
+		a, b = `{"properties":{"a":{"type":"integer"}}}`, `{"properties":{"b":{"type":"integer"}}}`
+		ab   = `{"properties":{"a":{"type":"integer"},"b":{"type":"integer"}}}`
+		both = `{"a":1,"b":2}`
+		loop = `{"type":"object","allOf":[{"$ref":"#/$defs/d"}]}`
+	)
+	in := func(text string) string { return `{"properties":{"in":` + text + `}}` }
+	second := func(value string) string { return "Struct{" + oneOf + ".field.1=" + value + "}" }
+	for _, test := range []struct{ schema, data, want string }{
+		{`{"oneOf":[` + a + `,` + ab + `]}`, both, second("Struct{a=1,b=2}")},
+		{`{"anyOf":[` + a + `,` + ab + `]}`, `{"a":1,"b":2,"c":3}`, second("Struct{a=1,b=2}")},
+		{`{"oneOf":[` + in(a) + `,` + in(ab) + `]}`, `{"in":` + both + `}`, second("Struct{in=Struct{a=1,b=2}}")},
+		{`{"type":"object","allOf":[{"$ref":"#/$defs/d"},` + b + `,{"required":["a"]}],"$defs":{"d":` + a + `}}`, both, "Struct{a=1,b=2}"},
+		{`{"type":"object","allOf":[` + in(a) + `,` + in(b) + `]}`, `{"in":` + both + `}`, "Struct{in=Struct{a=1,b=2}}"},
+		{`{"$ref":"#/$defs/d","properties":{"a":{"type":"integer"}},"$defs":{"d":` + b + `}}`, both, "Struct{a=1,b=2}"},
+		{`{"properties":{"a":{"type":"integer"}},"oneOf":[{"type":"string"},` + b + `]}`, both, second("Struct{b=2,a=1}")},
+		{`{"properties":{"a":{"type":"integer"}},"allOf":[{"oneOf":[{"required":["a"]},{"required":["b"]}]}]}`, both, "Struct{a=1}"},
+		{`{"type":"object","allOf":[` + loop + `],"$defs":{"d":` + in(loop) + `}}`, `{}`, "contains itself"},
+	} {
+		url, texts := fakeRegistry(t)
+		*texts = []string{"JSON" + test.schema}
+		d, err := newJSONSchema(t, url).Decode("", nil, []byte("\x00\x00\x00\x00\x01"+test.data))
+		if got := d.Value.String(); err == nil && got != test.want || err != nil && !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%s: %s, %v; want %s", test.schema, got, err, test.want)
+		}
+	}
+}
+
 func FuzzJSONSchema(f *testing.F) {
 	url, texts := fakeRegistry(f)
 	*texts = []string{`JSON{"type":"object","properties":{"u":{"oneOf":[{"type":"integer"},{"type":"array","items":{"type":"string"}}]},"m":{"type":"array","connect.type":"map","items":{"properties":{"key":{"type":"integer"},"value":{"type":"number"}}}}}}`}
