@@ -70,13 +70,14 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (_ connec
 
 func parseHeaders(c connect.Config, list, separator *connect.Key[string]) (http.Header, error) {
 	header := http.Header{}
-	for h := range strings.SplitSeq(list.Get(c), separator.Get(c)) {
+	for i, h := range strings.Split(list.Get(c), separator.Get(c)) {
 		if strings.TrimSpace(h) == "" {
 			continue
 		}
 		name, value, found := strings.Cut(h, ":")
-		if !found {
-			return nil, fmt.Errorf("%s: %q is not name:value", list.Info().Name, h)
+		if !found { // h may be the rest of a token that has the separator, so the error must not quote it
+			return nil, fmt.Errorf("%s: entry %d is not name:value; if a value contains %q, set %s",
+				list.Info().Name, i+1, separator.Get(c), separator.Info().Name)
 		}
 		header.Add(strings.TrimSpace(name), strings.TrimSpace(value))
 	}
