@@ -20,8 +20,14 @@ type Expression struct {
 	find, whole engine
 }
 
+// textMost is the longest expression. Either engine takes hundreds of bytes for each of its characters.
+const textMost = 256 << 10
+
 // Parse compiles a regular expression of Java.
 func Parse(text string) (*Expression, error) {
+	if len(text) > textMost {
+		return nil, fmt.Errorf("Invalid regex: it has more than %d KiB, and would take too much memory", textMost>>10)
+	}
 	t, err := translate(text)
 	if err != nil {
 		return nil, fmt.Errorf("Invalid regex: %s has %s, which regular expressions here do not have", text, err)

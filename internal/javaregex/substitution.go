@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// growthMost is how much longer replacements may make a text. A replacement may come from a record, and is copied for each match.
+const growthMost = 16 << 20
+
 // Substitution is an expression with its replacement, a text with groups: parts[0], groups[0], parts[1]…
 type Substitution struct {
 	of     *Expression
@@ -72,8 +75,11 @@ func (r *Substitution) replace(s string, most int) (string, error) {
 	if matches == nil {
 		return s, nil
 	}
-	var out []byte
-	copied := 0
+	size := r.size(s, matches)
+	if size > len(s)+growthMost {
+		return "", fmt.Errorf("the replacements for %s make the text more than %d MiB longer", r.of.text, growthMost>>20)
+	}
+	out, copied := make([]byte, 0, size), 0
 	for _, at := range matches {
 		out = append(out, s[copied:at[0]]...)
 		for i, group := range r.groups {
@@ -86,4 +92,19 @@ func (r *Substitution) replace(s string, most int) (string, error) {
 		copied = at[1]
 	}
 	return string(append(out, s[copied:]...)), nil
+}
+
+// size returns the length of a text with its matches replaced.
+func (r *Substitution) size(s string, matches [][]int) int {
+	size := len(s)
+	for _, part := range r.parts {
+		size += len(part) * len(matches)
+	}
+	for _, at := range matches {
+		size -= at[1] - at[0]
+		for _, group := range r.groups {
+			size += at[2*group+1] - at[2*group]
+		}
+	}
+	return size
 }
