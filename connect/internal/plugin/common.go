@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -75,7 +76,13 @@ func checkName(name string) error {
 	return nil
 }
 
+// aliasesMost bounds a list of aliases. Each alias costs a pass over the configuration, and kilobytes in the outcome of a validation.
+const aliasesMost = 1000
+
 func distinct(names []string) error {
+	if len(names) > aliasesMost {
+		return complaint(fmt.Sprintf("At most %d aliases are allowed.", aliasesMost))
+	}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
 			return complaint("Duplicate alias provided.")

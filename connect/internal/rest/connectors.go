@@ -141,11 +141,17 @@ func (s *server) tasks(r *request) error {
 	return r.answer(http.StatusOK, tasks)
 }
 
+// keysMost bounds a configuration. Its validation takes hundreds of bytes for each key, and compares each with the known ones.
+const keysMost = 10_000
+
 // props reads a flat configuration. Consoles send numbers and booleans without quotes, too.
 func props(text []byte) (map[string]*string, error) {
 	v, err := connect.ParseJSON(text)
 	if err != nil || v.Type() != connect.TypeMap {
 		return nil, badRequest("the configuration is no JSON object with a value for each key: %v", err)
+	}
+	if n := len(v.Entries()); n > keysMost {
+		return nil, badRequest("the configuration has %d keys; at most %d are allowed", n, keysMost)
 	}
 	out := map[string]*string{}
 	for _, e := range v.Entries() {

@@ -163,6 +163,11 @@ func (s *server) serve(w http.ResponseWriter, r *http.Request, f func(*request) 
 		fail(w, &Error{http.StatusRequestEntityTooLarge, fmt.Sprintf("a request has at most %d bytes", maxBody)})
 		return
 	}
+	if !front.ReserveJSON(r.Context(), body) {
+		w.Header().Set("Retry-After", "1")
+		fail(w, &Error{http.StatusServiceUnavailable, "no memory is left for the lists of this request; try again soon"})
+		return
+	}
 	if err := f(&request{r, w, body}); err != nil {
 		fail(w, err)
 	}

@@ -1,0 +1,51 @@
+package rest
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/front"
+)
+
+// The handler has no worker: these requests must end before they reach one.
+func TestTheListsOfARequestAreWithinTheMemory(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := front.New(front.Config{Name: "worker", Memory: front.NewMemory(1<<20, nil)}, Handler(nil, nil))
+	server.Serve(l, nil)
+	defer server.Close(0)
+	for _, test := range []struct{ path, body, want string }{
+		{"offsets", `{"offsets":[` + strings.Repeat("{},", 5000) + `{}]}`, "503 {"},
+		{"offsets", `{"offsets":[]}`, "need to be provided"},
+		{"config", keys(keysMost + 1), "at most 10000 are allowed"},
+	} {
+		address := "http://" + l.Addr().String() + "/connectors/c/" + test.path
+		r, err := http.NewRequest(http.MethodPatch, address, strings.NewReader(test.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, _ := io.ReadAll(answer.Body)
+		answer.Body.Close()
+		if got := fmt.Sprintf("%d %s", answer.StatusCode, text); !strings.Contains(got, test.want) {
+			t.Errorf("%.40s: %s, want %s", test.body, got, test.want)
+		}
+	}
+}
+
+func keys(n int) string {
+	members := make([]string, n)
+	for i := range members {
+		members[i] = fmt.Sprintf(`"%d":1`, i)
+	}
+	return "{" + strings.Join(members, ",") + "}"
+}
