@@ -27,6 +27,7 @@ type Aggregate struct {
 	Distinct         bool
 
 	*aggregate
+	number    numberType // of the argument
 	parameter Value
 	comparer  *comparer
 	placed    func(error) error
@@ -79,15 +80,16 @@ func (s scope) ofGroup(e *syntax.Expr) (node, bool) {
 		return s.compile(item), true
 	}
 	text := s.canonical(e)
-	at, known := s.groupSlots[text]
+	n, known := s.groupSlots[text]
 	if kind := aggregateOf(e); kind != nil && !known {
-		at, known = len(s.Keys)+len(s.Aggregates), true
-		s.groupSlots[text], s.Aggregates = at, append(s.Aggregates, s.aggregate(e, kind))
+		a := s.aggregate(e, kind)
+		n, known = typeAs(e, slot(len(s.Keys)+len(s.Aggregates), usesRecords, a.number)), true
+		s.groupSlots[text], s.Aggregates = n, append(s.Aggregates, a)
 	}
 	if _, column := s.reference(e); column && !known {
 		s.fail(e, "%s must appear in group by, or be used in an aggregate", e.Text)
 	}
-	return slot(at, usesRecords), known
+	return n, known
 }
 
 func (r *resolver) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
@@ -106,7 +108,8 @@ func (r *resolver) aggregate(e *syntax.Expr, kind *aggregate) *Aggregate {
 	if e.Text == "count" && e.Args[0].Kind == syntax.Star && !e.Distinct {
 		a.Argument = constant(boolean(true)).eval
 	} else {
-		a.Argument = s.compile(e.Args[0]).eval
+		n := s.compile(e.Args[0])
+		a.Argument, a.number = n.eval, n.number
 	}
 	if e.Distinct {
 		a.Argument = r.grouped(e, a.Argument)

@@ -34,6 +34,7 @@ const (
 type node struct {
 	eval     Eval
 	uses     uses
+	number   numberType
 	constant Value // if uses is 0
 }
 
@@ -41,8 +42,8 @@ func constant(v Value) node {
 	return node{eval: func([]Value) (Value, error) { return v, nil }, constant: v}
 }
 
-func slot(i int, u uses) node {
-	return node{eval: func(row []Value) (Value, error) { return row[i], nil }, uses: u}
+func slot(i int, u uses, number numberType) node {
+	return node{eval: func(row []Value) (Value, error) { return row[i], nil }, uses: u, number: number}
 }
 
 // scope compiles the expressions of one clause.
@@ -68,15 +69,26 @@ func (s scope) compile(e *syntax.Expr) node {
 		if ref.part != partPartition {
 			u |= usesRecords
 		}
-		return slot(c.slot, u)
+		return slot(c.slot, u, c.numberType())
 	}
+	if e.Kind == syntax.Name { // of using, in a full join
+		e = s.ofBoth(syntax.Call, "coalesce", e)
+	}
+	return typeAs(e, s.computed(e))
+}
+
+// computed compiles an expression that is not a column.
+func (s scope) computed(e *syntax.Expr) node {
 	switch e.Kind {
 	case syntax.Number:
-		n, _ := numberOf(e.Text)
-		if n.Kind == Decimal && !strings.Contains(e.Text, ".") {
-			n.Kind = Int
+		v, _ := numberOf(e.Text)
+		if v.Kind == Decimal && !strings.Contains(e.Text, ".") {
+			v.Kind = Int
+			return constant(v)
 		}
-		return constant(n)
+		n := constant(v)
+		n.number = typeNumeric
+		return n
 	case syntax.String:
 		return constant(untyped(e.Text))
 	case syntax.Constant:
@@ -84,8 +96,6 @@ func (s scope) compile(e *syntax.Expr) node {
 			return constant(Value{})
 		}
 		return constant(boolean(e.Text == "true"))
-	case syntax.Name: // of using, in a full join
-		return s.call(s.ofBoth(syntax.Call, "coalesce", e))
 	case syntax.Member:
 		return s.member(e)
 	case syntax.Operator:
@@ -131,7 +141,7 @@ func Condition(e *syntax.Expr) bool {
 func (s scope) combine(e *syntax.Expr, args []node, eval Eval) node {
 	n := node{eval: eval}
 	for _, a := range args {
-		n.uses |= a.uses
+		n.uses, n.number = n.uses|a.uses, max(n.number, a.number)
 	}
 	if n.uses != 0 {
 		return n
@@ -143,7 +153,8 @@ func (s scope) combine(e *syntax.Expr, args []node, eval Eval) node {
 	} else if s.constants > textMost {
 		s.fail(e, "%v", errTextLength)
 	}
-	return constant(v)
+	n.eval, n.constant = constant(v).eval, v
+	return n
 }
 
 // evalError is the error of an expression.
@@ -250,6 +261,7 @@ func (s scope) cases(e *syntax.Expr) node {
 		} else {
 			args = append(args, s.condition(list[0]), s.compile(list[1]))
 		}
+		args[len(args)-2].number = typeInt // only the results decide the type
 	}
 	args = append(args, s.compile(list[0]))
 	return s.combine(e, args, func(row []Value) (_ Value, err error) {

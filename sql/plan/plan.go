@@ -40,7 +40,8 @@ type Plan struct {
 	// The plans of the selects in from charge the account of the outermost plan.
 	Account work.Account
 
-	headings    []string // Columns before those that repeat were numbered
+	headings    []string     // Columns before those that repeat were numbered
+	numbers     []numberType // of Columns
 	notes       []string
 	watchers    []watcher
 	mergedTimes bool
@@ -75,7 +76,7 @@ type resolver struct {
 	sample     Sample
 	now        time.Time
 	columns    map[reference]*column
-	groupSlots map[string]int   // by canonical text
+	groupSlots map[string]node  // by canonical text
 	paths      map[string]*path // likewise
 	constants  int              // bytes of the texts that were computed
 }
@@ -132,7 +133,7 @@ func (r *resolver) resolve(s *syntax.Select) *Plan {
 func (r *resolver) build() {
 	s := r.statement
 	r.Distinct, r.Limit, r.Offset = s.Distinct, s.Limit, s.Offset
-	r.columns, r.groupSlots, r.paths = make(map[reference]*column), make(map[string]int), make(map[string]*path)
+	r.columns, r.groupSlots, r.paths = make(map[reference]*column), make(map[string]node), make(map[string]*path)
 	for side, t := range s.From {
 		r.addSource(side, t)
 	}
@@ -238,8 +239,9 @@ func (r *resolver) groups(s *syntax.Select, items []syntax.Item) {
 		} else if item := aliased(items, e); item != nil && !r.isField(e) {
 			e = item
 		}
-		r.groupSlots[r.canonical(e)] = len(r.Keys)
-		r.Keys = append(r.Keys, r.grouped(e, scope{resolver: r, clause: "group by"}.compile(e).eval))
+		text, n := r.canonical(e), scope{resolver: r, clause: "group by"}.compile(e)
+		r.groupSlots[text] = slot(len(r.Keys), usesRecords, n.number)
+		r.Keys = append(r.Keys, r.grouped(e, n.eval))
 	}
 	if s.Having != nil {
 		r.Having = scope{resolver: r, grouped: true, aliases: items}.condition(s.Having).eval
@@ -249,7 +251,9 @@ func (r *resolver) groups(s *syntax.Select, items []syntax.Item) {
 func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 	in, names := scope{resolver: r, grouped: r.Grouped}, make([]string, len(items))
 	for i, item := range items {
-		names[i], r.Outputs = cmp.Or(item.Alias, r.heading(item.Expr)), append(r.Outputs, in.compile(item.Expr).eval)
+		n := in.compile(item.Expr)
+		names[i] = cmp.Or(item.Alias, r.heading(item.Expr))
+		r.Outputs, r.numbers = append(r.Outputs, n.eval), append(r.numbers, n.number)
 		if s.Distinct {
 			r.Outputs[i] = r.grouped(item.Expr, r.Outputs[i])
 		}

@@ -83,6 +83,24 @@ func TestALocalTimeIsComparedWithAnInstantOnlyWithANote(t *testing.T) {
 	)
 }
 
+// The answers are those of PostgreSQL for a column amount of the type numeric.
+func TestADivisionDropsTheRestOnlyOfIntegers(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"amount":250,"o":{"n":null},"none":null,"paid":true,"day":"2026-01-08"}`)
+	const counts = " from (select count(*) as n, max(amount) as most from t) z"
+	m.answers(
+		noted{"select least(amount, 100) / 8, coalesce(none, 1) / 2, coalesce(o.n, 1) / 2 from t", "[[12.5 0.5 0.5]]", ""},
+		noted{"select case when paid then 1 else amount end / 2 from t", "[[0.5]]", ""},
+		noted{"select sign(amount) / 2, greatest(1, 0.5) / 2 from t", "[[0.5 0.5]]", ""},
+		noted{"select count(*) / least(sum(amount), 10) from t", "[[0.1]]", ""},
+		noted{"select sum(amount::bigint) / 4, sum(amount::int) / 4 from t", "[[62.5 62]]", ""},
+		noted{"select least(amount + 1, 3) / 2, least(amount::int, 3) / 2 from t group by amount", "[[1.5 1]]", ""},
+		noted{"select sum(n) / 2, max(n) / 2, least(max(most), 1) / 2" + counts, "[[0.5 0 0.5]]", ""},
+		noted{"select sum(case when amount > 1 then 1 else 0 end) / 2, coalesce(count(*), 0) / 2 from t", "[[0 0]]", ""},
+		noted{"select coalesce(day::date - date '2026-01-01', 0) / 2, least(length(day), 11) / 4 from t", "[[3 2]]", ""},
+	)
+}
+
 func TestArraysAreNotJoinedAsTexts(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"tags":[1]}`)

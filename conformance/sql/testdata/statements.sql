@@ -228,6 +228,8 @@ select count(distinct customer) filter (where amount > 800), max(id) filter (whe
 select 100.0 * count(*) filter (where paid) / count(*), count(*) / 7, sum(amount) / count(amount) from orders
 select sum(case when paid then amount else 0 end), sum(amount * qty), max(length(note)) from orders
 select round(avg(amount), 2), coalesce(sum(amount) filter (where id < 0), 0) from orders
+select id, least(amount, 5) / 8, coalesce(amount, 1) / 2, case when paid then 1 else amount end / 4, sign(amount) / 2 from orders
+select sum(n) / 1024, max(n) / 1024, sum(n::int) / 1024 from (select count(*) as n from orders group by region) z
 select extract(epoch from avg(rowtime - created))::bigint, max(rowtime - created) from orders
 select count(*) from orders where rowtime > '2026-01-06'
 select count(*) from orders having count(*) > 10
