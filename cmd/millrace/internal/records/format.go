@@ -348,6 +348,9 @@ func parseJSONRecord(line []byte) (*kgo.Record, error) {
 		return nil, fmt.Errorf(`it is not a record in JSON, such as {"key":"k","value":"v"} (%s); %s`,
 			strings.TrimPrefix(err.Error(), "json: "), hint)
 	}
+	if hasHalfPair(j.AnyKey) {
+		return nil, errHalfPair
+	}
 	j.Key, j.Value = jsonText(j.AnyKey), jsonText(j.AnyValue)
 	if _, err := d.Token(); err != io.EOF {
 		return nil, fmt.Errorf("something follows the JSON object")

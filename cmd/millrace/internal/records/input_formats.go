@@ -2,12 +2,15 @@ package records
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -115,11 +118,27 @@ func keyField(value []byte, name string, asJSON bool) ([]byte, error) {
 		return nil, nil
 	case !utf8.Valid(field): // package json has replaced those bytes, so different keys would become one
 		return nil, textfile.ErrNotUTF8
+	case hasHalfPair(field):
+		return nil, errHalfPair
 	case asJSON:
 		return field, nil
 	default:
 		return []byte(*text), nil
 	}
+}
+
+var errHalfPair = errors.New(`its key has an escape from \ud800 to \udfff without its other half, which UTF-8 cannot hold`)
+
+// escapes matches a surrogate pair, half of one (the group), or the start of any other escape.
+var escapes = regexp.MustCompile(`(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f])|.)`)
+
+// hasHalfPair reports whether a JSON value is a string with half a surrogate pair. Python writes a byte that is not UTF-8 so, and
+// package json reads each such half as U+FFFD.
+func hasHalfPair(value json.RawMessage) bool {
+	if !bytes.HasPrefix(value, []byte(`"`)) || !bytes.Contains(value, []byte(`\u`)) {
+		return false
+	}
+	return slices.ContainsFunc(escapes.FindAllSubmatch(value, -1), func(groups [][]byte) bool { return groups[1] != nil })
 }
 
 // jsonText returns a JSON string without its quotes, any other value as it is written, and nil for null or a missing value.

@@ -18,3 +18,18 @@ func TestAStringOfJSONThatIsNotUTF8IsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyWithHalfASurrogatePairIsRefused(t *testing.T) {
+	for key, want := range map[string]error{
+		`M\udcfcller`: errHalfPair, `\uD83D`: errHalfPair, `\ud83d\ud83d\ude00`: errHalfPair,
+		`\ud83d\uDE00`: nil, `\u00fc\\udcfc`: nil, `\ufffd\ud7ff`: nil,
+	} {
+		line := []byte(`{"key":"` + key + `"}`)
+		if _, err := keyField(line, "key", false); !errors.Is(err, want) {
+			t.Errorf("--key-field reads %s with %v", key, err)
+		}
+		if _, err := parseJSONRecord(line); !errors.Is(err, want) {
+			t.Errorf("--input json reads %s with %v", key, err)
+		}
+	}
+}
