@@ -164,9 +164,12 @@ func (p *parser) table(s *Select) {
 	s.From = append(s.From, t)
 }
 
-// refuseOtherJoin refuses the joins of other databases. Their first word would be read as an alias, and the join as an inner one.
+// refuseOtherJoin refuses the joins of other databases. Their first word would be read as an alias, and the join as a usual one.
 func (p *parser) refuseOtherJoin() {
-	if slices.Contains([]string{"outer", "anti", "semi", "asof"}, p.token.word) && p.peek().word == "join" {
+	if !slices.Contains([]string{"outer", "anti", "semi", "asof", "any"}, p.token.word) {
+		return
+	}
+	if next := p.peek().word; next == "join" || joinKind(next) != "" {
 		p.fail(p.token.at, "%s join is not supported; a join is inner, left, right or full", p.token.word)
 	}
 }

@@ -192,6 +192,8 @@ func refusal(word string) string {
 		return "window functions (over) are not supported"
 	case "union", "intersect", "except", "escape", "similar", "collate":
 		return word + " is not supported"
+	case "isnull", "notnull":
+		return word + " is not supported; write is null, or is not null"
 	case "cross", "natural":
 		return word + " join is not supported; write join … on"
 	}

@@ -46,6 +46,8 @@ func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 		"select 1 from a join b on x join c":    "at most two topics",
 		"select 1 from a join b using (a.id)":   "expected ), but found .",
 		"select 1 from a outer join b on x":     "outer join is not supported",
+		"select 1 from a asof left join b on x": "asof join is not supported",
+		"select x notnull from a":               "write is null, or is not null",
 		"select 1 from a anti join b on x":      "anti join is not supported",
 		"select 1 from a cross join b":          "write join … on",
 		"select 1 from a, unnest(b)":            "the elements need a name",
