@@ -131,6 +131,9 @@ func caster(name string) func(Value) (Value, error) {
 	case "timestamp", "timestamptz":
 		return func(v Value) (Value, error) {
 			v, err := asTime(loosened(v))
+			if name == "timestamp" && v.origin == fromZone { // a local time stays one
+				return v, err
+			}
 			if v = instant(v.n); name == "timestamp" {
 				v.origin = fromTimestamp
 			}

@@ -57,7 +57,14 @@ func (s scope) operator(e *syntax.Expr) node {
 
 // concatenate refuses two arrays or objects: PostgreSQL merges them, and their joined texts would only look like that.
 func concatenate(v []Value) (Value, error) {
-	if v[0].Kind == JSON && v[1].Kind == JSON {
+	mergeable := func(v Value) bool { // also a constant such as '["x"]'
+		if v.untyped && structured(v.s) {
+			_, valid := document(v.s)
+			return valid
+		}
+		return v.Kind == JSON
+	}
+	if (v[0].Kind == JSON || v[1].Kind == JSON) && mergeable(v[0]) && mergeable(v[1]) {
 		return Value{}, errors.New("|| does not merge arrays or objects; ::text joins their texts")
 	}
 	return join("", v)

@@ -74,6 +74,7 @@ func TestALocalTimeIsComparedWithAnInstantOnlyWithANote(t *testing.T) {
 	const local, note = "select count(*) from t where sent at time zone 'Europe/Berlin' ", "on both sides"
 	m.answers(
 		noted{local + "> '2026-01-01 01:00+01'", "[[1]]", note},
+		noted{"select (sent at time zone 'Europe/Berlin')::timestamp from t", "[[2026-01-01T00:30:00]]", ""},
 		noted{local + "= sent", "[[0]]", note},
 		noted{local + "< rowtime - interval '200 years'", "[[0]]", note},
 		noted{local + "between '2026-01-01' and '2026-01-01 01:00'", "[[1]]", ""},
@@ -105,7 +106,8 @@ func TestArraysAreNotJoinedAsTexts(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"tags":[1]}`)
 	m.refuses("select tags || tags from t", "does not merge arrays")
-	m.answers(noted{"select 'tags: ' || tags from t", "[[tags: [1]]]", ""})
+	m.refuses(`select value || '{"a":1}' from t`, "does not merge arrays")
+	m.answers(noted{"select '[tags] ' || tags from t", "[[[tags] [1]]]", ""})
 }
 
 func TestDifferentStringsCountAsOneTimeOnlyWithANote(t *testing.T) {
