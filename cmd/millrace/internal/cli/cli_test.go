@@ -3,9 +3,11 @@ package cli
 import (
 	"bytes"
 	"context"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +61,9 @@ func TestUpKeepsItsDataAndItsClusterBetweenRuns(t *testing.T) {
 	first := cluster()
 	if second := cluster(); first == "" || first != second {
 		t.Errorf("the cluster was %q and is %q", first, second)
+	}
+	if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
+		t.Errorf("the stopped node has left the process a memory limit of %d bytes", limit)
 	}
 }
 

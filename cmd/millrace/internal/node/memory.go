@@ -4,6 +4,7 @@ package node
 
 import (
 	"context"
+	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
@@ -20,8 +21,12 @@ func BudgetOf(process int64) int64 { return min(process, max(process/2, leastBud
 // forRequests is what requests and responses may take: the budget, and half as much for those that are not collected yet.
 func forRequests(budget int64) int64 { return min(budget, 1<<61) / 2 * 3 }
 
-// LimitMemory tells the garbage collector what the process should stay within while it starts.
-func LimitMemory(budget int64) { setMemoryLimit(forRequests(budget) + 128<<20) }
+// LimitMemory tells the garbage collector what the process should stay within while it starts. The caller lifts the limit when its
+// nodes have stopped: nothing raises it after that, and a process that outgrows it does little but collect garbage.
+func LimitMemory(budget int64) (lift func()) {
+	setMemoryLimit(forRequests(budget) + 128<<20)
+	return func() { setMemoryLimit(math.MaxInt64) }
+}
 
 // keepMemory does so while it serves.
 func keepMemory(budget, live int64) { setMemoryLimit(memoryGoal(budget, live)) }

@@ -72,7 +72,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 		cluster = kafka.NewUUID().String()
 	}
 	budget := configs[0].MemoryBudget * int64(len(configs))
-	node.LimitMemory(budget)
+	defer node.LimitMemory(budget)()
 	spare := guests.spareDescriptors()
 	local := newLocalCluster(configs, func(cfg *server.Config) []server.Option {
 		return []server.Option{server.AutoFormat(), server.ForCluster(cluster), server.SpareDescriptors(spare),
