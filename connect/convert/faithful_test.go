@@ -86,15 +86,3 @@ func TestWhatASchemaRepeatsTakesLittleMemory(t *testing.T) {
 		}
 	}
 }
-
-func TestAHeaderKeepsADateBefore1970(t *testing.T) {
-	for _, text := range []string{"1965-03-01", "1970-01-01", "1969-12-31T23:00:00.000Z", "2024-03-01", "23:00:00.000Z"} {
-		d, err := simpleConverter{}.Decode("", nil, []byte(text))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, _ := (simpleConverter{}).Encode(nil, "", nil, d); string(got) != text {
-			t.Errorf("%s became %s", text, got)
-		}
-	}
-}

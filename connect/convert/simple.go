@@ -322,7 +322,7 @@ func appendSimple(dst []byte, s *connect.Schema, v connect.Value, inside bool) [
 		case s.IsDecimal():
 			return append(dst, connect.DecimalText(v.Unscaled(), s.Scale())...)
 		case s.Name() == connect.DateSchema.Name():
-			return time.UnixMilli(v.Int()*dayMs).UTC().AppendFormat(dst, dateText)
+			return appendTime(dst, v.Int()*dayMs)
 		case s.Name() == connect.TimeSchema.Name(), s.Name() == connect.TimestampSchema.Name():
 			return appendTime(dst, v.Int())
 		}
@@ -376,10 +376,10 @@ func valuesOf(s *connect.Schema) *connect.Schema {
 	return s.Values()
 }
 
-// appendTime takes the shortest text that holds it, as Kafka does. Kafka drops the date of a time before 1970; here it stays.
+// appendTime takes the shortest text that holds it, as Kafka does.
 func appendTime(dst []byte, ms int64) []byte {
 	layout := timestampText
-	if ms >= 0 && ms < dayMs {
+	if ms < dayMs {
 		layout = timeText
 	} else if ms%dayMs == 0 {
 		layout = dateText
