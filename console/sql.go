@@ -61,7 +61,7 @@ func (c *Console) runSQL(r *call) (any, error) {
 	defer func() { <-c.searches }()
 	cfg, loan := c.queryConfig(r.ctx, r), sqlLoan{pool: work.Process().Records}
 	cfg.Reserve = loan.reserve
-	defer context.AfterFunc(r.ctx, loan.repay) // the rows stay in memory until the answer is written
+	defer func() { context.AfterFunc(r.ctx, loan.repay) }() // the rows stay in memory until the answer is written
 	q, err := query.Prepare(r.ctx, cfg, ask.Statement)
 	if err != nil {
 		return nil, sqlProblem(err)
