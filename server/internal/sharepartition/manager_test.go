@@ -704,7 +704,7 @@ func TestManyMembers(t *testing.T) {
 				n.join(name, m)
 				for {
 					mu.Lock()
-					done := left == 0
+					done := left <= 0
 					mu.Unlock()
 					if done {
 						return
@@ -712,6 +712,7 @@ func TestManyMembers(t *testing.T) {
 					_, results := n.startFetch(name, 1+dice.IntN(20), 500*time.Millisecond, partitions-1)
 					f := <-results
 					result(t, f)
+				fetched:
 					for _, p := range f.Partitions {
 						for _, a := range p.Acquired {
 							kind := ackAccept
@@ -723,7 +724,9 @@ func TestManyMembers(t *testing.T) {
 							case 2:
 								n.shares.Disconnected(m)
 								n.join(name, m)
-								continue
+								// The member has lost all its records. If another member accepts them, an acknowledgement of this one
+								// lies before the start offset and gets no error, as in Kafka.
+								break fetched
 							}
 							if code := n.acknowledge(name, p.Partition, a.FirstOffset, a.LastOffset, kind); code != kafka.None && code != kafka.InvalidRecordState {
 								t.Errorf("%v: %v", a, code)
