@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // hotConn is a client that makes no garbage: what is allocated while it is at work, the server allocates.
@@ -139,7 +141,7 @@ func TestProduceAllocates(t *testing.T) {
 			requests := float64(pipelined * times)
 			things, bytes := float64(after.Mallocs-before.Mallocs)/requests, float64(after.TotalAlloc-before.TotalAlloc)/requests
 			t.Logf("class %s, %s: %.2f allocations of %.0f bytes per request", durability, name, things, bytes)
-			if !raceEnabled && (things > 5 || bytes > 4<<10) { // the detector allocates too
+			if !testrun.Race && (things > 5 || bytes > 4<<10) { // the detector allocates too
 				t.Errorf("class %s, %s: %.2f allocations of %.0f bytes per request", durability, name, things, bytes)
 			}
 		}

@@ -144,6 +144,7 @@ func TestARecordThatGrowsIsAnErrorAndTheNextOneIsNot(t *testing.T) {
 }
 
 func TestASchemaThatDoublesAtEachLevelIsRefused(t *testing.T) {
+	testrun.Sequential(t)
 	pools := work.Process()
 	pools.Records = work.NewPool(1<<20, nil)
 	defer work.SetProcess(pools)()
@@ -181,6 +182,7 @@ func TestTheCachedSchemasOfAllConvertersAreBoundedInBytes(t *testing.T) {
 }
 
 func TestTheSchemasOfARegistryAreBoundedInBytes(t *testing.T) {
+	testrun.Sequential(t)
 	const levels, each = 25, 300_000 // each level has its own text
 	name := strings.Repeat("a", each)
 	proto := `syntax = "proto3";`

@@ -62,6 +62,7 @@ func TestACostlyEventIsAnErrorAndTheNextOneIsNot(t *testing.T) {
 }
 
 func TestALargeDictionaryOfExpressionsTakesALongLine(t *testing.T) {
+	testrun.Sequential(t)
 	words := numbered(1000, `"(?i).*error.*code%d.*" => "x" `)
 	p := mustCompile(t, `filter { translate { source => "message" regex => true dictionary => {`+words+`} } }`, Settings{Plain: true})
 	if r := p.Run([]byte(numbered(500, "error code of %d ")), time.Unix(0, 0), Origin{}); r.Err != nil {

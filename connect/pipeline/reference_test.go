@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // referenceDir has pipelines, lines, and the events that Logstash made of them. It is no part of the repository.
@@ -76,6 +78,7 @@ func decoded(t testing.TB, text []byte) any {
 }
 
 func TestDocumentsEqualLogstashs(t *testing.T) {
+	testrun.Sequential(t)
 	needReference(t)
 	files, _ := filepath.Glob(filepath.Join(referenceDir, "*", "filter.conf"))
 	infinity := regexp.MustCompile(`([^\\]":)Infinity`) // the files have this for 1e400, and it is no JSON

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -66,7 +67,7 @@ func BenchmarkAccessLog(b *testing.B) {
 }
 
 func TestCommonFiltersDoNotAllocate(t *testing.T) {
-	if raceEnabled {
+	if testrun.Race {
 		t.Skip("under the race detector, sync.Pool drops what it holds")
 	}
 	p := mustCompile(t, `filter {`+webFilters+`

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestPatternsMatchAsRegularExpressions(t *testing.T) {
@@ -165,7 +167,7 @@ func TestMasks(t *testing.T) {
 		t.Error("the key and the headers are not masked by their fields")
 	}
 	value := []byte(`{"id":1,"Items":[{"card":"4111","n":2}]}`)
-	if n := testing.AllocsPerRun(100, func() { m.Value(value) }); n > 0 && !raceEnabled { // there sync.Pool drops at random
+	if n := testing.AllocsPerRun(100, func() { m.Value(value) }); n > 0 && !testrun.Race { // there sync.Pool drops at random
 		t.Errorf("a record takes %v allocations", n)
 	}
 }

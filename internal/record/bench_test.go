@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -119,7 +120,7 @@ func BenchmarkRecompress(b *testing.B) {
 
 // TestValidateMakesNoGarbage is goal 22's other half: nothing is allocated per batch, let alone per record.
 func TestValidateMakesNoGarbage(t *testing.T) {
-	if raceEnabled {
+	if testrun.Race {
 		t.Skip("the race detector makes sync.Pool forget at random")
 	}
 	for codec := CodecNone; codec <= CodecZstd; codec++ {

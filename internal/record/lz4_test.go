@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"github.com/pierrec/lz4/v4"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestLz4FramesOfLargeBlocks reads frames that claim blocks of 4 MiB, as Go's clients write them: their small blocks
 // must not cost 4 MiB each, and none is refused however well it was compressed.
 func TestLz4FramesOfLargeBlocks(t *testing.T) {
-	if raceEnabled {
+	if testrun.Race {
 		t.Skip("the race detector makes sync.Pool forget at random")
 	}
 	rnd := rand.New(rand.NewPCG(1, 2))

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // someRecords draws records of all shapes.
@@ -53,6 +55,7 @@ func sameRecord(a, b Record) bool {
 }
 
 func TestRoundTripOfEveryCodec(t *testing.T) {
+	testrun.Sequential(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
 	d, c := &Decompressor{}, NewCompressor()
 	levels := map[Codec][]int{
@@ -306,6 +309,7 @@ func TestDecompressedSizeIsCapped(t *testing.T) {
 
 // TestBombsCostNoMemory validates a batch whose one record is huge when decompressed: a window is held of it.
 func TestBombsCostNoMemory(t *testing.T) {
+	testrun.Sequential(t)
 	for codec := CodecGzip; codec <= CodecZstd; codec++ {
 		payload := sized(rec("\x00", 0, 0, -1, 32<<20, make([]byte, 32<<20), 0))
 		bomb := raw{payload: payload, codec: codec, count: 1, lastDelta: 0}.build(t)

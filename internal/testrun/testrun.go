@@ -31,6 +31,15 @@ func Seed(t testing.TB) uint64 {
 // Long reports whether tests run at their full size: $LONG is set, as by `.ci/run long`.
 func Long() bool { return os.Getenv("LONG") != "" }
 
+// Sequential marks a costly test whose work is done by one goroutine at a time. The race detector has nothing to find
+// there and makes it ten times slower, so only a long run has it with the detector.
+func Sequential(t testing.TB) {
+	t.Helper()
+	if Race && !Long() {
+		t.Skip("sequential: it runs without -race")
+	}
+}
+
 // TimedOut ends a test whose wait has passed its limit. A paused or busy machine can cause that, so .ci/run repeats
 // the test once. A wrong result, such as a lost or doubled record, is never reported through TimedOut.
 //

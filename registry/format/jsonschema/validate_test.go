@@ -10,6 +10,8 @@ import (
 	"time"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func bothCopies(t *testing.T, text string) (s, brief *Schema) {
@@ -45,6 +47,7 @@ func (p *heapProbe) Validate(*library.ValidatorContext, any) {
 }
 
 func TestALargeValueKeepsFewErrors(t *testing.T) {
+	testrun.Sequential(t)
 	s, brief := bothCopies(t, `{"items":{"oneOf":[`+strings.Repeat(`{"const":"a"},`, 250)+`{"const":"b"}]}}`)
 	var before, during heapProbe
 	s.compiled.Extensions = []library.SchemaExt{&during}

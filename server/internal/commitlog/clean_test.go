@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -287,6 +288,7 @@ func (h *history) check(l *Log, covered, reached int64) {
 // TestCompactionAgainstAModel writes random histories of keys, tombstones, transactions and idempotent producers, compacts
 // them in small passes, and reopens the log now and then.
 func TestCompactionAgainstAModel(t *testing.T) {
+	testrun.Sequential(t)
 	from, to := seedsOf(t, 12)
 	dropped := int64(0)
 	for seed := from; seed < to; seed++ {
@@ -320,6 +322,7 @@ func TestCompactionAgainstAModel(t *testing.T) {
 // TestPowerCutsInCompaction cuts the power at every sync of a pass, and before every file that it renames or directory that it syncs: the log that is recovered says what it said, and the next
 // pass goes on.
 func TestPowerCutsInCompaction(t *testing.T) {
+	testrun.Sequential(t)
 	from, to := seedsOf(t, 2)
 	cuts := 0
 	for seed := from; seed < to; seed++ {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -24,6 +25,7 @@ type crashPoint struct {
 // torn or there. Each disk is recovered: no acknowledged record is lost or changed, offsets have no gap, producers,
 // transactions and epochs are what they were, and Check finds nothing.
 func TestCrashAtEverySync(t *testing.T) {
+	testrun.Sequential(t)
 	from, to := seedsOf(t, 1)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

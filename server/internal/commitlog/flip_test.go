@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -153,6 +154,7 @@ func serves(t *testing.T, l *Log, want []got) {
 
 // Every bit of a .log is checked: by Check, by the scrubber, and by recovery, which calls it damage below the floor.
 func TestFlippedBitInLog(t *testing.T) {
+	testrun.Sequential(t)
 	disk, c, want, _ := flipLog(t)
 	end := int64(len(want))
 	eachFlip(t, disk, segment.LogSuffix, func(t *testing.T, disk *vfs.Mem) {
@@ -181,6 +183,7 @@ func TestFlippedBitInLog(t *testing.T) {
 
 // Above the floor a flipped bit is a torn write: the log ends before it, and what is left is right.
 func TestFlippedBitAboveFloor(t *testing.T) {
+	testrun.Sequential(t)
 	disk, c, want, _ := flipLog(t)
 	eachFlip(t, disk, segment.LogSuffix, func(t *testing.T, disk *vfs.Mem) {
 		l, err := Open(testOptions(disk, c), t0)
@@ -203,6 +206,7 @@ func TestFlippedBitAboveFloor(t *testing.T) {
 // An index that is believed, after a clean stop or below the recovery point, has its entries compared with their batches
 // when they are used: the log answers rightly, and the index is made anew.
 func TestFlippedBitInTrustedIndex(t *testing.T) {
+	testrun.Sequential(t)
 	for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix} {
 		for how, believe := range map[string]func(o *Options, end int64){
 			"clean":   func(o *Options, _ int64) { o.Clean = true },
@@ -227,6 +231,7 @@ func TestFlippedBitInTrustedIndex(t *testing.T) {
 // A flipped bit in a file beside the .log is found by Check. Recovery makes those files anew: the log answers rightly, or
 // says that its epoch file and its batches do not agree.
 func TestFlippedBitBesideLog(t *testing.T) {
+	testrun.Sequential(t)
 	for _, suffix := range []string{segment.IndexSuffix, segment.TimeIndexSuffix, segment.TxnIndexSuffix, segment.SnapshotSuffix, EpochFile} {
 		t.Run(suffix, func(t *testing.T) {
 			disk, c, want, _ := flipLog(t)
@@ -307,6 +312,7 @@ func firstEpochLater(t *testing.T, disk *vfs.Mem) bool {
 
 // A snapshot that does not check is not believed after a clean stop either: older ones and the batches say the same.
 func TestFlippedBitInSnapshotOfCleanStop(t *testing.T) {
+	testrun.Sequential(t)
 	disk, c, want, _ := flipLog(t)
 	eachFlip(t, disk, segment.SnapshotSuffix, func(t *testing.T, disk *vfs.Mem) {
 		o := testOptions(disk, c)
@@ -349,6 +355,7 @@ func TestFlippedBitInTheFirstBatch(t *testing.T) {
 // TestFlippedBitTakesNoMoreThanItsSegment: whichever bit of a sealed segment, or of its indexes, has changed, and however the node
 // was stopped: the segments behind it are read, and the log is written to.
 func TestFlippedBitTakesNoMoreThanItsSegment(t *testing.T) {
+	testrun.Sequential(t)
 	disk := vfs.NewMem()
 	c := testConfig(func(c *Config) { c.SegmentBytes, c.IndexIntervalBytes = 300, 0 })
 	l := newTestLog(t, disk, c)

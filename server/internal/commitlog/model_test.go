@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -97,6 +98,7 @@ func (m *twin) transactions() (decided []ended, ongoing map[int64]int64) {
 
 // TestModel runs random operations against a log and a slice of records, and compares.
 func TestModel(t *testing.T) {
+	testrun.Sequential(t)
 	from, to := seedsOf(t, 12)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { newModel(t, seed).run(250) })

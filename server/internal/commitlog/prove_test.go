@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -11,6 +12,7 @@ import (
 // TestNoReaderGetsAFlippedBit: whichever bit of a segment turned over since a clean stop, a reader gets records as they were written, and an
 // error where one was not; what is whole before it and behind it is served.
 func TestNoReaderGetsAFlippedBit(t *testing.T) {
+	testrun.Sequential(t)
 	disk, c, want, summary := flipLog(t)
 	written := map[int64]got{}
 	for _, r := range want {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/auth"
@@ -225,6 +226,7 @@ func TestTheMarksOfRulesKeepTheirForm(t *testing.T) {
 }
 
 func TestALinkWithManyRules(t *testing.T) {
+	testrun.Sequential(t)
 	k := ruleCluster(t)
 	var rules strings.Builder
 	for i := range maxRecordsPerRequest {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -144,6 +145,7 @@ func TestALargeCopyIsPromoted(t *testing.T) {
 
 // Pausing a link takes a record for each copy, and deleting it takes one for each promoted topic.
 func TestALinkOfManyTopicsIsPausedAndDeleted(t *testing.T) {
+	testrun.Sequential(t)
 	const batch = maxRecordsPerRequest/4 + 1
 	k := newCluster(t, 1, nil)
 	k.joinWithLinks(1)

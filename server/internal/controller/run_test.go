@@ -509,6 +509,7 @@ func TestPlacement(t *testing.T) {
 
 // Random requests, deaths and lost leaderships leave the rules of partitions whole, and the index true.
 func TestInvariantsHold(t *testing.T) {
+	testrun.Sequential(t)
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			k := newCluster(t, seed, nil)
@@ -912,6 +913,7 @@ func TestFullDiskRefusesWhatGrows(t *testing.T) {
 // What a request costs grows with its length and no faster: the controller decides nothing else meanwhile. Where it grew with
 // the square these took many minutes.
 func TestLongRequestsAreDecidedSoon(t *testing.T) {
+	testrun.Sequential(t)
 	const many = 300_000
 	k := newCluster(t, 1, nil)
 	k.join(1, 1, "")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -468,6 +469,7 @@ func (a *author) write(n int, seen map[int16]int) (values [][]byte) {
 // Whatever happened to a cluster, in whatever batches and however often it was snapshotted in between: the image says what the
 // twin says, images that somebody kept are what they were, and publishers could follow.
 func TestImageAgainstItsTwin(t *testing.T) {
+	testrun.Sequential(t)
 	seen := map[int16]int{}
 	seeds := uint64(30)
 	if testing.Short() {

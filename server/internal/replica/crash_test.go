@@ -252,7 +252,7 @@ func (c *crashClone) judge(n *node) (problems []string) {
 }
 
 func TestCrashLosesNothingAcknowledged(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range crashSeeds(3) {
 		r := &crashRun{t: t}
 		r.run(seed, nil)
 		if len(r.clones) < 100 {
@@ -340,4 +340,12 @@ func TestScrubber(t *testing.T) {
 	}
 	data, err := vfs.ReadFile(mem, name)
 	check(t, "the file", fmt.Sprint(len(data), err), fmt.Sprint(5*size, nil))
+}
+
+// crashSeeds returns n, or 1 with the race detector: each seed starts a hundred nodes, whose goroutines are the same for all seeds.
+func crashSeeds(n uint64) uint64 {
+	if testrun.Race && !testrun.Long() {
+		return 1
+	}
+	return n
 }

@@ -252,7 +252,7 @@ func (r *retentionRun) lost() (problems []string) {
 // TestRetentionAtEveryCrash: whatever moment of retention and of DeleteRecords a crash meets, no good log is called damaged, no
 // deleted record comes back, and nothing else is gone.
 func TestRetentionAtEveryCrash(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range crashSeeds(6) {
 		r := &retentionRun{t: t}
 		r.run(seed, nil)
 		if len(r.clones) < 100 {

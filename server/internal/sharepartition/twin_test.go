@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -45,6 +46,7 @@ func (w *twin) advance() {
 
 // TestTwin fetches, acknowledges, fails and restores at random, and compares a State with its twin.
 func TestTwin(t *testing.T) {
+	testrun.Sequential(t)
 	seeds := uint64(300)
 	if testing.Short() {
 		seeds = 50

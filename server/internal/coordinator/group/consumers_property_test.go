@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -63,6 +64,7 @@ const (
 // go back; that a coordinator that loads the log is in the state of the one that wrote it; and, at the end, that members
 // who do their part all have theirs.
 func TestConsumersAtRandom(t *testing.T) {
+	testrun.Sequential(t)
 	runs := 100
 	if testing.Short() {
 		runs = 20

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -151,6 +152,7 @@ func (h *herd) heap() int64 {
 
 // TestAGroupTakesLittle holds what one of many groups takes of the heap, as it is and after the coordinator has loaded it.
 func TestAGroupTakesLittle(t *testing.T) {
+	testrun.Sequential(t)
 	const groups = 2000
 	for _, kind := range []struct {
 		name string

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -30,6 +31,7 @@ func within(t *testing.T, limit time.Duration, work func()) {
 // TestMembersOfManyProtocols: a client may name as many protocols as it likes. To hold a coordinator up takes more than two
 // that do.
 func TestMembersOfManyProtocols(t *testing.T) {
+	testrun.Sequential(t)
 	metadata := subscribe(nil, "t")
 	request := func(who string, protocols int) *wire.JoinGroupRequest {
 		r := &wire.JoinGroupRequest{GroupID: "g", SessionTimeoutMs: 10_000, RebalanceTimeoutMs: 60_000, ProtocolType: "consumer"}

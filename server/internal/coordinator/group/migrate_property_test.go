@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/embedded"
@@ -17,6 +18,7 @@ import (
 // TestMixedAtRandom is TestConsumersAtRandom for a group whose members speak the one protocol or the other, and change
 // their minds, so that it goes up and down all the time. In every second history the classic members are cooperative.
 func TestMixedAtRandom(t *testing.T) {
+	testrun.Sequential(t)
 	runs := 60
 	if testing.Short() {
 		runs = 20

@@ -1,5 +1,0 @@
-//go:build !race
-
-package rights
-
-const raceEnabled = false
