@@ -3,6 +3,7 @@ package server_test
 import (
 	"crypto/rand"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -29,4 +30,25 @@ func TestAnOffsetInRecordsThatTheCopyHasNotHeardOfIsPending(t *testing.T) {
 	if at := here.committed("app", "orders", 0); groups[0].Pending == 0 && at != "3m" {
 		t.Errorf("the offset here is %s, and the link reports %+v", at, groups)
 	}
+}
+
+// A client has committed the old side's offset while the topic was written there.
+func TestOffsetsFollowAfterARestartOfATopicThatCameBack(t *testing.T) {
+	t.Parallel()
+	old, here := newSite(t, 1), newSite(t, 1)
+	old.CreateTopic("orders", 1)
+	old.write("orders", 0, "a", "b")
+	old.commit("app", "orders", 1, 0)
+	here.link(old, "link.topics=orders", "link.groups=app")
+	here.catchesUp(old, "orders")
+	here.hasCommitted("app", "orders", 0, "1m")
+	here.promote("orders")
+	old.link(here, "link.groups=app")
+	old.must(ofTopic, "orders", "link=far")
+	old.must(ofTopic, "orders", "link.restart=true")
+	old.until("the restart", "false", func() string {
+		return strconv.FormatBool(strings.Contains(old.settings(ofTopic, "orders"), "link.restart"))
+	})
+	here.commit("app", "orders", 2, 0)
+	old.hasCommitted("app", "orders", 0, "2m")
 }

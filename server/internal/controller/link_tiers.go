@@ -31,7 +31,7 @@ func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]rec
 		return nil, nil
 	case old[kafka.TopicLinkCut] != "" || wanted[kafka.TopicLinkCut] != "":
 		return nil, invalid("%s has %s, and a tiered copy cannot be cut; tier it when the cut has ended", t.Name, kafka.TopicLinkCut)
-	case old[kafka.TopicLinkSince] != "":
+	case mayHaveOwnRecords(t, old):
 		return nil, invalid("%s was linked back, and may need a cut; tier it after `millrace link restart` or its promotion", t.Name)
 	}
 	records, err := v.allowTieredCopies()
@@ -46,6 +46,13 @@ func (v *view) tierCopy(t *metadata.Topic, old, wanted map[string]string) ([]rec
 		records = append(records, v.linkRecord(t, int32(i), p.Link, p.LeaderEpoch, c))
 	}
 	return records, nil
+}
+
+// mayHaveOwnRecords reports whether a topic was linked back, and a partition has not begun anew since. A generation is the time at
+// which it began.
+func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
+	since, err := config.ParseInt64(settings[kafka.TopicLinkSince])
+	return err == nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Copy().Generation < since })
 }
 
 // allowTieredCopies returns the record that finalizes metadata.TieredLevel, unless that has been done.

@@ -118,6 +118,21 @@ func TestCopiesThatCannotBeTiered(t *testing.T) {
 	}
 }
 
+func TestATopicThatCameBackIsTieredAfterARestart(t *testing.T) {
+	k := newTierCluster(t)
+	own := wire.CreateTopicsRequestTopics{Name: "orders", NumPartitions: 1, ReplicationFactor: 1}
+	k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{own}})
+	k.set(kafka.TopicLink, "far")
+	k.set(kafka.TopicLinkRestart, "true")
+	k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: "orders", NumPartitions: 1,
+		Link: &wire.CreateTopicsRequestLink{Name: "far", TopicID: k.log.committed.Topic("orders").ID, Restart: true}}}})
+	if k.log.committed.Config(kafka.ResourceTopic, "orders")[kafka.TopicLinkSince] == "" {
+		t.Error("the restart has removed the time of the link")
+	}
+	k.set("remote.storage.enable", "true")
+	k.tiered("orders", true)
+}
+
 func TestALinkTiersNewCopies(t *testing.T) {
 	plain := tierCluster{newCluster(t, 1, nil)}
 	plain.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")

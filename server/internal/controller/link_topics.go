@@ -190,11 +190,13 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 	}
 	restart := source.Link.Restart && config.IsTrue(old[kafka.TopicLinkRestart])
 	if restart {
-		for _, key := range []string{kafka.TopicLinkRestart, kafka.TopicLinkCut, kafka.TopicLinkSince} {
-			delete(wanted, key)
-		}
+		delete(wanted, kafka.TopicLinkRestart)
+		delete(wanted, kafka.TopicLinkCut)
 	}
 	if restart && source.Link.TopicID != t.ID {
+		// link.since.ms lasts as long as the offsets of the groups, which go with the topic's id. It says which of them the link
+		// may replace.
+		delete(wanted, kafka.TopicLinkSince)
 		without := *v
 		without.image = v.imageWith([]record{removeTopic(t)})
 		records, err := without.createCopy(source, int16(len(assignmentOf(t.Partitions[0]).target())), wanted)

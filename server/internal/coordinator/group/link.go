@@ -56,6 +56,7 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 	theirs := Offset{Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
 		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, Linked: true}
 	ours, has := s.offsets.get(where)
+	replaceable := replaces(theirs, ours, image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince])
 	same := ours.Offset == theirs.Offset && ours.LeaderEpoch == theirs.LeaderEpoch && ours.Metadata == theirs.Metadata
 	switch {
 	case s.offsets.unstable(where):
@@ -63,10 +64,10 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 	case !has || !ours.isOf(id):
 	case same && theirs.CommitMs-ours.CommitMs < s.c.o.Config.OffsetsRetention.Milliseconds()/2: // else it would expire while the source has it
 		return kafka.None
-	case !same && !replaces(theirs, ours, image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince]):
+	case !same && !replaceable:
 		return kafka.PolicyViolation
 	default:
-		theirs.Linked = ours.Linked || !same
+		theirs.Linked = replaceable // with its new time, a renewed offset would count as one that a client has committed since
 	}
 	res.Records = append(res.Records, where.record(theirs))
 	return kafka.None
