@@ -25,6 +25,8 @@ type Finding struct {
 
 	// passing marks what only concerns the moment of a promotion, such as lag and running clients.
 	passing bool
+	// members marks what Choice.IgnoreMembers accepts.
+	members bool
 }
 
 func (f Finding) String() string {
@@ -132,6 +134,9 @@ func (l *Link) judgeCopy(all *findings, t localTopic, ours Topic, e *evidence) {
 	case ours.State == Paused:
 		text := fmt.Sprintf("the copy is paused; `millrace link resume %s` resumes it", l.Name)
 		*all = append(*all, Finding{Topic: t.name, Text: text, Blocks: true, Lasts: true, passing: true})
+		if e.Force && e.now.away == nil { // it will not catch up
+			judgeEnds(all, t, ours, e.before.source, e.now.source)
+		}
 	case ours.State == Stopped:
 		all.refuse(t.name, "the copy has stopped: %s", ours.Note)
 	case ours.State == Restarting, ours.State == Closing:
@@ -301,7 +306,7 @@ func (l *Link) judgeGroups(all *findings, e *evidence) {
 				if g.State == "" {
 					text = "it is not known whether " + text
 				}
-				*all = append(*all, Finding{Text: text, Blocks: !e.IgnoreMembers, passing: true})
+				*all = append(*all, Finding{Text: text, Blocks: !e.IgnoreMembers, passing: true, members: true})
 			}
 		case !slices.ContainsFunc(g.Topics, func(topic string) bool { return e.lacksOffsets(g.GroupID, topic) }):
 			all.note("", "%s; it continues at the offsets that it has here", text)

@@ -44,6 +44,11 @@ func (n *NotReady) Error() string {
 	return strings.Join(lines, "\n")
 }
 
+// HasMembers reports whether members of a group at the source are among the obstacles.
+func (n *NotReady) HasMembers() bool {
+	return slices.ContainsFunc(n.Findings, func(f Finding) bool { return f.members })
+}
+
 // sourcePatience is how long the source may take for what a promotion can do without.
 const sourcePatience = 3 * time.Second
 

@@ -58,3 +58,13 @@ func TestAGroupWithoutAStateBlocks(t *testing.T) {
 		t.Errorf("got %v", all)
 	}
 }
+
+func TestAForcedPromotionCountsWhatAPausedCopyLacks(t *testing.T) {
+	theirs := &sourceTopic{SourcePartitions: []wire.DescribeConfigsResponseSourcePartitions{{EndOffset: 8, StableOffset: 8}}}
+	now := look{source: &sourceView{topics: map[string]*sourceTopic{"t": theirs}}}
+	e, all := &evidence{Choice: Choice{Force: true}, before: now, now: now}, findings{}
+	new(Link).judgeCopy(&all, localTopic{name: "t"}, Topic{State: Paused, Partitions: []Partition{{End: new(int64(5))}}}, e)
+	if !strings.Contains(fmt.Sprint(all), "3 records behind") {
+		t.Errorf("got %v", all)
+	}
+}

@@ -85,6 +85,7 @@ func TestLinkFromCreationToDeletion(t *testing.T) {
 	s.says("Paused orders", "link pause eu orders")
 	s.says(`orders +1 +paused`, "link status eu")
 	s.refuses(1, "orders: the copy is paused", "link promote eu orders")
+	s.refuses(1, "Run it again when that is settled\n", "link promote eu orders") // no group has members
 	s.refuses(1, "the topic orders-taken is not a copy", "link pause eu orders-taken")
 	source.run("d\n", "produce", "orders")
 	s.says("Resumed the link eu", "link resume eu")
@@ -126,6 +127,7 @@ func TestPromotionWaitsForTheSource(t *testing.T) {
 		t.Errorf("code %d\n%s", code, out)
 	}
 	s.refuses(1, members, "link promote eu orders --wait 0s")
+	s.refuses(1, "settled. --ignore-members leaves", "link promote eu orders --wait 0s")
 	s.refuses(1, open, "link promote eu orders --wait 0s --ignore-members")
 	s.says(`(?s)was open and is aborted in orders-0 from offset 3.*Promoted orders`, "link promote eu orders --force")
 	s.refuses(1, "the topic orders is not a copy", "link promote eu orders")

@@ -104,8 +104,12 @@ func promoteCopies(cmd *cobra.Command, out command.OutputFlag, l *links.Link, ch
 	progress := command.NewProgress(cmd.ErrOrStderr())
 	p, err := l.Promote(cmd.Context(), choice, wait, func(obstacles []links.Finding) { progress.Line("waiting: " + obstacles[0].String()) })
 	progress.End()
-	if _, waited := errors.AsType[*links.NotReady](err); waited {
-		return fmt.Errorf("%w\nRun it again when that is settled. --ignore-members leaves running consumers at the source", err)
+	if refused, waited := errors.AsType[*links.NotReady](err); waited {
+		advice := "Run it again when that is settled"
+		if refused.HasMembers() {
+			advice += ". --ignore-members leaves running consumers at the source"
+		}
+		return fmt.Errorf("%w\n%s", err, advice)
 	}
 	if err != nil {
 		return err
