@@ -2,6 +2,7 @@ package file
 
 import (
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -387,4 +388,88 @@ func TestAFileThatIsCutAndGrowsToTheSameSize(t *testing.T) {
 			t.Errorf("read %q", got)
 		}
 	})
+}
+
+// The task has read "head\n" of app.csv, which was written 10 hours ago, and is stopped while the files change.
+func TestRotationsPassAStoppedTask(t *testing.T) {
+	type file struct {
+		suffix, text string
+		hours        time.Duration
+	}
+	const renamed, kept, removed = ".2", "", "removed" // what becomes of the inode
+	for _, c := range []struct {
+		how, inode string
+		files      []file
+		want       string
+		skipped    int
+	}{
+		{"renamed", renamed, []file{{"", "head\nb\n", 1}}, "head b", 0},
+		{"renamed twice", renamed, []file{{".2", "head\na\n", 3}, {".1", "head\nb\n", 2}, {"", "head\nc\n", 1}}, "a head b head c", 0},
+		{"copied and cut", kept, []file{{".1", "head\na\n", 2}, {"", "head\nb\n", 1}}, "a head b", 0},
+		{"compressed", removed, []file{{".2.gz", "head\n", 10}, {".1", "head\nb\n", 2}, {"", "head\nc\n", 1}}, "head b head c", 1},
+		{"compressed, and the inode is used again", kept, []file{{".1.gz", "head\na\n", 2}, {"", "head\nb\n", 1}}, "head b", 1},
+		{"compressed, without headers", removed, []file{{".2.gz", "head\n", 10}, {".1", "b\n", 2}, {"", "c\n", 1}}, "b c", 1},
+		{"compressed twice", removed, []file{{".3.gz", "head\na\n", 4}, {".2.gz", "b\n", 3}, {".1", "c\n", 2}, {"", "d\n", 1}}, "c d", 2},
+		{"removed", removed, []file{{".1", "b\n", 2}, {"", "c\n", 1}}, "b c", 1},
+		{"being compressed", renamed, []file{{".2.gz", "head\n", 10}, {"", "head\nb\n", 1}}, "head b", 0},
+		{"restored", removed, []file{{"", "head\na\n", 1}}, "a", 0},
+		{"restored after a rotation", removed, []file{{".1", "head\n", 10}, {"", "b\n", 1}}, "b", 0},
+		{"saved", kept, []file{{".1", "head\na\n", 2}, {".1.gz", "head\na\n", 2}, {"", "head\na\nb\n", 1}}, "a b", 0},
+	} {
+		t.Run(c.how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var skipped skiptest.Count
+				name := filepath.Join(t.TempDir(), "app.csv")
+				aged(t, name+".8", "head\nhistory\n", 11)
+				aged(t, name+".9.gz", "head\nhistory\n", 12)
+				aged(t, name, "head\n", 10)
+				s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+				s.Poll(1)
+				s.Commit()
+				s.Crash()
+				if c.inode != kept {
+					if err := os.Rename(name, name+c.inode); err != nil {
+						t.Fatal(err)
+					}
+				}
+				for _, f := range c.files {
+					os.Truncate(name+f.suffix, 0)
+					aged(t, name+f.suffix, f.text, f.hours)
+				}
+				if got := strings.Join(settled(s), " "); got != c.want || int(skipped.Load()) != c.skipped {
+					t.Errorf("read %q with %d skipped, want %q with %d", got, skipped.Load(), c.want, c.skipped)
+				}
+			})
+		})
+	}
+}
+
+// Kafka's worker stores only the position. Earlier releases add the head.
+func TestPositionsWithoutAnInode(t *testing.T) {
+	head := rotation.Head([]byte("one\n")).String()
+	for _, c := range []struct {
+		at                  connect.Fields
+		rotated, live, want string
+	}{
+		{connect.Fields{"position": int64(4)}, "one\nold\n", "one\ntwo\n", "two"},
+		{connect.Fields{"position": int64(4), "head": head}, "one\nold\n", "one\ntwo\n", "two"},
+		{connect.Fields{"position": int64(4), "head": head}, "one\ntwo\n", "new\n", "two new"},
+		{connect.Fields{"position": int64(4), "head": head}, "old\n", "new\n", "new"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			name := filepath.Join(t.TempDir(), "app.log")
+			aged(t, name+".1", c.rotated, 2)
+			aged(t, name, c.live, 1)
+			class := Source
+			class.Open = func(_ context.Context, config connect.Config, task *connect.SourceContext) (connect.SourceTask, error) {
+				s, err := openSource(config, task, nil)
+				s.(*source).resume(c.at)
+				return s, err
+			}
+			s := connecttest.NewSource(t, class, map[string]string{"file": name, "topic": "lines"})
+			if got := strings.Join(settled(s), " "); got != c.want {
+				t.Errorf("%v: read %q", c, got)
+			}
+		})
+	}
 }

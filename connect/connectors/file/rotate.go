@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/rotation"
 )
@@ -40,8 +41,13 @@ func (s *source) find() error {
 		return err
 	}
 	s.said = false
-	if s.fits(f) {
-		if s.file, s.old = f, false; s.head.Size == 0 { // a position of Apache Kafka's worker, or one that a user has set
+	fits := s.fits(f)
+	var files []rotatedFile
+	if !fits || s.head.Size > 0 && !s.modified.IsZero() {
+		files = s.filesSince(f)
+	}
+	if fits && !slices.ContainsFunc(files, func(r rotatedFile) bool { return s.showsRotation(r, f) }) {
+		if s.enter(f, false); s.head.Size == 0 { // a position of Apache Kafka's worker, or one that a user has set
 			b := make([]byte, min(s.pos, rotation.FingerprintSize))
 			if _, err := f.ReadAt(b, 0); err == nil {
 				s.head.Extend(0, b)
@@ -49,26 +55,129 @@ func (s *source) find() error {
 		}
 		return nil
 	}
-	for _, r := range s.rotatedFiles() {
-		if !r.readable() {
-			continue
-		}
-		old, err := s.within.Open(r.name, os.O_RDONLY)
-		if err != nil {
-			continue
-		}
-		if s.head.Size > 0 && s.fits(old) {
+	own := s.ownAmong(files)
+	if own >= 0 {
+		if old := s.openFitting(files[own]); old != nil {
 			f.Close()
-			s.file, s.old = old, true
-			s.Event("reading continues in a file that was rotated", "file", r.name, "position", s.pos)
+			s.enter(old, true)
+			s.Event("reading continues in a file that was rotated", "file", files[own].name, "position", s.pos)
 			return nil
 		}
-		old.Close()
 	}
 	s.Event("another file has this name now, and the old one is not found: what was not read of it is lost", "file", s.name, "position", s.pos)
-	s.Skipped(1, rotation.Lost)
-	s.file, s.old, s.pos, s.head = f, false, 0, rotation.Fingerprint{}
+	s.goOn(files[own+1:], own >= 0, f)
 	return nil
+}
+
+// goOn begins the file that came after a lost one: the first of the later files that can be read, or else the live one.
+// placed: the lost file is known, and is not among them.
+func (s *source) goOn(later []rotatedFile, placed bool, live *os.File) {
+	next, lost := live, 0
+	if placed {
+		lost++
+	}
+	for _, r := range later {
+		if s.modified.IsZero() || !placed && !s.isNewer(r) {
+			continue
+		}
+		if r.readable() {
+			if f, err := s.within.Open(r.name, os.O_RDONLY); err == nil {
+				live.Close()
+				next = f
+				break
+			}
+		}
+		s.Event(leftOut, "file", r.name)
+		lost++
+	}
+	s.Skipped(max(lost, 1), rotation.Lost)
+	s.pos, s.head = 0, rotation.Fingerprint{}
+	s.enter(next, next != live)
+}
+
+// filesSince returns the rotated files that are young enough to have the text that was read, or what came after it.
+func (s *source) filesSince(live *os.File) []rotatedFile {
+	files := s.rotatedFiles()
+	if info, err := live.Stat(); err == nil { // the name may be a link to the newest file
+		files = slices.DeleteFunc(files, func(r rotatedFile) bool { return os.SameFile(r.info, info) })
+	}
+	oldest := s.modified.Add(-rotation.TimeSlack)
+	return slices.DeleteFunc(files, func(r rotatedFile) bool { return r.info.ModTime().Before(oldest) })
+}
+
+// showsRotation reports whether a rotated file proves that the live file is a new one, although that fits: files may share a header.
+// Another inode of the live file proves nothing, since a restored file has one, too.
+func (s *source) showsRotation(r rotatedFile, live *os.File) bool {
+	return (s.hasInode(r) || s.isNewer(r) && !s.isCopy(r, live)) && s.hasHead(r)
+}
+
+// ownAmong returns the index of the file that was read, which may be compressed or too short by now, or -1.
+// Of files that begin alike it is the oldest since the last read. The inode alone does not decide, since a later file may have it.
+func (s *source) ownAmong(files []rotatedFile) int {
+	if s.head.Size == 0 {
+		return -1
+	}
+	renamed := slices.ContainsFunc(files, func(r rotatedFile) bool { return s.hasInode(r) && s.hasHead(r) })
+	own := slices.IndexFunc(files, func(r rotatedFile) bool {
+		// A file with the time of the last read may also be the one before. It is, if a plain file has the inode.
+		at := r.info.ModTime().Truncate(time.Millisecond)
+		unchanged := (at.Equal(s.modified) || at.Equal(s.modified.Truncate(time.Second))) && (r.packed() || !renamed)
+		return (s.hasInode(r) || s.isNewer(r) || unchanged) && s.hasHead(r)
+	})
+	if own < 0 { // the position has no time, or a copy has an inexact one
+		return slices.IndexFunc(files, func(r rotatedFile) bool {
+			f := s.openFitting(r)
+			if f != nil {
+				f.Close()
+			}
+			return f != nil
+		})
+	}
+	for own+1 < len(files) && s.isOriginal(files[own+1], files[own]) {
+		own++
+	}
+	return own
+}
+
+// isOriginal reports whether r is the file that was read, and other only a copy of it. A few equal bytes prove little.
+func (s *source) isOriginal(r, other rotatedFile) bool {
+	f := s.openFitting(r)
+	if f == nil {
+		return false
+	}
+	defer f.Close()
+	return (s.hasInode(r) || s.pos >= rotation.FingerprintSize) && s.isCopy(other, f)
+}
+
+// openFitting opens a rotated file in which reading can continue, and returns nil for any other.
+func (s *source) openFitting(r rotatedFile) *os.File {
+	if !r.readable() {
+		return nil
+	}
+	f, err := s.within.Open(r.name, os.O_RDONLY)
+	if err != nil {
+		return nil
+	}
+	if !s.fits(f) {
+		f.Close()
+		return nil
+	}
+	return f
+}
+
+// isNewer reports whether a file is known to have changed after the last read.
+func (s *source) isNewer(r rotatedFile) bool {
+	return !s.modified.IsZero() && r.info.ModTime().UnixMilli() > s.modified.UnixMilli()
+}
+
+func (s *source) hasInode(r rotatedFile) bool {
+	inode, err := rotation.InodeOf(r.name, r.info)
+	return err == nil && inode == s.inode && !r.packed()
+}
+
+func (s *source) hasHead(r rotatedFile) bool {
+	text, _ := s.beginning(r, rotation.FingerprintSize)
+	return s.head.Begins(text)
 }
 
 // rotatedFile is a file with the source's name and the suffix or the date of a rotation.
@@ -139,7 +248,7 @@ func (s *source) after(here fs.FileInfo) (next *os.File, unread []rotatedFile) {
 			return nil, unread
 		case !r.readable():
 			unread = append(unread, r)
-		case at < 0 && s.isCopy(r):
+		case at < 0 && s.isCopy(r, s.file):
 		default:
 			if f, err := s.within.Open(r.name, os.O_RDONLY); err == nil {
 				return f, unread
@@ -149,31 +258,42 @@ func (s *source) after(here fs.FileInfo) (next *os.File, unread []rotatedFile) {
 	return nil, unread
 }
 
+const leftOut = "a rotated file is not read, because of its name or its compression: its lines are left out"
+
 // passOver reports a file that is left out, unless it has the text of the open file.
 func (s *source) passOver(r rotatedFile) {
-	if !s.isCopy(r) {
-		s.Event("a rotated file is not read, because of its name or its compression: its lines are left out", "file", r.name)
+	if !s.isCopy(r, s.file) {
+		s.Event(leftOut, "file", r.name)
 		s.Skipped(1, rotation.Lost)
 	}
 }
 
-// isCopy reports whether the open file begins with the text of a rotated one. A fingerprint would match all files that share
-// a header. Of the compressed formats it reads gzip; the programs for the others keep the time of the original.
-func (s *source) isCopy(r rotatedFile) bool {
+// isCopy reports whether a file begins with the text of a rotated one. A fingerprint would match all files that share a header.
+func (s *source) isCopy(r rotatedFile, of *os.File) bool {
 	const enough = 1 << 20
-	f, err := s.within.Open(r.name, os.O_RDONLY)
+	theirs, err := s.beginning(r, enough)
 	if err != nil {
 		return false
+	}
+	ours := make([]byte, len(theirs))
+	n, _ := of.ReadAt(ours, 0)
+	return bytes.Equal(ours[:n], theirs)
+}
+
+// beginning returns the first bytes of a rotated file's text. An unfinished file counts as far as it goes.
+// Of the compressed formats it reads gzip; the programs for the others keep the time of the original.
+func (s *source) beginning(r rotatedFile, most int64) ([]byte, error) {
+	f, err := s.within.Open(r.name, os.O_RDONLY)
+	if err != nil {
+		return nil, err
 	}
 	defer f.Close()
 	text := io.Reader(f)
 	if filepath.Ext(r.name) == ".gz" {
 		if text, err = gzip.NewReader(f); err != nil {
-			return true // it may still be written
+			return nil, nil // it may still be written
 		}
 	}
-	theirs, _ := io.ReadAll(io.LimitReader(text, enough)) // an unfinished file counts as far as it goes
-	ours := make([]byte, len(theirs))
-	n, _ := s.file.ReadAt(ours, 0)
-	return bytes.Equal(ours[:n], theirs)
+	b, _ := io.ReadAll(io.LimitReader(text, most))
+	return b, nil
 }

@@ -42,8 +42,9 @@ var (
 // maxLine is the longest line. What is longer becomes several records.
 const maxLine = 16 << 20
 
-// source follows one file. Its position is {"position": bytes, "head": fingerprint}: the fingerprint finds the file again after it was
-// renamed, or copied and cut. Apache Kafka's worker stores and reads "position" alone.
+// source follows one file. Its position is {"position": bytes, "head": fingerprint, "inode": "DEVICE:INODE", "modified": ms}.
+// The last three find the file again after a rotation, and each may be missing: Apache Kafka's worker stores and reads
+// "position" alone, and earlier releases add only "head".
 type source struct {
 	*connect.SourceContext
 	within      confine.Directories
@@ -51,12 +52,14 @@ type source struct {
 	batch       int
 	from        *connect.Partition
 
-	file *os.File
-	pos  int64
-	head rotation.Fingerprint
-	old  bool      // another file had the name already when file was opened
-	gone time.Time // since when another file has the name
-	said bool
+	file     *os.File
+	pos      int64
+	head     rotation.Fingerprint
+	inode    rotation.Inode
+	modified time.Time // of the file, when it was last read; zero: not known. No older file has its text
+	old      bool      // another file had the name already when file was opened
+	gone     time.Time // since when another file has the name
+	said     bool
 
 	buffer []byte // read at pos, not yet a whole line
 }
@@ -67,10 +70,18 @@ func openSource(c connect.Config, t *connect.SourceContext, within confine.Direc
 	}
 	s := &source{SourceContext: t, within: within, name: sourceFile.Get(c), topic: sourceTopic.Get(c), batch: batchSize.Get(c)}
 	s.from = t.Partition(connect.Fields{"filename": s.name})
-	at := s.from.Stored()
+	s.resume(s.from.Stored())
+	return s, nil
+}
+
+// resume takes over a stored position.
+func (s *source) resume(at connect.Fields) {
 	s.pos = max(at.Int("position"), 0)
 	s.head = rotation.ParseFingerprint(at.Text("head"))
-	return s, nil
+	s.inode = rotation.ParseInode(at.Text("inode"))
+	if modified := at.Int("modified"); modified != 0 {
+		s.modified = time.UnixMilli(modified)
+	}
 }
 
 func (s *source) Close() error {
@@ -119,6 +130,11 @@ func (s *source) read(last bool) ([]connect.SourceRecord, error) {
 			}
 			return nil, err
 		}
+		info, err := s.file.Stat()
+		if err != nil {
+			return nil, err
+		}
+		s.modified = info.ModTime().Truncate(time.Millisecond)
 	}
 }
 
@@ -141,13 +157,13 @@ func (s *source) records(found []line, rest int) []connect.SourceRecord {
 	text := string(s.buffer[:rest]) // one allocation for all
 	now := time.Now()
 	s.head.Extend(s.pos, s.buffer[:rest])
-	head := s.head.String()
+	head, inode, modified := s.head.String(), s.inode.String(), s.modified.UnixMilli()
 	records := make([]connect.SourceRecord, len(found))
 	for i, l := range found {
 		r := &records[i]
 		r.Topic, r.Time, r.Value = s.topic, now, connect.String(text[l.start:l.end])
 		if r.From = s.from; i == len(found)-1 || i%100 == 99 {
-			r.At = connect.Fields{"position": s.pos + int64(l.next), "head": head}
+			r.At = connect.Fields{"position": s.pos + int64(l.next), "head": head, "inode": inode, "modified": modified}
 		}
 	}
 	s.pos += int64(rest)
@@ -200,8 +216,18 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 	}
 	s.leave()
 	s.pos, s.head = 0, rotation.Fingerprint{}
-	s.file, s.old = next, next != nil
+	if next != nil {
+		s.enter(next, true)
+	}
 	return nil, nil // the next Poll opens the file if nothing lies between
+}
+
+// enter makes f the open file.
+func (s *source) enter(f *os.File, old bool) {
+	s.file, s.old, s.inode = f, old, rotation.Inode{}
+	if info, err := f.Stat(); err == nil {
+		s.inode, _ = rotation.InodeOf(f.Name(), info) // without it, the head and the time find the file
+	}
 }
 
 func (s *source) leave() {

@@ -3,7 +3,6 @@ package logfile
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -16,9 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/rotation"
 )
 
-type inode struct{ device, number uint64 }
-
-func (i inode) String() string { return fmt.Sprintf("%d:%d", i.device, i.number) }
+type inode = rotation.Inode
 
 // stamp changes when a file is written.
 type stamp struct{ size, modified int64 }
@@ -250,7 +247,7 @@ func (l *listing) enter(path string, info fs.FileInfo, err error) *file {
 	}
 	var id inode
 	if err == nil {
-		id, err = inodeOf(path, info)
+		id, err = rotation.InodeOf(path, info)
 	}
 	if err != nil {
 		l.source.unreadable(path, err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/connect/internal/rotation"
 )
 
 // logs is a directory with a source. Its clock is that of a bubble, and files get their times from it.
@@ -330,8 +331,8 @@ func TestPositionsOfLogstash(t *testing.T) {
 		entry := func(name string, position int, rest string) {
 			info, err := os.Stat(l.path(name))
 			l.must(err)
-			id, _ := inodeOf("", info)
-			l.write("sincedb", fmt.Sprintf("%d 0 2049 %d%s\r\n", id.number, position, rest))
+			id, _ := rotation.InodeOf("", info)
+			l.write("sincedb", fmt.Sprintf("%d 0 2049 %d%s\r\n", id.Number, position, rest))
 		}
 		for _, name := range []string{"a b.log", "four.log", "reused.log", "rotated.log", "unknown.log"} {
 			l.write(name, "read\n"+name+"\n")

@@ -143,12 +143,11 @@ func (s *source) seek(st *stream, free []*file, move func(*stream, *file) (bool,
 
 // mayMoveTo reports whether the name and the age of a file allow that it has the text of a stream.
 func (st *stream) mayMoveTo(f *file) bool {
-	const slack = 2 * time.Second // some programs keep only the seconds of a time
 	switch {
-	case f.info.ModTime().Before(st.modified.Add(-slack)):
+	case f.info.ModTime().Before(st.modified.Add(-rotation.TimeSlack)):
 		return false
 	case f.path == st.log: // the device has another number, or the file was replaced by a longer copy
-		return st.inode != inode{} && (f.inode.number == st.inode.number && f.inode.device != st.inode.device || st.position >= rotation.FingerprintSize)
+		return st.inode != inode{} && (f.inode.Number == st.inode.Number && f.inode.Device != st.inode.Device || st.position >= rotation.FingerprintSize)
 	case f.log == st.log:
 		return true
 	}

@@ -75,7 +75,7 @@ func parseSincedb(text []byte, into sincedb) error {
 
 // find returns Logstash's position in a file.
 func (db sincedb) find(f *file) (position int64, found bool) {
-	for _, c := range db[f.inode.number] {
+	for _, c := range db[f.inode.Number] {
 		dir := filepath.Dir(c.path)
 		if !f.packed() && (c.path == "" || dir == filepath.Dir(f.path) || f.matched != "" && dir == filepath.Dir(f.matched)) {
 			position, found = c.position, true

@@ -1,7 +1,6 @@
 package logfile
 
 import (
-	"fmt"
 	"io"
 	"time"
 
@@ -47,7 +46,7 @@ func storedStream(from *connect.Partition, now time.Time) *stream {
 	if int64(st.tail.Size) > st.position {
 		st.tail = rotation.Fingerprint{}
 	}
-	fmt.Sscanf(at.Text("inode"), "%d:%d", &st.inode.device, &st.inode.number)
+	st.inode = rotation.ParseInode(at.Text("inode"))
 	st.modified = time.UnixMilli(at.Int("modified"))
 	if gone := at.Int("gone"); gone != 0 {
 		st.gone = time.UnixMilli(gone)

@@ -1,4 +1,4 @@
-// Package rotation recognizes a log file after it was rotated: by its name, and by fingerprints of its content.
+// Package rotation recognizes a log file after it was rotated: by its name, by its inode, and by fingerprints of its content.
 package rotation
 
 import (
@@ -8,10 +8,27 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Lost is the reason in the status of a task that has lost a file. The number of its unread lines is not known.
 const Lost = "counting one for each file that was cut or removed and may have had unread lines"
+
+// Inode identifies a file under any name. A copy has another, and that of a deleted file is soon used again.
+type Inode struct{ Device, Number uint64 }
+
+// ParseInode reads what String wrote. Any other text gives the zero Inode.
+func ParseInode(text string) (i Inode) {
+	if _, err := fmt.Sscanf(text, "%d:%d", &i.Device, &i.Number); err != nil {
+		return Inode{}
+	}
+	return i
+}
+
+func (i Inode) String() string { return fmt.Sprintf("%d:%d", i.Device, i.Number) }
+
+// TimeSlack is how much older than its original a copy may seem: some programs keep only the seconds of a time.
+const TimeSlack = 2 * time.Second
 
 // FingerprintSize is the most bytes that a fingerprint covers.
 const FingerprintSize = 512
