@@ -40,13 +40,15 @@ func newScripted(t *testing.T, each func(*connect.SinkContext, connect.SinkRecor
 	}
 	t.Cleanup(letters.Close)
 	s.Sink = oversized(s.Cluster, "words", nil, spec())
-	s.Class = connect.Sink{Async: true, Open: func(_ context.Context, _ connect.Config, c *connect.SinkContext) (connect.SinkTask, error) {
-		s.task = c
-		return s, nil
-	}}
+	s.Class = connect.Sink{Async: true, Open: s.open}
 	s.FlushInterval = time.Second
 	s.Errors = task.Errors{Tolerate: true, DeadLetters: &task.DeadLetters{Topic: "rejected", Writer: letters}}
 	return s
+}
+
+func (s *scripted) open(_ context.Context, _ connect.Config, c *connect.SinkContext) (connect.SinkTask, error) {
+	s.task = c
+	return s, nil
 }
 
 func (s *scripted) Put(_ context.Context, records []connect.SinkRecord) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
@@ -202,4 +203,70 @@ func TestAStartAtATimeIsNoTruncation(t *testing.T) {
 			t.Errorf("calls %q: %v", j.calls, err)
 		}
 	})
+}
+
+// Node 3 has only the first two records when it becomes the leader.
+func TestAnUncleanElectionWhileASinkReadsNothing(t *testing.T) {
+	for _, state := range []string{"stopped", "idle"} {
+		t.Run(state, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(3), kafkatest.Controllers(1),
+					kafkatest.Property("min.insync.replicas", "1"), kafkatest.Property("unclean.leader.election.enable", "true"))
+				create := kmsg.NewPtrCreateTopicsRequest()
+				create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "words", NumPartitions: -1, ReplicationFactor: -1,
+					ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{2, 3}}}}}
+				if _, err := create.RequestWith(t.Context(), c.Client()); err != nil {
+					t.Fatal(err)
+				}
+				produce := func(texts ...string) {
+					client := c.Client(kgo.DefaultProduceTopic("words"))
+					for _, text := range texts {
+						if err := client.ProduceSync(t.Context(), kgo.StringRecord(text)).FirstErr(); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				s := &scripted{t: t, Cluster: c, each: func(c *connect.SinkContext, r connect.SinkRecord) { c.Done(r.Mark) }}
+				s.Sink = oversized(c, "words", nil, spec())
+				s.FlushInterval = time.Second
+				s.Class = connect.Sink{Async: true, Open: s.open}
+				consumer, member := s.Consumer, make(chan *kgo.Client, 3)
+				s.Consumer = func(more ...kgo.Opt) (*kgo.Client, error) {
+					client, err := consumer(more...)
+					member <- client
+					return client, err
+				}
+				produce("a", "b")
+				c.StopNode(3)
+				produce("lost", "lost")
+				stop := s.start()
+				s.until("all is committed", func() bool { return s.committed() == 4 })
+				stop()
+				<-member
+
+				var idle *kgo.Client
+				if state == "idle" {
+					stop, idle = s.start(), <-member
+					time.Sleep(20 * time.Second)
+					idle.PauseFetchTopics("words") // the log grows again before the next fetch
+				}
+				c.StopNode(2)
+				c.StartNode(3)
+				produce("c", "d")
+				c.StartNode(2) // it may be the only replica of the committed offsets
+				if idle != nil {
+					idle.ResumeFetchTopics("words")
+				} else {
+					stop = s.start()
+				}
+				time.Sleep(30 * time.Second)
+				stop()
+				defer s.start()() // the offset is 4 again, and its old epoch would repeat c and d
+				s.send("e")
+				if want := []string{"a", "b", "lost", "lost", "c", "d", "e"}; !slices.Equal(s.texts, want) {
+					t.Errorf("the task got %q, want %q", s.texts, want)
+				}
+			})
+		})
+	}
 }

@@ -22,10 +22,12 @@ type part struct {
 	from      connect.TopicPartition // all marks point here
 	topicID   [16]byte               // of the records that were read last
 	window    track.Window
-	read      int64 // the offset after the last record in window, or the committed one at which reading began; else 0
-	put       int64 // the last offset handed to the task
-	held      int64 // the last offset that the task has taken over, see SinkContext.Hold
-	committed int64 // -1: not known
+	read      int64             // the offset after the last record in window, or the committed one at which reading began; else 0
+	put       int64             // the last offset handed to the task
+	held      int64             // the last offset that the task has taken over, see SinkContext.Hold
+	committed int64             // -1: not known
+	outdated  bool              // the committed offset is one of a log that has lost its end, so the same number is committed again
+	leaders   []kgo.EpochOffset // the first record of each leader epoch in window
 	fetched   []fetched
 	rejected  map[int64]bool // on their way into the dead-letter queue; a rewind keeps them, since it may not read them again
 
@@ -55,6 +57,21 @@ type fetched struct {
 }
 
 func (f *fetched) last() int64 { return f.records[len(f.records)-1].Offset }
+
+// add adds the next record to the window.
+func (p *part) add(offset int64, leaderEpoch int32) {
+	p.window.Add(offset)
+	if n := len(p.leaders); n == 0 || p.leaders[n-1].Epoch != leaderEpoch {
+		p.leaders = append(p.leaders, kgo.EpochOffset{Epoch: leaderEpoch, Offset: offset})
+	}
+}
+
+// position returns an offset of the window with the leader epoch of the record before it, or of the first record.
+// With that epoch the next owner's client finds out whether the log has lost its end meanwhile (KIP-320).
+func (p *part) position(next int64) kgo.EpochOffset {
+	after := sort.Search(len(p.leaders), func(i int) bool { return p.leaders[i].Offset >= next })
+	return kgo.EpochOffset{Epoch: p.leaders[max(after-1, 0)].Epoch, Offset: next}
+}
 
 // wants reports whether a record is still for the task.
 func (p *part) wants(b *sinkRecord) bool {
@@ -129,7 +146,7 @@ func (r *sink) reset(p *part) {
 	for _, f := range p.fetched {
 		r.bytes -= f.bytes
 	}
-	p.fetched, p.window, p.read, p.put, p.held = nil, track.Window{}, 0, -1, -1
+	p.fetched, p.leaders, p.window, p.read, p.put, p.held = nil, nil, track.Window{}, 0, -1, -1
 	p.epoch++
 	r.unflushed = slices.DeleteFunc(r.unflushed, func(m connect.Mark) bool { return m.TopicPartition() == p.from })
 	signal(r.nudge)
@@ -266,7 +283,7 @@ func (r *sink) startOver(p *part, from int64) {
 	// The group may have an offset beyond from. The next commit must take it back, even if no record is done by then.
 	committed := p.committed
 	p = r.parts[p.from]
-	p.committed, r.soon = committed, true
+	p.committed, p.outdated, r.soon = committed, true, true
 	if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
 		p.seeking, p.seek = true, resume
 	}

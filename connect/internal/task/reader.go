@@ -171,7 +171,7 @@ func (r *sink) pass(batch *client.Oversized) error {
 	if p.committed < 0 {
 		p.committed = last
 	}
-	p.window.Add(last)
+	p.add(last, batch.Epoch)
 	done := r.expectDeadLetter(p, last)
 	r.mu.Unlock()
 	client.Skip(r.reader.Client(), batch)
@@ -262,7 +262,7 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 			p.committed = f.Records[0].Offset
 		}
 		for _, rec := range f.Records {
-			p.window.Add(rec.Offset)
+			p.add(rec.Offset, rec.LeaderEpoch)
 			bytes += int64(len(rec.Key)+len(rec.Value)) + 200
 		}
 		p.fetched = append(p.fetched, fetched{f.Records, bytes})

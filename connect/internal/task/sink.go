@@ -373,13 +373,13 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 			r.free(p)
 		}
 		next, known := p.window.Next()
-		if !known || next == p.committed || p.seeking || p.gone || p.overtook() {
+		if !known || next == p.committed && !p.outdated || p.seeking || p.gone || p.overtook() {
 			continue
 		}
 		if offsets[p.from.Topic] == nil {
 			offsets[p.from.Topic] = map[int32]kgo.EpochOffset{}
 		}
-		offsets[p.from.Topic][p.from.Partition] = kgo.EpochOffset{Epoch: -1, Offset: next}
+		offsets[p.from.Topic][p.from.Partition] = p.position(next)
 		moved[p] = next
 	}
 	r.mu.Unlock()
@@ -395,7 +395,7 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for p, next := range moved {
-		p.committed = next
+		p.committed, p.outdated = next, false
 	}
 	return nil
 }
