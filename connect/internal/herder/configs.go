@@ -176,14 +176,14 @@ func (c *Configs) commit(k *Connector, n int) {
 		c.drop(k)
 		return
 	}
-	tasks := make([]Props, 0, n)
-	for i := range n {
+	var tasks []Props
+	for i := range min(n, len(k.partial)) { // the record may have any number
 		if props, found := k.partial[i]; found {
 			tasks = append(tasks, props)
 		}
 	}
 	k.partial = nil
-	if k.torn = len(tasks) < n; k.torn {
+	if k.torn = len(tasks) != n; k.torn {
 		tasks = nil
 	}
 	moves := len(k.Tasks) > 0 && max(len(k.Tasks), len(tasks)) > 1
