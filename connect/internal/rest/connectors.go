@@ -144,14 +144,33 @@ func (s *server) tasks(r *request) error {
 // keysMost bounds a configuration. Its validation takes hundreds of bytes for each key, and compares each with the known ones.
 const keysMost = 10_000
 
+// checkKeys refuses JSON with more than keysMost keys at any depth. It decodes nothing, since that takes hundreds of bytes for each.
+func checkKeys(text []byte) error {
+	n, quoted := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case c == ':' && !quoted:
+			n++
+		}
+	}
+	if n > keysMost {
+		return fmt.Errorf("it has %d keys; at most %d are allowed", n, keysMost)
+	}
+	return nil
+}
+
 // props reads a flat configuration. Consoles send numbers and booleans without quotes, too.
 func props(text []byte) (map[string]*string, error) {
 	v, err := connect.ParseJSON(text)
 	if err != nil || v.Type() != connect.TypeMap {
 		return nil, badRequest("the configuration is no JSON object with a value for each key: %v", err)
 	}
-	if n := len(v.Entries()); n > keysMost {
-		return nil, badRequest("the configuration has %d keys; at most %d are allowed", n, keysMost)
+	if err := checkKeys(text); err != nil {
+		return nil, badRequest("the configuration is too large: %v", err)
 	}
 	out := map[string]*string{}
 	for _, e := range v.Entries() {

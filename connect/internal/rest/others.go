@@ -100,14 +100,22 @@ func (s *server) alter(r *request) error {
 	offsets := make([]Offset, len(in.Offsets))
 	for i, o := range in.Offsets {
 		var err error
-		if offsets[i].Partition, err = connect.ParseFields(o.Partition); err == nil && len(o.Offset) > 0 {
-			offsets[i].Offset, err = connect.ParseFields(o.Offset)
+		if offsets[i].Partition, err = fields(o.Partition); err == nil && len(o.Offset) > 0 {
+			offsets[i].Offset, err = fields(o.Offset)
 		}
 		if err != nil {
 			return badRequest("the offset %d of the request: %v", i, err)
 		}
 	}
 	return s.change(r, offsets)
+}
+
+// fields reads a partition or an offset of a request.
+func fields(text []byte) (connect.Fields, error) {
+	if err := checkKeys(text); err != nil {
+		return nil, err
+	}
+	return connect.ParseFields(text)
 }
 
 func (s *server) reset(r *request) error { return s.change(r, nil) }

@@ -24,6 +24,9 @@ func TestTheListsOfARequestAreWithinTheMemory(t *testing.T) {
 		{"offsets", `{"offsets":[` + strings.Repeat("{},", 5000) + `{}]}`, "503 {"},
 		{"offsets", `{"offsets":[]}`, "need to be provided"},
 		{"config", keys(keysMost + 1), "at most 10000 are allowed"},
+		{"config", `{"a":` + keys(keysMost) + `}`, "at most 10000 are allowed"},
+		{"config", `{"a":"\"` + strings.Repeat(":", keysMost) + `","b":{}}`, "is no text"},
+		{"offsets", `{"offsets":[{"partition":` + keys(keysMost+1) + `}]}`, "at most 10000 are allowed"},
 	} {
 		address := "http://" + l.Addr().String() + "/connectors/c/" + test.path
 		r, err := http.NewRequest(http.MethodPatch, address, strings.NewReader(test.body))
