@@ -17,3 +17,14 @@ func TestTheErrorForAHeaderDoesNotQuoteIt(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestTooManyRewritesAreRefused(t *testing.T) {
+	list := strings.Repeat("a~", rewritesMost) + "a"
+	c, err := connect.ConfigDef{}.Parse(map[string]string{"regex.replacements": list})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := newRewrites(c, list); err == nil || !strings.Contains(err.Error(), "more than 1000") {
+		t.Error(err)
+	}
+}
