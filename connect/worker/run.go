@@ -434,12 +434,23 @@ func (r *run) connector(class plugin.Connector, c connect.Config) error {
 	}
 }
 
+// tasksMost returns how many tasks a configuration may have, whatever tasks.max says. A sink makes as many as it may, and each worker
+// keeps a copy of the configuration for each of them.
+func tasksMost(props map[string]string) int {
+	const most, planBytes, keyBytes = 1000, 32 << 20, 64
+	size := 1
+	for key, value := range props {
+		size += keyBytes + len(key) + len(value)
+	}
+	return max(1, min(most, planBytes/size))
+}
+
 // plan asks the connector for its tasks, and has them written if they are new.
 func (r *run) plan(ctx context.Context, class string, c, common connect.Config, plan func(context.Context, connect.Config, int) ([]connect.Config, error)) error {
-	most := plugin.TasksMax.Get(common)
+	most, room := plugin.TasksMax.Get(common), tasksMost(c.Map())
 	var planned []connect.Config
 	err := guarded(func() (err error) {
-		planned, err = plan(ctx, c, most)
+		planned, err = plan(ctx, c, min(most, room))
 		return err
 	})
 	if err != nil {
@@ -449,6 +460,11 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 		return permanent{fmt.Errorf("The connector %s has generated %d tasks, which is greater than %d, the maximum number of tasks it is configured to create. "+
 			"This behaviour should be considered a bug and is disallowed. If necessary, it can be permitted by reconfiguring the connector with 'tasks.max.enforce' set to false; "+
 			"however, this option will be removed in a future release of Kafka Connect.", r.unit.Connector, len(planned), most)}
+	}
+	if most > room && len(planned) == room {
+		const what = "the connector gets fewer tasks than tasks.max, because more would take too much memory"
+		r.events.Add(what, "tasks", room)
+		r.w.log.Warn(what, "connector", r.unit.Connector, "tasks", room)
 	}
 	tasks := make([]herder.Props, len(planned))
 	for i, p := range planned {

@@ -20,7 +20,7 @@ var (
 	KeyVersion     = connect.Optional("key.converter.plugin.version", "", "The version of the key converter that is wanted.", low, connect.NullDefault(), group("Common", 7, "SHORT", "Key converter version"))
 	ValueVersion   = connect.Optional("value.converter.plugin.version", "", "The version of the value converter that is wanted.", low, connect.NullDefault(), group("Common", 9, "SHORT", "Value converter version"))
 	HeadVersion    = connect.Optional("header.converter.plugin.version", "", "The version of the header converter that is wanted.", low, connect.NullDefault(), group("Common", 11, "SHORT", "Header converter version"))
-	TasksMax       = connect.Optional("tasks.max", 1, "The most tasks that the connector may have.", connect.Importance("HIGH"), connect.AtLeast(1), group("Common", 4, "SHORT", "Tasks max"))
+	TasksMax       = connect.Optional("tasks.max", 1, "The most tasks that the connector may have. It gets at most 1000, and fewer if their configurations would exceed 32 MiB together.", connect.Importance("HIGH"), connect.AtLeast(1), group("Common", 4, "SHORT", "Tasks max"))
 	TasksEnforce   = connect.Optional("tasks.max.enforce", true, "Whether a connector that wants more tasks fails.", low, group("Common", 5, "SHORT", "Enforce tasks max"))
 	KeyConverter   = connect.Optional[connect.Class]("key.converter", "", "How keys are written in Kafka; by default as the worker says.", low, connect.NullDefault(), group("Common", 6, "SHORT", "Key converter class"))
 	ValueConverter = connect.Optional[connect.Class]("value.converter", "", "How values are written in Kafka; by default as the worker says.", low, connect.NullDefault(), group("Common", 8, "SHORT", "Value converter class"))
@@ -79,11 +79,17 @@ func checkName(name string) error {
 // aliasesMost bounds a list of aliases. Each alias costs a pass over the configuration, and kilobytes in the outcome of a validation.
 const aliasesMost = 1000
 
+// aliasBytesMost bounds one alias. The outcome of a validation repeats it several times for each key of its class.
+const aliasBytesMost = 255
+
 func distinct(names []string) error {
 	if len(names) > aliasesMost {
 		return complaint(fmt.Sprintf("At most %d aliases are allowed.", aliasesMost))
 	}
 	for i, name := range names {
+		if len(name) > aliasBytesMost {
+			return complaint(fmt.Sprintf("An alias has at most %d bytes.", aliasBytesMost))
+		}
 		if slices.Contains(names[:i], name) {
 			return complaint("Duplicate alias provided.")
 		}

@@ -23,3 +23,10 @@ func TestTooManyAliasesAreRefusedAndNotRead(t *testing.T) {
 		t.Errorf("a validation would look at %d aliases", n)
 	}
 }
+
+func TestALongAliasIsRefused(t *testing.T) {
+	longest := strings.Repeat("a", aliasBytesMost)
+	if fits, long := distinct([]string{longest}), distinct([]string{longest + "a"}); fits != nil || long == nil {
+		t.Errorf("the longest alias: %v; a longer one: %v", fits, long)
+	}
+}
