@@ -20,7 +20,7 @@ import (
 
 // Encode appends the record that a JSON text describes, and charges the account for it. It takes Avro's own JSON too, except where
 // people mean something else by it: a decimal in quotes that reads as a number, null for a float that cannot be null, and a
-// number that is too large for its float.
+// number that is too large for its float. It refuses half a surrogate pair.
 func (s *Schema) Encode(dst, text []byte, account *work.Account) ([]byte, error) {
 	return s.encodeWith(reader{Schema: s}, dst, text, account)
 }
@@ -33,6 +33,9 @@ func (s *Schema) EncodeRow(dst, text []byte, account *work.Account) ([]byte, err
 func (s *Schema) encodeWith(r reader, dst, text []byte, account *work.Account) ([]byte, error) {
 	if !s.cost.ReserveJSON(account, text) {
 		return nil, account.Err()
+	}
+	if HasHalfPair(text) {
+		return nil, ErrHalfPair
 	}
 	if s.logical || s.objects || bytes.Contains(text, []byte("null")) || s.float && mayOverflow(text) {
 		if !s.cost.ReserveJSON(account, text) { // it is parsed twice

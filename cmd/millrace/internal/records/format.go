@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
+	"github.com/millrace-io/millrace/internal/avrojson"
 )
 
 const formatHelp = `A format has these placeholders for the parts of a record:
@@ -348,8 +349,8 @@ func parseJSONRecord(line []byte) (*kgo.Record, error) {
 		return nil, fmt.Errorf(`it is not a record in JSON, such as {"key":"k","value":"v"} (%s); %s`,
 			strings.TrimPrefix(err.Error(), "json: "), hint)
 	}
-	if hasHalfPair(j.AnyKey) {
-		return nil, errHalfPair
+	if hasHalfPair(j.AnyKey) || hasHalfPair(j.AnyValue) || headersHaveHalfPair(line) {
+		return nil, avrojson.ErrHalfPair
 	}
 	j.Key, j.Value = jsonText(j.AnyKey), jsonText(j.AnyValue)
 	if _, err := d.Token(); err != io.EOF {

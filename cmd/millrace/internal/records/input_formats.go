@@ -9,13 +9,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
+	"github.com/millrace-io/millrace/internal/avrojson"
 )
 
 // inputFormats are the values of `produce --input`.
@@ -119,7 +118,7 @@ func keyField(value []byte, name string, asJSON bool) ([]byte, error) {
 	case !utf8.Valid(field): // package json has replaced those bytes, so different keys would become one
 		return nil, textfile.ErrNotUTF8
 	case hasHalfPair(field):
-		return nil, errHalfPair
+		return nil, avrojson.ErrHalfPair
 	case asJSON:
 		return field, nil
 	default:
@@ -127,18 +126,15 @@ func keyField(value []byte, name string, asJSON bool) ([]byte, error) {
 	}
 }
 
-var errHalfPair = errors.New(`its key has an escape from \ud800 to \udfff without its other half, which UTF-8 cannot hold`)
-
-// escapes matches a surrogate pair, half of one (the group), or the start of any other escape.
-var escapes = regexp.MustCompile(`(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f])|.)`)
-
-// hasHalfPair reports whether a JSON value is a string with half a surrogate pair. Python writes a byte that is not UTF-8 so, and
-// package json reads each such half as U+FFFD.
+// hasHalfPair reports whether a JSON value is a string with half a surrogate pair. Other values are written with their escapes.
 func hasHalfPair(value json.RawMessage) bool {
-	if !bytes.HasPrefix(value, []byte(`"`)) || !bytes.Contains(value, []byte(`\u`)) {
-		return false
-	}
-	return slices.ContainsFunc(escapes.FindAllSubmatch(value, -1), func(groups [][]byte) bool { return groups[1] != nil })
+	return bytes.HasPrefix(value, []byte(`"`)) && avrojson.HasHalfPair(value)
+}
+
+// headersHaveHalfPair reports whether the headers of a record in JSON have half a surrogate pair.
+func headersHaveHalfPair(line []byte) bool {
+	var record struct{ Headers json.RawMessage }
+	return avrojson.HasHalfPair(line) && json.Unmarshal(line, &record) == nil && avrojson.HasHalfPair(record.Headers)
 }
 
 // jsonText returns a JSON string without its quotes, any other value as it is written, and nil for null or a missing value.

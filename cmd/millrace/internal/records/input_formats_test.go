@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
+	"github.com/millrace-io/millrace/internal/avrojson"
 )
 
 func TestAStringOfJSONThatIsNotUTF8IsRefused(t *testing.T) {
@@ -19,17 +20,24 @@ func TestAStringOfJSONThatIsNotUTF8IsRefused(t *testing.T) {
 	}
 }
 
-func TestAKeyWithHalfASurrogatePairIsRefused(t *testing.T) {
-	for key, want := range map[string]error{
-		`M\udcfcller`: errHalfPair, `\uD83D`: errHalfPair, `\ud83d\ud83d\ude00`: errHalfPair,
-		`\ud83d\uDE00`: nil, `\u00fc\\udcfc`: nil, `\ufffd\ud7ff`: nil,
+func TestHalfASurrogatePairIsRefusedWhereItWouldBeChanged(t *testing.T) {
+	half := avrojson.ErrHalfPair
+	for line, want := range map[string]error{
+		`{"key":"M\udcfcller"}`:                         half,
+		`{"value":"M\udcfcller"}`:                       half,
+		`{"headers":[{"key":"\ud83d"}]}`:                half,
+		`{"headers":[{"key":"h","value":"\ud83d"}]}`:    half,
+		`{"key":"\ud83d\ude00","value":"\\udcfc"}`:      nil,
+		`{"value":{"name":"M\udcfcller"},"headers":[]}`: nil,
 	} {
-		line := []byte(`{"key":"` + key + `"}`)
-		if _, err := keyField(line, "key", false); !errors.Is(err, want) {
-			t.Errorf("--key-field reads %s with %v", key, err)
+		if _, err := parseJSONRecord([]byte(line)); !errors.Is(err, want) {
+			t.Errorf("--input json reads %s with %v", line, err)
 		}
-		if _, err := parseJSONRecord(line); !errors.Is(err, want) {
-			t.Errorf("--input json reads %s with %v", key, err)
-		}
+	}
+	if _, err := keyField([]byte(`{"name":"M\udcfcller"}`), "name", false); !errors.Is(err, half) {
+		t.Errorf("--key-field reads half a pair with %v", err)
+	}
+	if _, err := (&recordJSON{avro: true}).encode(t.Context(), nil, "t", []byte(`["\udcfc"]`)); !errors.Is(err, half) {
+		t.Errorf("--avro-json reads half a pair with %v", err)
 	}
 }

@@ -29,6 +29,9 @@ func (o *recordJSON) flags(cmd *cobra.Command) {
 
 func (o *recordJSON) encode(ctx context.Context, s *serde.Serde, topic string, text []byte) ([]byte, error) {
 	if o.avro {
+		if avrojson.HasHalfPair(text) {
+			return nil, avrojson.ErrHalfPair
+		}
 		return s.EncodeJSON(ctx, topic, text)
 	}
 	if o.rows {

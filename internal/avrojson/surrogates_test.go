@@ -1,0 +1,28 @@
+package avrojson
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/twmb/avro"
+
+	"github.com/millrace-io/millrace/internal/work"
+)
+
+func TestHalfASurrogatePairIsRefused(t *testing.T) {
+	parsed, err := avro.Parse(`{"type":"array","items":["null","string"]}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := New(parsed)
+	for text, want := range map[string]error{
+		`M\udcfcller`: ErrHalfPair, `\uD83D`: ErrHalfPair, `\ud83d\ud83d\ude00`: ErrHalfPair,
+		`\ud83d\uDE00`: nil, `\u00fc\\udcfc`: nil, `\ufffd\ud7ff\n`: nil,
+	} {
+		for _, encode := range []func(dst, text []byte, account *work.Account) ([]byte, error){s.Encode, s.EncodeRow} {
+			if _, err := encode(nil, []byte(`[null,{"string":"`+text+`"}]`), new(work.Account)); !errors.Is(err, want) {
+				t.Errorf("%s is read with %v", text, err)
+			}
+		}
+	}
+}
