@@ -168,7 +168,7 @@ func (a *Aggregate) Result(s *State) (v Value, err error) {
 
 func summable(v Value) (Value, error) {
 	if v.Kind == Interval {
-		return v, nil
+		return castInterval(v)
 	}
 	return asNumber(v)
 }

@@ -47,6 +47,8 @@ const (
 	sawSmallEpoch
 	sawSameTime        // two different strings of records that are equal as times
 	sawClockAndInstant // the result of at time zone, and a time that has a zone
+	sawZoneAbbreviation
+	sawCarry // a field of an interval whose origin is fromCarry
 )
 
 // comparer returns the comparer of an expression.
@@ -241,6 +243,11 @@ func (c *comparer) note() string {
 		return note(smallEpochNote)
 	case saw(sawClockAndInstant):
 		return note("a local time was compared with a time in UTC. Write at time zone on both sides, or on neither.")
+	case saw(sawZoneAbbreviation):
+		return note("CET, EET, MET and WET have summer time here, but not in PostgreSQL. Name a zone such as Europe/Berlin.")
+	case saw(sawCarry):
+		return note("24 hours of an interval count as a day here, while PostgreSQL keeps days and hours apart. " +
+			"extract(epoch from …) / 3600 gives all its hours.")
 	case saw(sawSameTime):
 		return note(sameTimeNote)
 	case c.purpose == forEquality && saw(sawAlike):

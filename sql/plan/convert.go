@@ -147,7 +147,7 @@ func caster(name string) func(Value) (Value, error) {
 	case "time":
 		return castClock
 	case "interval":
-		return asInterval
+		return castInterval
 	case "json", "jsonb":
 		return castJSON
 	}
@@ -157,10 +157,19 @@ func caster(name string) func(Value) (Value, error) {
 // castClock returns the time of day, as the interval since midnight.
 func castClock(v Value) (Value, error) {
 	if d, err := asInterval(v); err == nil && d.scale == 0 && 0 <= d.n && d.n <= day {
+		d.origin = fromClock
 		return d, nil
 	}
 	v, err := asTime(loosened(v))
-	return Value{Kind: Interval, n: v.n - floorTo(v.n, day)}, err
+	return timeOfDay(v.n), err
+}
+
+// castInterval makes a time of day a length of time.
+func castInterval(v Value) (Value, error) {
+	if v.origin == fromClock {
+		v.origin = 0
+	}
+	return asInterval(v)
 }
 
 func loosened(v Value) Value {

@@ -80,7 +80,7 @@ var functions = sync.OnceValue(func() map[string]function {
 		"to_timestamp":  {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], second) }, asNumber), false},
 		"from_unixtime": {1, 1, typed(func(v []Value) (Value, error) { return timeSince1970(v[0], 1000) }, asNumber), false},
 
-		"jsonb_typeof":       {1, 1, typeOf, false},
+		"jsonb_typeof":       {1, 1, typeOf, true},
 		"jsonb_array_length": {1, 1, arrayLength, false},
 		"jsonb_build_array":  {1, many, func(v []Value) (Value, error) { return arrayOf(v, Value{}) }, true},
 		"array_contains":     {least: 2, most: 2},
@@ -120,6 +120,15 @@ func (s scope) call(e *syntax.Expr) node {
 		f.body = s.replacer(e, args)
 	case "timezone":
 		args[1] = s.zoneOperand(e.Args[1], args[1])
+		f.body = s.watching(e, sawZoneAbbreviation, func(v []Value) bool { return ambiguousZone(v[0].s) }, f.body)
+	case "date_trunc":
+		f.body = s.watching(e, sawZoneAbbreviation, func(v []Value) bool { return len(v) > 2 && ambiguousZone(v[2].s) }, f.body)
+	case "extract", "date_part":
+		f.body = s.watching(e, sawCarry, splitsCarried, f.body)
+	case "substring":
+		if e.Args[1].Kind == syntax.String { // PostgreSQL takes '404' as a pattern
+			s.fail(e.Args[1], "substring takes a position without quotes; regexp_replace takes a pattern")
+		}
 	}
 	if c, compares := comparing[e.Text]; compares {
 		f.body = c.body(s.comparer(e, c.purpose))
@@ -241,6 +250,8 @@ func datePart(v []Value) (_ Value, err error) {
 
 func typeOf(v []Value) (Value, error) {
 	switch kind := v[0].Kind; {
+	case kind == Null && v[0].origin != fromJSONNull:
+		return Value{}, nil
 	case kind == Text:
 		return TextOf("string"), nil
 	case kind != JSON:

@@ -203,7 +203,7 @@ func document(s string) (string, bool) {
 	return s[from:to], true
 }
 
-// unescape reads the inside of a valid string.
+// unescape reads the inside of a valid string. Half a surrogate pair stays an escape, so that different strings stay different.
 func unescape(s string) string {
 	b := make([]byte, 0, len(s))
 	for {
@@ -219,6 +219,9 @@ func unescape(s string) string {
 		s = rest[5:]
 		if pair := utf16.DecodeRune(c, codeUnit(s)); pair != utf8.RuneError {
 			c, s = pair, s[6:]
+		} else if utf16.IsSurrogate(c) {
+			b = strconv.AppendInt(append(b, `\u`...), int64(c), 16)
+			continue
 		}
 		b = utf8.AppendRune(b, c)
 	}
@@ -231,7 +234,7 @@ func fromJSON(s string) Value {
 	}
 	switch s[0] {
 	case 'n':
-		return Value{}
+		return Value{origin: fromJSONNull}
 	case 't', 'f':
 		return boolean(s[0] == 't')
 	case '{', '[':

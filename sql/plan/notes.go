@@ -229,3 +229,14 @@ func (r *resolver) takingTime(e *syntax.Expr, index int, f body) body {
 		return f(v)
 	}
 }
+
+// watching returns f with a watcher that records a sighting if the arguments pass a test.
+func (r *resolver) watching(e *syntax.Expr, s sightings, test func([]Value) bool, f body) body {
+	c := r.comparer(e, forRange)
+	return func(v []Value) (Value, error) {
+		if test(v) {
+			c.seen |= s
+		}
+		return f(v)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 	"unsafe"
 
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -263,7 +264,7 @@ func (s scope) subscript(e *syntax.Expr) node {
 func textFromJSON(json string) Value {
 	switch v := fromJSON(json); v.Kind {
 	case Null:
-		return v
+		return Value{}
 	case Text:
 		return untyped(v.s)
 	}
@@ -318,11 +319,21 @@ func arithmetic(op byte, a, b Value) (_ Value, err error) {
 // addTimes adds or subtracts where one operand is a time or an interval.
 func addTimes(a, b Value, sign int64) (Value, error) {
 	if by, ok := intervalOf(b.s); ok && b.Kind == Text {
+		if a.origin == fromClock && sign < 0 && strings.Contains(b.s, ":") { // the difference of two times of day
+			by.origin = fromClock
+		}
 		b = by
+	} else if a.Kind == Date && b.untyped && len(b.s) == len(time.DateOnly) {
+		if t, ok := TimeOf(b.s); ok {
+			b = Value{Kind: Date, n: t.UnixMicro()}
+		}
 	}
 	switch {
 	case a.Kind == Interval && b.Kind == Interval:
-		return interval(float64(int64(a.scale)+sign*int64(b.scale)), float64(a.n+sign*b.n))
+		if a.origin == fromClock && b.origin != fromClock || sign > 0 && b.origin == fromClock && a.origin != fromClock {
+			return timeOfDay(a.n + sign*b.n), nil
+		}
+		return interval(float64(int64(a.scale)+sign*int64(b.scale)), a.days()+float64(sign)*b.days(), float64(a.n+sign*b.n))
 	case a.Kind == Date && b.Kind == Date && sign < 0:
 		return integer((a.n - b.n) / day), nil
 	case a.Kind == Date && b.Kind.Numeric():
@@ -353,10 +364,10 @@ func scaleInterval(op byte, a, b Value) (Value, error) {
 	case err != nil:
 		return Value{}, err
 	case op == '*':
-		return interval(float64(a.scale)*factor, float64(a.n)*factor)
+		return interval(float64(a.scale)*factor, a.days()*factor, float64(a.n)*factor)
 	case factor == 0:
 		return Value{}, errDivision
 	default:
-		return interval(float64(a.scale)/factor, float64(a.n)/factor)
+		return interval(float64(a.scale)/factor, a.days()/factor, float64(a.n)/factor)
 	}
 }

@@ -232,6 +232,7 @@ func groupOf(p *Plan, row []Value) (group []Value) {
 func FuzzFields(f *testing.F) {
 	f.Add(example.Value.Bytes, "name")
 	f.Add([]byte(`{"a":-0.5e+3,"a":"\ud83d\ude00\ud83d\/","":[{},[],true,null]} `), "a")
+	f.Add([]byte(`{"a":"\ud83d\ude00\/"}`), "a")
 	f.Add([]byte("{\"longer than eight\x1f\":01}"), "")
 	f.Fuzz(func(t *testing.T, b []byte, field string) {
 		plain := []byte(strings.TrimPrefix(string(b), "\ufeff"))
@@ -250,6 +251,7 @@ func FuzzFields(f *testing.F) {
 		var want any
 		switch v := fromJSON(c.json); {
 		case json.Unmarshal(members[field], &want) != nil, want == nil, v.Kind == JSON:
+		case strings.Contains(v.s, `\ud`) && strings.Contains(fmt.Sprint(want), "\ufffd"): // half a surrogate pair stays an escape
 		case v.Kind.Numeric() && v.float() != want, !v.Kind.Numeric() && v.String() != fmt.Sprint(want):
 			t.Errorf("%s is read as %v", c.json, v)
 		}

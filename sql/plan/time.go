@@ -126,7 +126,7 @@ func unitOf(word string) (us, months int64) {
 
 // intervalOf reads numbers with units, such as "1 day 2.5 hours" or "90m", and times such as "01:30:00".
 func intervalOf(s string) (Value, bool) {
-	var us, months float64
+	var us, days, months float64
 	rest := strings.TrimSpace(s)
 	if rest == "" {
 		return Value{}, false
@@ -152,9 +152,15 @@ func intervalOf(s string) (Value, bool) {
 		if err != nil || unitUs+unitMonths == 0 {
 			return Value{}, false
 		}
+		if unitMonths > 1 { // a fraction of a year gives whole months
+			n, unitMonths = math.RoundToEven(n*float64(unitMonths)), 1
+		}
+		if unitUs >= day {
+			days += math.Trunc(n * float64(unitUs/day))
+		}
 		us, months = us+n*float64(unitUs), months+n*float64(unitMonths)
 	}
-	v, err := interval(months, us)
+	v, err := interval(months, days, us)
 	return v, err == nil
 }
 
@@ -167,13 +173,36 @@ func clockDuration(clock string) string {
 	return hours + "h" + rest + "m"
 }
 
-// interval makes an interval. A fraction of a month becomes days.
-func interval(months, us float64) (Value, error) {
+// interval makes an interval. A fraction of a month becomes days. PostgreSQL keeps days apart from hours: days says how
+// many of the microseconds it has as days.
+func interval(months, days, us float64) (Value, error) {
 	months, fraction := math.Modf(months)
 	if us += fraction * month; !(math.Abs(us) <= intervalMost && math.Abs(months) <= 120_000) {
 		return Value{}, errTimeRange
 	}
-	return Value{Kind: Interval, scale: int32(months), n: int64(math.Round(us))}, nil
+	v := Value{Kind: Interval, scale: int32(months), n: int64(math.Round(us))}
+	if v.days() != math.Trunc(days)+math.Trunc(fraction*(month/day)) {
+		v.origin = fromCarry
+	}
+	return v, nil
+}
+
+// days returns the whole days of an interval. It is NaN, and so equal to no count, if PostgreSQL has other days.
+func (v Value) days() float64 {
+	if v.origin == fromCarry {
+		return math.NaN()
+	}
+	return float64(v.n / day)
+}
+
+// splitsCarried reports whether the arguments of extract ask for a field that PostgreSQL may give otherwise.
+func splitsCarried(v []Value) bool {
+	return v[1].origin == fromCarry && !strings.EqualFold(v[0].s, "epoch")
+}
+
+// timeOfDay returns the time since the last midnight.
+func timeOfDay(us int64) Value {
+	return Value{Kind: Interval, origin: fromClock, n: us - floorTo(us, day)}
 }
 
 // length returns the microseconds of an interval.

@@ -62,6 +62,9 @@ const (
 	fromZone                        // the result of at time zone: a time on the clocks of that zone, printed without Z
 	fromDate                        // a date plus or minus an interval: at time zone takes it as a time on the clocks of that zone
 	fromTimestamp                   // the result of ::timestamp: at time zone refuses it
+	fromClock                       // the result of ::time: with an interval added, it starts again at midnight
+	fromCarry                       // an interval that PostgreSQL divides otherwise into days and hours, such as 36 hours
+	fromJSONNull                    // a null that is written in JSON: jsonb_typeof tells it from a missing field
 )
 
 // ValueSize is the memory of a Value in bytes, without what it points to.

@@ -22,11 +22,16 @@ func zoneOf(name string) (*time.Location, error) {
 		return time.UTC, nil
 	}
 	zone, err := time.LoadLocation(kept)
-	if err != nil || kept == "Local" || strings.ContainsAny(kept, ".") || strings.Contains(kept, "//") {
+	if err != nil || kept == "" || kept == "Local" || strings.ContainsAny(kept, ".") || strings.Contains(kept, "//") {
 		return nil, fmt.Errorf("this machine knows no time zone %.40q; they have names such as Europe/Berlin", kept)
 	}
 	zones.Store(kept, zone)
 	return zone, nil
+}
+
+// ambiguousZone reports whether a name is both a zone with summer time and the abbreviation of its winter time.
+func ambiguousZone(name string) bool {
+	return name == "CET" || name == "EET" || name == "MET" || name == "WET"
 }
 
 var errZoneOperand = errors.New("before at time zone, the type timestamp is ambiguous; write timestamptz, or leave the cast out")

@@ -102,6 +102,48 @@ func TestADivisionDropsTheRestOnlyOfIntegers(t *testing.T) {
 	)
 }
 
+// The answers without a note are those of PostgreSQL.
+func TestIntervalsAndZonesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"b":"2026-07-01","e":"2026-07-01T20:00:00Z"}`, `{"b":"2026-07-01","e":"2026-07-02T16:00:00Z"}`)
+	const carried, summer = "keeps days and hours apart", "have summer time here"
+	m.answers(
+		noted{"select extract(hour from interval '36 hours')", "[[12]]", carried},
+		noted{"select date_part('day', interval '1 day' - interval '1 hour')", "[[0]]", carried},
+		noted{"select extract(day from interval '36 hours' + interval '1 hour')", "[[1]]", carried},
+		noted{"select extract(day from interval '13 hours' * 2)", "[[1]]", carried},
+		noted{"select extract(hour from d) from (select sum(e - b) as d from t) z", "[[12]]", carried},
+		noted{"select extract(epoch from sum(e - b)) / 3600, extract(day from max(e - b)) from t", "[[60 1]]", ""},
+		noted{"select extract(day from -interval '1.5 weeks'), extract(day from interval '1.5 months')", "[[-10 15]]", ""},
+		noted{"select interval '1.1 years', interval '1.5 years'", "[[1 year 1 mon 1 year 6 mons]]", ""},
+		noted{"select count(*) from t where e::time + interval '6 hours' < time '05:00'", "[[1]]", ""},
+		noted{"select time '01:00' - interval '2 hours', interval '2 hours' + time '23:00'", "[[23:00:00 01:00:00]]", ""},
+		noted{"select time '01:00' - time '02:00', time '01:00' - '02:00'", "[[-01:00:00 -01:00:00]]", ""},
+		noted{"select extract(epoch from sum(e::time) + interval '1 hour') / 3600 from t", "[[37]]", ""},
+		noted{"select (max(e)::date - '2026-06-01') / 7 from t", "[[4]]", ""},
+		noted{"select max(e) at time zone 'CET' from t", "[[2026-07-02T18:00:00]]", summer},
+		noted{"select date_trunc('day', max(e), 'EET') from t", "[[2026-07-01T21:00:00Z]]", summer},
+	)
+	m.refuses("select now() at time zone ''", "knows no time zone")
+	m.refuses("select substring(e from '20') from t", "regexp_replace takes a pattern")
+}
+
+func TestTheTypeOfJSONNullIsNull(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"n":null,"l":[null]}`, `{"l":[1]}`)
+	m.answers(
+		noted{"select jsonb_typeof(n), jsonb_typeof(l[0]), jsonb_typeof(value->>'n') from t", "[[null null ] [ number ]]", ""},
+		noted{"select jsonb_typeof(x) from t, unnest(l) as x", "[[null] [number]]", ""},
+		noted{"select count(n), count(*) from t where n is null group by n", "[[0 2]]", ""},
+	)
+}
+
+func TestHalvesOfSurrogatePairsStayApart(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"s":"M\udcfcller"}`, `{"s":"M\udcf6ller"}`, `{"s":"M\uDCF6ller"}`, `{"s":"\ud83d\ude00"}`)
+	m.answers(noted{"select s, count(*) from t group by s order by s", `[[M\udcf6ller 2] [M\udcfcller 1] [😀 1]]`, ""})
+}
+
 func TestArraysAreNotJoinedAsTexts(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"tags":[1]}`)

@@ -188,7 +188,8 @@ select id, case region when 'eu' then 1 when 'us' then 2 else 0 end from orders
 select id, case when amount > 500 then 'large' when amount > 100 then 'medium' end from orders
 select id, amount > 100, region = 'eu' and paid, region = 'eu' or paid, not paid from orders
 select id, address ->> 'city', address ->> 'zip', address ->> 'none', tags ->> 1, tags ->> -1 from orders
-select id, jsonb_typeof(address), jsonb_typeof(tags), jsonb_array_length(tags) from orders
+select id, nullif(jsonb_typeof(address), 'null'), nullif(jsonb_typeof(tags), 'null'), jsonb_array_length(tags) from orders
+select jsonb_typeof('null'::jsonb), jsonb_typeof('[null]'::jsonb -> 0), jsonb_typeof('[]'::jsonb -> 0)
 select id, date_trunc('hour', created), date_trunc('day', created), date_trunc('week', created) from orders
 select id, date_trunc('month', created), date_trunc('quarter', created), date_trunc('year', created), date_trunc('second', created) from orders
 select id, date_trunc('day', created, 'America/New_York'), date_trunc('month', created, 'Asia/Tokyo') from orders
