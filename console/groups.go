@@ -250,7 +250,7 @@ func newGroup(from backlog, pace paceLine) *group {
 }
 
 func byTopic(partitions []kafka.TopicPartition) []topicPartitions {
-	all, topics := []topicPartitions{}, groups.ByTopic(partitions)
+	all, topics := []topicPartitions{}, offsets.ByTopic(partitions)
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		all = append(all, topicPartitions{topic, topics[topic]})
 	}

@@ -160,11 +160,11 @@ func sum(t kadm.TopicDetail, at *logBounds, sizes map[kafka.TopicPartition]int64
 }
 
 // partitionsOf returns the partitions of a topic in their order.
-func partitionsOf(t kadm.TopicDetail, at *logBounds, sizes map[kafka.TopicPartition]int64) (partitions []partitionLine) {
+func partitionsOf(t kadm.TopicDetail, at *logBounds, sizes offsets.Map) (partitions []partitionLine) {
 	for _, p := range t.Partitions.Sorted() {
 		tp := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 		one := partitionLine{Partition: p.Partition, Leader: leaderOf(p), Replicas: append([]int32{}, p.Replicas...), ISR: append([]int32{}, p.ISR...),
-			Start: at.start(tp), End: at.end(tp), Size: in(sizes, tp)}
+			Start: at.start(tp), End: at.end(tp), Size: sizes.Of(tp)}
 		if p.LeaderEpoch >= 0 {
 			one.Epoch = &p.LeaderEpoch
 		}
@@ -201,28 +201,21 @@ func (c *Console) topicNow(ctx context.Context, name string) (kadm.TopicDetail, 
 // logBounds are where partitions begin and end. Partitions whose leader does not answer are missing.
 type logBounds struct {
 	topics       kadm.TopicDetails
-	starts, ends map[kafka.TopicPartition]int64
+	starts, ends offsets.Map
 }
 
 func (o *logBounds) start(tp kafka.TopicPartition) *int64 {
 	if o == nil {
 		return nil
 	}
-	return in(o.starts, tp)
+	return o.starts.Of(tp)
 }
 
 func (o *logBounds) end(tp kafka.TopicPartition) *int64 {
 	if o == nil {
 		return nil
 	}
-	return in(o.ends, tp)
-}
-
-func in(m map[kafka.TopicPartition]int64, tp kafka.TopicPartition) *int64 {
-	if n, ok := m[tp]; ok {
-		return &n
-	}
-	return nil
+	return o.ends.Of(tp)
 }
 
 const latestOffset, earliestOffset = scan.Latest, scan.Earliest

@@ -163,12 +163,3 @@ func flatten[T any](topics []T, parts func(T) (string, []int32)) (all []kafka.To
 
 // Compare orders partitions by topic, then by number.
 var Compare = offsets.Compare
-
-// ByTopic groups partitions by their topic.
-func ByTopic(partitions []kafka.TopicPartition) map[string][]int32 {
-	topics := make(map[string][]int32)
-	for _, tp := range partitions {
-		topics[tp.Topic] = append(topics[tp.Topic], tp.Partition)
-	}
-	return topics
-}

@@ -113,24 +113,16 @@ func aclListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		t := command.NewTable("RESOURCE", "PERMISSION", "PRINCIPAL", "OPERATION", "HOST")
+		list := out.Listing(cmd, "RESOURCE", "PERMISSION", "PRINCIPAL", "OPERATION", "HOST")
 		for _, r := range rules {
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), map[string]string{"resource": r.Resource.String(), "permission": strings.ToLower(r.Permission.String()), "principal": r.Principal, "operation": access.Word(r.Operation), "host": r.Host}); err != nil {
-					return err
-				}
-				continue
+			resource, operation := r.Resource.String(), access.Word(r.Operation)
+			permission := strings.ToLower(r.Permission.String())
+			line := map[string]string{
+				"resource": resource, "permission": permission, "principal": r.Principal, "operation": operation, "host": r.Host,
 			}
-			t.Add(r.Resource.String(), strings.ToLower(r.Permission.String()), r.Principal, access.Word(r.Operation), r.Host)
+			list.Add(line, resource, permission, r.Principal, operation, r.Host)
 		}
-		switch {
-		case out.JSON:
-		case len(rules) == 0:
-			cmd.PrintErrln("There are no entries.")
-		default:
-			t.Print(cmd.OutOrStdout())
-		}
-		return nil
+		return list.End("There are no entries.")
 	}
 	return cmd
 }

@@ -98,12 +98,7 @@ func quotaListCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List all quotas", Example: "  millrace quota list --output json", Args: cobra.NoArgs}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, _ []string) error {
 		all, err := access.Quotas(cmd.Context(), cl.Client)
 		if err != nil {
 			return err
@@ -111,28 +106,16 @@ func quotaListCommand() *cobra.Command {
 		slices.SortFunc(all, func(a, b kadm.DescribedClientQuota) int {
 			return strings.Compare(quotaOwner(a.Entity), quotaOwner(b.Entity))
 		})
-		t := command.NewTable("OF", "QUOTA", "LIMIT")
+		list := out.Listing(cmd, "OF", "QUOTA", "LIMIT")
 		for _, q := range all {
 			slices.SortFunc(q.Values, func(a, b kadm.ClientQuotaValue) int { return strings.Compare(a.Key, b.Key) })
 			for _, v := range q.Values {
-				if out.JSON {
-					if err := command.PrintJSON(cmd.OutOrStdout(), map[string]any{"of": quotaOwner(q.Entity), "quota": v.Key, "limit": v.Value}); err != nil {
-						return err
-					}
-					continue
-				}
-				t.Add(quotaOwner(q.Entity), v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64))
+				line := map[string]any{"of": quotaOwner(q.Entity), "quota": v.Key, "limit": v.Value}
+				list.Add(line, quotaOwner(q.Entity), v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64))
 			}
 		}
-		switch {
-		case out.JSON:
-		case len(all) == 0:
-			cmd.PrintErrln("There are no quotas.")
-		default:
-			t.Print(cmd.OutOrStdout())
-		}
-		return nil
-	}
+		return list.End("There are no quotas.")
+	})
 	return cmd
 }
 

@@ -83,17 +83,12 @@ func userListCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the users that log in by SCRAM", Example: "  millrace user list --output json", Args: cobra.NoArgs}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, _ []string) error {
 		users, err := cl.Admin.DescribeUserSCRAMs(cmd.Context())
 		if err != nil {
 			return err
 		}
-		t := command.NewTable("USER", "MECHANISMS")
+		list := out.Listing(cmd, "USER", "MECHANISMS")
 		for _, u := range users.Sorted() {
 			if u.Err != nil {
 				return fmt.Errorf("%s: %w", u.User, u.Err)
@@ -102,23 +97,10 @@ func userListCommand() *cobra.Command {
 			for _, info := range u.CredInfos {
 				by = append(by, info.Mechanism.String())
 			}
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), map[string]any{"user": u.User, "mechanisms": by}); err != nil {
-					return err
-				}
-				continue
-			}
-			t.Add(u.User, strings.Join(by, ", "))
+			list.Add(map[string]any{"user": u.User, "mechanisms": by}, u.User, strings.Join(by, ", "))
 		}
-		switch {
-		case out.JSON:
-		case len(users) == 0:
-			cmd.PrintErrln("There are no users.")
-		default:
-			t.Print(cmd.OutOrStdout())
-		}
-		return nil
-	}
+		return list.End("There are no users.")
+	})
 	return cmd
 }
 
@@ -134,12 +116,7 @@ func userRemoveCommand() *cobra.Command {
 	}
 	c.Flags(cmd)
 	yes.Flag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
 		users, err := cl.Admin.DescribeUserSCRAMs(cmd.Context(), args[0])
 		if err != nil {
 			return err
@@ -157,6 +134,6 @@ func userRemoveCommand() *cobra.Command {
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "Removed the user %s. Connections that are open stay until their login runs out.\n", args[0])
 		return nil
-	}
+	})
 	return cmd
 }

@@ -41,12 +41,7 @@ func infoCommand() *cobra.Command {
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "text")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, _ []string) error {
 		metadata, err := cl.Admin.Metadata(cmd.Context())
 		if err != nil {
 			return faults.Explain(err)
@@ -88,7 +83,7 @@ func infoCommand() *cobra.Command {
 		}
 		info.print(cmd)
 		return nil
-	}
+	})
 	return cmd
 }
 
@@ -121,14 +116,11 @@ func (i *clusterInfo) print(cmd *cobra.Command) {
 	fmt.Fprintf(w, "%-11s %s\n%-11s %s\n%-11s %d\n%-11s %d\n%-11s %d\n\n", "Cluster", i.ID, "Asked at", address, "Controller", i.Controller, "Topics", i.Topics, "Partitions", i.Partitions)
 	t := command.NewTable(">BROKER", "ADDRESS", "RACK", ">LEADS", ">SIZE")
 	for _, b := range i.Brokers {
-		rack, bytes := "-", "-"
+		rack := "-"
 		if b.Rack != nil && *b.Rack != "" {
 			rack = *b.Rack
 		}
-		if b.Size != nil {
-			bytes = command.Size(*b.Size)
-		}
-		t.Add(b.ID, b.Address, rack, b.Leads, bytes)
+		t.Add(b.ID, b.Address, rack, b.Leads, command.SizeOrDash(b.Size))
 	}
 	t.Print(w)
 }

@@ -42,12 +42,7 @@ Without a majority of the controllers the metadata does not change, so status sa
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
 	cmd.Flags().BoolVar(&out.JSON, "json", false, "the same as --output json")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, _ []string) error {
 		status, err := ReadStatus(cmd.Context(), cl)
 		if err != nil {
 			return faults.Explain(err)
@@ -64,7 +59,7 @@ Without a majority of the controllers the metadata does not change, so status sa
 		}
 		status.print(cmd.OutOrStdout())
 		return nil
-	}
+	})
 	return cmd
 }
 

@@ -206,6 +206,18 @@ func (c *Connection) Open(cmd *cobra.Command, options func(dial.Properties) ([]k
 	return &Cluster{Admin: kadm.NewClient(client), Client: client, From: c}, nil
 }
 
+// Run returns the RunE of a command that begins by opening the cluster. The cluster is closed when do returns.
+func (c *Connection) Run(do func(cmd *cobra.Command, cl *Cluster, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		cl, err := c.Open(cmd, nil)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		return do(cmd, cl, args)
+	}
+}
+
 func (c *Cluster) Close() {
 	if c.Controllers != nil {
 		c.Controllers.Close()

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"github.com/spf13/cobra"
 )
 
 type Logger = *slog.Logger
@@ -18,6 +20,18 @@ type Logger = *slog.Logger
 //	2026-11-24 04:13:07.201 INFO  registered with the controller  broker=1 epoch=17
 func NewLogger(w io.Writer, level slog.Level) *slog.Logger {
 	return slog.New(&lines{out: &lockedWriter{w: w}, level: level})
+}
+
+// RunLogged gives a command the flag --log-level with a default, and a RunE that calls run with the logger.
+func RunLogged(cmd *cobra.Command, level string, run func(*cobra.Command, []string, Logger) error) {
+	cmd.Flags().StringVar(&level, "log-level", level, "what is logged on stderr: debug, info, warn or error")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		least, err := ParseLevel(level)
+		if err != nil {
+			return err
+		}
+		return run(cmd, args, NewLogger(cmd.ErrOrStderr(), least))
+	}
 }
 
 // LoggerOf is the logger that --log-level and --log-format ask for. With json each line is an object with the keys time, level and

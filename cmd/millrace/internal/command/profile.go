@@ -103,29 +103,22 @@ all of them, and so does --command-config; ` + bootstrapVariable + ` goes before
 		if err != nil {
 			return err
 		}
-		t := NewTable("PROFILE", "BOOTSTRAP SERVER", "IN USE")
+		list := out.Listing(cmd, "PROFILE", "BOOTSTRAP SERVER", "IN USE")
 		for _, name := range Profiles() {
 			p, err := dial.Load(filepath.Join(ProfileDir(), name+".properties"), "")
 			if err != nil {
 				return err
 			}
 			line := profileLine{name, p["bootstrap.servers"], name == used.name}
-			if out.JSON {
-				if err := PrintJSON(cmd.OutOrStdout(), line); err != nil {
-					return err
-				}
-				continue
-			}
 			mark := ""
 			if line.Used {
 				mark = "yes, by " + used.by
 			}
-			t.Add(line.Profile, line.Bootstrap, mark)
+			list.Add(line, line.Profile, line.Bootstrap, mark)
 		}
-		if !out.JSON && len(t.Rows) > 0 {
-			t.Print(cmd.OutOrStdout())
-		} else if !out.JSON {
-			cmd.PrintErrf("There are no profiles; a file of Kafka client properties in %s adds one.\n", ProfileDir())
+		none := "There are no profiles; a file of Kafka client properties in " + ProfileDir() + " adds one."
+		if err := list.End(none); err != nil {
+			return err
 		}
 		if address := os.Getenv(bootstrapVariable); address != "" {
 			cmd.PrintErrf("%s=%s goes before the profile.\n", bootstrapVariable, address)

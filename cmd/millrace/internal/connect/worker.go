@@ -15,7 +15,6 @@ import (
 )
 
 func workerCommand() *cobra.Command {
-	var logLevel string
 	cmd := &cobra.Command{
 		Use:   "worker FILE.properties [CONNECTOR-FILE…]",
 		Short: "Start a worker from Kafka's own worker file",
@@ -27,15 +26,10 @@ connectors of the files that follow: properties, or JSON as the REST API takes i
 		Example: `  millrace connect worker connect-distributed.properties
   millrace connect worker connect-standalone.properties source.properties sink.json`,
 		Args: command.Arguments(1, -1, "the path of a worker's properties file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := command.ParseLevel(logLevel)
-			if err != nil {
-				return err
-			}
-			return serveConnect(cmd, args[0], args[1:], command.NewLogger(cmd.ErrOrStderr(), level))
-		},
 	}
-	cmd.Flags().StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	command.RunLogged(cmd, "info", func(cmd *cobra.Command, args []string, log command.Logger) error {
+		return serveConnect(cmd, args[0], args[1:], log)
+	})
 	return cmd
 }
 

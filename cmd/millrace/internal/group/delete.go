@@ -31,13 +31,8 @@ func deleteCommand() *cobra.Command {
 	c.Flags(cmd)
 	yes.Flag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a group that does not exist is not an error")
-	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		names = slices.Compact(slices.Sorted(slices.Values(names)))
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
 		if err := yes.Ask(cmd, "Delete %s and the offsets committed there?", strings.Join(names, ", ")); err != nil {
 			return err
 		}
@@ -57,6 +52,6 @@ func deleteCommand() *cobra.Command {
 			}
 		}
 		return failures.Error()
-	}
+	})
 	return cmd
 }

@@ -3,7 +3,6 @@ package group
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -59,12 +58,11 @@ The offset of a share group is its first unfinished record, and its lag counts o
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		cl, all, err := openGroups(cmd, &c)
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
+		all, err := cl.Groups(cmd.Context())
 		if err != nil {
 			return err
 		}
-		defer cl.Close()
 		var failures command.Failures
 		for i, name := range names {
 			var d *groupDescription
@@ -88,7 +86,7 @@ The offset of a share group is its first unfinished record, and its lag counts o
 			d.print(cmd)
 		}
 		return failures.Error()
-	}
+	})
 	return cmd
 }
 
@@ -172,19 +170,13 @@ func (d *groupDescription) print(cmd *cobra.Command) {
 		} else if len(p.Members) > 0 {
 			member = command.Plural(int64(len(p.Members)), "member")
 		}
-		t.Add(p.Topic, p.Partition, orDash(p.Offset), orDash(p.End), orDash(p.Lag), orDash(p.Retained), lagTime(p.LagSeconds), member)
+		t.Add(p.Topic, p.Partition, command.OrDash(p.Offset), command.OrDash(p.End),
+			command.OrDash(p.Lag), command.OrDash(p.Retained), lagTime(p.LagSeconds), member)
 	}
 	if d.Retained == d.Lag {
 		t.Drop("RETAINED")
 	}
 	t.Print(w)
-}
-
-func orDash(n *int64) string {
-	if n == nil {
-		return "-"
-	}
-	return strconv.FormatInt(*n, 10)
 }
 
 // lagTime writes seconds as people read them: 0s, 1.5s, 2m3s.

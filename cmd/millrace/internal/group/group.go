@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 )
 
 func Command() *cobra.Command {
@@ -61,7 +61,7 @@ func listCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		t := command.NewTable("GROUP", "TYPE", "STATE", "PROTOCOL", ">COORDINATOR")
+		list := out.Listing(cmd, "GROUP", "TYPE", "STATE", "PROTOCOL", ">COORDINATOR")
 		for _, listed := range all {
 			g := lineOf(listed)
 			found, err := matches(g.Group)
@@ -71,24 +71,12 @@ func listCommand() *cobra.Command {
 			if !found || !anyFold(states, g.State) || !anyFold(kinds, g.Type) {
 				continue
 			}
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), g); err != nil {
-					return err
-				}
-				continue
-			}
-			t.Add(g.Group, g.Type, g.State, cmp.Or(g.ProtocolType, "-"), g.Coordinator)
+			list.Add(g, g.Group, g.Type, g.State, cmp.Or(g.ProtocolType, "-"), g.Coordinator)
 		}
-		switch {
-		case out.JSON:
-		case len(t.Rows) > 0:
-			t.Print(cmd.OutOrStdout())
-		case len(all) > 0:
-			cmd.PrintErrln("No group is like that.")
-		default:
-			cmd.PrintErrln("There are no groups yet; a consumer with a group id creates one.")
+		if len(all) > 0 {
+			return list.End("No group is like that.")
 		}
-		return nil
+		return list.End("There are no groups yet; a consumer with a group id creates one.")
 	}
 	return cmd
 }
@@ -109,20 +97,6 @@ type groupLine struct {
 
 func lineOf(g *groups.Group) groupLine {
 	return groupLine{g.Name, g.Type, g.State, g.Protocol, g.Coordinator.NodeID}
-}
-
-// openGroups reaches the cluster and lists its groups. The caller closes the cluster.
-func openGroups(cmd *cobra.Command, c *command.Connection) (*command.Cluster, []*groups.Group, error) {
-	cl, err := c.Open(cmd, nil)
-	if err != nil {
-		return nil, nil, err
-	}
-	all, err := cl.Groups(cmd.Context())
-	if err != nil {
-		cl.Close()
-		return nil, nil, err
-	}
-	return cl, all, nil
 }
 
 // describeGroup finds a group in the list and reads its members.
@@ -160,7 +134,8 @@ type memberTasks struct {
 func membersOf(g *groups.Group) []groupMember {
 	all := make([]groupMember, len(g.Members))
 	for i, m := range g.Members {
-		all[i] = groupMember{g.Name, m.ID, m.Instance, m.Client, m.Host, m.Epoch, append([]string{}, m.Topics...), groups.ByTopic(m.Assigned), (*memberTasks)(m.Tasks)}
+		all[i] = groupMember{g.Name, m.ID, m.Instance, m.Client, m.Host, m.Epoch, append([]string{}, m.Topics...),
+			offsets.ByTopic(m.Assigned), (*memberTasks)(m.Tasks)}
 	}
 	return all
 }
@@ -179,31 +154,18 @@ func membersCommand() *cobra.Command {
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, all, err := openGroups(cmd, &c)
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
+		all, err := cl.Groups(cmd.Context())
 		if err != nil {
 			return err
 		}
-		defer cl.Close()
 		g, err := describeGroup(cmd.Context(), cl, all, args[0])
 		if err != nil {
 			return err
 		}
-		t := command.NewTable("MEMBER", "INSTANCE", "CLIENT", "HOST", ">EPOCH", ">PARTITIONS", "ASSIGNMENT")
+		list := out.Listing(cmd, "MEMBER", "INSTANCE", "CLIENT", "HOST", ">EPOCH", ">PARTITIONS", "ASSIGNMENT")
 		for _, m := range membersOf(g) {
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), m); err != nil {
-					return err
-				}
-				continue
-			}
-			epoch, instance, count := "-", "-", 0
-			if m.Epoch != nil {
-				epoch = strconv.Itoa(int(*m.Epoch))
-			}
-			if m.Instance != nil {
-				instance = *m.Instance
-			}
+			count := 0
 			var words []string
 			for _, topic := range command.SortedKeys(m.Assignment) {
 				count += len(m.Assignment[topic])
@@ -212,16 +174,10 @@ func membersCommand() *cobra.Command {
 			if m.Tasks != nil && len(m.Tasks.Standby) > 0 {
 				words = append(words, "standby:"+strings.Join(m.Tasks.Standby, ","))
 			}
-			t.Add(m.Member, instance, m.Client, m.Host, epoch, count, cmp.Or(strings.Join(words, " "), "-"))
+			assignment := cmp.Or(strings.Join(words, " "), "-")
+			list.Add(m, m.Member, command.OrDash(m.Instance), m.Client, m.Host, command.OrDash(m.Epoch), count, assignment)
 		}
-		switch {
-		case out.JSON:
-		case len(t.Rows) > 0:
-			t.Print(cmd.OutOrStdout())
-		default:
-			cmd.PrintErrf("The group %s has no members.\n", g.Name)
-		}
-		return nil
-	}
+		return list.End("The group " + g.Name + " has no members.")
+	})
 	return cmd
 }

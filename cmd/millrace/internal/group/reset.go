@@ -288,27 +288,14 @@ func (r *groupResetter) print(cmd *cobra.Command, o resetOptions) error {
 	if len(r.failed) > 0 {
 		columns = append(columns, "RESET")
 	}
-	t := command.NewTable(columns...)
+	list := o.out.Listing(cmd, columns...)
 	for _, s := range r.plan {
 		line := resetLine{r.group.Name, s.Topic, s.Partition, s.Before, s.After, s.End - s.After, o.execute && r.failed[s.TopicPartition] == nil}
-		before := "-"
-		if s.Before != nil {
-			before = fmt.Sprint(*s.Before)
-		}
-		if o.out.JSON {
-			if err := command.PrintJSON(cmd.OutOrStdout(), line); err != nil {
-				return err
-			}
-			continue
-		}
-		cells := []any{s.Topic, s.Partition, before, line.Offset, line.Lag}
+		cells := []any{s.Topic, s.Partition, command.OrDash(s.Before), line.Offset, line.Lag}
 		if len(r.failed) > 0 {
 			cells = append(cells, map[bool]string{true: "yes", false: "no"}[line.Executed])
 		}
-		t.Add(cells...)
+		list.Add(line, cells...)
 	}
-	if !o.out.JSON {
-		t.Print(cmd.OutOrStdout())
-	}
-	return nil
+	return list.End("")
 }

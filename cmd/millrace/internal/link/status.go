@@ -96,7 +96,8 @@ func printLinkStatus(w io.Writer, s *links.Status, detailed bool) {
 		topics.Add(t.Topic, len(t.Partitions), t.State, behindText(t.Behind, t.BehindMs), t.Groups, t.Note)
 		for _, p := range t.Partitions {
 			if detailed {
-				partitions.Add(t.Topic, p.Partition, p.State, offsetText(p.End), offsetText(p.SourceEnd), behindText(p.Behind, p.BehindMs), p.Note)
+				partitions.Add(t.Topic, p.Partition, p.State, command.OrDash(p.End), command.OrDash(p.SourceEnd),
+					behindText(p.Behind, p.BehindMs), p.Note)
 			}
 		}
 	}
@@ -146,13 +147,6 @@ func (d *CopyDescription) String() string {
 		parts[2] = "behind by " + behindText(d.Behind, d.BehindMs)
 	}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
-}
-
-func offsetText(offset *int64) string {
-	if offset == nil {
-		return "-"
-	}
-	return fmt.Sprint(*offset)
 }
 
 // behindText writes how far a copy is behind: 5,210 records, 3 h.

@@ -80,7 +80,7 @@ func parseLayout(file string, parse func(map[string]string) (*mirror.Layout, err
 }
 
 func runCommand() *cobra.Command {
-	var logLevel, metrics string
+	var metrics string
 	var clusters []string
 	cmd := &cobra.Command{
 		Use:   "run FILE",
@@ -90,17 +90,12 @@ Apache Kafka's MirrorMaker 2 finds them, too. Several processes with the same fi
 		Example: `  millrace mirror run mm2.properties
   millrace mirror run mm2.properties --clusters us   only what is copied to us`,
 		Args: command.Arguments(1, 1, "the path of a properties file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := command.ParseLevel(logLevel)
-			if err != nil {
-				return err
-			}
-			return runMirror(cmd, args[0], clusters, metrics, command.NewLogger(cmd.ErrOrStderr(), level))
-		},
 	}
 	cmd.Flags().StringVar(&metrics, "metrics", "", "where GET /metrics is served for Prometheus, as HOST:PORT")
 	cmd.Flags().StringSliceVar(&clusters, "clusters", nil, "the clusters to copy to; by default all of the file")
-	cmd.Flags().StringVar(&logLevel, "log-level", "warn", "what is logged on stderr: debug, info, warn or error")
+	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) error {
+		return runMirror(cmd, args[0], clusters, metrics, log)
+	})
 	return cmd
 }
 

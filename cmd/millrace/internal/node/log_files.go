@@ -394,7 +394,8 @@ func (d *logDump) log(name string) error {
 					return err
 				}
 			}
-			d.row(t, line, r.Offset, timeText(r.Timestamp), text(line.Key), strings.TrimSpace(text(line.Value)+" "+r.Control))
+			value := strings.TrimSpace(command.OrDash(line.Value) + " " + r.Control)
+			d.row(t, line, r.Offset, timeText(r.Timestamp), command.OrDash(line.Key), value)
 		}
 		return nil
 	})
@@ -455,11 +456,4 @@ func dash(n int64) string {
 		return "-"
 	}
 	return fmt.Sprint(n)
-}
-
-func text(s *string) string {
-	if s == nil {
-		return "-"
-	}
-	return *s
 }

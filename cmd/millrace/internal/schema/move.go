@@ -25,28 +25,19 @@ func exportCommand() *cobra.Command {
 it: into another registry of any make, with the same ids.`,
 		Example: "  millrace schema export > schemas.json",
 		Args:    command.Arguments(0, 1, "the first letters of subjects"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := r.Client()
+		RunE: r.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
+			all, err := stored(cmd.Context(), client, url.Values{}, args)
 			if err != nil {
 				return err
 			}
-			prefix := ":*:"
-			if len(args) > 0 {
-				prefix = args[0]
-			}
-			var all []storedSchema
-			if err := ask(cmd.Context(), client, http.MethodGet, "/schemas?subjectPrefix="+url.QueryEscape(prefix), nil, &all); err != nil {
-				return ExplainRegistry(err)
-			}
 			out := bufio.NewWriter(cmd.OutOrStdout())
-			for i := range all {
-				all[i].fill()
-				if err := command.PrintJSON(out, all[i]); err != nil {
+			for _, s := range all {
+				if err := command.PrintJSON(out, s); err != nil {
 					return err
 				}
 			}
 			return out.Flush()
-		},
+		}),
 	}
 	r.Flag(cmd)
 	return cmd

@@ -45,6 +45,17 @@ func (f *RegistryFlag) Client() (*sr.Client, error) {
 	return r.Client(), nil
 }
 
+// run returns the RunE of a command that begins by making a client of the registry.
+func (f *RegistryFlag) run(do func(*cobra.Command, *sr.Client, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		client, err := f.Client()
+		if err != nil {
+			return err
+		}
+		return do(cmd, client, args)
+	}
+}
+
 // The commands send many requests to the registry.
 var ask = subjects.Ask
 

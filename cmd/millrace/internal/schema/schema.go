@@ -49,6 +49,19 @@ func (s *storedSchema) fill() {
 	}
 }
 
+// stored lists the schemas of all subjects, or of those that begin with the command's argument.
+func stored(ctx context.Context, client *sr.Client, query url.Values, args []string) (all []storedSchema, err error) {
+	query.Set("subjectPrefix", ":*:")
+	if len(args) > 0 {
+		query.Set("subjectPrefix", args[0])
+	}
+	err = ask(ctx, client, http.MethodGet, "/schemas?"+query.Encode(), nil, &all)
+	for i := range all {
+		all[i].fill()
+	}
+	return all, ExplainRegistry(err)
+}
+
 // Read reads a schema file. Its type follows from its name, unless it is given.
 func Read(file, kind string) (s format.Schema, err error) {
 	text, err := os.ReadFile(file)
@@ -123,34 +136,17 @@ func listCommand() *cobra.Command {
 		Short:   "List the subjects with their latest schemas",
 		Example: "  millrace schema list\n  millrace schema list orders- --output json",
 		Args:    command.Arguments(0, 1, "the first letters of subjects"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := r.Client()
+		RunE: r.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
+			all, err := stored(cmd.Context(), client, url.Values{"latestOnly": {"true"}}, args)
 			if err != nil {
 				return err
 			}
-			prefix := ":*:"
-			if len(args) > 0 {
-				prefix = args[0]
+			list := out.Listing(cmd, "SUBJECT", "TYPE", ">VERSION", ">ID")
+			for _, s := range all {
+				list.Add(s, s.Subject, s.Type, s.Version, s.ID)
 			}
-			var all []storedSchema
-			if err := ask(cmd.Context(), client, http.MethodGet, "/schemas?latestOnly=true&subjectPrefix="+url.QueryEscape(prefix), nil, &all); err != nil {
-				return ExplainRegistry(err)
-			}
-			t := command.NewTable("SUBJECT", "TYPE", ">VERSION", ">ID")
-			for i := range all {
-				all[i].fill()
-				if out.JSON {
-					if err := command.PrintJSON(cmd.OutOrStdout(), all[i]); err != nil {
-						return err
-					}
-				}
-				t.Add(all[i].Subject, all[i].Type, all[i].Version, all[i].ID)
-			}
-			if !out.JSON {
-				t.Print(cmd.OutOrStdout())
-			}
-			return nil
-		},
+			return list.End("")
+		}),
 	}
 	r.Flag(cmd)
 	out.Flag(cmd, "table")
@@ -166,11 +162,7 @@ func showCommand() *cobra.Command {
 		Short:   "Print a schema",
 		Example: "  millrace schema show orders-value\n  millrace schema show orders-value:3 --output json\n  millrace schema show --id 17",
 		Args:    command.Arguments(0, 1, "a subject"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := r.Client()
-			if err != nil {
-				return err
-			}
+		RunE: r.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
 			var s storedSchema
 			path := fmt.Sprintf("/schemas/ids/%d", id)
 			if id == 0 {
@@ -196,9 +188,9 @@ func showCommand() *cobra.Command {
 					text = b.Bytes()
 				}
 			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSuffix(string(text), "\n"))
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSuffix(string(text), "\n"))
 			return err
-		},
+		}),
 	}
 	r.Flag(cmd)
 	out.Flag(cmd, "text")
@@ -222,11 +214,7 @@ func registerCommand() *cobra.Command {
 		Short:   "Register a schema as the next version of a subject",
 		Example: "  millrace schema register orders-value order.avsc\n  millrace schema register orders-value order.proto --reference item.proto=items:2",
 		Args:    command.Arguments(2, 2, "a subject and a schema file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := f.Client()
-			if err != nil {
-				return err
-			}
+		RunE: f.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
 			s, err := f.read(args[1])
 			if err != nil {
 				return err
@@ -243,7 +231,7 @@ func registerCommand() *cobra.Command {
 			}
 			cmd.Printf("%s is version %d of %s, with the id %d.\n", args[1], made.Version, args[0], made.ID)
 			return nil
-		},
+		}),
 	}
 	f.flags(cmd)
 	return cmd
@@ -258,11 +246,7 @@ func checkCommand() *cobra.Command {
 level. It registers nothing, and exits with 1 if the schema is incompatible.`,
 		Example: "  millrace schema check orders-value order.avsc",
 		Args:    command.Arguments(2, 2, "a subject and a schema file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := f.Client()
-			if err != nil {
-				return err
-			}
+		RunE: f.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
 			s, err := f.read(args[1])
 			if err != nil {
 				return err
@@ -276,7 +260,7 @@ level. It registers nothing, and exits with 1 if the schema is incompatible.`,
 				return nil
 			}
 			return incompatible(args[1], args[0], reasons)
-		},
+		}),
 	}
 	f.flags(cmd)
 	return cmd
@@ -390,11 +374,7 @@ func deleteCommand() *cobra.Command {
 With --permanent they are gone, and records with their ids cannot be read any more. At a terminal it asks first; in a script it does not.`,
 		Example: "  millrace schema delete orders-value:3\n  millrace schema delete orders-value --permanent",
 		Args:    command.Arguments(1, 1, "a subject"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := r.Client()
-			if err != nil {
-				return err
-			}
+		RunE: r.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
 			if permanent {
 				if err := yes.Ask(cmd, "Delete %s permanently? Records with its schemas can no longer be read.", args[0]); err != nil {
 					return err
@@ -405,7 +385,7 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 			if found {
 				path = versionPath(args[0])
 			}
-			err = ask(cmd.Context(), client, http.MethodDelete, path, nil, nil)
+			err := ask(cmd.Context(), client, http.MethodDelete, path, nil, nil)
 			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && permanent && (refusal.ErrorCode == 40404 || refusal.ErrorCode == 40406) {
 				err = nil // it is marked already
 			}
@@ -421,7 +401,7 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 				cmd.Printf("Deleted %s.\n", args[0])
 			}
 			return nil
-		},
+		}),
 	}
 	r.Flag(cmd)
 	yes.Flag(cmd)

@@ -28,10 +28,7 @@ type consoleFlags struct {
 }
 
 func ConsoleCommand() *cobra.Command {
-	var (
-		logLevel string
-		o        consoleFlags
-	)
+	var o consoleFlags
 	cmd := &cobra.Command{
 		Use:     "console [FILE.properties]",
 		GroupID: command.NodeGroup,
@@ -44,22 +41,6 @@ OpenID Connect and several clusters. Without a rights file, all browsers have th
 		Example: `  millrace console --bootstrap-server kafka-1:9092 --read-only
   millrace console console.properties`,
 		Args: command.Arguments(0, 1, "the path of a properties file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := command.ParseLevel(logLevel)
-			if err != nil {
-				return err
-			}
-			f := &consoleFile{}
-			if len(args) == 0 {
-				f, err = o.file(cmd)
-			} else if err = o.none(cmd); err == nil {
-				f, err = loadConsoleFile(args[0])
-			}
-			if err != nil {
-				return err
-			}
-			return serveConsole(cmd, f, command.NewLogger(cmd.ErrOrStderr(), level))
-		},
 	}
 	o.Flags(cmd)
 	f := cmd.Flags()
@@ -67,7 +48,19 @@ OpenID Connect and several clusters. Without a rights file, all browsers have th
 	f.StringVar(&o.registry, "registry", "", "the `URL` of the schema registry (default schema.registry.url of the client's properties, or none)")
 	f.StringVar(&o.connect, "connect", "", "the `URL` of a Connect worker")
 	f.BoolVar(&o.readOnly, "read-only", false, "refuse every change")
-	f.StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	command.RunLogged(cmd, "info", func(cmd *cobra.Command, args []string, log command.Logger) error {
+		var f *consoleFile
+		var err error
+		if len(args) == 0 {
+			f, err = o.file(cmd)
+		} else if err = o.none(cmd); err == nil {
+			f, err = loadConsoleFile(args[0])
+		}
+		if err != nil {
+			return err
+		}
+		return serveConsole(cmd, f, log)
+	})
 	return cmd
 }
 

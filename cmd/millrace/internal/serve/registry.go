@@ -25,7 +25,6 @@ import (
 )
 
 func RegistryCommand() *cobra.Command {
-	var logLevel string
 	cmd := &cobra.Command{
 		Use:     "registry FILE.properties",
 		GroupID: command.NodeGroup,
@@ -37,15 +36,10 @@ cluster. Several instances with one schema.registry.group.id have one leader; ea
 "millrace up" has a registry already, on ` + command.DefaultRegistry + `.`,
 		Example: `  millrace registry schema-registry.properties`,
 		Args:    command.Arguments(1, 1, "the path of a properties file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := command.ParseLevel(logLevel)
-			if err != nil {
-				return err
-			}
-			return serveRegistry(cmd, args[0], command.NewLogger(cmd.ErrOrStderr(), level))
-		},
 	}
-	cmd.Flags().StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	command.RunLogged(cmd, "info", func(cmd *cobra.Command, args []string, log command.Logger) error {
+		return serveRegistry(cmd, args[0], log)
+	})
 	return cmd
 }
 

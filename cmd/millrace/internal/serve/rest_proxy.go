@@ -26,7 +26,6 @@ import (
 const DefaultRESTProxy = "127.0.0.1:8082"
 
 func RESTProxyCommand() *cobra.Command {
-	var logLevel string
 	cmd := &cobra.Command{
 		Use:     "rest-proxy FILE.properties",
 		GroupID: command.NodeGroup,
@@ -37,15 +36,10 @@ bootstrap.servers, schema.registry.url, listeners, and the keys of Kafka's clien
 "millrace up" has a proxy already, on ` + DefaultRESTProxy + `.`,
 		Example: `  millrace rest-proxy kafka-rest.properties`,
 		Args:    command.Arguments(1, 1, "the path of a properties file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := command.ParseLevel(logLevel)
-			if err != nil {
-				return err
-			}
-			return serveRESTProxy(cmd, args[0], command.NewLogger(cmd.ErrOrStderr(), level))
-		},
 	}
-	cmd.Flags().StringVar(&logLevel, "log-level", "info", "what is logged on stderr: debug, info, warn or error")
+	command.RunLogged(cmd, "info", func(cmd *cobra.Command, args []string, log command.Logger) error {
+		return serveRESTProxy(cmd, args[0], log)
+	})
 	return cmd
 }
 

@@ -38,12 +38,7 @@ Records that are younger than min.compaction.lag.ms stay as they are, and so do 
 		ValidArgsFunction: command.CompleteTopics(&c, -1),
 	}
 	c.Flags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		var failures command.Failures
 		for _, name := range names {
 			if err := compactTopic(cmd, cl, name); err != nil {
@@ -51,7 +46,7 @@ Records that are younger than min.compaction.lag.ms stay as they are, and so do 
 			}
 		}
 		return failures.Error()
-	}
+	})
 	return cmd
 }
 

@@ -33,12 +33,7 @@ Either all of the topics exist and are deleted, or none is.`,
 	c.Flags(cmd)
 	yes.Flag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that does not exist is not an error")
-	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		var existing []string
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 			detail, err := cl.Topic(cmd.Context(), name)
@@ -69,6 +64,6 @@ Either all of the topics exist and are deleted, or none is.`,
 			fmt.Fprintf(cmd.OutOrStdout(), "Deleted topic %s.\n", topic.Name)
 		}
 		return failures.Error()
-	}
+	})
 	return cmd
 }

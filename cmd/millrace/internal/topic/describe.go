@@ -32,12 +32,7 @@ func describeCommand() *cobra.Command {
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		var failures command.Failures
 		for i, name := range names {
 			d, err := describeTopic(cmd.Context(), cl, name)
@@ -57,7 +52,7 @@ func describeCommand() *cobra.Command {
 			d.print(cmd)
 		}
 		return failures.Error()
-	}
+	})
 	return cmd
 }
 
@@ -141,33 +136,18 @@ func (d *topicDescription) print(cmd *cobra.Command) {
 		fmt.Fprintf(w, "%-11s %s=%s\n", head, key, command.OrNull(d.Configs[key]))
 	}
 	fmt.Fprintln(w)
-	columns := []string{">PARTITION", ">LEADER", "REPLICAS", "IN SYNC", ">START", ">END", ">SIZE"}
-	compacted := slices.ContainsFunc(d.Partitions, func(p partitionDescription) bool { return p.Uncompacted != nil })
-	if compacted {
-		columns = append(columns, ">UNCOMPACTED")
-	}
-	t := command.NewTable(columns...)
+	t := command.NewTable(">PARTITION", ">LEADER", "REPLICAS", "IN SYNC", ">START", ">END", ">SIZE", ">UNCOMPACTED")
 	for _, p := range d.Partitions {
-		leader, start, end, bytes := "none", "-", "-", "-"
+		leader := "none"
 		if p.Leader != nil {
 			leader = strconv.Itoa(int(*p.Leader))
 		}
-		if p.StartOffset != nil {
-			start = strconv.FormatInt(*p.StartOffset, 10)
-		}
-		if p.EndOffset != nil {
-			end = strconv.FormatInt(*p.EndOffset, 10)
-		}
-		if p.Size != nil {
-			bytes = command.Size(*p.Size)
-		}
-		cells := []any{p.Partition, leader, command.JoinIDs(p.Replicas), command.JoinIDs(p.ISR), start, end, bytes}
-		if compacted && p.Uncompacted != nil {
-			cells = append(cells, command.Size(*p.Uncompacted))
-		} else if compacted {
-			cells = append(cells, "-")
-		}
-		t.Add(cells...)
+		t.Add(p.Partition, leader, command.JoinIDs(p.Replicas), command.JoinIDs(p.ISR),
+			command.OrDash(p.StartOffset), command.OrDash(p.EndOffset),
+			command.SizeOrDash(p.Size), command.SizeOrDash(p.Uncompacted))
+	}
+	if !slices.ContainsFunc(d.Partitions, func(p partitionDescription) bool { return p.Uncompacted != nil }) {
+		t.Drop("UNCOMPACTED")
 	}
 	t.Print(w)
 }

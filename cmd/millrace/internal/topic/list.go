@@ -50,7 +50,7 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		}
 		sizes := topicSizes(cmd.Context(), cl)
 		copies, _ := links.Of(cmd.Context(), cl.Client, all.Names()) // it takes a permission of its own
-		t := command.NewTable("TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
+		list := out.Listing(cmd, "TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
 		hideServices, hidden := !internal && !out.JSON && len(args) == 0 && command.Terminal(cmd.OutOrStdout()), int64(0)
 		for _, d := range all.Sorted() {
 			if hideServices && client.IsServiceTopic(d.Topic) {
@@ -65,32 +65,20 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 				continue
 			}
 			line := topicLine{d.Topic, kafka.UUID(d.ID).String(), len(d.Partitions), d.Partitions.NumReplicas(), sizes[d.Topic], d.IsInternal, copies[d.Topic]}
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), line); err != nil {
-					return err
-				}
-				continue
-			}
-			bytes := "-"
-			if line.Size != nil {
-				bytes = command.Size(*line.Size)
-			}
-			t.Add(line.Topic, line.Partitions, line.ReplicationFactor, bytes, line.ID, line.Link)
+			list.Add(line, line.Topic, line.Partitions, line.ReplicationFactor, command.SizeOrDash(line.Size), line.ID, line.Link)
 		}
 		if len(copies) == 0 {
-			t.Drop("COPY OF")
+			list.Drop("COPY OF")
 		}
-		switch {
-		case out.JSON:
-		case len(t.Rows) > 0:
-			if t.Width() > command.ScreenWidth && command.Terminal(cmd.OutOrStdout()) { // `topic describe` has the id
-				t.Drop("ID")
-			}
-			t.Print(cmd.OutOrStdout())
-		case len(args) > 0:
-			cmd.PrintErrf("No topic matches %s.\n", args[0])
-		default:
-			cmd.PrintErrln("There are no topics yet; " + c.Suggest("topic", "create", "NAME") + " creates one.")
+		if list.Width() > command.ScreenWidth && command.Terminal(cmd.OutOrStdout()) { // `topic describe` has the id
+			list.Drop("ID")
+		}
+		none := "There are no topics yet; " + c.Suggest("topic", "create", "NAME") + " creates one."
+		if len(args) > 0 {
+			none = "No topic matches " + args[0] + "."
+		}
+		if err := list.End(none); err != nil {
+			return err
 		}
 		if hidden > 0 {
 			cmd.PrintErrf("Not shown: %s of the schema registry, Connect or mirrors. --internal lists all.\n", command.Plural(hidden, "topic"))

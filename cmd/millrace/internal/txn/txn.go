@@ -76,28 +76,15 @@ that no coordinator will end. Readers of committed records get nothing behind su
 		if len(args) > 0 {
 			filter.Pattern = args[0]
 		}
-		list, err := txns.List(cmd.Context(), cl.Client, filter)
+		all, err := txns.List(cmd.Context(), cl.Client, filter)
 		if err != nil {
 			return err
 		}
-		t := command.NewTable("TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR")
-		for _, l := range list {
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), l); err != nil {
-					return err
-				}
-				continue
-			}
-			t.Add(l.ID, l.State, l.ProducerID, l.Coordinator)
+		list := out.Listing(cmd, "TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR")
+		for _, l := range all {
+			list.Add(l, l.ID, l.State, l.ProducerID, l.Coordinator)
 		}
-		switch {
-		case out.JSON:
-		case len(t.Rows) > 0:
-			t.Print(cmd.OutOrStdout())
-		default:
-			cmd.PrintErrln("No transactional id is like that.")
-		}
-		return nil
+		return list.End("No transactional id is like that.")
 	}
 	return cmd
 }
@@ -117,30 +104,24 @@ func listHanging(cmd *cobra.Command, c *command.Cluster, longer time.Duration, o
 	if err != nil {
 		return err
 	}
-	list, err := txns.Hanging(cmd.Context(), c.Client, partitions, -1, longer)
+	hanging, err := txns.Hanging(cmd.Context(), c.Client, partitions, -1, longer)
 	if err != nil {
 		return err
 	}
-	t := command.NewTable("PARTITION", ">START OFFSET", ">PRODUCER", ">EPOCH", "LAST WRITE")
-	for _, p := range list {
+	list := out.Listing(cmd, "PARTITION", ">START OFFSET", ">PRODUCER", ">EPOCH", "LAST WRITE")
+	for _, p := range hanging {
 		at := time.UnixMilli(p.LastTimestamp)
-		if out.JSON {
-			if err := command.PrintJSON(cmd.OutOrStdout(), hangingLine{p.Topic, p.Partition.Partition, p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, at}); err != nil {
-				return err
-			}
-			continue
-		}
-		t.Add(fmt.Sprintf("%s/%d", p.Topic, p.Partition.Partition), p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, at.Format(time.DateTime))
+		line := hangingLine{p.Topic, p.Partition.Partition, p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, at}
+		partition := fmt.Sprintf("%s/%d", p.Topic, p.Partition.Partition)
+		list.Add(line, partition, p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, at.Format(time.DateTime))
 	}
-	switch {
-	case out.JSON:
-	case len(t.Rows) > 0:
-		t.Print(cmd.OutOrStdout())
-		cmd.PrintErrf("\nmillrace txn abort %s/%d %d ends the first of them.\n", list[0].Topic, list[0].Partition.Partition, list[0].CurrentTxnStartOffset)
-	default:
-		cmd.PrintErrf("No transaction hangs in %d partitions.\n", len(partitions))
+	err = list.End(fmt.Sprintf("No transaction hangs in %d partitions.", len(partitions)))
+	if len(list.Rows) > 0 {
+		p := hanging[0]
+		cmd.PrintErrf("\nmillrace txn abort %s/%d %d ends the first of them.\n",
+			p.Topic, p.Partition.Partition, p.CurrentTxnStartOffset)
 	}
-	return nil
+	return err
 }
 
 func describeCommand() *cobra.Command {
@@ -156,12 +137,7 @@ func describeCommand() *cobra.Command {
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "text")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, err := c.Open(cmd, nil)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
 		d, err := txns.Describe(cmd.Context(), cl.Client, args[0])
 		if errors.Is(err, kerr.TransactionalIDNotFound) {
 			return fmt.Errorf("no producer has the transactional id %q; `millrace txn list` shows those that are known", args[0])
@@ -187,7 +163,7 @@ func describeCommand() *cobra.Command {
 			fmt.Fprintf(w, "Partitions        %s\n", strings.Join(partitions, ", "))
 		}
 		return nil
-	}
+	})
 	return cmd
 }
 
