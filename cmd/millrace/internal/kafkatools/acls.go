@@ -86,14 +86,11 @@ type aclCommand struct {
 }
 
 func runACLs(c *tool.Call) error {
-	v, err := aclOptions.Parse(c.Args)
+	v, err := aclOptions.ReadOrUsage(c.Args)
 	if err != nil {
-		return aclOptions.Misuse("%v", err)
-	}
-	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
-	s := &aclCommand{Values: v, cluster: &cluster{Call: c, server: v.Get("bootstrap-server"), controller: v.Get("bootstrap-controller"), file: v.Get("command-config")}}
+	s := &aclCommand{Values: v, cluster: clusterOf(c, v)}
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -125,18 +122,12 @@ func runACLs(c *tool.Call) error {
 // check validates the combination of options.
 func (s *aclCommand) check() error {
 	misuse := s.Options.Misuse
-	actions := 0
-	for _, action := range []string{"add", "remove", "list"} {
-		if s.Has(action) {
-			actions++
-		}
-	}
 	switch {
 	case s.Has("bootstrap-server") && s.Has("bootstrap-controller"):
 		return misuse("Only one of --bootstrap-server or --bootstrap-controller must be specified")
 	case !s.Has("bootstrap-server") && !s.Has("bootstrap-controller"):
 		return misuse("One of --bootstrap-server or --bootstrap-controller must be specified")
-	case actions != 1:
+	case len(s.Among("add", "remove", "list")) != 1:
 		return misuse("Command must include exactly one action: --list, --add, --remove. ")
 	}
 	for _, used := range [][]string{

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/wire"
@@ -36,14 +37,9 @@ func runBrokerAPIVersions(c *tool.Call) error {
 	}
 	slices.SortFunc(brokers, func(a, b kadm.BrokerDetail) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	for _, b := range brokers {
-		rack := "null"
-		if b.Rack != nil {
-			rack = *b.Rack
-		}
-		c.Printf("%s (id: %d rack: %s isFenced: false) -> ", net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), b.NodeID, rack)
-		request := kmsg.NewPtrApiVersionsRequest()
-		request.ClientSoftwareName, request.ClientSoftwareVersion = "millrace", "1"
-		raw, err := admin.Raw.Broker(int(b.NodeID)).Request(c, request)
+		address := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+		c.Printf("%s (id: %d rack: %s isFenced: false) -> ", address, b.NodeID, command.OrNull(b.Rack))
+		raw, err := admin.Raw.Broker(int(b.NodeID)).Request(c, askForFeatures())
 		if err != nil {
 			c.Printf("ERROR: %s\n", faults.Explain(err))
 			continue

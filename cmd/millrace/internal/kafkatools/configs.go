@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/configs"
@@ -180,14 +181,7 @@ func (s *configsTool) about(kinds ...string) bool {
 
 // checkKinds validates the entity types. In between it checks for a bootstrap option, in the order of Kafka's tool.
 func (s *configsTool) checkKinds() error {
-	var seen, twice []string
-	for _, kind := range s.kinds {
-		if slices.Contains(seen, kind) && !slices.Contains(twice, kind) {
-			twice = append(twice, kind)
-		}
-		seen = append(seen, kind)
-	}
-	if len(twice) > 0 {
+	if twice := duplicates(s.kinds); len(twice) > 0 {
 		return tool.Terse("Duplicate entity type(s) specified: %s", strings.Join(twice, ","))
 	}
 	if !s.Has("bootstrap-server") && !s.Has("bootstrap-controller") {
@@ -440,9 +434,10 @@ func (s *configsTool) describeResources(kind string) error {
 		for _, e := range entries {
 			var synonyms []string
 			for _, y := range e.ConfigSynonyms {
-				synonyms = append(synonyms, fmt.Sprintf("%s:%s=%s", sourceName(y.Source), y.Name, orNull(y.Value)))
+				synonyms = append(synonyms, fmt.Sprintf("%s:%s=%s", sourceName(y.Source), y.Name, command.OrNull(y.Value)))
 			}
-			s.Printf("  %s=%s sensitive=%t synonyms={%s}\n", e.Name, orNull(e.Value), e.IsSensitive, strings.Join(synonyms, ", "))
+			s.Printf("  %s=%s sensitive=%t synonyms={%s}\n", e.Name, command.OrNull(e.Value), e.IsSensitive,
+				strings.Join(synonyms, ", "))
 		}
 	}
 	return nil
@@ -472,13 +467,6 @@ func wrongTopicName(name string) string {
 		return fmt.Sprintf("the length of '%s' is longer than the max allowed length %d", name, kafka.MaxTopicNameLen)
 	}
 	return fmt.Sprintf("'%s' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'", name)
-}
-
-func orNull(s *string) string {
-	if s == nil {
-		return "null"
-	}
-	return *s
 }
 
 // existing returns the names of all entities of a kind, sorted.

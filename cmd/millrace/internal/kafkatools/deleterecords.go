@@ -1,14 +1,12 @@
 package kafkatools
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -132,20 +130,13 @@ func parseDeletions(data string) (kadm.Offsets, error) {
 			return nil, fmt.Errorf("entry %d of partitions needs a topic, a partition and an offset", i)
 		}
 		tp := kafka.TopicPartition{Topic: *p.Topic, Partition: int32(*p.Partition)}
-		if _, ok := offsets.Lookup(tp.Topic, tp.Partition); ok {
+		if _, ok := offsets.Lookup(tp.Topic, tp.Partition); ok && !slices.Contains(twice, tp) {
 			twice = append(twice, tp)
 		}
 		offsets.AddOffset(tp.Topic, tp.Partition, int64(*p.Offset), -1)
 	}
 	if len(twice) > 0 {
-		slices.SortFunc(twice, func(a, b kafka.TopicPartition) int {
-			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
-		var names []string
-		for _, tp := range slices.Compact(twice) {
-			names = append(names, fmt.Sprintf("%s-%d", tp.Topic, tp.Partition))
-		}
-		return nil, fmt.Errorf("Offset json file contains duplicate topic partitions: %s", strings.Join(names, ","))
+		return nil, fmt.Errorf("Offset json file contains duplicate topic partitions: %s", joinPartitions(twice))
 	}
 	return offsets, nil
 }

@@ -3,6 +3,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -59,22 +60,13 @@ func runDumpLog(c *tool.Call) error {
 		return err
 	}
 	d.deep = v.Has("deep-iteration") || d.contents
-	for _, file := range splitJava(v.Get("files")) {
+	for _, file := range tool.JavaSplit(v.Get("files"), ",") {
 		if err := d.file(file); err != nil {
 			return err
 		}
 	}
 	d.complain()
 	return nil
-}
-
-// splitJava splits at commas as Java does, which drops empty strings at the end.
-func splitJava(s string) []string {
-	parts := strings.Split(s, ",")
-	for len(parts) > 1 && parts[len(parts)-1] == "" {
-		parts = parts[:len(parts)-1]
-	}
-	return parts
 }
 
 // dumper is one run of kafka-dump-log.
@@ -107,17 +99,10 @@ func (d *dumper) chooseDecoder(v *tool.Values) (err error) {
 	}
 	d.contents = d.contents || v.Has("key-decoder-class") || v.Has("value-decoder-class")
 	if d.decode == nil {
-		d.decode, err = offline.PlainDecoder(d.class(v, "key-decoder-class"), d.class(v, "value-decoder-class"))
+		key, value := v.Get("key-decoder-class"), v.Get("value-decoder-class") // empty after --key-decoder-class=
+		d.decode, err = offline.PlainDecoder(cmp.Or(key, stringDecoder), cmp.Or(value, stringDecoder))
 	}
 	return err
-}
-
-// class is the value of an option that may be given without one.
-func (d *dumper) class(v *tool.Values, option string) string {
-	if class := v.Get(option); class != "" {
-		return class
-	}
-	return stringDecoder
 }
 
 // file dumps one file as its kind has it.

@@ -30,8 +30,9 @@ type argumentCommand struct {
 }
 
 // parseCommand reads a command line of such a tool: how to reach the cluster, and the command with its options.
-func parseCommand(c *tool.Call, commands []argumentCommand) (s *cluster, command argumentCommand, a tool.Arguments, err error) {
-	to, rest, err := tool.ParseArguments(c.Args, connectionArguments)
+func parseCommand(c *tool.Call, connection []tool.Argument, commands []argumentCommand) (
+	s *cluster, command argumentCommand, a tool.Arguments, err error) {
+	to, rest, err := tool.ParseArguments(c.Args, connection)
 	if err != nil {
 		return nil, command, nil, err
 	}
@@ -61,7 +62,7 @@ func parseCommand(c *tool.Call, commands []argumentCommand) (s *cluster, command
 }
 
 // commandHelp answers -h and --help, before or behind a command.
-func commandHelp(c *tool.Call, script, about string, commands []argumentCommand) bool {
+func commandHelp(c *tool.Call, script, about string, connection []tool.Argument, commands []argumentCommand) bool {
 	if !slices.Contains(c.Args, "-h") && !slices.Contains(c.Args, "--help") {
 		return false
 	}
@@ -71,7 +72,7 @@ func commandHelp(c *tool.Call, script, about string, commands []argumentCommand)
 			return true
 		}
 	}
-	c.PrintHelp(tool.ArgumentUsage(script, connectionArguments, "COMMAND ..."), about, connectionArguments)
+	c.PrintHelp(tool.ArgumentUsage(script, connection, "COMMAND ..."), about, connection)
 	for _, o := range commands {
 		c.Printf("  %-40s %s\n", o.name, o.about)
 	}
@@ -98,10 +99,10 @@ var featureCommands = func() []argumentCommand {
 }()
 
 func runFeatures(c *tool.Call) error {
-	if commandHelp(c, "kafka-features", "This tool manages feature flags in Kafka.", featureCommands) {
+	if commandHelp(c, "kafka-features", "This tool manages feature flags in Kafka.", connectionArguments, featureCommands) {
 		return nil
 	}
-	s, command, a, err := parseCommand(c, featureCommands)
+	s, command, a, err := parseCommand(c, connectionArguments, featureCommands)
 	if err != nil {
 		return tool.Terse("Command line error: %v. Type --help for help.", err)
 	}

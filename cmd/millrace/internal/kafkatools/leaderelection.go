@@ -89,11 +89,10 @@ func runLeaderElection(c *tool.Call) error {
 func checkElection(v *tool.Values) error {
 	missing := slices.DeleteFunc([]string{"bootstrap-server", "election-type"}, v.Has)
 	which := []string{"topic", "all-topic-partitions", "path-to-json-file"}
-	given := slices.DeleteFunc(slices.Clone(which), func(name string) bool { return !v.Has(name) })
 	switch {
 	case len(missing) > 0:
 		return tool.Terse("Missing required option(s): %s", strings.Join(missing, ", "))
-	case len(given) != 1:
+	case len(v.Among(which...)) != 1:
 		return tool.Terse("One and only one of the following options is required: %s", strings.Join(which, ", "))
 	case v.Has("topic") && !v.Has("partition"):
 		return tool.Terse("Missing required option(s): partition")

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -35,10 +34,10 @@ var quorumCommands = []argumentCommand{
 
 func runMetadataQuorum(c *tool.Call) error {
 	const script = "kafka-metadata-quorum"
-	if commandHelp(c, script, "This tool describes kraft metadata quorum status.", quorumCommands) {
+	if commandHelp(c, script, "This tool describes kraft metadata quorum status.", connectionArguments, quorumCommands) {
 		return nil
 	}
-	s, command, a, err := parseCommand(c, quorumCommands)
+	s, command, a, err := parseCommand(c, connectionArguments, quorumCommands)
 	if err != nil {
 		return tool.Terse("%s\n%s: error: %v", tool.ArgumentUsage(script, connectionArguments, "{describe,add-controller,remove-controller} ..."), script, err)
 	}
@@ -132,7 +131,7 @@ func quorumNodes(replicas []kmsg.DescribeQuorumResponseTopicPartitionReplicaStat
 }
 
 func (s *cluster) replication(q kmsg.DescribeQuorumResponseTopicPartition, leader kmsg.DescribeQuorumResponseTopicPartitionReplicaState, human bool) error {
-	rows := [][]string{{"NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status"}}
+	var rows [][]string
 	at := func(ms int64) string {
 		if ms < 0 || !human {
 			return strconv.FormatInt(ms, 10)
@@ -152,17 +151,7 @@ func (s *cluster) replication(q kmsg.DescribeQuorumResponseTopicPartition, leade
 	for _, r := range q.Observers {
 		add(r, "Observer")
 	}
-	widths := make([]int, len(rows[0]))
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
-		}
-	}
-	for _, row := range rows {
-		for i, cell := range row {
-			s.Printf("%-*s\t", widths[i], cell)
-		}
-		s.Printf("\n")
-	}
+	head := []string{"NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status"}
+	prettyTable(s.Call, head, rows)
 	return nil
 }

@@ -109,13 +109,7 @@ func checkTopics(c *tool.Call, v *tool.Values) error {
 	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
-	actions := 0
-	for _, action := range topicsActions {
-		if v.Has(action) {
-			actions++
-		}
-	}
-	if actions != 1 {
+	if len(v.Among(topicsActions...)) != 1 {
 		return v.Options.Misuse("Command must include exactly one action: --list, --describe, --create, --alter or --delete")
 	}
 	if v.Has("delete-config") {
@@ -145,46 +139,27 @@ func checkTopics(c *tool.Call, v *tool.Values) error {
 			return err
 		}
 	}
-	besides := func(allowed ...string) []string {
-		return slices.DeleteFunc([]string{"alter", "create", "describe", "list", "delete"}, func(a string) bool { return slices.Contains(allowed, a) })
+	return checkTopicsCombinations(v)
+}
+
+// checkTopicsCombinations refuses options that do not go with the action or with each other, in the order of Kafka's tool.
+func checkTopicsCombinations(v *tool.Values) error {
+	onlyWith := func(option string, allowed ...string) error {
+		others := slices.DeleteFunc(slices.Clone(topicsActions), func(a string) bool { return slices.Contains(allowed, a) })
+		return v.Exclude(option, others...)
 	}
-	reports := []string{"under-replicated-partitions", "under-min-isr-partitions", "at-min-isr-partitions", "unavailable-partitions"}
-	rules := []struct {
-		used   string
-		others []string
-	}{
-		{"config", besides("alter", "create")},
-		{"partitions", besides("alter", "create")},
-		{"replication-factor", besides("create")},
-		{"replica-assignment", besides("alter", "create")},
-	}
+	err := cmp.Or(onlyWith("config", "alter", "create"), onlyWith("partitions", "alter", "create"),
+		onlyWith("replication-factor", "create"), onlyWith("replica-assignment", "alter", "create"))
 	if v.Has("create") {
-		rules = append(rules, struct {
-			used   string
-			others []string
-		}{"replica-assignment", []string{"partitions", "replication-factor"}})
+		err = cmp.Or(err, v.Exclude("replica-assignment", "partitions", "replication-factor"))
 	}
+	reports := []string{"under-replicated-partitions", "under-min-isr-partitions", "at-min-isr-partitions",
+		"unavailable-partitions"}
 	for _, report := range reports {
-		rules = append(rules, struct {
-			used   string
-			others []string
-		}{report, append(besides("describe"), "topics-with-overrides")})
+		err = cmp.Or(err, onlyWith(report, "describe"), v.Exclude(report, "topics-with-overrides"))
 	}
-	rules = append(rules, []struct {
-		used   string
-		others []string
-	}{
-		{"topics-with-overrides", append(besides("describe"), reports...)},
-		{"if-exists", besides("alter", "delete", "describe")},
-		{"if-not-exists", besides("create")},
-		{"exclude-internal", besides("list", "describe")},
-	}...)
-	for _, rule := range rules {
-		if err := v.Exclude(rule.used, rule.others...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(err, onlyWith("topics-with-overrides", "describe"), onlyWith("if-exists", "alter", "delete", "describe"),
+		onlyWith("if-not-exists", "create"), onlyWith("exclude-internal", "list", "describe"))
 }
 
 // topicsTool is one run of kafka-topics.
@@ -226,7 +201,7 @@ func (t *topicsTool) parseNew() error {
 				return fmt.Errorf("Partition replica lists may not contain duplicate entries: %s", command.JoinIDs(twice))
 			}
 			if i > 0 && len(brokers) != len(t.assignment[0]) {
-				return fmt.Errorf("Partition %d has different replication factor: [%s]", i, strings.ReplaceAll(command.JoinIDs(brokers), ",", ", "))
+				return fmt.Errorf("Partition %d has different replication factor: [%s]", i, spaced(brokers))
 			}
 			t.assignment = append(t.assignment, brokers)
 		}
@@ -500,10 +475,7 @@ func (t *topicsTool) settings(names []string) (map[string]settings, error) {
 func settingsOf(entries configs.Entries) settings {
 	s := settings{minISR: 1}
 	for _, c := range entries {
-		value := "null"
-		if c.Value != nil {
-			value = *c.Value
-		}
+		value := command.OrNull(c.Value)
 		if c.Name == "min.insync.replicas" {
 			s.minISR, _ = strconv.Atoi(value)
 		}

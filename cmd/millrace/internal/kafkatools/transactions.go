@@ -22,27 +22,19 @@ var transactionConnection = []tool.Argument{
 	{Long: "bootstrap-server", Value: "host:port", Required: true, Help: "The brokers to ask first."},
 }
 
-// transactionCommand is a command of the tool. numbers are the options that take whole numbers.
-type transactionCommand struct {
-	name, about string
-	options     []tool.Argument
-	numbers     []string
-	run         func(c *tool.Call, client *kgo.Client, a tool.Arguments) error
-}
-
-var transactionCommands = []transactionCommand{
+var transactionCommands = []argumentCommand{
 	{"list", "list transactions", []tool.Argument{
 		{Long: "duration-filter", Value: "DURATION_FILTER", Help: "List transactions that began more milliseconds ago; all, where it is negative."},
 		{Long: "transactional-id-pattern", Value: "TRANSACTIONAL_ID_PATTERN", Help: "List transactional ids that match a regular expression (RE2) as a whole."},
-	}, []string{"duration-filter"}, listTransactions},
+	}, connected(listTransactions, "duration-filter")},
 	{"describe", "describe the state of an active transactional-id", []tool.Argument{
 		{Long: "transactional-id", Value: "TRANSACTIONAL_ID", Required: true, Help: "The transactional id."},
-	}, nil, describeTransaction},
+	}, connected(describeTransaction)},
 	{"describe-producers", "describe the states of active producers for a topic partition", []tool.Argument{
 		{Long: "broker-id", Value: "BROKER_ID", Help: "Ask the replica on this broker instead of the leader."},
 		{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic."},
 		{Long: "partition", Value: "PARTITION", Required: true, Help: "The partition."},
-	}, []string{"broker-id", "partition"}, describeProducers},
+	}, connected(describeProducers, "broker-id", "partition")},
 	{"abort", "abort a hanging transaction (requires administrative privileges)", []tool.Argument{
 		{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic."},
 		{Long: "partition", Value: "PARTITION", Required: true, Help: "The partition."},
@@ -50,67 +42,48 @@ var transactionCommands = []transactionCommand{
 		{Long: "producer-id", Value: "PRODUCER_ID", Help: "The producer's id."},
 		{Long: "producer-epoch", Value: "PRODUCER_EPOCH", Help: "The producer's epoch."},
 		{Long: "coordinator-epoch", Value: "COORDINATOR_EPOCH", Help: "The coordinator's epoch."},
-	}, []string{"partition", "start-offset", "producer-id", "producer-epoch", "coordinator-epoch"}, abortTransaction},
+	}, connected(abortTransaction, "partition", "start-offset", "producer-id", "producer-epoch", "coordinator-epoch")},
 	{"find-hanging", "find hanging transactions", []tool.Argument{
 		{Long: "broker-id", Value: "BROKER_ID", Help: "Look at the partitions of this broker."},
 		{Long: "max-transaction-timeout", Value: "MAX_TRANSACTION_TIMEOUT", Help: "How many minutes a transaction may take; 15 by default."},
 		{Long: "topic", Value: "TOPIC", Help: "Look at this topic."},
 		{Long: "partition", Value: "PARTITION", Help: "Look at this partition of the topic."},
-	}, []string{"broker-id", "max-transaction-timeout", "partition"}, findHanging},
+	}, connected(findHanging, "broker-id", "max-transaction-timeout", "partition")},
 }
 
+const transactionsScript = "kafka-transactions.sh"
+
 func runTransactions(c *tool.Call) error {
-	const script = "kafka-transactions.sh"
-	var names []string
-	for _, command := range transactionCommands {
-		names = append(names, command.name)
-	}
-	fail := func(err error) error {
-		return tool.Terse("%s\n%s: error: %v", tool.ArgumentUsage(script, transactionConnection, "COMMAND ..."), script, err)
-	}
-	if slices.Contains(c.Args, "-h") || slices.Contains(c.Args, "--help") {
-		for _, command := range transactionCommands {
-			if slices.Contains(c.Args, command.name) {
-				c.PrintHelp(tool.ArgumentUsage(script+" "+command.name, command.options, ""), command.about, command.options)
-				return nil
-			}
-		}
-		c.PrintHelp(tool.ArgumentUsage(script, transactionConnection, "COMMAND ..."), "Look at the transactions of a cluster, and find and abort those that hang.", transactionConnection)
-		for _, command := range transactionCommands {
-			c.Printf("  %-40s %s\n", command.name, command.about)
-		}
+	const about = "Look at the transactions of a cluster, and find and abort those that hang."
+	if commandHelp(c, transactionsScript, about, transactionConnection, transactionCommands) {
 		return nil
 	}
-	to, rest, err := tool.ParseArguments(c.Args, transactionConnection)
+	s, command, a, err := parseCommand(c, transactionConnection, transactionCommands)
 	if err != nil {
-		return fail(err)
+		return transactionsMisuse(err)
 	}
-	if len(rest) == 0 {
-		return fail(fmt.Errorf("too few arguments"))
-	}
-	i := slices.Index(names, rest[0])
-	if i < 0 {
-		return fail(fmt.Errorf("invalid choice: '%s' (choose from '%s')", rest[0], strings.Join(names, "', '")))
-	}
-	command := transactionCommands[i]
-	a, rest, err := tool.ParseArguments(rest[1:], command.options)
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("unrecognized arguments: '%s'", rest[0])
-	}
-	for _, name := range command.numbers {
-		if _, wrong := strconv.ParseInt(a.Last(name), 10, 64); err == nil && a.Has(name) && wrong != nil {
-			err = fmt.Errorf("argument --%s: could not convert '%s' to a number", name, a.Last(name))
+	return command.run(s, a)
+}
+
+func transactionsMisuse(err error) error {
+	usage := tool.ArgumentUsage(transactionsScript, transactionConnection, "COMMAND ...")
+	return tool.Terse("%s\n%s: error: %v", usage, transactionsScript, err)
+}
+
+// connected checks the options that take whole numbers, and then runs a command with a client of the cluster.
+func connected(run func(*tool.Call, *kgo.Client, tool.Arguments) error, numbers ...string) func(*cluster, tool.Arguments) error {
+	return func(s *cluster, a tool.Arguments) error {
+		for _, name := range numbers {
+			if _, err := strconv.ParseInt(a.Last(name), 10, 64); a.Has(name) && err != nil {
+				return transactionsMisuse(fmt.Errorf("argument --%s: could not convert '%s' to a number", name, a.Last(name)))
+			}
 		}
+		if err := s.open(); err != nil {
+			return err
+		}
+		defer s.close()
+		return run(s.Call, s.brokers, a)
 	}
-	if err != nil {
-		return fail(err)
-	}
-	client, err := c.Client(to.Last("bootstrap-server"), to.Last("command-config"))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return command.run(c, client, a)
 }
 
 // failed is how the tool ends that could not do something.

@@ -95,16 +95,8 @@ func checkConsumerGroups(c *tool.Call, v *tool.Values) error {
 	}
 	misuse := v.Options.Misuse
 	anyGroup := v.Has("group") || v.Has("all-groups")
-	if v.Has("describe") {
-		shown := slices.DeleteFunc([]string{"members", "offsets", "state"}, func(name string) bool { return !v.Has(name) })
-		switch {
-		case !anyGroup:
-			return misuse("Option [describe] takes one of these options: [group], [all-groups]")
-		case len(shown) > 1:
-			return misuse("Option [describe] takes at most one of these options: [members], [offsets], [state]")
-		case v.Get("state") != "":
-			return misuse("Option [describe] does not take a value for [state]")
-		}
+	if err := checkDescribe(v, "[group], [all-groups]"); err != nil {
+		return err
 	}
 	if v.Has("delete") {
 		switch {
@@ -125,14 +117,22 @@ func checkConsumerGroups(c *tool.Call, v *tool.Values) error {
 	if err := cmp.Or(v.Exclude("group", "all-groups"), v.Exclude("group", "list"), v.Exclude("topic", "list", "describe")); err != nil {
 		return err
 	}
-	actions := 0
-	for _, action := range consumerGroupsActions {
-		if v.Has(action) {
-			actions++
-		}
-	}
-	if actions != 1 {
+	if len(v.Among(consumerGroupsActions...)) != 1 {
 		return misuse("Command must include exactly one action: --%s", strings.Join(consumerGroupsActions, ", --"))
+	}
+	return nil
+}
+
+// checkDescribe checks the options of --describe. Each of Kafka's tools has its own order of groupOptions in the message.
+func checkDescribe(v *tool.Values, groupOptions string) error {
+	switch misuse := v.Options.Misuse; {
+	case !v.Has("describe"):
+	case !v.Has("group") && !v.Has("all-groups"):
+		return misuse("Option [describe] takes one of these options: %s", groupOptions)
+	case len(v.Among("members", "offsets", "state")) > 1:
+		return misuse("Option [describe] takes at most one of these options: [members], [offsets], [state]")
+	case v.Get("state") != "":
+		return misuse("Option [describe] does not take a value for [state]")
 	}
 	return nil
 }
@@ -147,12 +147,7 @@ func checkReset(c *tool.Call, v *tool.Values, anyGroup bool) error {
 	if !anyGroup {
 		return v.Options.Misuse("Option [reset-offsets] takes one of these options: [group], [all-groups]")
 	}
-	for i, one := range resetScenarios {
-		if err := v.Exclude(one, resetScenarios[i+1:]...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return v.AtMostOne(resetScenarios...)
 }
 
 // validateRegex prints whether brokers would accept a subscription pattern. They use RE2, as Go does.

@@ -353,9 +353,13 @@ func (g *consumerGroups) printPlans(plans map[string]offsets.Map) {
 			topicWidth = max(topicWidth, len(tp.Topic))
 		}
 	}
-	row := func(group, topic string, partition, offset any) {
+	g.printPlanRows(plans, func(group, topic string, partition, offset any) {
 		g.Printf("\n%-*s %-*s %-10v %v", groupWidth, group, topicWidth, topic, partition, offset)
-	}
+	})
+}
+
+// printPlanRows prints the table of new offsets, with a tool's own format of a row.
+func (g *consumerGroups) printPlanRows(plans map[string]offsets.Map, row func(group, topic string, partition, offset any)) {
 	if len(plans) > 0 {
 		row("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
 	}

@@ -1,8 +1,13 @@
 package grouptools
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 )
 
@@ -64,4 +69,35 @@ func (g *kindOfGroups) groupNames() ([]string, error) {
 		names[i] = group.Name
 	}
 	return names, nil
+}
+
+// deletable returns the empty groups among those that --group or --all-groups means, and why each of the others is not deleted.
+// unknown is what the tool says of a name that no group of the kind has.
+func (g *kindOfGroups) deletable(unknown string) (names []string, refused map[string]string, err error) {
+	groups, err := g.listed(nil)
+	if err != nil {
+		return nil, nil, nestedError(err)
+	}
+	states := make(map[string]string, len(groups))
+	for _, group := range groups {
+		states[group.Name] = group.State
+	}
+	asked := slices.Sorted(maps.Keys(states))
+	if !g.Has("all-groups") {
+		asked = slices.Compact(slices.Sorted(slices.Values(g.Of["group"])))
+	}
+	refused = make(map[string]string)
+	for _, name := range asked {
+		switch state, known := states[name]; {
+		case !known:
+			refused[name] = fmt.Sprintf("java.lang.IllegalArgumentException: Group '%s' %s.", name, unknown)
+		case state == "Dead":
+			refused[name] = fmt.Sprintf("java.lang.IllegalStateException: %s group '%s' group state is DEAD.", g.kind, name)
+		case state != "Empty":
+			refused[name] = fmt.Sprintf("%s: %s group '%s' is not EMPTY.", faults.Exception(kerr.NonEmptyGroup), g.kind, name)
+		default:
+			names = append(names, name)
+		}
+	}
+	return names, refused, nil
 }

@@ -85,16 +85,8 @@ func checkShareGroups(c *tool.Call, v *tool.Values) error {
 		return err
 	}
 	misuse := v.Options.Misuse
-	if v.Has("describe") {
-		shown := slices.DeleteFunc([]string{"members", "offsets", "state"}, func(name string) bool { return !v.Has(name) })
-		switch {
-		case !v.Has("group") && !v.Has("all-groups"):
-			return misuse("Option [describe] takes one of these options: [all-groups], [group]")
-		case len(shown) > 1:
-			return misuse("Option [describe] takes at most one of these options: [members], [offsets], [state]")
-		case v.Get("state") != "":
-			return misuse("Option [describe] does not take a value for [state]")
-		}
+	if err := checkDescribe(v, "[all-groups], [group]"); err != nil {
+		return err
 	}
 	if v.Has("delete") {
 		switch {
@@ -117,7 +109,7 @@ func checkShareGroups(c *tool.Call, v *tool.Values) error {
 	if err := cmp.Or(v.Exclude("group", "all-groups", "list"), v.Exclude("topic", "list", "describe")); err != nil {
 		return err
 	}
-	if actions := slices.DeleteFunc(slices.Clone(shareGroupsActions), func(name string) bool { return !v.Has(name) }); len(actions) != 1 {
+	if len(v.Among(shareGroupsActions...)) != 1 {
 		return misuse("Command must include exactly one action: --%s.", strings.Join(shareGroupsActions, ", --"))
 	}
 	return nil
@@ -137,43 +129,15 @@ func checkShareReset(v *tool.Values) error {
 	case !slices.ContainsFunc(shareResetScenarios, v.Has):
 		return misuse("Option [reset-offsets] takes one of these options: [%s]", strings.Join(shareResetScenarios, "], ["))
 	}
-	for i, one := range shareResetScenarios {
-		if err := v.Exclude(one, shareResetScenarios[i+1:]...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return v.AtMostOne(shareResetScenarios...)
 }
 
 // delete deletes whole groups, of those that are share groups and empty.
 func (g *shareGroups) delete() error {
-	groups, err := g.listed(nil)
+	names, refused, err := g.deletable("is not a share group")
 	if err != nil {
-		return nestedError(err)
+		return err
 	}
-	states := make(map[string]string, len(groups))
-	for _, group := range groups {
-		states[group.Name] = group.State
-	}
-	names := slices.Collect(maps.Keys(states))
-	if !g.Has("all-groups") {
-		names = g.Of["group"]
-	}
-	slices.Sort(names)
-	refused := make(map[string]string)
-	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
-		switch state, known := states[name]; {
-		case !known:
-			refused[name] = fmt.Sprintf("java.lang.IllegalArgumentException: Group '%s' is not a share group.", name)
-		case state == "Dead":
-			refused[name] = fmt.Sprintf("java.lang.IllegalStateException: Share group '%s' group state is DEAD.", name)
-		case state != "Empty":
-			refused[name] = fmt.Sprintf("%s: Share group '%s' is not EMPTY.", faults.Exception(kerr.NonEmptyGroup), name)
-		default:
-			return false
-		}
-		return true
-	})
 	deleted, failed := g.requestDelete(names)
 	maps.Copy(failed, refused)
 	g.reportDeletion("share", deleted, failed)

@@ -83,16 +83,8 @@ func checkStreamsGroups(c *tool.Call, v *tool.Values) error {
 	}
 	misuse := v.Options.Misuse
 	anyGroup := v.Has("group") || v.Has("all-groups")
-	if v.Has("describe") {
-		shown := slices.DeleteFunc([]string{"members", "offsets", "state"}, func(name string) bool { return !v.Has(name) })
-		switch {
-		case !anyGroup:
-			return misuse("Option [describe] takes one of these options: [all-groups], [group]")
-		case len(shown) > 1:
-			return misuse("Option [describe] takes at most one of these options: [members], [offsets], [state]")
-		case v.Get("state") != "":
-			return misuse("Option [describe] does not take a value for [state]")
-		}
+	if err := checkDescribe(v, "[all-groups], [group]"); err != nil {
+		return err
 	}
 	if v.Has("delete") {
 		switch {
@@ -128,7 +120,7 @@ func checkStreamsGroups(c *tool.Call, v *tool.Values) error {
 	if err := cmp.Or(v.Exclude("list", "members", "offsets"), v.Exclude("group", "all-groups", "list"), v.Exclude("input-topic", "list", "describe", "delete")); err != nil {
 		return err
 	}
-	if actions := slices.DeleteFunc(slices.Clone(streamsGroupsActions), func(name string) bool { return !v.Has(name) }); len(actions) != 1 {
+	if len(v.Among(streamsGroupsActions...)) != 1 {
 		return misuse("Command must include exactly one action: --list, --describe, --delete, --reset-offsets, or --delete-offsets.")
 	}
 	return nil
@@ -144,12 +136,7 @@ func checkStreamsReset(v *tool.Values, anyGroup bool) error {
 	case !anyGroup:
 		return misuse("Option [reset-offsets] takes one of these options: [all-groups], [group]")
 	}
-	for i, one := range resetScenarios {
-		if err := v.Exclude(one, resetScenarios[i+1:]...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return v.AtMostOne(resetScenarios...)
 }
 
 // described describes streams groups by name.

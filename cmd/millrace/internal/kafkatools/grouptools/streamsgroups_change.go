@@ -2,45 +2,21 @@ package grouptools
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
 // delete deletes whole groups, of those that are streams groups and empty, and their internal topics with --delete-all-internal-topics.
 func (g *streamsGroups) delete() error {
-	groups, err := g.listed(nil)
+	names, refused, err := g.deletable("does not exist or is not a streams group")
 	if err != nil {
-		return nestedError(err)
+		return err
 	}
-	states := make(map[string]string, len(groups))
-	for _, group := range groups {
-		states[group.Name] = group.State
-	}
-	names := slices.Sorted(maps.Keys(states))
-	if !g.Has("all-groups") {
-		names = slices.Compact(slices.Sorted(slices.Values(g.Of["group"])))
-	}
-	refused := make(map[string]string)
-	names = slices.DeleteFunc(names, func(name string) bool {
-		switch state, known := states[name]; {
-		case !known:
-			refused[name] = fmt.Sprintf("java.lang.IllegalArgumentException: Group '%s' does not exist or is not a streams group.", name)
-		case state == "Dead":
-			refused[name] = fmt.Sprintf("java.lang.IllegalStateException: Streams group '%s' group state is DEAD.", name)
-		case state != "Empty":
-			refused[name] = fmt.Sprintf("%s: Streams group '%s' is not EMPTY.", faults.Exception(kerr.NonEmptyGroup), name)
-		default:
-			return false
-		}
-		return true
-	})
 	internal := make(map[string][]string)
 	if g.Has("delete-all-internal-topics") {
 		for _, name := range names { // their coordinators forget them with the group
@@ -159,18 +135,9 @@ func (g *streamsGroups) reset() error {
 		g.export(plans)
 		return nil
 	}
-	row := func(group, topic string, partition, offset any) {
+	g.printPlanRows(plans, func(group, topic string, partition, offset any) {
 		g.Printf("\n%-30s %-30s %-10v %-15v", group, topic, partition, offset)
-	}
-	if len(plans) > 0 {
-		row("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
-	}
-	for _, name := range slices.Sorted(maps.Keys(plans)) {
-		for _, tp := range plans[name].Sorted() {
-			row(name, tp.Topic, tp.Partition, plans[name][tp])
-		}
-	}
-	g.Printf("\n")
+	})
 	return nil
 }
 

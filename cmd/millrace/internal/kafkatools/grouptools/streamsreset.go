@@ -62,12 +62,7 @@ func StreamsReset(c *tool.Call) error {
 	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
-	for i, one := range streamsResetScenarios {
-		if err := v.Exclude(one, streamsResetScenarios[i+1:]...); err != nil {
-			return err
-		}
-	}
-	if err := v.Exclude("config-file", "command-config"); err != nil {
+	if err := cmp.Or(v.AtMostOne(streamsResetScenarios...), v.AtMostOne("config-file", "command-config")); err != nil {
 		return err
 	}
 	if v.Has("config-file") {

@@ -77,12 +77,8 @@ type consoleConsumer struct {
 }
 
 func ConsoleConsumer(c *tool.Call) error {
-	o := consoleConsumerOptions()
-	v, err := o.Parse(c.Args)
+	v, err := consoleConsumerOptions().ReadOrUsage(c.Args)
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
 	s := &consoleConsumer{Call: c, Values: v}

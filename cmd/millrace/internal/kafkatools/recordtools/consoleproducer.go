@@ -3,7 +3,6 @@ package recordtools
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,11 +57,8 @@ func consoleProducerOptions() *tool.Options {
 
 func ConsoleProducer(c *tool.Call) error {
 	o := consoleProducerOptions()
-	v, err := o.Parse(c.Args)
+	v, err := o.ReadOrUsage(c.Args, "topic")
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := cmp.Or(v.HelpOrVersion(c.Args), v.Require("topic")); err != nil {
 		return err
 	}
 	if !v.Has("bootstrap-server") {

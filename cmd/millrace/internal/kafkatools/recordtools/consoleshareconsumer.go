@@ -39,12 +39,8 @@ func consoleShareConsumerOptions() *tool.Options {
 type consoleShareConsumer struct{ *consoleConsumer }
 
 func ConsoleShareConsumer(c *tool.Call) error {
-	o := consoleShareConsumerOptions()
-	v, err := o.Parse(c.Args)
+	v, err := consoleShareConsumerOptions().ReadOrUsage(c.Args)
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
 	s := consoleShareConsumer{&consoleConsumer{Call: c, Values: v, share: true}}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"strconv"
@@ -44,11 +43,59 @@ func consumerPerfOptions() *tool.Options {
 	)
 }
 
-// consumerPerf is one run of kafka-consumer-perf-test.
-type consumerPerf struct {
+// readingPerf is what the performance tests of consumers and of share consumers have in common.
+type readingPerf struct {
 	*tool.Call
 	*tool.Values
-	most int64
+	most int64 // records to read
+}
+
+// takeDeprecated reads the number of records, and warns of the options that have newer names.
+func (p *readingPerf) takeDeprecated() error {
+	if err := p.Exclude("consumer.config", "command-config"); err != nil {
+		return err
+	}
+	for _, pair := range [][2]string{{"messages", "num-records"}, {"consumer.config", "command-config"}} {
+		if p.Has(pair[0]) {
+			p.Printf("Warning: --%s is deprecated. Use --%s instead.\n", pair[0], pair[1])
+		}
+	}
+	if p.most = p.Int("num-records"); p.Has("messages") {
+		p.most = p.Int("messages")
+	}
+	return nil
+}
+
+// load reads the properties of the consumer. --fetch-size sets the key fetchSize.
+func (p *readingPerf) load(clientID, fetchSize string) (dial.Properties, error) {
+	properties, err := dial.LoadUnder(p.Get("command-config")+p.Get("consumer.config"), tool.KeyValues(p.Of["command-property"]))
+	if err != nil {
+		return nil, err
+	}
+	properties["bootstrap.servers"], properties[fetchSize] = p.Get("bootstrap-server"), p.Get("fetch-size")
+	properties["client.id"], properties["check.crcs"] = cmp.Or(properties["client.id"], clientID), "false"
+	return properties, nil
+}
+
+// poll waits a moment for records. It leaves out the errors that the client recovers from.
+func (p *readingPerf) poll(cl *kgo.Client, most int) (kgo.Fetches, error) {
+	ctx, cancel := context.WithTimeout(p, 100*time.Millisecond)
+	defer cancel()
+	fetches := cl.PollRecords(ctx, most)
+	if p.Err() != nil {
+		return nil, p.Err()
+	}
+	for _, e := range fetches.Errors() {
+		if !dial.Passing(e.Err) {
+			return nil, faults.Explain(e.Err)
+		}
+	}
+	return fetches, nil
+}
+
+// consumerPerf is one run of kafka-consumer-perf-test.
+type consumerPerf struct {
+	readingPerf
 
 	mu       sync.Mutex
 	has      int           // partitions
@@ -58,61 +105,36 @@ type consumerPerf struct {
 }
 
 func ConsumerPerf(c *tool.Call) error {
-	o := consumerPerfOptions()
-	v, err := o.Parse(c.Args)
+	v, err := consumerPerfOptions().ReadOrUsage(c.Args)
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
-	p := &consumerPerf{Call: c, Values: v}
+	p := &consumerPerf{readingPerf: readingPerf{Call: c, Values: v}}
 	if err := p.check(); err != nil {
 		return err
 	}
-	properties, err := p.properties()
+	properties, err := p.load("perf-consumer-client", "max.partition.fetch.bytes")
 	if err != nil {
 		return err
+	}
+	properties["auto.offset.reset"] = "earliest"
+	if p.Has("from-latest") {
+		properties["auto.offset.reset"] = "latest"
 	}
 	return p.run(properties)
 }
 
-func (p *consumerPerf) given(name string) bool { return p.Values.Has(name) }
-
 func (p *consumerPerf) check() error {
 	o := p.Options
 	for _, pair := range [][2]string{{"messages", "num-records"}, {"topic", "include"}} {
-		if p.given(pair[0]) == p.given(pair[1]) {
+		if p.Has(pair[0]) == p.Has(pair[1]) {
 			return o.Misuse("Exactly one of the following arguments is required: [%s], [%s]", pair[0], pair[1])
 		}
 	}
-	if p.given("consumer.config") && p.given("command-config") {
-		return o.Misuse("Option \"[consumer.config]\" can't be used with option \"[command-config]\"")
-	}
-	for _, pair := range [][2]string{{"messages", "num-records"}, {"consumer.config", "command-config"}} {
-		if p.given(pair[0]) {
-			p.Printf("Warning: --%s is deprecated. Use --%s instead.\n", pair[0], pair[1])
-		}
-	}
-	if p.most = p.Int("num-records"); p.given("messages") {
-		p.most = p.Int("messages")
+	if err := p.takeDeprecated(); err != nil {
+		return err
 	}
 	return p.Require("bootstrap-server")
-}
-
-func (p *consumerPerf) properties() (dial.Properties, error) {
-	properties, err := dial.LoadUnder(p.Get("command-config")+p.Get("consumer.config"), tool.KeyValues(p.Of["command-property"]))
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(properties, dial.Properties{"bootstrap.servers": p.Get("bootstrap-server"), "max.partition.fetch.bytes": p.Get("fetch-size"), "check.crcs": "false", "auto.offset.reset": "earliest"})
-	if p.given("from-latest") {
-		properties["auto.offset.reset"] = "latest"
-	}
-	if properties["client.id"] == "" {
-		properties["client.id"] = "perf-consumer-client"
-	}
-	return properties, nil
 }
 
 // changed notes that it has more partitions, or fewer: without any it is joining.
@@ -133,7 +155,7 @@ func (p *consumerPerf) changed(by map[string][]int32, sign int) {
 }
 
 func (p *consumerPerf) run(properties dial.Properties) error {
-	include, err := tool.Included(!p.given("topic"), p.Get("include"), properties)
+	include, err := tool.Included(!p.Has("topic"), p.Get("include"), properties)
 	if err != nil {
 		return err
 	}
@@ -149,14 +171,14 @@ func (p *consumerPerf) run(properties dial.Properties) error {
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, given map[string][]int32) { p.changed(given, 1) }),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, taken map[string][]int32) { p.changed(taken, -1) }),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { p.changed(lost, -1) }))
-	if p.given("topic") {
+	if p.Has("topic") {
 		options = append(options, kgo.ConsumeTopics(p.Get("topic")))
 	} else {
 		options = append(options, client.ByPattern(include)...)
 	}
-	if !p.given("hide-header") {
+	if !p.Has("hide-header") {
 		first := "start.time, end.time"
-		if p.given("show-detailed-stats") {
+		if p.Has("show-detailed-stats") {
 			first = "time, threadId"
 		}
 		p.Printf("%s, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n", first)
@@ -184,10 +206,10 @@ func (p *consumerPerf) run(properties dial.Properties) error {
 	if err := cl.CommitMarkedOffsets(p); err != nil {
 		fmt.Fprintf(p.Stderr, "WARN the offsets of the group could not be committed: %s\n", faults.Explain(err))
 	}
-	if p.given("print-metrics") {
+	if p.Has("print-metrics") {
 		fmt.Fprintln(p.Stderr, "WARN this client has no metrics of its own to print")
 	}
-	if p.given("show-detailed-stats") {
+	if p.Has("show-detailed-stats") {
 		return nil
 	}
 	p.mu.Lock()
@@ -216,16 +238,9 @@ func (p *consumerPerf) consume(cl *kgo.Client) (all consumed, err error) {
 	every := time.Duration(p.Int("reporting-interval")) * time.Millisecond
 	last, reported, before := time.Now(), time.Now(), consumed{}
 	for all.records < p.most && time.Since(last) <= timeout {
-		ctx, cancel := context.WithTimeout(p, 100*time.Millisecond)
-		fetches := cl.PollRecords(ctx, int(min(p.most-all.records, 500))) // max.poll.records
-		cancel()
-		if p.Err() != nil {
-			return all, p.Err()
-		}
-		for _, e := range fetches.Errors() {
-			if !dial.Passing(e.Err) {
-				return all, faults.Explain(e.Err)
-			}
+		fetches, err := p.poll(cl, int(min(p.most-all.records, 500))) // max.poll.records
+		if err != nil {
+			return all, err
 		}
 		now := time.Now()
 		fetches.EachPartition(func(f kgo.FetchTopicPartition) {
@@ -238,7 +253,7 @@ func (p *consumerPerf) consume(cl *kgo.Client) (all consumed, err error) {
 				cl.MarkCommitRecords(f.Records[n-1])
 			}
 		})
-		if p.given("show-detailed-stats") && last.Equal(now) && now.Sub(reported) >= every {
+		if p.Has("show-detailed-stats") && last.Equal(now) && now.Sub(reported) >= every {
 			p.mu.Lock()
 			joining := p.interval
 			p.interval = 0
@@ -256,7 +271,7 @@ func (p *consumerPerf) consume(cl *kgo.Client) (all consumed, err error) {
 }
 
 // date prints a time by --date-format.
-func (p *consumerPerf) date(t time.Time) string { return simpleDate(p.Get("date-format"), t) }
+func (p *readingPerf) date(t time.Time) string { return simpleDate(p.Get("date-format"), t) }
 
 // simpleDate prints a time as Java's SimpleDateFormat, of which it knows y, M, d, H, m, s, S and quotes.
 func simpleDate(format string, t time.Time) string {

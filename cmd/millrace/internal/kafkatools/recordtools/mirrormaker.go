@@ -1,7 +1,6 @@
 package recordtools
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"time"
@@ -35,11 +34,8 @@ func mirrorMakerOptions() *tool.Options {
 // MirrorMaker is the first MirrorMaker, which Apache Kafka had until 4.0.
 func MirrorMaker(c *tool.Call) error {
 	o := mirrorMakerOptions()
-	v, err := o.Parse(c.Args)
+	v, err := o.ReadOrUsage(c.Args, "consumer.config", "producer.config")
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := cmp.Or(v.HelpOrVersion(c.Args), v.Require("consumer.config", "producer.config")); err != nil {
 		return err
 	}
 	if v.Has("include") == v.Has("whitelist") {

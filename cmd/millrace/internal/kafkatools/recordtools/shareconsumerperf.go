@@ -1,7 +1,6 @@
 package recordtools
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
-	"github.com/millrace-io/millrace/internal/client/faults"
 )
 
 func shareConsumerPerfOptions() *tool.Options {
@@ -41,9 +39,7 @@ func shareConsumerPerfOptions() *tool.Options {
 
 // shareConsumerPerf is one run of kafka-share-consumer-perf-test.
 type shareConsumerPerf struct {
-	*tool.Call
-	*tool.Values
-	most  int64
+	readingPerf
 	began time.Time
 
 	all, bytes atomic.Int64 // read by all consumers
@@ -51,15 +47,11 @@ type shareConsumerPerf struct {
 }
 
 func ShareConsumerPerf(c *tool.Call) error {
-	o := shareConsumerPerfOptions()
-	v, err := o.Parse(c.Args)
+	v, err := shareConsumerPerfOptions().ReadOrUsage(c.Args)
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
-	p := &shareConsumerPerf{Call: c, Values: v}
+	p := &shareConsumerPerf{readingPerf: readingPerf{Call: c, Values: v}}
 	if err := p.check(); err != nil {
 		return err
 	}
@@ -67,7 +59,7 @@ func ShareConsumerPerf(c *tool.Call) error {
 		p.Printf("start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, data.consumed.in.nMsg, fetch.time.ms\n")
 		p.Stdout.Flush()
 	}
-	properties, err := p.properties()
+	properties, err := p.load("perf-share-consumer-client", "fetch.max.bytes")
 	if err != nil {
 		return err
 	}
@@ -82,16 +74,8 @@ func (p *shareConsumerPerf) check() error {
 	if v.Has("messages") == v.Has("num-records") {
 		return v.Options.Misuse("Exactly one of the following arguments is required: [messages], [num-records]")
 	}
-	if err := v.Exclude("consumer.config", "command-config"); err != nil {
+	if err := p.takeDeprecated(); err != nil {
 		return err
-	}
-	for _, pair := range [][2]string{{"messages", "num-records"}, {"consumer.config", "command-config"}} {
-		if v.Has(pair[0]) {
-			p.Printf("Warning: --%s is deprecated. Use --%s instead.\n", pair[0], pair[1])
-		}
-	}
-	if p.most = v.Int("num-records"); v.Has("messages") {
-		p.most = v.Int("messages")
 	}
 	if v.Int("reporting-interval") <= 0 {
 		return tool.Terse("Reporting interval must be greater than 0.")
@@ -100,18 +84,6 @@ func (p *shareConsumerPerf) check() error {
 		return tool.Terse("--threads must be greater than 0.")
 	}
 	return nil
-}
-
-func (p *shareConsumerPerf) properties() (dial.Properties, error) {
-	properties, err := dial.LoadUnder(p.Get("command-config")+p.Get("consumer.config"), tool.KeyValues(p.Of["command-property"]))
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(properties, dial.Properties{"bootstrap.servers": p.Get("bootstrap-server"), "fetch.max.bytes": p.Get("fetch-size"), "check.crcs": "false"})
-	if properties["client.id"] == "" {
-		properties["client.id"] = "perf-share-consumer-client"
-	}
-	return properties, nil
 }
 
 // run has the consumers read, each with a client of its own, and prints the figures.
@@ -177,24 +149,15 @@ func (p *shareConsumerPerf) figures(read consumed, ended time.Time) string {
 		javaFixed(float64(read.records)/elapsed.Seconds(), 4), read.records, elapsed.Milliseconds())
 }
 
-func (p *shareConsumerPerf) date(t time.Time) string { return simpleDate(p.Get("date-format"), t) }
-
 // consume reads until all consumers together have enough records, or this one has received none for --timeout.
 func (p *shareConsumerPerf) consume(cl *kgo.Client, number int) (read consumed, err error) {
 	timeout := time.Duration(p.Int("timeout")) * time.Millisecond
 	every := time.Duration(p.Int("reporting-interval")) * time.Millisecond
 	last, reported, before := time.Now(), time.Now(), consumed{}
 	for p.all.Load() < p.most && time.Since(last) <= timeout {
-		ctx, cancel := context.WithTimeout(p, 100*time.Millisecond)
-		fetches := cl.PollRecords(ctx, 500) // max.poll.records
-		cancel()
-		if p.Err() != nil {
-			return read, p.Err()
-		}
-		for _, e := range fetches.Errors() {
-			if !dial.Passing(e.Err) {
-				return read, faults.Explain(e.Err)
-			}
+		fetches, err := p.poll(cl, 500) // max.poll.records
+		if err != nil {
+			return read, err
 		}
 		now := time.Now()
 		for records := fetches.RecordIter(); !records.Done(); {

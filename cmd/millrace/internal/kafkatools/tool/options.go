@@ -188,6 +188,11 @@ func (v *Values) Has(name string) bool {
 	return ok
 }
 
+// Among returns those of the named options that are given.
+func (v *Values) Among(names ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !v.Has(name) })
+}
+
 // Get returns the value of an option, or its default.
 func (v *Values) Get(name string) string {
 	if of := v.Of[name]; len(of) > 0 {
@@ -224,6 +229,14 @@ func (v *Values) Exclude(used string, others ...string) error {
 		if v.Has(other) {
 			return v.Options.Misuse("Option \"[%s]\" can't be used with option \"[%s]\"", used, other)
 		}
+	}
+	return nil
+}
+
+// AtMostOne refuses two of the named options together.
+func (v *Values) AtMostOne(names ...string) error {
+	if given := v.Among(names...); len(given) > 1 {
+		return v.Exclude(given[0], given[1])
 	}
 	return nil
 }
@@ -312,4 +325,13 @@ func (o *Options) Read(args []string, required ...string) (*Values, error) {
 		return nil, err
 	}
 	return v, cmp.Or(v.HelpOrVersion(args), v.Require(required...))
+}
+
+// ReadOrUsage is Read for the tools that print their usage if they cannot parse a command line.
+func (o *Options) ReadOrUsage(args []string, required ...string) (*Values, error) {
+	v, err := o.Read(args, required...)
+	if _, unparsed := errors.AsType[*ParseError](err); unparsed {
+		return nil, o.Misuse("%s", err)
+	}
+	return v, err
 }
