@@ -17,7 +17,7 @@ const (
 	Rebalancing   = "rebalancing"
 	LosingRecords = "losing records"
 	FallingBehind = "falling behind"
-	NotRead       = "not read" // records wait in partitions that no member has
+	NotRead       = "not read" // records wait in partitions that no member has, or were deleted there
 	Reading       = "reading"
 	UpToDate      = "up to date"
 )
@@ -35,6 +35,7 @@ type tally struct {
 	stuckFor                     time.Duration
 	stuckAt                      Lag // the partition that has waited longest
 	stuckClients                 []string
+	overtaken                    bool // a log has deleted more of the lag than what may be the marker of a transaction
 }
 
 func (p *Pace) tally(g *Group, lags []Lag) (t tally) {
@@ -45,6 +46,7 @@ func (p *Pace) tally(g *Group, lags []Lag) (t tally) {
 		t.known, t.lag = t.known+1, t.lag+*l.Behind
 		if l.Retained != nil {
 			t.deleted += *l.Behind - *l.Retained
+			t.overtaken = t.overtaken || *l.Behind > max(1, *l.Retained)
 		}
 		if !waits(l) {
 			continue
@@ -92,8 +94,11 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 		return nil
 	case t.stuck > 0:
 		return &Finding{Stuck, t.whyStuck()}
-	case t.deleted > 0 && len(g.Members) > 0:
+	case t.deleted > 0 && len(g.Members) > 0, t.overtaken && speed > 0:
 		return found(LosingRecords, "The log has deleted %s before the group read them.", amount.Of(t.deleted, "record"))
+	case t.overtaken:
+		return found(NotRead, "It has no members, and a lag of %s. The log has deleted %s before the group read them.",
+			amount.Of(t.lag, "record"), amount.Of(t.deleted, "record"))
 	case t.unowned > 0 && len(g.Members) == 0 && speed == 0: // consumers that assign partitions themselves commit without members
 		return found(NotRead, "It has no members, and a lag of %s.", amount.Of(t.lag, "record"))
 	case t.unowned > 0 && len(g.Members) > 0 && !rebalances(g):

@@ -56,6 +56,11 @@ func TestFindings(t *testing.T) {
 		second int64
 		want   string
 	}{
+		"has stopped, and whose records have expired": {story{start: 500, committed: always(5), end: always(500)}, 0,
+			"not read: It has no members, and a lag of 990 records. The log has deleted 990 records before the group read them."},
+		"has stopped before a marker that has expired": {story{start: 10, committed: always(9), end: always(10)}, 0, "up to date"},
+		"commits without members behind the log": {story{start: 50, committed: every(2, 1), end: always(90)}, 2,
+			"losing records: The log has deleted 96 records"},
 		"hangs before its first commit": {story{members: 1, committed: always(-1), end: always(150_000)}, 6, "stuck: The client shop at 10.0.0.7 has " +
 			"committed nothing for 6 seconds in 2 of 2 partitions, where 300,000 records wait. The group has never committed there."},
 		"is given time": {story{members: 1, committed: always(-1), end: always(150_000)}, 4, "reading: It has not yet committed 300,000 records."},
