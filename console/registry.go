@@ -311,11 +311,16 @@ func setCompatibility(r *call, g *registry) (any, error) {
 
 // deleteSchemas deletes a subject, or a version of it. What is deleted for good is first deleted as usual, as registries want it.
 func deleteSchemas(r *call, g *registry) (any, error) {
-	at := pathOf("subjects", r.PathValue("subject"))
+	subject := pathOf("subjects", r.PathValue("subject"))
+	at := subject
 	if version := r.PathValue("version"); version != "" {
 		at += pathOf("versions", version)
 	}
-	err := g.call(r.ctx, "DELETE", at, nil, nil)
+	var deleted any
+	err := g.call(r.ctx, "DELETE", at, nil, &deleted)
+	if version, one := deleted.(float64); one { // "latest" now names the version before it
+		at = subject + pathOf("versions", strconv.Itoa(int(version)))
+	}
 	if r.URL.Query().Get("permanent") != "true" {
 		return done{}, err
 	}

@@ -110,7 +110,7 @@ func TestSchemas(t *testing.T) {
 	}
 
 	s.fails(404, "REGISTRY_40401", "GET", "/api/subjects/none", "")
-	s.do("DELETE", "/api/subjects/orders-value/versions/2?permanent=true", "", nil)
+	s.do("DELETE", "/api/subjects/orders-value/versions/latest?permanent=true", "", nil)
 	s.do("DELETE", "/api/subjects/orders-value", "", nil)
 	s.do("DELETE", "/api/subjects/orders-value?permanent=true", "", nil)
 	if s.get("/api/subjects", &list); len(list.Subjects) != 0 {

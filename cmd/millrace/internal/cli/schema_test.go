@@ -93,6 +93,7 @@ func TestSchemas(t *testing.T) {
 	if n := strings.Count(exported, "\n"); n != 5 {
 		t.Fatalf("%d schemas are exported:\n%s", n, exported)
 	}
+	has(run("", 0, "schema", "delete", "orders-value:latest", "--permanent", "--registry", registry), "Deleted version 2 of")
 	run("", 0, "schema", "delete", "orders-value:1", "--registry", registry)
 	run("", 0, "schema", "delete", "orders-value", "--permanent", "--registry", registry)
 	has(run(exported, 0, "schema", "import", "--registry", registry), "Registered 5 schemas of 4 subjects.")

@@ -385,7 +385,13 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 			if found {
 				path = versionPath(args[0])
 			}
-			err := ask(cmd.Context(), client, http.MethodDelete, path, nil, nil)
+			var err error
+			if permanent && found && version < 0 { // after the first request, "latest" names the version before it
+				err = ask(cmd.Context(), client, http.MethodDelete, path, nil, &version)
+				path = fmt.Sprintf("%s/versions/%d", subjects.Path(subject), version)
+			} else {
+				err = ask(cmd.Context(), client, http.MethodDelete, path, nil, nil)
+			}
 			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && permanent && (refusal.ErrorCode == 40404 || refusal.ErrorCode == 40406) {
 				err = nil // it is marked already
 			}
