@@ -147,6 +147,11 @@ func TestOnlyLinksGetTheOpenedRecord(t *testing.T) {
 		here.hasBatches(here.client, c.topic, c.idle)
 	}
 
+	newest, err := here.admin.ListMaxTimestampOffsets(t.Context(), "empty", "plain")
+	if err != nil || newest["empty"][0].Offset != -1 || newest["plain"][0].Offset != 0 {
+		t.Errorf("the newest records are %+v, %v", newest, err)
+	}
+
 	// A consumer at the end waits. So does one that an earlier release has led past the record.
 	for _, offset := range []int64{1, 2} {
 		const wait = 50 * time.Millisecond

@@ -62,6 +62,9 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	if unknown == nil && q.ReplicaID != debuggingReplica {
 		unknown = p.checkLeader(role, o.confirmed)
 	}
+	if q.ReplicaID == consumerReplica && (q.Timestamp >= 0 || q.Timestamp == kafka.TimestampMax) {
+		limit = p.clientEnd(limit) // an opened record has the time of the promotion, and a consumer cannot read it
+	}
 	switch q.Timestamp {
 	case kafka.TimestampLatest:
 		if unknown != nil {
