@@ -88,6 +88,8 @@ func TestLinkFromCreationToDeletion(t *testing.T) {
 	s.refuses(1, "Run it again when that is settled\n", "link promote eu orders") // no group has members
 	s.refuses(1, "the topic orders-taken is not a copy", "link pause eu orders-taken")
 	source.run("d\n", "produce", "orders")
+	s.says("Paused the link eu", "link pause eu")
+	s.says("The restart of orders-old begins after .*link resume eu", "link restart eu orders-old")
 	s.says("Resumed the link eu", "link resume eu")
 	s.says("Restarted orders", "link restart eu orders")
 	s.comesToSay(`orders +0 +copying +4 +4 `, "link status eu orders")

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func Command() *cobra.Command {
@@ -197,6 +199,11 @@ and for a compacted one whose copy was behind for too long. Nothing is deleted w
 			}
 			if err := l.Restart(cmd.Context(), args[1:]); err != nil {
 				return err
+			}
+			if config.IsTrue(l.Settings[kafka.LinkPaused]) {
+				fmt.Fprintf(cmd.OutOrStdout(), "The link is paused. The restart of %s begins after %s.\n",
+					someTopics(args[1:]), c.Suggest("link", "resume", l.Name))
+				return nil
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "Restarted %s. %s shows how far the copies are.\n", someTopics(args[1:]), c.Suggest("link", "status", l.Name))
 			return nil
