@@ -1,6 +1,7 @@
 package logfile
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,15 +16,32 @@ const memory = 24 * time.Hour
 
 // place finds the file of each stream.
 func (s *source) place(l *listing, now time.Time) {
-	for _, st := range s.streams {
+	heads := make([]rotation.Fingerprint, len(s.streams)) // stay extends them
+	for i, st := range s.streams {
+		heads[i] = st.head
 		s.stay(st, l.byInode[st.inode], now)
 	}
 	free := slices.DeleteFunc(slices.Clone(l.files), func(f *file) bool { return f.taken })
-	for _, move := range []func(*stream, *file) (bool, error){s.moveToFit, s.moveToShorter} {
-		for _, st := range s.streams {
-			if st.file == nil && st.head.Size > 0 {
-				s.seek(st, free, move, now)
-			}
+	for _, st := range s.streams {
+		switch {
+		case st.file != nil || st.head.Size == 0:
+		case st.content != nil:
+			s.reserve(st, free)
+		default:
+			s.seek(st, free, s.moveToFit, now)
+		}
+	}
+	for _, st := range s.streams {
+		if st.file == nil && st.content == nil && st.head.Size > 0 {
+			s.seek(st, free, s.moveToShorter, now)
+		}
+	}
+	for i, st := range s.streams {
+		if f := s.earlierFile(st, heads[i], free); f != nil {
+			st.file.taken = false
+			s.evict(st, now)
+			st.head, st.checked = rotation.Head(f.start), f.stamp
+			s.settle(st, f, now)
 		}
 	}
 	s.streams = slices.DeleteFunc(s.streams, func(st *stream) bool { return st.file == nil && st.content == nil && s.expire(st, now) })
@@ -115,6 +133,70 @@ func (s *source) evict(st *stream, now time.Time) {
 	st.file, st.inode, st.checked, st.changed, st.more, st.due = nil, inode{}, stamp{}, now, false, time.Time{}
 }
 
+// reserve keeps the possible copies of a stream's open file from becoming new streams. The stream reads the open file to its end first.
+// After a whole copy, a file of another length is a later rotation with the same header.
+func (s *source) reserve(st *stream, free []*file) {
+	copied := false
+	for _, f := range free {
+		if f.taken || !st.mayMoveTo(f) {
+			continue
+		}
+		if err := s.sampleStart(f); err != nil {
+			s.unreadable(f.path, err)
+			f.taken = true
+		} else if st.head.Begins(f.start) {
+			whole := s.isAsLong(f, st.content)
+			f.taken, copied = whole || !copied, whole || copied
+		}
+	}
+}
+
+// isAsLong reports whether the text of f is known to have the length of an open file.
+func (s *source) isAsLong(f *file, open *content) (same bool) {
+	info, err := open.Stat()
+	if err != nil || open.packed {
+		return false
+	}
+	if !f.packed() {
+		return f.stamp.size == info.Size()
+	}
+	return s.with(f, func(c *content) error { same = c.endsAt(f, info.Size()); return nil }) == nil && same
+}
+
+// earlierFile returns the file in which a stream began, if the one that it has now only shares a header with it; or else nil.
+// That happens when a file is cut or its inode is used again. The proof is a rotated file that was written since the last read, has all
+// that was read, and is no copy. head is that of the stream before this scan.
+func (s *source) earlierFile(st *stream, head rotation.Fingerprint, free []*file) (oldest *file) {
+	read := st.modified.UnixMilli()
+	if st.file == nil || st.position == 0 || head.Size == 0 || st.file.info.ModTime().UnixMilli() <= read ||
+		st.content != nil && !st.current() || !s.wants(st.file) {
+		return nil
+	}
+	for _, f := range free {
+		written := f.info.ModTime().UnixMilli()
+		if f.taken || !f.rotated() || f.log != st.log || f.stamp.modified > st.file.stamp.modified || beingPacked(f) ||
+			written < read && written != st.modified.Truncate(time.Second).UnixMilli() {
+			continue
+		}
+		if s.sampleStart(f) != nil || !head.Begins(f.start) || f.misfits[st] { // adopt reports the errors
+			continue
+		}
+		fits := false
+		if s.with(f, func(c *content) (err error) { fits, err = c.has(st.place); return err }) != nil {
+			return nil
+		}
+		if f.misfits[st] = !fits; !fits {
+			continue
+		}
+		if oldest = cmp.Or(oldest, f); written > read && s.wants(f) {
+			if own, _ := s.hasOwnText(f); own {
+				return oldest
+			}
+		}
+	}
+	return nil
+}
+
 // seek looks for another file of a stream that has lost its own.
 func (s *source) seek(st *stream, free []*file, move func(*stream, *file) (bool, error), now time.Time) {
 	for _, f := range free {
@@ -124,7 +206,7 @@ func (s *source) seek(st *stream, free []*file, move func(*stream, *file) (bool,
 		moved, err := false, s.sampleStart(f)
 		switch {
 		case err != nil || !st.head.Begins(f.start):
-		case st.content != nil || beingPacked(f): // it is read to its end first, or the copy is not whole yet
+		case beingPacked(f): // the copy is not whole yet
 			f.taken = true
 		default:
 			moved, err = move(st, f)

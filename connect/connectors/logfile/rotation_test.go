@@ -499,18 +499,54 @@ func TestAChangeOfPathsReadsEachRotationOnce(t *testing.T) {
 	})
 }
 
-// The rotation waits while the deleted file is open, because it may be its copy.
-func TestARotationThatBeginsWithTheTextOfADeletedFile(t *testing.T) {
-	inBubble(t, nil, func(l *logs) {
-		l.write("app.log", "head\n")
-		l.expect("head")
-		l.pack("app.log", "app.log.2.gz")
-		l.write("app.log.1", "head\ntwo\n")
-		l.write("app.log", "")
-		l.expect()
-		time.Sleep(linger)
-		if got := append(l.events(), l.events()...); len(got) != 2 {
-			l.Errorf("%v came", got)
+// The task has read only the header with which all files of the log begin, and is paused or stopped while they rotate.
+func TestRotationsThatShareAHeader(t *testing.T) {
+	// Each way moves the text of app.log to a name, and leaves app.log empty or absent.
+	ways := map[string]func(l *logs, to string){
+		"renamed":        func(l *logs, to string) { l.rename("app.log", to) },
+		"compressed":     func(l *logs, to string) { l.pack("app.log", to+".gz") },
+		"copied and cut": func(l *logs, to string) { l.write(to, l.text("app.log")); l.cut("app.log") },
+		"the inode is used again": func(l *logs, to string) {
+			l.must(os.Link(l.path("app.log"), l.path("inode")))
+			l.pack("app.log", to+".gz")
+			l.rename("inode", "app.log")
+			l.cut("app.log")
+		},
+	}
+	for way, rotate := range ways {
+		for how := range 8 {
+			long, unread, down := how&1 != 0, how&2 != 0, how&4 != 0
+			t.Run(fmt.Sprintf("%s long=%t unread=%t down=%t", way, long, unread, down), func(t *testing.T) {
+				inBubble(t, nil, func(l *logs) {
+					header := []string{"head"}
+					if long {
+						header = numbered(0, 40) // longer than a fingerprint
+					}
+					l.write("app.log.3", lined(header)+"history\n")
+					time.Sleep(time.Hour)
+					l.write("app.log", lined(header))
+					if l.expect(header...); down {
+						l.Crash()
+					}
+					var want []string
+					if unread {
+						l.write("app.log", "one\n")
+						want = []string{"one"}
+					}
+					for i, line := range []string{"second", "the third"} {
+						rotate(l, fmt.Sprint("app.log.", 2-i))
+						l.write("app.log", lined(header)+line+"\n")
+						want = slices.Concat(want, header, []string{line})
+					}
+					l.expect(want...)
+					for range 2 {
+						time.Sleep(linger)
+						l.expect()
+						l.expect()
+						l.Crash()
+					}
+				})
+			})
 		}
-	})
+	}
 }
