@@ -473,3 +473,34 @@ func TestPositionsWithoutAnInode(t *testing.T) {
 		})
 	}
 }
+
+// The open file still fits after the cut, because it begins with the same header again.
+func TestACopyAndCutPassesAPausedTask(t *testing.T) {
+	for _, c := range []struct {
+		suffix, copied, live, want string
+		skipped                    int
+	}{
+		{".1", "head\na\n", "head\nb\n", "a head b", 0},
+		{".1", "head\na\n", "head\n", "a head", 0},
+		{".1.gz", "head\na\n", "head\nb\n", "head b", 1},
+		{".1", "head\na\n", "head\na\nb\n", "a b", 0}, // it was not cut
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.csv")
+			aged(t, name+".2", "head\nhistory\n", 4)
+			aged(t, name, "head\n", 3)
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			s.Poll(1)
+			time.Sleep(time.Minute)
+			aged(t, name+c.suffix, c.copied, 2)
+			if err := os.Truncate(name, 0); err != nil {
+				t.Fatal(err)
+			}
+			aged(t, name, c.live, 1)
+			if got := strings.Join(settled(s), " "); got != c.want || int(skipped.Load()) != c.skipped {
+				t.Errorf("%+v: read %q with %d skipped", c, got, skipped.Load())
+			}
+		})
+	}
+}

@@ -111,6 +111,17 @@ func (s *source) showsRotation(r rotatedFile, live *os.File) bool {
 	return (s.hasInode(r) || s.isNewer(r) && !s.isCopy(r, live)) && s.hasHead(r)
 }
 
+// wasCopiedAndCut reports whether the open file still has its name, and a rotated file has the text that it had.
+func (s *source) wasCopiedAndCut() bool {
+	here, errHere := s.file.Stat()
+	there, errThere := os.Stat(s.name)
+	if errHere != nil || errThere != nil || !os.SameFile(here, there) || s.head.Size == 0 ||
+		here.ModTime().UnixMilli() <= s.modified.UnixMilli() {
+		return false
+	}
+	return slices.ContainsFunc(s.filesSince(s.file), func(r rotatedFile) bool { return s.showsRotation(r, s.file) })
+}
+
 // ownAmong returns the index of the file that was read, which may be compressed or too short by now, or -1.
 // Of files that begin alike it is the oldest since the last read. The inode alone does not decide, since a later file may have it.
 func (s *source) ownAmong(files []rotatedFile) int {

@@ -59,6 +59,7 @@ type source struct {
 	modified time.Time // of the file, when it was last read; zero: not known. No older file has its text
 	old      bool      // another file had the name already when file was opened
 	gone     time.Time // since when another file has the name
+	polled   time.Time // when the last Poll began
 	said     bool
 
 	buffer []byte // read at pos, not yet a whole line
@@ -91,8 +92,15 @@ func (s *source) Close() error {
 	return s.file.Close()
 }
 
+// longWait is the time between two polls after which the task looks for rotations as it does at its start.
+// The task was paused then, or waited for Kafka.
+const longWait = 2 * time.Second
+
 func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
-	if s.file == nil {
+	if s.file != nil && time.Since(s.polled) >= longWait && s.wasCopiedAndCut() {
+		s.leave()
+	}
+	if s.polled = time.Now(); s.file == nil {
 		if err := s.find(); err != nil {
 			return nil, err
 		}
