@@ -504,3 +504,36 @@ func TestACopyAndCutPassesAPausedTask(t *testing.T) {
 		})
 	}
 }
+
+// All files begin with a banner that is longer than the head. The rotation before gets a late line, or is compressed late.
+func TestAnEarlierRotationThatChangesIsNotReadAgain(t *testing.T) {
+	banner := text(numbered(0, 40))
+	for how := range 8 {
+		packed, down, rotated := how&1 != 0, how&2 != 0, how&4 != 0
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.log")
+			aged(t, name, banner+"one\n", 4)
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			s.Poll(41)
+			if s.Commit(); down {
+				s.Crash()
+			}
+			time.Sleep(time.Minute)
+			aged(t, name+map[bool]string{false: ".2", true: ".2.gz"}[packed], banner+"history\nlate\n", 3)
+			aged(t, name, "two\n", 2)
+			want := []string{"two"}
+			if rotated {
+				if err := os.Rename(name, name+".1"); err != nil {
+					t.Fatal(err)
+				}
+				aged(t, name, "three\n", 1)
+				want = append(want, "three")
+			}
+			if got := settled(s); !slices.Equal(got, want) || skipped.Load() != 0 {
+				t.Errorf("packed=%t down=%t rotated=%t: read %d lines, %.20q, with %d skipped", packed, down, rotated, len(got),
+					got[:min(len(got), 3)], skipped.Load())
+			}
+		})
+	}
+}

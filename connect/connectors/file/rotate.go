@@ -91,7 +91,7 @@ func (s *source) goOn(later []rotatedFile, placed bool, live *os.File) {
 		lost++
 	}
 	s.Skipped(max(lost, 1), rotation.Lost)
-	s.pos, s.head = 0, rotation.Fingerprint{}
+	s.pos, s.head, s.tail = 0, rotation.Fingerprint{}, rotation.Fingerprint{}
 	s.enter(next, next != live)
 }
 
@@ -108,7 +108,7 @@ func (s *source) filesSince(live *os.File) []rotatedFile {
 // showsRotation reports whether a rotated file proves that the live file is a new one, although that fits: files may share a header.
 // Another inode of the live file proves nothing, since a restored file has one, too.
 func (s *source) showsRotation(r rotatedFile, live *os.File) bool {
-	return (s.hasInode(r) || s.isNewer(r) && !s.isCopy(r, live)) && s.hasHead(r)
+	return (s.hasInode(r) || s.isNewer(r) && !s.isCopy(r, live)) && s.hasHead(r) && (!s.tailIsIn(live) || s.hasTail(r))
 }
 
 // wasCopiedAndCut reports whether the open file still has its name, and a rotated file has the text that it had.
@@ -129,12 +129,16 @@ func (s *source) ownAmong(files []rotatedFile) int {
 		return -1
 	}
 	renamed := slices.ContainsFunc(files, func(r rotatedFile) bool { return s.hasInode(r) && s.hasHead(r) })
-	own := slices.IndexFunc(files, func(r rotatedFile) bool {
+	mayBeOwn := func(r rotatedFile) bool {
 		// A file with the time of the last read may also be the one before. It is, if a plain file has the inode.
 		at := r.info.ModTime().Truncate(time.Millisecond)
 		unchanged := (at.Equal(s.modified) || at.Equal(s.modified.Truncate(time.Second))) && (r.packed() || !renamed)
 		return (s.hasInode(r) || s.isNewer(r) || unchanged) && s.hasHead(r)
-	})
+	}
+	own := slices.IndexFunc(files, func(r rotatedFile) bool { return mayBeOwn(r) && s.hasTail(r) })
+	if own < 0 { // the position has no tail, or a copy ends before it
+		own = slices.IndexFunc(files, mayBeOwn)
+	}
 	if own < 0 { // the position has no time, or a copy has an inexact one
 		return slices.IndexFunc(files, func(r rotatedFile) bool {
 			f := s.openFitting(r)
@@ -187,8 +191,25 @@ func (s *source) hasInode(r rotatedFile) bool {
 }
 
 func (s *source) hasHead(r rotatedFile) bool {
-	text, _ := s.beginning(r, rotation.FingerprintSize)
+	text, _ := s.textAt(r, 0, rotation.FingerprintSize)
 	return s.head.Begins(text)
+}
+
+// hasTail reports whether a rotated file is known to have the last lines that were read, at their place.
+func (s *source) hasTail(r rotatedFile) bool {
+	size := int64(s.tail.Size)
+	if size == 0 || size > s.pos {
+		return false
+	}
+	text, _ := s.textAt(r, s.pos-size, size)
+	return s.tail.Begins(text)
+}
+
+// tailIsIn is hasTail for an open file.
+func (s *source) tailIsIn(f *os.File) bool {
+	b := make([]byte, s.tail.Size)
+	n, _ := f.ReadAt(b, s.pos-int64(len(b)))
+	return n > 0 && s.tail.Begins(b[:n])
 }
 
 // rotatedFile is a file with the source's name and the suffix or the date of a rotation.
@@ -282,7 +303,7 @@ func (s *source) passOver(r rotatedFile) {
 // isCopy reports whether a file begins with the text of a rotated one. A fingerprint would match all files that share a header.
 func (s *source) isCopy(r rotatedFile, of *os.File) bool {
 	const enough = 1 << 20
-	theirs, err := s.beginning(r, enough)
+	theirs, err := s.textAt(r, 0, enough)
 	if err != nil {
 		return false
 	}
@@ -291,18 +312,21 @@ func (s *source) isCopy(r rotatedFile, of *os.File) bool {
 	return bytes.Equal(ours[:n], theirs)
 }
 
-// beginning returns the first bytes of a rotated file's text. An unfinished file counts as far as it goes.
+// textAt returns some bytes of a rotated file's text. An unfinished file counts as far as it goes.
 // Of the compressed formats it reads gzip; the programs for the others keep the time of the original.
-func (s *source) beginning(r rotatedFile, most int64) ([]byte, error) {
+func (s *source) textAt(r rotatedFile, offset, most int64) ([]byte, error) {
 	f, err := s.within.Open(r.name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text := io.Reader(f)
+	text := io.Reader(io.NewSectionReader(f, offset, most))
 	if filepath.Ext(r.name) == ".gz" {
 		if text, err = gzip.NewReader(f); err != nil {
 			return nil, nil // it may still be written
+		}
+		if _, err := io.CopyN(io.Discard, text, offset); err != nil {
+			return nil, nil
 		}
 	}
 	b, _ := io.ReadAll(io.LimitReader(text, most))

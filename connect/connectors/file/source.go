@@ -42,8 +42,9 @@ var (
 // maxLine is the longest line. What is longer becomes several records.
 const maxLine = 16 << 20
 
-// source follows one file. Its position is {"position": bytes, "head": fingerprint, "inode": "DEVICE:INODE", "modified": ms}.
-// The last three find the file again after a rotation, and each may be missing: Apache Kafka's worker stores and reads
+// source follows one file. Its position is
+// {"position": bytes, "head": fingerprint, "tail": fingerprint, "inode": "DEVICE:INODE", "modified": ms}.
+// The last four find the file again after a rotation, and each may be missing: Apache Kafka's worker stores and reads
 // "position" alone, and earlier releases add only "head".
 type source struct {
 	*connect.SourceContext
@@ -55,6 +56,7 @@ type source struct {
 	file     *os.File
 	pos      int64
 	head     rotation.Fingerprint
+	tail     rotation.Fingerprint // of the last lines before pos. It only decides between files, since a user may change pos
 	inode    rotation.Inode
 	modified time.Time // of the file, when it was last read; zero: not known. No older file has its text
 	old      bool      // another file had the name already when file was opened
@@ -78,7 +80,7 @@ func openSource(c connect.Config, t *connect.SourceContext, within confine.Direc
 // resume takes over a stored position.
 func (s *source) resume(at connect.Fields) {
 	s.pos = max(at.Int("position"), 0)
-	s.head = rotation.ParseFingerprint(at.Text("head"))
+	s.head, s.tail = rotation.ParseFingerprint(at.Text("head")), rotation.ParseFingerprint(at.Text("tail"))
 	s.inode = rotation.ParseInode(at.Text("inode"))
 	if modified := at.Int("modified"); modified != 0 {
 		s.modified = time.UnixMilli(modified)
@@ -171,7 +173,9 @@ func (s *source) records(found []line, rest int) []connect.SourceRecord {
 		r := &records[i]
 		r.Topic, r.Time, r.Value = s.topic, now, connect.String(text[l.start:l.end])
 		if r.From = s.from; i == len(found)-1 || i%100 == 99 {
-			r.At = connect.Fields{"position": s.pos + int64(l.next), "head": head, "inode": inode, "modified": modified}
+			s.tail = rotation.Tail(s.buffer[:l.next])
+			r.At = connect.Fields{"position": s.pos + int64(l.next), "head": head, "tail": s.tail.String(),
+				"inode": inode, "modified": modified}
 		}
 	}
 	s.pos += int64(rest)
@@ -223,7 +227,7 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 		s.passOver(r)
 	}
 	s.leave()
-	s.pos, s.head = 0, rotation.Fingerprint{}
+	s.pos, s.head, s.tail = 0, rotation.Fingerprint{}, rotation.Fingerprint{}
 	if next != nil {
 		s.enter(next, true)
 	}
