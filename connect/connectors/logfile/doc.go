@@ -11,8 +11,8 @@
 //
 // A scan (listing.go) lists the files that paths matches and their rotated neighbours, and gives each at most one stream (place.go):
 //
-//  1. A stream stays in its inode, whatever the name, while both fingerprints fit, unless a rotated file proves that they fit only a
-//     shared header.
+//  1. A stream stays in its inode, whatever the name, while both fingerprints fit, unless a rotated file proves that they
+//     fit only a shared header.
 //  2. A stream that has lost its file moves to a rotated file of its log that fits. The name counts because two programs may begin their
 //     logs with the same lines.
 //  3. Any other file that paths matches is a new stream (adopt.go). So is a rotated file that was written since the connector first

@@ -21,27 +21,22 @@ func (s *source) place(l *listing, now time.Time) {
 		heads[i] = st.head
 		s.stay(st, l.byInode[st.inode], now)
 	}
-	free := slices.DeleteFunc(slices.Clone(l.files), func(f *file) bool { return f.taken })
-	for _, st := range s.streams {
-		switch {
-		case st.file != nil || st.head.Size == 0:
-		case st.content != nil:
-			s.reserve(st, free)
-		default:
-			s.seek(st, free, s.moveToFit, now)
+	free := s.seekAll(l, now)
+	vacated := false
+	for i, st := range s.streams {
+		if f := s.earlierFile(st, heads[i], free); f != nil {
+			st.file.taken, vacated = false, true
+			s.evict(st, now)
+			st.head, st.checked = rotation.Head(f.start), f.stamp
+			s.settle(st, f, now)
 		}
+	}
+	if vacated {
+		free = s.seekAll(l, now)
 	}
 	for _, st := range s.streams {
 		if st.file == nil && st.content == nil && st.head.Size > 0 {
 			s.seek(st, free, s.moveToShorter, now)
-		}
-	}
-	for i, st := range s.streams {
-		if f := s.earlierFile(st, heads[i], free); f != nil {
-			st.file.taken = false
-			s.evict(st, now)
-			st.head, st.checked = rotation.Head(f.start), f.stamp
-			s.settle(st, f, now)
 		}
 	}
 	s.streams = slices.DeleteFunc(s.streams, func(st *stream) bool { return st.file == nil && st.content == nil && s.expire(st, now) })
@@ -133,7 +128,27 @@ func (s *source) evict(st *stream, now time.Time) {
 	st.file, st.inode, st.checked, st.changed, st.more, st.due = nil, inode{}, stamp{}, now, false, time.Time{}
 }
 
-// reserve keeps the possible copies of a stream's open file from becoming new streams. The stream reads the open file to its end first.
+// seekAll looks for the files of the streams that have lost theirs, and returns the files that were free.
+// The stream with the most known text chooses first: one that knows only a header fits the files of all others.
+func (s *source) seekAll(l *listing, now time.Time) (free []*file) {
+	free = slices.DeleteFunc(slices.Clone(l.files), func(f *file) bool { return f.taken })
+	lost := slices.DeleteFunc(slices.Clone(s.streams), func(st *stream) bool { return st.file != nil || st.head.Size == 0 })
+	known := func(st *stream) int64 { return max(st.position, int64(st.head.Size)) }
+	slices.SortStableFunc(lost, func(a, b *stream) int {
+		return cmp.Or(cmp.Compare(known(b), known(a)), a.modified.Compare(b.modified))
+	})
+	for _, st := range lost {
+		if st.content != nil {
+			s.reserve(st, free)
+		} else {
+			s.seek(st, free, s.moveToFit, now)
+		}
+	}
+	return free
+}
+
+// reserve keeps the possible copies of a stream's open file from becoming new streams.
+// The stream reads the open file to its end first.
 // After a whole copy, a file of another length is a later rotation with the same header.
 func (s *source) reserve(st *stream, free []*file) {
 	copied := false
@@ -164,8 +179,9 @@ func (s *source) isAsLong(f *file, open *content) (same bool) {
 }
 
 // earlierFile returns the file in which a stream began, if the one that it has now only shares a header with it; or else nil.
-// That happens when a file is cut or its inode is used again. The proof is a rotated file that was written since the last read, has all
-// that was read, and is no copy. head is that of the stream before this scan.
+// That happens when a file is cut or its inode is used again. The proof is a rotated file that was written since the last read,
+// has all that was read, and is no copy. Between two rotated files, it is enough that the older has just the few bytes that were
+// read. head is that of the stream before this scan.
 func (s *source) earlierFile(st *stream, head rotation.Fingerprint, free []*file) (oldest *file) {
 	read := st.modified.UnixMilli()
 	if st.file == nil || st.position == 0 || head.Size == 0 || st.file.info.ModTime().UnixMilli() <= read ||
@@ -188,7 +204,11 @@ func (s *source) earlierFile(st *stream, head rotation.Fingerprint, free []*file
 		if f.misfits[st] = !fits; !fits {
 			continue
 		}
-		if oldest = cmp.Or(oldest, f); written > read && s.wants(f) {
+		oldest = cmp.Or(oldest, f)
+		if !st.current() && st.position < rotation.FingerprintSize && int64(len(f.start)) == st.position {
+			return oldest
+		}
+		if written > read && s.wants(f) {
 			if own, _ := s.hasOwnText(f); own {
 				return oldest
 			}

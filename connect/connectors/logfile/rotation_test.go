@@ -550,3 +550,33 @@ func TestRotationsThatShareAHeader(t *testing.T) {
 		}
 	}
 }
+
+// The first stream knows only the header, so it fits the file of the second, too.
+func TestAHeaderDoesNotTakeTheFileOfAnotherStream(t *testing.T) {
+	for name, meanwhile := range map[string]func(l *logs){
+		"its own file is removed": func(l *logs) {
+			l.pack("app.log", "app.log.2.gz")
+			l.remove("app.log.1")
+		},
+		"a copy gets its inode": func(l *logs) {
+			l.must(os.Link(l.path("app.log.1"), l.path("inode")))
+			l.pack("app.log.1", "app.log.2.gz")
+			l.rename("inode", "app.log.1")
+			l.write("app.log.1", "one\n")
+			l.cut("app.log")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, nil, func(l *logs) {
+				l.write("app.log", "head\n")
+				l.expect("head")
+				l.rename("app.log", "app.log.1")
+				l.write("app.log", "head\none\n")
+				l.expect("head", "one")
+				l.Crash()
+				meanwhile(l)
+				l.expect()
+			})
+		})
+	}
+}
