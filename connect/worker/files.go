@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/smallfile"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -35,7 +35,7 @@ func ReadValues(props map[string]string, directory string) error {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(directory, path)
 		}
-		text, err := os.ReadFile(path)
+		text, err := smallfile.Read(path)
 		if err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
@@ -53,7 +53,7 @@ func ReadValues(props map[string]string, directory string) error {
 var startsAsJSON = regexp.MustCompile(`^(\s|(//|#).*\n|/\*([^*]|\*+[^*/])*\*+/)*(\[\s*)?\{`)
 
 func readProperties(name string) (map[string]string, error) {
-	text, err := os.ReadFile(name)
+	text, err := smallfile.Read(name)
 	if err != nil {
 		return nil, err
 	}

@@ -3,11 +3,11 @@ package rights
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // The keys of a rights file, after role.NAME. and mask.NAME.
@@ -18,7 +18,7 @@ var (
 
 // ReadFile reads a rights file for a console with the given clusters.
 func ReadFile(path string, clusters []string) (*Policy, error) {
-	text, err := os.ReadFile(path)
+	text, err := smallfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
