@@ -21,6 +21,7 @@ var floors = map[string]int{
 	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0, "internal/yield": 0,
 
 	"internal/retry": 0, "internal/planted": 0, "internal/smallfile": 0, "internal/redact": 0, "internal/metrics": 0, "internal/work": 0,
+	"internal/jsoncount": 0,
 
 	"internal/linkproto": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
 

@@ -2,7 +2,8 @@ package front
 
 import (
 	"context"
-	"slices"
+
+	"github.com/millrace-io/millrace/internal/jsoncount"
 )
 
 // What a decoder allocates for an element of an array, with the copies of a slice that grows, and for a member of an object.
@@ -27,39 +28,7 @@ func ReserveJSON(ctx context.Context, body []byte, raw ...string) bool {
 	return true
 }
 
-// decodedSize leaves invalid JSON to the decoder.
-func decodedSize(text []byte, raw []string) (size int64) {
-	const depthMost = 10_000 // encoding/json refuses more
-	var open, name []byte    // the brackets that are not closed; the last string
-	rawAt := 0               // the depth of the object in whose raw member the scan is; 0 for none
-	for i := 0; i < len(text) && len(open) <= depthMost; i++ {
-		switch c := text[i]; {
-		case c == '"':
-			start := i + 1
-			for i++; i < len(text) && text[i] != '"'; i++ {
-				if text[i] == '\\' {
-					i++
-				}
-			}
-			name = text[start:min(i, len(text))]
-		case c == '[' || c == '{':
-			open = append(open, c)
-		case len(open) == 0:
-		case c == ':' && rawAt == 0 && slices.ContainsFunc(raw, func(r string) bool { return r == string(name) }):
-			rawAt = len(open)
-		case c == ',' || c == ']' || c == '}': // each ends an element or a member
-			if rawAt == len(open) {
-				rawAt = 0
-			}
-			if rawAt == 0 && open[len(open)-1] == '[' {
-				size += elementBytes
-			} else if rawAt == 0 {
-				size += memberBytes
-			}
-			if c != ',' {
-				open = open[:len(open)-1]
-			}
-		}
-	}
-	return size
+func decodedSize(text []byte, raw []string) int64 {
+	elements, members := jsoncount.Of(text, raw...)
+	return elements*elementBytes + members*memberBytes
 }

@@ -1,6 +1,11 @@
 package herder
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/jsoncount"
+)
 
 func TestACommitOfAnImpossibleNumberOfTasksIsTorn(t *testing.T) {
 	for _, number := range []string{"-1", "2", "9223372036854775807"} {
@@ -16,6 +21,18 @@ func TestACommitOfAnImpossibleNumberOfTasksIsTorn(t *testing.T) {
 		}
 		if k := c.Get("c"); !k.torn || len(k.Tasks) > 0 {
 			t.Errorf("%s: torn is %v, with %d tasks", number, k.torn, len(k.Tasks))
+		}
+	}
+}
+
+func TestARecordThatWouldCostTooMuchChangesNothing(t *testing.T) {
+	for _, r := range []Record{
+		{Key: "connector-c", Value: []byte(`{"properties":{},"more":[` + strings.Repeat("0,", jsoncount.StoredMost) + `0]}`)},
+		{Key: "tasks-fencing-c", Value: []byte(`{"task-count":2147483647}`)},
+	} {
+		c := NewConfigs()
+		if _, err := c.Apply(0, r); err == nil || len(c.Connectors) > 0 || c.Offset != 1 {
+			t.Errorf("%s: %v, with %d connectors at offset %d", r.Key, err, len(c.Connectors), c.Offset)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/jsoncount"
 )
 
 // State is what a user wants a connector to do.
@@ -89,14 +90,20 @@ const (
 	keyLogger    = "logger-cluster-"
 )
 
+// fencedMost bounds a stored count of tasks. The leader fences one transactional id for each, and the brokers keep these ids.
+const fencedMost = 100_000
+
 // Apply folds the next record in. It returns a restart if the record asks for one. Records that it does not know change nothing; an error
 // is for the log.
 func (c *Configs) Apply(offset int64, r Record) (*Restart, error) {
 	c.Offset = offset + 1
 	var v connect.Value
 	if r.Value != nil {
-		var err error
-		if v, err = connect.ParseJSON(r.Value); err != nil {
+		err := jsoncount.CheckStored(r.Value)
+		if err == nil {
+			v, err = connect.ParseJSON(r.Value)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("the config record %s at offset %d: %w", r.Key, offset, err)
 		}
 	}
@@ -139,6 +146,9 @@ func (c *Configs) Apply(offset int64, r Record) (*Restart, error) {
 		k.Props = propsOf(field("properties"))
 		k.version++
 	case strings.HasPrefix(r.Key, keyFencing):
+		if n := field("task-count").Int(); n > fencedMost {
+			return nil, fmt.Errorf("the config record %s at offset %d has the impossible count of %d tasks", r.Key, offset, n)
+		}
 		k := c.at(r.Key[len(keyFencing):])
 		k.Fenced, k.Fence = -1, false
 		if r.Value != nil {

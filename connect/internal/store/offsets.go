@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/jsoncount"
 )
 
 // Record is a key with its value; nil is a tombstone.
@@ -36,6 +37,9 @@ func NewOffsets() *Offsets {
 
 // Apply takes over a record that was read.
 func (o *Offsets) Apply(key, value []byte) error {
+	if err := jsoncount.CheckStored(key, value); err != nil {
+		return fmt.Errorf("the position of %.100q: %w", key, err)
+	}
 	v, err := connect.ParseJSON(key)
 	items := v.Items()
 	if err != nil || len(items) != 2 || items[0].Type() != connect.TypeString {

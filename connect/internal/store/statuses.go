@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/jsoncount"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
@@ -203,6 +204,9 @@ func (s *Statuses) Apply(key string, value []byte) {
 		}
 		u = Unit{name[:at], n}
 	} else {
+		return
+	}
+	if jsoncount.CheckStored(value) != nil {
 		return
 	}
 	v, err := connect.ParseJSON(value)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/jsoncount"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -106,7 +107,11 @@ func (m *Machine) Apply(r Record) error {
 	if !m.admit(r.Leader) {
 		return fmt.Errorf("the record %s: %w", r.Key, ErrFenced)
 	}
-	var err error
+	err := jsoncount.CheckStored(r.Value, r.MaxIDs)
+	if err != nil {
+		m.Passed["unreadable"]++
+		return fmt.Errorf("the record %.200s: %w", r.Key, err)
+	}
 	switch key.KeyType {
 	case "SCHEMA":
 		err = m.schema(key, r)
