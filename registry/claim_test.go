@@ -42,3 +42,13 @@ func TestARepairThatIsTooLargeStopsNoOther(t *testing.T) {
 		t.Errorf("the leader wrote %s last (%v), want the key %s again", last, err, late)
 	}
 }
+
+func TestEachChangeOfAFailedBatchIsAnswered(t *testing.T) {
+	r, err := registry.New(registry.Config{Kafka: kafkatest.Start(t).KafkaOpts(), URL: "http://127.0.0.1:1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if answered, err := r.WriteAroundARefusedRecord(t.Context()); answered != 3 {
+		t.Errorf("%d of 3 changes got an answer: %v", answered, err)
+	}
+}

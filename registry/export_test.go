@@ -92,3 +92,24 @@ func (r *Registry) RegisterJudged(ctx context.Context, subject, name string, jud
 	})
 	return err
 }
+
+// WriteAroundARefusedRecord writes a batch of three changes, of which the second cannot be applied. It returns how many got an answer.
+func (r *Registry) WriteAroundARefusedRecord(ctx context.Context) (answered int, err error) {
+	r.cfg.Kafka = append(r.cfg.Kafka, kgo.WithHooks(produced(func(now *kgo.Record) { r.log.apply([]*kgo.Record{now}) })))
+	if r.log, err = openJournal(ctx, &r.cfg); err != nil {
+		return 0, err
+	}
+	defer r.log.close()
+	r.log.mine = r.instance
+	r.leader.Store(&leader{self: true})
+	var batch []*change
+	for _, record := range []state.Record{state.SetMode("a", "READONLY"), {Key: []byte("no JSON")}, state.SetMode("b", "READONLY")} {
+		decide := func(*state.Snapshot) ([]state.Record, error) { return []state.Record{record}, nil }
+		batch = append(batch, &change{decide, make(chan error, 1)})
+	}
+	r.writeBatch(ctx, state.Leader{}, batch)
+	for _, c := range batch {
+		answered += len(c.done)
+	}
+	return answered, nil
+}

@@ -100,7 +100,7 @@ func (r *Registry) writeBatch(ctx context.Context, term state.Leader, batch []*c
 			c.done <- errMoved
 		}
 	}()
-	for _, c := range batch {
+	for i, c := range batch {
 		more, err := c.decide(ahead.Snapshot())
 		if errors.Is(err, errMoved) {
 			moved = append(moved, c)
@@ -116,8 +116,8 @@ func (r *Registry) writeBatch(ctx context.Context, term state.Leader, batch []*c
 			}
 		}
 		if err != nil { // what was applied of it makes the rest of the batch unsure
-			c.done <- errStore.with("the change contradicts itself: %v", err)
-			return r.failed(written, errStore.with("another change of the same batch failed"))
+			c.done <- errStore.with("the change cannot be applied: %v", err)
+			return r.failed(append(written, batch[i+1:]...), errStore.with("another change of the same batch failed"))
 		}
 		records, written = append(records, more...), append(written, c)
 	}
