@@ -105,6 +105,8 @@ func (w *Worker) carryOut(effect herder.Effect) {
 		if _, err := w.levels.Set(e.Logger, e.Level); err != nil {
 			w.log.Warn("the level of a logger stays", "logger", e.Logger, "err", err)
 		}
+	case herder.Skipped:
+		w.log.Warn("ignoring a record of the config topic", "err", e.Err)
 	case herder.Sweep:
 		w.sweep()
 		time.AfterFunc(time.Second, func() { w.post(sweepAgain{}) }) // statuses that were on their way

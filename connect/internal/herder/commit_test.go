@@ -36,3 +36,12 @@ func TestARecordThatWouldCostTooMuchChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnreadableRecordIsReported(t *testing.T) {
+	for _, effect := range New(0).read(Read{Record: Record{Key: "connector-c", Value: []byte("{")}}) {
+		if _, is := effect.(Skipped); is {
+			return
+		}
+	}
+	t.Error("no effect reports the record")
+}

@@ -144,6 +144,8 @@ type (
 	Sweep struct{}
 	// Level sets the level of a logger, which a user has asked for on all workers.
 	Level struct{ Logger, Level string }
+	// Skipped reports a record of the config topic that changed nothing, because it cannot be read.
+	Skipped struct{ Err error }
 	// Answer ends a request.
 	Answer struct {
 		ID int64
@@ -222,6 +224,9 @@ func (h *Herder) read(e Read) []Effect {
 		}
 	}
 	out := h.release()
+	if err != nil {
+		out = append(out, Skipped{err})
+	}
 	if logger, is := strings.CutPrefix(e.Key, keyLogger); err == nil && is && e.Value != nil && !h.replaying {
 		out = append(out, Level{logger, h.Configs.Loggers[logger]})
 	}
