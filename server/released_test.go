@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -108,6 +109,43 @@ func TestReleasedCopiesKeepTheirRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// The first release with links wrote both archives. Its copy had the records 1 and 2 when it was killed, and the source got 3
+// afterwards. The link has the address 127.0.0.1:1, which the test replaces.
+func TestARunningLinkOfTheReleasedBuildGoesOn(t *testing.T) {
+	open := func(archive string) *Server {
+		disk := vfs.NewMem()
+		unpack(t, disk, "testdata/released/"+archive, "/a")
+		return started(t, on(t, disk, "log.dirs", "/a", "log.retention.ms", "-1"))
+	}
+	source, here := open("running-source.tar.gz"), open("running-copy.tar.gz")
+	reader := newClient(t, here, kgo.ConsumeTopics("running"))
+	reads := func(want string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		got := ""
+		for len(got) < len(want) {
+			if ctx.Err() != nil {
+				testrun.TimedOut(t, "the copy has %q of %q", got, want)
+			}
+			reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got += fmt.Sprintf("%d:%s ", r.Offset, r.Value) })
+		}
+		if got != want {
+			t.Fatalf("the copy has %q, want %q", got, want)
+		}
+	}
+	reads("0:1 1:2 ")
+	address := kafka.LinkServers + "=" + source.Addr("PLAINTEXT").String()
+	if err := setLinkKeys(t, newClient(t, here), kafka.ResourceLink, "eu", address); err != nil {
+		t.Fatal(err)
+	}
+	reads("2:3 ")
+	if err := newClient(t, source).ProduceSync(t.Context(), &kgo.Record{Topic: "running", Value: []byte("4")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	reads("3:4 ")
 }
 
 // unpack puts the files of an archive into a directory of a disk.
