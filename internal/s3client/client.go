@@ -55,9 +55,10 @@ func New(s Settings) (*Client, error) {
 	if c.keys, err = s.Login.Keys(at.region); err != nil {
 		return nil, err
 	}
-	options := &minio.Options{Creds: c.keys, Secure: at.url.Scheme == "https", Region: at.region, BucketLookup: at.lookup, Transport: c.transport, MaxRetries: max(s.Tries, 1)}
+	options := &minio.Options{Creds: c.keys, Secure: at.url.Scheme == "https", Region: at.region, BucketLookup: at.lookup,
+		Transport: hiding{c.transport}, MaxRetries: max(s.Tries, 1)}
 	if at.pin != "" {
-		options.Transport = &pinned{next: c.transport, host: at.pin, region: at.region, keys: c.keys}
+		options.Transport = &pinned{next: options.Transport, host: at.pin, region: at.region, keys: c.keys}
 	}
 	if c.Core, err = minio.NewCore(at.url.Host, options); err != nil {
 		return nil, fmt.Errorf("object storage at %s: %w", at.url.Redacted(), err)

@@ -193,3 +193,29 @@ func TestTheKeyOfAPodIsAskedForThroughTheProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusalDoesNotRepeatTheSessionToken(t *testing.T) {
+	token := strings.Repeat("IQoJb3Jp+Z2lu/X2Vj", 80) + "=="
+	for name, c := range map[string]struct{ body, header, code string }{
+		"XML":     {body: "<Error><Code>InvalidToken</Code><Message>refused " + token + "</Message></Error>", code: "InvalidToken"},
+		"text":    {body: "refused " + token},
+		"escaped": {body: "refused " + url.QueryEscape(token)},
+		"header":  {header: "refused " + token},
+	} {
+		at, _ := serve(t, func(w http.ResponseWriter) {
+			w.Header().Set("X-Minio-Error-Desc", c.header)
+			w.WriteHeader(http.StatusBadRequest)
+			io.WriteString(w, c.body)
+		})
+		temporary := login
+		temporary.SessionToken = token
+		client := connect(t, Settings{Bucket: "bucket", Endpoint: at.String(), Login: temporary})
+		err := client.Put(t.Context(), "key", []byte("content"), minio.PutObjectOptions{})
+		if text := fmt.Sprint(err); strings.Contains(text, token[:8]) || !strings.Contains(text, "refused [hidden]") {
+			t.Errorf("%s: the error is %.80q", name, text)
+		}
+		if code := minio.ToErrorResponse(err).Code; c.code != "" && code != c.code {
+			t.Errorf("%s: the code is %q", name, code)
+		}
+	}
+}

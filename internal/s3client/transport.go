@@ -2,13 +2,17 @@ package s3client
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/signer"
+
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // stall is how long a request may go without a byte in either direction.
@@ -68,4 +72,36 @@ func (p *pinned) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Host, r.Host = p.host, p.host
 	return p.next.RoundTrip(signer.SignV4(*r, key.AccessKeyID, key.SecretAccessKey, key.SessionToken, p.region)) // the signature covers the host
+}
+
+// errorMost is how much of a refusal is read.
+const errorMost = 1 << 20
+
+// hiding removes the session token from a refusal that repeats it. The token of a role is in no configuration, so the callers cannot
+// hide it, and the library cuts a long answer, which may leave a part of the token.
+type hiding struct{ next http.RoundTripper }
+
+func (h hiding) RoundTrip(r *http.Request) (*http.Response, error) {
+	token := r.Header.Get("X-Amz-Security-Token")
+	answer, err := h.next.RoundTrip(r)
+	if err != nil || token == "" || answer.StatusCode < http.StatusMultipleChoices {
+		return answer, err
+	}
+	body, err := io.ReadAll(io.LimitReader(answer.Body, errorMost))
+	answer.Body.Close()
+	if err != nil {
+		return nil, err
+	}
+	var known []redact.Secret
+	for _, form := range redact.Forms(token) {
+		known = append(known, redact.Secret{Value: form, Shown: redact.Hidden})
+	}
+	for _, values := range answer.Header { // MinIO has its message in a header too
+		for i, value := range values {
+			values[i] = redact.Replace(value, known)
+		}
+	}
+	text := redact.Replace(string(body), known)
+	answer.Body, answer.ContentLength = io.NopCloser(strings.NewReader(text)), int64(len(text))
+	return answer, nil
 }
