@@ -109,7 +109,7 @@ func (m *Machine) Apply(r Record) error {
 	}
 	err := jsoncount.CheckStored(r.Value, r.MaxIDs)
 	if err != nil {
-		m.Passed["unreadable"]++
+		m.passOver(key, r.Value)
 		return fmt.Errorf("the record %.200s: %w", r.Key, err)
 	}
 	switch key.KeyType {
@@ -140,11 +140,23 @@ func (m *Machine) Apply(r Record) error {
 		return nil
 	}
 	if err != nil {
-		m.Passed["unreadable"]++
+		m.passOver(key, r.Value)
 		return fmt.Errorf("the record %s: %w", r.Key, err)
 	}
 	m.remember(key, r)
 	return nil
+}
+
+// passOver counts a record that cannot be read. The id of its schema stays taken: messages may carry that id, and another schema
+// under it would decode them wrongly.
+func (m *Machine) passOver(key recordKey, value []byte) {
+	m.Passed["unreadable"]++
+	var only struct {
+		ID int `json:"id"`
+	}
+	if key.KeyType == "SCHEMA" && json.Unmarshal(value, &only) == nil {
+		m.raise(Context(key.Subject), only.ID)
+	}
 }
 
 // remember keeps the bytes of keys that we would write in another way.

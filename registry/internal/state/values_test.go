@@ -18,3 +18,16 @@ func TestARecordWithTooManyValuesIsNotDecoded(t *testing.T) {
 		t.Errorf("the text of a schema counts as values: %v", err)
 	}
 }
+
+func TestTheIDOfASkippedSchemaStaysTaken(t *testing.T) {
+	for name, metadata := range map[string]string{
+		"too many values": `{"sensitive":[` + strings.Repeat(`"",`, jsoncount.StoredMost) + `""]}`,
+		"another form":    `{"sensitive":true}`,
+	} {
+		m := NewMachine()
+		err := m.Apply(Record{Key: keyOf("SCHEMA", ":.c:s", 1), Value: []byte(`{"metadata":` + metadata + `,"id":7}`)})
+		if highest := m.Snapshot().maxIDs[Context(":.c:s")]; err == nil || highest != 7 {
+			t.Errorf("%s: the highest id is %d, and the error %v", name, highest, err)
+		}
+	}
+}
