@@ -6,10 +6,12 @@ package redact
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 )
 
 // Hidden replaces a secret.
@@ -24,6 +26,8 @@ var (
 	bareLogin = regexp.MustCompile(`(^|[\s=])([\w.-]+:)[^\s/@\[]+@([\w.-]+[:/(])`)
 	// wholeHeader is a header that has several secrets, up to its end.
 	wholeHeader = regexp.MustCompile(`(?i)\b(cookie\s*:\s*|authorization\s*:\s*(?:digest|aws4-[\w-]+)\s+)[^|\n]+`)
+	// basicLogin may be the value of an Authorization header without its name, as a server repeats it.
+	basicLogin = regexp.MustCompile(`Basic [A-Za-z0-9+/]{4,}={0,2}`)
 	// escaped is a secret in JSON that was made a string.
 	escaped = regexp.MustCompile(`(?i)((?:password|passwd|passphrase|secret|token|key|authorization)\\+"\s*:\s*\\+").*?(\\+"\s*[,}])`)
 	// assignment is a secret outside an address: in a connection string, in JAAS, in JSON, in a pipeline, or in a header.
@@ -35,13 +39,28 @@ var (
 
 // Text hides the secrets in a message: the known ones, all of an address but its host, and values whose names say so.
 func Text(text string, known ...Secret) string {
-	if text = Replace(text, known); !strings.ContainsAny(text, ":=") {
+	if text = withoutBasicLogins(Replace(text, known)); !strings.ContainsAny(text, ":=") {
 		return text
 	}
 	text = withoutAddresses(oracleLogin.ReplaceAllString(text, "${1}"+Hidden+"@"), lengthInSentence)
 	text = unparsed.ReplaceAllString(text, "${1}"+Hidden)
 	text = bareLogin.ReplaceAllString(escaped.ReplaceAllString(text, "${1}"+Hidden+"${2}"), "${1}${2}"+Hidden+"@${3}")
 	return assignment.ReplaceAllString(wholeHeader.ReplaceAllString(text, "${1}"+Hidden), "${1}${2}"+Hidden)
+}
+
+// withoutBasicLogins hides NAME:PASSWORD in base64. It leaves other words after "Basic", such as "authentication".
+func withoutBasicLogins(text string) string {
+	const scheme = "Basic "
+	if !strings.Contains(text, scheme) {
+		return text
+	}
+	return basicLogin.ReplaceAllStringFunc(text, func(found string) string {
+		login, _ := base64.StdEncoding.DecodeString(found[len(scheme):]) // of a login that is cut short, it returns the start
+		if name, _, is := strings.Cut(string(login), ":"); is && utf8.ValidString(name) {
+			return scheme + Hidden
+		}
+		return found
+	})
 }
 
 // With is Text after hide, which replaces known secrets and may be nil. In the other order, hide would miss a secret that Text has cut.

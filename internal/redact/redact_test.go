@@ -180,3 +180,16 @@ func TestAMessageRepeatsNoSingleValueOfAQueryOrOfHeaders(t *testing.T) {
 		t.Error(Text(text, known...))
 	}
 }
+
+func TestAMessageRepeatsNoEncodedLogin(t *testing.T) {
+	for text, want := range map[string]string{
+		"refused Basic dTpncmVlbi10ZWE= at once":    "refused Basic [hidden] at once",
+		`{"seen":["Basic dTpncmVlbi10ZWFz"]}`:       `{"seen":["Basic [hidden]"]}`,
+		"cut short, Basic dTpncmVlbi1":              "cut short, Basic [hidden]",
+		"Basic authentication or Basic realm fails": "Basic authentication or Basic realm fails",
+	} {
+		if got := Text(text); got != want {
+			t.Errorf("%s is shown as %s", text, got)
+		}
+	}
+}
