@@ -537,3 +537,37 @@ func TestAnEarlierRotationThatChangesIsNotReadAgain(t *testing.T) {
 		})
 	}
 }
+
+// The task has read nothing of the live file, so every text fits it.
+func TestACopyAndCutOfAFileThatWasEmpty(t *testing.T) {
+	for _, c := range []struct {
+		suffix, copied, live, want string
+		skipped                    int
+	}{
+		{".1", "a\nb\n", "c\n", "a b c", 0},
+		{".1", "a\nb\n", "", "a b", 0},
+		{".1.gz", "a\nb\n", "c\n", "c", 1},
+		{".1", "a\n", "a\nb\n", "a b", 0},    // it was not cut
+		{".2", "late\n", "c\n", "c", 0},      // the file before gets a late line
+		{".2.gz", "before\n", "c\n", "c", 0}, // or is compressed late
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.log")
+			aged(t, name, "before\n", 4)
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			s.Poll(1)
+			if err := os.Rename(name, name+".2"); err != nil {
+				t.Fatal(err)
+			}
+			aged(t, name, "", 3)
+			settled(s)
+			time.Sleep(time.Minute)
+			aged(t, name+c.suffix, c.copied, 2)
+			aged(t, name, c.live, 1)
+			if got := strings.Join(settled(s), " "); got != c.want || int(skipped.Load()) != c.skipped {
+				t.Errorf("%+v: read %q with %d skipped", c, got, skipped.Load())
+			}
+		})
+	}
+}

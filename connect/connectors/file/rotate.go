@@ -91,7 +91,7 @@ func (s *source) goOn(later []rotatedFile, placed bool, live *os.File) {
 		lost++
 	}
 	s.Skipped(max(lost, 1), rotation.Lost)
-	s.pos, s.head, s.tail = 0, rotation.Fingerprint{}, rotation.Fingerprint{}
+	s.previous, s.place = s.place, place{}
 	s.enter(next, next != live)
 }
 
@@ -120,6 +120,41 @@ func (s *source) wasCopiedAndCut() bool {
 		return false
 	}
 	return slices.ContainsFunc(s.filesSince(s.file), func(r rotatedFile) bool { return s.showsRotation(r, s.file) })
+}
+
+// enterUnreadCopy goes to the copy of the live file, if that was filled, copied and cut before a line of it was read.
+// Every text fits such a file, so only the times show the rotation.
+func (s *source) enterUnreadCopy() {
+	here, err := s.file.Stat()
+	if err != nil || here.ModTime().Equal(s.seen) {
+		return
+	}
+	since := s.seen
+	s.seen = here.ModTime()
+	if there, err := os.Stat(s.name); err != nil || !os.SameFile(here, there) {
+		return
+	}
+	for _, r := range s.filesSince(s.file) {
+		if !r.info.ModTime().After(since) || s.isPrevious(r) || s.isCopy(r, s.file) {
+			continue
+		}
+		s.buffer = s.buffer[:0]
+		if r.readable() {
+			if f, err := s.within.Open(r.name, os.O_RDONLY); err == nil {
+				s.leave()
+				s.enter(f, true)
+				return
+			}
+		}
+		s.passOver(r)
+	}
+}
+
+// isPrevious reports whether r is the file before the open one, which may get a late line or be compressed late.
+func (s *source) isPrevious(r rotatedFile) bool {
+	before := source{within: s.within, place: s.previous}
+	return before.pos > 0 && (!r.readable() || before.hasInode(r)) && before.hasHead(r) &&
+		(before.tail.Size == 0 || before.hasTail(r))
 }
 
 // ownAmong returns the index of the file that was read, which may be compressed or too short by now, or -1.

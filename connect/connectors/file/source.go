@@ -53,11 +53,10 @@ type source struct {
 	batch       int
 	from        *connect.Partition
 
-	file     *os.File
-	pos      int64
-	head     rotation.Fingerprint
-	tail     rotation.Fingerprint // of the last lines before pos. It only decides between files, since a user may change pos
-	inode    rotation.Inode
+	file *os.File
+	place
+	previous place     // in the file before
+	seen     time.Time // of the last change of file that the task knows, while pos is 0
 	modified time.Time // of the file, when it was last read; zero: not known. No older file has its text
 	old      bool      // another file had the name already when file was opened
 	gone     time.Time // since when another file has the name
@@ -65,6 +64,14 @@ type source struct {
 	said     bool
 
 	buffer []byte // read at pos, not yet a whole line
+}
+
+// place says how far a file was read.
+type place struct {
+	pos   int64
+	head  rotation.Fingerprint
+	tail  rotation.Fingerprint // of the last lines before pos. It only decides between files, since a user may change pos
+	inode rotation.Inode
 }
 
 func openSource(c connect.Config, t *connect.SourceContext, within confine.Directories) (connect.SourceTask, error) {
@@ -106,6 +113,9 @@ func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
 		if err := s.find(); err != nil {
 			return nil, err
 		}
+	}
+	if s.pos == 0 && !s.old {
+		s.enterUnreadCopy()
 	}
 	if info, err := s.file.Stat(); err == nil && info.Size() > s.pos+int64(len(s.buffer)) && !s.fits(s.file) {
 		s.leave() // it was cut, and has grown again since
@@ -227,7 +237,7 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 		s.passOver(r)
 	}
 	s.leave()
-	s.pos, s.head, s.tail = 0, rotation.Fingerprint{}, rotation.Fingerprint{}
+	s.previous, s.place = s.place, place{}
 	if next != nil {
 		s.enter(next, true)
 	}
@@ -238,6 +248,7 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 func (s *source) enter(f *os.File, old bool) {
 	s.file, s.old, s.inode = f, old, rotation.Inode{}
 	if info, err := f.Stat(); err == nil {
+		s.seen = info.ModTime()
 		s.inode, _ = rotation.InodeOf(f.Name(), info) // without it, the head and the time find the file
 	}
 }
