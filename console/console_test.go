@@ -185,6 +185,12 @@ func TestTopics(t *testing.T) {
 	if len(one.PartitionList) != 4 || *one.PartitionList[1].Start != 2 || *one.Records != 1 {
 		t.Errorf("after a purge orders is %+v", one)
 	}
+	s.fails(400, "INVALID_REQUEST", "POST", "/api/topics/orders/purge", `{"partitions": [{"before": 0}]}`)
+	oneBeyondItsEnd := `{"partitions": [{"partition": 0, "before": 99}, {"partition": 1, "before": 2}]}`
+	if status, answer := s.send("POST", "/api/topics/orders/purge", oneBeyondItsEnd); status != 400 ||
+		!strings.Contains(answer, "OFFSET_OUT_OF_RANGE") || !strings.Contains(answer, "[1] were purged") {
+		t.Errorf("a purge that fails in one partition: %d %s", status, answer)
+	}
 	s.do("POST", "/api/topics/orders/purge", `{}`, nil)
 	s.get("/api/topics/orders", &one)
 	if *one.Records != 0 {

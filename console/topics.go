@@ -342,7 +342,7 @@ func (c *Console) addPartitions(r *call) (any, error) {
 func (c *Console) purgeTopic(r *call) (any, error) {
 	var ask struct {
 		Partitions []struct {
-			Partition int32  `json:"partition"`
+			Partition *int32 `json:"partition"`
 			Before    *int64 `json:"before"` // null for all records
 		} `json:"partitions"`
 	}
@@ -355,8 +355,11 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 	}
 	before := make(kadm.Offsets)
 	for _, p := range ask.Partitions {
-		if _, exists := t.Partitions[p.Partition]; !exists {
-			return nil, errNoTopic.with("Topic %s has no partition %d.", t.Topic, p.Partition)
+		if p.Partition == nil {
+			return nil, errInvalid.with("An entry of partitions has no partition. Leave partitions out to purge all of them.")
+		}
+		if _, exists := t.Partitions[*p.Partition]; !exists {
+			return nil, errNoTopic.with("Topic %s has no partition %d.", t.Topic, *p.Partition)
 		}
 		end := int64(-1) // the high watermark
 		if p.Before != nil {
@@ -364,7 +367,7 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 				return nil, errInvalid.with("before is %d; it is the offset of the first record that stays.", end)
 			}
 		}
-		before.AddOffset(t.Topic, p.Partition, end, -1)
+		before.AddOffset(t.Topic, *p.Partition, end, -1)
 	}
 	if ask.Partitions == nil {
 		for p := range t.Partitions {
@@ -378,11 +381,15 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		Start     int64 `json:"start"`
 	}
 	starts := []start{}
+	var purged []int32
 	for _, p := range answers.Sorted() {
-		if p.Err != nil {
-			return nil, p.Err
+		if err = cmp.Or(err, p.Err); p.Err == nil {
+			starts, purged = append(starts, start{p.Partition, p.LowWatermark}), append(purged, p.Partition)
 		}
-		starts = append(starts, start{p.Partition, p.LowWatermark})
+	}
+	if err != nil && len(purged) > 0 {
+		refused := c.problem(err)
+		return nil, fault{refused.status, refused.Code}.with("The partitions %v were purged, but not the others: %v", purged, refused)
 	}
 	return map[string]any{"partitions": starts}, err
 }
