@@ -16,7 +16,8 @@ type soft struct {
 	endpoints int32
 	// offsets are those that members have reported.
 	offsets map[string]offsets
-	// differs has the members whose last report of their tasks differed from their assignment, with the time of the first such report.
+	// differs has the members whose last report of their tasks differed from their assignment, with the time of the first such report,
+	// and those that have not reported since the group was loaded.
 	differs map[string]time.Time
 }
 

@@ -71,9 +71,12 @@ func (g *Group) assign(now time.Time) coordinator.Result {
 }
 
 // Loaded begins the sessions of the members, and plans an assignment that is still to be made.
+//
+// A member reports its tasks once, perhaps to the coordinator before. So each counts as having missed its assignment until it reports again.
 func (g *Group) Loaded(now time.Time) {
 	for _, m := range g.members.All() {
 		g.watch(m, false, now)
+		g.soft().differs[m.ID] = now
 	}
 	if g.Epoch > g.TargetEpoch && !g.Empty() {
 		g.Plan(now)
