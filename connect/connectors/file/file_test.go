@@ -548,7 +548,7 @@ func TestACopyAndCutOfAFileThatWasEmpty(t *testing.T) {
 		{".1", "a\nb\n", "", "a b", 0},
 		{".1.gz", "a\nb\n", "c\n", "c", 1},
 		{".1", "a\n", "a\nb\n", "a b", 0},    // it was not cut
-		{".2", "late\n", "c\n", "c", 0},      // the file before gets a late line
+		{".2", "late\n", "c\n", "late c", 0}, // the file before gets a late line
 		{".2.gz", "before\n", "c\n", "c", 0}, // or is compressed late
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -567,6 +567,57 @@ func TestACopyAndCutOfAFileThatWasEmpty(t *testing.T) {
 			aged(t, name, c.live, 1)
 			if got := strings.Join(settled(s), " "); got != c.want || int(skipped.Load()) != c.skipped {
 				t.Errorf("%+v: read %q with %d skipped", c, got, skipped.Load())
+			}
+		})
+	}
+}
+
+// A writer keeps the renamed file until it is told to open the new one, which may take long.
+func TestARotatedFileChangesAfterTheTaskHasLeftIt(t *testing.T) {
+	for steps, want := range map[string]string{
+		"late settle":                   "late",
+		"late new":                      "late new",
+		"late settle late new":          "late late new",
+		"late settle rotate settle new": "late new",
+		"late rotate settle new":        "late new",
+		"rotate settle late new":        "late new",
+		"new settle late rotate new":    "new late new",
+		"late settle restart new":       "late new",
+		"backup settle new":             "new",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.log")
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			aged(t, name, "first\n", 0)
+			s.Poll(1)
+			var got []string
+			rotations := 0
+			for step := range strings.FieldsSeq("rotate settle " + steps + " settle") {
+				time.Sleep(time.Second)
+				switch step {
+				case "settle":
+					got = append(got, settled(s)...)
+				case "new":
+					aged(t, name, "new\n", 0)
+				case "late":
+					aged(t, fmt.Sprint(name, ".", rotations), "late\n", 0)
+				case "backup":
+					aged(t, name+".1.bak", "first\n", 0)
+				case "restart":
+					s.Commit()
+					s.Crash()
+				case "rotate":
+					os.Rename(name+".1", name+".2")
+					if err := os.Rename(name, name+".1"); err != nil {
+						t.Fatal(err)
+					}
+					rotations++
+					aged(t, name, "", 0)
+				}
+			}
+			if got := strings.Join(got, " "); got != want || skipped.Load() != 0 {
+				t.Errorf("%s: read %q with %d skipped, want %q", steps, got, skipped.Load(), want)
 			}
 		})
 	}

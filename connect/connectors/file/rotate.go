@@ -91,7 +91,7 @@ func (s *source) goOn(later []rotatedFile, placed bool, live *os.File) {
 		lost++
 	}
 	s.Skipped(max(lost, 1), rotation.Lost)
-	s.previous, s.place = s.place, place{}
+	s.endPlace()
 	s.enter(next, next != live)
 }
 
@@ -122,31 +122,44 @@ func (s *source) wasCopiedAndCut() bool {
 	return slices.ContainsFunc(s.filesSince(s.file), func(r rotatedFile) bool { return s.showsRotation(r, s.file) })
 }
 
-// enterUnreadCopy goes to the copy of the live file, if that was filled, copied and cut before a line of it was read.
-// Every text fits such a file, so only the times show the rotation.
-func (s *source) enterUnreadCopy() {
+// lookBack goes to a rotated file with unread lines, while nothing of the live file was read. That is the file before, if its
+// writer has added lines since the task left it. Or it is a copy of the live file, if that was filled, copied and cut.
+// Every text fits a file of which nothing was read, so only the times show such a rotation.
+func (s *source) lookBack() {
 	here, err := s.file.Stat()
-	if err != nil || here.ModTime().Equal(s.seen) {
+	if err != nil || here.ModTime().Equal(s.seen) && time.Since(s.looked) < gracePeriod {
+		return
+	}
+	files := s.filesSince(s.file)
+	if here, err = s.file.Stat(); err != nil { // it may have changed during the listing
 		return
 	}
 	since := s.seen
-	s.seen = here.ModTime()
+	if s.seen, s.looked = here.ModTime(), time.Now(); s.seen.Equal(since) {
+		s.unrelated = files
+	}
 	if there, err := os.Stat(s.name); err != nil || !os.SameFile(here, there) {
 		return
 	}
-	for _, r := range s.filesSince(s.file) {
-		if !r.info.ModTime().After(since) || s.isPrevious(r) || s.isCopy(r, s.file) {
+	for _, r := range files {
+		late := r.readable() && r.info.Size() > s.previous.pos && s.isPrevious(r)
+		fresh := r.info.ModTime().After(since) && !slices.ContainsFunc(s.unrelated, r.same)
+		if !late && (!fresh || s.isPrevious(r) || s.isCopy(r, s.file)) {
 			continue
 		}
 		s.buffer = s.buffer[:0]
 		if r.readable() {
 			if f, err := s.within.Open(r.name, os.O_RDONLY); err == nil {
-				s.leave()
+				if s.leave(); late {
+					s.place = s.previous
+				}
 				s.enter(f, true)
 				return
 			}
 		}
-		s.passOver(r)
+		if !late { // otherwise the next look tries again
+			s.passOver(r)
+		}
 	}
 }
 
@@ -252,6 +265,11 @@ type rotatedFile struct {
 	name    string
 	info    fs.FileInfo
 	infixed bool // it has a date before the extension, as in app-2024-01-31.log
+}
+
+// same reports whether two listings show one file without a change.
+func (r rotatedFile) same(other rotatedFile) bool {
+	return os.SameFile(r.info, other.info) && r.info.ModTime().Equal(other.info.ModTime())
 }
 
 func (r rotatedFile) packed() bool { return rotation.IsCompressed(r.name) }

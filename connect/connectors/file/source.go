@@ -55,13 +55,17 @@ type source struct {
 
 	file *os.File
 	place
-	previous place     // in the file before
-	seen     time.Time // of the last change of file that the task knows, while pos is 0
+	previous place     // in the last file before that had text
 	modified time.Time // of the file, when it was last read; zero: not known. No older file has its text
 	old      bool      // another file had the name already when file was opened
 	gone     time.Time // since when another file has the name
 	polled   time.Time // when the last Poll began
 	said     bool
+
+	// These fields serve while pos is 0.
+	seen      time.Time     // of the last change of file that the task knows
+	looked    time.Time     // when the rotated files were last listed
+	unrelated []rotatedFile // they were there before file changed, so none is its copy
 
 	buffer []byte // read at pos, not yet a whole line
 }
@@ -115,7 +119,7 @@ func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
 		}
 	}
 	if s.pos == 0 && !s.old {
-		s.enterUnreadCopy()
+		s.lookBack()
 	}
 	if info, err := s.file.Stat(); err == nil && info.Size() > s.pos+int64(len(s.buffer)) && !s.fits(s.file) {
 		s.leave() // it was cut, and has grown again since
@@ -237,11 +241,23 @@ func (s *source) rotated() ([]connect.SourceRecord, error) {
 		s.passOver(r)
 	}
 	s.leave()
-	s.previous, s.place = s.place, place{}
+	before := source{place: s.previous}
+	s.endPlace()
 	if next != nil {
 		s.enter(next, true)
+		if before.pos > 0 && before.inode == s.inode && before.fits(next) && before.tailIsIn(next) {
+			s.place = before.place // a late line has made the file before look newer
+		}
 	}
 	return nil, nil // the next Poll opens the file if nothing lies between
+}
+
+// endPlace sets the place to the beginning of another file.
+func (s *source) endPlace() {
+	if s.pos > 0 {
+		s.previous = s.place
+	}
+	s.place = place{}
 }
 
 // enter makes f the open file.
