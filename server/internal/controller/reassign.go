@@ -25,6 +25,8 @@ func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (c
 	}
 	response := &wire.AlterPartitionReassignmentsResponse{AllowReplicationFactorChange: r.AllowReplicationFactorChange}
 	var records []record
+	// A record says what differs from the image, so a second one for the same partition takes the place of the first.
+	places := make(map[kafka.TopicPartition]int)
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		answers := wire.AlterPartitionReassignmentsResponseResponses{Name: t.Name}
@@ -34,8 +36,13 @@ func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (c
 			if err != nil {
 				answer.ErrorCode, answer.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
 			}
-			if changed != nil {
-				records = append(records, *changed)
+			at := kafka.TopicPartition{Topic: t.Name, Partition: asked.PartitionIndex}
+			switch place, again := places[at]; {
+			case changed == nil:
+			case again:
+				records[place] = *changed
+			default:
+				places[at], records = len(records), append(records, *changed)
 			}
 			answers.Partitions = append(answers.Partitions, answer)
 		}
