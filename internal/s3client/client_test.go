@@ -219,3 +219,27 @@ func TestARefusalDoesNotRepeatTheSessionToken(t *testing.T) {
 		}
 	}
 }
+
+func TestAnErrorWithStatus200DoesNotRepeatTheSessionToken(t *testing.T) {
+	temporary := login
+	temporary.SessionToken = "IQoJb3Jp+Z2lu/X2Vj=="
+	answering := func(body string) *Client {
+		at, _ := serve(t, func(w http.ResponseWriter) {
+			io.WriteString(w, strings.ReplaceAll(body, "TOKEN", temporary.SessionToken))
+		})
+		return connect(t, Settings{Bucket: "bucket", Endpoint: at.String(), Login: temporary})
+	}
+	for _, body := range []string{
+		`<?xml version="1.0"?>  <Error><Code>InvalidToken</Code><Message>refused TOKEN</Message></Error>`,
+		"refused TOKEN",
+	} {
+		_, err := answering(body).CompleteMultipartUpload(t.Context(), "bucket", "key", "id", nil, minio.PutObjectOptions{})
+		if !strings.Contains(fmt.Sprint(err), "refused [hidden]") {
+			t.Errorf("%s: the error is %v", body, err)
+		}
+	}
+	client := answering("<InitiateMultipartUploadResult><UploadId>TOKEN</UploadId></InitiateMultipartUploadResult>")
+	if id, err := client.NewMultipartUpload(t.Context(), "bucket", "key", minio.PutObjectOptions{}); id != temporary.SessionToken {
+		t.Errorf("a result was changed: %q, %v", id, err)
+	}
+}

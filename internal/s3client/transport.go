@@ -1,7 +1,9 @@
 package s3client
 
 import (
+	"bytes"
 	"context"
+	"encoding/xml"
 	"io"
 	"net"
 	"net/http"
@@ -84,10 +86,22 @@ type hiding struct{ next http.RoundTripper }
 func (h hiding) RoundTrip(r *http.Request) (*http.Response, error) {
 	token := r.Header.Get("X-Amz-Security-Token")
 	answer, err := h.next.RoundTrip(r)
-	if err != nil || token == "" || answer.StatusCode < http.StatusMultipleChoices {
+	if err != nil || token == "" {
 		return answer, err
 	}
+	// S3 sends the status 200 before it completes an upload or a copy, and an error may follow. The answer to a GET is an object.
+	refused := answer.StatusCode >= http.StatusMultipleChoices
+	if !refused && r.Method != http.MethodPost && r.Header.Get("X-Amz-Copy-Source") == "" {
+		return answer, nil
+	}
 	body, err := io.ReadAll(io.LimitReader(answer.Body, errorMost))
+	if err == nil && !refused && isResult(body) {
+		answer.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(body), answer.Body), answer.Body}
+		return answer, nil
+	}
 	answer.Body.Close()
 	if err != nil {
 		return nil, err
@@ -104,4 +118,14 @@ func (h hiding) RoundTrip(r *http.Request) (*http.Response, error) {
 	text := redact.Replace(string(body), known)
 	answer.Body, answer.ContentLength = io.NopCloser(strings.NewReader(text)), int64(len(text))
 	return answer, nil
+}
+
+// isResult reports whether a body begins as XML that is not an error. Such a body must stay as it is, since it has ids.
+func isResult(body []byte) bool {
+	for decoder := xml.NewDecoder(bytes.NewReader(body)); ; {
+		token, err := decoder.Token()
+		if root, is := token.(xml.StartElement); is || err != nil {
+			return is && root.Name.Local != "Error"
+		}
+	}
 }
