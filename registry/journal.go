@@ -24,9 +24,6 @@ const (
 	maxIDsHeader = "millrace-max-ids"
 )
 
-// recordMost is how large a record of the topic may be: a schema of format.MaxText, escaped.
-const recordMost = 12 << 20
-
 // journal is the topic, read to its end all the time.
 type journal struct {
 	client    *kgo.Client
@@ -61,7 +58,7 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 	}
 	options := append([]kgo.Opt{
 		kgo.FetchMaxWait(5 * time.Second), kgo.FetchMaxBytes(16 << 20), kgo.FetchMaxPartitionBytes(4 << 20), kgo.MaxConcurrentFetches(1),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(recordMost),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(state.RecordMost),
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.AllowIdempotentProduceCancellation(), // a write ends in time while brokers are away; the next term fences its records
 	}, cfg.Kafka...)
@@ -103,7 +100,7 @@ func prepare(ctx context.Context, cfg *Config) (clusterID string, err error) {
 		if factor == 0 {
 			factor = min(3, max(1, len(metadata.Brokers)))
 		}
-		compact, most := "compact", fmt.Sprint(recordMost)
+		compact, most := "compact", fmt.Sprint(state.RecordMost)
 		_, err := admin.CreateTopic(ctx, 1, int16(factor), map[string]*string{"cleanup.policy": &compact, "max.message.bytes": &most}, cfg.Topic)
 		if errors.Is(err, kerr.TopicAlreadyExists) { // another instance was faster
 			err = nil

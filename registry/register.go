@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -205,6 +206,9 @@ func (r *Registry) judge(ctx context.Context, s *state.Snapshot, subject string,
 		if !v.Deleted {
 			earlier = append(earlier, v)
 		}
+	}
+	if last := s.LastSkipped(subject, math.MaxInt); last != nil {
+		next = max(next, last.Version+1)
 	}
 	schema := request.Schema
 	if !importing {

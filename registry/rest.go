@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/jsoncount"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
@@ -217,6 +218,9 @@ func readBody(w http.ResponseWriter, request *http.Request) ([]byte, error) {
 	}
 	if err != nil {
 		return nil, errBadRequest.with("the request was not read to its end: %v", err)
+	}
+	if elements, members := jsoncount.Of(body); elements+members > jsoncount.StoredMost {
+		return nil, errTooLarge.with("the request has %d JSON values; %d are allowed", elements+members, jsoncount.StoredMost)
 	}
 	if !front.ReserveJSON(request.Context(), body) {
 		return nil, errorCode(http.StatusServiceUnavailable).with("no memory is left for the lists of this request; try again soon")

@@ -78,6 +78,9 @@ func (c *call) found() (*state.Version, error) {
 	if v := c.find(id); v != nil {
 		return v, nil
 	}
+	if skipped := c.s.SkippedByID(state.Context(state.Normal(c.URL.Query().Get("subject"))), id); skipped != nil {
+		return nil, unreadable(skipped)
+	}
 	return nil, errSchemaNotFound.with("Schema %d not found", id)
 }
 

@@ -161,13 +161,20 @@ func (c *call) named(deleted bool) (*state.Version, error) {
 		}
 		return nil
 	})
-	switch {
+	switch skipped := c.s.LastSkipped(c.subject, version); {
 	case v != nil:
 		return v, nil
+	case skipped != nil && skipped.Version == version:
+		return nil, unreadable(skipped)
 	case !c.s.Has(c.subject, deleted):
 		return nil, subjectNotFound(c.subject)
 	}
 	return nil, versionNotFound(version)
+}
+
+// unreadable has no status of 500, after which clients would try again.
+func unreadable(k *state.Skipped) *apiError {
+	return errInvalidSchema.with("Version %d of subject %s is stored, but cannot be read: %v", k.Version, k.Subject, k.Cause)
 }
 
 func (r *Registry) schemaByVersion(c *call) (any, error) {

@@ -107,9 +107,9 @@ func (m *Machine) Apply(r Record) error {
 	if !m.admit(r.Leader) {
 		return fmt.Errorf("the record %s: %w", r.Key, ErrFenced)
 	}
-	err := jsoncount.CheckStored(r.Value, r.MaxIDs)
+	err := checkSize(r)
 	if err != nil {
-		m.passOver(key, r.Value)
+		m.passOver(key, r.Value, err)
 		return fmt.Errorf("the record %.200s: %w", r.Key, err)
 	}
 	switch key.KeyType {
@@ -140,23 +140,40 @@ func (m *Machine) Apply(r Record) error {
 		return nil
 	}
 	if err != nil {
-		m.passOver(key, r.Value)
+		m.passOver(key, r.Value, err)
 		return fmt.Errorf("the record %s: %w", r.Key, err)
 	}
 	m.remember(key, r)
 	return nil
 }
 
+// RecordMost is how large a record is that the registry writes: a schema of format.MaxText, escaped.
+const RecordMost = 12 << 20
+
+// checkSize refuses a record that takes too much memory to decode. It admits all that a release has written, whatever the number of
+// values: lists and maps of texts take memory in proportion to their bytes, and a written rule or reference has over 24 bytes.
+func checkSize(r Record) error {
+	structs, _ := jsoncount.Of(r.Value, "tags", "properties", "sensitive", "params")
+	if len(r.Value) <= RecordMost && structs <= jsoncount.StoredMost {
+		return jsoncount.CheckStored(r.MaxIDs)
+	}
+	return jsoncount.CheckStored(r.Value, r.MaxIDs)
+}
+
 // passOver counts a record that cannot be read. The id of its schema stays taken: messages may carry that id, and another schema
-// under it would decode them wrongly.
-func (m *Machine) passOver(key recordKey, value []byte) {
+// under it would decode them wrongly. So does its version: after another record with its key, compaction would remove it.
+func (m *Machine) passOver(key recordKey, value []byte, cause error) {
 	m.Passed["unreadable"]++
+	if key.KeyType != "SCHEMA" {
+		return
+	}
 	var only struct {
 		ID int `json:"id"`
 	}
-	if key.KeyType == "SCHEMA" && json.Unmarshal(value, &only) == nil {
+	if json.Unmarshal(value, &only) == nil {
 		m.raise(Context(key.Subject), only.ID)
 	}
+	m.now.skipped.ReplaceOrInsert(&Skipped{Subject: key.Subject, Version: key.Version, ID: only.ID, Cause: cause})
 }
 
 // remember keeps the bytes of keys that we would write in another way.
@@ -180,6 +197,7 @@ func (m *Machine) remember(key recordKey, r Record) {
 
 func (m *Machine) schema(key recordKey, r Record) error {
 	old := m.now.Version(key.Subject, key.Version)
+	m.now.skipped.Delete(&Skipped{Subject: key.Subject, Version: key.Version})
 	if r.Value == nil {
 		if old != nil {
 			m.forget(old)

@@ -23,9 +23,18 @@ type Version struct {
 	Deleted bool
 }
 
+// Skipped is a version whose record cannot be read.
+type Skipped struct {
+	Subject string
+	Version int
+	ID      int // 0 if it cannot be read either
+	Cause   error
+}
+
 // Snapshot is what the registry knew at a moment.
 type Snapshot struct {
 	versions   *btree.BTreeG[*Version]  // by subject and version
+	skipped    *btree.BTreeG[*Skipped]  // likewise
 	ids        *btree.BTreeG[use]       // the subjects of an id
 	hashes     *btree.BTreeG[hashed]    // the id of a content
 	references *btree.BTreeG[reference] // which ids refer to a version
@@ -75,6 +84,9 @@ func newSnapshot() *Snapshot {
 		versions: btree.NewG(degree, func(a, b *Version) bool {
 			return cmp.Or(strings.Compare(a.Subject, b.Subject), a.Version-b.Version) < 0
 		}),
+		skipped: btree.NewG(degree, func(a, b *Skipped) bool {
+			return cmp.Or(strings.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version)) < 0
+		}),
 		ids: btree.NewG(degree, func(a, b use) bool {
 			return cmp.Or(strings.Compare(a.context, b.context), a.id-b.id, strings.Compare(a.subject, b.subject)) < 0
 		}),
@@ -93,7 +105,8 @@ func newSnapshot() *Snapshot {
 
 // clone costs the same however much is known: the trees are copied as they are written to.
 func (s *Snapshot) clone() *Snapshot {
-	return &Snapshot{s.versions.Clone(), s.ids.Clone(), s.hashes.Clone(), s.references.Clone(), s.configs.Clone(), s.modes.Clone(), s.contexts.Clone(), s.maxIDs, nil}
+	return &Snapshot{s.versions.Clone(), s.skipped.Clone(), s.ids.Clone(), s.hashes.Clone(), s.references.Clone(),
+		s.configs.Clone(), s.modes.Clone(), s.contexts.Clone(), s.maxIDs, nil}
 }
 
 // Version returns a version of a subject, also a deleted one; nil for none.
@@ -132,6 +145,29 @@ func (s *Snapshot) Latest(subject string) *Version {
 	})
 	s.reads.add(func(other *Snapshot) bool { return other.Latest(subject) == latest })
 	return latest
+}
+
+// LastSkipped returns the last skipped version of a subject whose number is at most upTo; nil for none.
+func (s *Snapshot) LastSkipped(subject string, upTo int) (last *Skipped) {
+	s.skipped.DescendLessOrEqual(&Skipped{Subject: subject, Version: upTo}, func(k *Skipped) bool {
+		if k.Subject == subject {
+			last = k
+		}
+		return false
+	})
+	s.reads.add(func(other *Snapshot) bool { return other.LastSkipped(subject, upTo) == last })
+	return last
+}
+
+// SkippedByID returns a skipped version that has an id; nil for none.
+func (s *Snapshot) SkippedByID(context string, id int) (found *Skipped) {
+	s.skipped.Ascend(func(k *Skipped) bool {
+		if k.ID == id && id != 0 && Context(k.Subject) == context {
+			found = k
+		}
+		return found == nil
+	})
+	return found
 }
 
 // Has reports whether a subject has a version, or whether any subject in a context has one; deleted ones count if

@@ -21,7 +21,7 @@ func TestARecordWithTooManyValuesIsNotDecoded(t *testing.T) {
 
 func TestTheIDOfASkippedSchemaStaysTaken(t *testing.T) {
 	for name, metadata := range map[string]string{
-		"too many values": `{"sensitive":[` + strings.Repeat(`"",`, jsoncount.StoredMost) + `""]}`,
+		"too many values": `{"sensitive":[` + strings.Repeat(`"",`, RecordMost/3) + `""]}`,
 		"another form":    `{"sensitive":true}`,
 	} {
 		m := NewMachine()
@@ -29,5 +29,28 @@ func TestTheIDOfASkippedSchemaStaysTaken(t *testing.T) {
 		if highest := m.Snapshot().maxIDs[Context(":.c:s")]; err == nil || highest != 7 {
 			t.Errorf("%s: the highest id is %d, and the error %v", name, highest, err)
 		}
+	}
+}
+
+func TestWhatAReleaseHasWrittenIsReadWhole(t *testing.T) {
+	const n = jsoncount.StoredMost
+	m := NewMachine()
+	metadata := `{"sensitive":[` + strings.Repeat(`"a",`, n) + `"z"]}`
+	rules := `{"domainRules":[` + strings.Repeat(`{"name":"a","disabled":false},`, n/3) + `{"name":"z","disabled":false}]}`
+	for _, r := range []Record{
+		{Key: keyOf("SCHEMA", "s", 1), Value: []byte(`{"id":1,"metadata":` + metadata + `}`)},
+		{Key: keyOf("SCHEMA", "s", 2), Value: []byte(`{"id":2,"ruleSet":` + rules + `}`)},
+		{Key: keyOf("CONFIG", "s", 0), Value: []byte(`{"compatibilityLevel":"FULL","defaultMetadata":` + metadata + `}`)},
+	} {
+		if err := m.Apply(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := m.Snapshot()
+	if len(s.Version("s", 1).Metadata.Sensitive) != n+1 || len(s.Version("s", 2).RuleSet.DomainRules) != n/3+1 {
+		t.Error("a list is cut")
+	}
+	if err := m.Apply(s.Version("s", 1).Record()); err != nil { // a deletion writes it again
+		t.Error(err)
 	}
 }
