@@ -83,6 +83,8 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/api", "server/internal/listener"}: true,
 	{"server", "server/offline"}:                        true,
 	{"config", "internal/javaregex"}:                    true, // for allowlist.pattern
+	{"config", "internal/smallfile"}:                    true,
+	{"internal/jaas", "internal/smallfile"}:             true,
 	{"internal/javaregex", "internal/work"}:             true,
 	{"internal/work", "internal/amount"}:                true,
 	{"kafkatest", "server"}:                             true,
@@ -150,7 +152,7 @@ var libraries = map[string][]string{
 	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},
 	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/apply/manifest"},
 	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines"},
-	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener"},
+	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener", "internal/smallfile"},
 	"github.com/twmb/franz-go":                 franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // A value, such as a password, may come from outside the properties (KIP-297, KIP-421):
@@ -179,7 +180,7 @@ func Below(roots []string, path string) bool {
 }
 
 func fromFile(path, key string) (string, error) {
-	f, err := os.Open(path)
+	f, err := smallfile.Open(path)
 	if err != nil {
 		return "", unreadable(path, err)
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 const (
@@ -46,6 +48,9 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 	var from credentials.Provider
 	switch {
 	case l.File != "" || l.Profile != "":
+		if err := checkFile(l.File); err != nil {
+			return nil, err
+		}
 		from = &credentials.FileAWSCredentials{Filename: l.File, Profile: l.Profile}
 	case l.Provider != Local:
 		return l.Provider.role()
@@ -63,6 +68,19 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 		return nil, err
 	}
 	return keys, nil
+}
+
+// checkFile refuses a file that the library would read without an end. The library reports a missing one.
+func checkFile(path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil
+	case info.Mode()&os.ModeNamedPipe != 0:
+		return fmt.Errorf("%s is a pipe; the credentials are read again and again, so put them into a file", path)
+	}
+	_, err = smallfile.Read(path)
+	return err
 }
 
 // renewed is a provider whose key expires after renewal.

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // Option is the option of the JVM that names the file.
@@ -64,7 +66,7 @@ func (p Properties) File() (File, error) {
 	if path == "" {
 		return File{}, nil
 	}
-	f, err := os.Open(path)
+	f, err := smallfile.Open(path)
 	if err != nil {
 		return File{}, fmt.Errorf("the JAAS file: %w", err)
 	}

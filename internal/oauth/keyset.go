@@ -8,13 +8,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/millrace-io/millrace/internal/smallfile"
 )
 
 // KeySet is a JSON Web Key Set, read when it is needed.
@@ -124,7 +125,7 @@ const keySetMax = 1 << 20
 func (s *KeySet) load(ctx context.Context) (keys webKeys, err error) {
 	var from io.ReadCloser
 	if s.from.Scheme == "file" {
-		from, err = os.Open(s.from.Path)
+		from, err = smallfile.Open(s.from.Path)
 	} else {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()

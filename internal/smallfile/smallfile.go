@@ -1,23 +1,36 @@
-// Package smallfile reads a file that a setting names, such as a key or a token. A wrong path must not use up the memory of the process.
+// Package smallfile reads a file that a setting names, such as a key or a token. A wrong path must not use up the memory of the process,
+// or block it.
 package smallfile
 
 import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 )
 
 // most is the size of the largest file that is read.
 const most = 16 << 20
 
+// writerWait is how long a named pipe may be without a writer.
+const writerWait = 5 * time.Second
+
+// Open is os.Open for a caller that has its own limit. It refuses a pipe that gets no writer.
+func Open(path string) (io.ReadCloser, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		return openPipe(path, writerWait)
+	}
+	return os.Open(path)
+}
+
 // Read is os.ReadFile for a file of at most 16 MiB. The limit also holds for a device or a pipe, which has no size.
 func Read(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	f, err := Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err != nil || info.Size() <= most {
+	if info, err := os.Stat(path); err != nil || info.Size() <= most {
 		if content, err := io.ReadAll(io.LimitReader(f, most+1)); err != nil || len(content) <= most {
 			return content, err
 		}
