@@ -193,3 +193,15 @@ func TestAMessageRepeatsNoEncodedLogin(t *testing.T) {
 		}
 	}
 }
+
+func TestAMessageRepeatsNoEncodedLoginOfItsConfiguration(t *testing.T) {
+	for _, config := range []map[string]string{
+		{"value.converter.basic.auth.user.info": "u:green-tea"},
+		{"connection.username": "u", "connection.password": "green-tea"},
+		{"connection.url": "http://a:9200,http://u:green-tea@b:9200"},
+	} {
+		if got := Text("refused dTpncmVlbi10ZWE=", Secrets(config)...); !strings.HasPrefix(got, "refused [hidden]") {
+			t.Errorf("%v: %s", config, got)
+		}
+	}
+}

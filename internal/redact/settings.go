@@ -2,6 +2,7 @@ package redact
 
 import (
 	"cmp"
+	"encoding/base64"
 	"net/url"
 	"regexp"
 	"slices"
@@ -100,6 +101,11 @@ func Replace(text string, known []Secret) string {
 func Secrets(config map[string]string) (all []Secret) {
 	const shortest = 8
 	for name, value := range config {
+		for _, login := range loginsOf(config, name) {
+			if len(login) >= shortest {
+				all = append(all, Secret{base64.RawStdEncoding.EncodeToString([]byte(login)), Hidden})
+			}
+		}
 		for _, part := range secretsOf(name, strings.TrimSpace(value)) {
 			if len(part) >= shortest && !reference.MatchString(part) {
 				for _, form := range Forms(part) {
@@ -110,6 +116,28 @@ func Secrets(config map[string]string) (all []Secret) {
 	}
 	slices.SortFunc(all, func(a, b Secret) int { return strings.Compare(a.Value, b.Value) })
 	return slices.Compact(all)
+}
+
+// loginsOf returns the forms NAME:PASSWORD of a setting. A server gets them in base64, and may repeat that without the word Basic.
+func loginsOf(config map[string]string, name string) (logins []string) {
+	value := strings.TrimSpace(config[name])
+	if prefix, is := strings.CutSuffix(name, "password"); is {
+		for _, key := range []string{"user", "username"} {
+			if user := strings.TrimSpace(config[prefix+key]); user != "" {
+				logins = append(logins, user+":"+value)
+			}
+		}
+	} else if strings.HasSuffix(name, "user.info") {
+		logins = append(logins, value)
+	} else if addressName.MatchString(name) {
+		for one := range strings.SplitSeq(value, ",") {
+			if u, err := url.Parse(strings.TrimSpace(one)); err == nil && u.User != nil {
+				password, _ := u.User.Password()
+				logins = append(logins, u.User.Username()+":"+password)
+			}
+		}
+	}
+	return logins
 }
 
 func secretsOf(name, value string) (parts []string) {
