@@ -26,6 +26,10 @@ func (d Directories) Check(name string) error {
 // Open opens a file. One that a symbolic link or a .. has outside the directories is an error, also when the link was changed a moment ago.
 func (d Directories) Open(name string, flag int) (*os.File, error) {
 	const mode = 0o644
+	// Opening a pipe would wait for a writer, and the task could not stop. Sources read by position, which a pipe does not have.
+	if info, err := os.Stat(name); flag == os.O_RDONLY && err == nil && info.Mode()&os.ModeNamedPipe != 0 && d.Check(name) == nil {
+		return nil, fmt.Errorf("%s is a pipe, not a regular file", name)
+	}
 	if len(d) == 0 {
 		return os.OpenFile(name, flag, mode)
 	}
