@@ -48,7 +48,9 @@ const (
 	sawSameTime        // two different strings of records that are equal as times
 	sawClockAndInstant // the result of at time zone, and a time that has a zone
 	sawZoneAbbreviation
-	sawCarry // a field of an interval whose origin is fromCarry
+	sawCarry        // a field of an interval whose origin is fromCarry
+	sawDateAndClock // a date, and a constant in quotes with a time of day
+	sawOffset       // a constant in quotes with an offset, cast to a type without a zone
 )
 
 // comparer returns the comparer of an expression.
@@ -82,6 +84,8 @@ func (c *comparer) compare(a, b *Value) (int, error) {
 		return c.compareTexts(a, b)
 	case a.origin == fromZone && zoned(b), b.origin == fromZone && zoned(a):
 		c.seen |= sawClockAndInstant
+	case c.seen&sawDateAndClock == 0 && (dateAndClock(a, b) || dateAndClock(b, a)):
+		c.seen |= sawDateAndClock
 	}
 	if c.at.Kind != Null {
 		b = &c.at
@@ -107,6 +111,25 @@ func zoned(v *Value) bool {
 		return timeShaped(v.s) && strings.ContainsAny(v.s[len("2006-01-02"):], "ZU+-") // U as in UTC
 	}
 	return v.Kind == Time && v.origin == 0 || v.Kind.Numeric()
+}
+
+// dateAndClock reports whether a date meets a constant in quotes that is not midnight in UTC. PostgreSQL reads only its date.
+func dateAndClock(date, quoted *Value) bool {
+	if date.Kind != Date || quoted.origin != fromQuotes || len(quoted.s) <= len("2006-01-02") {
+		return false
+	}
+	t, isTime := TimeOf(quoted.s)
+	return isTime && (t.UnixMicro()%day != 0 || quotedWithOffset(quoted))
+}
+
+// quotedWithOffset reports whether a constant in quotes is a time with another offset than that of UTC.
+func quotedWithOffset(v *Value) bool {
+	if v.origin != fromQuotes {
+		return false
+	}
+	t, _ := TimeOf(v.s)
+	_, offset := t.Zone()
+	return offset != 0
 }
 
 func structured(s string) bool { return s != "" && (s[0] == '{' || s[0] == '[') }
@@ -248,6 +271,11 @@ func (c *comparer) note() string {
 	case saw(sawCarry):
 		return note("24 hours of an interval count as a day here, while PostgreSQL keeps days and hours apart. " +
 			"extract(epoch from …) / 3600 gives all its hours.")
+	case saw(sawDateAndClock):
+		return note("a date counts as its midnight in UTC, while PostgreSQL drops the time of day of the constant. " +
+			"Write the constant as a date, or with timestamptz before it.")
+	case saw(sawOffset):
+		return note("the constant was converted to UTC, while PostgreSQL ignores its offset. Write timestamptz before it.")
 	case saw(sawSameTime):
 		return note(sameTimeNote)
 	case c.purpose == forEquality && saw(sawAlike):

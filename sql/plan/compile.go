@@ -90,7 +90,7 @@ func (s scope) computed(e *syntax.Expr) node {
 		n.number = typeNumeric
 		return n
 	case syntax.String:
-		return constant(untyped(e.Text))
+		return constant(Value{Kind: Text, untyped: true, origin: fromQuotes, s: e.Text})
 	case syntax.Constant:
 		if e.Text == "null" {
 			return constant(Value{})
@@ -233,7 +233,11 @@ func (s scope) cast(e *syntax.Expr) node {
 		s.fail(e, "there is no type %s; the types are text, int, bigint, numeric, double precision, boolean, "+
 			"timestamp, date, time, interval and json", e.Text)
 	case len(e.Args) == 1 && (e.Text == "date" || strings.HasPrefix(e.Text, "time")):
-		return s.strict(e, s.all(e.Args), s.takingTime(e, 0, func(v []Value) (Value, error) { return to(v[0]) }))
+		f := s.takingTime(e, 0, func(v []Value) (Value, error) { return to(v[0]) })
+		if e.Text != "timestamptz" {
+			f = s.watching(e, sawOffset, func(v []Value) bool { return quotedWithOffset(&v[0]) }, f)
+		}
+		return s.strict(e, s.all(e.Args), f)
 	case len(e.Args) == 1:
 		return s.strict(e, s.all(e.Args), func(v []Value) (Value, error) { return to(v[0]) })
 	case e.Text != "numeric" && e.Text != "decimal" || len(e.Args) > 3:

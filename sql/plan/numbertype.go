@@ -67,13 +67,28 @@ func (n node) widened() node {
 	eval := n.eval
 	n.eval = func(row []Value) (Value, error) {
 		v, err := eval(row)
-		if v.Kind == Int {
-			v.Kind = Decimal
-		}
-		return v, err
+		return v.widened(), err
 	}
-	if n.constant.Kind == Int {
-		n.constant.Kind = Decimal
-	}
+	n.constant = n.constant.widened()
 	return n
+}
+
+// widened returns a value that a division does not take as an integer.
+func (v Value) widened() Value {
+	if v.Kind == Int {
+		v.Kind = Decimal
+	} else if v.origin == fromQuotes {
+		v.origin = 0
+	}
+	return v
+}
+
+// asOperand is asNumber for arithmetic. PostgreSQL gives a constant in quotes the type of the other operand, so 7 / '2' is 3.
+// Beside a numeric, an integer is computed as a numeric.
+func asOperand(v Value) (Value, error) {
+	n, err := asNumber(v)
+	if v.origin == fromQuotes && n.Kind == Decimal && n.scale == 0 {
+		n.Kind = Int
+	}
+	return n, err
 }

@@ -274,14 +274,15 @@ func textFromJSON(json string) Value {
 // sum is + or - of two operands. It watches a number that is taken as a time.
 func (s scope) sum(e *syntax.Expr, args []node) node {
 	watch := s.watchTime(e)
-	return s.strict(e, args, func(v []Value) (Value, error) {
+	dropsClock := func(v []Value) bool { return dateAndClock(&v[0], &v[1]) || dateAndClock(&v[1], &v[0]) }
+	return s.strict(e, args, s.watching(e, sawDateAndClock, dropsClock, func(v []Value) (Value, error) {
 		for i := range v {
 			if other := v[1-i].Kind; other == Time || other == Interval {
 				watch(&v[i])
 			}
 		}
 		return arithmetic(e.Text[0], v[0], v[1])
-	})
+	}))
 }
 
 func power(v []Value) (Value, error) { return finite(math.Pow(v[0].float(), v[1].float())) }
@@ -293,10 +294,10 @@ func arithmetic(op byte, a, b Value) (_ Value, err error) {
 	}
 	switch timed := func(v Value) bool { return v.Kind.instant() || v.Kind == Interval }; {
 	case !timed(a) && !timed(b):
-		if a, err = asNumber(a); err != nil {
+		if a, err = asOperand(a); err != nil {
 			return Value{}, err
 		}
-		if b, err = asNumber(b); err != nil {
+		if b, err = asOperand(b); err != nil {
 			return Value{}, err
 		}
 		return calculate(op, a, b)
@@ -323,10 +324,10 @@ func addTimes(a, b Value, sign int64) (Value, error) {
 			by.origin = fromClock
 		}
 		b = by
-	} else if a.Kind == Date && b.untyped && len(b.s) == len(time.DateOnly) {
-		if t, ok := TimeOf(b.s); ok {
-			b = Value{Kind: Date, n: t.UnixMicro()}
-		}
+	} else if a.Kind == Date {
+		b = besideDate(b)
+	} else if b.Kind == Date {
+		a = besideDate(a)
 	}
 	switch {
 	case a.Kind == Interval && b.Kind == Interval:
@@ -356,6 +357,16 @@ func addTimes(a, b Value, sign int64) (Value, error) {
 	}
 	to, err := asTime(b)
 	return Value{Kind: Interval, n: from.n - to.n}, err
+}
+
+// besideDate makes a date of a text that has no type and is a date.
+func besideDate(v Value) Value {
+	if v.untyped && len(v.s) == len(time.DateOnly) {
+		if t, ok := TimeOf(v.s); ok {
+			return Value{Kind: Date, n: t.UnixMicro()}
+		}
+	}
+	return v
 }
 
 func scaleInterval(op byte, a, b Value) (Value, error) {

@@ -65,6 +65,7 @@ const (
 	fromClock                       // the result of ::time: with an interval added, it starts again at midnight
 	fromCarry                       // an interval that PostgreSQL divides otherwise into days and hours, such as 36 hours
 	fromJSONNull                    // a null that is written in JSON: jsonb_typeof tells it from a missing field
+	fromQuotes                      // a constant in quotes: beside an integer, its digits are an integer
 )
 
 // ValueSize is the memory of a Value in bytes, without what it points to.

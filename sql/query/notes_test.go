@@ -128,6 +128,30 @@ func TestIntervalsAndZonesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
 	m.refuses("select substring(e from '20') from t", "regexp_replace takes a pattern")
 }
 
+// The answers without a note are those of PostgreSQL.
+func TestConstantsInQuotesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
+	m := start(t)
+	m.write("t", `{"n":7,"none":null,"e":"2026-07-01T20:00:00Z"}`)
+	const clock, offset = "drops the time of day", "ignores its offset"
+	m.answers(
+		noted{"select 7 / '2', '7' / 2, (7 + '1') / 3, mod('7', 4) / 2, greatest(1, '7') / 2", "[[3 3 2 1 3]]", ""},
+		noted{"select 7.0 / '2', abs('7') / 2, '7'::numeric / 2, greatest(1.0, '7') / 2", "[[3.5 3.5 3.5 3.5]]", ""},
+		noted{"select n / '2', coalesce(none, '7') / 2, (value->>'n') / '2' from t", "[[3.5 3.5 3.5]]", ""},
+		noted{"select count(*) / '2' from t", "[[0]]", ""},
+		noted{"select count(*) from t where e::date = '2026-07-01T20:00:00Z'", "[[0]]", clock},
+		noted{"select count(*) from t where '2026-07-01 10:00' <= date(e)", "[[0]]", clock},
+		noted{"select count(*) from t where e::date in ('2026-07-05', '2026-07-01 00:00+02')", "[[0]]", clock},
+		noted{"select date '2026-07-02' - '2026-07-01 10:00'", "[[14:00:00]]", clock},
+		noted{"select e::date = '2026-07-01 00:00', e::date < timestamptz '2026-07-01 10:00+02' from t", "[[true true]]", ""},
+		noted{"select ('2026-07-08' - e::date) / 2 from t", "[[3]]", ""},
+		noted{"select date '2026-07-01T23:30:00-05:00'", "[[2026-07-02]]", offset},
+		noted{"select timestamp '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", offset},
+		noted{"select interval '1.5' second, interval '2.0' day", "[[00:00:01.5 2 days]]", ""},
+	)
+	m.refuses("select interval '1.5' day", "takes a whole number")
+	m.refuses("select interval '90 minutes' hour", "takes a whole number")
+}
+
 func TestTheTypeOfJSONNullIsNull(t *testing.T) {
 	m := start(t)
 	m.write("t", `{"n":null,"l":[null]}`, `{"l":[1]}`)

@@ -288,9 +288,15 @@ func (p *parser) named(t token) *Expr {
 func (p *parser) typed(kind token) *Expr {
 	text := p.next().text
 	if kind.word == "interval" {
-		switch strings.TrimSuffix(p.token.word, "s") {
+		switch unit := strings.TrimSuffix(p.token.word, "s"); unit {
 		case "second", "minute", "hour", "day", "month", "year":
-			if strings.Trim(text, "+-.0123456789 ") == "" {
+			number := strings.Trim(text, "+-.0123456789 ") == ""
+			_, fraction, _ := strings.Cut(text, ".")
+			// PostgreSQL drops all that is smaller than a unit behind the quotes. It takes a plural for an alias.
+			if unit == p.token.word && unit != "second" && (!number || strings.Trim(fraction, "0 ") != "") {
+				p.fail(p.token.at, "a unit behind the quotes takes a whole number; put it inside, as in interval '1.5 days'")
+			}
+			if number {
 				text += " " + p.next().word
 			}
 		}
