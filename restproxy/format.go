@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/millrace-io/millrace/internal/avrojson"
 )
 
 // format is how keys and values of records are written in JSON.
@@ -93,11 +95,7 @@ func rawJSON(data []byte) (any, error) {
 // unquote reads a JSON string. One with half a surrogate pair is no text, and would be changed.
 func unquote(data []byte) (string, bool) {
 	var s string
-	if data[0] != '"' || json.Unmarshal(data, &s) != nil {
-		return "", false
-	}
-	const replacement = "\uFFFD"
-	if n := strings.Count(s, replacement); n > 0 && n > bytes.Count(data, []byte(replacement))+bytes.Count(bytes.ToLower(data), []byte(`\ufffd`)) {
+	if data[0] != '"' || avrojson.HasHalfPair(data) || json.Unmarshal(data, &s) != nil {
 		return "", false
 	}
 	return s, true

@@ -9,10 +9,12 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"reflect"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/millrace-io/millrace/internal/avrojson"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -344,6 +346,9 @@ func decodeJSON(text []byte, into any) error {
 		if _, err := d.Token(); err != io.EOF {
 			return badRequest("the request has data after its JSON.")
 		}
+		if avrojson.HasHalfPair(text) && hasReplacement(reflect.ValueOf(into)) {
+			return errBadRequest.with("The request cannot be read: %v.", avrojson.ErrHalfPair)
+		}
 		return nil
 	}
 	if told, ok := errors.AsType[*apiError](err); ok {
@@ -356,6 +361,30 @@ func decodeJSON(text []byte, into any) error {
 		return errBadRequest.with("The request is not valid JSON: %v, at byte %d.", syntax, syntax.Offset)
 	}
 	return errBadRequest.with("The request cannot be read: %s.", strings.TrimPrefix(err.Error(), "json: "))
+}
+
+// hasReplacement reports whether a string of a decoded request has U+FFFD, which package json reads for half a surrogate pair.
+// It skips keys and values: their format decides, and JSON keeps the escape.
+func hasReplacement(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.String:
+		return strings.ContainsRune(v.String(), utf8.RuneError)
+	case reflect.Pointer:
+		return hasReplacement(v.Elem())
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if hasReplacement(v.Field(i)) {
+				return true
+			}
+		}
+	case reflect.Slice:
+		for i := 0; v.Type() != reflect.TypeFor[json.RawMessage]() && i < v.Len(); i++ {
+			if hasReplacement(v.Index(i)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // number reads a part of the path that is a number. Paths with others do not exist.

@@ -261,6 +261,10 @@ func TestSchemas(t *testing.T) {
 		}
 		p.expect("POST", topic, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"value":%s},{"value":null}]}`, found.ID, f.record), `200 .*"offset":1,.*"offset":2,.*`)
 		p.expect("POST", topic, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"value":%s}]}`, found.ID, f.wrong), `400 .*`)
+		if f.name != "jsonschema" { // which keeps the escape
+			half := strings.Replace(f.record, "ada", `M\udcfcller`, 1)
+			p.expect("POST", topic, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"value":%s}]}`, found.ID, half), `400 .*`)
+		}
 		p.exactly("POST", topic, kind, `{"records":[{"value":1}]}`, `422 {"error_code":42202,"message":"Request includes values but does not include value schema"}`)
 		p.exactly("POST", topic, kind, `{"records":[{"key":1}]}`, `422 {"error_code":42201,"message":"Request includes keys but does not include key schema"}`)
 		p.expect("POST", topic, kind, `{"value_schema_id":999,"records":[{"value":1}]}`, `422 \{"error_code":42207,"message":"Error serializing message. Error when fetching schema by id. schemaId = 999.*`)

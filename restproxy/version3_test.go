@@ -158,6 +158,17 @@ func TestBatchOfRecords(t *testing.T) {
 	p.exactly("POST", batch, v3, `{"entries":[{"id":"1"},{"id":"2"},{"id":"3"},{"id":"4"}]}`, `422 {"error_code":42208,"message":"Too many entries in batch."}`)
 }
 
+func TestHalfASurrogatePairIsKeptOrRefused(t *testing.T) {
+	p := start(t, nil)
+	p.cluster.CreateTopic("t", 1)
+	records := p.clusterPath() + "/topics/t/records"
+	p.expect("POST", records, v3, `{"headers":[{"name":"M\udcfcller"}]}`, `200 \{"error_code":400,.*other half.*`)
+	p.expect("POST", records+":batch", v3, `{"entries":[{"id":"1","headers":[{"name":"\ud83d"}]}]}`, `400 .*other half.*`)
+	p.expect("POST", records, v3, `{"value":{"type":"STRING","data":"\\ufffd\udcfc"}}`, `200 \{"error_code":400,.*`)
+	p.expect("POST", records, v3, `{"headers":[{"name":"\ud83d\ude00"}],"value":{"type":"JSON","data":"\udcfc"}}`,
+		`200 \{"error_code":200,.*"offset":0,.*"size":8.*`)
+}
+
 func TestLimits(t *testing.T) {
 	p := start(t, func(c *restproxy.Config) { c.Limits.Body, c.Limits.Records, c.Limits.Memory = 1000, 2, 2000 })
 	p.cluster.CreateTopic("t", 1)

@@ -47,6 +47,9 @@ func (c *avroCodec) encode(dst []byte, v any) ([]byte, []int, error) {
 }
 
 func (c *avroCodec) fromJSON(a *work.Account, dst, text []byte) ([]byte, []int, error) {
+	if avrojson.HasHalfPair(text) {
+		return nil, nil, avrojson.ErrHalfPair
+	}
 	record, err := c.json.EncodeAvro(dst, text, a)
 	return record, nil, orTooCostly(a, err)
 }
