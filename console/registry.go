@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/console/internal/example"
+	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -312,16 +313,25 @@ func setCompatibility(r *call, g *registry) (any, error) {
 // deleteSchemas deletes a subject, or a version of it. What is deleted for good is first deleted as usual, as registries want it.
 func deleteSchemas(r *call, g *registry) (any, error) {
 	subject := pathOf("subjects", r.PathValue("subject"))
-	at := subject
-	if version := r.PathValue("version"); version != "" {
+	at, version, permanent := subject, r.PathValue("version"), r.URL.Query().Get("permanent") == "true"
+	if version != "" {
 		at += pathOf("versions", version)
+	}
+	if number, _ := strconv.Atoi(version); permanent && version != "" && number < 1 { // latest, or -1
+		get := func(path string, out any) error { return g.call(r.ctx, "GET", path, nil, out) }
+		switch err := subjects.CheckLatest(r.PathValue("subject"), get); {
+		case errors.Is(err, subjects.ErrTwoLatest):
+			return nil, errInvalid.with("Nothing was deleted: %v.", err)
+		case err != nil && !missing(err):
+			return nil, err
+		}
 	}
 	var deleted any
 	err := g.call(r.ctx, "DELETE", at, nil, &deleted)
 	if version, one := deleted.(float64); one { // "latest" now names the version before it
 		at = subject + pathOf("versions", strconv.Itoa(int(version)))
 	}
-	if r.URL.Query().Get("permanent") != "true" {
+	if !permanent {
 		return done{}, err
 	}
 	if err != nil && !missing(err) { // else it was deleted before

@@ -110,6 +110,11 @@ func TestSchemas(t *testing.T) {
 	}
 
 	s.fails(404, "REGISTRY_40401", "GET", "/api/subjects/none", "")
+	s.do("DELETE", "/api/subjects/orders-value/versions/latest", "", nil)
+	s.fails(400, "INVALID_REQUEST", "DELETE", "/api/subjects/orders-value/versions/latest?permanent=true", "")
+	s.fails(400, "INVALID_REQUEST", "DELETE", "/api/subjects/orders-value/versions/-1?permanent=true", "")
+	s.do("DELETE", "/api/subjects/orders-value/versions/2?permanent=true", "", nil)
+	s.do("POST", "/api/subjects/orders-value/versions", order(`,{\"name\":\"m\",\"type\":\"int\",\"default\":0}`), nil)
 	s.do("DELETE", "/api/subjects/orders-value/versions/latest?permanent=true", "", nil)
 	s.do("DELETE", "/api/subjects/orders-value", "", nil)
 	s.do("DELETE", "/api/subjects/orders-value?permanent=true", "", nil)

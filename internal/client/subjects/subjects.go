@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -67,6 +68,26 @@ func TypeOf(file, text string) format.Type {
 
 // Path is the path of a subject in the registry's API.
 func Path(subject string) string { return "/subjects/" + url.PathEscape(subject) }
+
+// ErrTwoLatest is the error of a permanent deletion of "latest" that may mean either of two versions.
+var ErrTwoLatest = errors.New("name the number of the version to delete permanently")
+
+// CheckLatest refuses "latest" for a permanent deletion if the subject's highest version is marked as deleted. Users mark a
+// version first and then delete it permanently, and by then "latest" names the version before it, which is in use.
+func CheckLatest(subject string, get func(path string, out any) error) error {
+	var live, all []int
+	if err := get(Path(subject)+"/versions", &live); err != nil {
+		return err
+	}
+	if err := get(Path(subject)+"/versions?deleted=true", &all); err != nil || len(live) == 0 || len(all) == 0 {
+		return err
+	}
+	if latest, highest := slices.Max(live), slices.Max(all); highest > latest {
+		return fmt.Errorf("version %d of %s is marked as deleted, so latest is version %d; %w",
+			highest, subject, latest, ErrTwoLatest)
+	}
+	return nil
+}
 
 // Version is a schema's place in a subject, and its id.
 type Version struct {

@@ -100,6 +100,8 @@ func TestSchemas(t *testing.T) {
 	if again := run("", 0, "schema", "export", "--registry", registry); again != exported {
 		t.Errorf("exported\n%swas imported as\n%s", exported, again)
 	}
+	run("", 0, "schema", "delete", "orders-value:latest", "--registry", registry)
+	has(run("", 1, "schema", "delete", "orders-value:latest", "--permanent", "--registry", registry), "so latest is version 1")
 	has(run("", 1, "schema", "list", "--registry", "127.0.0.1:1"), "no schema registry answers at 127.0.0.1:1")
 	if err := stop(); err != nil {
 		t.Error(err)

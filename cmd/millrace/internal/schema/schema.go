@@ -387,6 +387,10 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 			}
 			var err error
 			if permanent && found && version < 0 { // after the first request, "latest" names the version before it
+				get := func(path string, out any) error { return ask(cmd.Context(), client, http.MethodGet, path, nil, out) }
+				if err := subjects.CheckLatest(subject, get); err != nil {
+					return explainSubject(cmd.Context(), client, args[0], err)
+				}
 				err = ask(cmd.Context(), client, http.MethodDelete, path, nil, &version)
 				path = fmt.Sprintf("%s/versions/%d", subjects.Path(subject), version)
 			} else {
