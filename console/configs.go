@@ -126,8 +126,8 @@ func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
 
 func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, error) {
 	var ask struct {
-		Set   map[string]string `json:"set"`
-		Reset []string          `json:"reset"`
+		Set   settingMap `json:"set"`
+		Reset []string   `json:"reset"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err

@@ -209,7 +209,7 @@ func hideSecrets(r *call, w *service, config map[string]string) error {
 // configureConnector makes a connector, or gives one another configuration.
 func configureConnector(r *call, w *service) (any, error) {
 	var ask struct {
-		Config map[string]string `json:"config"`
+		Config settingMap `json:"config"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
@@ -220,7 +220,7 @@ func configureConnector(r *call, w *service) (any, error) {
 // validateConnector has the worker validate a configuration, and returns its answer: a definition and a value for each key.
 func validateConnector(r *call, w *service) (any, error) {
 	var ask struct {
-		Config map[string]string `json:"config"`
+		Config settingMap `json:"config"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err

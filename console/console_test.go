@@ -119,6 +119,26 @@ type topic struct {
 	}
 }
 
+func TestARequestThatDecodingWouldChangeIsRefused(t *testing.T) {
+	s := open(t, console.Config{Kafka: kafkatest.Start(t).KafkaOpts()})
+	s.do("POST", "/api/topics", `{"name": "t", "partitions": 1, "configs": null}`, nil)
+	s.do("POST", "/api/topics/t/records", `{"key": "\ud83d\ude00\ufffd", "value": "\"\\udcfc\"", "valueFormat": "json"}`, nil)
+	for _, request := range [][3]string{
+		{"POST", "/api/topics/t/records", `{"key": "M\udcfcller"}`},
+		{"POST", "/api/topics/t/records", `{"headers": [{"key": "h", "value": "\ud83d"}]}`},
+		{"POST", "/api/topics/t/records", "{\"value\": \"M\xfcller\"}"},
+		{"PATCH", "/api/topics/t/configs", `{"set": {"cleanup.policy": null}}`},
+		{"POST", "/api/topics", `{"name": "u", "configs": {"cleanup.policy": null}}`},
+		{"POST", "/api/topics/t/purge", `{"partitions": [{"partition": 0, "before": 0}, {"partition": 0}]}`},
+		{"POST", "/api/groups/g/reset", `{"topics": [{"topic": "t", "partitions": [null]}], "to": "latest"}`},
+		{"POST", "/api/reassignments", `{"partitions": [{"topic": "t", "replicas": [1]}]}`},
+		{"POST", "/api/reassignments", `{"partitions": [{"topic": "t", "partition": 0, "replicas": [null]}]}`},
+		{"DELETE", "/api/reassignments", `{"partitions": [{"topic": "t"}]}`},
+	} {
+		s.fails(400, "INVALID_REQUEST", request[0], request[1], request[2])
+	}
+}
+
 func TestTopics(t *testing.T) {
 	s := open(t, console.Config{Name: "mill", Kafka: kafkatest.Start(t).KafkaOpts()})
 	s.do("POST", "/api/topics", `{"name": "orders", "partitions": 3, "configs": {"retention.ms": "3600000"}}`, nil)

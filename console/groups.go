@@ -63,8 +63,8 @@ type memberLine struct {
 }
 
 type topicPartitions struct {
-	Topic      string  `json:"topic"`
-	Partitions []int32 `json:"partitions"`
+	Topic      string `json:"topic"`
+	Partitions idList `json:"partitions"`
 }
 
 type offsetLine struct {

@@ -105,14 +105,14 @@ func (r *call) visibleOf(s *links.Status) linkView {
 // createLink takes key stores as text only: the console reads no files for a browser.
 func (c *Console) createLink(r *call) (any, error) {
 	var ask struct {
-		Name   string            `json:"name"`
-		Config map[string]string `json:"config"`
-		DryRun bool              `json:"dryRun"`
+		Name   string     `json:"name"`
+		Config settingMap `json:"config"`
+		DryRun bool       `json:"dryRun"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}
-	settings, ignored, err := links.Settings(ask.Config)
+	settings, ignored, err := links.Settings(map[string]string(ask.Config))
 	if err != nil {
 		return nil, errInvalid.with("%v", err)
 	}

@@ -118,9 +118,9 @@ func (c *Console) moves(r *call) ([]moveLine, error) {
 func (c *Console) move(r *call) (any, error) {
 	var ask struct {
 		Partitions []struct {
-			Topic     string  `json:"topic"`
-			Partition int32   `json:"partition"`
-			Replicas  []int32 `json:"replicas"` // the preferred leader first
+			Topic     string `json:"topic"`
+			Partition *int32 `json:"partition"`
+			Replicas  idList `json:"replicas"` // the preferred leader first
 		} `json:"partitions"`
 	}
 	if err := r.decode(&ask); err != nil {
@@ -128,10 +128,13 @@ func (c *Console) move(r *call) (any, error) {
 	}
 	request := make(moves.Replicas)
 	for _, p := range ask.Partitions {
-		if len(p.Replicas) == 0 {
-			return nil, errInvalid.with("Partition %d of %s needs a replica.", p.Partition, p.Topic)
+		if p.Partition == nil {
+			return nil, errInvalid.with("An entry of partitions has no partition.")
 		}
-		request[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Replicas
+		if len(p.Replicas) == 0 {
+			return nil, errInvalid.with("Partition %d of %s needs a replica.", *p.Partition, p.Topic)
+		}
+		request[kafka.TopicPartition{Topic: p.Topic, Partition: *p.Partition}] = p.Replicas
 	}
 	return c.assign(r, request)
 }
@@ -141,7 +144,7 @@ func (c *Console) stopMoves(r *call) (any, error) {
 	var ask struct {
 		Partitions []struct {
 			Topic     string `json:"topic"`
-			Partition int32  `json:"partition"`
+			Partition *int32 `json:"partition"`
 		} `json:"partitions"`
 	}
 	if err := r.decode(&ask); err != nil {
@@ -149,7 +152,10 @@ func (c *Console) stopMoves(r *call) (any, error) {
 	}
 	request := make(moves.Replicas)
 	for _, p := range ask.Partitions {
-		request[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = nil
+		if p.Partition == nil {
+			return nil, errInvalid.with("An entry of partitions has no partition.")
+		}
+		request[kafka.TopicPartition{Topic: p.Topic, Partition: *p.Partition}] = nil
 	}
 	if ask.Partitions == nil {
 		all, err := c.moves(r)

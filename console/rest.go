@@ -11,7 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
+	"github.com/millrace-io/millrace/internal/avrojson"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -180,6 +182,13 @@ func (r *call) decode(into any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(r.w, r.Body, bodyMost))
 	if err == nil && !front.ReserveJSON(r.ctx, body) {
 		return errBusy.with("The console has no memory for the lists of this request; try again soon.")
+	}
+	switch { // the decoder would read both as U+FFFD
+	case err != nil:
+	case !utf8.Valid(body):
+		err = errors.New("it is not UTF-8")
+	case avrojson.HasHalfPair(body):
+		err = avrojson.ErrHalfPair
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()

@@ -265,10 +265,10 @@ func sizesOf(disks []moves.Dir) map[kafka.TopicPartition]int64 {
 
 func (c *Console) createTopic(r *call) (any, error) {
 	var ask struct {
-		Name       string            `json:"name"`
-		Partitions *int32            `json:"partitions"` // null for the cluster's default
-		Replicas   *int16            `json:"replicas"`
-		Configs    map[string]string `json:"configs"`
+		Name       string     `json:"name"`
+		Partitions *int32     `json:"partitions"` // null for the cluster's default
+		Replicas   *int16     `json:"replicas"`
+		Configs    settingMap `json:"configs"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
@@ -361,6 +361,9 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		if _, exists := t.Partitions[*p.Partition]; !exists {
 			return nil, errNoTopic.with("Topic %s has no partition %d.", t.Topic, *p.Partition)
 		}
+		if _, again := before.Lookup(t.Topic, *p.Partition); again {
+			return nil, errInvalid.with("partitions has partition %d twice.", *p.Partition)
+		}
 		end := int64(-1) // the high watermark
 		if p.Before != nil {
 			if end = *p.Before; end < 0 {
@@ -388,8 +391,9 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		}
 	}
 	if err != nil && len(purged) > 0 {
-		refused := c.problem(err)
-		return nil, fault{refused.status, refused.Code}.with("The partitions %v were purged, but not the others: %v", purged, refused)
+		refused := c.problem(err) // after a timeout, the others may be purged, too
+		return nil, fault{refused.status, refused.Code}.with("The partitions %v were purged. The others got an error: %v",
+			purged, refused)
 	}
 	return map[string]any{"partitions": starts}, err
 }
