@@ -572,6 +572,35 @@ func TestACopyAndCutOfAFileThatWasEmpty(t *testing.T) {
 	}
 }
 
+// logrotate's delaycompress packs a file at the second rotation, which a paused task sleeps through.
+func TestLateLinesThatWereCompressedCountAsSkipped(t *testing.T) {
+	for text, want := range map[string]int64{"first\n": 0, "first\nlate\n": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped skiptest.Count
+			name := filepath.Join(t.TempDir(), "app.log")
+			s := connecttest.NewSource(t, skipped.Source(Source), map[string]string{"file": name, "topic": "lines"})
+			rotate := func() {
+				if err := os.Rename(name, name+".1"); err != nil {
+					t.Fatal(err)
+				}
+				aged(t, name, "", 0)
+			}
+			aged(t, name, "first\n", 0)
+			s.Poll(1)
+			rotate()
+			settled(s)
+			os.Remove(name + ".1")
+			aged(t, name+".2.gz", text, 0)
+			time.Sleep(time.Second)
+			aged(t, name, "new\n", 0)
+			rotate()
+			if got := settled(s); !slices.Equal(got, []string{"new"}) || int64(skipped.Load()) != want {
+				t.Errorf("%q: read %q with %d skipped, want %d", text, got, skipped.Load(), want)
+			}
+		})
+	}
+}
+
 // A writer keeps the renamed file until it is told to open the new one, which may take long.
 func TestARotatedFileChangesAfterTheTaskHasLeftIt(t *testing.T) {
 	for steps, want := range map[string]string{
@@ -582,6 +611,9 @@ func TestARotatedFileChangesAfterTheTaskHasLeftIt(t *testing.T) {
 		"late rotate settle new":        "late new",
 		"rotate settle late new":        "late new",
 		"new settle late rotate new":    "new late new",
+		"late new rotate":               "late new",
+		"late new rotate new":           "late new new",
+		"new late rotate":               "new late",
 		"late settle restart new":       "late new",
 		"backup settle new":             "new",
 	} {

@@ -138,12 +138,21 @@ func (s *source) lookBack() {
 	if s.seen, s.looked = here.ModTime(), time.Now(); s.seen.Equal(since) {
 		s.unrelated = files
 	}
-	if there, err := os.Stat(s.name); err != nil || !os.SameFile(here, there) {
-		return
-	}
+	there, err := os.Stat(s.name)
+	renamed := err != nil || !os.SameFile(here, there)
 	for _, r := range files {
+		if renamed && r.info.ModTime().After(here.ModTime()) { // the task comes to it after the open file
+			continue
+		}
+		if renamed && !r.readable() && s.isPrevious(r) {
+			if rest, _ := s.textAt(r, s.previous.pos, 1); len(rest) > 0 { // it was compressed with late lines
+				s.passOver(r)
+				s.previous = place{}
+			}
+			continue
+		}
 		late := r.readable() && r.info.Size() > s.previous.pos && s.isPrevious(r)
-		fresh := r.info.ModTime().After(since) && !slices.ContainsFunc(s.unrelated, r.same)
+		fresh := !renamed && r.info.ModTime().After(since) && !slices.ContainsFunc(s.unrelated, r.same)
 		if !late && (!fresh || s.isPrevious(r) || s.isCopy(r, s.file)) {
 			continue
 		}
