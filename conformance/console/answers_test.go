@@ -153,6 +153,7 @@ func TestUnusualRecords(t *testing.T) {
 	p.click("Produce")
 	p.see("prices-value, version 1")
 	until[bool](p, "the example", `control('Value').value.includes('"cents": 0')`)
+	p.pictures("example")
 	p.choose("Value as", "text")
 	p.see("Consumers that use it cannot read a value written without it.")
 	p.choose("Value as", "JSON with a schema")

@@ -242,6 +242,7 @@ func TestConnectorThatFails(t *testing.T) {
 	p.paste("file", file)
 	p.click("Validate and create")
 	p.see("topic:") // the worker reports the missing setting
+	p.pictures("connector-form")
 	p.click("Text")
 	p.paste("Configuration", until[string](p, "the settings as text", "control('Configuration')?.value")+"\ntopic=lines")
 	p.click("Form")

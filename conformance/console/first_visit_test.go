@@ -7,6 +7,8 @@ func TestAFirstVisit(t *testing.T) {
 	_, web, _ := up(t)
 	p := open(t, web)
 	p.visit("/")
+	p.see("Add sample data")
+	p.pictures("first-visit")
 	p.click("Add sample data")
 	p.see("ordertime")
 	p.click("Stop following")
@@ -15,9 +17,11 @@ func TestAFirstVisit(t *testing.T) {
 	p.tick("address.city")
 	p.click("Show")
 	until[bool](p, "a city in its column", `document.querySelector('td.chosen')?.innerText.startsWith('City')`)
+	p.pictures("columns")
 
 	p.fill("Search", "\"orderid\": 0,\r") // as the details of a record show it
 	p.see("This was searched as text")
+	p.pictures("nothing-found")
 	p.click("value.orderid = 0")
 	p.see(`"orderid": 0`)
 

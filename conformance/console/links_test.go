@@ -1,7 +1,6 @@
 package console
 
 import (
-	"os"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,9 +26,7 @@ func TestALinkIsCreatedVerifiedAndPromoted(t *testing.T) {
 	p.see("copying", "a topic of this name exists here")
 	p.click("Pause invoices")
 	p.see("paused")
-	if dir := os.Getenv("PICTURES"); dir != "" {
-		p.pictures(dir, "links")
-	}
+	p.pictures("links")
 	p.click("Verify orders")
 	p.see("in 1 partition are the same")
 	p.click("Close")

@@ -31,10 +31,10 @@ var pictured = map[string]string{
 	"brokers": "/brokers", "broker": "/brokers/1", "reassignments": "/reassignments",
 }
 
-// TestPictures saves a picture of each page into the directory PICTURES: light, dark and on a phone.
+// TestPictures saves a picture of each page into the directory PICTURES: light, dark and on a phone. Other tests save
+// the forms that they fill in.
 func TestPictures(t *testing.T) {
-	dir := os.Getenv("PICTURES")
-	if dir == "" {
+	if os.Getenv("PICTURES") == "" {
 		t.Skip("PICTURES names no directory")
 	}
 	p := open(t, scene(t))
@@ -43,7 +43,7 @@ func TestPictures(t *testing.T) {
 	p.see("falling behind") // by then the graphs have some length
 	for name, page := range pictured {
 		p.visit(page)
-		p.pictures(dir, name)
+		p.pictures(name)
 	}
 }
 
@@ -70,12 +70,15 @@ type look struct {
 	width, minHeight, maxHeight int64
 }
 
-var looks = map[string]look{"light": {"light", 1280, 700, 1500}, "dark": {"dark", 1280, 700, 1500}, "phone": {"light", 390, 800, 1500}}
-
-func (p *tab) pictures(dir, page string) {
-	for name, l := range looks {
-		p.picture(filepath.Join(dir, page+"-"+name+".png"), l)
+// pictures saves the page in each look if PICTURES names a directory. The test goes on in the last one.
+func (p *tab) pictures(page string) {
+	dir := os.Getenv("PICTURES")
+	if dir == "" {
+		return
 	}
+	p.picture(filepath.Join(dir, page+"-phone.png"), look{"light", 390, 800, 1500})
+	p.picture(filepath.Join(dir, page+"-dark.png"), look{"dark", 1280, 700, 1500})
+	p.picture(filepath.Join(dir, page+"-light.png"), look{"light", 1280, 700, 1500})
 }
 
 // picture waits until the page has loaded, and saves it as a PNG file.
