@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/keystore"
+	"github.com/millrace-io/millrace/internal/redact"
 )
 
 // endpoint is where an identity provider gives tokens (RFC 6749, 3.2).
@@ -148,6 +149,7 @@ func (e *endpoint) post(ctx context.Context, body, authorization string) (answer
 	switch status := response.StatusCode; {
 	case status != http.StatusOK && status != http.StatusCreated:
 		why := strings.TrimSpace(response.Status + " " + answer.Error + " " + answer.Description)
+		why = redact.Replace(why, secretsOf(body, authorization))
 		err := fmt.Errorf("the identity provider at %s gives no token: %.300s", answer.from, why)
 		if status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests {
 			return answer, final{err}
@@ -157,6 +159,26 @@ func (e *endpoint) post(ctx context.Context, body, authorization string) (answer
 		return answer, final{fmt.Errorf("the answer of the identity provider at %s cannot be read: %w", answer.from, notJSON)}
 	}
 	return answer, nil
+}
+
+// secretsOf returns the secrets of a request for a token, as a refusal may repeat them. The console shows a refusal to a browser that has
+// no session. Short ones are left out, since they are words of other messages, too.
+func secretsOf(body, authorization string) (all []redact.Secret) {
+	const shortest = 8
+	form, _ := url.ParseQuery(body)
+	encoded := strings.TrimPrefix(authorization, "Basic ")
+	login, _ := base64.StdEncoding.DecodeString(encoded)
+	_, password, _ := strings.Cut(string(login), ":")
+	unescaped, _ := url.QueryUnescape(password)
+	for _, value := range []string{strings.TrimRight(encoded, "="), password, unescaped,
+		form.Get("client_secret"), form.Get("client_assertion"), form.Get("assertion"), form.Get("refresh_token")} {
+		if len(value) >= shortest {
+			for _, text := range redact.Forms(value) {
+				all = append(all, redact.Secret{Value: text, Shown: redact.Hidden})
+			}
+		}
+	}
+	return all
 }
 
 // clientCredentials returns how a client gets tokens by its id and its secret, or by an assertion in place of the secret (KIP-768).
