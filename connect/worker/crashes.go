@@ -165,6 +165,8 @@ func (r *run) awaitAdmission() {
 		var again <-chan time.Time
 		if target == herder.Paused {
 			r.put(store.Paused, "")
+		} else if target == herder.Stopped && configured != nil && r.unit.Task < 0 {
+			r.put(store.Stopped, "")
 		} else if again = time.After(time.Second); target == herder.Started && r.unit.Task < 0 {
 			// The outcome shows in the target. A request that is refused during a rebalance is made again.
 			_, _ = w.do(r.ctx, herder.Request{Op: herder.Aimed, Connector: name, Target: herder.Paused})

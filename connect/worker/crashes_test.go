@@ -56,6 +56,14 @@ func TestAConnectorThatRanAtRepeatedCrashesStartsPaused(t *testing.T) {
 	if reviewed.Load() != before {
 		t.Error("explain has read the files of the connector")
 	}
+	await(t, "the stop", func() bool {
+		status, _ := n.call("PUT", "/connectors/a/stop", "")
+		return status < 300
+	})
+	await(t, "STOPPED", func() bool {
+		_, status := n.call("GET", "/connectors/a/status", "")
+		return strings.Contains(status, "STOPPED")
+	})
 	await(t, "the resume", func() bool {
 		status, _ := n.call("PUT", "/connectors/a/resume", "")
 		return status < 300
