@@ -59,8 +59,7 @@ func OpenCSV(file io.ReadSeeker, options CSVOptions) (*CSV, error) {
 		return nil, errors.New("it is JSON, not CSV")
 	}
 	text := string(sample)
-	first, _, _ := strings.Cut(text, "\n")
-	if c.bareCR = strings.Contains(strings.TrimRight(first, "\r"), "\r"); c.bareCR {
+	if c.bareCR = endsWithBareCR(text); c.bareCR {
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}
 	c.separator = separatorOf(text)
@@ -80,6 +79,21 @@ func OpenCSV(file io.ReadSeeker, options CSVOptions) (*CSV, error) {
 		_, err = c.start()
 	}
 	return c, err
+}
+
+// endsWithBareCR reports whether the first row of a sample ends with \r alone. A line break in quotes is part of a cell.
+func endsWithBareCR(sample string) bool {
+	quoted := false
+	for i, c := range sample {
+		switch {
+		case c == '"':
+			quoted = !quoted
+		case !quoted && (c == '\r' || c == '\n'):
+			rest := strings.TrimLeft(sample[i:], "\r")
+			return rest != "" && rest[0] != '\n'
+		}
+	}
+	return false
 }
 
 // rewind returns a reader at the start of a file, after its byte-order mark.

@@ -60,6 +60,8 @@ var tables = []struct {
 	{text: "# item,kind\ntea,green\nmilk,white\n", says: "line 1 may be a comment or the names of the columns"},
 	{text: "# tea, milk, and more\nitem,price\ntea,2.50\nmilk,1200\n", want: teaAndMilk, says: "skipped 1 line"},
 	{text: "Prices\nMay\nNet\nitem,price\ntea,2.50\nmilk,1200\n", want: teaAndMilk, says: "skipped 3 lines"},
+	{text: "\"a\nb\",c\rx,y\rz,w\r", want: `{"a\nb":"x","c":"y"} {"a\nb":"z","c":"w"}`},
+	{text: "\"a\rb\",c\r\nx,\"y\r\nz\"\r\n", want: `{"a\rb":"x","c":"y\nz"}`},
 	{text: "a,b\rx,y\rz,w\n", want: `{"a":"x","b":"y"} {"a":"z","b":"w"}`},
 	{text: "a,b\rx,\"y\nz\"\r", want: `{"a":"x","b":"y\nz"}`},
 	{text: "a,b\n1.234,x\n", says: "--decimal point reads it as 1.234, and --decimal comma as 1234"},
