@@ -146,6 +146,8 @@ func TestConstantsInQuotesDifferFromPostgreSQLOnlyWithANote(t *testing.T) {
 		noted{"select ('2026-07-08' - e::date) / 2 from t", "[[3]]", ""},
 		noted{"select date '2026-07-01T23:30:00-05:00'", "[[2026-07-02]]", offset},
 		noted{"select timestamp '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", offset},
+		noted{"select timestamp without time zone '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", offset},
+		noted{"select timestamp with time zone '2026-07-01 10:00+02'", "[[2026-07-01T08:00:00Z]]", ""},
 		noted{"select interval '1.5' second, interval '2.0' day", "[[00:00:01.5 2 days]]", ""},
 	)
 	m.refuses("select interval '1.5' day", "takes a whole number")

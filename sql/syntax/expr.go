@@ -272,6 +272,17 @@ func (p *parser) named(t token) *Expr {
 	case "current_date":
 		return p.node(Cast, "date", t.at, p.node(Call, "now", t.at))
 	case "interval", "date", "time", "timestamp", "timestamptz":
+		with := p.token.word == "with"
+		if t.word == "timestamp" && (with || p.token.word == "without") && p.peek().word == "time" {
+			p.next()
+			p.expect("time", "zone")
+			if p.token.kind != tokenString {
+				p.expected("a time in quotes")
+			}
+			if with {
+				t.word = "timestamptz"
+			}
+		}
 		if p.token.kind == tokenString {
 			return p.typed(t)
 		}
