@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -203,6 +204,48 @@ func TestAStartAtATimeIsNoTruncation(t *testing.T) {
 			t.Errorf("calls %q: %v", j.calls, err)
 		}
 	})
+}
+
+func TestRecordsDeletedDuringAStopTakeNoOthersWithThem(t *testing.T) {
+	for reset, want := range map[string][]string{
+		"earliest": {"2", "3"}, "latest": {"2", "3"}, "by_duration:PT1S": {"2", "3"}, "none": nil,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kafkatest.Start(t, kafkatest.InMemory())
+			c.CreateTopic("words", 1)
+			producer := c.Client(kgo.DefaultProduceTopic("words"))
+			admin, committed, start := kadm.NewClient(producer), kadm.Offsets{}, kadm.Offsets{}
+			committed.AddOffset("words", 0, 1, -1)
+			start.AddOffset("words", 0, 2, -1)
+			err := producer.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr()
+			_, deleteErr := admin.DeleteRecords(t.Context(), start)
+			time.Sleep(time.Minute)
+			at, resetErr := client.Properties{"auto.offset.reset": reset}.Reset()
+			if err := errors.Join(err, deleteErr, resetErr, admin.CommitAllOffsets(t.Context(), "sink", committed)); err != nil {
+				t.Fatal(err)
+			}
+			var got []string
+			put := putFunc(func(records []connect.SinkRecord) {
+				for _, r := range records {
+					got = append(got, fmt.Sprint(r.Mark.Offset()))
+				}
+			})
+			open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return put, nil }
+			s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open},
+				Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
+					member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.ConsumeResetOffset(at)}
+					return kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
+				},
+			}
+			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+			defer stop()
+			err = s.Run(ctx, task.NewControl(false))
+			skipped := s.Stats.Skipped.Load()
+			if fails := want == nil; (err != nil) != fails || !slices.Equal(got, want) || !fails && skipped != 1 {
+				t.Errorf("%s: got the offsets %q with %d skipped: %v", reset, got, skipped, err)
+			}
+		})
+	}
 }
 
 // Node 3 has only the first two records when it becomes the leader.

@@ -9,12 +9,14 @@ import (
 	"sort"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/track"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 // part is a partition that a sink task has. The mutex of the task protects it.
@@ -188,6 +190,7 @@ func (r *sink) assigned(added map[string][]int32) {
 func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	r.rememberIDs(ctx, at)
 	uncommitted, _ := r.reader.Client().OptValue(kgo.ConsumeStartOffset).(kgo.Offset) // auto.offset.reset, which may be a time
+	r.passDeleted(ctx, at, uncommitted)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for topic, partitions := range at {
@@ -205,6 +208,27 @@ func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (
 		}
 	}
 	return at, nil
+}
+
+// passDeleted moves committed offsets whose records were deleted to the start of the log, where a running task goes on, too.
+// The client would follow auto.offset.reset, and with latest or a duration leave out records that still exist.
+func (r *sink) passDeleted(ctx context.Context, at live.Offsets, reset kgo.Offset) {
+	if len(at) == 0 || reset == kgo.NewOffset().AtStart() || reset == kgo.NoResetOffset().At(reset.EpochOffset().Offset) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a partition without a leader must not hold back the others
+	defer cancel()
+	starts, err := kadm.NewClient(r.reader.Client()).ListStartOffsets(ctx, slices.Collect(maps.Keys(at))...)
+	if err != nil && !errors.Is(err, context.Canceled) {
+		r.Events.Add("the start of a log is not known; if it is beyond the committed offset, auto.offset.reset acts", "error", err)
+	}
+	starts.Each(func(start kadm.ListedOffset) {
+		from, assigned := at[start.Topic][start.Partition]
+		if offset := from.EpochOffset().Offset; assigned && from != reset && start.Err == nil && offset >= 0 && offset < start.Offset {
+			r.Notify(live.Notice{Kind: live.Skipped, Topic: start.Topic, Partition: start.Partition, From: offset, To: start.Offset})
+			at[start.Topic][start.Partition] = kgo.NewOffset().At(start.Offset).WithEpoch(-1)
+		}
+	})
 }
 
 // revoked follows a rebalance that takes partitions away. What the task has taken of them may still be stored and committed, unless they
