@@ -15,7 +15,7 @@ const iterations = 8192
 func SetPassword(ctx context.Context, admin *kadm.Client, user, password string, mechanisms ...kadm.ScramMechanism) error {
 	for _, m := range mechanisms { // a request may name a user once
 		upsert := kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: iterations, Password: password}
-		if err := scramError(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{upsert})); err != nil {
+		if err := AlterCredentials(ctx, admin, nil, []kadm.UpsertSCRAM{upsert}); err != nil {
 			return err
 		}
 	}
@@ -25,14 +25,16 @@ func SetPassword(ctx context.Context, admin *kadm.Client, user, password string,
 // RemovePassword removes the password that a user has for the mechanisms.
 func RemovePassword(ctx context.Context, admin *kadm.Client, user string, mechanisms ...kadm.ScramMechanism) error {
 	for _, m := range mechanisms {
-		if err := scramError(admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: user, Mechanism: m}}, nil)); err != nil {
+		if err := AlterCredentials(ctx, admin, []kadm.DeleteSCRAM{{User: user, Mechanism: m}}, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func scramError(altered kadm.AlteredUserSCRAMs, err error) error {
+// AlterCredentials deletes and sets credentials of one user in one request.
+func AlterCredentials(ctx context.Context, admin *kadm.Client, deletions []kadm.DeleteSCRAM, upserts []kadm.UpsertSCRAM) error {
+	altered, err := admin.AlterUserSCRAMs(ctx, deletions, upserts)
 	for _, a := range altered {
 		if a.Err != nil {
 			err = &kadm.ErrAndMessage{Err: a.Err, ErrMessage: a.ErrMessage}

@@ -63,6 +63,10 @@ func runCluster(c *tool.Call) error {
 			if done, err := s.parse(command.name, c.Args[1:]); done || err != nil {
 				return err
 			}
+			if err := s.open(); err != nil {
+				return err
+			}
+			defer s.close()
 			return command.run(s)
 		}
 	}
@@ -119,6 +123,8 @@ func (s *cluster) parse(command string, args []string) (done bool, err error) {
 		return fail("one of the arguments --bootstrap-server/-b --bootstrap-controller/-C is required")
 	case s.server != "" && s.controller != "":
 		return fail("argument --bootstrap-controller/-C: not allowed with argument --bootstrap-server/-b")
+	case s.fenced && s.controller != "":
+		return false, tool.Terse("The option --include-fenced-brokers is only supported with --bootstrap-server option")
 	}
 	if id != "" {
 		n, err := strconv.ParseInt(id, 10, 32)
@@ -177,19 +183,14 @@ func (s *cluster) describe() (*kmsg.DescribeClusterResponse, error) {
 		request.EndpointType = 2
 	}
 	request.IncludeFencedBrokers = s.fenced
-	raw, err := s.ask(request)
+	response, err := request.RequestWith(s, s.nodes())
 	if err != nil {
 		return nil, faults.Explain(err)
 	}
-	response := raw.(*kmsg.DescribeClusterResponse)
 	return response, faults.Code(response.ErrorCode, response.ErrorMessage)
 }
 
 func (s *cluster) id() error {
-	if err := s.open(); err != nil {
-		return err
-	}
-	defer s.close()
 	response, err := s.describe()
 	if err != nil {
 		return err
@@ -199,19 +200,14 @@ func (s *cluster) id() error {
 }
 
 func (s *cluster) unregister() error {
-	if err := s.open(); err != nil {
-		return err
-	}
-	defer s.close()
 	request := kmsg.NewPtrUnregisterBrokerRequest()
 	request.BrokerID = s.broker
-	raw, err := s.ask(request)
+	response, err := request.RequestWith(s, s.nodes())
 	if faults.Unsupported(err) {
 		s.Printf("The target cluster does not support the broker unregistration API.\n")
 		return nil
 	}
 	if err == nil {
-		response := raw.(*kmsg.UnregisterBrokerResponse)
 		err = faults.Code(response.ErrorCode, response.ErrorMessage)
 	}
 	if err != nil {
@@ -222,13 +218,6 @@ func (s *cluster) unregister() error {
 }
 
 func (s *cluster) endpoints() error {
-	if s.fenced && s.controller != "" {
-		return tool.Terse("The option --include-fenced-brokers is only supported with --bootstrap-server option")
-	}
-	if err := s.open(); err != nil {
-		return err
-	}
-	defer s.close()
 	response, err := s.describe()
 	if err != nil {
 		return err
@@ -241,14 +230,10 @@ func (s *cluster) endpoints() error {
 			rack = max(rack, len(*b.Rack))
 		}
 	}
-	kind := "broker"
-	if s.controller != "" {
-		kind = "controller"
-	}
 	if s.controller != "" { // controllers are never fenced
 		s.Printf("%-10s %-*s %-10s %-*s %-15s\n", "ID", host, "HOST", "PORT", rack, "RACK", "ENDPOINT_TYPE")
 		for _, b := range response.Brokers {
-			s.Printf("%-10d %-*s %-10d %-*s %-15s\n", b.NodeID, host, b.Host, b.Port, rack, command.OrNull(b.Rack), kind)
+			s.Printf("%-10d %-*s %-10d %-*s %-15s\n", b.NodeID, host, b.Host, b.Port, rack, command.OrNull(b.Rack), "controller")
 		}
 		return nil
 	}
@@ -258,7 +243,7 @@ func (s *cluster) endpoints() error {
 		if b.IsFenced {
 			state = "fenced"
 		}
-		s.Printf("%-10d %-*s %-10d %-*s %-10s %-15s\n", b.NodeID, host, b.Host, b.Port, rack, command.OrNull(b.Rack), state, kind)
+		s.Printf("%-10d %-*s %-10d %-*s %-10s %-15s\n", b.NodeID, host, b.Host, b.Port, rack, command.OrNull(b.Rack), state, "broker")
 	}
 	return nil
 }

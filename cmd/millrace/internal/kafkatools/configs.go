@@ -22,13 +22,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// configEntities are the kinds of things that have configs: the option that names one, and the option for the
+// configEntity is a kind of things that have configs: the option that names one, and the option for the
 // defaults of all, where there are such.
-var configEntities = []struct {
+type configEntity struct {
 	kind, flag, defaults string
 	resource             kmsg.ConfigResourceType // 0 for those that live in quotas and credentials
 	source               kmsg.ConfigSource       // of what was set for the entity itself
-}{
+}
+
+var configEntities = []configEntity{
 	{"topics", "topic", "", kmsg.ConfigResourceTypeTopic, kmsg.ConfigSourceDynamicTopicConfig},
 	{"clients", "client", "client-defaults", 0, 0},
 	{"users", "user", "user-defaults", 0, 0},
@@ -106,8 +108,7 @@ func runConfigs(c *tool.Call) error {
 	} else {
 		err = s.describe()
 	}
-	var e *tool.Exit
-	if err == nil || errors.As(err, &e) {
+	if _, ends := errors.AsType[*tool.Exit](err); err == nil || ends {
 		return err
 	}
 	return tool.Terse("Error while executing config command with args '%s'\njava.util.concurrent.ExecutionException: %s", strings.Join(c.Args, " "), faults.Java(err))
@@ -359,16 +360,9 @@ func (s *configsTool) alterResource(added map[string]string, deleted []string) e
 	return configs.Editor{To: s.nodes(), Kind: e.resource}.Alter(s, s.names[0], configs.Changes(added, deleted)...)
 }
 
-func entityOf(kind string) (e struct {
-	resource kmsg.ConfigResourceType
-	source   kmsg.ConfigSource
-}) {
-	for _, c := range configEntities {
-		if c.kind == kind {
-			e.resource, e.source = c.resource, c.source
-		}
-	}
-	return e
+// entityOf returns a kind that checkKinds has accepted.
+func entityOf(kind string) configEntity {
+	return configEntities[slices.IndexFunc(configEntities, func(e configEntity) bool { return e.kind == kind })]
 }
 
 func (s *configsTool) describe() error {
@@ -490,12 +484,7 @@ func (s *configsTool) existing(kind string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		ids := brokers.NodeIDs()
-		slices.Sort(ids)
-		for _, id := range ids {
-			names = append(names, strconv.Itoa(int(id)))
-		}
-		return names, nil
+		return nodeNames(brokers.NodeIDs()), nil
 	case "groups":
 		groups, err := kadm.NewClient(s.brokers).ListGroups(s)
 		if err != nil {
@@ -520,16 +509,19 @@ func (s *configsTool) controllerIDs() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	var ids []int
+	var ids []int32
 	for _, node := range response.Brokers {
-		ids = append(ids, int(node.NodeID))
+		ids = append(ids, node.NodeID)
 	}
-	slices.Sort(ids)
-	var names []string
-	for _, id := range ids {
-		names = append(names, strconv.Itoa(id))
+	return nodeNames(ids), nil
+}
+
+// nodeNames returns the entity names of nodes, in the order of their ids.
+func nodeNames(ids []int32) (names []string) {
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		names = append(names, strconv.Itoa(int(id)))
 	}
-	return names, nil
+	return names
 }
 
 // entries returns the configs of an entity by name: all of them, or those that were set for it.

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,12 +36,7 @@ func runDelegationTokens(c *tool.Call) error {
 	if err != nil {
 		return err
 	}
-	var actions []tokenAction
-	for _, action := range tokenActions {
-		if v.Has(action.name) {
-			actions = append(actions, action)
-		}
-	}
+	actions := slices.DeleteFunc(slices.Clone(tokenActions), func(a tokenAction) bool { return !v.Has(a.name) })
 	if len(actions) != 1 {
 		return o.Misuse("Command must include exactly one action: --create, --renew, --expire or --describe")
 	}
@@ -94,13 +90,7 @@ func (p principal) String() string { return p.kind + ":" + p.name }
 // principals are a list that is printed as Java prints one.
 type principals []principal
 
-func (all principals) String() string {
-	names := make([]string, len(all))
-	for i, p := range all {
-		names[i] = p.String()
-	}
-	return "[" + strings.Join(names, ", ") + "]"
-}
+func (all principals) String() string { return "[" + tool.Join(all, ", ") + "]" }
 
 // principals reads those that an option names.
 func (s *tokenCommand) principals(option string) (all principals, err error) {
@@ -152,9 +142,6 @@ func (s *tokenCommand) create() error {
 	s.Printf("Created delegation token with tokenId : %s\n", response.TokenID)
 	owner := principal{response.PrincipalType, response.PrincipalName}
 	requester := principal{response.TokenRequesterPrincipalType, response.TokenRequesterPrincipalName}
-	if requester == (principal{}) { // brokers before 3.3 do not tell
-		requester = owner
-	}
 	s.print(token{response.TokenID, response.HMAC, owner, requester, renewers, response.IssueTimestamp, response.ExpiryTimestamp, response.MaxTimestamp})
 	return nil
 }
@@ -222,9 +209,6 @@ func (s *tokenCommand) describe() error {
 	var tokens []token
 	for _, d := range response.TokenDetails {
 		t := token{d.TokenID, d.HMAC, principal{d.PrincipalType, d.PrincipalName}, principal{d.TokenRequesterPrincipalType, d.TokenRequesterPrincipalName}, nil, d.IssueTimestamp, d.ExpiryTimestamp, d.MaxTimestamp}
-		if t.requester == (principal{}) {
-			t.requester = t.owner
-		}
 		for _, r := range d.Renewers {
 			t.renewers = append(t.renewers, principal{r.PrincipalType, r.PrincipalName})
 		}
@@ -248,6 +232,7 @@ func (s *tokenCommand) print(tokens ...token) {
 	const row = "\n%-15s %-30s %-15s %-15s %-25s %-15s %-15s %-15s\n"
 	s.Printf(row, "TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
 	for _, t := range tokens {
+		t.requester = cmp.Or(t.requester, t.owner) // brokers before 3.3 do not report it
 		s.Printf(row, t.id, base64.StdEncoding.EncodeToString(t.hmac), t.owner, t.requester, t.renewers, minute(t.issued), minute(t.expires), minute(t.ends))
 	}
 }

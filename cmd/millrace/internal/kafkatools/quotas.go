@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -35,36 +36,24 @@ func quotaEntity(kind string) string {
 	return kind
 }
 
-func isClientQuota(key string) bool {
-	return slices.Contains([]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}, key)
-}
-
-func isSCRAM(key string) bool { return key == "SCRAM-SHA-256" || key == "SCRAM-SHA-512" }
-
 // alterUsers alters the quotas or the SCRAM credentials of users, or the quotas of clients.
 func (s *configsTool) alterUsers(added map[string]string, deleted []string) error {
 	quotas := false
-	var scramAdded, scramDeleted, unknownAdded, unknownDeleted []string
-	for _, key := range slices.Sorted(maps.Keys(added)) {
-		switch {
-		case isClientQuota(key):
-			quotas = true
-		case isSCRAM(key):
-			scramAdded = append(scramAdded, key)
-		default:
-			unknownAdded = append(unknownAdded, key)
+	classify := func(keys []string) (scram, unknown []string) {
+		for _, key := range keys {
+			switch key {
+			case "producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate":
+				quotas = true
+			case "SCRAM-SHA-256", "SCRAM-SHA-512":
+				scram = append(scram, key)
+			default:
+				unknown = append(unknown, key)
+			}
 		}
+		return scram, unknown
 	}
-	for _, key := range deleted {
-		switch {
-		case isClientQuota(key):
-			quotas = true
-		case isSCRAM(key):
-			scramDeleted = append(scramDeleted, key)
-		default:
-			unknownDeleted = append(unknownDeleted, key)
-		}
-	}
+	scramAdded, unknownAdded := classify(slices.Sorted(maps.Keys(added)))
+	scramDeleted, unknownDeleted := classify(deleted)
 	if s.kinds[0] == "clients" || len(s.kinds) == 2 {
 		if bad := append(unknownAdded, scramAdded...); len(bad) > 0 {
 			return tool.Terse("Only quota configs can be added for 'clients' using --bootstrap-server. Unexpected config names: %s", scala("Set", bad))
@@ -234,16 +223,7 @@ func (s *configsTool) alterCredentials(added map[string]string, deleted []string
 	if err := s.brokersOnly("credentials of users"); err != nil {
 		return err
 	}
-	altered, err := kadm.NewClient(s.brokers).AlterUserSCRAMs(s, deletions, upserts)
-	if err != nil {
-		return err
-	}
-	for _, a := range altered {
-		if a.Err != nil {
-			return faults.Explain(&kadm.ErrAndMessage{Err: a.Err, ErrMessage: a.ErrMessage})
-		}
-	}
-	return nil
+	return access.AlterCredentials(s, kadm.NewClient(s.brokers), deletions, upserts)
 }
 
 func (s *configsTool) describeCredentials() error {
@@ -264,10 +244,7 @@ func (s *configsTool) describeCredentials() error {
 				class := faults.Exception(code)
 				name = class[strings.LastIndexByte(class, '.')+1:]
 			}
-			text := d.ErrMessage
-			if text == "" {
-				text = faults.Explain(d.Err).Error()
-			}
+			text := cmp.Or(d.ErrMessage, faults.Explain(d.Err).Error())
 			s.Printf("Error retrieving SCRAM credential configs for user-principal '%s': ExecutionException: org.apache.kafka.common.errors.%s: %s\n", d.User, name, text)
 			continue
 		}

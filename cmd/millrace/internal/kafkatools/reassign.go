@@ -27,17 +27,16 @@ type reassigner struct {
 }
 
 // reassignActions are the actions, each with the options that it needs and those that it may have.
-var reassignActions = []struct {
-	name          string
+var reassignActions = map[string]struct {
 	needs, allows []string
 	run           func(*reassigner) error
 }{
-	{"generate", []string{"topics-to-move-json-file", "broker-list"}, []string{"bootstrap-server", "command-config", "disable-rack-aware"}, (*reassigner).generate},
-	{"execute", []string{"reassignment-json-file"},
+	"generate": {[]string{"topics-to-move-json-file", "broker-list"}, []string{"bootstrap-server", "command-config", "disable-rack-aware"}, (*reassigner).generate},
+	"execute": {[]string{"reassignment-json-file"},
 		[]string{"additional", "bootstrap-server", "command-config", "throttle", "replica-alter-log-dirs-throttle", "timeout", "disallow-replication-factor-change"}, (*reassigner).execute},
-	{"verify", []string{"reassignment-json-file"}, []string{"bootstrap-server", "command-config", "preserve-throttles"}, (*reassigner).verify},
-	{"cancel", []string{"reassignment-json-file"}, []string{"bootstrap-server", "bootstrap-controller", "command-config", "preserve-throttles", "timeout"}, (*reassigner).cancel},
-	{"list", nil, []string{"bootstrap-server", "bootstrap-controller", "command-config"}, (*reassigner).list},
+	"verify": {[]string{"reassignment-json-file"}, []string{"bootstrap-server", "command-config", "preserve-throttles"}, (*reassigner).verify},
+	"cancel": {[]string{"reassignment-json-file"}, []string{"bootstrap-server", "bootstrap-controller", "command-config", "preserve-throttles", "timeout"}, (*reassigner).cancel},
+	"list":   {nil, []string{"bootstrap-server", "bootstrap-controller", "command-config"}, (*reassigner).list},
 }
 
 func runReassignPartitions(c *tool.Call) error {
@@ -69,16 +68,11 @@ func runReassignPartitions(c *tool.Call) error {
 	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
-	chosen := -1
-	for i, a := range reassignActions {
-		if v.Has(a.name) && chosen >= 0 || !v.Has(a.name) && chosen < 0 && i == len(reassignActions)-1 {
-			return o.Misuse("Command must include exactly one action: --generate, --execute, --verify, --cancel, --list")
-		}
-		if v.Has(a.name) {
-			chosen = i
-		}
+	given := v.Among("generate", "execute", "verify", "cancel", "list")
+	if len(given) != 1 {
+		return o.Misuse("Command must include exactly one action: --generate, --execute, --verify, --cancel, --list")
 	}
-	action := reassignActions[chosen]
+	action := reassignActions[given[0]]
 	switch {
 	case v.Has("bootstrap-server") && v.Has("bootstrap-controller"):
 		return o.Misuse("Please don't specify both --bootstrap-server and --bootstrap-controller")
@@ -89,8 +83,8 @@ func runReassignPartitions(c *tool.Call) error {
 		return err
 	}
 	for _, name := range v.Given {
-		if name != action.name && !slices.Contains(action.needs, name) && !slices.Contains(action.allows, name) {
-			return o.Misuse("Option \"[%s]\" can't be used with action \"[%s]\"", name, action.name)
+		if name != given[0] && !slices.Contains(action.needs, name) && !slices.Contains(action.allows, name) {
+			return o.Misuse("Option \"[%s]\" can't be used with action \"[%s]\"", name, given[0])
 		}
 	}
 	r := &reassigner{cluster: clusterOf(c, v), Values: v}
@@ -252,11 +246,7 @@ func checkReassignment(file []wanted) error {
 		}
 	}
 	if twice := duplicates(partitionsIn(file)); len(twice) > 0 {
-		names := make([]string, len(twice))
-		for i, tp := range twice {
-			names[i] = tp.String()
-		}
-		return fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", strings.Join(names, ","))
+		return fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", tool.Join(twice, ","))
 	}
 	var wrong []string
 	for _, w := range file {

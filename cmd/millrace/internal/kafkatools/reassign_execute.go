@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -36,7 +37,7 @@ func (r *reassigner) execute() error {
 		return ends("Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. " +
 			"The --additional flag can also be used to change the throttle by resubmitting the current reassignment.")
 	}
-	now, err := r.current(topicsOf(partitionsIn(file)))
+	now, err := r.current(topicsOf(file))
 	if err != nil {
 		return err
 	}
@@ -106,19 +107,12 @@ func plural(n int) string {
 
 func joinPartitions(partitions []kafka.TopicPartition) string {
 	slices.SortFunc(partitions, offsets.Compare)
-	names := make([]string, len(partitions))
-	for i, tp := range partitions {
-		names[i] = tp.String()
-	}
-	return strings.Join(names, ",")
+	return tool.Join(partitions, ",")
 }
 
-func topicsOf(partitions []kafka.TopicPartition) (topics []string) {
-	for _, tp := range partitions {
-		topics = append(topics, tp.Topic)
-	}
-	slices.Sort(topics)
-	return slices.Compact(topics)
+// topicsOf returns the topics of a file, sorted and each once.
+func topicsOf(file []wanted) []string {
+	return slices.Sorted(maps.Keys(offsets.ByTopic(partitionsIn(file))))
 }
 
 // alter asks for other replicas, or with nil for those before the reassignment. It returns a line for each partition that was refused.
@@ -150,11 +144,8 @@ func (r *reassigner) moveDirectories(to map[replicaAt]string) error {
 			return nil
 		}
 		if !time.Now().Before(end) {
-			var names []string
-			for _, replica := range slices.SortedFunc(maps.Keys(to), compareReplicas) {
-				names = append(names, replica.String())
-			}
-			return ends("Timed out before log directory move%s could be started for: %s", plural(len(names)), strings.Join(names, ","))
+			late := slices.SortedFunc(maps.Keys(to), compareReplicas)
+			return ends("Timed out before log directory move%s could be started for: %s", plural(len(late)), tool.Join(late, ","))
 		}
 		if retry.Sleep(r, 100*time.Millisecond) != nil {
 			return r.Err()
@@ -294,7 +285,7 @@ func (r *reassigner) clearThrottles(file []wanted) error {
 		brokers = append(brokers, w.replicas...)
 	}
 	brokers = r.live(brokers, now, "cleared")
-	topics := topicsOf(partitionsIn(file))
+	topics := topicsOf(file)
 	r.Printf("Clearing broker-level throttles on broker%s %s\n", plural(len(brokers)), command.JoinIDs(brokers))
 	if err := moves.Unthrottle(r, r.nodes(), brokers, nil); err != nil {
 		return withClass(err)

@@ -21,7 +21,7 @@ func (r *reassigner) verify() error {
 	if err != nil {
 		return err
 	}
-	now, err := r.current(topicsOf(partitionsIn(file)))
+	now, err := r.current(topicsOf(file))
 	if err != nil {
 		return err
 	}

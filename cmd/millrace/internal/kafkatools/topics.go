@@ -81,20 +81,12 @@ func runTopics(c *tool.Call) error {
 	}
 	defer t.admin.Close()
 	do := map[string]func() error{"create": t.create, "list": t.list, "alter": t.alter, "describe": t.describe, "delete": t.delete}
-	for _, action := range topicsActions {
-		if v.Has(action) {
-			if err := do[action](); err != nil {
-				return topicsFailed(err)
-			}
-		}
-	}
-	return nil
+	return topicsFailed(do[v.Among(topicsActions...)[0]]()) // checkTopics allows exactly one
 }
 
 // topicsFailed prints a failure as kafka-topics does: on stdout.
 func topicsFailed(err error) error {
-	var e *tool.Exit
-	if errors.As(err, &e) {
+	if _, ends := errors.AsType[*tool.Exit](err); err == nil || ends {
 		return err
 	}
 	failed := &tool.Exit{Code: 1, Stdout: "Error while executing topic command : " + faults.Explain(err).Error()}
@@ -170,6 +162,8 @@ type topicsTool struct {
 
 	configs    map[string]string // of --config
 	assignment [][]int32         // of --replica-assignment, by partition
+
+	moving map[kafka.TopicPartition]moves.Reassignment // with --describe
 }
 
 // parseNew reads --config and --replica-assignment.
@@ -268,11 +262,7 @@ func (t *topicsTool) list() error {
 	if err != nil {
 		return err
 	}
-	names := make([]string, len(details))
-	for i, d := range details {
-		names[i] = d.Topic
-	}
-	t.Printf("%s\n", strings.Join(names, "\n"))
+	t.Printf("%s\n", strings.Join(topicNames(details), "\n"))
 	return nil
 }
 
@@ -295,12 +285,15 @@ func (t *topicsTool) delete() error {
 	if err != nil || len(details) == 0 {
 		return err
 	}
-	var names []string
+	ends, err := topics.Delete(t, t.admin.Raw, topicNames(details)...)
+	return cmp.Or(err, t.report("deleted", ends))
+}
+
+func topicNames(details []kadm.TopicDetail) (names []string) {
 	for _, d := range details {
 		names = append(names, d.Topic)
 	}
-	ends, err := topics.Delete(t, t.admin.Raw, names...)
-	return cmp.Or(err, t.report("deleted", ends))
+	return names
 }
 
 // report returns the first error. Where there are several topics, stderr has a line for each, as some of them may be done.
@@ -379,19 +372,17 @@ func includeList(list string) (func(topic string) (bool, error), error) {
 
 // partition is a partition as DescribeTopicPartitions tells it.
 type partition struct {
-	id, leader                 int32 // leader is -1 without a leader
-	replicas, isr              []int32
-	elr, lastELR               []int32
-	knowsELR                   bool // false when the broker is too old to tell (KIP-966)
-	adding, removing, reassign []int32
-	moving                     bool // a reassignment is in progress
+	id, leader    int32 // leader is -1 without a leader
+	replicas, isr []int32
+	elr, lastELR  []int32
+	knowsELR      bool // false when the broker is too old to tell (KIP-966)
 }
 
 // replicationFactor leaves out replicas that are only there for a reassignment.
-func (p *partition) replicationFactor() int {
+func (p *partition) replicationFactor(m moves.Reassignment) int {
 	for _, id := range p.replicas {
-		if p.moving && (slices.Contains(p.adding, id) || slices.Contains(p.removing, id)) {
-			return len(p.reassign) - len(p.adding)
+		if slices.Contains(m.Adding, id) || slices.Contains(m.Removing, id) {
+			return len(m.Replicas) - len(m.Adding)
 		}
 	}
 	return len(p.replicas)
@@ -410,11 +401,7 @@ func (t *topicsTool) describe() error {
 		if err != nil {
 			return err
 		}
-		for _, d := range all {
-			if kafka.UUID(d.ID) == id {
-				details = append(details, d)
-			}
-		}
+		details = slices.DeleteFunc(all, func(d kadm.TopicDetail) bool { return kafka.UUID(d.ID) != id })
 		if len(details) == 0 && !t.Has("if-exists") {
 			return fmt.Errorf("TopicId '%s' does not exist as expected", id)
 		}
@@ -424,15 +411,11 @@ func (t *topicsTool) describe() error {
 	if len(details) == 0 {
 		return nil
 	}
-	names := make([]string, len(details))
-	for i, d := range details {
-		names[i] = d.Topic
-	}
 	partitions, err := t.partitions(details)
 	if err != nil {
 		return err
 	}
-	settings, err := t.settings(names)
+	settings, err := t.settings(topicNames(details))
 	if err != nil {
 		return err
 	}
@@ -441,7 +424,7 @@ func (t *topicsTool) describe() error {
 		return err
 	}
 	live := brokers.NodeIDs()
-	t.reassignments(details, partitions)
+	t.moving, _ = moves.Reassignments(t, t.admin.Raw, nil) // as for Kafka's tool, a cluster that does not answer moves nothing
 	for _, d := range details {
 		t.print(d, settings[d.Topic], partitions[d.Topic], live)
 	}
@@ -493,14 +476,16 @@ func (t *topicsTool) print(d kadm.TopicDetail, s settings, partitions []partitio
 		if d.ID != (kadm.TopicID{}) {
 			t.Printf("\tTopicId: %s", kafka.UUID(d.ID))
 		}
-		t.Printf("\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n", len(partitions), partitions[0].replicationFactor(), strings.Join(s.overrides, ","))
+		factor := partitions[0].replicationFactor(t.moving[kafka.TopicPartition{Topic: d.Topic, Partition: partitions[0].id}])
+		t.Printf("\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n", len(partitions), factor, strings.Join(s.overrides, ","))
 	}
 	if t.Has("topics-with-overrides") {
 		return
 	}
 	for _, p := range partitions {
+		move, moving := t.moving[kafka.TopicPartition{Topic: d.Topic, Partition: p.id}]
 		show := !report ||
-			t.Has("under-replicated-partitions") && p.replicationFactor() > len(p.isr) ||
+			t.Has("under-replicated-partitions") && p.replicationFactor(move) > len(p.isr) ||
 			t.Has("unavailable-partitions") && (p.leader < 0 || !slices.Contains(live, p.leader)) ||
 			t.Has("under-min-isr-partitions") && (p.leader < 0 || len(p.isr) < s.minISR) ||
 			t.Has("at-min-isr-partitions") && len(p.isr) == s.minISR
@@ -512,8 +497,8 @@ func (t *topicsTool) print(d kadm.TopicDetail, s settings, partitions []partitio
 			leader = strconv.Itoa(int(p.leader))
 		}
 		t.Printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s", d.Topic, p.id, leader, command.JoinIDs(p.replicas), command.JoinIDs(p.isr))
-		if p.moving {
-			t.Printf("\tAdding Replicas: %s\tRemoving Replicas: %s", command.JoinIDs(p.adding), command.JoinIDs(p.removing))
+		if moving {
+			t.Printf("\tAdding Replicas: %s\tRemoving Replicas: %s", command.JoinIDs(move.Adding), command.JoinIDs(move.Removing))
 		}
 		elr, lastELR := "N/A", "N/A"
 		if p.knowsELR {
@@ -533,9 +518,7 @@ func (t *topicsTool) partitions(details []kadm.TopicDetail) (map[string][]partit
 		request.ResponsePartitionLimit = int32(t.Int("partition-size-limit-per-response"))
 	}
 	for _, d := range details {
-		topic := kmsg.NewDescribeTopicPartitionsRequestTopic()
-		topic.Topic = d.Topic
-		request.Topics = append(request.Topics, topic)
+		request.Topics = append(request.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: d.Topic})
 	}
 	for {
 		response, err := request.RequestWith(t, t.admin.Raw)
@@ -564,9 +547,7 @@ func (t *topicsTool) partitions(details []kadm.TopicDetail) (map[string][]partit
 		if next == nil {
 			break
 		}
-		cursor := kmsg.NewDescribeTopicPartitionsRequestCursor()
-		cursor.Topic, cursor.Partition = next.Topic, next.Partition
-		request.Cursor = &cursor
+		request.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: next.Topic, Partition: next.Partition}
 		request.Topics = slices.DeleteFunc(request.Topics, func(topic kmsg.DescribeTopicPartitionsRequestTopic) bool { return topic.Topic < next.Topic })
 	}
 	for _, of := range partitions {
@@ -583,18 +564,4 @@ func fromMetadata(details []kadm.TopicDetail) map[string][]partition {
 		}
 	}
 	return partitions
-}
-
-// reassignments notes the partitions that are on their way to other brokers. A cluster that does not tell is
-// taken to move none, as Kafka's tool does.
-func (t *topicsTool) reassignments(details []kadm.TopicDetail, partitions map[string][]partition) {
-	moving, _ := moves.Reassignments(t, t.admin.Raw, nil)
-	for _, d := range details {
-		for i := range partitions[d.Topic] {
-			p := &partitions[d.Topic][i]
-			if m, ok := moving[kafka.TopicPartition{Topic: d.Topic, Partition: p.id}]; ok {
-				p.moving, p.reassign, p.adding, p.removing = true, m.Replicas, m.Adding, m.Removing
-			}
-		}
-	}
 }

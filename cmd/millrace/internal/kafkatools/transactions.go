@@ -114,12 +114,8 @@ func describeTransaction(c *tool.Call, client *kgo.Client, a tool.Arguments) err
 	if d.StartTimestamp >= 0 {
 		began, took = fmt.Sprint(d.StartTimestamp), fmt.Sprint(time.Now().UnixMilli()-d.StartTimestamp)
 	}
-	var partitions []string
-	for _, p := range d.Partitions() {
-		partitions = append(partitions, p.String())
-	}
 	prettyTable(c, []string{"CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState", "TransactionTimeoutMs", "CurrentTransactionStartTimeMs", "TransactionDurationMs", "TopicPartitions"},
-		[][]string{{fmt.Sprint(d.Coordinator), id, fmt.Sprint(d.ProducerID), fmt.Sprint(d.ProducerEpoch), d.State, fmt.Sprint(d.TimeoutMillis), began, took, strings.Join(partitions, ",")}})
+		[][]string{{fmt.Sprint(d.Coordinator), id, fmt.Sprint(d.ProducerID), fmt.Sprint(d.ProducerEpoch), d.State, fmt.Sprint(d.TimeoutMillis), began, took, tool.Join(d.Partitions(), ",")}})
 	return nil
 }
 

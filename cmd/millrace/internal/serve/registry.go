@@ -3,6 +3,7 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -96,10 +97,7 @@ func (f *registryFile) read(p dial.Properties) error {
 		return err
 	}
 	f.Topic, f.Group = p["kafkastore.topic"], p["schema.registry.group.id"]
-	f.Compatibility = p["schema.compatibility.level"]
-	if f.Compatibility == "" {
-		f.Compatibility = p["avro.compatibility.level"]
-	}
+	f.Compatibility = cmp.Or(p["schema.compatibility.level"], p["avro.compatibility.level"])
 	for _, key := range []string{"leader.eligibility", "master.eligibility", "mode.mutability", "kafkastore.topic.skip.validation"} {
 		if p[key] == "" {
 			continue
@@ -143,30 +141,19 @@ func (f *registryFile) listen(p dial.Properties) error {
 	if f.listeners, err = registryKeys.listeners(p); err != nil {
 		return err
 	}
-	protocol := p["inter.instance.protocol"]
-	if protocol == "" {
-		protocol = p["schema.registry.inter.instance.protocol"]
-	}
+	protocol := cmp.Or(p["inter.instance.protocol"], p["schema.registry.inter.instance.protocol"])
 	reached := f.listeners[0]
-	for _, u := range f.listeners {
-		if u.Scheme == protocol {
-			reached = u
-			break
-		}
+	if i := slices.IndexFunc(f.listeners, func(u *front.Address) bool { return u.Scheme == protocol }); i >= 0 {
+		reached = f.listeners[i]
 	}
-	host, port := p["host.name"], reached.Port()
+	host, port := p["host.name"], cmp.Or(p["host.port"], reached.Port())
 	if host == "" {
-		var err error
 		if host, err = os.Hostname(); err != nil {
 			return fmt.Errorf("host.name is not set, and this machine does not know its name: %w", err)
 		}
 	}
-	if p["host.port"] != "" {
-		port = p["host.port"]
-	}
 	f.host, f.URL = host, reached.Scheme+"://"+net.JoinHostPort(host, port)
 	if reached.Scheme == "https" { // the others have certificates of the same kind
-		var err error
 		if f.TLS, err = client.Properties(p).TLS(); err != nil {
 			return err
 		}

@@ -23,23 +23,22 @@ func (g *consumerGroups) delete() error {
 	if err != nil {
 		return err
 	}
-	deleted, failed := g.requestDelete(names)
-	g.reportDeletion("consumer", deleted, failed)
+	g.reportDeletion(g.requestDelete(names))
 	return nil
 }
 
-func (g *consumerGroups) reportDeletion(kind string, deleted []string, failed map[string]string) {
+func (g *consumerGroups) reportDeletion(deleted []string, failed map[string]string) {
 	slices.Sort(deleted)
 	if len(failed) == 0 {
-		g.Printf("Deletion of requested %s groups (%s) was successful.\n", kind, strings.Join(deleted, ", "))
+		g.Printf("Deletion of requested %s groups (%s) was successful.\n", g.kind, strings.Join(deleted, ", "))
 		return
 	}
-	g.printError("Deletion of some %s groups failed:", kind)
+	g.printError("Deletion of some %s groups failed:", g.kind)
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		g.Printf("* Group '%s' could not be deleted due to: %s\n", name, failed[name])
 	}
 	if len(deleted) > 0 {
-		g.Printf("\nThese %s groups were deleted successfully: %s\n", kind, strings.Join(deleted, ", "))
+		g.Printf("\nThese %s groups were deleted successfully: %s\n", g.kind, strings.Join(deleted, ", "))
 	}
 }
 
@@ -62,15 +61,16 @@ func (g *consumerGroups) requestDelete(names []string) (deleted []string, failed
 
 // deleteOffsets deletes the offsets that a group has committed of topics, or of some of their partitions.
 func (g *consumerGroups) deleteOffsets() error {
-	if len(g.Of["group"]) > 1 {
-		return errors.New("Found multiple arguments for option group, but you asked for only one")
+	group, err := g.oneGroup()
+	if err != nil {
+		return err
 	}
 	results := make(map[kafka.TopicPartition]error)
 	partitions, err := g.partitionsToDelete(g.Of["topic"], results)
 	if err != nil {
 		return err
 	}
-	g.deleteOffsetsOf(g.Get("group"), partitions, results)
+	g.deleteOffsetsOf(group, partitions, results)
 	return nil
 }
 
@@ -79,19 +79,13 @@ func (g *consumerGroups) deleteOffsets() error {
 func (g *consumerGroups) partitionsToDelete(topics []string, results map[kafka.TopicPartition]error) ([]kafka.TopicPartition, error) {
 	var partitions []kafka.TopicPartition
 	for _, word := range topics {
-		if strings.Contains(word, ":") {
-			some, err := g.parsePartitions(word)
-			if err != nil {
-				return nil, err
-			}
-			partitions = append(partitions, some...)
-			continue
-		}
-		all, err := g.partitionsOf(word)
-		if err != nil {
+		some, err := g.namedPartitions([]string{word})
+		if err != nil && strings.Contains(word, ":") {
+			return nil, err
+		} else if err != nil {
 			results[kafka.TopicPartition{Topic: word, Partition: -1}] = err
 		}
-		partitions = append(partitions, all...)
+		partitions = append(partitions, some...)
 	}
 	return partitions, nil
 }

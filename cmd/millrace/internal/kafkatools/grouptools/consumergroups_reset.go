@@ -34,20 +34,20 @@ func (g *consumerGroups) reset() error {
 		return err
 	}
 	described := g.descriptions(names...)
-	streams, err := g.streamsGroups()
+	streams, err := g.allNames(groups.Streams)
 	if err != nil {
-		return nestedError(err)
+		return err
 	}
 	plans := make(map[string]offsets.Map, len(names))
 	for _, group := range described {
 		switch name := group.Name; {
-		case streams[name]:
+		case slices.Contains(streams, name):
 			g.printError("Group '%s' is a streams group. Use kafka-streams-groups.sh to reset its offsets.", name)
 			plans[name] = nil
 		case group.Err != nil && !errors.Is(group.Err, kerr.GroupIDNotFound):
 			return nestedError(group.Err)
 		case group.Err != nil || group.Idle():
-			if plans[name], err = g.resetGroup(name); err != nil {
+			if plans[name], err = g.resetGroup(name, g.scope); err != nil {
 				return err
 			}
 		default:
@@ -63,25 +63,10 @@ func (g *consumerGroups) reset() error {
 	return nil
 }
 
-func (g *consumerGroups) streamsGroups() (map[string]bool, error) {
-	c, cancel := g.bounded()
-	defer cancel()
-	listed, err := groups.List(c, g.admin.Raw, []string{"Streams"}, nil)
-	names := make(map[string]bool)
-	for _, group := range listed {
-		if group.Type == groups.Streams { // an old broker ignores the filter
-			names[group.Name] = true
-		}
-	}
-	return names, err
-}
-
-func (g *consumerGroups) resetGroup(group string) (offsets.Map, error) {
-	partitions, err := g.scope(group)
+// resetGroup plans the reset of the partitions that scope returns, and commits it with --execute.
+func (g *consumerGroups) resetGroup(group string, scope func(string) ([]kafka.TopicPartition, error)) (offsets.Map, error) {
+	partitions, err := scope(group)
 	if err != nil {
-		return nil, err
-	}
-	if err := g.checkPartitions(partitions); err != nil {
 		return nil, err
 	}
 	p, err := g.plan(group, partitions)
@@ -108,16 +93,19 @@ func (g *consumerGroups) commit(group string, p offsets.Map) error {
 
 // scope returns the partitions that are reset: those of --all-topics or --topic. --from-file names its own.
 func (g *consumerGroups) scope(group string) ([]kafka.TopicPartition, error) {
-	switch {
-	case g.Has("all-topics"):
-		committed, err := g.committed(group)
-		return slices.SortedFunc(maps.Keys(committed), offsets.Compare), err
-	case g.Has("from-file") && !g.Has("topic"):
-		return nil, nil
-	case !g.Has("topic"):
+	if !g.Has("all-topics") {
+		return g.namedScope("topic")
+	}
+	committed, err := g.committed(group)
+	return g.checked(slices.SortedFunc(maps.Keys(committed), offsets.Compare), err)
+}
+
+// namedScope returns the partitions that an option names for a reset. With --from-file the option may be left out.
+func (g *consumerGroups) namedScope(option string) ([]kafka.TopicPartition, error) {
+	if !g.Has(option) && !g.Has("from-file") {
 		return nil, g.Options.Misuse("One of the reset scopes should be defined: --all-topics, --topic.")
 	}
-	return g.namedPartitions(g.Of["topic"])
+	return g.checked(g.namedPartitions(g.Of[option]))
 }
 
 // namedPartitions reads topics and topics with some of their partitions.
@@ -162,12 +150,7 @@ func (g *consumerGroups) partitionsOf(topic string) ([]kafka.TopicPartition, err
 
 // partitions returns all partitions of the topics that are named; a topic that is not there is an error.
 func (g *consumerGroups) partitions(of []kafka.TopicPartition) (map[kafka.TopicPartition]kadm.PartitionDetail, error) {
-	var topics []string
-	for _, tp := range of {
-		topics = append(topics, tp.Topic)
-	}
-	slices.Sort(topics)
-	topics = slices.Compact(topics)
+	topics := slices.Sorted(maps.Keys(offsets.ByTopic(of)))
 	if len(topics) == 0 {
 		return nil, nil
 	}
@@ -189,27 +172,30 @@ func (g *consumerGroups) partitions(of []kafka.TopicPartition) (map[kafka.TopicP
 	return known, nil
 }
 
-// checkPartitions checks that partitions exist and have a leader.
-func (g *consumerGroups) checkPartitions(partitions []kafka.TopicPartition) error {
+// checked passes on the result of a search for partitions if they exist and have a leader.
+func (g *consumerGroups) checked(partitions []kafka.TopicPartition, err error) ([]kafka.TopicPartition, error) {
+	if err != nil {
+		return nil, err
+	}
 	known, err := g.partitions(partitions)
 	if err != nil {
-		return nestedError(err)
+		return nil, nestedError(err)
 	}
-	var absent, leaderless []string
+	var absent, leaderless []kafka.TopicPartition
 	for _, tp := range partitions {
 		if p, ok := known[tp]; !ok {
-			absent = append(absent, fmt.Sprintf("%s-%d", tp.Topic, tp.Partition))
+			absent = append(absent, tp)
 		} else if p.Leader < 0 {
-			leaderless = append(leaderless, fmt.Sprintf("%s-%d", tp.Topic, tp.Partition))
+			leaderless = append(leaderless, tp)
 		}
 	}
 	switch {
 	case len(absent) > 0:
-		return fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(absent, ","))
+		return nil, fmt.Errorf("The partitions \"%s\" do not exist", tool.Join(absent, ","))
 	case len(leaderless) > 0:
-		return fmt.Errorf("The partitions \"%s\" have no leader", strings.Join(leaderless, ","))
+		return nil, fmt.Errorf("The partitions \"%s\" have no leader", tool.Join(leaderless, ","))
 	}
-	return nil
+	return partitions, nil
 }
 
 // offsetsAt returns the offset of each partition at a time, or -1 if it has no record from then on.

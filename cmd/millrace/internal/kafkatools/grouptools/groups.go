@@ -29,14 +29,11 @@ func Groups(c *tool.Call) error {
 		tool.Option{Name: "share", Help: "Only share groups."},
 		tool.Option{Name: "streams", Help: "Only streams groups."},
 	)
-	v, err := o.Parse(c.Args)
-	if err == nil && !v.Has("bootstrap-server") && !v.Has("help") && !v.Has("version") {
-		err = tool.ParseErrorf("joptsimple.MissingRequiredOptionsException", "Missing required option(s) [bootstrap-server]")
-	}
+	v, err := o.ReadRequiring(c.Args, "bootstrap-server")
 	if err != nil {
-		return o.Misuse("%s", err)
+		return err
 	}
-	if err := checkGroups(c, v); err != nil {
+	if err := checkGroups(v); err != nil {
 		return err
 	}
 	if err := printGroups(c, v); err != nil {
@@ -45,10 +42,7 @@ func Groups(c *tool.Call) error {
 	return nil
 }
 
-func checkGroups(c *tool.Call, v *tool.Values) error {
-	if err := v.HelpOrVersion(c.Args); err != nil {
-		return err
-	}
+func checkGroups(v *tool.Values) error {
 	if !v.Has("list") {
 		return v.Options.Misuse("Command must include exactly one action: --list.")
 	}

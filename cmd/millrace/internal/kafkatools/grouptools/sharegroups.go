@@ -19,28 +19,19 @@ import (
 )
 
 func shareGroupsOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to list, describe, reset and delete share groups.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client."},
+	return groupOptions("This tool helps to list, describe, reset and delete share groups.",
 		tool.Option{Name: "timeout", Kind: tool.Long, Label: "timeout (ms)", Fallback: "30000", Help: "How long each request may take, in milliseconds."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "share group", Many: true, Help: "The share group; may be repeated for --describe and --delete."},
 		tool.Option{Name: "all-groups", Help: "All share groups."},
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Many: true, Help: "A topic whose offsets are reset or deleted; to reset some partitions of it, topic:0,1,2; may be repeated."},
 		tool.Option{Name: "all-topics", Help: "All topics that the group has offsets of. For --reset-offsets."},
 		tool.Option{Name: "list", Help: "List the share groups."},
-		tool.Option{Name: "state", Kind: tool.Text, Optional: true, Help: "With --list, show the states of groups, and with a value only groups in these states, such as stable,empty. With --describe, show the state of the group."},
-		tool.Option{Name: "describe", Help: "Describe groups: their offsets and lag, unless --members or --state is given."},
 		tool.Option{Name: "offsets", Help: "With --describe, show every partition of the group with its start offset and lag; this is the default."},
 		tool.Option{Name: "members", Help: "With --describe, show the members of the group."},
 		tool.Option{Name: "verbose", Help: "With --describe, show more: leader epochs, member epochs, group epochs."},
-		tool.Option{Name: "delete", Help: "Delete whole groups, which must be empty."},
 		tool.Option{Name: "delete-offsets", Help: "Delete the offsets that a group has of topics."},
 		tool.Option{Name: "reset-offsets", Help: "Reset the offsets of a group that is empty: to plan it (--dry-run) or to do it (--execute). It takes one of --to-datetime, --to-earliest, --to-latest, and one of --all-topics, --topic."},
-		tool.Option{Name: "dry-run", Help: "Only show what --reset-offsets would do."},
-		tool.Option{Name: "execute", Help: "Do what --reset-offsets plans."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Label: "datetime", Many: true, Help: "Reset to the first record of a time or later, as YYYY-MM-DDThh:mm:ss.sss."},
-		tool.Option{Name: "to-earliest", Help: "Reset to the first offset."},
-		tool.Option{Name: "to-latest", Help: "Reset to the end."},
 	)
 }
 
@@ -50,33 +41,17 @@ var (
 )
 
 // shareGroups is one run of kafka-share-groups. It bounds requests, plans offsets and prints errors as kafka-consumer-groups does.
-type shareGroups struct{ *kindOfGroups }
+type shareGroups struct{ *consumerGroups }
 
 func ShareGroups(c *tool.Call) error {
-	v, err := shareGroupsOptions().Parse(c.Args)
-	if err == nil {
-		err = cmp.Or(v.Available([]string{"describe"}, "members", "offsets", "verbose"), v.Available([]string{"describe", "list"}, "state"))
+	g := &shareGroups{&consumerGroups{Call: c, kind: groups.Share, states: []string{"Empty", "Stable", "Dead"}}}
+	if err := g.parse(shareGroupsOptions(), "members", "offsets", "verbose"); err != nil {
+		return g.unparsed(err)
 	}
-	const failed = "Executing share group command failed due to %s"
-	if e, ok := errors.AsType[*tool.ParseError](err); ok && e.Class == tool.NotConverted { // Kafka's tool reads numbers late
-		c.Printf("\nError: "+failed+"\n", e.Text)
-		return nil
-	}
-	if err != nil {
-		return tool.Uncaught(err)
-	}
-	if err := checkShareGroups(c, v); err != nil {
+	if err := checkShareGroups(c, g.Values); err != nil {
 		return err
 	}
-	g := &shareGroups{&kindOfGroups{&consumerGroups{Call: c, Values: v}, "Share", []string{"Empty", "Stable", "Dead"}}}
-	err = g.perform(map[string]func() error{
-		"list": g.list, "describe": g.describe, "delete": g.delete, "reset-offsets": g.reset, "delete-offsets": g.deleteOffsets,
-	})
-	if _, ends := errors.AsType[*tool.Exit](err); err == nil || ends {
-		return err
-	}
-	g.printError(failed, faults.Explain(err)) // Kafka's tool ends with 0 all the same
-	return nil
+	return g.perform(g)
 }
 
 // checkShareGroups sees that the options fit together.
@@ -140,16 +115,8 @@ func (g *shareGroups) delete() error {
 	}
 	deleted, failed := g.requestDelete(names)
 	maps.Copy(failed, refused)
-	g.reportDeletion("share", deleted, failed)
+	g.reportDeletion(deleted, failed)
 	return nil
-}
-
-// oneGroup is the group of actions that take one.
-func (g *shareGroups) oneGroup() (string, error) {
-	if len(g.Of["group"]) > 1 {
-		return "", errors.New("Found multiple arguments for option group, but you asked for only one")
-	}
-	return g.Get("group"), nil
 }
 
 // deleteOffsets deletes the offsets that a group has of topics.
@@ -194,9 +161,7 @@ func (g *shareGroups) requestOffsetDelete(group string, topics []string) (map[st
 	request := kmsg.NewPtrDeleteShareGroupOffsetsRequest()
 	request.GroupID = group
 	for _, name := range topics {
-		topic := kmsg.NewDeleteShareGroupOffsetsRequestTopic()
-		topic.Topic = name
-		request.Topics = append(request.Topics, topic)
+		request.Topics = append(request.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: name})
 	}
 	var response *kmsg.DeleteShareGroupOffsetsResponse
 	err := faults.Settled(c, func() (err error) {
@@ -236,9 +201,6 @@ func (g *shareGroups) reset() error {
 	if err != nil {
 		return err
 	}
-	if err := g.checkPartitions(partitions); err != nil {
-		return err
-	}
 	p, err := g.plan(group, partitions)
 	if err != nil {
 		return err
@@ -258,7 +220,7 @@ func (g *shareGroups) scope(group string) ([]kafka.TopicPartition, error) {
 		return g.consumerGroups.scope(group)
 	}
 	offsets, err := g.offsetsOf(group)
-	return slices.SortedFunc(maps.Keys(offsets), groups.Compare), err
+	return g.checked(slices.SortedFunc(maps.Keys(offsets), groups.Compare), err)
 }
 
 // alter sets the start offsets of a group. Its error names the partitions that failed; the reason is printed on stderr.
@@ -272,15 +234,12 @@ func (g *shareGroups) alter(group string, p offsets.Map) error {
 		}
 		return err
 	})
-	var failed []string
-	for _, tp := range p.Sorted() {
-		if refused == nil || slices.ContainsFunc(refused, func(r groups.Refusal) bool { return r.TopicPartition == tp }) {
-			failed = append(failed, tp.String())
-		}
-	}
 	if err == nil {
 		return nil
 	}
+	failed := slices.DeleteFunc(p.Sorted(), func(tp kafka.TopicPartition) bool {
+		return refused != nil && !slices.ContainsFunc(refused, func(r groups.Refusal) bool { return r.TopicPartition == tp })
+	})
 	g.warn("WARN %s", faults.Explain(err))
-	return fmt.Errorf("Failed altering group offsets for the following partitions: [%s]", strings.Join(failed, ", "))
+	return fmt.Errorf("Failed altering group offsets for the following partitions: [%s]", tool.Join(failed, ", "))
 }

@@ -11,39 +11,31 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/streamsgroups"
 	"github.com/millrace-io/millrace/internal/client/topics"
 )
 
 func streamsGroupsOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to list, or describe streams groups.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client."},
+	return groupOptions("This tool helps to list, or describe streams groups.",
 		tool.Option{Name: "timeout", Kind: tool.Long, Label: "timeout (ms)", Fallback: "30000", Help: "How long each request may take, in milliseconds."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "streams group", Many: true, Help: "The streams group, which is the application.id of an application; may be repeated."},
 		tool.Option{Name: "all-groups", Help: "All streams groups."},
 		tool.Option{Name: "input-topic", Kind: tool.Text, Label: "topic", Many: true, Help: "An input topic whose offsets are reset or deleted, or some partitions of it, as topic:0,1,2; may be repeated."},
 		tool.Option{Name: "all-input-topics", Help: "All input topics of the application. For --reset-offsets and --delete-offsets."},
 		tool.Option{Name: "list", Help: "List the streams groups."},
-		tool.Option{Name: "state", Kind: tool.Text, Optional: true, Help: "With --list, show the states of groups, and with a value only groups in these states, such as stable,empty. With --describe, show the state of the group."},
-		tool.Option{Name: "describe", Help: "Describe groups: their offsets and lag, unless --members or --state is given."},
 		tool.Option{Name: "offsets", Help: "With --describe, show every partition that the group reads with its lag; this is the default."},
 		tool.Option{Name: "members", Help: "With --describe, show the members of the group and their tasks."},
 		tool.Option{Name: "verbose", Help: "With --describe, show more: offsets and leader epochs, member epochs and target assignments, group epochs."},
-		tool.Option{Name: "delete", Help: "Delete whole groups, which must be empty."},
 		tool.Option{Name: "delete-offsets", Help: "Delete the offsets that a group has committed of input topics."},
 		tool.Option{Name: "delete-internal-topic", Kind: tool.Text, Many: true, Help: "With --reset-offsets --execute, delete an internal topic of the application as well; may be repeated."},
 		tool.Option{Name: "delete-all-internal-topics", Help: "With --delete, or with --reset-offsets --execute, delete the repartition and changelog topics of the application as well."},
 		tool.Option{Name: "reset-offsets", Help: "Reset the offsets of groups that are empty: to plan it (--dry-run) or to do it (--execute). It takes one of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current, --to-offset, and one of --all-input-topics, --input-topic unless it is --from-file."},
-		tool.Option{Name: "dry-run", Help: "Only show what --reset-offsets would do."},
-		tool.Option{Name: "execute", Help: "Do what --reset-offsets plans."},
 		tool.Option{Name: "export", Help: "Print the plan of --reset-offsets as CSV."},
 		tool.Option{Name: "to-offset", Kind: tool.Long, Label: "offset", Many: true, Help: "Reset to an offset."},
 		tool.Option{Name: "from-file", Kind: tool.Text, Label: "path to CSV file", Many: true, Help: "Reset to the offsets in a CSV file."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Label: "datetime", Many: true, Help: "Reset to the first record of a time or later, as YYYY-MM-DDThh:mm:ss.sss."},
 		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration", Help: "Reset to the first record of so long ago, as PnDTnHnMnS."},
-		tool.Option{Name: "to-earliest", Help: "Reset to the first offset."},
-		tool.Option{Name: "to-latest", Help: "Reset to the end."},
 		tool.Option{Name: "to-current", Help: "Reset to the committed offset, or to the end if nothing is committed."},
 		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets", Help: "Reset to so many offsets after the committed one, or before it when negative."},
 	)
@@ -52,28 +44,18 @@ func streamsGroupsOptions() *tool.Options {
 var streamsGroupsActions = []string{"list", "describe", "delete", "reset-offsets", "delete-offsets"}
 
 // streamsGroups is one run of kafka-streams-groups. It bounds requests, plans offsets and prints errors as kafka-consumer-groups does.
-type streamsGroups struct{ *kindOfGroups }
+type streamsGroups struct{ *consumerGroups }
 
 func StreamsGroups(c *tool.Call) error {
-	v, err := streamsGroupsOptions().Parse(c.Args)
-	if err == nil {
-		err = cmp.Or(v.Available([]string{"describe"}, "members", "offsets", "verbose"), v.Available([]string{"describe", "list"}, "state"))
-	}
-	if err != nil {
+	states := []string{"Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"}
+	g := &streamsGroups{&consumerGroups{Call: c, kind: groups.Streams, states: states}}
+	if err := g.parse(streamsGroupsOptions(), "members", "offsets", "verbose"); err != nil {
 		return tool.Terse("%s", err)
 	}
-	if err := checkStreamsGroups(c, v); err != nil {
+	if err := checkStreamsGroups(c, g.Values); err != nil {
 		return err
 	}
-	g := &streamsGroups{&kindOfGroups{&consumerGroups{Call: c, Values: v}, "Streams", []string{"Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"}}}
-	err = g.perform(map[string]func() error{
-		"list": g.list, "describe": g.describe, "delete": g.delete, "reset-offsets": g.reset, "delete-offsets": g.deleteOffsets,
-	})
-	if _, ends := errors.AsType[*tool.Exit](err); err == nil || ends {
-		return err
-	}
-	g.printError("Executing streams group command failed due to %s", faults.Explain(err))
-	return &tool.Exit{Code: 1}
+	return g.perform(g)
 }
 
 // checkStreamsGroups sees that the options fit together.

@@ -25,9 +25,8 @@ func (g *streamsGroups) delete() error {
 			}
 		}
 	}
-	asked := slices.Clone(names)
 	_, failed := g.requestDelete(names)
-	deleted := slices.DeleteFunc(asked, func(name string) bool { return failed[name] != "" })
+	deleted := slices.DeleteFunc(names, func(name string) bool { return failed[name] != "" })
 	left := g.deleteInternalTopics(deleted, internal)
 	maps.Copy(failed, refused)
 	if len(failed) == 0 {
@@ -120,7 +119,7 @@ func (g *streamsGroups) reset() error {
 		case group.Err != nil && !missing:
 			return nestedError(group.Err)
 		case missing || group.State == "Empty" || group.State == "Dead":
-			if plans[name], err = g.resetGroup(name); err != nil {
+			if plans[name], err = g.resetGroup(name, g.scope); err != nil {
 				return err
 			}
 			if !missing && g.Has("execute") {
@@ -141,33 +140,13 @@ func (g *streamsGroups) reset() error {
 	return nil
 }
 
-func (g *streamsGroups) resetGroup(name string) (offsets.Map, error) {
-	partitions, err := g.scope(name)
-	if err != nil {
-		return nil, err
-	}
-	p, err := g.plan(name, partitions)
-	if err != nil || !g.Has("execute") || len(p) == 0 {
-		return p, err
-	}
-	return p, g.commit(name, p)
-}
-
 // scope returns the partitions that are reset: those of --all-input-topics or --input-topic. --from-file names its own.
 func (g *streamsGroups) scope(name string) ([]kafka.TopicPartition, error) {
-	switch {
-	case g.Has("all-input-topics"):
+	if g.Has("all-input-topics") {
 		return g.inputOffsets(name)
-	case g.Has("from-file") && !g.Has("input-topic"):
-		return nil, nil
-	case !g.Has("input-topic"):
-		return nil, g.Options.Misuse("One of the reset scopes should be defined: --all-topics, --topic.")
 	}
-	partitions, err := g.namedPartitions(g.Of["input-topic"])
-	if err != nil {
-		return nil, err
-	}
-	if err := g.checkPartitions(partitions); err != nil {
+	partitions, err := g.namedScope("input-topic")
+	if err != nil || !g.Has("input-topic") {
 		return nil, err
 	}
 	committed, err := g.committed(name)

@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/streamsgroups"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -48,9 +50,7 @@ func (g *streamsGroups) offsetsOf(group streamsgroups.Group) (map[kafka.TopicPar
 	var partitions []kafka.TopicPartition
 	for _, m := range group.Members {
 		for _, t := range group.Reads(m.Assignment.ActiveTasks).Sorted() {
-			for _, p := range t.Partitions {
-				partitions = append(partitions, kafka.TopicPartition{Topic: t.Topic, Partition: p})
-			}
+			partitions = append(partitions, offsets.Partitions(t.Topic, t.Partitions...)...)
 		}
 	}
 	starts, err := g.offsetsAt(partitions, earliest)
@@ -147,11 +147,7 @@ func tasksOf(prefix string, a kmsg.StreamsAssignment) string {
 		}
 		b.WriteString(prefix + kind.name + ": ")
 		for _, task := range kind.tasks {
-			partitions := make([]string, len(task.Partitions))
-			for i, p := range task.Partitions {
-				partitions[i] = strconv.Itoa(int(p))
-			}
-			b.WriteString(task.SubtopologyID + ":[" + strings.Join(partitions, ",") + "]; ")
+			b.WriteString(task.SubtopologyID + ":[" + tool.Join(task.Partitions, ",") + "]; ")
 		}
 	}
 	return b.String()

@@ -51,15 +51,8 @@ func streamsResetOptions() *tool.Options {
 var streamsResetScenarios = []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file", "shift-by"}
 
 func StreamsReset(c *tool.Call) error {
-	o := streamsResetOptions()
-	v, err := o.Parse(c.Args)
-	if err == nil && !v.Has("application-id") && !v.Has("help") && !v.Has("version") {
-		err = tool.ParseErrorf("joptsimple.MissingRequiredOptionsException", "Missing required option(s) [application-id]")
-	}
+	v, err := streamsResetOptions().ReadRequiring(c.Args, "application-id")
 	if err != nil {
-		return o.Misuse("%s", err)
-	}
-	if err := v.HelpOrVersion(c.Args); err != nil {
 		return err
 	}
 	if err := cmp.Or(v.AtMostOne(streamsResetScenarios...), v.AtMostOne("config-file", "command-config")); err != nil {

@@ -30,28 +30,34 @@ const defaultFormatterClass = "org.apache.kafka.tools.consumer.DefaultMessageFor
 
 const consoleFormatterHelp = "How a record is printed, as key=value; may be repeated: print.timestamp, print.key, print.offset, print.delivery, print.epoch, print.partition, print.headers, print.value (true or false), key.separator, line.separator, headers.separator, null.literal, key.deserializer, value.deserializer, headers.deserializer (Java class names)."
 
-func consoleConsumerOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to read data from Kafka topics and outputs it to standard output.",
-		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "The topic to consume from."},
-		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)", Help: "A regular expression of the topics to consume from."},
-		tool.Option{Name: "partition", Kind: tool.Integer, Label: "partition", Help: "The partition to consume from, from its end where --offset does not say otherwise."},
-		tool.Option{Name: "offset", Kind: tool.Text, Label: "consume offset", Fallback: "latest", Help: "Where to begin: an offset, earliest or latest."},
+// consoleOptions adds the options that both console consumers have to a tool's own.
+func consoleOptions(about string, own ...tool.Option) *tool.Options {
+	return tool.NewOptions(about, append(own,
 		tool.Option{Name: "consumer-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "(DEPRECATED) As --command-property."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "A property of the consumer, as key=value; may be repeated."},
-		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; --command-property goes before it."},
-		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter; or for Kafka's own topics OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter."},
 		tool.Option{Name: "property", Kind: tool.Text, Label: "prop", Many: true, Help: "(DEPRECATED) As --formatter-property."},
 		tool.Option{Name: "formatter-property", Kind: tool.Text, Label: "prop", Many: true, Help: consoleFormatterHelp},
 		tool.Option{Name: "formatter-config", Kind: tool.Text, Label: "config file", Help: "A file of such properties; --formatter-property goes before it."},
-		tool.Option{Name: "from-beginning", Help: "Begin at the earliest record rather than at the end, where the group has no offset yet."},
 		tool.Option{Name: "max-messages", Kind: tool.Integer, Label: "num_messages", Help: "Exit after this many records; without it, keep reading."},
-		tool.Option{Name: "timeout-ms", Kind: tool.Long, Label: "timeout_ms", Help: "End when no record came for so long."},
-		tool.Option{Name: "skip-message-on-error", Help: "Skip a record that cannot be printed."},
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
 		tool.Option{Name: "key-deserializer", Kind: tool.Text, Label: "deserializer for keys", Help: "The class that reads keys."},
 		tool.Option{Name: "value-deserializer", Kind: tool.Text, Label: "deserializer for values", Help: "The class that reads values."},
 		tool.Option{Name: "enable-systest-events", Help: "Print shutdown_complete at the end."},
+	)...)
+}
+
+func consoleConsumerOptions() *tool.Options {
+	return consoleOptions("This tool helps to read data from Kafka topics and outputs it to standard output.",
+		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "The topic to consume from."},
+		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)", Help: "A regular expression of the topics to consume from."},
+		tool.Option{Name: "partition", Kind: tool.Integer, Label: "partition", Help: "The partition to consume from, from its end where --offset does not say otherwise."},
+		tool.Option{Name: "offset", Kind: tool.Text, Label: "consume offset", Fallback: "latest", Help: "Where to begin: an offset, earliest or latest."},
+		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
+		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter; or for Kafka's own topics OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter."},
+		tool.Option{Name: "from-beginning", Help: "Begin at the earliest record rather than at the end, where the group has no offset yet."},
+		tool.Option{Name: "timeout-ms", Kind: tool.Long, Label: "timeout_ms", Help: "End when no record came for so long."},
+		tool.Option{Name: "skip-message-on-error", Help: "Skip a record that cannot be printed."},
 		tool.Option{Name: "isolation-level", Kind: tool.Text, Fallback: "read_uncommitted", Help: "read_committed leaves out records of transactions that are open or aborted."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "consumer group id", Help: "The consumer group to be a member of."},
 	)
@@ -86,7 +92,13 @@ func ConsoleConsumer(c *tool.Call) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	if err := s.prepare(); err != nil {
+	if err := s.configure(); err != nil {
+		return err
+	}
+	if err := s.subscribe(); err != nil {
+		return err
+	}
+	if err := s.chooseFormat(); err != nil {
 		return err
 	}
 	return s.consume()
@@ -106,17 +118,6 @@ func (s *consoleConsumer) check() error {
 		return o.Misuse("The partition is required when offset is specified.")
 	}
 	return s.Require("bootstrap-server")
-}
-
-// prepare finds out with which properties to read, what to read, and how to print it.
-func (s *consoleConsumer) prepare() error {
-	if err := s.configure(); err != nil {
-		return err
-	}
-	if err := s.subscribe(); err != nil {
-		return err
-	}
-	return s.chooseFormat()
 }
 
 // configure joins the properties of the file, of the command line and of the options.
@@ -142,20 +143,11 @@ func (s *consoleConsumer) configure() error {
 // load joins the properties of the file and of the command line, and finds the group that they name. olderFile is the deprecated
 // name of --command-config, and client the client id where none is given.
 func (s *consoleConsumer) load(olderFile, client string) (dial.Properties, error) {
-	o := s.Values.Options
-	for _, pair := range [][2]string{{"consumer-property", "command-property"}, {olderFile, "command-config"}} {
-		if s.Has(pair[0]) && s.Has(pair[1]) {
-			return nil, o.Misuse("Options --%s and --%s cannot be specified together.", pair[0], pair[1])
-		}
+	if err := cmp.Or(s.oneName("consumer-property", "command-property"), s.oneName(olderFile, "command-config")); err != nil {
+		return nil, err
 	}
-	property, err := deprecated(s.Call, s.Values, "consumer-property", "command-property")
-	if err != nil {
-		return nil, o.Misuse("%s", err)
-	}
-	file, err := deprecated(s.Call, s.Values, olderFile, "command-config")
-	if err != nil {
-		return nil, o.Misuse("%s", err)
-	}
+	property := s.deprecated("consumer-property", "command-property")
+	file := s.deprecated(olderFile, "command-config")
 	p, err := dial.Load(s.Get(file), "")
 	if err != nil {
 		return nil, err
@@ -229,11 +221,10 @@ func (s *consoleConsumer) subscribe() error {
 
 // chooseFormat says how a record is printed.
 func (s *consoleConsumer) chooseFormat() error {
-	o := s.Values.Options
-	property, err := deprecated(s.Call, s.Values, "property", "formatter-property")
-	if err != nil {
-		return o.Misuse("%s", err)
+	if err := s.oneName("property", "formatter-property"); err != nil {
+		return err
 	}
+	property := s.deprecated("property", "formatter-property")
 	properties, err := dial.Load(s.Get("formatter-config"), "")
 	if err != nil {
 		return err
@@ -245,18 +236,15 @@ func (s *consoleConsumer) chooseFormat() error {
 	}
 	maps.Copy(properties, tool.KeyValues(s.Of[property]))
 	if s.format, err = s.formatter(s.Get("formatter"), properties); err != nil {
-		return o.Misuse("%s", err)
+		return s.Options.Misuse("%s", err)
 	}
 	return nil
 }
 
 // start is where --partition begins.
 func (s *consoleConsumer) start() (kgo.Offset, error) {
-	if !s.Has("offset") {
-		if s.Has("from-beginning") {
-			return kgo.NewOffset().AtStart(), nil
-		}
-		return kgo.NewOffset().AtEnd(), nil
+	if s.Has("from-beginning") && !s.Has("offset") {
+		return kgo.NewOffset().AtStart(), nil
 	}
 	switch text := s.Get("offset"); strings.ToLower(text) {
 	case "earliest":
@@ -390,24 +378,21 @@ func (s *consoleConsumer) poll(reader *live.Reader) error {
 	return nil
 }
 
-// deprecated chooses between an option and its older name, and returns the name whose values count. It refuses both together, and
-// prints a notice for the older one.
-func deprecated(c *tool.Call, v *tool.Values, older, newer string) (string, error) {
-	switch {
-	case !v.Has(older):
-		return newer, nil
-	case v.Has(newer):
-		return "", &bothNames{older, newer}
+// oneName refuses an option that is given by its older and its newer name.
+func (s *consoleConsumer) oneName(older, newer string) error {
+	if s.Has(older) && s.Has(newer) {
+		return s.Options.Misuse("Options --%s and --%s cannot be specified together.", older, newer)
 	}
-	c.Printf("Option --%s is deprecated and will be removed in a future version. Use --%s instead.\n", older, newer)
-	return older, nil
+	return nil
 }
 
-// bothNames is the error of giving an option by its older and its newer name; which the caller words.
-type bothNames struct{ older, newer string }
-
-func (e *bothNames) Error() string {
-	return fmt.Sprintf("Options --%s and --%s cannot be specified together.", e.older, e.newer)
+// deprecated returns the name of an option whose values count, and prints a notice if that is the older one.
+func (s *consoleConsumer) deprecated(older, newer string) string {
+	if !s.Has(older) {
+		return newer
+	}
+	s.Printf("Option --%s is deprecated and will be removed in a future version. Use --%s instead.\n", older, newer)
+	return older
 }
 
 // formatter returns what prints a record, by the name of Kafka's class.

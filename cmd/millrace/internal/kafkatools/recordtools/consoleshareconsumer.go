@@ -11,25 +11,14 @@ import (
 )
 
 func consoleShareConsumerOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+	return consoleOptions("This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to consume from."},
-		tool.Option{Name: "consumer-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "(DEPRECATED) As --command-property."},
-		tool.Option{Name: "command-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "A property of the consumer, as key=value; may be repeated."},
 		tool.Option{Name: "consumer-config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; --command-property goes before it."},
 		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter."},
-		tool.Option{Name: "property", Kind: tool.Text, Label: "prop", Many: true, Help: "(DEPRECATED) As --formatter-property."},
-		tool.Option{Name: "formatter-property", Kind: tool.Text, Label: "prop", Many: true, Help: consoleFormatterHelp},
-		tool.Option{Name: "formatter-config", Kind: tool.Text, Label: "config file", Help: "A file of such properties; --formatter-property goes before it."},
-		tool.Option{Name: "max-messages", Kind: tool.Integer, Label: "num_messages", Help: "Exit after this many records; without it, keep reading."},
 		tool.Option{Name: "timeout-ms", Kind: tool.Integer, Label: "timeout_ms", Help: "End when no record came for so long."},
 		tool.Option{Name: "reject", Help: "Reject the records that are printed: the group does not deliver them again."},
 		tool.Option{Name: "release", Help: "Release the records that are printed: the group delivers them again."},
 		tool.Option{Name: "reject-message-on-error", Help: "Reject a record that cannot be printed, and continue."},
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
-		tool.Option{Name: "key-deserializer", Kind: tool.Text, Label: "deserializer for keys", Help: "The class that reads keys."},
-		tool.Option{Name: "value-deserializer", Kind: tool.Text, Label: "deserializer for values", Help: "The class that reads values."},
-		tool.Option{Name: "enable-systest-events", Help: "Print shutdown_complete at the end."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "share group id", Help: "The share group to be a member of (default: console-share-consumer)."},
 	)
 }

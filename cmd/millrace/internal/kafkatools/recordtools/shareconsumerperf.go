@@ -15,23 +15,14 @@ import (
 )
 
 func shareConsumerPerfOptions() *tool.Options {
-	return tool.NewOptions("This tool is used to verify the share consumer performance.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
+	return readingPerfOptions("This tool is used to verify the share consumer performance.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to consume from."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "gid", Fallback: "perf-share-consumer", Help: "The share group."},
 		tool.Option{Name: "fetch-size", Kind: tool.Integer, Label: "size", Fallback: "1048576", Help: "How much to fetch in a request at most."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "prop1=val1", Many: true, Help: "A property of the consumers, as key=value; may be repeated."},
 		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152", Help: "receive.buffer.bytes of the consumers; the system's choice is kept."},
-		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumers; --command-property goes before it."},
-		tool.Option{Name: "print-metrics", Help: "Accepted and ignored: this client has no metrics to print."},
 		tool.Option{Name: "show-detailed-stats", Help: "Print figures every --reporting-interval as well."},
-		tool.Option{Name: "timeout", Kind: tool.Long, Label: "milliseconds", Fallback: "10000", Optional: true, Help: "End when no record came for so long."},
-		tool.Option{Name: "messages", Kind: tool.Long, Label: "count", Help: "(DEPRECATED) As --num-records."},
-		tool.Option{Name: "num-records", Kind: tool.Long, Label: "count", Help: "REQUIRED: How many records to consume."},
-		tool.Option{Name: "reporting-interval", Kind: tool.Long, Label: "interval_ms", Fallback: "5000", Help: "How often --show-detailed-stats prints."},
-		tool.Option{Name: "date-format", Kind: tool.Text, Label: "date format", Fallback: "yyyy-MM-dd HH:mm:ss:SSS", Help: "How times are printed: y, M, d, H, m, s and S of Java's SimpleDateFormat."},
-		tool.Option{Name: "hide-header", Help: "Leave out the first line."},
 		tool.Option{Name: "threads", Kind: tool.Integer, Label: "count", Fallback: "1", Help: "How many consumers share the records."},
 		tool.Option{Name: "show-consumer-stats", Help: "Print the figures of each consumer as well."},
 	)

@@ -117,6 +117,15 @@ func JavaSplit(s, separator string) []string {
 	return parts
 }
 
+// Join prints items with a separator between them.
+func Join[T any](items []T, separator string) string {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = fmt.Sprint(item)
+	}
+	return strings.Join(texts, separator)
+}
+
 // Leaders asks for offsets, and waits as long as default.api.timeout.ms of Kafka's clients.
 func (a *Admin) Leaders() offsets.Leaders {
 	return offsets.Leaders{Client: a.Raw, Patience: time.Minute}

@@ -335,3 +335,15 @@ func (o *Options) ReadOrUsage(args []string, required ...string) (*Values, error
 	}
 	return v, err
 }
+
+// ReadRequiring is ReadOrUsage for the tools that have jopt-simple itself require an option.
+func (o *Options) ReadRequiring(args []string, required string) (*Values, error) {
+	v, err := o.Parse(args)
+	if err != nil {
+		return nil, o.Misuse("%s", err)
+	}
+	if !v.Has(required) && !v.Has("help") && !v.Has("version") {
+		return nil, o.Misuse("Missing required option(s) [%s]", required)
+	}
+	return v, v.HelpOrVersion(args)
+}
