@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -74,26 +75,14 @@ type Description struct {
 // Partitions lists the partitions of the transaction, by topic and number.
 func (d *Description) Partitions() (list []Partition) {
 	for _, t := range d.Topics {
-		for _, p := range t.Partitions {
-			list = append(list, Partition{t.Topic, p})
-		}
+		list = append(list, offsets.Partitions(t.Topic, t.Partitions...)...)
 	}
-	slices.SortFunc(list, comparePartitions)
+	slices.SortFunc(list, offsets.Compare)
 	return list
 }
 
 // Partition names a partition.
-type Partition struct {
-	Topic     string
-	Partition int32
-}
-
-// String returns the name as Kafka writes it.
-func (p Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
-
-func comparePartitions(a, b Partition) int {
-	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
+type Partition = kafka.TopicPartition
 
 // Describe describes one transactional id.
 func Describe(ctx context.Context, client *kgo.Client, id string) (d Description, err error) {
@@ -125,9 +114,7 @@ func Producers(ctx context.Context, client *kgo.Client, partitions []Partition, 
 		request := kmsg.NewPtrDescribeProducersRequest()
 		for _, p := range batch {
 			if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != p.Topic {
-				t := kmsg.NewDescribeProducersRequestTopic()
-				t.Topic = p.Topic
-				request.Topics = append(request.Topics, t)
+				request.Topics = append(request.Topics, kmsg.DescribeProducersRequestTopic{Topic: p.Topic})
 			}
 			t := &request.Topics[len(request.Topics)-1]
 			t.Partitions = append(t.Partitions, p.Partition)
@@ -154,14 +141,14 @@ func Producers(ctx context.Context, client *kgo.Client, partitions []Partition, 
 						return nil, fmt.Errorf("the producers of %s-%d: %w", t.Topic, p.Partition, err)
 					}
 					for _, one := range p.ActiveProducers {
-						list = append(list, Producer{Partition{t.Topic, p.Partition}, one})
+						list = append(list, Producer{Partition{Topic: t.Topic, Partition: p.Partition}, one})
 					}
 				}
 			}
 		}
 	}
 	slices.SortFunc(list, func(a, b Producer) int {
-		return cmp.Or(comparePartitions(a.Partition, b.Partition), cmp.Compare(a.ProducerID, b.ProducerID))
+		return cmp.Or(offsets.Compare(a.Partition, b.Partition), cmp.Compare(a.ProducerID, b.ProducerID))
 	})
 	return list, nil
 }
@@ -182,7 +169,7 @@ func All(ctx context.Context, client *kgo.Client, topic string, broker int32) (l
 		}
 		for _, p := range t.Partitions.Sorted() {
 			if broker < 0 || slices.Contains(p.Replicas, broker) {
-				list = append(list, Partition{t.Topic, p.Partition})
+				list = append(list, Partition{Topic: t.Topic, Partition: p.Partition})
 			}
 		}
 	}

@@ -43,14 +43,10 @@ var aclOptions = tool.NewOptions("This tool helps to manage acls on kafka.",
 )
 
 // aclPattern is what entries are about, or, in a filter, a selection of that.
-type aclPattern struct {
-	resource kmsg.ACLResourceType
-	name     string
-	kind     kmsg.ACLResourcePatternType
-}
+type aclPattern access.Resource
 
 func (p aclPattern) String() string {
-	return fmt.Sprintf("ResourcePattern(resourceType=%v, name=%s, patternType=%v)", p.resource, p.name, p.kind)
+	return fmt.Sprintf("ResourcePattern(resourceType=%v, name=%s, patternType=%v)", p.Kind, p.Name, p.Pattern)
 }
 
 // aclEntry allows or denies a principal an operation.
@@ -164,13 +160,15 @@ func (s *aclCommand) check() error {
 	return nil
 }
 
-var theCluster = aclPattern{kmsg.ACLResourceTypeCluster, "kafka-cluster", kmsg.ACLResourcePatternTypeLiteral}
+var theCluster = aclPattern{
+	Kind: kmsg.ACLResourceTypeCluster, Name: access.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral,
+}
 
 // patterns are the resources that the command line names.
 func (s *aclCommand) patterns() (all []aclPattern) {
 	add := func(option string, resource kmsg.ACLResourceType) {
 		for _, name := range s.Of[option] {
-			if p := (aclPattern{resource, tool.JavaTrim(name), s.kind}); !slices.Contains(all, p) {
+			if p := (aclPattern{Kind: resource, Name: tool.JavaTrim(name), Pattern: s.kind}); !slices.Contains(all, p) {
 				all = append(all, p)
 			}
 		}
@@ -246,7 +244,7 @@ func (s *aclCommand) wanted() ([]aclsOf, error) {
 	var all []aclsOf
 	for _, p := range patterns {
 		one := aclsOf{aclPattern: p}
-		topic := p.resource == kmsg.ACLResourceTypeTopic
+		topic := p.Kind == kmsg.ACLResourceTypeTopic
 		switch roles := s.Has("producer") || s.Has("consumer"); {
 		case !roles:
 			one.entries = s.entries(operations...)
@@ -256,9 +254,9 @@ func (s *aclCommand) wanted() ([]aclsOf, error) {
 			one.entries = s.entries(opWrite, opDescribe, opCreate)
 		case topic:
 			one.entries = s.entries(opRead, opDescribe)
-		case p.resource == kmsg.ACLResourceTypeGroup && s.Has("consumer"):
+		case p.Kind == kmsg.ACLResourceTypeGroup && s.Has("consumer"):
 			one.entries = s.entries(opRead)
-		case p.resource == kmsg.ACLResourceTypeTransactionalId && s.Has("producer"):
+		case p.Kind == kmsg.ACLResourceTypeTransactionalId && s.Has("producer"):
 			one.entries = s.entries(opWrite, opDescribe)
 		case p == theCluster && s.Has("idempotent"):
 			one.entries = s.entries(opIdempo)
@@ -266,8 +264,8 @@ func (s *aclCommand) wanted() ([]aclsOf, error) {
 			continue // the role needs nothing of it
 		}
 		for _, e := range one.entries {
-			if valid := aclOperations[p.resource]; !slices.Contains(valid, e.operation) {
-				return nil, s.Options.Misuse("ResourceType %v only supports operations %s", p.resource, strings.ReplaceAll(fmt.Sprint(valid), " ", ", "))
+			if valid := aclOperations[p.Kind]; !slices.Contains(valid, e.operation) {
+				return nil, s.Options.Misuse("ResourceType %v only supports operations %s", p.Kind, strings.ReplaceAll(fmt.Sprint(valid), " ", ", "))
 			}
 		}
 		if s.Has("add") && len(one.entries) == 0 {
@@ -280,15 +278,11 @@ func (s *aclCommand) wanted() ([]aclsOf, error) {
 
 // find asks for the entries of a pattern; nil asks for all.
 func (s *aclCommand) find(of *aclPattern) ([]aclsOf, error) {
-	filter := access.On(nil)
-	if of != nil {
-		filter = access.On(new(of.about()))
-	}
-	rules, err := access.Matching(s, s.nodes(), filter)
+	rules, err := access.Matching(s, s.nodes(), access.On((*access.Resource)(of)))
 	var found []aclsOf
 	for i, r := range rules {
 		if i == 0 || rules[i-1].Resource != r.Resource {
-			found = append(found, aclsOf{aclPattern: aclPattern{r.Kind, r.Name, r.Pattern}})
+			found = append(found, aclsOf{aclPattern: aclPattern(r.Resource)})
 		}
 		last := &found[len(found)-1]
 		last.entries = append(last.entries, aclEntry{r.Principal, r.Host, r.Operation, r.Permission})
@@ -299,13 +293,10 @@ func (s *aclCommand) find(of *aclPattern) ([]aclsOf, error) {
 	return found, err
 }
 
-func (p aclPattern) about() access.Resource {
-	return access.Resource{Kind: p.resource, Name: p.name, Pattern: p.kind}
-}
-
 func (a aclsOf) rules() (all []access.Rule) {
 	for _, e := range a.entries {
-		all = append(all, access.Rule{Resource: a.about(), Principal: e.principal, Host: e.host, Operation: e.operation, Permission: e.permission})
+		all = append(all, access.Rule{Resource: access.Resource(a.aclPattern),
+			Principal: e.principal, Host: e.host, Operation: e.operation, Permission: e.permission})
 	}
 	return all
 }
@@ -354,7 +345,7 @@ func (s *aclCommand) remove(wanted []aclsOf) error {
 			filters = append(filters, r.Filter())
 		}
 		if len(filters) == 0 {
-			filters = append(filters, access.On(new(one.about())))
+			filters = append(filters, access.On(new(access.Resource(one.aclPattern))))
 		}
 		if _, err := access.RemoveMatching(s, s.nodes(), filters...); err != nil {
 			return err
@@ -385,7 +376,7 @@ func (s *aclCommand) list() error {
 		found = all
 	}
 	slices.SortFunc(found, func(a, b aclsOf) int {
-		return cmp.Or(cmp.Compare(a.resource, b.resource), strings.Compare(a.name, b.name), cmp.Compare(a.kind, b.kind))
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
 	})
 	show := func(wanted func(aclEntry) bool) {
 		for _, one := range found {

@@ -170,11 +170,6 @@ func (s *cluster) nodes() kmsg.Requestor {
 	return s.brokers
 }
 
-// ask sends a request to a broker, or to the active controller.
-func (s *cluster) ask(request kmsg.Request) (kmsg.Response, error) {
-	return s.nodes().Request(s, request)
-}
-
 // describe asks for the cluster: its brokers, or its controllers when it was reached through one.
 func (s *cluster) describe() (*kmsg.DescribeClusterResponse, error) {
 	request := kmsg.NewPtrDescribeClusterRequest()
@@ -243,7 +238,8 @@ func (s *cluster) endpoints() error {
 		if b.IsFenced {
 			state = "fenced"
 		}
-		s.Printf("%-10d %-*s %-10d %-*s %-10s %-15s\n", b.NodeID, host, b.Host, b.Port, rack, command.OrNull(b.Rack), state, "broker")
+		s.Printf("%-10d %-*s %-10d %-*s %-10s %-15s\n",
+			b.NodeID, host, b.Host, b.Port, rack, command.OrNull(b.Rack), state, "broker")
 	}
 	return nil
 }

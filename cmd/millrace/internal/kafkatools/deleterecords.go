@@ -74,11 +74,9 @@ func deleteRecords(ctx context.Context, client *kgo.Client, offsets kadm.Offsets
 	request.TimeoutMillis = 30_000
 	ends := make(map[kafka.TopicPartition]deletion)
 	for name, partitions := range offsets {
-		topic := kmsg.NewDeleteRecordsRequestTopic()
-		topic.Topic = name
+		topic := kmsg.DeleteRecordsRequestTopic{Topic: name}
 		for number, offset := range partitions {
-			partition := kmsg.NewDeleteRecordsRequestTopicPartition()
-			partition.Partition, partition.Offset = number, offset.At
+			partition := kmsg.DeleteRecordsRequestTopicPartition{Partition: number, Offset: offset.At}
 			topic.Partitions = append(topic.Partitions, partition)
 			ends[kafka.TopicPartition{Topic: name, Partition: number}] = deletion{err: errors.New("no broker answered for it")}
 		}

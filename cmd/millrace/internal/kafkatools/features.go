@@ -118,11 +118,11 @@ func askForFeatures() *kmsg.ApiVersionsRequest {
 // leaveOut takes the features of a release away that the cluster does not serve at all, and names them. An upgrade to the release of a
 // cluster would be refused for their sake.
 func (s *cluster) leaveOut(wanted map[string]int16) error {
-	raw, err := s.ask(askForFeatures())
+	response, err := askForFeatures().RequestWith(s, s.nodes())
 	if err != nil {
 		return faults.Explain(err)
 	}
-	served := raw.(*kmsg.ApiVersionsResponse).SupportedFeatures
+	served := response.SupportedFeatures
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if !slices.ContainsFunc(served, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == name }) {
 			s.Printf("%s is left out: the cluster does not serve it.\n", name)
@@ -148,18 +148,14 @@ func (s *cluster) describeFeatures(a tool.Arguments) error {
 		return err
 	}
 	defer s.close()
-	request := askForFeatures()
-	var raw kmsg.Response
-	var err error
+	from := s.nodes()
 	if node >= 0 && s.brokers != nil {
-		raw, err = s.brokers.Broker(int(node)).Request(s, request)
-	} else {
-		raw, err = s.ask(request)
+		from = s.brokers.Broker(int(node))
 	}
+	response, err := askForFeatures().RequestWith(s, from)
 	if err != nil {
 		return faults.Explain(err)
 	}
-	response := raw.(*kmsg.ApiVersionsResponse)
 	slices.SortFunc(response.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return cmp.Compare(a.Name, b.Name) })
 	epoch := "-"
 	if response.FinalizedFeaturesEpoch >= 0 {
@@ -254,11 +250,10 @@ func (s *cluster) changeFeatures(op string, a tool.Arguments) error {
 		}
 		request.FeatureUpdates = append(request.FeatureUpdates, update)
 	}
-	raw, err := s.ask(request)
+	response, err := request.RequestWith(s, s.nodes())
 	if err != nil {
 		return faults.Explain(err)
 	}
-	response := raw.(*kmsg.UpdateFeaturesResponse)
 	failed := 0
 	could, did := "Could not ", " was "
 	if a.Has("dry-run") {

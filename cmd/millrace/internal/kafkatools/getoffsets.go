@@ -24,8 +24,7 @@ const offsetTimesList = "-1 or latest / -2 or earliest / -3 or max-timestamp / -
 
 func runGetOffsets(c *tool.Call) error {
 	err := getOffsets(c)
-	var e *tool.Exit
-	if err == nil || errors.As(err, &e) {
+	if _, ends := errors.AsType[*tool.Exit](err); err == nil || ends {
 		return err
 	}
 	return tool.Terse("Error occurred: %s", faults.Explain(err))

@@ -58,15 +58,12 @@ func (s *cluster) describeQuorum(a tool.Arguments) error {
 	}
 	defer s.close()
 	request := kmsg.NewPtrDescribeQuorumRequest()
-	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
-	topic.Topic = "__cluster_metadata"
-	topic.Partitions = append(topic.Partitions, partition)
-	request.Topics = append(request.Topics, topic)
-	raw, err := s.ask(request)
+	only := []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}
+	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: kafka.MetadataTopic, Partitions: only}}
+	response, err := request.RequestWith(s, s.nodes())
 	if err != nil {
 		return faults.Explain(err)
 	}
-	response := raw.(*kmsg.DescribeQuorumResponse)
 	if err := faults.Code(response.ErrorCode, response.ErrorMessage); err != nil {
 		return err
 	}

@@ -55,19 +55,14 @@ func (s *cluster) addController(a tool.Arguments) error {
 		request := kmsg.NewPtrAddRaftVoterRequest()
 		request.TimeoutMillis, request.VoterID, request.VoterDirectoryID = 30_000, node, directory
 		for _, e := range endpoints {
-			l := kmsg.NewAddRaftVoterRequestListener()
-			l.Name, l.Host, l.Port = e.name, e.host, e.port
-			request.Listeners = append(request.Listeners, l)
+			listener := kmsg.AddRaftVoterRequestListener{Name: e.name, Host: e.host, Port: e.port}
+			request.Listeners = append(request.Listeners, listener)
 		}
 		if err := s.changeVoters(request); err != nil {
 			return err
 		}
 	}
-	names := make([]string, len(endpoints))
-	for i, e := range endpoints {
-		names[i] = e.String()
-	}
-	s.Printf("%s controller %d with directory id %s and endpoints: %s\n", did, node, directory, strings.Join(names, ", "))
+	s.Printf("%s controller %d with directory id %s and endpoints: %s\n", did, node, directory, tool.Join(endpoints, ", "))
 	return nil
 }
 
@@ -101,7 +96,7 @@ func (s *cluster) changeVoters(request kmsg.Request) error {
 		return err
 	}
 	defer s.close()
-	raw, err := s.ask(request)
+	raw, err := s.nodes().Request(s, request)
 	if err != nil {
 		return faults.Explain(err)
 	}

@@ -31,12 +31,15 @@ var reassignActions = map[string]struct {
 	needs, allows []string
 	run           func(*reassigner) error
 }{
-	"generate": {[]string{"topics-to-move-json-file", "broker-list"}, []string{"bootstrap-server", "command-config", "disable-rack-aware"}, (*reassigner).generate},
+	"generate": {[]string{"topics-to-move-json-file", "broker-list"},
+		[]string{"bootstrap-server", "command-config", "disable-rack-aware"}, (*reassigner).generate},
 	"execute": {[]string{"reassignment-json-file"},
 		[]string{"additional", "bootstrap-server", "command-config", "throttle", "replica-alter-log-dirs-throttle", "timeout", "disallow-replication-factor-change"}, (*reassigner).execute},
-	"verify": {[]string{"reassignment-json-file"}, []string{"bootstrap-server", "command-config", "preserve-throttles"}, (*reassigner).verify},
-	"cancel": {[]string{"reassignment-json-file"}, []string{"bootstrap-server", "bootstrap-controller", "command-config", "preserve-throttles", "timeout"}, (*reassigner).cancel},
-	"list":   {nil, []string{"bootstrap-server", "bootstrap-controller", "command-config"}, (*reassigner).list},
+	"verify": {[]string{"reassignment-json-file"},
+		[]string{"bootstrap-server", "command-config", "preserve-throttles"}, (*reassigner).verify},
+	"cancel": {[]string{"reassignment-json-file"},
+		[]string{"bootstrap-server", "bootstrap-controller", "command-config", "preserve-throttles", "timeout"}, (*reassigner).cancel},
+	"list": {nil, []string{"bootstrap-server", "bootstrap-controller", "command-config"}, (*reassigner).list},
 }
 
 func runReassignPartitions(c *tool.Call) error {

@@ -125,14 +125,10 @@ func (g *consumerGroups) requestOffsetDelete(group string, partitions []kafka.To
 	request.Group = group
 	for i, tp := range partitions {
 		if i == 0 || partitions[i-1].Topic != tp.Topic {
-			topic := kmsg.NewOffsetDeleteRequestTopic()
-			topic.Topic = tp.Topic
-			request.Topics = append(request.Topics, topic)
+			request.Topics = append(request.Topics, kmsg.OffsetDeleteRequestTopic{Topic: tp.Topic})
 		}
-		p := kmsg.NewOffsetDeleteRequestTopicPartition()
-		p.Partition = tp.Partition
 		topic := &request.Topics[len(request.Topics)-1]
-		topic.Partitions = append(topic.Partitions, p)
+		topic.Partitions = append(topic.Partitions, kmsg.OffsetDeleteRequestTopicPartition{Partition: tp.Partition})
 	}
 	var response *kmsg.OffsetDeleteResponse
 	err := faults.Settled(c, func() (err error) {

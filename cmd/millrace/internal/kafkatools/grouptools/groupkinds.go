@@ -31,7 +31,11 @@ func groupOptions(about string, own ...tool.Option) *tool.Options {
 }
 
 // typesOf are the types of groups that each tool works on.
-var typesOf = map[string][]string{groups.Consumer: {"Classic", "Consumer"}, groups.Share: {"Share"}, groups.Streams: {"Streams"}}
+var typesOf = map[string][]string{
+	groups.Consumer: {"Classic", "Consumer"},
+	groups.Share:    {"Share"},
+	groups.Streams:  {"Streams"},
+}
 
 // parse reads the command line. ofDescribe are the options that need --describe, in the order in which the tool reports them.
 func (g *consumerGroups) parse(o *tool.Options, ofDescribe ...string) (err error) {
@@ -200,15 +204,16 @@ func (g *consumerGroups) deletable(unknown string) (names []string, refused map[
 	if !g.Has("all-groups") {
 		asked = slices.Compact(slices.Sorted(slices.Values(g.Of["group"])))
 	}
+	kind := groupTypes[g.kind]
 	refused = make(map[string]string)
 	for _, name := range asked {
 		switch state, known := states[name]; {
 		case !known:
 			refused[name] = fmt.Sprintf("java.lang.IllegalArgumentException: Group '%s' %s.", name, unknown)
 		case state == "Dead":
-			refused[name] = fmt.Sprintf("java.lang.IllegalStateException: %s group '%s' group state is DEAD.", groupTypes[g.kind], name)
+			refused[name] = fmt.Sprintf("java.lang.IllegalStateException: %s group '%s' group state is DEAD.", kind, name)
 		case state != "Empty":
-			refused[name] = fmt.Sprintf("%s: %s group '%s' is not EMPTY.", faults.Exception(kerr.NonEmptyGroup), groupTypes[g.kind], name)
+			refused[name] = fmt.Sprintf("%s: %s group '%s' is not EMPTY.", faults.Exception(kerr.NonEmptyGroup), kind, name)
 		default:
 			names = append(names, name)
 		}
