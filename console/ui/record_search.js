@@ -2,7 +2,7 @@
 
 import { choice, field, input } from './dialog.js'
 import { h } from './dom.js'
-import { time, visible } from './format.js'
+import { plural, time, visible } from './format.js'
 import { button } from './parts.js'
 import { conditionOf, isCondition, readTime } from './typed.js'
 
@@ -73,6 +73,20 @@ function rest({ query, data }) {
     field('Format', choice('decode', query.get('decode') ?? '', [['', 'automatic'], 'text', 'json', 'hex', 'base64', 'int16', 'int32', 'int64', 'float32', 'float64'])),
     field('Transactions', choice('isolation', query.get('isolation') ?? '', [['', 'all records'], ['read_committed', 'committed only']])),
   ]
+}
+
+// whyNone explains an answer without records. If the search has read none, the topic may still have some outside its bounds.
+export function whyNone(query, { scanned, total, keyPartitions }) {
+  if (scanned > 0) return `None of ${plural(scanned, 'record')} matches.`
+  const from = query.get('from') ?? '', partitions = query.get('partition') ?? keyPartitions?.join(' or ')
+  const bounds = [
+    partitions && `in partition ${partitions}`,
+    /^\d+$/.test(from) && `from offset ${from} on`,
+    from.startsWith('time:') && 'from this time on',
+    total > 0 && query.has('where') && 'within the partitions, offsets and times that the condition allows',
+  ].filter(Boolean)
+  const records = query.get('isolation') === 'read_committed' ? 'committed records' : 'records'
+  return `There are no ${records} ${bounds.join(', ') || 'here'}.`
 }
 
 // suggestions offers the searches that could be meant: the exact match among many hits of a text, or a wider search after none.

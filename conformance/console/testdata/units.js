@@ -10,7 +10,7 @@ async () => {
   const { breakable } = await import('/parts.js')
   const { formatted } = await import('/record.js')
   const { conditionOf, isCondition, readSize, readSpan, readTime } = await import('/typed.js')
-  const { conditionsFor } = await import('/record_search.js')
+  const { conditionsFor, whyNone } = await import('/record_search.js')
   const { graph, lagGraph, trimmed } = await import('/chart.js')
   const { matches } = await import('/session.js')
   const { csv } = await import('/pages/sql.js')
@@ -65,6 +65,15 @@ async () => {
   for (const text of ['orderId = 4711', 'value.a.b>1', "key = 'x'", "not (item like 'a%')", 'total between 1 and 2', 'note is null', 'value.item = tea']) same(text, isCondition(text), true)
   for (const text of ['4711', 'level=error', 'this is wrong', 'not found in cache', '"id":7', '<b>']) same(text, isCondition(text), false)
   same('conditions for a text', conditionsFor("o'7", [{ value: { text: `{"a":{"b c":"o'7"},"d":"o'77"}` } }, { value: null }]), [`value.a."b c" = 'o''7'`])
+  for (const [address, found, want] of [
+    ['text=a', { scanned: 3, total: 3 }, 'None of 3 records matches.'],
+    ['where=a>1', { total: 0 }, 'There are no records here.'],
+    ['partition=1&from=99', { total: 3 }, 'There are no records in partition 1, from offset 99 on.'],
+    ['from=time:5', { total: 3 }, 'There are no records from this time on.'],
+    ['exactKey=a', { total: 0, keyPartitions: [0, 2] }, 'There are no records in partition 0 or 2.'],
+    ['isolation=read_committed', { total: 0 }, 'There are no committed records here.'],
+    ['where=rowoffset>9', { total: 3 }, 'There are no records within the partitions, offsets and times that the condition allows.'],
+  ]) same(`the empty search ${address}`, whyNone(new URLSearchParams(address), { scanned: 0, ...found }), want)
   same('conditions that were meant', ['a = "it\'s"', 'a.b:paid', '"a b": 7,', '"key": null', 'two words'].map(conditionOf),
     ["a = 'it''s'", "a.b = 'paid'", 'value."a b" = 7', 'value.key is null', null])
   same('fields', [...members('{"n": 12345678901234567890, "a":{"b":[{"c":1},2],"e":{}},"a.b":"x,}","cut":"of')],

@@ -7,7 +7,7 @@ import { button, changer, download, link, nothing, problem } from '../parts.js'
 import { produce } from '../produce.js'
 import { details, glimpse } from '../record.js'
 import { cell, chooser, columnsOf } from '../record_columns.js'
-import { controls, filters, suggestions, wanted } from '../record_search.js'
+import { controls, filters, suggestions, wanted, whyNone } from '../record_search.js'
 import { quoted } from '../sql_editor.js'
 import { loadTopic, titled, top } from './topic.js'
 
@@ -113,7 +113,7 @@ function results(page, found) {
       h('span', { class: 'push' }), h('span', { class: 'minor' }, link(`/sql${query({ draft })}`, 'Query in SQL')),
       records.length > 0 && chooser(page, records),
       records.length > 0 && button('Download', () => download(`${page.params.topic}.jsonl`, 'application/jsonl', ...records.map(r => line(page.params.topic, r))), { class: 'quiet' })),
-    records.length === 0 && !searching && nothing(scanned > 0 ? `None of ${plural(scanned, 'record')} matches. ` : 'There are no records here. ', notes?.join(' '),
+    records.length === 0 && !searching && nothing(whyNone(page.query, found), ' ', notes?.join(' '),
       scanned > 0 && page.query.has('text') && 'This was searched as text, character by character, in keys and values.'),
     !searching && suggestions(page, found),
     records.length > 0 && list(page, records),
