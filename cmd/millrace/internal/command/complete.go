@@ -13,63 +13,46 @@ import (
 // completionTimeout bounds how long the shell waits for names out of the cluster.
 const completionTimeout = 2 * time.Second
 
-// Completing opens the cluster for a completion; whatever goes wrong, there is nothing to complete.
-func Completing(cmd *cobra.Command, c *Connection) (*Cluster, context.CancelFunc, bool) {
+// Complete completes a word with the names that list finds in the cluster. After any error there is nothing to complete.
+func Complete(cmd *cobra.Command, c *Connection, word string, list func(context.Context, *Cluster) []string) []string {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
 	cmd.SetContext(ctx)
 	cmd.SetErr(io.Discard)
 	cl, err := c.Open(cmd, nil)
 	if err != nil {
-		cancel()
-		return nil, nil, false
+		return nil
 	}
-	return cl, func() { cl.Close(); cancel() }, true
+	defer cl.Close()
+	return slices.DeleteFunc(list(ctx, cl), func(name string) bool { return !strings.HasPrefix(name, word) })
 }
 
-// CompleteTopics completes names of topics, for the first `most` arguments, or all if most is -1. It leaves out
-// names that are already on the command line.
+// completeArguments completes the first `most` arguments, or all if most is -1. It leaves out names that are already on the
+// command line.
+func completeArguments(c *Connection, most int, list func(context.Context, *Cluster) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, word string) (names []string, _ cobra.ShellCompDirective) {
+		if most < 0 || len(args) < most {
+			names = slices.DeleteFunc(Complete(cmd, c, word, list), func(name string) bool { return slices.Contains(args, name) })
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// CompleteTopics completes names of topics, for the first `most` arguments, or all if most is -1.
 func CompleteTopics(c *Connection, most int) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		if most >= 0 && len(args) >= most {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		cl, done, ok := Completing(cmd, c)
-		if !ok {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		defer done()
-		topics, err := cl.Admin.ListTopics(cmd.Context())
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		names := slices.DeleteFunc(topics.Names(), func(name string) bool {
-			return slices.Contains(args, name) || !strings.HasPrefix(name, word)
-		})
-		return names, cobra.ShellCompDirectiveNoFileComp
-	}
+	return completeArguments(c, most, func(ctx context.Context, cl *Cluster) []string {
+		topics, _ := cl.Admin.ListTopics(ctx)
+		return topics.Names()
+	})
 }
 
-// CompleteGroups completes names of groups, for the first `most` arguments, or all if most is -1.
+// CompleteGroups completes names of groups, as CompleteTopics does.
 func CompleteGroups(c *Connection, most int) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		if most >= 0 && len(args) >= most {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		cl, done, ok := Completing(cmd, c)
-		if !ok {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		defer done()
-		all, err := cl.Groups(cmd.Context())
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		var names []string
+	return completeArguments(c, most, func(ctx context.Context, cl *Cluster) (names []string) {
+		all, _ := cl.Groups(ctx)
 		for _, g := range all {
-			if !slices.Contains(args, g.Name) && strings.HasPrefix(g.Name, word) {
-				names = append(names, g.Name)
-			}
+			names = append(names, g.Name)
 		}
-		return names, cobra.ShellCompDirectiveNoFileComp
-	}
+		return names
+	})
 }

@@ -164,6 +164,28 @@ func PrintJSON(w io.Writer, object any) error {
 	return e.Encode(object)
 }
 
+// DescribeEach prints the description of each name, as a line of JSON or with text. It goes on after a name that fails.
+func DescribeEach[D any](cmd *cobra.Command, out OutputFlag, names []string,
+	describe func(name string) (D, error), text func(D, *cobra.Command)) error {
+	var failures Failures
+	for i, name := range names {
+		switch d, err := describe(name); {
+		case err != nil:
+			failures.Add("%w", err)
+		case out.JSON:
+			if err := PrintJSON(cmd.OutOrStdout(), d); err != nil {
+				return err
+			}
+		default:
+			if i > 0 {
+				fmt.Fprintln(cmd.OutOrStdout())
+			}
+			text(d, cmd)
+		}
+	}
+	return failures.Error()
+}
+
 // JoinIDs writes broker ids with commas between.
 func JoinIDs(ids []int32) string {
 	words := make([]string, len(ids))

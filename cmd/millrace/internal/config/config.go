@@ -4,7 +4,6 @@ package config
 import (
 	"context"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -146,16 +145,11 @@ func CompleteKeys(cmd *cobra.Command, c *command.Connection, kind kmsg.ConfigRes
 	if after != "" {
 		directive |= cobra.ShellCompDirectiveNoSpace
 	}
-	cl, done, ok := command.Completing(cmd, c)
-	if !ok {
-		return nil, directive
+	keys := command.Complete(cmd, c, word, func(ctx context.Context, cl *command.Cluster) []string {
+		return configKeys(ctx, cl, kind, "")
+	})
+	for i := range keys {
+		keys[i] += after
 	}
-	defer done()
-	var words []string
-	for _, key := range configKeys(cmd.Context(), cl, kind, "") {
-		if strings.HasPrefix(key, word) {
-			words = append(words, key+after)
-		}
-	}
-	return words, directive
+	return keys, directive
 }

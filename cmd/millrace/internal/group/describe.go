@@ -63,29 +63,13 @@ The offset of a share group is its first unfinished record, and its lag counts o
 		if err != nil {
 			return err
 		}
-		var failures command.Failures
-		for i, name := range names {
-			var d *groupDescription
+		return command.DescribeEach(cmd, out, names, func(name string) (*groupDescription, error) {
 			g, err := describeGroup(cmd.Context(), cl, all, name)
-			if err == nil {
-				d, err = measure(cmd, cl, g)
-			}
 			if err != nil {
-				failures.Add("%w", err)
-				continue
+				return nil, err
 			}
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), d); err != nil {
-					return err
-				}
-				continue
-			}
-			if i > 0 {
-				fmt.Fprintln(cmd.OutOrStdout())
-			}
-			d.print(cmd)
-		}
-		return failures.Error()
+			return measure(cmd, cl, g)
+		}, (*groupDescription).print)
 	})
 	return cmd
 }

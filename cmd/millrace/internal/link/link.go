@@ -52,22 +52,19 @@ func withLink(cmd *cobra.Command, c *command.Connection, name string, do func(*l
 
 // completeLink completes the name of a link, and then the topics that a function returns; nil for no topics.
 func completeLink(c *command.Connection, topics func(context.Context, *command.Cluster, *links.Link) ([]string, error)) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, word string) (names []string, _ cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 && topics == nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		cl, done, ok := command.Completing(cmd, c)
-		if !ok {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		defer done()
-		if len(args) == 0 {
-			names, _ = links.List(cmd.Context(), cl.Client)
-		} else if l, err := links.Open(cmd.Context(), cl.Client, args[0]); err == nil {
-			names, _ = topics(cmd.Context(), cl, l)
-			names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(args[1:], name) })
-		}
-		return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, word) }), cobra.ShellCompDirectiveNoFileComp
+		return command.Complete(cmd, c, word, func(ctx context.Context, cl *command.Cluster) (names []string) {
+			if len(args) == 0 {
+				names, _ = links.List(ctx, cl.Client)
+			} else if l, err := links.Open(ctx, cl.Client, args[0]); err == nil {
+				names, _ = topics(ctx, cl, l)
+				names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(args[1:], name) })
+			}
+			return names
+		}), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 

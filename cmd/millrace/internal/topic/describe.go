@@ -33,25 +33,8 @@ func describeCommand() *cobra.Command {
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
-		var failures command.Failures
-		for i, name := range names {
-			d, err := describeTopic(cmd.Context(), cl, name)
-			if err != nil {
-				failures.Add("%w", err)
-				continue
-			}
-			if out.JSON {
-				if err := command.PrintJSON(cmd.OutOrStdout(), d); err != nil {
-					return err
-				}
-				continue
-			}
-			if i > 0 {
-				fmt.Fprintln(cmd.OutOrStdout())
-			}
-			d.print(cmd)
-		}
-		return failures.Error()
+		describe := func(name string) (*topicDescription, error) { return describeTopic(cmd.Context(), cl, name) }
+		return command.DescribeEach(cmd, out, names, describe, (*topicDescription).print)
 	})
 	return cmd
 }
