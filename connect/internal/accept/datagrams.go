@@ -22,6 +22,7 @@ func (e Endpoint) Datagrams(ctx context.Context, t *connect.SourceContext, read 
 	t.Go("receive datagrams", func(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		var lost losses
+		defer lost.close()
 		for buffer := make([]byte, 64<<10); ; {
 			n, from, err := conn.ReadFromUDPAddrPort(buffer)
 			if errors.Is(err, net.ErrClosed) {

@@ -5,8 +5,11 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -39,4 +42,32 @@ func TestADroppedDatagramCountsAsSkipped(t *testing.T) {
 	if host.running.Wait(); host.skipped != 1 {
 		t.Errorf("the status has %d skipped records", host.skipped)
 	}
+}
+
+// sumHost keeps the counts of its task's events.
+type sumHost struct {
+	connect.SourceHost
+	sums []int64
+}
+
+func (h *sumHost) Event(_ string, args ...any) { h.sums = append(h.sums, args[1].(int64)) }
+
+func TestTheSumOfLossesIsReportedAfterABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := &sumHost{}
+		task := connect.NewSourceContext(slog.New(slog.DiscardHandler), "udp", 0, host)
+		var lost losses
+		burst := func() {
+			for range 100 {
+				lost.add(task, "dropping", "lost")
+			}
+		}
+		burst()
+		time.Sleep(3 * reportInterval)
+		burst()
+		lost.close()
+		if want := []int64{1, 100, 101, 200}; !slices.Equal(host.sums, want) {
+			t.Errorf("the reports have the sums %v; want %v", host.sums, want)
+		}
+	})
 }

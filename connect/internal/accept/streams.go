@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,6 +77,7 @@ type server struct {
 
 func (s *server) accept(ctx context.Context, l net.Listener) error {
 	defer context.AfterFunc(ctx, func() { l.Close() })()
+	defer s.refused.close()
 	for {
 		conn, err := l.Accept()
 		switch {
@@ -122,16 +124,52 @@ func (s *server) serve(ctx context.Context, socket net.Conn) error {
 	return s.read(ctx, c)
 }
 
-// losses counts what a source cannot take, and reports it now and then. It belongs to one goroutine.
+// losses counts what a source cannot take. It reports the first loss at once, and then the sum after each interval with a loss.
 type losses struct {
-	count    int64
-	reported time.Time
+	mu              sync.Mutex
+	count, reported int64
+	tell            func(count int64) // in the words of the last loss
+	next            *time.Timer       // nil after an interval without a loss
 }
 
 func (l *losses) add(t *connect.SourceContext, warning, event string, args ...any) {
-	if l.count++; time.Since(l.reported) > reportInterval {
-		l.reported = time.Now()
-		t.Log.Warn(warning, append(args, "lost", l.count)...)
-		t.Event(event, "count", l.count)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.count++
+	l.tell = func(count int64) {
+		t.Log.Warn(warning, append(args, "lost", count)...)
+		t.Event(event, "count", count)
 	}
+	if l.next == nil {
+		l.report()
+		l.next = time.AfterFunc(reportInterval, l.tick)
+	}
+}
+
+func (l *losses) tick() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.report() {
+		l.next.Reset(reportInterval)
+	} else {
+		l.next = nil
+	}
+}
+
+// close reports the rest.
+func (l *losses) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.report(); l.next != nil {
+		l.next.Stop()
+	}
+}
+
+// report tells the sum if it has grown. The caller has the lock.
+func (l *losses) report() (grown bool) {
+	if grown = l.count > l.reported; grown {
+		l.reported = l.count
+		l.tell(l.count)
+	}
+	return grown
 }
