@@ -206,7 +206,7 @@ func (r *run) running() {
 	target := r.target
 	r.mu.Unlock()
 	if target == herder.Paused {
-		r.put(store.Paused, "")
+		r.put(store.Paused, strings.Join(r.skips(), "\n"))
 		return
 	}
 	r.put(store.Running, r.trouble())

@@ -29,10 +29,15 @@ func (h *history) trouble() string {
 		reason := strings.Join(strings.Fields(h.secrets.hide(err.Error())), " ")
 		lines = []string{service.RetryingSince + since.UTC().Format(time.RFC3339) + ": " + reason}
 	}
+	return strings.Join(append(lines, h.skips()...), "\n")
+}
+
+// skips returns a line for each reason of skipped records.
+func (h *history) skips() (lines []string) {
 	for _, line := range h.stats.Skips.Lines() {
 		lines = append(lines, h.secrets.hide(line))
 	}
-	return strings.Join(lines, "\n")
+	return lines
 }
 
 // watch keeps the trouble of a task in its status, where all workers see it, until stop is called.

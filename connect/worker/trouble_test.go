@@ -135,6 +135,9 @@ func TestATaskSaysThatItRetriesOrHasSkippedRecords(t *testing.T) {
 	says("/metrics", `task_retrying_seconds\{connector="busy",task="0"\} [1-9]`)
 	says("/metrics", `records_skipped\{connector="known",task="0"\} 1`)
 
+	n.call("PUT", "/connectors/ignored/pause", "")
+	says("/connectors/ignored/status", `"state":"PAUSED","worker_id":"[^"]*","trace":"`+skipped)
+
 	down.Store(false)
 	n.call("POST", "/connectors/tolerated/restart?includeTasks=true", "")
 	for _, name := range []string{"busy", "full", "broken", "Poll", "tolerated"} {

@@ -120,8 +120,11 @@ func (s connectStatus) summary() (state, tasks string) {
 			if state == "running" {
 				state, trouble = "retrying", fmt.Sprintf("; task %d is %s", task.ID, line)
 			}
-		case task.State == "RUNNING":
-			if running++; line != "" && trouble == "" {
+		case task.State == "RUNNING" || task.State == "PAUSED":
+			if task.State == "RUNNING" {
+				running++
+			}
+			if line != "" && trouble == "" {
 				trouble = fmt.Sprintf("; task %d has %s", task.ID, line)
 			}
 		}
