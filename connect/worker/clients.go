@@ -214,7 +214,12 @@ func member(props client.Properties, group string) ([]kgo.Opt, error) {
 	}
 	own := props.Over(defaults)
 	delete(own, "enable.auto.commit") // the task sets what its client commits
-	return own.Group(group)
+	reset, err := own.Over(consumerDefaults).Reset()
+	if err != nil {
+		return nil, err
+	}
+	opts, err := own.Group(group)
+	return append(opts, task.Reset(reset)...), err
 }
 
 // maxPoll returns how many records a sink gets at most in one Put.

@@ -233,7 +233,7 @@ func TestRecordsDeletedDuringAStopTakeNoOthersWithThem(t *testing.T) {
 			open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return put, nil }
 			s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open},
 				Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
-					member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.ConsumeResetOffset(at)}
+					member := append(task.Reset(at), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"))
 					return kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
 				},
 			}
@@ -246,6 +246,47 @@ func TestRecordsDeletedDuringAStopTakeNoOthersWithThem(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The task has a position, and has read nothing of the partition since its start.
+func TestRecordsDeletedBeforeTheFirstFetchTakeNoOthersWithThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		c.CreateTopic("words", 1)
+		producer := c.Client(kgo.DefaultProduceTopic("words"))
+		admin, committed, start := kadm.NewClient(producer), kadm.Offsets{}, kadm.Offsets{}
+		committed.AddOffset("words", 0, 1, -1)
+		start.AddOffset("words", 0, 2, -1)
+		err := producer.ProduceSync(t.Context(), &kgo.Record{}).FirstErr()
+		if err := errors.Join(err, admin.CommitAllOffsets(t.Context(), "sink", committed)); err != nil {
+			t.Fatal(err)
+		}
+		j, clients := &journal{}, make(chan *kgo.Client, 1)
+		open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return j, nil }
+		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open},
+			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
+				member := append(task.Reset(kgo.NewOffset().AtEnd()), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"))
+				made, err := kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
+				clients <- made
+				return made, err
+			},
+		}
+		ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
+		defer stop()
+		ended := make(chan error)
+		go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
+		consumer := <-clients
+		consumer.PauseFetchTopics("words") // as when records of another partition wait for the task
+		time.Sleep(time.Minute)
+		err = producer.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr()
+		_, deleteErr := admin.DeleteRecords(t.Context(), start)
+		consumer.ResumeFetchTopics("words")
+		err = errors.Join(err, deleteErr, <-ended)
+		skipped := s.Stats.Skipped.Load()
+		if err != nil || skipped != 1 || !slices.Equal(j.calls, []string{"assigned", "2", "3", "revoked"}) {
+			t.Errorf("calls %q with %d skipped: %v", j.calls, skipped, err)
+		}
+	})
 }
 
 // Node 3 has only the first two records when it becomes the leader.

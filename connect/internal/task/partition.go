@@ -190,9 +190,7 @@ func (r *sink) assigned(added map[string][]int32) {
 func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	r.rememberIDs(ctx, at)
 	uncommitted, _ := r.reader.Client().OptValue(kgo.ConsumeStartOffset).(kgo.Offset) // auto.offset.reset, which may be a time
-	r.passDeleted(ctx, at, uncommitted)
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	for topic, partitions := range at {
 		for n := range partitions {
 			p := r.parts[connect.TopicPartition{Topic: topic, Partition: n}]
@@ -207,26 +205,40 @@ func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (
 			}
 		}
 	}
+	r.mu.Unlock()
+	r.resetBeyond(ctx, at, uncommitted)
 	return at, nil
 }
 
-// passDeleted moves committed offsets whose records were deleted to the start of the log, where a running task goes on, too.
-// The client would follow auto.offset.reset, and with latest or a duration leave out records that still exist.
-func (r *sink) passDeleted(ctx context.Context, at live.Offsets, reset kgo.Offset) {
-	if len(at) == 0 || reset == kgo.NewOffset().AtStart() || reset == kgo.NoResetOffset().At(reset.EpochOffset().Offset) {
+// Reset returns the options of a sink's client for auto.offset.reset. That setting says where a partition without a position begins.
+// The client would follow it also when the records at a position were deleted before its first record of that partition. With latest
+// or a duration, it would then leave out records that still exist. A rewind goes on at the start of the log.
+func Reset(at kgo.Offset) []kgo.Opt {
+	if !skipsAhead(at) {
+		return []kgo.Opt{kgo.ConsumeResetOffset(at)}
+	}
+	return []kgo.Opt{kgo.ConsumeStartOffset(at), kgo.ConsumeResetOffset(kgo.RewindOffset(time.Minute))}
+}
+
+// skipsAhead reports whether auto.offset.reset is latest or a duration.
+func skipsAhead(reset kgo.Offset) bool {
+	return reset != kgo.NewOffset().AtStart() && reset != kgo.NoResetOffset().At(reset.EpochOffset().Offset)
+}
+
+// resetBeyond follows auto.offset.reset for offsets that were set beyond the end of the log; see Reset. An offset with a leader epoch
+// is left to the client, which finds where the log has lost its end.
+func (r *sink) resetBeyond(ctx context.Context, at live.Offsets, reset kgo.Offset) {
+	if len(at) == 0 || !skipsAhead(reset) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a partition without a leader must not hold back the others
 	defer cancel()
-	starts, err := kadm.NewClient(r.reader.Client()).ListStartOffsets(ctx, slices.Collect(maps.Keys(at))...)
-	if err != nil && !errors.Is(err, context.Canceled) {
-		r.Events.Add("the start of a log is not known; if it is beyond the committed offset, auto.offset.reset acts", "error", err)
-	}
-	starts.Each(func(start kadm.ListedOffset) {
-		from, assigned := at[start.Topic][start.Partition]
-		if offset := from.EpochOffset().Offset; assigned && from != reset && start.Err == nil && offset >= 0 && offset < start.Offset {
-			r.Notify(live.Notice{Kind: live.Skipped, Topic: start.Topic, Partition: start.Partition, From: offset, To: start.Offset})
-			at[start.Topic][start.Partition] = kgo.NewOffset().At(start.Offset).WithEpoch(-1)
+	// Without an answer, such a partition is read again from its start.
+	ends, _ := kadm.NewClient(r.reader.Client()).ListEndOffsets(ctx, slices.Collect(maps.Keys(at))...)
+	ends.Each(func(end kadm.ListedOffset) {
+		from, assigned := at[end.Topic][end.Partition]
+		if set := from.EpochOffset(); assigned && end.Err == nil && set.Epoch < 0 && set.Offset > end.Offset {
+			at[end.Topic][end.Partition] = reset
 		}
 	})
 }
