@@ -150,8 +150,8 @@ func (a *api) alterSink(ctx context.Context, connector string, class *connect.Si
 			_, err := admin.DeleteGroup(ctx, group)
 			return err
 		})
-		if errors.Is(err, kerr.GroupIDNotFound) {
-			err = nil
+		if err == nil || errors.Is(err, kerr.GroupIDNotFound) {
+			err = a.starts().Forget(ctx, admin, group)
 		}
 		return checked, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -65,4 +66,57 @@ func TestLatestKeepsTheRecordsBehindDeletedOnes(t *testing.T) {
 	if got := log.all(); !slices.Equal(got, []string{"cut2", "cut3"}) {
 		t.Errorf("got %q", got)
 	}
+}
+
+func TestLatestActsAtTheFirstStartAndAfterAReset(t *testing.T) {
+	t.Parallel()
+	c, log := kafkatest.Start(t), &offsetLog{}
+	admin := kadm.NewClient(c.Client())
+	sink := connect.Sink{Class: "test.OffsetSink", Version: "1",
+		Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return log, nil }}
+	create := func(records int) {
+		_, _ = admin.DeleteTopic(t.Context(), "t") // the first time there is none
+		c.CreateTopic("t", 1)
+		for range records {
+			if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	props := map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets")}
+	var n *node
+	runTo := func(offset int) {
+		n = start(t, c, props, sink)
+		n.put("s", map[string]string{"connector.class": sink.Class, "topics": "t", "consumer.override.auto.offset.reset": "latest"})
+		awaitOffset(n, offset)
+	}
+	create(1)
+	runTo(1)
+	n.Close()
+	create(2)
+	runTo(2)
+
+	n.call("PUT", "/connectors/s/stop", "")
+	await(t, "the stop", func() bool {
+		_, text := n.call("GET", "/connectors/s/status", "")
+		return strings.Contains(text, "STOPPED") && strings.Contains(text, `"tasks":[]`)
+	})
+	create(3)
+	if code, text := n.call("DELETE", "/connectors/s/offsets", ""); code != 200 {
+		t.Fatalf("the reset: %d %s", code, text)
+	}
+	n.call("PUT", "/connectors/s/resume", "")
+	awaitOffset(n, 3)
+	if got := log.all(); !slices.Equal(got, []string{"t0", "t1"}) {
+		t.Errorf("got %q, want only the records of the second topic", got)
+	}
+}
+
+// awaitOffset waits until the sink s has committed an offset.
+func awaitOffset(n *node, offset int) {
+	n.t.Helper()
+	await(n.t, fmt.Sprint("the offset ", offset), func() bool {
+		_, text := n.call("GET", "/connectors/s/offsets", "")
+		return strings.Contains(text, fmt.Sprintf(`"kafka_offset":%d`, offset))
+	})
 }

@@ -144,7 +144,7 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 	}
 	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: most,
 		Group: groupOf(r.unit.Connector, props), RebalanceTimeout: 30 * time.Second,
-		FirstIDs: r.w.firstIDs(props), ByID: plugin.TopicsIdentity.Get(common) == "id"}
+		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	return s.Run(r.life, r.control)
 }
 

@@ -15,6 +15,11 @@ import (
 // consumer.override.bootstrap.servers. Other releases and Apache Kafka's workers take the record for a position of a deleted connector.
 const topicIDsOwner = "__millrace.sinks"
 
+// starts returns the memory of where the groups of sinks began. Its keys have a group, so they differ from those of the ids.
+func (w *Worker) starts() *task.Starts {
+	return &task.Starts{Offsets: w.offsets.Of(topicIDsOwner), Sync: w.readOffsets}
+}
+
 // firstIDs returns the memory of topic ids for a sink.
 func (w *Worker) firstIDs(props map[string]string) task.FirstIDs {
 	stored := w.offsets.Of(topicIDsOwner)

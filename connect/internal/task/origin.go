@@ -22,6 +22,14 @@ type origin struct {
 	id    kadm.TopicID
 }
 
+// idText returns the id of a topic in hexadecimal digits, or nothing if it has none.
+func idText(id kadm.TopicID) string {
+	if id == (kadm.TopicID{}) {
+		return ""
+	}
+	return hex.EncodeToString(id[:])
+}
+
 // originOf returns the value of Mark.Origin for the records of a topic, or nil if that is the topic's name.
 func (r *sink) originOf(ctx context.Context, o origin) (*string, error) {
 	name, known := r.origins[o]
@@ -34,7 +42,7 @@ func (r *sink) originOf(ctx context.Context, o origin) (*string, error) {
 		}
 		return nil, nil
 	}
-	id := hex.EncodeToString(o.id[:])
+	id := idText(o.id)
 	first, err := r.FirstIDs(ctx, map[string]string{o.topic: id})
 	if err != nil {
 		return nil, fmt.Errorf("storing the id of topic %s: %w", o.topic, err)
@@ -59,7 +67,7 @@ func (r *sink) rememberIDs(ctx context.Context, assigned live.Offsets) {
 	ids := map[string]string{}
 	for name, t := range topics {
 		if t.Err == nil && t.ID != (kadm.TopicID{}) {
-			ids[name] = hex.EncodeToString(t.ID[:])
+			ids[name] = idText(t.ID)
 		}
 	}
 	if err == nil {

@@ -190,6 +190,9 @@ func (r *sink) assigned(added map[string][]int32) {
 func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	r.rememberIDs(ctx, at)
 	uncommitted, _ := r.reader.Client().OptValue(kgo.ConsumeStartOffset).(kgo.Offset) // auto.offset.reset, which may be a time
+	if err := r.begin(ctx, at, uncommitted); err != nil {
+		return nil, err
+	}
 	r.mu.Lock()
 	for topic, partitions := range at {
 		for n := range partitions {
@@ -231,7 +234,7 @@ func (r *sink) resetBeyond(ctx context.Context, at live.Offsets, reset kgo.Offse
 	if len(at) == 0 || !skipsAhead(reset) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a partition without a leader must not hold back the others
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	// Without an answer, such a partition is read again from its start.
 	ends, _ := kadm.NewClient(r.reader.Client()).ListEndOffsets(ctx, slices.Collect(maps.Keys(at))...)

@@ -32,6 +32,8 @@ type Sink struct {
 	RebalanceTimeout time.Duration
 	// FirstIDs is nil where no names of topics are remembered.
 	FirstIDs FirstIDs
+	// Starts is nil where auto.offset.reset acts in every partition without an offset.
+	Starts *Starts
 	// ByID puts the id of every topic into Mark.Origin, also that of the first topic of its name.
 	ByID bool
 }
