@@ -168,8 +168,7 @@ func TestATopicThatIsCreatedAgainIsReadFromItsStart(t *testing.T) {
 		s.createAgain()
 		s.write("words", "b0", "b1")
 		stop()
-		s.expect("b0 b1")
-		s.run("")
+		s.run("b0 b1") // each once, before or after the stop
 	})
 }
 
