@@ -87,11 +87,12 @@ func (s *skipper) start(tasks int) (stop func()) {
 	at, err := client.Properties{"auto.offset.reset": s.reset}.Reset()
 	s.must(at, err)
 	ctx, cancel := context.WithCancel(s.t.Context())
+	open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return s, nil }
 	var running sync.WaitGroup
 	for range tasks {
 		sink := &task.Sink{Spec: spec(), Group: "sink", RebalanceTimeout: time.Minute,
 			Starts: &task.Starts{Offsets: s.stored.Of("sinks"), Sync: func(context.Context) error { return nil }},
-			Class:  connect.Sink{Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return s, nil }},
+			Class:  connect.Sink{Open: open},
 			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
 				member := append(task.Reset(at), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics(s.topics...))
 				return kgo.NewClient(slices.Concat(s.KafkaOpts(), member, s.opts, more)...)
