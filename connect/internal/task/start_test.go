@@ -169,7 +169,8 @@ func TestATopicThatIsCreatedAgainIsReadFromItsStart(t *testing.T) {
 		s.createAgain()
 		s.write("words", "b0", "b1")
 		stop()
-		s.run("b0 b1") // each once, before or after the stop
+		s.expect("b0 b1")
+		s.run("")
 	})
 }
 

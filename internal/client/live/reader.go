@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/retry"
 )
@@ -106,7 +107,7 @@ func (r *Reader) open() error {
 	if !r.config.Share {
 		// kgo takes the leader epoch of its position from the last record that it keeps. If it dropped the markers, it could pass a change
 		// of leader with the old epoch, and later report a truncation that never was.
-		more = append(more, kgo.KeepControlRecords(), kgo.AdjustFetchOffsetsFn(r.adjust))
+		more = append(more, kgo.KeepControlRecords(), kgo.AdjustFetchOffsetsFn(r.adjust), kgo.OnOffsetsFetched(r.offsetsFetched))
 	}
 	client, err := r.config.Open(more...)
 	if err == nil {
@@ -194,6 +195,23 @@ func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
 			r.inlet(topic).begin(p, at.Offset)
 		}
 	}
+}
+
+// offsetsFetched notes an id that the coordinator refuses. kgo then drops the partition, so no fetch would show that id.
+func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool { return p.ErrorCode == kerr.UnknownTopicID.Code }
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, group := range resp.Groups {
+		for _, t := range group.Topics {
+			if t.Topic != "" && slices.ContainsFunc(t.Partitions, refused) {
+				in := r.inlet(t.Topic)
+				in.id, in.unknown = t.TopicID, true
+				signal(r.nudge)
+			}
+		}
+	}
+	return nil
 }
 
 // adjust sees the offsets at which a member of a group begins.
