@@ -73,7 +73,8 @@ type offsetLine struct {
 	Committed *int64  `json:"committed"`
 	End       *int64  `json:"end"`
 	Lag       *int64  `json:"lag"`
-	Member    *string `json:"member"` // the id of the one that has the partition
+	Waiting   int64   `json:"waiting,omitempty"` // the part of the lag that waits for a retry
+	Member    *string `json:"member"`            // the id of the one that has the partition
 }
 
 // listGroups lists the groups, or with attention=true those with a problem. The totals are of all.
@@ -239,7 +240,7 @@ func newGroup(from backlog, pace paceLine) *group {
 		g.MemberList = append(g.MemberList, line)
 	}
 	for _, l := range from.lags {
-		line := offsetLine{Topic: l.Topic, Partition: l.Partition, Committed: l.At, End: l.End, Lag: l.Behind}
+		line := offsetLine{Topic: l.Topic, Partition: l.Partition, Committed: l.At, End: l.End, Lag: l.Behind, Waiting: l.Waiting}
 		if len(l.Members) > 0 && from.Type != groups.Share { // there a partition has several members
 			line.Member = &l.Members[0].ID
 		}

@@ -37,15 +37,19 @@ var (
 	shareCached       = desc("kafka_server_sharesessioncache_sharepartitionscount", "Partitions in share sessions.")
 	shareAcquired     = desc("millrace_share_records_acquired_total", "Records that members of share groups have acquired, by the number of the delivery: from 2 on they were delivered before.", "delivery")
 
-	shareTimeouts = shareDesc("acquisitionlocktimeout_total", "Records whose acquisition lock has expired before they were acknowledged.")
-	shareInFlight = shareDesc("inflightmessagecount", "Records from the first that a share group has not finished to the last that it has acquired.")
-	shareBatches  = shareDesc("inflightbatchcount", "Ranges of records with different states among those in flight.")
+	shareWaiting  = shareDesc("millrace_share_records_waiting", "Records whose retry delay has not ended.")
+	shareTimeouts = kafkaShareDesc("acquisitionlocktimeout_total", "Records whose acquisition lock has expired before they were acknowledged.")
+	shareInFlight = kafkaShareDesc("inflightmessagecount", "Records from the first that a share group has not finished to the last that it has acquired.")
+	shareBatches  = kafkaShareDesc("inflightbatchcount", "Ranges of records with different states among those in flight.")
 )
 
 // shareDesc describes a figure by group and topic, and by partition.
 func shareDesc(name, help string) [2]*prometheus.Desc {
-	name = "kafka_server_sharepartitionmetrics_" + name
 	return [2]*prometheus.Desc{desc(name, help, "group", "topic"), desc(name, help, "group", "topic", "partition")}
+}
+
+func kafkaShareDesc(name, help string) [2]*prometheus.Desc {
+	return shareDesc("kafka_server_sharepartitionmetrics_"+name, help)
 }
 
 // collectShares reads the figures of share partitions.
@@ -64,7 +68,7 @@ func (f *figures) collectShares(out chan<- prometheus.Metric) {
 		}
 	}
 
-	type sum struct{ timedOut, records, batches int64 }
+	type sum struct{ timedOut, records, batches, waiting int64 }
 	sums, image, byPartition := map[[3]string]sum{}, f.node.loader.Image(), 0
 	if f.server.cfg.Metrics.Partitions {
 		byPartition = 1
@@ -79,12 +83,13 @@ func (f *figures) collectShares(out chan<- prometheus.Metric) {
 			key[2] = strconv.Itoa(int(p.Partition))
 		}
 		s := sums[key]
-		sums[key] = sum{s.timedOut + p.TimedOut, s.records + p.Records, s.batches + int64(p.Batches)}
+		sums[key] = sum{s.timedOut + p.TimedOut, s.records + p.Records, s.batches + int64(p.Batches), s.waiting + p.Waiting}
 	}
 	for key, s := range sums {
 		labels := func() []string { return append([]string(nil), key[:2+byPartition]...) }
 		count(shareTimeouts[byPartition], s.timedOut, labels()...)
 		gauge(shareInFlight[byPartition], float64(s.records), labels()...)
 		gauge(shareBatches[byPartition], float64(s.batches), labels()...)
+		gauge(shareWaiting[byPartition], float64(s.waiting), labels()...)
 	}
 }

@@ -49,7 +49,8 @@ public class Member {
         ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(500));
         Map<ConsumerRecord<String, String>, AcknowledgeType> sent = new LinkedHashMap<>();
         for (ConsumerRecord<String, String> r : records) {
-            System.out.println("got " + r.partition() + " " + r.offset() + " " + r.deliveryCount().get() + " " + r.value());
+            System.out.println("got " + r.partition() + " " + r.offset() + " " + r.deliveryCount().get() + " " + r.value()
+                + " " + System.currentTimeMillis());
             AcknowledgeType type = AcknowledgeType.ACCEPT;
             switch (r.value().split("-")[0]) {
                 case "reject": type = AcknowledgeType.REJECT; break;

@@ -8,7 +8,7 @@
 // The value of a record says what becomes of it: reject-…, never-… (released each time), again-… (released once), hold-… (kept by the first
 // member that gets it), and any other is accepted. Members print what happens, a line each, and leave when their input ends:
 //
-//	got PARTITION OFFSET DELIVERIES VALUE
+//	got PARTITION OFFSET DELIVERIES VALUE MILLISECONDS
 //	done PARTITION OFFSET accept|release|reject     the broker has confirmed it
 //	failed PARTITION OFFSET EXCEPTION               the broker has refused the acknowledgement, or has not answered
 //

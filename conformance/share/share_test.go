@@ -66,6 +66,7 @@ type place struct {
 type delivery struct {
 	member string
 	count  int
+	at     time.Time
 }
 
 func newQueue(t *testing.T, addr, topic string, partitions int32) *queue {
@@ -118,8 +119,9 @@ func (q *queue) note(name, line string) error {
 	var at place
 	var count int
 	var what string
-	if n, _ := fmt.Sscanf(line, "got %d %d %d %s", &at.partition, &at.offset, &count, &what); n == 4 {
-		q.got[at] = append(q.got[at], delivery{name, count})
+	var ms int64
+	if n, _ := fmt.Sscanf(line, "got %d %d %d %s %d", &at.partition, &at.offset, &count, &what, &ms); n == 5 {
+		q.got[at] = append(q.got[at], delivery{name, count, time.UnixMilli(ms)})
 		q.told[name]++
 	} else if n, _ := fmt.Sscanf(line, "done %d %d %s", &at.partition, &at.offset, &what); n == 3 {
 		q.done[at] = append(q.done[at], what)
@@ -250,7 +252,7 @@ func (q *queue) franz(t *testing.T, name string) (leave func()) {
 		for ctx.Err() == nil {
 			var done []string
 			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-				q.note(name, fmt.Sprintf("got %d %d %d %s", r.Partition, r.Offset, r.DeliveryCount(), r.Value))
+				q.note(name, fmt.Sprintf("got %d %d %d %s %d", r.Partition, r.Offset, r.DeliveryCount(), r.Value, time.Now().UnixMilli()))
 				how := kgo.AckAccept
 				switch kind, _, _ := strings.Cut(string(r.Value), "-"); {
 				case kind == "reject":

@@ -9023,6 +9023,7 @@ type ReadShareGroupStateSummaryResponsePartitions struct {
 	LeaderEpoch           int32
 	StartOffset           int64
 	DeliveryCompleteCount int32
+	Waiting               int32
 }
 
 func NewReadShareGroupStateSummaryResponsePartitions() ReadShareGroupStateSummaryResponsePartitions {
@@ -9040,7 +9041,16 @@ func (m *ReadShareGroupStateSummaryResponsePartitions) decode(r *Reader, version
 	if version == 1 {
 		m.DeliveryCompleteCount = r.Int32()
 	}
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Waiting = r.Int32()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ReadShareGroupStateSummaryResponsePartitions) appendTo(dst []byte, version int16) []byte {
@@ -9053,7 +9063,18 @@ func (m *ReadShareGroupStateSummaryResponsePartitions) appendTo(dst []byte, vers
 	if version == 1 {
 		dst = appendInt32(dst, m.DeliveryCompleteCount)
 	}
-	dst = append(dst, 0)
+	tags := 0
+	hasWaiting := m.Waiting != 0
+	if hasWaiting {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasWaiting {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt32(dst, m.Waiting)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -10068,6 +10089,7 @@ type DescribeShareGroupOffsetsResponsePartitions struct {
 	Lag            int64
 	ErrorCode      kafka.ErrorCode
 	ErrorMessage   *string
+	Waiting        int32
 }
 
 func NewDescribeShareGroupOffsetsResponsePartitions() DescribeShareGroupOffsetsResponsePartitions {
@@ -10084,7 +10106,16 @@ func (m *DescribeShareGroupOffsetsResponsePartitions) decode(r *Reader, version 
 	}
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
 	m.ErrorMessage = r.stringPtr(true, true)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Waiting = r.Int32()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *DescribeShareGroupOffsetsResponsePartitions) appendTo(dst []byte, version int16) []byte {
@@ -10096,7 +10127,18 @@ func (m *DescribeShareGroupOffsetsResponsePartitions) appendTo(dst []byte, versi
 	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = append(dst, 0)
+	tags := 0
+	hasWaiting := m.Waiting != 0
+	if hasWaiting {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasWaiting {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt32(dst, m.Waiting)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

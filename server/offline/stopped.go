@@ -335,10 +335,10 @@ func renamed(ids []kafka.DirectoryID, moved map[kafka.DirectoryID]kafka.Director
 	return ids
 }
 
-// ownKey reports whether a setting of a topic or a broker is one of ours alone.
+// ownKey reports whether a setting of a topic, a broker or a group is one of ours alone.
 func ownKey(name string) bool {
 	return name == "durability" || name == "log.durability" || name == "compaction.requested.ms" || strings.HasPrefix(name, "balance.") ||
-		metadata.IsLinkKey(name)
+		name == metadata.ShareBackoff || name == metadata.ShareBackoffMax || metadata.IsLinkKey(name)
 }
 
 // ofNewCluster reports whether a setting is the one that every new cluster stores by itself. No user will miss it.
@@ -351,6 +351,8 @@ func resourceText(m *wire.ConfigRecord) string {
 		kind = "topic"
 	case kafka.ResourceBroker:
 		kind = "broker"
+	case kafka.ResourceGroup:
+		kind = "group"
 	}
 	return kind + " " + m.ResourceName
 }

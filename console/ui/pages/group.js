@@ -50,8 +50,11 @@ const why = ({ finding, lag }, explanation) => [
   explanation?.findings.map(sentence => notice('warn', sentence)),
 ]
 
+const waiting = ({ offsets }) => offsets.reduce((all, o) => all + (o.waiting ?? 0), 0)
+
 const totals = (g, explanation) => numbers(
   ['Lag', count(g.lag), g.lag === 1 ? 'record' : 'records'],
+  ...waiting(g) > 0 ? [['Waiting', count(waiting(g)), 'for a retry']] : [],
   ['Oldest unread', g.lag > 0 && explanation?.oldest ? lasted(Date.now() - explanation.oldest) : '–', g.lag > 0 && explanation?.oldest && 'old'],
   ['Reads', rate(g.rate), 'a second'],
   ['Last commit', g.lastCommit ? lasted(Date.now() - g.lastCommit) : 'none', g.lastCommit ? 'ago' : g.watchedSince && `seen since ${clock(g.watchedSince, true)}`],
@@ -76,6 +79,7 @@ const offsets = (page, { type, offsets, memberList }) => [
       { title: type === 'share' ? 'Start' : 'Committed', number: true, by: o => o.committed, cell: o => o.committed === null ? h('span', { class: 'muted' }, 'never') : link(path('topics', o.topic) + query({ partition: o.partition, from: o.committed }), count(o.committed)) },
       { title: 'End', number: true, minor: true, by: o => o.end, cell: o => count(o.end) },
       { title: 'Lag', number: true, by: o => o.lag, cell: o => lag(o.lag) },
+      ...waiting({ offsets }) > 0 ? [{ title: 'Waiting', number: true, by: o => o.waiting ?? 0, cell: o => count(o.waiting ?? 0) }] : [],
       { title: 'Member', minor: true, by: o => o.member, cell: o => o.member ? named(clientOf(memberList, o.member)) : h('span', { class: 'muted' }, type === 'share' ? '–' : 'none') },
     ],
   }),

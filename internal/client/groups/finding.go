@@ -31,6 +31,7 @@ type Finding struct {
 // tally sums up a Backlog.
 type tally struct {
 	known, lag, deleted, unowned int64
+	retries                      int64 // records that wait for a retry
 	stuck, stuckRecords, never   int64 // partitions, their records, and those of them without any commit
 	stuckFor                     time.Duration
 	stuckAt                      Lag // the partition that has waited longest
@@ -43,7 +44,7 @@ func (p *Pace) tally(g *Group, lags []Lag) (t tally) {
 		if l.Behind == nil {
 			continue
 		}
-		t.known, t.lag = t.known+1, t.lag+*l.Behind
+		t.known, t.lag, t.retries = t.known+1, t.lag+*l.Behind, t.retries+l.Waiting
 		if l.Retained != nil {
 			t.deleted += *l.Behind - *l.Retained
 			t.overtaken = t.overtaken || *l.Behind > max(1, *l.Retained)
@@ -110,6 +111,8 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 	case speed > 0 && p.Delay() >= p.patience(g)+trendLeast && float64(t.lag)/speed > time.Hour.Seconds():
 		return found(FallingBehind, "It commits about %s an hour, and its lag is %s.",
 			amount.Of(int64(speed*time.Hour.Seconds()), "record"), amount.Of(t.lag, "record"))
+	case t.retries > 0:
+		return found(Reading, "It has a lag of %s, and will retry %s.", amount.Of(t.lag, "record"), amount.Of(t.retries, "failed record"))
 	case slices.ContainsFunc(lags, waits):
 		return found(Reading, "It has not yet committed %s.", amount.Of(t.lag, "record"))
 	case slices.ContainsFunc(lags, func(l Lag) bool { return l.Behind == nil && l.End == nil }): // its leader does not answer
@@ -139,6 +142,8 @@ func (t tally) whyStuck() string {
 	}
 	text := fmt.Sprintf("%s %s committed nothing for %s in %s, where %s wait.", who, has, lasted(t.stuckFor), where, amount.Of(t.stuckRecords, "record"))
 	switch {
+	case t.stuckAt.Waiting > 0:
+		text += fmt.Sprintf(" It will retry %s; these count against share.partition.max.record.locks.", amount.Of(t.stuckAt.Waiting, "failed record"))
 	case t.never == t.stuck:
 		text += " The group has never committed there."
 	case t.stuck == 1:

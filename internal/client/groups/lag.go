@@ -2,6 +2,7 @@ package groups
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -23,6 +25,7 @@ type Offset struct {
 	LeaderEpoch int32  // -1 if unknown
 	Metadata    string
 	Unfinished  *int64 // in a share group: the records from At on that are neither acknowledged nor archived; nil if unknown
+	Waiting     int64  // in a share group with a retry delay: the unfinished records that have failed before
 	Err         error
 }
 
@@ -37,7 +40,8 @@ func fetchCommitted(ctx context.Context, client *kgo.Client, names []string, b b
 		g := b.take(name)
 		g.OffsetsErr, g.Offsets = r.Err, make(map[kafka.TopicPartition]Offset)
 		r.Fetched.Each(func(o kadm.OffsetResponse) {
-			g.Offsets[kafka.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = Offset{known(o.At, o.Err), o.LeaderEpoch, o.Metadata, nil, o.Err}
+			g.Offsets[kafka.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = Offset{
+				At: known(o.At, o.Err), LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata, Err: o.Err}
 		})
 	}
 	return nil
@@ -56,13 +60,23 @@ func fetchShareOffsets(ctx context.Context, client *kgo.Client, names []string, 
 				for _, p := range t.Partitions {
 					o := Offset{LeaderEpoch: p.LeaderEpoch, Err: faults.Code(p.ErrorCode, p.ErrorMessage)}
 					if o.At = known(p.StartOffset, o.Err); o.At != nil {
-						o.Unfinished = known(p.Lag, nil)
+						o.Unfinished, o.Waiting = known(p.Lag, nil), waiting(&p.UnknownTags)
 					}
 					g.Offsets[kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = o
 				}
 			}
 		}
 	})
+}
+
+// waiting reads the private tag of a partition in DescribeShareGroupOffsets.
+func waiting(tags *kmsg.Tags) (n int64) {
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == uint32(wire.FirstPrivate) && len(value) == 4 {
+			n = int64(binary.BigEndian.Uint32(value))
+		}
+	})
+	return n
 }
 
 // known returns nil for the protocol's -1, and with an error.

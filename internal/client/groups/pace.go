@@ -139,7 +139,7 @@ func (p *Pace) advance(t *track, l Lag, now time.Time) int64 {
 
 // wait notes since when the records of a partition wait.
 func (t *track) wait(l Lag, now time.Time) {
-	if !waits(l) || len(l.Members) == 0 {
+	if !waits(l) || len(l.Members) == 0 || *l.Retained-l.Waiting <= 1 { // members cannot take records that wait for a retry
 		t.waiting = time.Time{}
 	} else if t.waiting.IsZero() {
 		t.waiting = now

@@ -50,6 +50,25 @@ func (s story) run(seconds int64) (*groups.Pace, map[int64]groups.Finding) {
 	return pace, findings
 }
 
+// Records that wait for a retry are lag, but no member is stuck with them.
+func TestFindingsOfRecordsThatWaitForARetry(t *testing.T) {
+	for lag, want := range map[int64]string{
+		5: "reading: It has a lag of 5 records, and will retry 5 failed records.",
+		90: "stuck: The client shop at host has committed nothing for 60 seconds in partition 0 of t, where 90 records wait. " +
+			"It will retry 5 failed records; these count against share.partition.max.record.locks.",
+	} {
+		tp, pace := kafka.TopicPartition{Topic: "t"}, new(groups.Pace)
+		g := &groups.Group{Type: groups.Share, Members: []groups.Member{{Client: "shop", Host: "host", Assigned: []kafka.TopicPartition{tp}}},
+			Offsets: map[kafka.TopicPartition]groups.Offset{tp: {At: new(int64(3)), Unfinished: &lag, Waiting: 5}}}
+		lags := g.Backlog(nil, map[kafka.TopicPartition]int64{tp: 0}, map[kafka.TopicPartition]int64{tp: 100})
+		pace.Observe(g, lags, time.Unix(1e9, 0))
+		pace.Observe(g, lags, time.Unix(1e9+60, 0))
+		if f := pace.Judge(g, lags); f.Condition+": "+f.Reason != want {
+			t.Errorf("%+v, want %s", f, want)
+		}
+	}
+}
+
 func TestFindings(t *testing.T) {
 	for name, c := range map[string]struct {
 		story

@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // TopicKeys are the topic keys that the controller alone reads. The others are declared where they act, in commitlog and replica.
@@ -52,6 +53,11 @@ func GroupKeys() []config.Key {
 		k.Internal, k.Synonyms = true, []config.Synonym{{Name: "group." + k.Name}}
 		return k
 	}
+	// Kafka has no retry delay, so a group without one is described as in Kafka.
+	delay := func(name, value, doc string) config.Key {
+		return config.Key{Name: name, Type: config.Int, Default: config.Value(value), Valid: config.Between(0, 3_600_000),
+			Importance: config.Medium, OnlySet: true, Doc: doc}
+	}
 	internal := func(k config.Key) config.Key { k.Internal = true; return k }
 	reset := config.Func("[latest, earliest, by_duration:PnDTnHnMn.nS]", func(value string) error {
 		if durationPattern.MatchString(value) && value[len(value)-1] != 'P' && value[len(value)-1] != 'T' {
@@ -81,6 +87,8 @@ func GroupKeys() []config.Key {
 		number("share.partition.max.record.locks", "2000", 100, "", "How many records of a partition may be out with the members of a share group."),
 		number("share.record.lock.duration.ms", "30000", 1000, "", "For how many milliseconds a member may hold a record before it is delivered again."),
 		flag("share.renew.acknowledge.enable", "true", "", "Whether members may ask for more time with a record."),
+		delay(metadata.ShareBackoff, "0", "How many milliseconds a record waits after its first failed delivery; each failure doubles that. 0 is off."),
+		delay(metadata.ShareBackoffMax, "60000", "The longest wait of a record in milliseconds, but at least share.retry.backoff.ms."),
 		number("share.session.timeout.ms", "45000", 1, "", "For how many milliseconds a member of a share group may be silent before it is taken for dead."),
 		internal(longNumber),
 		number("streams.assignment.interval.ms", "1000", 0, "", "How many milliseconds lie at least between two assignments of a streams group."),

@@ -699,7 +699,7 @@ func TestSameSeedSameRecords(t *testing.T) {
 }
 
 func TestKeysMatchKafka(t *testing.T) {
-	if n := len(GroupKeys()); n != 27 {
+	if n := len(slices.DeleteFunc(GroupKeys(), func(k config.Key) bool { return k.OnlySet })); n != 27 {
 		t.Errorf("%d group keys, Kafka has 27", n)
 	}
 	if n := len(ClientMetricsKeys()); n != 3 {

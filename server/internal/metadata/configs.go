@@ -7,6 +7,12 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// The settings of a share group's retry delay. Kafka does not have them.
+const (
+	ShareBackoff    = "share.retry.backoff.ms"
+	ShareBackoffMax = "share.retry.backoff.max.ms"
+)
+
 func (d *Delta) ownConfigs() {
 	if !d.own.configs {
 		d.own.configs = true

@@ -3,6 +3,7 @@ package replica
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -95,7 +96,9 @@ type role struct {
 	partitionEpoch int32
 	// since is the leader epoch in which this replica began to lead, where it has led in every epoch since then; else it is
 	// epoch. No record that was appended as leader in this epoch or later has been truncated.
-	since    int32
+	since int32
+	// ledAt is the time at which it began to lead in that epoch.
+	ledAt    time.Time
 	replicas []int32
 	isr, elr []int32
 	// moving has the replicas that a reassignment adds.
@@ -148,9 +151,9 @@ func (p *Partition) flawed() bool { return !p.disk.Usable() || p.log.Damaged() }
 func (p *Partition) setRole(r role, w *wakes) {
 	p.mu.Lock()
 	old := p.role.Load()
-	r.since = r.epoch
+	r.since, r.ledAt = r.epoch, time.Now()
 	if old.leading && (r.leading || r.gone) {
-		r.since = old.since
+		r.since, r.ledAt = old.since, old.ledAt
 	}
 	p.role.Store(&r)
 	if p.log != nil {

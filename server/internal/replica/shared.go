@@ -27,6 +27,9 @@ func (m *Manager) LedNow(id kafka.TopicID, partition int32) (*Led, error) {
 // Epoch is the leader epoch of LedNow or Led.
 func (l *Led) Epoch() int32 { return l.epoch }
 
+// LedFor returns for how long this node has led the partition without a break.
+func (l *Led) LedFor() time.Duration { return time.Since(l.replica().currentRole().ledAt) }
+
 // leader returns the replica if this node has led the partition in all epochs since Epoch.
 func (l *Led) leader() (*Partition, error) {
 	p := l.replica()

@@ -137,7 +137,7 @@ func (s *State) Release(member string, settings *Settings) (writes bool) {
 }
 
 // Expire releases records whose lock has expired, and returns how many there were. Records with a pending acknowledgement stay as they
-// are until its write ends.
+// are until its write ends. Records that have waited long enough become due.
 func (s *State) Expire(settings *Settings, now time.Duration) (expired int64) {
 	if now < s.wake {
 		return 0
@@ -146,29 +146,28 @@ func (s *State) Expire(settings *Settings, now time.Duration) (expired int64) {
 	for i := range s.runs {
 		r := &s.runs[i]
 		switch {
-		case !r.locked():
+		case !r.locked() && !r.waits():
 		case r.until > now:
 			s.wake = min(s.wake, r.until)
+		case r.waits():
+			r.until = 0
 		default:
 			r.write, expired = due, expired+r.records()
 			r.set(settings.statusAfter(ackRelease, r.count))
+			s.delay(r, settings, now)
 		}
 	}
-	if expired > 0 {
-		s.due = true
-		s.merge()
-		s.advance()
-	}
+	s.due = s.due || expired > 0
+	s.merge()
+	s.advance()
 	return expired
 }
 
 // Extend extends all locks.
 func (s *State) Extend(d time.Duration) {
-	s.wake = never
 	for i := range s.runs {
 		if r := &s.runs[i]; r.status == acquired {
 			r.until += d
-			s.wake = min(s.wake, r.until)
 		}
 	}
 }
@@ -217,8 +216,8 @@ func (s *State) Write(to *wire.WriteShareGroupStateRequestPartitions) bool {
 }
 
 // Written ends the last write. If it failed, acknowledged records are acquired again, by the same member. Changes that were in effect before,
-// such as an expired lock, remain due.
-func (s *State) Written(ok bool) {
+// such as an expired lock, remain due. The delay of released records begins now.
+func (s *State) Written(ok bool, settings *Settings, now time.Duration) {
 	for i := range s.runs {
 		r := &s.runs[i]
 		if r.write != underWay {
@@ -228,6 +227,7 @@ func (s *State) Written(ok bool) {
 		switch {
 		case r.pending && ok:
 			r.set(r.next)
+			s.delay(r, settings, now)
 		case r.pending:
 			r.pending, r.next, r.rejected = false, available, false
 			s.wake = min(s.wake, r.until)

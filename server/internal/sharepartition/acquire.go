@@ -42,13 +42,13 @@ func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *S
 	e.keep(from)
 	e.change(begin, func(r *run) { // compaction removed these records
 		if r.status == available {
-			r.set(archived)
+			a.archive(r)
 		}
 	})
 	e.keep(begin)
 	for e.more() && e.rest.first < end && a.left > 0 {
 		r := e.take(end)
-		if r.status != available {
+		if !r.ready() {
 			e.put(r)
 			continue
 		}
@@ -61,9 +61,11 @@ func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *S
 		}
 	}
 	e.commit()
-	if room := int64(settings.RecordLocks) - (s.next - s.start); a.left > 0 && room > 0 && end > s.next {
+	if room := s.room(settings); a.left > 0 && room > 0 && end > s.next {
 		if begin > s.next && len(s.runs) > 0 {
-			s.append(run{first: s.next, last: begin - 1, status: archived})
+			missing := run{first: s.next, last: begin - 1}
+			a.archive(&missing)
+			s.append(missing)
 		}
 		r := run{first: max(begin, s.next), last: end - 1}
 		a.left = min(a.left, room)
@@ -74,6 +76,7 @@ func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *S
 		s.due = s.due || s.unsaved
 	}
 	s.advance()
+	s.due = s.due || a.storeTo > s.start
 	return a.result
 }
 
@@ -85,6 +88,16 @@ type acquisition struct {
 	until    time.Duration
 	left     int64 // how many more records to acquire
 	result   []Acquired
+	storeTo  int64 // the offset behind the last archived record that is to be stored
+}
+
+// archive archives records that are aborted or compacted away. The next leader would find that out again, so it is stored only with a
+// retry delay: the start offset can then stay for long, and the share coordinator cannot merge batches across a gap.
+func (a *acquisition) archive(r *run) {
+	if a.settings.delays() {
+		r.write, a.storeTo = due, r.last+1
+	}
+	r.set(archived)
 }
 
 // end returns the offset at which the acquisition of an available run stops.
@@ -129,7 +142,7 @@ func (a *acquisition) acquire(r run, end int64, put func(run)) {
 		piece.last = end - 1
 		if b := a.batches[i]; b.Aborted && b.First <= r.first && r.first <= b.Last {
 			piece.last = min(piece.last, b.Last)
-			piece.set(archived)
+			a.archive(&piece)
 		} else {
 			for _, b := range a.batches[i:] {
 				if b.First > piece.last {

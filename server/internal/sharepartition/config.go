@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // Settings are those of one group.
@@ -17,8 +19,11 @@ type Settings struct {
 	LockDuration time.Duration
 	// DeliveryLimit is how often a record is delivered before it is archived.
 	DeliveryLimit int16
-	// RecordLocks is the maximum number of records between the start offset and the last acquired record.
+	// RecordLocks is the maximum number of records between the start offset and the last acquired record. With a Backoff, finished
+	// records do not count.
 	RecordLocks int
+	// Backoff is how long a record waits after its first failed delivery, 0 for not at all. Each failure doubles that, up to BackoffMax.
+	Backoff, BackoffMax time.Duration
 	// Renew allows members to renew acquisition locks.
 	Renew bool
 	// ReadCommitted hides records of open and of aborted transactions.
@@ -71,6 +76,9 @@ func (s span) of(own string) int64 {
 	return min(max(n, s.low), s.high)
 }
 
+// The retry delay has no setting of the brokers.
+var backoffMs, backoffMaxMs = span{0, 0, math.MaxInt32}, span{60_000, 0, math.MaxInt32}
+
 // Config is the broker's configuration of share groups.
 type Config struct {
 	deliveries, locks, lockMs span
@@ -84,6 +92,8 @@ func (c *Config) Settings(own map[string]string) Settings {
 		LockDuration:    time.Duration(c.lockMs.of(own["share.record.lock.duration.ms"])) * time.Millisecond,
 		DeliveryLimit:   int16(c.deliveries.of(own["share.delivery.count.limit"])),
 		RecordLocks:     int(c.locks.of(own["share.partition.max.record.locks"])),
+		Backoff:         time.Duration(backoffMs.of(own[metadata.ShareBackoff])) * time.Millisecond,
+		BackoffMax:      time.Duration(backoffMaxMs.of(own[metadata.ShareBackoffMax])) * time.Millisecond,
 		Renew:           config.IsTrue(cmp.Or(own["share.renew.acknowledge.enable"], "true")),
 		ReadCommitted:   own["share.isolation.level"] == "read_committed",
 		Reset:           own["share.auto.offset.reset"],

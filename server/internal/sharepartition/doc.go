@@ -27,6 +27,12 @@
 // receives the writes in order, and few of them. If it does not respond, acknowledgements fail after writeTimeout; other partitions are not
 // affected.
 //
+// # The retry delay
+//
+// With share.retry.backoff.ms, a record that a failed delivery makes available has a due time, and is not acquired before it (retry.go).
+// Due times are not stored, so the stored state stays Kafka's. A new leader counts the delays from the start of its leadership. A record
+// is then late by at most one delay, and no wall clock is involved.
+//
 // # Fetches that wait
 //
 // A fetch that finds no records waits on each of its partitions. New records in the log, released records and the end of another fetch wake the
@@ -34,6 +40,6 @@
 //
 // # Memory
 //
-// A share partition is dropped when its group has no sessions on this node and its state is stored. While fetches wait, a partition has one
-// watch of its log, and no goroutine. It has at most maxRuns runs.
+// A share partition is dropped when its group has no sessions on this node and its state is stored; only due times stay until they
+// have passed. While fetches wait, a partition has one watch of its log, and no goroutine. It has at most maxRuns runs.
 package sharepartition

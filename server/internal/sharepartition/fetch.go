@@ -280,8 +280,8 @@ func (p *partition) acquire(f *Fetch, r *FetchPartition, limits *Limits, maxByte
 				r.Records = s.part(r.Acquired[0].FirstOffset, r.Acquired[len(r.Acquired)-1].LastOffset)
 				p.log.Sent(r.Records.Len())
 				p.m.counters.countAcquired(r.Acquired)
-				p.write(&then)
 			}
+			p.write(&then)
 		case kafka.CodeOf(err) == kafka.OffsetOutOfRange: // because of retention or DeleteRecords
 			p.state.SetLogStart(p.log.LogStart())
 		case isFenced(err):

@@ -34,7 +34,7 @@ type Options struct {
 
 // Manager has the share partitions that this node leads, and the share sessions.
 //
-// A share partition is in memory while its group has sessions on this node, and until its state is stored.
+// A share partition is in memory while its group has sessions on this node, until its state is stored, and while records wait.
 type Manager struct {
 	o     Options
 	begun time.Time
@@ -118,7 +118,7 @@ func (m *Manager) Close() {
 }
 
 // Publish takes a new image. It drops the share partitions that this node does not lead any more, and all of them when the feature
-// share.version is turned off.
+// share.version is turned off. It applies changed settings of groups.
 func (m *Manager) Publish(image *metadata.Image, delta *metadata.Delta) {
 	m.image.Store(image)
 	lost := map[*partition]error{}
@@ -149,9 +149,18 @@ func (m *Manager) Publish(image *metadata.Image, delta *metadata.Delta) {
 			}
 		}
 	}
+	var changed []*partition
+	for resource := range delta.ChangedConfigs() {
+		if g := m.groups[resource.Name]; g != nil && resource.Type == kafka.ResourceGroup {
+			changed = append(changed, g.all()...)
+		}
+	}
 	m.mu.Unlock()
 	for p, err := range lost {
 		p.fail(err)
+	}
+	for _, p := range changed {
+		p.settingsChanged()
 	}
 }
 
@@ -231,7 +240,8 @@ func (m *Manager) removeLocked(p *partition) {
 	m.removeEmptyGroup(p.group)
 }
 
-// removeIdle removes a partition whose group has no sessions on this node, if its state is stored.
+// removeIdle removes a partition whose group has no sessions on this node, if its state is stored. If records wait, it keeps their due
+// times and drops the rest: a reset of the group takes effect because the next session reads the stored state.
 func (m *Manager) removeIdle(p *partition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -241,6 +251,13 @@ func (m *Manager) removeIdle(p *partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err != nil || !p.idle() {
+		return
+	}
+	if p.state != nil {
+		p.state, p.kept = nil, p.state.Waiting()
+	}
+	if len(p.kept) > 0 {
+		p.setTimer()
 		return
 	}
 	p.err = kafka.NotLeaderOrFollower // for goroutines that still use it

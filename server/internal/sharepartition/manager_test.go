@@ -386,7 +386,7 @@ func TestStats(t *testing.T) {
 		check(t, "rejected records", stats.Rejected, 0)
 		check(t, "loads", stats.Loads, 1)
 		check(t, "sessions", fmt.Sprint(stats.Sessions, " with ", stats.Cached), "1 with 1")
-		check(t, "partitions", fmt.Sprint(stats.Partitions), fmt.Sprint([]PartitionStats{{"g", topicT, 0, 10, 3, 10}}))
+		check(t, "partitions", fmt.Sprint(stats.Partitions), fmt.Sprint([]PartitionStats{{"g", topicT, 0, 10, 3, 10, 0}}))
 	})
 }
 

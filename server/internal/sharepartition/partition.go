@@ -26,7 +26,7 @@ type key struct {
 }
 
 // partition is the actor around a State: it has the clock, reads the log, and calls the Persister. It keeps no goroutine, and has a
-// timer only after records were acquired.
+// timer only while records are acquired or wait.
 type partition struct {
 	key
 	m   *Manager
@@ -43,6 +43,8 @@ type partition struct {
 	loading    bool
 	loadError  error
 	failedAt   uint64
+	// kept are the records that waited when the state was dropped, until the state is read again or all of them are due.
+	kept waiting
 	// retryAt is the time to repeat a failed read or write, 0 for none.
 	retryAt time.Duration
 	// loadBegan is the time of the last read of the state, and timedOut the number of records whose lock has expired.
@@ -136,7 +138,9 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 	switch {
 	case p.err != nil:
 	case err == nil:
-		p.state, p.stateEpoch, p.loadError = state, epoch, nil
+		settings, now := p.m.settings(p.group), p.m.now()
+		state.Resume(p.kept, &settings, now-p.log.LedFor(), now)
+		p.state, p.stateEpoch, p.loadError, p.kept = state, epoch, nil, nil
 		p.m.counters.loads.Add(1)
 		p.m.counters.loadNanos.Add(int64(p.m.now() - p.loadBegan))
 		p.sendDeadLetters()
@@ -293,7 +297,8 @@ func (p *partition) writeEnded(r *wire.WriteShareGroupStateResponse) {
 	p.writing, p.overdue = false, false
 	if p.err == nil {
 		if !timedOut {
-			p.state.Written(err == nil)
+			settings := p.m.settings(p.group) // under the lock, so that settingsChanged sees what they delay
+			p.state.Written(err == nil, &settings, p.m.now())
 		}
 		then.addAll(p.written, err)
 		p.written = nil
@@ -321,6 +326,8 @@ func (p *partition) setTimer() {
 	}
 	if p.state != nil {
 		next = p.state.Wake()
+	} else if len(p.kept) > 0 {
+		next = p.kept.last()
 	}
 	if p.retryAt > 0 && !p.writing && !p.loading {
 		next = min(next, p.retryAt)
@@ -340,16 +347,19 @@ func (p *partition) setTimer() {
 	}
 }
 
-// onTimer expires locks, times out acknowledgements, and repeats what failed.
+// onTimer expires locks and delays, times out acknowledgements, and repeats what failed.
 func (p *partition) onTimer() {
-	settings, now := p.m.settings(p.group), p.m.now()
 	var then calls
 	p.mu.Lock()
+	settings, now := p.m.settings(p.group), p.m.now()
 	delay := now - p.timerAt
 	p.timerAt = never
 	if p.err != nil {
 		p.mu.Unlock()
 		return
+	}
+	if now >= p.kept.last() {
+		p.kept = nil
 	}
 	if len(p.fetches) > 0 {
 		p.load(&then)
@@ -360,7 +370,7 @@ func (p *partition) onTimer() {
 		}
 		if p.writing && !p.overdue && len(p.written) > 0 && now >= p.deadline {
 			p.overdue = true
-			p.state.Written(false)
+			p.state.Written(false, &settings, now)
 			then.addAll(p.written, kafka.CoordinatorNotAvailable.Errorf("the share coordinator has not responded for %s", writeTimeout))
 			p.written = nil
 		}

@@ -50,7 +50,7 @@ type run struct {
 	// count is the number of deliveries, size the number of records in the batch of the last delivery.
 	count int16
 	size  int64
-	// member holds the acquisition lock until the time.
+	// member holds the acquisition lock until the time. Available records wait until then, and have 0 once they are due.
 	member string
 	until  time.Duration
 }
@@ -98,7 +98,7 @@ const maxRuns = 1 << 17
 type State struct {
 	start, next int64
 	runs        []run
-	// wake is a lower bound of the time at which the first lock expires.
+	// wake is a lower bound of the time at which the first lock expires or the first waiting record is due.
 	wake time.Duration
 	// due is set when there is something to write, unsaved while the stored state has no start offset, failed when the last write failed.
 	due, unsaved, failed bool
@@ -142,7 +142,7 @@ func Restore(start int64, batches []wire.ReadShareGroupStateResponseStateBatches
 	return s, nil
 }
 
-// Wake returns the time at which Expire must be called; never when no record is acquired.
+// Wake returns the time at which Expire must be called; never when no record is acquired or waits.
 func (s *State) Wake() time.Duration { return s.wake }
 
 // Overdue makes the next Write include what an earlier write failed to store.
@@ -195,13 +195,20 @@ func (s *State) merge() {
 }
 
 // NextFetch returns the range of offsets to read from the log so that a member can acquire up to so many records. ok is false when no record
-// can be acquired: too many records lie between the start offset and the last acquired one.
+// can be acquired: none is due, and the limit on locks is reached.
+//
+// A response has all bytes between its first and its last record. With a retry delay, due records can be far apart, so the range ends
+// before a stretch of other records that is longer than the fetch.
 func (s *State) NextFetch(records int, settings *Settings) (from, last int64, ok bool) {
 	left := int64(records)
+	farFrom := func(offset int64) bool { return ok && settings.delays() && offset-last-1 > int64(records) }
 	for i := range s.runs {
 		r := &s.runs[i]
-		if r.status != available {
+		if !r.ready() {
 			continue
+		}
+		if farFrom(r.first) {
+			return from, last, true
 		}
 		if !ok {
 			from, ok = r.first, true
@@ -209,8 +216,12 @@ func (s *State) NextFetch(records int, settings *Settings) (from, last int64, ok
 		if left -= r.records(); left <= 0 {
 			return from, r.last + left, true
 		}
+		last = r.last
 	}
-	room := int64(settings.RecordLocks) - (s.next - s.start)
+	if farFrom(s.next) {
+		return from, last, true
+	}
+	room := s.room(settings)
 	if room <= 0 {
 		return from, s.next - 1, ok
 	}

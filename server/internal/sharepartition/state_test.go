@@ -19,6 +19,7 @@ var update = flag.Bool("update", false, "rewrite the transcripts with the curren
 // TestTranscripts runs testdata/*.txt: commands, "----", and the expected output of the last command up to the next empty line.
 //
 //	group start=10 [limit=5] [locks=2000] [dlq]     start a group at an offset, with locks of 30 seconds
+//	backoff 1s 1m                                   set the retry delay and its maximum
 //	log 10-19 20-24 30-39x                          set the record batches of the log; x is for an aborted transaction
 //	fetch a 5 [exact] [size=5]                      member a acquires that many records, in batches of about that size
 //	ack a 10-14=accept 15-17=accept,reject,gap      member a acknowledges records
@@ -86,6 +87,14 @@ func (b *board) number(text string) int64 {
 	return n
 }
 
+func (b *board) duration(text string) time.Duration {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return d
+}
+
 // span parses first-last, or one offset.
 func (b *board) span(text string) (first, last int64) {
 	from, to, both := strings.Cut(text, "-")
@@ -112,6 +121,11 @@ func (b *board) run(words []string) (out string) {
 		b.settings = Settings{LockDuration: 30 * time.Second, DeliveryLimit: int16(option("limit", 5)), RecordLocks: int(option("locks", 2000)), Renew: true}
 		_, b.settings.DeadLetterQueue = options["dlq"]
 		b.state = New(option("start", 0))
+	case "backoff":
+		b.settings.Backoff, b.settings.BackoffMax = b.duration(words[1]), b.duration(words[2])
+		if !b.settings.delays() {
+			b.state.Free()
+		}
 	case "log":
 		b.log = nil
 		for _, w := range words[1:] {
@@ -152,11 +166,7 @@ func (b *board) run(words []string) (out string) {
 		first, last := b.span(span)
 		b.state.Undo(words[1], []Acquired{{FirstOffset: first, LastOffset: last, DeliveryCount: int16(b.number(count))}})
 	case "wait":
-		d, err := time.ParseDuration(words[1])
-		if err != nil {
-			b.t.Fatal(err)
-		}
-		b.now += d
+		b.now += b.duration(words[1])
 		b.state.Expire(&b.settings, b.now)
 	case "write":
 		b.stored = wire.WriteShareGroupStateRequestPartitions{}
@@ -169,7 +179,7 @@ func (b *board) run(words []string) (out string) {
 		}
 		return out
 	case "written", "failed":
-		b.state.Written(words[0] == "written")
+		b.state.Written(words[0] == "written", &b.settings, b.now)
 	case "dlq":
 		for _, r := range b.state.DeadLetters() {
 			out += fmt.Sprintf("%d-%d, deliveries: %d, rejected: %v\n", r.First, r.Last, r.Deliveries, r.Rejected)
@@ -188,6 +198,7 @@ func (b *board) run(words []string) (out string) {
 			return err.Error() + "\n"
 		}
 		b.state = state
+		state.Resume(nil, &b.settings, b.now, b.now)
 	default:
 		b.t.Fatalf("unknown command %q", words)
 	}
@@ -214,6 +225,9 @@ func (s *State) String() string {
 		}
 		if r.count > 0 {
 			text += fmt.Sprintf("*%d", r.count)
+		}
+		if r.waits() {
+			text += " due at " + r.until.String()
 		}
 		if r.pending {
 			text += " ▸ " + statusNames[r.next]

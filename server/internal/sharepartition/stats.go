@@ -63,6 +63,8 @@ type PartitionStats struct {
 	Batches int
 	// TimedOut counts the records whose acquisition lock has expired.
 	TimedOut int64
+	// Waiting is the number of records whose retry delay has not ended.
+	Waiting int64
 }
 
 // Stats returns the current figures.
@@ -85,10 +87,12 @@ func (m *Manager) Stats() Stats {
 		for k, p := range g.partitions {
 			one := PartitionStats{Group: k.group, Topic: k.topic, Partition: k.partition}
 			p.mu.Lock()
+			waits := p.kept
 			if p.state != nil {
+				waits = p.state.Waiting()
 				one.Records, one.Batches = p.state.next-p.state.start, len(p.state.runs)
 			}
-			one.TimedOut = p.timedOut
+			one.TimedOut, one.Waiting = p.timedOut, waits.records(m.now())
 			p.mu.Unlock()
 			s.Partitions = append(s.Partitions, one)
 		}

@@ -20,6 +20,8 @@ type twin struct {
 	request     wire.WriteShareGroupStateRequestPartitions
 	stored      map[int64]storedRecord
 	storedStart int64
+	// led is the time of the last change of the leader.
+	led time.Duration
 }
 
 type storedRecord struct {
@@ -33,9 +35,41 @@ type twinRecord struct {
 	due          bool // the next write contains it, not the one under way
 	count        int16
 	member       string
-	until        time.Duration
+	until        time.Duration // the end of the lock; of an available record, the end of its delay
 	// final is set when a terminal acknowledgement was answered, unsure when the write of one failed, so that it may be stored or not.
 	final, unsure bool
+}
+
+// dueAfter returns the due time of a record with so many failed deliveries, the last of them at a time.
+func dueAfter(settings *Settings, count int16, failed time.Duration) time.Duration {
+	if settings.Backoff == 0 || count == 0 {
+		return 0
+	}
+	return failed + min(settings.Backoff<<(count-1), max(settings.Backoff, settings.BackoffMax))
+}
+
+// counted returns how many records count against the limit on locks.
+func (w *twin) counted(settings *Settings) (n int) {
+	for _, r := range w.records[w.start:w.next] {
+		if settings.Backoff == 0 || !r.status.terminal() {
+			n++
+		}
+	}
+	return n
+}
+
+// setBackoff draws a retry delay, or none.
+func (w *twin) setBackoff(s *State, settings *Settings, dice *rand.Rand) {
+	settings.Backoff, settings.BackoffMax = time.Duration(dice.IntN(4))*5*time.Second, time.Duration(dice.IntN(40))*time.Second
+	if settings.Backoff > 0 {
+		return
+	}
+	s.Free()
+	for i := range w.records {
+		if r := &w.records[i]; r.status == available {
+			r.until = 0
+		}
+	}
 }
 
 func (w *twin) advance() {
@@ -57,7 +91,8 @@ func TestTwin(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
-	for _, what := range []string{"fetch", "redelivery", "acknowledgement", "error", "expired", "failed write", "restore", "last delivery"} {
+	for _, what := range []string{"fetch", "redelivery", "acknowledgement", "error", "expired", "failed write", "restore", "last delivery",
+		"fetch while records wait", "due", "beyond Kafka's limit", "kept"} {
 		if did[what] < 100 && !testing.Short() {
 			t.Errorf("%q happened %d times", what, did[what])
 		}
@@ -82,6 +117,9 @@ func play(seed uint64, did map[string]int) error {
 	now, writing := time.Duration(0), false
 	members := []string{"a", "b", "c"}
 	for step := range 400 {
+		if seed%2 == 1 && step%100 == 0 {
+			w.setBackoff(s, &settings, dice)
+		}
 		member := members[dice.IntN(len(members))]
 		var err error
 		switch roll := dice.IntN(20); {
@@ -100,12 +138,18 @@ func play(seed uint64, did map[string]int) error {
 				}
 			}
 		case roll == 15 && writing:
-			w.written(s, dice.IntN(3) > 0, dice.IntN(2) == 0, did)
+			w.written(s, dice.IntN(3) > 0, dice.IntN(2) == 0, &settings, now, did)
 			writing = false
 		case roll < 19 && !writing:
 			writing = w.write(s)
 		case roll == 19 && dice.IntN(4) == 0:
-			if s, err = w.restore(&settings, did); err == nil {
+			var kept waiting
+			if dice.IntN(2) == 0 {
+				kept = s.Waiting() // the same leader reads the state again
+			} else {
+				w.led = now
+			}
+			if s, err = w.restore(kept, &settings, now, did); err == nil {
 				writing = false
 			}
 		}
@@ -123,11 +167,17 @@ func (w *twin) fetch(s *State, log []Batch, limits *Limits, settings *Settings, 
 	from, last, ok := s.NextFetch(limits.Records, settings)
 	first := w.next
 	for i := w.start; i < w.next && first == w.next; i++ {
-		if w.records[i].status == available {
+		if r := &w.records[i]; r.status == available && r.until == 0 {
 			first = i
+		} else if r.status == available {
+			did["fetch while records wait"]++
 		}
 	}
-	if room := w.next-w.start < int64(settings.RecordLocks); ok != (first < w.next || room) || ok && from != first {
+	room := w.counted(settings) < settings.RecordLocks
+	if room && w.next-w.start >= int64(settings.RecordLocks) {
+		did["beyond Kafka's limit"]++
+	}
+	if ok != (first < w.next || room) || ok && from != first {
 		return fmt.Errorf("fetch from %d: %v; the first available offset is %d, room %v", from, ok, first, room)
 	}
 	batches := readFrom(log, from, last)
@@ -143,7 +193,7 @@ func (w *twin) fetch(s *State, log []Batch, limits *Limits, settings *Settings, 
 		}
 		for o := a.FirstOffset; o <= a.LastOffset; o++ {
 			r := &w.records[o]
-			if o < w.start || r.status != available || r.final {
+			if o < w.start || r.status != available || r.until > 0 || r.final {
 				return fmt.Errorf("acquired offset %d, which is %+v", o, *r)
 			}
 			if r.count+1 != a.DeliveryCount || r.count >= settings.DeliveryLimit {
@@ -168,7 +218,7 @@ func (w *twin) fetch(s *State, log []Batch, limits *Limits, settings *Settings, 
 		return fmt.Errorf("%d records instead of %d; a batch has up to 12", total, limits.Records)
 	}
 	// The State archives aborted and missing records.
-	reached := s.next
+	reached, before := s.next, w.next
 	w.next = max(w.next, reached)
 	for _, a := range got {
 		for o := a.FirstOffset; o <= a.LastOffset; o++ {
@@ -189,8 +239,11 @@ func (w *twin) fetch(s *State, log []Batch, limits *Limits, settings *Settings, 
 			if exists(o) {
 				return fmt.Errorf("offset %d is archived without a delivery", o)
 			}
-			*r = twinRecord{status: archived}
+			*r, room = twinRecord{status: archived}, room || o < before
 		}
+	}
+	if w.next > before && !room {
+		return fmt.Errorf("acquired %v beyond the limit on locks", got)
 	}
 	if len(got) > 0 {
 		did["fetch"]++
@@ -294,6 +347,10 @@ func (w *twin) expire(s *State, settings *Settings, now time.Duration, did map[s
 	s.Expire(settings, now)
 	for i := w.start; i < w.next; i++ {
 		r := &w.records[i]
+		if r.status == available && r.until > 0 && r.until <= now {
+			r.until = 0
+			did["due"]++
+		}
 		if r.status != acquired || r.pending || r.until > now {
 			continue
 		}
@@ -302,6 +359,7 @@ func (w *twin) expire(s *State, settings *Settings, now time.Duration, did map[s
 		if r.status = available; r.count >= settings.DeliveryLimit {
 			r.status = archived
 		}
+		r.until = dueAfter(settings, r.count, now)
 	}
 	w.advance()
 }
@@ -320,7 +378,7 @@ func (w *twin) write(s *State) bool {
 }
 
 // written ends the write under way. stored says that the coordinator has stored it, which may be so even if it failed.
-func (w *twin) written(s *State, ok, stored bool, did map[string]int) {
+func (w *twin) written(s *State, ok, stored bool, settings *Settings, now time.Duration, did map[string]int) {
 	if ok || stored {
 		w.storedStart = max(w.storedStart, w.request.StartOffset)
 		for _, b := range w.request.StateBatches {
@@ -331,7 +389,7 @@ func (w *twin) written(s *State, ok, stored bool, did map[string]int) {
 			}
 		}
 	}
-	s.Written(ok)
+	s.Written(ok, settings, now)
 	if !ok {
 		did["failed write"]++
 	}
@@ -345,14 +403,14 @@ func (w *twin) written(s *State, ok, stored bool, did map[string]int) {
 			r.unsure = r.unsure || r.next.terminal()
 			continue
 		}
-		r.status, r.member = r.next, ""
+		r.status, r.member, r.until = r.next, "", dueAfter(settings, r.count, now)
 		r.final = r.status.terminal()
 	}
 	w.advance()
 }
 
 // restore returns the State of a new leader, which has the stored state only.
-func (w *twin) restore(settings *Settings, did map[string]int) (*State, error) {
+func (w *twin) restore(kept waiting, settings *Settings, now time.Duration, did map[string]int) (*State, error) {
 	var batches []wire.ReadShareGroupStateResponseStateBatches
 	for o := range int64(twinRecords) {
 		if r, found := w.stored[o]; found && o >= w.storedStart {
@@ -363,6 +421,7 @@ func (w *twin) restore(settings *Settings, did map[string]int) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.Resume(kept, settings, w.led, now)
 	did["restore"]++
 	start, next := s.start, s.next
 	for o := range w.records {
@@ -380,7 +439,15 @@ func (w *twin) restore(settings *Settings, did map[string]int) (*State, error) {
 		if !is.terminal() && !r.status.terminal() && count > r.count {
 			return s, fmt.Errorf("offset %d was delivered %d times; the restored count is %d", o, r.count, count)
 		}
-		*r = twinRecord{status: is, count: count, final: r.final, unsure: r.unsure}
+		until := dueAfter(settings, count, w.led)
+		if kept != nil && r.status == available && r.until > 0 && r.count == count {
+			until = r.until
+			did["kept"]++
+		}
+		if until <= now {
+			until = 0
+		}
+		*r = twinRecord{status: is, count: count, until: until, final: r.final, unsure: r.unsure}
 	}
 	w.start, w.next = start, next
 	return s, nil
@@ -399,6 +466,9 @@ func (w *twin) compare(s *State) error {
 		for ; at <= r.last; at++ {
 			is := &w.records[at]
 			same := r.status == is.status && r.pending == is.pending && r.count == is.count && r.member == is.member && (!r.pending || r.next == is.next)
+			if r.status == available {
+				same = same && r.until == is.until && (r.until == 0 || r.until >= s.Wake())
+			}
 			if r.status.terminal() {
 				same = is.status.terminal()
 			}

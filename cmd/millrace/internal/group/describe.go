@@ -20,8 +20,9 @@ type groupDescription struct {
 	Epoch      *int32           `json:"epoch,omitempty"` // classic groups have none
 	Members    []groupMember    `json:"members"`
 	Lag        int64            `json:"lag"`
-	Retained   int64            `json:"retained"`   // the part of the lag that retention has not deleted
-	LagSeconds *float64         `json:"lagSeconds"` // null if it is unknown for some partition
+	Retained   int64            `json:"retained"`          // the part of the lag that retention has not deleted
+	LagSeconds *float64         `json:"lagSeconds"`        // null if it is unknown for some partition
+	Waiting    int64            `json:"waiting,omitempty"` // the part of the lag that waits for a retry
 	Partitions []groupPartition `json:"partitions"`
 }
 
@@ -34,6 +35,7 @@ type groupPartition struct {
 	Lag        *int64   `json:"lag"`
 	Retained   *int64   `json:"retained"`
 	LagSeconds *float64 `json:"lagSeconds"`
+	Waiting    int64    `json:"waiting,omitempty"`
 	Member     *string  `json:"member"`
 	Members    []string `json:"members,omitempty"` // instead of member, if several members of a share group read the partition
 	Metadata   string   `json:"metadata,omitempty"`
@@ -51,7 +53,7 @@ func describeCommand() *cobra.Command {
 
 If retention has deleted records that the group has not read, the column RETAINED shows how many records of the lag are still there.
 
-The offset of a share group is its first unfinished record, and its lag counts only unfinished records. A streams group has offsets in its input topics and in its repartition topics.`,
+The offset of a share group is its first unfinished record, and its lag counts only unfinished records. With share.retry.backoff.ms, the column WAITING counts those that have failed and will be delivered again. A streams group has offsets in its input topics and in its repartition topics.`,
 		Example:           `  millrace group describe billing`,
 		Args:              command.Arguments(1, -1, "the name of a group"),
 		ValidArgsFunction: command.CompleteGroups(&c, -1),
@@ -98,7 +100,8 @@ func measure(cmd *cobra.Command, c *command.Cluster, g *groups.Group) (*groupDes
 	d := &groupDescription{groupLine: lineOf(g), Assignor: g.Assignor, Epoch: g.Epoch, Members: membersOf(g), LagSeconds: new(0.0), Partitions: []groupPartition{}}
 	now := time.Now()
 	for _, l := range lags {
-		p := groupPartition{Topic: l.Topic, Partition: l.Partition, Offset: l.At, Start: l.Start, End: l.End, Lag: l.Behind, Retained: l.Retained, Metadata: l.Metadata}
+		p := groupPartition{Topic: l.Topic, Partition: l.Partition, Offset: l.At, Start: l.Start, End: l.End, Lag: l.Behind, Retained: l.Retained,
+			Waiting: l.Waiting, Metadata: l.Metadata}
 		for _, m := range l.Members {
 			p.Members = append(p.Members, m.Name())
 		}
@@ -125,6 +128,7 @@ func (d *groupDescription) add(p groupPartition) {
 			d.LagSeconds = p.LagSeconds
 		}
 	}
+	d.Waiting += p.Waiting
 	d.Partitions = append(d.Partitions, p)
 }
 
@@ -142,11 +146,14 @@ func (d *groupDescription) print(cmd *cobra.Command) {
 		behind += fmt.Sprintf("; %s still there, %s deleted before the group read them", command.Grouped(d.Retained), command.Grouped(d.Lag-d.Retained))
 	}
 	fmt.Fprintf(w, "%-11s %s\n", "Lag", behind)
+	if d.Waiting > 0 {
+		fmt.Fprintf(w, "%-11s %s, for a retry\n", "Waiting", command.Plural(d.Waiting, "record"))
+	}
 	if len(d.Partitions) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	t := command.NewTable("TOPIC", ">PARTITION", ">OFFSET", ">END", ">LAG", ">RETAINED", ">LAG TIME", "MEMBER")
+	t := command.NewTable("TOPIC", ">PARTITION", ">OFFSET", ">END", ">LAG", ">RETAINED", ">WAITING", ">LAG TIME", "MEMBER")
 	for _, p := range d.Partitions {
 		member := "-"
 		if p.Member != nil {
@@ -155,10 +162,13 @@ func (d *groupDescription) print(cmd *cobra.Command) {
 			member = command.Plural(int64(len(p.Members)), "member")
 		}
 		t.Add(p.Topic, p.Partition, command.OrDash(p.Offset), command.OrDash(p.End),
-			command.OrDash(p.Lag), command.OrDash(p.Retained), lagTime(p.LagSeconds), member)
+			command.OrDash(p.Lag), command.OrDash(p.Retained), p.Waiting, lagTime(p.LagSeconds), member)
 	}
 	if d.Retained == d.Lag {
 		t.Drop("RETAINED")
+	}
+	if d.Waiting == 0 {
+		t.Drop("WAITING")
 	}
 	t.Print(w)
 }

@@ -99,7 +99,7 @@ func (c *Coordinator) summarize(summary *wire.ReadShareGroupStateSummaryRequest,
 			for i, p := range t.Partitions {
 				one := nowhere(p.Partition)
 				if p.ErrorCode == kafka.None {
-					one.StartOffset, one.LeaderEpoch = p.StartOffset, p.LeaderEpoch
+					one.StartOffset, one.LeaderEpoch, one.Waiting = p.StartOffset, p.LeaderEpoch, p.Waiting
 				}
 				topic.Partitions[i] = one
 				if lag && one.StartOffset != kafka.NoOffset && p.DeliveryCompleteCount >= 0 {

@@ -37,20 +37,49 @@ func converted[T, F wiredBatch](from []F) []T {
 	return to
 }
 
-// The delivery states from which a record is not delivered again.
+// The delivery states that the coordinator tells apart.
 const (
+	available    = 0
 	acknowledged = 2
 	archived     = 4
 )
 
-// completed counts the records that are not delivered again.
-func completed(batches []batch) (n int32) {
-	for _, b := range batches {
-		if b.DeliveryState == acknowledged || b.DeliveryState == archived {
+func (b *batch) finished() bool {
+	return b.DeliveryState == acknowledged || b.DeliveryState == archived
+}
+
+// failed reports whether the records were delivered, and will be again.
+func (b *batch) failed() bool { return b.DeliveryState == available && b.DeliveryCount > 0 }
+
+// count counts the records of some of the batches.
+func count(batches []batch, counts func(*batch) bool) (n int32) {
+	for i := range batches {
+		if b := &batches[i]; counts(b) {
 			n += int32(b.LastOffset - b.FirstOffset + 1)
 		}
 	}
 	return n
+}
+
+// manyBatches is the number of batches from which on a state no longer keeps how its finished records ended.
+const manyBatches = 1000
+
+// condensed merges finished neighbours, in place, if there are many batches. Behind a record that waits for a retry, other retried records
+// and the markers of transactions would add batches without limit. A merged batch ranks at least as high as each of its parts, so a late
+// write cannot bring a record back.
+func condensed(batches []batch) []batch {
+	if len(batches) <= manyBatches {
+		return batches
+	}
+	out := batches[:1]
+	for _, b := range batches[1:] {
+		if last := &out[len(out)-1]; last.finished() && b.finished() && last.LastOffset == b.FirstOffset-1 {
+			last.LastOffset, last.DeliveryState, last.DeliveryCount = b.LastOffset, archived, max(last.DeliveryCount, b.DeliveryCount)
+		} else {
+			out = append(out, b)
+		}
+	}
+	return out
 }
 
 // rank orders two states of a record: the one after more deliveries wins, and for the same delivery the more advanced state.

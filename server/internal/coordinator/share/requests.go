@@ -3,9 +3,11 @@ package share
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // What a shard decides for one share partition. Each returns the answer and the records to store, or why it refuses. The codes, and
@@ -111,6 +113,9 @@ func (s *Shard) summary(k Key, _ *wire.ReadShareGroupStateSummaryRequestPartitio
 	a.StartOffset, a.DeliveryCompleteCount = unknown, unknown
 	if t := s.find(k); t != nil {
 		a.StateEpoch, a.LeaderEpoch, a.StartOffset, a.DeliveryCompleteCount = t.stateEpoch, t.leaderEpoch, t.start, t.complete
+		if backoff, _ := config.ParseInt64(s.c.image.Load().Config(kafka.ResourceGroup, k.Group)[metadata.ShareBackoff]); backoff > 0 {
+			a.Waiting = count(t.batches, (*batch).failed)
+		}
 	}
 	return a, nil, nil
 }

@@ -21,7 +21,7 @@ func TestAcceptedRecordsSurviveALostResponse(t *testing.T) {
 		}
 		stored = stored.merged(&wire.ShareUpdateValue{StartOffset: q.StartOffset, DeliveryCompleteCount: q.DeliveryCompleteCount,
 			StateBatches: converted[wire.ShareUpdateValueStateBatches](converted[batch](q.StateBatches))})
-		leader.Written(answered)
+		leader.Written(answered, settings, time.Second)
 	}
 	acquire := func(s *sharepartition.State, member string, from int64, records int) []sharepartition.Acquired {
 		limits := &sharepartition.Limits{Member: member, Records: records, Exact: true, BatchSize: 100}

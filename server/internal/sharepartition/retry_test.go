@@ -1,0 +1,131 @@
+package sharepartition
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// failed returns a node whose only record has failed just now, long after the node became its leader, and the session of member a.
+func failed(t *testing.T, backoffMs string) (*node, *Session) {
+	n := newNode(t, 1, "share.auto.offset.reset", "earliest", metadata.ShareBackoff, backoffMs)
+	time.Sleep(24 * time.Hour)
+	session := n.join("a", 1)
+	n.append(0, 1)
+	check(t, "first delivery", n.fetch("a", 1, time.Second), "0: 0-0*1")
+	check(t, "release", n.acknowledge("a", 0, 0, 0, ackRelease), kafka.None)
+	return n, session
+}
+
+// next checks the result of a fetch that waits, and how long it takes.
+func (n *node) next(want string, after time.Duration) {
+	n.t.Helper()
+	begun := time.Now()
+	check(n.t, "fetch", n.fetch("a", 1, 2*time.Hour), want)
+	check(n.t, "the wait for "+want, time.Since(begun), after)
+}
+
+func (n *node) waiting() (records int64) {
+	synctest.Wait()
+	for _, p := range n.shares.Stats().Partitions {
+		records += p.Waiting
+	}
+	return records
+}
+
+func TestEachKindOfFailureDoublesTheDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, session := failed(t, "1000")
+		defer n.close()
+		check(t, "waiting records", n.waiting(), 1)
+		n.next("0: 0-0*2", time.Second)
+		check(t, "waiting records after the delay", n.waiting(), 0)
+		n.next("0: 0-0*3", 30*time.Second+2*time.Second) // the lock expires
+		n.join("b", 2)
+		session.Close()
+		n.join("a", 1)
+		n.next("0: 0-0*4", 4*time.Second)
+		check(t, "release", n.acknowledge("a", 0, 0, 0, ackRelease), kafka.None)
+		n.next("0: 0-0*5", 8*time.Second)
+		check(t, "last release", n.acknowledge("a", 0, 0, 0, ackRelease), kafka.None)
+		check(t, "stored start offset", n.persister.state("g", topicT, 0).start, 1)
+	})
+}
+
+func TestAChangedDelayAppliesToLaterFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := failed(t, "5000")
+		defer n.close()
+		n.set(metadata.ShareBackoff, "3600000")
+		n.next("0: 0-0*2", 5*time.Second)
+		check(t, "release", n.acknowledge("a", 0, 0, 0, ackRelease), kafka.None)
+		time.AfterFunc(10*time.Minute, func() { n.set(metadata.ShareBackoff, "0") })
+		n.next("0: 0-0*3", 10*time.Minute)
+	})
+}
+
+func TestANewLeaderBeginsTheDelayAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := failed(t, "10000")
+		defer n.close()
+		time.Sleep(5 * time.Second)
+		n.lead(0, 1, 2)
+		n.lead(0, 2, 1)
+		n.append(0, 1) // the replica is a new one
+		time.Sleep(3 * time.Second)
+		n.lead(0, 3, 1) // the leadership goes on
+		n.next("0: 0-0*2", 7*time.Second)
+	})
+}
+
+func TestADelayOutlastsTheSessions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, session := failed(t, "12000")
+		defer n.close()
+		session.Close()
+		for second := 0; second < 20; second += 5 { // a member connects for 1 s every 5 s
+			check(t, fmt.Sprint("waiting records at second ", second), n.waiting() == 1, second < 12)
+			session = n.join("a", 1)
+			check(t, fmt.Sprint("a delivery at second ", second), n.fetch("a", 1, time.Second) != "", second == 15)
+			session.Close()
+			time.Sleep(4 * time.Second)
+		}
+		time.Sleep(24 * time.Second)
+		check(t, "partitions after the delay", len(n.shares.Stats().Partitions), 0)
+	})
+}
+
+func TestWhatEndsADelayWithoutSessions(t *testing.T) {
+	for want, end := range map[string]func(*node){
+		"0: 0-0*1": func(n *node) { // a reset of the group
+			n.persister.set(func(m *memoryPersister) {
+				s := m.state("g", topicT, 0)
+				s.epoch++
+				clear(s.records)
+			})
+		},
+		"0: 0-0*2": func(n *node) { n.set(metadata.ShareBackoff, "0") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, session := failed(t, "3600000")
+			defer n.close()
+			session.Close()
+			synctest.Wait()
+			end(n)
+			n.join("a", 1)
+			n.next(want, 0)
+		})
+	}
+}
+
+func TestTheDelayHasALimit(t *testing.T) {
+	settings := Settings{Backoff: time.Hour - 1, BackoffMax: time.Hour}
+	check(t, "the delay after very many failures", settings.dueAt(1<<14, 0), time.Hour)
+	state := &State{next: maxSpan - 3, runs: []run{{count: 1, until: 1}, {first: 1, last: maxSpan - 4, status: archived}}}
+	settings.RecordLocks = 2000
+	check(t, "room in a long range", state.room(&settings), 3)
+}
