@@ -201,7 +201,7 @@ func (a *alone) Join(j herder.Join) {
 	offset := a.w.herder.Configs.Offset
 	a.w.mu.Unlock()
 	me := a.w.id()
-	shares := a.balance.Assign(time.Now(), a.generation, a.generation+1, configured, map[string][]herder.Unit{me: j.Mine})
+	shares := a.balance.Assign(time.Now(), a.generation, a.generation+1, configured, map[string][]herder.Unit{me: j.Mine}, nil)
 	a.generation++
 	a.w.post(herder.Joined{Generation: a.generation, Member: me, Leader: me, LeaderURL: a.w.url(), Offset: offset, Share: shares[me]})
 }

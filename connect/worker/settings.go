@@ -47,13 +47,14 @@ var (
 	keyProtocol         = connect.Optional("connect.protocol", "sessioned", "The protocol of the group.", connect.OneOf("sessioned", "compatible", "eager"))
 	keyKeyTTL           = connect.Optional("inter.worker.key.ttl.ms", time.Hour, "The age at which the key that signs requests between workers is replaced.", connect.AtLeast(0))
 	keyExactlyOnce      = connect.Optional("exactly.once.source.support", "disabled", "Whether sources may write each record exactly once.", connect.OneOf("disabled", "preparing", "enabled"))
+	keyPluginPath       = connect.Optional("plugin.path", "", "Java's plugins, which this worker does not load; it warns.")
 	keyClientID         = connect.Optional("client.id", "", "The client id of the worker.")
 	keyOverridePolicy   = connect.Optional("connector.client.config.override.policy", "All", "Which properties of clients connectors may override: All, None, Principal or Allowlist.")
 	keyOverrideList     = connect.Optional("connector.client.config.override.allowlist", []string(nil), "Those that connectors may override under the policy Allowlist.")
 
 	settings = connect.ConfigDef{keyBootstrap, keyGroup, keyKeyConverter, keyValueConverter, keyHeaderConverter, keyListeners, keyAdvertisedHost, keyAdvertisedPort,
 		keyFlushInterval, keyFlushTimeout, keyGraceful, keyOffsetFile, keyTopicCreation, keyTopicTracking, keyTopicReset, keyMemory,
-		keyCrashFile,
+		keyCrashFile, keyPluginPath,
 		keyConfigTopic, keyConfigReplicas, keyOffsetTopic, keyOffsetReplicas, keyOffsetPartitions, keyStatusTopic, keyStatusReplicas, keyStatusPartitions,
 		keyInternalTopics, keySession, keyHeartbeat, keyRebalance, keyMaxDelay, keyProtocol, keyKeyTTL, keyExactlyOnce, keyClientID, keyOverridePolicy, keyOverrideList, file.Directories}
 )

@@ -91,7 +91,9 @@ func (w *Worker) startShared(ctx context.Context) error {
 	w.group = group.Start(group.Config{
 		Client: topics.Client, Group: keyGroup.Get(w.settings), URL: w.url(), Protocol: keyProtocol.Get(w.settings),
 		Session: keySession.Get(w.settings), Heartbeat: keyHeartbeat.Get(w.settings), Rebalance: keyRebalance.Get(w.settings), Log: w.log, Post: w.post,
-		Assign: func(eager bool, last, generation int32, offset int64, members map[string][]herder.Unit) (map[string]herder.Share, int64, bool) {
+		Lacks: w.lacks,
+		Assign: func(eager bool, last, generation int32, offset int64, members map[string][]herder.Unit, lacking herder.Lacking) (
+			map[string]herder.Share, int64, bool) {
 			units, read := w.configured()
 			if read < offset { // another member has read further: what it has read must be there
 				ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
@@ -104,9 +106,9 @@ func (w *Worker) startShared(ctx context.Context) error {
 				}
 			}
 			if eager {
-				return new(herder.Balance).Assign(time.Now(), last, generation, units, members), read, true
+				return new(herder.Balance).Assign(time.Now(), last, generation, units, members, lacking), read, true
 			}
-			return balance.Assign(time.Now(), last, generation, units, members), read, true
+			return balance.Assign(time.Now(), last, generation, units, members, lacking), read, true
 		},
 	})
 	w.post(herder.Ready{})

@@ -29,7 +29,10 @@ type Config struct {
 	Log       *slog.Logger
 	// Assign is called when this member leads: it divides the work among members, by what each runs. ok false: the config topic is not yet
 	// read to offset. eager: all have stopped, and everything is given out.
-	Assign func(eager bool, last, generation int32, offset int64, members map[string][]herder.Unit) (shares map[string]herder.Share, read int64, ok bool)
+	Assign func(eager bool, last, generation int32, offset int64, members map[string][]herder.Unit, lacking herder.Lacking) (
+		shares map[string]herder.Share, read int64, ok bool)
+	// Lacks returns the connectors that this worker cannot run, by name.
+	Lacks func() []Lack
 	// Post takes the events of the membership: herder.Joined, herder.Called and herder.Lost.
 	Post func(herder.Event)
 }
@@ -44,6 +47,8 @@ type Member struct {
 	mu    sync.Mutex
 	next  *herder.Join
 	asked chan struct{}
+
+	lacks []string // what the member said when it joined last; only its goroutine uses it
 }
 
 // Start returns a member that joins when Join is called first.
@@ -79,6 +84,7 @@ type membership struct {
 	joined     bool
 	heard      time.Time // of the coordinator
 	called     bool      // the herder was told to join again
+	careful    bool      // see assignment
 }
 
 func (m *Member) loop() {
@@ -99,6 +105,7 @@ func (m *Member) loop() {
 		case <-beat.C:
 			if s.joined {
 				m.heartbeat(&s)
+				m.watchLacks(&s)
 			}
 		}
 	}
@@ -149,6 +156,9 @@ func (m *Member) heartbeat(s *membership) {
 // join goes through one round of rebalancing, and tries again until it has an assignment or a newer Join comes.
 func (m *Member) join(s *membership, j herder.Join) {
 	for backoff := retry.Between(100*time.Millisecond, 2*time.Second); m.ctx.Err() == nil; {
+		if s.joined && m.yield(s) || !s.joined && !m.awaitTurn(s) {
+			return
+		}
 		joined, err := m.round(s, j)
 		if joined {
 			return
@@ -169,7 +179,7 @@ func (m *Member) round(s *membership, j herder.Join) (bool, error) {
 	join := kmsg.NewPtrJoinGroupRequest()
 	join.Group, join.MemberID, join.ProtocolType = m.Group, s.id, "connect"
 	join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = int32(m.Session.Milliseconds()), int32(m.Rebalance.Milliseconds())
-	said := metadata{m.URL, j.Offset, j.Mine}
+	said := metadata{m.URL, j.Offset, j.Mine, m.sayLacks()}
 	for _, name := range protocolsOf(m.Protocol) {
 		p := kmsg.NewJoinGroupRequestProtocol()
 		p.Name, p.Metadata = name, said.encode(versionOf(name), s.id)
@@ -209,7 +219,10 @@ func (m *Member) round(s *membership, j herder.Join) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("the leader's assignment: %w", err)
 	}
-	s.joined, s.last, s.heard = true, s.generation, time.Now()
+	s.joined, s.last, s.heard, s.careful = true, s.generation, time.Now(), a.careful
+	if m.yield(s) {
+		return true, nil
+	}
 	m.Post(herder.Joined{
 		Eager: protocol == eager, Generation: s.generation, Member: s.id, Leader: a.leader, LeaderURL: a.leaderURL, Offset: a.offset, Mismatch: a.mismatch,
 		Share: herder.Share{Assigned: a.assigned, Revoked: a.revoked, Delay: a.delay}, Owners: owners,
@@ -220,20 +233,22 @@ func (m *Member) round(s *membership, j herder.Join) (bool, error) {
 // lead makes the assignments of all members.
 func (m *Member) lead(s *membership, resp *kmsg.JoinGroupResponse, version int16) (out []kmsg.SyncGroupRequestGroupAssignment, owners map[herder.Unit]string, err error) {
 	members, urls, offset := map[string][]herder.Unit{}, map[string]string{}, int64(-1)
+	lacking := herder.Lacking{}
 	for _, r := range resp.Members {
 		said, err := decodeMetadata(r.ProtocolMetadata)
 		if err != nil {
 			return nil, nil, fmt.Errorf("what member %s says: %w", r.MemberID, err)
 		}
 		members[r.MemberID], urls[r.MemberID], offset = said.mine, said.url, max(offset, said.offset)
+		lacking[r.MemberID] = said.lacks
 	}
-	shares, read, ok := m.Assign(version == 0, s.last, s.generation, offset, members)
+	shares, read, ok := m.Assign(version == 0, s.last, s.generation, offset, members, lacking)
 	if ok {
 		offset = read
 	}
 	owners = map[herder.Unit]string{}
 	for id, mine := range members {
-		a := assignment{mismatch: !ok, leader: s.id, leaderURL: m.URL, offset: offset}
+		a := assignment{mismatch: !ok, leader: s.id, leaderURL: m.URL, offset: offset, careful: true}
 		if ok {
 			share := shares[id]
 			a.assigned, a.revoked, a.delay = share.Assigned, share.Revoked, share.Delay

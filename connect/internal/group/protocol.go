@@ -3,6 +3,7 @@
 package group
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -40,25 +41,33 @@ func protocolsOf(setting string) []string {
 
 // metadata is what a member says when it joins.
 //
-//	version int16 | url string | offset int64 | length int32 and an assignment: what it runs now, from version 1 on
+//	version int16 | url string | offset int64 | length int32 and an assignment: what it runs now, from version 1 on |
+//	mark | [connector string] that it cannot run
+//
+// The mark and the list are there only if the list has a connector. Version 0 then has the length -1 before them.
 type metadata struct {
 	url    string
 	offset int64 // of the config topic
 	mine   []herder.Unit
+	lacks  []string
 }
+
+// mark begins what only this implementation writes. It follows Kafka's fields, and Kafka's workers do not read beyond these.
+const mark = "millrace"
 
 // assignment is what the leader gives to a member. Strings have a length of two bytes, arrays one of four, -1 for null.
 //
 //	version int16 | error int16 | leader string | leader's url string | offset int64 |
-//	[connector string, [task int32]] assigned | the same, revoked | delay int32, in milliseconds
+//	[connector string, [task int32]] assigned | the same, revoked | delay int32, in milliseconds | mark
 //
-// The task -1 is the instance of the connector. The last three may be missing, and the last two are, in version 0.
+// The task -1 is the instance of the connector. The last four may be missing, and the last three are, in version 0 without a mark.
 type assignment struct {
 	mismatch          bool // the leader has not read the config topic to offset
 	leader, leaderURL string
 	offset            int64
 	assigned, revoked []herder.Unit
 	delay             time.Duration
+	careful           bool // it has the mark: the leader gives no member a connector that the member lacks and another does not
 }
 
 func appendString(dst []byte, s string) []byte {
@@ -94,24 +103,34 @@ func (a assignment) encode(version int16) []byte {
 	dst = appendString(appendString(dst, a.leader), a.leaderURL)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(a.offset))
 	dst = appendUnits(dst, a.assigned)
-	if version == 0 {
+	if version == 0 && !a.careful {
 		return dst
 	}
-	dst = appendUnits(dst, a.revoked)
-	return binary.BigEndian.AppendUint32(dst, uint32(a.delay.Milliseconds()))
+	dst = binary.BigEndian.AppendUint32(appendUnits(dst, a.revoked), uint32(a.delay.Milliseconds()))
+	if a.careful {
+		dst = append(dst, mark...)
+	}
+	return dst
 }
 
 func (m metadata) encode(version int16, member string) []byte {
 	dst := binary.BigEndian.AppendUint16(nil, uint16(version))
 	dst = binary.BigEndian.AppendUint64(appendString(dst, m.url), uint64(m.offset))
-	if version == 0 {
-		return dst
+	switch {
+	case version == 0 && len(m.lacks) == 0:
+	case version == 0 || len(m.mine) == 0:
+		dst = append(dst, 0xff, 0xff, 0xff, 0xff)
+	default:
+		now := assignment{leader: member, offset: m.offset, assigned: m.mine}.encode(version)
+		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(now))), now...)
 	}
-	if len(m.mine) == 0 {
-		return append(dst, 0xff, 0xff, 0xff, 0xff)
+	if len(m.lacks) > 0 {
+		dst = binary.BigEndian.AppendUint32(append(dst, mark...), uint32(len(m.lacks)))
+		for _, connector := range m.lacks {
+			dst = appendString(dst, connector)
+		}
 	}
-	now := assignment{leader: member, offset: m.offset, assigned: m.mine}.encode(version)
-	return append(binary.BigEndian.AppendUint32(dst, uint32(len(now))), now...)
+	return dst
 }
 
 // decoder reads big-endian fields; after the end all are zero, and err is set.
@@ -146,6 +165,12 @@ func (d *decoder) string() string {
 	return string(d.take(n))
 }
 
+// marked takes the mark, if it comes next.
+func (d *decoder) marked() (found bool) {
+	d.b, found = bytes.CutPrefix(d.b, []byte(mark))
+	return found
+}
+
 func (d *decoder) units() (units []herder.Unit) {
 	for range max(d.int32(), 0) {
 		name := d.string()
@@ -177,6 +202,7 @@ func decodeAssignment(b []byte) (a assignment, err error) {
 	if len(d.b) > 0 {
 		a.delay = time.Duration(d.int32()) * time.Millisecond
 	}
+	a.careful = d.marked()
 	return a, d.err
 }
 
@@ -193,6 +219,11 @@ func decodeMetadata(b []byte) (m metadata, err error) {
 			return m, err
 		}
 		m.mine = now.assigned
+	}
+	if d.marked() {
+		for n := d.int32(); n > 0 && d.err == nil; n-- {
+			m.lacks = append(m.lacks, d.string())
+		}
 	}
 	return m, d.err
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"encoding/hex"
 	"reflect"
 	"testing"
@@ -25,7 +26,7 @@ func TestAssignmentHasItsBytes(t *testing.T) {
 	if back, err := decodeAssignment(eagerly.encode(0)); err != nil || !reflect.DeepEqual(back, eagerly) {
 		t.Errorf("%+v %v", back, err)
 	}
-	m := metadata{"http://b/", 7, a.assigned}
+	m := metadata{"http://b/", 7, a.assigned, nil}
 	if back, err := decodeMetadata(m.encode(1, "m2")); err != nil || !reflect.DeepEqual(back, m) {
 		t.Errorf("%+v %v", back, err)
 	}
@@ -37,10 +38,32 @@ func TestAssignmentHasItsBytes(t *testing.T) {
 	}
 }
 
+// Kafka's workers and earlier releases read their fields and ignore the rest, so the additions must come behind unchanged bytes.
+func TestAdditionsFollowKafkasFields(t *testing.T) {
+	units := []herder.Unit{{Connector: "c", Task: 0}}
+	for version := range int16(3) {
+		plain := metadata{url: "http://b/", offset: 7}
+		if version > 0 {
+			plain.mine = units
+		}
+		m := plain
+		m.lacks = []string{"debezium", "mongo"}
+		back, err := decodeMetadata(m.encode(version, "m"))
+		if err != nil || !reflect.DeepEqual(back, m) || !bytes.HasPrefix(m.encode(version, "m"), plain.encode(version, "m")) {
+			t.Errorf("version %d: %+v %v", version, back, err)
+		}
+		a := assignment{leader: "m", assigned: units, careful: true}
+		got, err := decodeAssignment(a.encode(version))
+		if err != nil || !reflect.DeepEqual(got, a) || !bytes.HasPrefix(a.encode(version), assignment{leader: "m", assigned: units}.encode(version)) {
+			t.Errorf("version %d: %+v %v", version, got, err)
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	a := assignment{leader: "m", assigned: []herder.Unit{{Connector: "c", Task: 3}}}
 	f.Add(a.encode(1))
-	f.Add(metadata{"u", 1, a.assigned}.encode(2, "m"))
+	f.Add(metadata{"u", 1, a.assigned, []string{"c"}}.encode(2, "m"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if a, err := decodeAssignment(b); err == nil {
 			if _, err := decodeAssignment(a.encode(2)); err != nil {

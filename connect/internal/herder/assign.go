@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -45,18 +46,46 @@ type Balance struct {
 	calm       time.Time     // none is moved before
 }
 
+// Lacking has, by member, the connectors that it cannot run because it lacks one of their classes.
+type Lacking map[string][]string
+
+// pool is a set of units that is divided evenly: the tasks, or the instances of connectors, that the same members can run.
+type pool struct {
+	connectors bool
+	members    string // with a NUL between two
+}
+
+func (p pool) names() []string { return strings.Split(p.members, "\x00") }
+
+// pools returns the pool of each unit. A unit that no member can run may go to any, so that it fails and its status says why.
+func (l Lacking) pools(names []string, configured []Unit) map[Unit]pool {
+	able := map[string][]string{} // of the connectors that some member lacks
+	for m, connectors := range l {
+		for _, c := range connectors {
+			if _, found := able[c]; !found {
+				able[c] = slices.Clone(names)
+			}
+			able[c] = slices.DeleteFunc(able[c], func(name string) bool { return name == m })
+		}
+	}
+	all, pools := strings.Join(names, "\x00"), make(map[Unit]pool, len(configured))
+	for _, u := range configured {
+		pools[u] = pool{u.Task < 0, cmp.Or(strings.Join(able[u.Connector], "\x00"), all)}
+	}
+	return pools
+}
+
 // Assign divides the configured units among members, each with what it runs now. last is the generation of the last round that was
 // completed. Work stays where it is. What was lost with a worker waits for it for MaxDelay, unless as many workers have come since; then all
 // members get their even part. What has to move is revoked first, and assigned in the next round, when it has stopped.
-func (b *Balance) Assign(now time.Time, last, generation int32, configured []Unit, members map[string][]Unit) map[string]Share {
+// A member has a unit that it cannot run only while no member can.
+func (b *Balance) Assign(now time.Time, last, generation int32, configured []Unit, members map[string][]Unit,
+	lacking Lacking) map[string]Share {
 	if b.generation != last { // another leader was in between, or no member received the last assignment
 		b.placed, b.members, b.until = nil, nil, time.Time{}
 	}
-	wanted := make(map[Unit]bool, len(configured))
-	for _, u := range configured {
-		wanted[u] = true
-	}
 	names := slices.Sorted(maps.Keys(members))
+	pools := lacking.pools(names, configured)
 	owners := map[Unit]int{}
 	for _, m := range names {
 		for _, u := range members[m] {
@@ -64,16 +93,18 @@ func (b *Balance) Assign(now time.Time, last, generation int32, configured []Uni
 		}
 	}
 	shares := make(map[string]Share, len(names))
-	loads := map[string]map[bool][]Unit{} // by member, tasks and connectors apart
+	loads := map[string]map[pool][]Unit{} // by member
 	for _, m := range names {
 		var s Share
-		loads[m] = map[bool][]Unit{}
+		loads[m] = map[pool][]Unit{}
 		for _, u := range slices.SortedFunc(slices.Values(members[m]), compareUnits) {
-			if !wanted[u] || owners[u] > 1 { // deleted, or run twice after a partition of the network
+			p, wanted := pools[u]
+			// It is deleted, runs twice after a partition of the network, or is with a member that lacks its classes.
+			if !wanted || owners[u] > 1 || !slices.Contains(p.names(), m) {
 				s.Revoked = append(s.Revoked, u)
 				continue
 			}
-			loads[m][u.Task < 0] = append(loads[m][u.Task < 0], u)
+			loads[m][p] = append(loads[m][p], u)
 		}
 		shares[m] = s
 	}
@@ -94,7 +125,7 @@ func (b *Balance) Assign(now time.Time, last, generation int32, configured []Uni
 	if delay == 0 {
 		free = append(free, lost...)
 		lost = nil
-		if moved := b.level(now, configured, names, loads, shares); moved > 0 {
+		if moved := b.level(now, pools, loads, shares); moved > 0 {
 			delay = moved
 		}
 	}
@@ -103,10 +134,11 @@ func (b *Balance) Assign(now time.Time, last, generation int32, configured []Uni
 			if (u.Task < 0) != connectors {
 				continue
 			}
-			least := slices.MinFunc(names, func(a, c string) int {
-				return cmp.Or(cmp.Compare(len(loads[a][connectors]), len(loads[c][connectors])), cmp.Compare(a, c))
+			p := pools[u]
+			least := slices.MinFunc(p.names(), func(a, c string) int {
+				return cmp.Or(cmp.Compare(len(loads[a][p]), len(loads[c][p])), cmp.Compare(a, c))
 			})
-			loads[least][connectors] = append(loads[least][connectors], u)
+			loads[least][p] = append(loads[least][p], u)
 			s := shares[least]
 			s.Assigned = append(s.Assigned, u)
 			shares[least] = s
@@ -158,19 +190,20 @@ func (b *Balance) wait(now time.Time, names []string, lost bool) time.Duration {
 
 // level revokes from members that have more than their part. Rounds that do so in a row come at growing distances; then it returns the
 // delay after which the next may.
-func (b *Balance) level(now time.Time, configured []Unit, names []string, loads map[string]map[bool][]Unit, shares map[string]Share) time.Duration {
-	totals := map[bool]int{}
-	for _, u := range configured {
-		totals[u.Task < 0]++
+func (b *Balance) level(now time.Time, pools map[Unit]pool, loads map[string]map[pool][]Unit, shares map[string]Share) time.Duration {
+	totals := map[pool]int{}
+	for _, p := range pools {
+		totals[p]++
 	}
 	revoke := map[string][]Unit{}
-	for _, connectors := range []bool{true, false} {
-		low, extra := totals[connectors]/len(names), totals[connectors]%len(names)
+	for p, total := range totals {
+		names := p.names()
+		low, extra := total/len(names), total%len(names)
 		byLoad := slices.SortedStableFunc(slices.Values(names), func(a, c string) int {
-			return cmp.Compare(len(loads[c][connectors]), len(loads[a][connectors]))
+			return cmp.Compare(len(loads[c][p]), len(loads[a][p]))
 		})
 		for _, m := range byLoad {
-			units, most := loads[m][connectors], low
+			units, most := loads[m][p], low
 			if len(units) > low && extra > 0 {
 				most++
 				extra--
@@ -197,14 +230,15 @@ func (b *Balance) level(now time.Time, configured []Unit, names []string, loads 
 	}
 	for m, units := range revoke {
 		s := shares[m]
+		slices.SortFunc(units, compareUnits) // the pools came in the order of a map
 		s.Revoked = append(s.Revoked, units...)
 		shares[m] = s
 		gone := map[Unit]bool{}
 		for _, u := range units {
 			gone[u] = true
 		}
-		for connectors := range loads[m] {
-			loads[m][connectors] = slices.DeleteFunc(loads[m][connectors], func(u Unit) bool { return gone[u] })
+		for p := range loads[m] {
+			loads[m][p] = slices.DeleteFunc(loads[m][p], func(u Unit) bool { return gone[u] })
 		}
 	}
 	return 0

@@ -232,7 +232,7 @@ func TestBalance(t *testing.T) {
 	last := int32(0)
 	round := func() (moved int, delay time.Duration) {
 		last++
-		for m, s := range b.Assign(now, last-1, last, tasks, mine) {
+		for m, s := range b.Assign(now, last-1, last, tasks, mine, nil) {
 			kept := slices.DeleteFunc(slices.Clone(mine[m]), func(u Unit) bool { return slices.Contains(s.Revoked, u) })
 			mine[m] = append(kept, s.Assigned...)
 			moved += len(s.Revoked) + len(s.Assigned)
@@ -267,5 +267,45 @@ func TestBalance(t *testing.T) {
 	now = now.Add(time.Minute)
 	if _, delay := round(); delay != 0 || len(mine["a"])+len(mine["c"]) != 7 {
 		t.Errorf("after the delay: %v", mine)
+	}
+}
+
+func TestBalanceKeepsConnectorsFromMembersThatLackThem(t *testing.T) {
+	var units []Unit
+	for i := -1; i < 4; i++ {
+		units = append(units, Unit{"java", i}, Unit{"any", i})
+	}
+	var b Balance
+	mine, lacking, last := map[string][]Unit{}, Lacking{"go": {"java"}}, int32(0)
+	// settle runs rounds until nothing moves, and returns how many units of each connector the members have.
+	settle := func() string {
+		for range 5 {
+			last++
+			moved := 0
+			for m, s := range b.Assign(time.UnixMilli(int64(last)*1000), last-1, last, units, mine, lacking) {
+				mine[m] = append(slices.DeleteFunc(mine[m], func(u Unit) bool { return slices.Contains(s.Revoked, u) }), s.Assigned...)
+				moved += len(s.Revoked) + len(s.Assigned)
+			}
+			if moved == 0 {
+				have := map[string]int{}
+				for m, all := range mine {
+					for _, u := range all {
+						have[m+" "+u.Connector]++
+					}
+				}
+				return fmt.Sprint(have)
+			}
+		}
+		return "it does not come to rest"
+	}
+	for _, step := range []struct{ member, want string }{
+		{"go", "map[go any:5 go java:5]"}, // alone it has all, so that the status says what is missing
+		{"jvm1", "map[go any:3 jvm1 any:2 jvm1 java:5]"},
+		{"jvm2", "map[go any:3 jvm1 any:1 jvm1 java:3 jvm2 any:1 jvm2 java:2]"},
+	} {
+		mine[step.member] = nil
+		if got := settle(); got != step.want {
+			t.Errorf("with %s: %s, want %s", step.member, got, step.want)
+		}
 	}
 }

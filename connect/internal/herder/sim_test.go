@@ -194,7 +194,7 @@ func (c *cluster) finish() {
 			mine[id] = nil
 		}
 	}
-	shares := balance.Assign(c.now, leader.last, c.generation, leader.h.Configs.Units(), mine)
+	shares := balance.Assign(c.now, leader.last, c.generation, leader.h.Configs.Units(), mine, nil)
 	read := leader.h.Configs.Offset
 	for _, id := range ids {
 		c.nodes[id].last = c.generation

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect"
 )
 
@@ -141,6 +142,27 @@ func (s *Set) Connectors() []Connector {
 	return out
 }
 
+// Missing returns a class that a connector names and the set lacks, or "". It does not judge a name that a config provider gives.
+func (s *Set) Missing(props map[string]string) string {
+	var missing string
+	check := func(key string, find func(name string) error) {
+		if name := strings.TrimSpace(props[key]); missing == "" && name != "" && !strings.Contains(name, "${") && find(name) != nil {
+			missing = name
+		}
+	}
+	check("connector.class", func(name string) error { _, err := s.Connector(name); return err })
+	for _, key := range []string{"key.converter", "value.converter", "header.converter"} {
+		check(key, func(name string) error { _, err := s.Converter(name); return err })
+	}
+	for _, step := range config.ParseList(props["transforms"]) {
+		check("transforms."+step+".type", func(name string) error { _, err := s.Transform(name); return err })
+	}
+	for _, step := range config.ParseList(props["predicates"]) {
+		check("predicates."+step+".type", func(name string) error { _, err := s.Predicate(name); return err })
+	}
+	return missing
+}
+
 // UnknownError says that a worker does not have a class.
 type UnknownError struct {
 	Kind, Name string
@@ -155,7 +177,8 @@ func (e *UnknownError) Error() string {
 			return text + ". This worker does not run that class: " + e.Why
 		}
 		return text + ". This worker loads no Java plugins. A Connect worker of Apache Kafka can run the connector " +
-			"against this cluster, with a group.id and storage topics of its own; see docs/connect/connect.md"
+			"against this cluster, with a group.id and storage topics of its own; " +
+			"`millrace up --plugins DIR --kafka-home DIR` starts one. See docs/connect/java.md"
 	}
 	if instead := substitutes[e.Name]; instead != "" {
 		return fmt.Sprintf("Class %s could not be found. %s", e.Name, instead)

@@ -1,0 +1,129 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// Lack is a connector that needs a class which the worker does not have.
+//
+// A member names these connectors when it joins, and a careful leader gives them to others. Kafka's workers and earlier releases do not
+// read the list, and would move a running connector to this worker. So the member stays out of a group that one of them leads, for as long
+// as another worker can run such a connector.
+type Lack struct {
+	Connector, Class string
+	Elsewhere        Elsewhere
+}
+
+// Elsewhere is what the status of a connector says about other workers.
+type Elsewhere uint8
+
+const (
+	Nowhere Elsewhere = iota // it has failed, or this worker had it last
+	Moving                   // another worker had it last, and its next start will show whether one can run it
+	Runs                     // another worker has it; or it is new, and so the leader has just validated it
+)
+
+func connectorsOf(lacks []Lack) (names []string) {
+	for _, l := range lacks {
+		names = append(names, l.Connector)
+	}
+	return names
+}
+
+// sayLacks returns the list for a JoinGroup request, and logs the connectors that are new in it.
+func (m *Member) sayLacks() []string {
+	lacks := m.Lacks()
+	for _, l := range lacks {
+		if !slices.Contains(m.lacks, l.Connector) {
+			m.Log.Warn("this worker lacks a class of a stored connector, which runs only on a worker that has it; see docs/connect/java.md",
+				"connector", l.Connector, "class", l.Class)
+		}
+	}
+	m.lacks = connectorsOf(lacks)
+	return m.lacks
+}
+
+// watchLacks has the member join again when its list is out of date. An update of a connector need not cause a rebalance.
+func (m *Member) watchLacks(s *membership) {
+	if s.joined && !s.called && !slices.Equal(m.lacks, connectorsOf(m.Lacks())) {
+		s.called = true
+		m.Post(herder.Called{})
+	}
+}
+
+// endangered returns a connector that the worker cannot run, and whose status is at least as given.
+func (m *Member) endangered(least Elsewhere) (Lack, bool) {
+	for _, l := range m.Lacks() {
+		if l.Elsewhere >= least {
+			return l, true
+		}
+	}
+	return Lack{}, false
+}
+
+// yield gives the membership up if the leader might move a connector to this worker that it cannot run. The herder then stops all that
+// runs here, and asks to join again. Moving does not count: a connector that no worker can run is in that state at each rebalance.
+func (m *Member) yield(s *membership) bool {
+	if s.careful {
+		return false
+	}
+	if _, found := m.endangered(Runs); !found {
+		return false
+	}
+	*s = membership{id: s.id, generation: -1, last: -1} // awaitTurn leaves with the id, when nothing runs here
+	m.Post(herder.Lost{})
+	return true
+}
+
+// awaitTurn waits until a worker that is no member can join without harm. It returns false when the member is closed.
+func (m *Member) awaitTurn(s *membership) bool {
+	for logged := false; ; {
+		l, found := m.endangered(Moving)
+		if !found {
+			return true
+		}
+		m.leave(*s)
+		s.id = ""
+		open, settled, err := m.open()
+		if open {
+			return true
+		}
+		if !logged && err != nil {
+			m.Log.Warn("the worker cannot find out who leads its group, and waits", "group", m.Group, "err", err)
+		} else if !logged && settled {
+			logged = true
+			m.Log.Warn("the worker waits outside its group, because the leader could give it a connector whose class it lacks; "+
+				"stop the other workers, or use another group.id and other topics; see docs/connect/java.md",
+				"group", m.Group, "connector", l.Connector, "class", l.Class)
+		}
+		if retry.Sleep(m.ctx, m.Heartbeat) != nil {
+			return false
+		}
+	}
+}
+
+// open reports whether the group is empty or has a careful leader. During a rebalance it is not settled, and its leader is not known.
+func (m *Member) open() (open, settled bool, err error) {
+	r := kmsg.NewPtrDescribeGroupsRequest()
+	r.Groups = []string{m.Group}
+	resp, err := r.RequestWith(m.ctx, m.Client)
+	if err != nil {
+		return false, false, err
+	}
+	for _, g := range resp.Groups {
+		if err := kerr.ErrorForCode(g.ErrorCode); err != nil && err != kerr.GroupIDNotFound {
+			return false, false, err
+		}
+		for _, member := range g.Members {
+			a, _ := decodeAssignment(member.MemberAssignment)
+			return a.careful && g.State == "Stable", g.State == "Stable", nil
+		}
+	}
+	return true, true, nil
+}

@@ -1,0 +1,73 @@
+package worker_test
+
+import (
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+// keptLog is the log of a worker.
+type keptLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *keptLog) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *keptLog) has(text string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Contains(l.text.String(), text)
+}
+
+func (l *keptLog) of(c *worker.Config) { c.Log = slog.New(slog.NewTextHandler(l, nil)) }
+
+// runsAll reports whether a worker runs a connector and its two tasks.
+func (n *node) runsAll(name string) bool {
+	s, id := n.status(name), strings.TrimPrefix(n.url, "http://")
+	return s.Connector.State == "RUNNING" && s.Connector.Worker == id && spread(s)[id] == 2
+}
+
+func TestAConnectorStaysWithTheWorkersThatHaveItsClass(t *testing.T) {
+	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
+	able := start(t, c, shared(), class)
+	able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1"})
+	await(t, "the connector", func() bool { return able.runsAll("count") })
+
+	other := start(t, c, shared("plugin.path", "/opt/plugins"), log.of)
+	if !log.has("plugin.path has no effect") || !log.has("connector=count class=com.example.Counter") {
+		t.Errorf("the start does not name plugin.path and the connector:\n%s", &log.text)
+	}
+	able.put("lines", map[string]string{"connector.class": "FileStreamSink", "topics": "none", "file": t.TempDir() + "/out", "tasks.max": "2"})
+	await(t, "both workers to share what both can run", func() bool { return len(spread(able.status("lines"))) == 2 })
+	if !able.runsAll("count") {
+		t.Errorf("the second worker has taken a part: %+v", able.status("count"))
+	}
+
+	able.Close()
+	await(t, "the failure", func() bool { return other.status("count").Connector.State == "FAILED" })
+	able = start(t, c, shared(), class)
+	await(t, "the connector to return", func() bool { return able.runsAll("count") })
+}
+
+func TestAnUpdateMovesAConnectorToTheWorkerThatHasItsTransform(t *testing.T) {
+	c, class := kafkatest.Start(t), new(counter).class()
+	own := connect.TransformClass{Class: "com.example.Own", New: func(connect.Config) (connect.Transform, error) { return nil, nil }}
+	able := start(t, c, shared(), class, own)
+	start(t, c, shared(), class)
+	props := map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "0"}
+	able.put("count", props)
+	await(t, "a task on each worker", func() bool { return len(spread(able.status("count"))) == 2 })
+	props["transforms"], props["transforms.own.type"] = "own", own.Class
+	able.put("count", props)
+	await(t, "both tasks on one worker", func() bool { return able.runsAll("count") })
+}
