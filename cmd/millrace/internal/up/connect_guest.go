@@ -69,15 +69,9 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		if err != nil {
 			return nil, err
 		}
-		properties, err := upWorkerIn(all.files)
+		properties, err := upWorkerIn(all.brokers, all.files)
 		if err != nil {
 			return nil, err
-		}
-		properties["bootstrap.servers"] = strings.Join(all.brokers, ",")
-		if len(all.brokers) > 1 { // the worker must survive the stop of a node
-			for _, topic := range []string{"config", "offset", "status"} {
-				properties[topic+".storage.replication.factor"] = "3"
-			}
 		}
 		mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: all.log}
 		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
@@ -98,9 +92,21 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 	}
 }
 
-// upWorkerIn returns the settings of a worker whose connectors for files work in some directories.
-func upWorkerIn(directories []string) (map[string]string, error) {
+// upWorkerOn returns the settings of a worker for these nodes.
+func upWorkerOn(brokers []string) map[string]string {
 	properties := maps.Clone(upWorker)
+	properties["bootstrap.servers"] = strings.Join(brokers, ",")
+	if len(brokers) > 1 { // the worker must survive the stop of a node
+		for _, topic := range []string{"config", "offset", "status"} {
+			properties[topic+".storage.replication.factor"] = "3"
+		}
+	}
+	return properties
+}
+
+// upWorkerIn returns the settings of a worker whose connectors for files work in some directories.
+func upWorkerIn(brokers, directories []string) (map[string]string, error) {
+	properties := upWorkerOn(brokers)
 	var all []string
 	for _, directory := range directories {
 		if directory != file.None {

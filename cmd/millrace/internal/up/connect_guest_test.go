@@ -25,7 +25,7 @@ func TestTheConnectorsOfUpForFiles(t *testing.T) {
 	}{
 		{nil, "can read and write every file that this process may; "}, {[]string{"logs", "/srv"}, "can read and write the files in " + here + ", /srv; "}, {[]string{"none"}, "they can connect from this machine"},
 	} {
-		properties, err := upWorkerIn(test.directories)
+		properties, err := upWorkerIn([]string{"127.0.0.1:1"}, test.directories)
 		if err != nil {
 			t.Fatal(err)
 		}

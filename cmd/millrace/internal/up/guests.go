@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
@@ -58,6 +59,7 @@ type doors struct {
 	brokers   []string                // where the nodes take clients, whether they run or not
 	observers []string                // the URLs of their HTTP ports
 	by        *safe
+	java      *javaWorker // nil without --plugins
 	memory    *front.Memory
 	unshare   func()   // restores the pools of the process; nil before serve
 	files     []string // where connectors may open files; see file.connectors.directories
@@ -66,8 +68,12 @@ type doors struct {
 }
 
 // listenDoors binds the ports of all guests.
-func listenDoors(warn io.Writer, log command.Logger, o upOptions, dir string) (*doors, error) {
-	all := &doors{of: map[string]*door{}, files: o.files, dir: dir, log: log}
+func listenDoors(cmd *cobra.Command, warn io.Writer, log command.Logger, o upOptions, dir string) (*doors, error) {
+	java, err := o.findJava(cmd, warn, dir)
+	if err != nil {
+		return nil, err
+	}
+	all := &doors{of: map[string]*door{}, java: java, files: o.files, dir: dir, log: log}
 	for _, g := range upGuests {
 		d, err := listenDoor(warn, g, *o.guests[g.flag])
 		if err != nil {
@@ -110,10 +116,14 @@ func (all *doors) print(w io.Writer) {
 			fmt.Fprintf(w, "  %-14s %s\n", g.label, d.URL())
 		}
 	}
+	if all.java != nil {
+		fmt.Fprintf(w, "  %-14s %s, starting; its log is %s\n", "Java's worker", all.java.URL(), all.java.output)
+	}
 }
 
 // Close ends the guests. What was closed before stays so.
 func (all *doors) Close() {
+	all.java.Close() // its converters may need the registry
 	for _, g := range slices.Backward(upGuests) {
 		all.of[g.flag].Close(all.log)
 		delete(all.of, g.flag)

@@ -48,7 +48,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	var notes bytes.Buffer
 	o.skipBusyHTTP(cmd, &notes)
 	log := command.NewLogger(cmd.ErrOrStderr(), level)
-	guests, err := listenDoors(&notes, log, o, dir)
+	guests, err := listenDoors(cmd, &notes, log, o, dir)
 	if err != nil {
 		return err
 	}
@@ -103,6 +103,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	// The services outlive any node, so their memory is not part of a node's budget.
 	guests.serve(local.nodes, front.NewMemory(configs[0].MemoryBudget/4, nil))
 	greetCluster(cmd, o, local.nodes(), guests, dir)
+	guests.java.start(guests.brokers, cmd.OutOrStdout(), log)
 
 	serving, stop := context.WithCancel(ctx)
 	var controlled sync.WaitGroup

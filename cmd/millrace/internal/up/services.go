@@ -35,6 +35,9 @@ func consoleGuest(all *doors, d *door) func(context.Context) (guest, error) {
 			worker.Name = "connect"
 			cfg.Connect = append(cfg.Connect, *worker)
 		}
+		if all.java != nil {
+			cfg.Connect = append(cfg.Connect, console.Service{Name: javaName, URL: all.java.URL()})
+		}
 		if all.observers != nil {
 			cfg.Nodes = &console.Service{URL: strings.Join(all.observers, ",")}
 			if all.by != nil {

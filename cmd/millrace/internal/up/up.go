@@ -31,6 +31,7 @@ type upOptions struct {
 	files                                   []string
 	nodes                                   int
 	secure                                  bool
+	java                                    javaOptions
 }
 
 func Command() *cobra.Command {
@@ -49,10 +50,13 @@ choice: later starts are secure without the flag, until --secure=false turns tha
 With --nodes 3 it runs a cluster that replicates its data. "millrace up stop-node 2" in another terminal stops one node, and
 "millrace up start-node 2" starts it again.
 
+With --plugins and --kafka-home it also starts a worker of Apache Kafka for Java's connectors, such as Debezium.
+
 A node with settings of its own is started with "millrace server FILE.properties".`,
 		Example: `  millrace up
   millrace up --listen 127.0.0.1:19092 --data-dir /tmp/scratch
   millrace up --nodes 3
+  millrace up --plugins ./plugins --kafka-home /opt/kafka
   millrace up --secure --listen 0.0.0.0:9092`,
 		Args: command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return up(cmd, o) },
@@ -69,6 +73,7 @@ A node with settings of its own is started with "millrace server FILE.properties
 		o.guests[g.flag] = f.String(g.flag, g.usual, "where the "+g.what+" listens, as HOST:PORT; \"off\" disables it")
 	}
 	f.StringSliceVar(&o.files, "connect-files", nil, "the `DIRECTORIES` in which connectors may read and write files; \"none\" turns file connectors off (default: every file that the process may open)")
+	o.java.flags(cmd)
 	f.StringVar(&o.memory, "memory", "", "memory for the process, such as 512MiB or 2GiB; half of it is for requests and responses (default for these: a quarter of the machine's, at most 1 GiB)")
 	f.StringVar(&o.logLevel, "log-level", "warn", "what is logged on stderr: debug, info, warn or error")
 	return cmd
@@ -96,7 +101,7 @@ func up(cmd *cobra.Command, o upOptions) error {
 		return err
 	}
 	log := command.NewLogger(cmd.ErrOrStderr(), level)
-	guests, err := listenDoors(&notes, log, o, dir)
+	guests, err := listenDoors(cmd, &notes, log, o, dir)
 	if err != nil {
 		return err
 	}
@@ -118,6 +123,7 @@ func up(cmd *cobra.Command, o upOptions) error {
 		o.started(cmd, &notes, dir)
 		guests.serve(func() []*server.Server { return []*server.Server{s} }, s.GuestMemory())
 		greet(cmd.OutOrStdout(), s, guests, dir)
+		guests.java.start(guests.brokers, cmd.OutOrStdout(), log)
 		return guests.Close
 	})
 	if taken, ok := errors.AsType[*server.AddressError](err); ok {
@@ -162,13 +168,19 @@ func (o upOptions) started(cmd *cobra.Command, notes *bytes.Buffer, dir string) 
 	notes.WriteTo(cmd.ErrOrStderr())
 }
 
-// safe reads the security of the nodes, and protects their guests as well. A secure directory stays secure without the flag, because
-// forgetting a flag must not open it.
+// secureIn reports whether this start is secure. A secure directory stays secure without the flag, because forgetting a flag must not
+// open it.
+func (o upOptions) secureIn(cmd *cobra.Command, dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, command.InsecureFile))
+	return o.secure || hasCredentials(dir) && err != nil && !cmd.Flags().Changed("secure")
+}
+
+// safe reads the security of the nodes, and protects their guests as well.
 func (o upOptions) safe(cmd *cobra.Command, notes io.Writer, dir string, guests *doors) error {
 	if !o.secure && !hasCredentials(dir) {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(dir, command.InsecureFile)); !o.secure && (err == nil || cmd.Flags().Changed("secure")) {
+	if !o.secureIn(cmd, dir) {
 		fmt.Fprintln(notes, "millrace: --secure=false has turned off TLS, logins and access control for this data directory; --secure turns them on again")
 		return nil
 	}
