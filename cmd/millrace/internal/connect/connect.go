@@ -36,7 +36,7 @@ of Apache Kafka.`,
 	cmd.PersistentFlags().String("url", "", command.BesideWorker.Usage("the `URL` of a worker's REST API; with a name and password as http://NAME:PASSWORD@HOST:PORT"))
 	new(command.PropertyFlags).Flags(cmd, cmd.PersistentFlags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
 	cmd.AddCommand(workerCommand(), c.list(), c.plugins(), c.create(), c.status(), c.explain(), c.offsets(), c.replay(), c.delete(),
-		tryCommand(), fromLogstashCommand())
+		checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
 	for _, do := range []struct{ verb, method, path, short, done string }{
 		{"pause", "PUT", "/pause", "Pause a connector; its tasks stay on their workers", "Paused"},
 		{"resume", "PUT", "/resume", "Resume a paused or stopped connector", "Resumed"},
@@ -72,16 +72,21 @@ func (workerClient) call(cmd *cobra.Command, method, path string, body any) ([]b
 	for _, text := range warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", text)
 	}
+	return out, unreached(err, "url")
+}
+
+// unreached explains the error of a request to the worker that a flag names.
+func unreached(err error, flag string) error {
 	if failed, ok := errors.AsType[*url.Error](err); ok && errors.Is(err, syscall.ECONNREFUSED) {
-		return nil, fmt.Errorf("no worker answers on %s; `millrace up` has one, and --url names another", failed.URL)
+		return fmt.Errorf("no worker answers on %s; `millrace up` has one, and --%s names another", failed.URL, flag)
 	}
 	if refused, ok := errors.AsType[*service.Refusal](err); ok {
 		if err := command.WithoutTLS(command.BesideWorker.What, refused.Message); err != nil {
-			return nil, err
+			return err
 		}
-		return nil, &workerError{refused.Status, refused.Message}
+		return &workerError{refused.Status, err.Error()}
 	}
-	return out, err
+	return err
 }
 
 // workerError is what a worker answered.

@@ -1,0 +1,142 @@
+package connectors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/redact"
+)
+
+// Move is the way of one connector.
+type Move struct {
+	Name     string
+	From, To *Worker
+	Changes  map[string]string // settings for the target, over those of the origin
+	// SameConverters says that both workers have the same default converters with the same settings. The REST API does not show them.
+	SameConverters bool
+	Resume         bool          // a paused or stopped connector may move, which starts it
+	Settle         time.Duration // how long the offsets of a stopped connector must stay the same
+	Report         func(string)  // gets a sentence for each step that is done, and for each warning of the target
+}
+
+// Verdict says what would become of a connector on the target. Its sentences have no secret of the configuration.
+type Verdict struct {
+	Class     string
+	Errors    []string // why the target cannot run it
+	Obstacles []string // why it cannot move there, although the target can run it
+	Warnings  []string
+}
+
+// Check changes nothing on either worker.
+func (m Move) Check(ctx context.Context) (Verdict, error) {
+	origin, err := m.origin(ctx)
+	if err != nil {
+		return Verdict{}, err
+	}
+	return m.judge(ctx, origin)
+}
+
+func (m Move) origin(ctx context.Context) (*placed, error) {
+	origin, err := m.From.find(ctx, m.Name)
+	if err == nil && origin.Config == nil {
+		err = fmt.Errorf("%s has no connector %s", m.From, m.Name)
+	}
+	return origin, err
+}
+
+// config returns the configuration for the target.
+func (m Move) config(origin *placed) map[string]string {
+	config := maps.Clone(origin.Config)
+	maps.Copy(config, m.Changes)
+	delete(config, markKey)
+	return config
+}
+
+func (m Move) judge(ctx context.Context, origin *placed) (v Verdict, err error) {
+	config := m.config(origin)
+	v.Class = origin.class()
+	if v.Errors, v.Warnings, err = m.To.validate(ctx, config); err == nil && len(v.Errors) == 0 {
+		v.Obstacles, err = m.obstacles(ctx, origin, config)
+	}
+	if strings.EqualFold(config["consumer.override.auto.offset.reset"], "latest") {
+		v.Warnings = append(v.Warnings, "With auto.offset.reset=latest, a partition without a committed offset skips what arrives during the move.")
+	}
+	secrets := redact.Secrets(config)
+	for _, sentences := range [][]string{v.Errors, v.Obstacles, v.Warnings} {
+		for i := range sentences {
+			sentences[i] = redact.Text(sentences[i], secrets...)
+		}
+	}
+	return v, err
+}
+
+func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]string) (all []string, err error) {
+	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	if m.From.Cluster != m.To.Cluster {
+		add("The workers use different Kafka clusters, %s and %s.", m.From.Cluster, m.To.Cluster)
+	}
+	if !m.To.since(7) {
+		add("%s has version %s; a stopped connector can be created from Kafka 3.7 on.", m.To, m.To.Version)
+	}
+	var inherited []string
+	for _, key := range []string{"key.converter", "value.converter"} {
+		if strings.TrimSpace(config[key]) == "" {
+			inherited = append(inherited, key)
+		}
+	}
+	if len(inherited) > 0 && !m.SameConverters {
+		add("It uses its worker's %s, and the other worker may have another format. Add the settings of the worker's file as KEY=VALUE, "+
+			"or give --same-converters if both workers have the same.", strings.Join(inherited, " and "))
+	}
+	if !m.From.since(5) {
+		add("%s has version %s; a connector can be stopped and its offsets read from Kafka 3.5 on.", m.From, m.From.Version)
+		return all, nil
+	}
+	if origin.Type != "source" && origin.Type != "sink" {
+		add("%s lacks its class, and so does not show its offsets.", m.From)
+		return all, nil
+	}
+	now, err := origin.offsets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := translate(origin, now, m.To); err != nil {
+		add("It cannot continue at its position: %v.", err)
+	}
+	return all, nil
+}
+
+// validate returns what the worker finds wrong with a configuration.
+func (w *Worker) validate(ctx context.Context, config map[string]string) (wrong, warnings []string, err error) {
+	var answer struct {
+		Configs []struct {
+			Value struct {
+				Name   string
+				Errors []string
+			}
+		}
+	}
+	class := config["connector.class"]
+	warnings, err = w.call(ctx, "PUT", "/connector-plugins/"+url.PathEscape(class)+"/config/validate", config, &answer)
+	if r, is := errors.AsType[*service.Refusal](err); is && strings.HasPrefix(r.Message, "Failed to find any class") {
+		return []string{fmt.Sprintf("%s does not have the class %s.", w, class)}, nil, nil
+	} else if is && (r.Status == http.StatusBadRequest || r.Status == http.StatusInternalServerError) { // a plugin has thrown an exception
+		return []string{r.Message}, nil, nil
+	}
+	for _, c := range answer.Configs {
+		for _, text := range c.Value.Errors {
+			if !strings.Contains(text, c.Value.Name) {
+				text = c.Value.Name + ": " + text
+			}
+			wrong = append(wrong, text)
+		}
+	}
+	return wrong, warnings, err
+}

@@ -1,0 +1,117 @@
+package connectors
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// A format rewrites the offsets of a source for the other implementation of its class, or refuses them. Workers accept any offset for
+// most classes, and a source that does not understand its offset starts over or skips records.
+type format func(from offsets, config map[string]string, toJava bool) (offsets, error)
+
+// formats has the sources whose offsets are known on both sides.
+var formats = map[string]format{"FileStreamSource": fileOffsets, "JdbcSource": jdbcOffsets}
+
+// shortClass returns the part of a class name that all its aliases have.
+func shortClass(class string) string {
+	return strings.TrimSuffix(class[strings.LastIndexByte(class, '.')+1:], "Connector")
+}
+
+// translate returns the offsets that the target needs to continue where the origin is.
+func translate(origin *placed, from offsets, to *Worker) (offsets, error) {
+	if origin.Type == "sink" || origin.on.java() == to.java() {
+		return from, nil
+	}
+	f := formats[shortClass(origin.class())]
+	if f == nil {
+		return nil, fmt.Errorf("the offsets of %s are not known to have the same format in Java and in Millrace", origin.class())
+	}
+	return f(from, origin.Config, to.java())
+}
+
+func differs(e entry, why string) error {
+	return fmt.Errorf("the format of the offset %s of %s differs between Java and Millrace: %s", e.Offset, e.partition(), why)
+}
+
+// fileOffsets keeps the position. Java's source ignores the fingerprints that Millrace's adds.
+func fileOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
+	for _, e := range from {
+		if _, is := e.Offset.integer("position"); !is || e.partition().text("filename") == "" {
+			return nil, differs(e, "it is not a position in a file")
+		}
+	}
+	return from, nil
+}
+
+// jdbcFields are those of an offset of Java's JDBC sources, in the order in which they sort rows.
+var jdbcFields = []string{"timestamp", "timestamp_nanos", "incrementing"}
+
+// jdbcOffsets renames the tables. Millrace's source calls one DATABASE.SCHEMA.TABLE. Java's leaves the database out unless its driver
+// reports one, which the REST API does not show. So Java gets both names, and of two that come from it the later offset counts.
+func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offsets, err error) {
+	latest, database := map[string]fields{}, databaseOf(config["connection.url"])
+	for _, e := range from {
+		for _, key := range slices.Sorted(maps.Keys(e.Offset)) {
+			if _, is := e.Offset.integer(key); !is || !slices.Contains(jdbcFields, key) {
+				return nil, differs(e, "both know only the integers "+strings.Join(jdbcFields, ", "))
+			}
+		}
+		p := e.partition()
+		if len(p) == 1 && p.text("query") == "query" {
+			out = append(out, e)
+			continue
+		}
+		parts := strings.Split(p.text("table"), ".")
+		if len(p) != 2 || p.text("protocol") != "1" || len(parts) < 2 || len(parts) > 3 {
+			return nil, differs(e, "both know only protocol 1, with a table that is named [DATABASE.]SCHEMA.TABLE")
+		}
+		if len(parts) == 3 && database != "" && parts[0] != database {
+			return nil, differs(e, "its table is not in the database of connection.url")
+		}
+		if len(parts) == 3 {
+			database, parts = parts[0], parts[1:]
+		}
+		if table := strings.Join(parts, "."); latest[table] == nil || compareRows(e.Offset, latest[table]) > 0 {
+			latest[table] = e.Offset
+		}
+	}
+	for _, table := range slices.Sorted(maps.Keys(latest)) {
+		if database == "" {
+			return nil, fmt.Errorf("Millrace's offset of %s needs the name of the database, and connection.url does not show it", table)
+		}
+		names := []string{database + "." + table}
+		if toJava {
+			names = append(names, table)
+		}
+		for _, name := range names {
+			partition, _ := json.Marshal(map[string]string{"protocol": "1", "table": name})
+			out = append(out, entry{partition, latest[table]})
+		}
+	}
+	return out, nil
+}
+
+func compareRows(a, b fields) (order int) {
+	for _, key := range jdbcFields {
+		x, _ := a.integer(key)
+		y, _ := b.integer(key)
+		order = cmp.Or(order, cmp.Compare(x, y))
+	}
+	return order
+}
+
+// databaseOf returns the database of a JDBC URL, or "" if it has none, if a config provider gives it, or if it has a dot.
+func databaseOf(address string) string {
+	address, _, _ = strings.Cut(address, "?")
+	_, address, _ = strings.Cut(address, "//")
+	name, err := url.PathUnescape(address[strings.LastIndexByte(address, '/')+1:])
+	if err != nil || !strings.Contains(address, "/") || strings.ContainsAny(name, "${}.") {
+		return ""
+	}
+	return name
+}

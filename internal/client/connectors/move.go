@@ -1,0 +1,191 @@
+package connectors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// markKey is in the configuration of a copy whose offsets are not complete.
+const markKey = "millrace.move"
+
+// Unfinished is the error of a move that has begun to change the workers. The same move continues it, and the opposite one undoes it.
+type Unfinished struct{ error }
+
+func (u Unfinished) Unwrap() error { return u.error }
+
+// Run moves the connector. When it returns nil, the target has been told to run the connector, and the origin has a stopped copy.
+// At no time do both run it. Two moves of one connector must not run at once.
+func (m Move) Run(ctx context.Context) error {
+	origin, err := m.origin(ctx)
+	if err != nil {
+		return err
+	}
+	target, err := m.To.find(ctx, m.Name)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(origin.look(ctx), target.look(ctx)); err != nil {
+		return err
+	}
+	return redact.Error(m.decide(ctx, origin, target), redact.Secrets(m.config(origin))...)
+}
+
+// decide finds the row of the package's table that the two copies are in.
+func (m Move) decide(ctx context.Context, origin, target *placed) error {
+	there := target.Config != nil
+	switch {
+	case there && origin.status.Connector.Worker == target.status.Connector.Worker && origin.state() == target.state() &&
+		maps.Equal(origin.Config, target.Config) && m.From.Commit == m.To.Commit:
+		return fmt.Errorf("%s and %s are workers of one group; a connector moves between two groups", m.From, m.To)
+	case there && shortClass(target.class()) != shortClass(origin.class()):
+		return fmt.Errorf("%s has another connector with the name %s, of the class %s", m.To, m.Name, target.class())
+	case there && !target.stopped() && !origin.stopped():
+		return fmt.Errorf("%s is %s on %s and %s on %s; stop the one that is out of date",
+			m.Name, strings.ToLower(origin.state()), m.From, strings.ToLower(target.state()), m.To)
+	case origin.stopped() && origin.marked() && (!there || target.marked()):
+		return fmt.Errorf("%s on %s is the copy of an unfinished move, and its offsets may be missing", m.Name, m.From)
+	case origin.stopped() && origin.marked(): // even if the target seems to run: it may have been told to stop
+		m.Report(fmt.Sprintf("An unfinished move to %s is undone: %s continues at its own offsets.", m.From, m.To))
+		return m.resume(ctx, origin, target)
+	case there && !target.stopped():
+		m.Report(fmt.Sprintf("%s has moved already: it is %s on %s.", m.Name, strings.ToLower(target.state()), m.To))
+		return nil
+	case (origin.state() == "PAUSED" || origin.stopped() && !there) && !m.Resume:
+		return fmt.Errorf("%s is %s, and the move would start it; --resume allows that", m.Name, strings.ToLower(origin.state()))
+	}
+	v, err := m.judge(ctx, origin)
+	if err != nil {
+		return err
+	}
+	if reasons := slices.Concat(v.Errors, v.Obstacles); len(reasons) > 0 {
+		return fmt.Errorf("%s cannot move to %s:\n  %s", m.Name, m.To, strings.Join(reasons, "\n  "))
+	}
+	for _, text := range v.Warnings {
+		m.Report("Warning: " + text)
+	}
+	if there && origin.stopped() && !target.marked() {
+		if err := m.agree(ctx, origin, target); err != nil {
+			return err
+		}
+	}
+	if err := m.carry(ctx, origin, target); err != nil {
+		return Unfinished{err}
+	}
+	return nil
+}
+
+// agree returns an error if two stopped copies have different offsets. Either may have run last.
+func (m Move) agree(ctx context.Context, origin, target *placed) error {
+	wanted, have, err := m.settled(ctx, origin, target)
+	if err == nil && !have.equal(wanted) {
+		return fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
+	}
+	return err
+}
+
+// carry does the steps 2 to 6.
+func (m Move) carry(ctx context.Context, origin, target *placed) error {
+	config := m.config(origin)
+	if origin.marked() { // a user has resumed the copy of an unfinished move, so its offsets are the true ones now
+		own := maps.Clone(origin.Config)
+		delete(own, markKey)
+		if err := origin.configure(ctx, own); err != nil {
+			return err
+		}
+	}
+	if target.Config != nil {
+		if err := target.stop(ctx); err != nil {
+			return err
+		}
+	}
+	marked := maps.Clone(config)
+	marked[markKey] = "unfinished"
+	if err := target.configure(ctx, marked); err != nil {
+		return err
+	}
+	if err := target.await(ctx, "come to rest", func() (bool, error) { return target.stopped(), nil }); err != nil {
+		return err
+	}
+	m.Report(fmt.Sprintf("Configured %s on %s, stopped.", m.Name, m.To))
+	if err := origin.stop(ctx); err != nil {
+		return err
+	}
+	m.Report(fmt.Sprintf("Stopped it on %s.", m.From))
+	n, err := m.copyOffsets(ctx, origin, target)
+	if err != nil {
+		return err
+	}
+	m.Report(fmt.Sprintf("Both workers have the same offsets (partitions: %d).", n))
+	if err := target.configure(ctx, config); err != nil {
+		return err
+	}
+	return m.resume(ctx, origin, target)
+}
+
+// settled returns the offsets that the target needs and those that it has, once the origin's have stayed the same for m.Settle.
+// Kafka's leader may drop the status of a task before another worker has ended it and stored its last offsets.
+func (m Move) settled(ctx context.Context, origin, target *placed) (wanted, have offsets, err error) {
+	before, err := origin.offsets(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for deadline := time.Now().Add(patience + m.Settle); time.Now().Before(deadline); {
+		if err := retry.Sleep(ctx, m.Settle); err != nil {
+			return nil, nil, err
+		}
+		if have, err = target.offsets(ctx); err != nil {
+			return nil, nil, err
+		}
+		after, err := origin.offsets(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		if after.equal(before) {
+			wanted, err = translate(origin, after, m.To)
+			return wanted, have, err
+		}
+		before = after
+	}
+	return nil, nil, fmt.Errorf("the offsets of %s on %s keep changing, although it is stopped", m.Name, m.From)
+}
+
+// copyOffsets returns how many partitions have an offset. A sink needs no change, since both copies have one consumer group.
+func (m Move) copyOffsets(ctx context.Context, origin, target *placed) (int, error) {
+	wanted, have, err := m.settled(ctx, origin, target)
+	if err != nil || have.equal(wanted) {
+		return len(wanted), err
+	}
+	if err := target.call(ctx, "PATCH", "/offsets", map[string]offsets{"offsets": have.changesTo(wanted)}, nil); err != nil {
+		return 0, err
+	}
+	return len(wanted), target.await(ctx, "taken the offsets", func() (bool, error) {
+		have, err := target.offsets(ctx)
+		return have.equal(wanted), err
+	})
+}
+
+// resume starts the target. The origin is stopped once more, because a user may have resumed it meanwhile.
+func (m Move) resume(ctx context.Context, origin, target *placed) error {
+	if err := origin.stop(ctx); err != nil {
+		return err
+	}
+	if err := target.call(ctx, "PUT", "/resume", nil, nil); err != nil {
+		return err
+	}
+	err := target.await(ctx, "started", func() (bool, error) { return target.state() == "RUNNING" || target.state() == "FAILED", nil })
+	if err == nil && target.state() == "FAILED" {
+		return fmt.Errorf("%s has failed on %s", m.Name, m.To)
+	}
+	if err == nil {
+		m.Report(fmt.Sprintf("%s runs on %s. A stopped copy stays on %s.", m.Name, m.To, m.From))
+	}
+	return err
+}

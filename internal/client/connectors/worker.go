@@ -1,0 +1,191 @@
+package connectors
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// patience bounds one request, and the wait for one state. A rebalance may take a minute.
+const patience = 2 * time.Minute
+
+// Worker is a Connect cluster, by the REST API of one of its workers.
+type Worker struct {
+	api     *service.Service
+	Version string
+	Commit  string
+	Cluster string `json:"kafka_cluster_id"`
+}
+
+// Dial asks a worker what it is.
+func Dial(ctx context.Context, api *service.Service) (*Worker, error) {
+	w := &Worker{api: api}
+	if _, err := w.call(ctx, "GET", "/", nil, w); err != nil {
+		return nil, err
+	}
+	if w.Version == "" {
+		return nil, fmt.Errorf("%s is not a Connect worker", w)
+	}
+	return w, nil
+}
+
+// String is the worker's URL, without a login.
+func (w *Worker) String() string { return w.api.URLs[0] }
+
+func (w *Worker) java() bool { return w.Commit != "millrace" }
+
+// since reports whether the worker has the API of Kafka 3.minor. Confluent Platform's major version is 4 above Kafka's.
+func (w *Worker) since(minor int) bool {
+	parts := append(strings.Split(w.Version, "."), "")
+	x, _ := strconv.Atoi(parts[0])
+	y, _ := strconv.Atoi(parts[1])
+	if strings.HasSuffix(w.Version, "-ccs") || strings.HasSuffix(w.Version, "-ce") {
+		x -= 4
+	}
+	return x > 3 || x == 3 && y >= minor
+}
+
+// call sends a request, again while the group rebalances, and decodes the answer into out unless that is nil.
+func (w *Worker) call(ctx context.Context, method, path string, body, out any) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for backoff := retry.Between(50*time.Millisecond, time.Second); ; {
+		var text []byte
+		text, warnings, err = w.api.Call(ctx, method, path, body)
+		if err == nil && out != nil {
+			err = json.Unmarshal(text, out)
+		}
+		if err == nil {
+			return warnings, nil
+		}
+		if !rebalancing(err) || backoff.Wait(ctx) != nil {
+			return nil, fmt.Errorf("%s: %w", w, err)
+		}
+	}
+}
+
+func rebalancing(err error) bool {
+	r, is := errors.AsType[*service.Refusal](err)
+	return is && (r.Status == http.StatusConflict && strings.HasPrefix(r.Message, "Cannot complete request") ||
+		r.Status == http.StatusInternalServerError && strings.Contains(r.Message, "a rebalance is expected"))
+}
+
+func missing(err error) bool {
+	r, is := errors.AsType[*service.Refusal](err)
+	return is && r.Status == http.StatusNotFound
+}
+
+// Names returns the names of all connectors.
+func (w *Worker) Names(ctx context.Context) (names []string, err error) {
+	_, err = w.call(ctx, "GET", "/connectors", nil, &names)
+	return names, err
+}
+
+// placed is a connector on one worker, as it was when it was read.
+type placed struct {
+	on     *Worker
+	name   string
+	Config map[string]string // nil: the worker has no such connector
+	Type   string            // source, sink, or unknown for a class that the worker lacks
+	status status
+}
+
+type status struct {
+	Connector struct {
+		State  string
+		Worker string `json:"worker_id"`
+	}
+	Tasks []struct{}
+}
+
+func (w *Worker) find(ctx context.Context, name string) (*placed, error) {
+	p := &placed{on: w, name: name}
+	if err := p.call(ctx, "GET", "", nil, p); err != nil && !missing(err) {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *placed) call(ctx context.Context, method, path string, body, out any) error {
+	_, err := p.on.call(ctx, method, "/connectors/"+url.PathEscape(p.name)+path, body, out)
+	return err
+}
+
+func (p *placed) class() string { return p.Config["connector.class"] }
+func (p *placed) state() string { return p.status.Connector.State }
+func (p *placed) stopped() bool { return p.state() == "STOPPED" }
+func (p *placed) marked() bool  { return p.Config[markKey] != "" }
+
+// await reads the status until done accepts it.
+func (p *placed) await(ctx context.Context, what string, done func() (bool, error)) error {
+	deadline := time.Now().Add(patience)
+	for backoff := retry.Between(20*time.Millisecond, 500*time.Millisecond); ; {
+		p.status = status{}
+		if err := p.call(ctx, "GET", "/status", nil, &p.status); err != nil && !missing(err) { // a new connector has no status yet
+			return err
+		}
+		if is, err := done(); is || err != nil {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%s has not %s on %s within %s; its state is %q, with %d tasks",
+				p.name, what, p.on, patience, p.state(), len(p.status.Tasks))
+		}
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// look waits for a state that says what the connector is meant to do. Between two workers it has none.
+func (p *placed) look(ctx context.Context) error {
+	if p.Config == nil {
+		return nil
+	}
+	return p.await(ctx, "got a worker", func() (bool, error) {
+		return p.state() != "" && p.state() != "UNASSIGNED" && p.state() != "RESTARTING", nil
+	})
+}
+
+// stop stops the connector, and waits until it has no task. It asks even if the status says STOPPED, since a status lags.
+func (p *placed) stop(ctx context.Context) error {
+	if err := p.call(ctx, "PUT", "/stop", nil, nil); err != nil {
+		return err
+	}
+	restarted := false
+	return p.await(ctx, "stopped", func() (bool, error) {
+		if p.state() == "FAILED" && !restarted { // Kafka's worker leaves a failed instance failed until it is restarted
+			restarted = true
+			return false, p.call(ctx, "POST", "/restart", nil, nil)
+		}
+		return p.stopped() && len(p.status.Tasks) == 0, nil
+	})
+}
+
+// configure writes a configuration. A new connector is stopped, and another keeps its state.
+func (p *placed) configure(ctx context.Context, config map[string]string) (err error) {
+	if p.Config == nil {
+		_, err = p.on.call(ctx, "POST", "/connectors", map[string]any{"name": p.name, "config": config, "initial_state": "STOPPED"}, nil)
+	} else {
+		err = p.call(ctx, "PUT", "/config", config, nil)
+	}
+	if err == nil {
+		p.Config = config
+	}
+	return err
+}
+
+func (p *placed) offsets(ctx context.Context) (offsets, error) {
+	var answer struct{ Offsets offsets }
+	err := p.call(ctx, "GET", "/offsets", nil, &answer)
+	return answer.Offsets.held(), err
+}
