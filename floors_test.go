@@ -66,7 +66,7 @@ var floors = map[string]int{
 	"kafkatest": 16,
 
 	"internal/client/offsets": 11, "internal/client/configs": 11, "internal/client/topics": 11,
-	"internal/client/producer": 11, "internal/client/txns": 12,
+	"internal/client/producer": 11, "internal/client/txns": 12, "internal/client/connectors": 12,
 
 	// The command line. Kafka's tools are above the nouns, so only cli imports them.
 	"cmd/millrace/internal/textfile": 14, "cmd/millrace/internal/dial": 15, "cmd/millrace/internal/command": 17, "cmd/millrace/...": nouns,
