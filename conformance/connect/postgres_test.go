@@ -100,7 +100,8 @@ func runPostgres(t *testing.T, program string, args ...string) string {
 	}
 	addr := process.FreeAddr(t)
 	host, port, _ := net.SplitHostPort(addr)
-	server := process.Start(t, "PostgreSQL", command("postgres", "-h", host, "-p", port, "-k", "", "-F", "-c", "max_prepared_transactions=10", "-c", "log_min_error_statement=panic"))
+	server := process.Start(t, "PostgreSQL", command("postgres", "-h", host, "-p", port, "-k", "", "-F", "-c", "max_prepared_transactions=10", "-c", "log_min_error_statement=panic",
+		"-c", "wal_level=logical"))
 	t.Cleanup(func() {
 		_ = server.Signal(syscall.SIGQUIT) // it ends its children
 		_ = server.Await(t, patience)
