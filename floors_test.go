@@ -70,6 +70,8 @@ var floors = map[string]int{
 
 	// The command line. Kafka's tools are above the nouns, so only cli imports them.
 	"cmd/millrace/internal/textfile": 14, "cmd/millrace/internal/dial": 15, "cmd/millrace/internal/command": 17, "cmd/millrace/...": nouns,
+	"cmd/millrace/internal/container/variables": 14,
+
 	"cmd/millrace/internal/kafkatools/tool": 19, "cmd/millrace/internal/kafkatools/...": 20, "cmd/millrace/internal/kafkatools": 20,
 	"cmd/millrace/internal/cli": 21, "cmd/millrace/internal/lifetest": 22, "cmd/millrace": 22,
 }

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"github.com/millrace-io/millrace/cmd/millrace/internal/container"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/up"
@@ -12,6 +13,7 @@ import (
 var (
 	upCommand        = up.Command
 	serverCommand    = node.ServerCommand
+	containerCommand = container.Command
 	registryCommand  = serve.RegistryCommand
 	restProxyCommand = serve.RESTProxyCommand
 	consoleCommand   = serve.ConsoleCommand

@@ -12,6 +12,7 @@ import (
 var (
 	upCommand        = onlyUnix("up", "Start a node on this machine, with nothing to configure", command.NodeGroup)
 	serverCommand    = onlyUnix("server", "Start a node from Kafka's own properties", command.NodeGroup)
+	containerCommand = onlyUnix("container", "Start a node from the variables of Kafka's container images", command.NodeGroup)
 	registryCommand  = onlyUnix("registry", "Start a schema registry beside any Kafka", command.NodeGroup)
 	restProxyCommand = onlyUnix("rest-proxy", "Start a REST proxy for any Kafka", command.NodeGroup)
 	consoleCommand   = onlyUnix("console", "Start a web console for any Kafka", command.NodeGroup)

@@ -39,6 +39,7 @@ import (
 var commands = []func() *cobra.Command{
 	upCommand,
 	serverCommand,
+	containerCommand,
 	registryCommand,
 	restProxyCommand,
 	connect.Command,

@@ -1,0 +1,218 @@
+//go:build unix
+
+package container
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// A box stands for a container: variables, and a directory that has the properties and the data.
+type box struct {
+	*testing.T
+	dir, env string
+}
+
+func newBox(t *testing.T, format string, args ...any) *box {
+	dir := t.TempDir()
+	return &box{t, dir, "KAFKA_LOG_DIRS=" + dir + "/data " + fmt.Sprintf(format, args...)}
+}
+
+func (b *box) file() string { return filepath.Join(b.dir, "kafka.properties") }
+
+func (b *box) command(out *commandtest.Output, args ...string) *cobra.Command {
+	root := make(fstest.MapFS) // of this machine's files, the translation sees only the box
+	filepath.WalkDir(b.dir, func(name string, d os.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			root[name[1:]] = &fstest.MapFile{}
+		}
+		return nil
+	})
+	cmd := commandIn(func() variables.Container {
+		return variables.Container{Env: strings.Fields(b.env), Files: root, Writable: writable}
+	})
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetOut(out)
+	cmd.SetErr(out)
+	cmd.SetArgs(args)
+	return cmd
+}
+
+// start configures and launches. await returns all output once it has the text.
+func (b *box) start() (await func(text string) string, stop func()) {
+	b.Helper()
+	out, ended := commandtest.NewOutput(), make(chan error, 1)
+	if err := b.command(out, "configure", "--file", b.file()).Execute(); err != nil {
+		b.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	launch := b.command(out, "launch", "--file", b.file())
+	go func() {
+		ended <- launch.ExecuteContext(ctx)
+		close(ended)
+	}()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			b.Errorf("%v\n%s", err, out)
+		}
+	})
+	b.Cleanup(stop)
+	return func(text string) string {
+		b.Helper()
+		out.Await(b.T, text, ended)
+		return out.String()
+	}, stop
+}
+
+const lastLine = "Kafka Server started\n"
+
+func wantText(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("%q is missing in:\n%s", part, text)
+		}
+	}
+}
+
+func admin(t *testing.T, address string) *kadm.Client {
+	t.Helper()
+	client, err := dial.Open(t.Context(), dial.Properties{"bootstrap.servers": address})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	return kadm.NewClient(client)
+}
+
+func TestPrintChangesNothingAndNamesWhatDoesNotAct(t *testing.T) {
+	b, out := newBox(t, "KAFKA_NUM_PARTITIONS=7 KAFKA_AUTO_CREATE_TOPIC_ENABLE=false KAFKA_NUM_IO_THREADS=2 KAFKA_JMX_PORT=1"), commandtest.NewOutput()
+	if err := b.command(out, "configure", "--print").Execute(); err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, out.String(), "\nnum.partitions=7\n", "no effect here: KAFKA_JMX_PORT, KAFKA_NUM_IO_THREADS\n",
+		"KAFKA_AUTO_CREATE_TOPIC_ENABLE is ignored, as Kafka ignores it; did you mean the setting auto.create.topics.enable?")
+	if left, _ := os.ReadDir(b.dir); len(left) > 0 || strings.Contains(out.String(), "auto.create.topic.enable") {
+		t.Errorf("the directory has %v, and the output is:\n%s", left, out)
+	}
+}
+
+func TestErrors(t *testing.T) {
+	b := newBox(t, "KAFKA_NUM_PARTITIONS=many")
+	run := func(name string) string {
+		return fmt.Sprint(b.command(commandtest.NewOutput(), name, "--file", b.file()).Execute())
+	}
+	wantText(t, run("configure"), "num.partitions comes from KAFKA_NUM_PARTITIONS")
+	wantText(t, run("launch"), "`millrace container configure` writes it")
+}
+
+func TestABrokerThatNamesZooKeeperServesAndKeepsItsData(t *testing.T) {
+	address := testrun.Address(t)
+	b := newBox(t, `KAFKA_ZOOKEEPER_CONNECT=zookeeper.invalid:2181 KAFKA_LISTENERS=PLAINTEXT://%s KAFKA_NUM_PARTITIONS=7
+		KAFKA_LOG4J_ROOT_LOGLEVEL=ERROR`, address)
+	await, stop := b.start()
+	said := await(lastLine)
+	wantText(t, said, "Transitioning from RECOVERY to RUNNING\n", "[KafkaServer id=1] started\n")
+	if info, err := os.Stat(b.file()); err != nil || info.Mode() != 0o600 || strings.Contains(said, "serving") {
+		t.Errorf("the file is %v (%v), and the output:\n%s", info, err, said)
+	}
+	if _, err := admin(t, address).CreateTopic(t.Context(), -1, -1, nil, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+
+	b.env += " CLUSTER_ID=another KAFKA_LOG4J_ROOT_LOGLEVEL=WARN"
+	await, _ = b.start()
+	wantText(t, await(lastLine), "CLUSTER_ID is another, but the data belongs to the cluster "+variables.DefaultClusterID)
+	if m, err := admin(t, address).Metadata(t.Context()); err != nil || len(m.Topics["orders"].Partitions) != 7 {
+		t.Errorf("the metadata is %+v (%v)", m, err)
+	}
+}
+
+func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) {
+	at := testrun.Addresses(t, 6)
+	var boxes []*box
+	for i := range 3 {
+		boxes = append(boxes, newBox(t, `KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=%d KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+			KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=0@%s,1@%s,2@%s
+			KAFKA_CONTROLLED_SHUTDOWN_ENABLE=false`, i, at[3+i], at[i], at[0], at[1], at[2]))
+	}
+	for round := range 2 {
+		var awaits []func(string) string
+		var stops []func()
+		for _, b := range boxes {
+			await, stop := b.start()
+			awaits, stops = append(awaits, await), append(stops, stop)
+		}
+		for _, await := range awaits {
+			if said := await(lastLine); strings.Contains(said, "has no metadata yet") != (round == 0) {
+				t.Errorf("start %d printed:\n%s", round+1, said)
+			}
+		}
+		if _, err := admin(t, at[3]).CreateTopic(t.Context(), 1, 3, nil, fmt.Sprint("topic", round)); err != nil {
+			t.Fatal(err)
+		}
+		var stopping sync.WaitGroup
+		for _, stop := range stops {
+			stopping.Go(stop)
+		}
+		stopping.Wait()
+	}
+}
+
+func TestBitnamisUsersLogIn(t *testing.T) {
+	address := testrun.Address(t)
+	await, _ := newBox(t, `KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://%s KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=one,t"w=o]`, address).start()
+	await(lastLine)
+	for mechanism, class := range map[string]string{"PLAIN": "PlainLoginModule", "SCRAM-SHA-256": "ScramLoginModule", "SCRAM-SHA-512": "ScramLoginModule"} {
+		for password, right := range map[string]bool{`t"w=o]`: true, "bitnami": false} {
+			module := jaas.Module{Class: class, Options: map[string]string{"username": "bob", "password": password}}
+			client, err := dial.Open(t.Context(), dial.Properties{
+				"bootstrap.servers": address, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism, "sasl.jaas.config": module.Text(),
+			})
+			if err == nil {
+				client.Close()
+			}
+			if (err == nil) != right {
+				t.Errorf("%s with the password %s: %v", mechanism, password, err)
+			}
+		}
+	}
+}
+
+func TestSiblingsAnswer(t *testing.T) {
+	at := testrun.Addresses(t, 4)
+	registry, _ := newBox(t, `SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=PLAINTEXT://%s SCHEMA_REGISTRY_LISTENERS=http://%s
+		SCHEMA_REGISTRY_HOST_NAME=127.0.0.1`, at[0], at[1]).start()
+	registry("waiting for the cluster")
+	broker, _ := newBox(t, "KAFKA_LISTENERS=PLAINTEXT://%s KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0", at[0]).start()
+	broker(lastLine)
+	proxy, _ := newBox(t, "KAFKA_REST_BOOTSTRAP_SERVERS=%s KAFKA_REST_LISTENERS=http://%s", at[0], at[2]).start()
+	worker, _ := newBox(t, `CONNECT_BOOTSTRAP_SERVERS=%s CONNECT_LISTENERS=http://%s CONNECT_GROUP_ID=g CONNECT_CONFIG_STORAGE_TOPIC=c
+		CONNECT_OFFSET_STORAGE_TOPIC=o CONNECT_STATUS_STORAGE_TOPIC=s CONNECT_CONFIG_STORAGE_REPLICATION_FACTOR=1
+		CONNECT_OFFSET_STORAGE_REPLICATION_FACTOR=1 CONNECT_STATUS_STORAGE_REPLICATION_FACTOR=1
+		CONNECT_KEY_CONVERTER=org.apache.kafka.connect.storage.StringConverter
+		CONNECT_VALUE_CONVERTER=org.apache.kafka.connect.storage.StringConverter`, at[0], at[3]).start()
+	registry("The schema registry answers")
+	proxy("The REST proxy answers")
+	worker("The worker runs")
+	wantText(t, commandtest.Get(t, "http://"+at[1]+"/subjects"), "[]")
+	wantText(t, commandtest.Get(t, "http://"+at[2]+"/topics"), "_schemas")
+	wantText(t, commandtest.Get(t, "http://"+at[3]+"/"), variables.DefaultClusterID)
+}

@@ -1,0 +1,98 @@
+package variables
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// bitnamiAliases are the plain variables of Bitnami's image whose keys do not follow from their names.
+var bitnamiAliases = map[string]string{"KAFKA_MAX_MESSAGE_BYTES": "message.max.bytes", "KAFKA_SEGMENT_BYTES": "log.segment.bytes"}
+
+// The beginnings of the variables with which Bitnami's image sets up security. None is a key of Kafka.
+var (
+	certificateVariables = []string{"KAFKA_TLS_", "KAFKA_CERTIFICATE_PASSWORD"}
+	loginVariables       = []string{
+		"KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS", "KAFKA_INTER_BROKER_USER", "KAFKA_INTER_BROKER_PASSWORD",
+		"KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD",
+	}
+)
+
+func bitnamiSecurity() []string { return slices.Concat(certificateVariables, loginVariables) }
+
+func (t *translation) isBitnami() bool {
+	_, plaintext := t.left["ALLOW_PLAINTEXT_LISTENER"]
+	return plaintext || t.exists(bitnamiFile) || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
+}
+
+// first returns a variable that is left, has a value and begins with one of the prefixes, or "".
+func (t *translation) first(prefixes []string) string {
+	for _, prefix := range prefixes {
+		for _, name := range t.names(prefix) {
+			if t.left[name] != "" {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// bitnamiDefaults are those of the server.properties in Bitnami's image.
+func (t *translation) bitnamiDefaults() {
+	for _, key := range []string{"offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr"} {
+		t.setDefault(key, "1")
+	}
+	if t.get(votersKey) != "" && t.get("zookeeper.connect") == "" { // up to 3.4, the voters alone selected KRaft
+		t.setDefault("process.roles", "broker,controller")
+		t.setDefault("controller.listener.names", "CONTROLLER")
+		t.setDefault("node.id", cmp.Or(t.nodeID(), "1"))
+	}
+}
+
+// secret takes a variable, or the content of the file that NAME_FILE names.
+func (t *translation) secret(name string) (string, error) {
+	file := t.take(name + "_FILE")
+	if file == "" {
+		return t.take(name), nil
+	}
+	text, err := t.text(file)
+	if err != nil {
+		return "", fmt.Errorf("%s_FILE: %w", name, err)
+	}
+	return text, nil
+}
+
+// mounted returns the path of a file in one of the two directories of Bitnami's configuration, or "".
+func (t *translation) mounted(name string) string {
+	for _, dir := range []string{path.Dir(bitnamiFile), "/opt/bitnami/kafka/config"} {
+		if t.exists(path.Join(dir, name)) {
+			return path.Join(dir, name)
+		}
+	}
+	return ""
+}
+
+// listenersWith returns the node's listeners whose security protocol contains a word, SSL or SASL. A broker that is no controller
+// has the controllers' listener among them, since it connects to that one.
+func (t *translation) listenersWith(word string) (names []string) {
+	all := t.listeners("listeners")
+	if !t.hasListener("listeners", t.controllerListener()) {
+		all = append(all, listener{name: t.controllerListener()})
+	}
+	for _, l := range all {
+		protocol := l.name
+		for _, entry := range t.list("listener.security.protocol.map") {
+			if name, mapped, _ := strings.Cut(strings.ToUpper(entry), ":"); strings.TrimSpace(name) == l.name {
+				protocol = mapped
+			}
+		}
+		if strings.Contains(protocol, word) {
+			names = append(names, l.name)
+		}
+	}
+	return names
+}
+
+func ofListener(name, key string) string { return "listener.name." + strings.ToLower(name) + "." + key }

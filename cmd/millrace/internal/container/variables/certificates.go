@@ -1,0 +1,86 @@
+package variables
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strings"
+)
+
+// readCertificates sets the ssl.* keys from the files and variables of Bitnami's image. A key that a variable sets itself stays.
+func (t *translation) readCertificates() error {
+	encrypted := t.listenersWith("SSL")
+	if len(encrypted) == 0 {
+		if name := t.first(certificateVariables); name != "" {
+			return fmt.Errorf("%s is set, but no listener speaks TLS: map one to SSL or SASL_SSL, or remove the variable", name)
+		}
+		return nil
+	}
+	const clientAuth = "KAFKA_TLS_CLIENT_AUTH"
+	t.setMissing("ssl.client.auth", cmp.Or(t.take(clientAuth), "required"), clientAuth)
+	for _, name := range encrypted {
+		variable := "KAFKA_TLS_" + name + "_CLIENT_AUTH"
+		t.setMissing(ofListener(name, "ssl.client.auth"), t.take(variable), variable)
+	}
+	if err := t.readStores(encrypted[0]); err != nil {
+		return err
+	}
+	if name := t.first([]string{"KAFKA_TLS_"}); name != "" {
+		return fmt.Errorf("%s is not supported, or names no listener that speaks TLS; remove it", name)
+	}
+	return nil
+}
+
+// setMissing gives a key a value that is not empty, unless the user has set the key.
+func (t *translation) setMissing(key, value, origin string) {
+	if _, set := t.Values[key]; !set && value != "" {
+		t.set(key, value, origin)
+	}
+}
+
+func (t *translation) readStores(listener string) error {
+	const typeVariable, passwordVariable, trustVariable = "KAFKA_TLS_TYPE", "KAFKA_CERTIFICATE_PASSWORD", "KAFKA_TLS_TRUSTSTORE_FILE"
+	kind := strings.ToUpper(cmp.Or(t.take(typeVariable), "JKS"))
+	if kind != "JKS" && kind != "PEM" {
+		return fmt.Errorf("%s is %q; it is JKS or PEM", typeVariable, kind)
+	}
+	password, err := t.secret(passwordVariable)
+	if err != nil {
+		return err
+	}
+	keyStore := "certs/kafka.keystore." + strings.ToLower(kind)
+	trustStore := cmp.Or(t.take(trustVariable), t.mounted("certs/kafka.truststore."+strings.ToLower(kind)))
+	if t.get("ssl.keystore.location")+t.get("ssl.keystore.key")+t.get(ofListener(listener, "ssl.keystore.location")) == "" {
+		if t.mounted(keyStore) == "" {
+			return fmt.Errorf("the listener %s speaks TLS, but %s is missing", listener, path.Join(path.Dir(bitnamiFile), keyStore))
+		}
+		if err := t.setKeyStore(kind, t.mounted(keyStore)); err != nil {
+			return err
+		}
+	}
+	t.setMissing("ssl.truststore.location", trustStore, trustVariable)
+	t.setMissing("ssl.keystore.type", kind, typeVariable)
+	t.setMissing("ssl.truststore.type", kind, typeVariable)
+	t.setMissing("ssl.key.password", password, passwordVariable)
+	if kind == "JKS" {
+		t.setMissing("ssl.keystore.password", password, passwordVariable)
+		t.setMissing("ssl.truststore.password", password, passwordVariable)
+	}
+	return nil
+}
+
+// setKeyStore names a JKS file. With PEM the key and the chain are two files, which Kafka takes only as text.
+func (t *translation) setKeyStore(kind, file string) error {
+	if kind == "JKS" {
+		t.set("ssl.keystore.location", file, file)
+		return nil
+	}
+	for _, part := range [][2]string{{"ssl.keystore.certificate.chain", file}, {"ssl.keystore.key", strings.TrimSuffix(file, "pem") + "key"}} {
+		text, err := t.text(part[1])
+		if err != nil {
+			return err
+		}
+		t.set(part[0], text, part[1])
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+package variables
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	votersKey    = "controller.quorum.voters"
+	bootstrapKey = "controller.quorum.bootstrap.servers"
+
+	// singleNode says that a broker without KRaft settings is the only one of its cluster.
+	singleNode = "MILLRACE_SINGLE_NODE"
+)
+
+func (t *translation) nodeID() string { return cmp.Or(t.get("node.id"), t.get("broker.id")) }
+
+// ownVoter returns the address of this node in controller.quorum.voters, or "".
+func (t *translation) ownVoter() string {
+	for _, voter := range t.list(votersKey) {
+		if id, address, _ := strings.Cut(voter, "@"); id == t.nodeID() {
+			return address
+		}
+	}
+	return ""
+}
+
+// singleNode makes a broker that has no roles its own controller. Such a broker names a ZooKeeper, or has no settings at all.
+func (t *translation) singleNode() error {
+	zooKeeper := t.get("zookeeper.connect") != ""
+	if t.get("process.roles") != "" || !zooKeeper && t.get(votersKey)+t.get(bootstrapKey) != "" {
+		return nil
+	}
+	if zooKeeper && t.get("authorizer.class.name") != "" {
+		return fmt.Errorf("%s is set, but the access rules are in ZooKeeper, which Millrace does not read: use KRaft's variables "+
+			"with org.apache.kafka.metadata.authorizer.StandardAuthorizer, and add the rules again", t.Name("authorizer.class.name"))
+	}
+	if err := t.refuseSeveralBrokers(); err != nil {
+		return err
+	}
+	if t.get("broker.id") == "-1" { // ZooKeeper was to choose
+		delete(t.Values, "broker.id")
+	}
+	t.setDefault("node.id", cmp.Or(t.nodeID(), "1"))
+	t.setDefault("process.roles", "broker,controller")
+	name := t.controllerListener()
+	t.setDefault("controller.listener.names", name)
+	if !t.hasListener("listeners", name) {
+		t.add("listeners", name+"://127.0.0.1:0")
+	}
+	t.set(votersKey, t.nodeID()+"@127.0.0.1:0", "") // the only voter never connects to itself
+	if zooKeeper {
+		t.warn("%s is not contacted: this node keeps the metadata itself, and tools that read ZooKeeper find nothing there",
+			t.Name("zookeeper.connect"))
+		delete(t.Values, "zookeeper.connect")
+	}
+	return nil
+}
+
+// refuseSeveralBrokers looks for signs of other brokers. Without ZooKeeper each of them would silently become a cluster of its own.
+func (t *translation) refuseSeveralBrokers() error {
+	if text := t.take(singleNode); text != "" {
+		alone, err := config.ParseBool(text)
+		if err != nil {
+			return fmt.Errorf("%s is %q; it is true or false", singleNode, text)
+		}
+		if alone {
+			return nil
+		}
+	}
+	prefix := brokerPrefix
+	if t.bitnami {
+		prefix = bitnamiPrefix
+	}
+	for _, key := range []string{
+		"broker.id", "node.id", "default.replication.factor", "offsets.topic.replication.factor", "transaction.state.log.replication.factor",
+	} {
+		if n, _ := strconv.Atoi(t.get(key)); n > 1 {
+			return fmt.Errorf("%s is %d, which suggests several brokers. Millrace does not use ZooKeeper, so each would become a cluster "+
+				"of its own.\nIf this is the only broker, set %s=true.\nOtherwise give every broker %[4]sPROCESS_ROLES=broker,controller, "+
+				"%[4]sCONTROLLER_LISTENER_NAMES=CONTROLLER, %[4]sCONTROLLER_QUORUM_VOTERS=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093 "+
+				"and %[4]sLISTENERS with CONTROLLER://:9093", t.Name(key), n, singleNode, prefix)
+		}
+	}
+	return nil
+}
+
+// foundTogether lets several voters begin a cluster on empty directories. Formatting each for controller.quorum.voters would let a
+// node that has lost its disk vote without its log; controllers that find each other by their addresses notice that case.
+func (t *translation) foundTogether() {
+	voters, own := t.list(votersKey), t.ownVoter()
+	if len(voters) < 2 || own == "" || t.hasMetadata() {
+		return
+	}
+	var addresses []string
+	for _, voter := range voters {
+		_, address, _ := strings.Cut(voter, "@")
+		addresses = append(addresses, address)
+	}
+	t.set(bootstrapKey, strings.Join(addresses, ","), t.Origins[votersKey])
+	delete(t.Values, votersKey)
+
+	const advertised = "advertised.listeners"
+	if len(t.listeners(advertised)) == 0 { // a listener that the list leaves out would be hidden
+		t.Values[advertised] = ""
+		for _, l := range t.listeners("listeners") {
+			if l.name != t.controllerListener() {
+				t.add(advertised, l.name+"://:"+l.port)
+			}
+		}
+	}
+	if !t.hasListener(advertised, t.controllerListener()) {
+		t.add(advertised, t.controllerListener()+"://"+own)
+	}
+	t.choose("this controller has no metadata yet; a new cluster begins when all %d of %s have started", len(voters), t.Name(votersKey))
+}
+
+// hasMetadata reports whether the metadata log has begun. A first start that was interrupted leaves meta.properties without it.
+func (t *translation) hasMetadata() bool {
+	first, _, _ := strings.Cut(cmp.Or(t.get("log.dirs"), t.get("log.dir")), ",")
+	dir := cmp.Or(t.get("metadata.log.dir"), strings.TrimSpace(first))
+	files, _ := fs.ReadDir(t.Files, t.inFiles(path.Join(dir, kafka.MetadataTopic+"-0")))
+	for _, file := range files {
+		if kind := path.Ext(file.Name()); kind == ".log" || kind == ".checkpoint" {
+			return true
+		}
+	}
+	return t.exists(path.Join(dir, "bootstrap.checkpoint"))
+}

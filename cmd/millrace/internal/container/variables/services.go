@@ -1,0 +1,88 @@
+package variables
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A Service is the program that a container runs.
+type Service string
+
+const (
+	Broker    Service = "broker"
+	Registry  Service = "schema registry"
+	RESTProxy Service = "REST proxy"
+	Connect   Service = "Connect worker"
+)
+
+// A sibling is a service that has an image of its own beside Confluent's broker.
+type sibling struct {
+	Service
+	prefix    string
+	bootstrap string // the variable that names the cluster
+}
+
+var siblings = []sibling{
+	{Registry, "SCHEMA_REGISTRY_", "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"},
+	{RESTProxy, restProxyPrefix, "KAFKA_REST_BOOTSTRAP_SERVERS"},
+	{Connect, "CONNECT_", "CONNECT_BOOTSTRAP_SERVERS"},
+}
+
+const restProxyPrefix = "KAFKA_REST_"
+
+// brokerVariables are those of which every configured broker has one. Other services have KAFKA_* variables too.
+var brokerVariables = []string{
+	"KAFKA_PROCESS_ROLES", "KAFKA_ZOOKEEPER_CONNECT", "KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS", "KAFKA_NODE_ID", "KAFKA_BROKER_ID",
+}
+
+func (s Service) prefix() string {
+	if i := slices.IndexFunc(siblings, func(other sibling) bool { return other.Service == s }); i >= 0 {
+		return siblings[i].prefix
+	}
+	return brokerPrefix
+}
+
+// chooseService selects the broker, unless only the variables of a sibling are set.
+func (t *translation) chooseService() error {
+	t.Service = Broker
+	if t.bitnami || t.exists(apacheFile) || slices.ContainsFunc(brokerVariables, func(name string) bool { return t.left[name] != "" }) {
+		return nil
+	}
+	var complete []sibling
+	var lacking error
+	for _, s := range siblings {
+		names := slices.DeleteFunc(t.names(s.prefix), ofKubernetes)
+		if t.left[s.bootstrap] != "" {
+			complete = append(complete, s)
+		} else if len(names) > 0 {
+			lacking = fmt.Errorf("%s selects the %s, which needs %s: the brokers, as HOST:PORT", names[0], s.Service, s.bootstrap)
+		}
+	}
+	switch len(complete) {
+	case 0:
+		return lacking
+	case 1:
+		t.Service = complete[0].Service
+		return nil
+	}
+	return fmt.Errorf("%s and %s are both set, but a container runs one service", complete[0].bootstrap, complete[1].bootstrap)
+}
+
+func (t *translation) readService() error {
+	options := t.left["KAFKA_OPTS"]
+	jaasFile := strings.Contains(options, "-Djava.security.auth.login.config")
+	if jaasFile && !strings.Contains(options, "-javaagent") {
+		t.take("KAFKA_OPTS") // the node and the clients read it themselves
+	}
+	if t.Service == Broker {
+		return t.readBroker(jaasFile)
+	}
+	var java []string
+	if t.Service == Connect {
+		java = []string{"CONNECT_PLUGIN_PATH", "CONNECT_PRODUCER_INTERCEPTOR_CLASSES", "CONNECT_CONSUMER_INTERCEPTOR_CLASSES"}
+		t.warn("this worker runs only the connectors that are built into Millrace; keep the worker's old image for connectors in Java")
+	}
+	t.readPrefix(t.Service.prefix(), java...)
+	return nil
+}

@@ -1,0 +1,233 @@
+package variables
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/jaas"
+)
+
+type files = map[string]string
+
+// translate takes variables with blanks between them. Directories below /bitnami are writable only with WRITABLE=yes.
+func translate(env string, tree files) (*Settings, error) {
+	root := make(fstest.MapFS)
+	for name, text := range tree {
+		root[name[1:]] = &fstest.MapFile{Data: []byte(text)}
+	}
+	writable := func(dir string) bool {
+		return !strings.HasPrefix(dir, "/bitnami") || strings.Contains(env, "WRITABLE=yes")
+	}
+	return Translate(Container{Env: strings.Fields(env), Files: root, Dir: "/home/appuser", Writable: writable})
+}
+
+func mounts(points ...string) files {
+	table := "20 1 0:5 / / rw - overlay overlay rw\n"
+	for _, point := range points {
+		table += "21 20 8:1 /volume " + point + " rw - ext4 /dev/sda1 rw\n"
+	}
+	return files{"/proc/self/mountinfo": table}
+}
+
+const (
+	zooKeeper = "KAFKA_ZOOKEEPER_CONNECT=zk:2181 "
+	kraft     = "KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=2 KAFKA_CONTROLLER_LISTENER_NAMES=RAFT "
+	three     = kraft + "KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:7001,2@b:7002,3@c:7003 KAFKA_LISTENERS=IN://:7000,RAFT://:7002 "
+	sasl      = "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:7000 "
+	tls       = "KAFKA_CFG_LISTENERS=WEB://:7000 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=WEB:SSL "
+	ada       = "KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=pw "
+	certs     = "/opt/bitnami/kafka/config/certs/"
+)
+
+// A translated case wants key=value, or !key for a key that is not set. What the translation says must contain says.
+var translated = []struct {
+	name, env  string
+	files      files
+	want, says string
+}{
+	{name: "no variables", want: `node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:0
+		advertised.listeners=PLAINTEXT://localhost:9092 log.dirs=/var/lib/kafka/data`, says: "is not on a volume"},
+	{name: "underscores", env: "KAFKA_A_B__C___D=1 KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM= KAFKA_X=a=b",
+		want: "a.b_c-d=1 ssl.endpoint.identification.algorithm= x=a=b"},
+	{name: "no settings", env: "KAFKA_HEAP_OPTS=-Xmx1g KAFKA_JMX_PORT=1 KAFKA_SERVICE_HOST=h CONFLUENT_X=1 SUDO_COMMAND=sh",
+		want: "!heap.opts !jmx.port !service.host", says: "ignored: [CONFLUENT_X KAFKA_HEAP_OPTS KAFKA_JMX_PORT]"},
+	{name: "a JAAS file", env: "KAFKA_OPTS=-Djava.security.auth.login.config=/j", want: "!opts", says: "ignored: []"},
+	{name: "the log level", env: "KAFKA_LOG4J_ROOT_LOGLEVEL=WARN KAFKA_LOG4J_LOGGERS=x", says: "ignored: [KAFKA_LOG4J_LOGGERS] level: warn"},
+	{name: "the cluster", env: "CLUSTER_ID=abc", want: "!cluster.id", says: "cluster: abc"},
+	{name: "Bitnami's cluster", env: "KAFKA_KRAFT_CLUSTER_ID=abc", want: "!kraft.cluster.id", says: "cluster: abc"},
+	{name: "the advertised ports are bound", env: zooKeeper + "KAFKA_ADVERTISED_LISTENERS=IN://k:7000,OUT://[::1]:7001",
+		want: "listeners=IN://0.0.0.0:7000,OUT://0.0.0.0:7001,CONTROLLER://127.0.0.1:0"},
+	{name: "the voter's port is bound", env: kraft + "KAFKA_CONTROLLER_QUORUM_VOTERS=2@k:7002 KAFKA_ADVERTISED_LISTENERS=IN://k:7000",
+		want: "listeners=IN://0.0.0.0:7000,RAFT://0.0.0.0:7002 controller.quorum.voters=2@k:7002"},
+	{name: "Apache's file", env: "KAFKA_NUM_PARTITIONS=5", files: files{apacheFile: "num.partitions=2\nlog.dirs=/d\n"},
+		want: "num.partitions=5 log.dirs=/d"},
+	{name: "secrets", env: "KAFKA_SSL_KEYSTORE_FILENAME=k.jks KAFKA_SSL_KEY_CREDENTIALS=pw",
+		files: files{secretsDir + "/k.jks": "", secretsDir + "/pw": "s3\n"},
+		want:  "ssl.keystore.location=/etc/kafka/secrets/k.jks ssl.key.password=s3 !ssl.keystore.filename !ssl.key.credentials"},
+
+	{name: "ZooKeeper", env: zooKeeper + "KAFKA_BROKER_ID=0", says: "KAFKA_ZOOKEEPER_CONNECT is not contacted",
+		want: "node.id=0 process.roles=broker,controller controller.quorum.voters=0@127.0.0.1:0 !zookeeper.connect !advertised.listeners"},
+	{name: "ZooKeeper chooses the id", env: zooKeeper + "KAFKA_BROKER_ID=-1", want: "node.id=1 !broker.id"},
+	{name: "ZooKeeper and a controller's listener", env: zooKeeper + "KAFKA_LISTENERS=IN://:7000,CONTROLLER://:7001",
+		want: "listeners=IN://:7000,CONTROLLER://:7001 controller.listener.names=CONTROLLER"},
+	{name: "a single broker says so", env: zooKeeper + "KAFKA_BROKER_ID=7 MILLRACE_SINGLE_NODE=true", want: "node.id=7", says: "ignored: []"},
+
+	{name: "voters begin together", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000", says: "all 3 of KAFKA_CONTROLLER_QUORUM_VOTERS",
+		want: "!controller.quorum.voters controller.quorum.bootstrap.servers=a:7001,b:7002,c:7003 advertised.listeners=IN://b:7000,RAFT://b:7002"},
+	{name: "voters hide no listener", env: three, want: "advertised.listeners=IN://:7000,RAFT://b:7002"},
+	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""}, want: "!controller.quorum.voters"},
+	{name: "voters with metadata", env: three + "KAFKA_LOG_DIRS=d,e", files: files{"/home/appuser/d/__cluster_metadata-0/0.log": ""},
+		want: "controller.quorum.voters=1@a:7001,2@b:7002,3@c:7003 !controller.quorum.bootstrap.servers !advertised.listeners"},
+	{name: "a broker beside the voters", env: three + "KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4", want: "!controller.quorum.bootstrap.servers"},
+
+	{name: "data", files: files{"/tmp/kafka-logs/meta.properties": ""}, want: "log.dirs=/tmp/kafka-logs", says: "has data"},
+	{name: "log.dir", env: "KAFKA_LOG_DIR=/d", want: "!log.dirs"},
+	{name: "a volume above", env: "WRITABLE=yes", files: mounts("/bitnami"), want: "log.dirs=/bitnami/kafka/data"},
+	{name: "a volume in /tmp", files: mounts("/tmp", "/tmp/kraft-combined-logs"), want: "log.dirs=/tmp/kraft-combined-logs"},
+	{name: "a volume of another user", files: mounts("/bitnami"), want: "log.dirs=/var/lib/kafka/data", says: "cannot write"},
+
+	{name: "Bitnami's names", env: "KAFKA_CFG_LISTENER_NAME_SASL_SSL_X__Y=1 KAFKA_MAX_MESSAGE_BYTES=9",
+		want: "listener.name.sasl_ssl.x..y=1 message.max.bytes=9 offsets.topic.replication.factor=1 !advertised.listeners"},
+	{name: "Bitnami's aliases win", env: "KAFKA_CFG_NUM_PARTITIONS=2 KAFKA_NUM_PARTITIONS=3", want: "num.partitions=3", says: "differ"},
+	{name: "Bitnami binds 9092", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://h:7000",
+		want: "listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:0"},
+	{name: "Bitnami's voters", env: "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@k:7001",
+		want: "node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:7001"},
+	{name: "Bitnami's file", env: "KAFKA_CFG_NUM_PARTITIONS=5", files: files{bitnamiFile: "num.partitions=2"},
+		want: "num.partitions=2", says: "ignored: [KAFKA_CFG_NUM_PARTITIONS]"},
+	{name: "JKS", env: tls + "KAFKA_CERTIFICATE_PASSWORD_FILE=/pw KAFKA_TLS_WEB_CLIENT_AUTH=none",
+		files: files{certs + "kafka.keystore.jks": "", certs + "kafka.truststore.jks": "", "/pw": "s3\n"}, says: "ignored: []",
+		want: "ssl.keystore.location=" + certs + "kafka.keystore.jks ssl.truststore.location=" + certs + `kafka.truststore.jks
+		ssl.keystore.password=s3 ssl.truststore.password=s3 ssl.client.auth=required listener.name.web.ssl.client.auth=none`},
+	{name: "PEM", env: tls + "KAFKA_TLS_TYPE=PEM KAFKA_TLS_TRUSTSTORE_FILE=/ca KAFKA_CFG_SSL_CLIENT_AUTH=requested",
+		files: files{certs + "kafka.keystore.pem": "chain", certs + "kafka.keystore.key": "key"},
+		want: `ssl.keystore.type=PEM ssl.keystore.key=key ssl.keystore.certificate.chain=chain ssl.truststore.location=/ca
+		ssl.client.auth=requested !ssl.keystore.password`},
+	{name: "SCRAM", env: sasl + ada, want: "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+		says: "users: [{SCRAM-SHA-256 ada pw} {SCRAM-SHA-512 ada pw}]"},
+	{name: "SCRAM with metadata", env: sasl + ada, files: files{dataDirs[0] + "/bootstrap.checkpoint": ""}, says: "users: []"},
+	{name: "SCRAM with three voters", env: three + ada + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=IN:SASL_PLAINTEXT", says: "PLAIN only"},
+	{name: "Bitnami's JAAS file", env: sasl, files: files{"/bitnami/kafka/config/kafka_jaas.conf": ""},
+		want: "!listener.name.sasl_plaintext.plain.sasl.jaas.config", says: "JAAS: /bitnami/kafka/config/kafka_jaas.conf"},
+
+	{name: "a registry", env: "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1 KAFKA_BROKERS=k:1",
+		want: "kafkastore.bootstrap.servers=k:1 !node.id", says: "ignored: [KAFKA_BROKERS] level: info service: schema registry"},
+	{name: "a proxy", env: "KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_LOG4J_ROOT_LOGLEVEL=error",
+		want: "bootstrap.servers=k:1", says: "level: error service: REST proxy"},
+	{name: "a worker", env: "CONNECT_BOOTSTRAP_SERVERS=k:1 CONNECT_PLUGIN_PATH=/p SCHEMA_REGISTRY_URL=u",
+		want: "bootstrap.servers=k:1 !plugin.path", says: "ignored: [CONNECT_PLUGIN_PATH SCHEMA_REGISTRY_URL] level: info service: Connect"},
+	{name: "a broker with a proxy's variables", env: zooKeeper + "KAFKA_REST_BOOTSTRAP_SERVERS=k:1",
+		want: "!rest.bootstrap.servers", says: "ignored: [KAFKA_REST_BOOTSTRAP_SERVERS] level: info service: broker"},
+}
+
+func TestTranslate(t *testing.T) {
+	for _, c := range translated {
+		t.Run(c.name, func(t *testing.T) {
+			s, err := translate(c.env, c.files)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for want := range strings.FieldsSeq(c.want) {
+				key, value, wanted := strings.Cut(strings.TrimPrefix(want, "!"), "=")
+				if got, set := s.Values[key]; set != wanted || got != value {
+					t.Errorf("want %s; got %q, set: %v", want, got, set)
+				}
+			}
+			said := fmt.Sprintf("%s %s ignored: %s level: %s service: %s cluster: %s JAAS: %s users: %s",
+				s.Choices, s.Warnings, s.Ignored, s.LogLevel, s.Service, s.ClusterID, s.JAASFile, s.Credentials)
+			if !strings.Contains(said, c.says) {
+				t.Errorf("%q is missing in: %s", c.says, said)
+			}
+		})
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	for _, c := range []struct {
+		env   string
+		files files
+		want  string
+	}{
+		{zooKeeper + "KAFKA_BROKER_ID=2", nil, "KAFKA_BROKER_ID is 2, which suggests several brokers"},
+		{"KAFKA_CFG_ZOOKEEPER_CONNECT=z KAFKA_CFG_DEFAULT_REPLICATION_FACTOR=3", nil, "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@"},
+		{zooKeeper + "MILLRACE_SINGLE_NODE=maybe", nil, "it is true or false"},
+		{zooKeeper + "KAFKA_AUTHORIZER_CLASS_NAME=x", nil, "KAFKA_AUTHORIZER_CLASS_NAME is set, but the access rules are in ZooKeeper"},
+		{"KAFKA_NODE_ID_COMMAND=hostname", nil, "KAFKA_NODE_ID_COMMAND is not run"},
+		{"", files{initScripts + "/users.sh": ""}, "/docker-entrypoint-initdb.d/users.sh is not run"},
+		{"", files{dataDirs[0] + "/meta.properties": "", dataDirs[2] + "/meta.properties": ""}, "set KAFKA_LOG_DIRS"},
+		{"KAFKA_SSL_KEY_CREDENTIALS=pw", nil, "KAFKA_SSL_KEY_CREDENTIALS: open /etc/kafka/secrets/pw"},
+		{ada, nil, "KAFKA_CLIENT_USERS is set, but no listener asks for a login"},
+		{sasl, nil, "KAFKA_CLIENT_PASSWORDS is not set; there is no default password"},
+		{sasl + "KAFKA_CLIENT_USERS=a,b KAFKA_CLIENT_PASSWORDS=x", nil, "has 2 entries"},
+		{sasl + ada + "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SASL_PLAINTEXT", nil, "KAFKA_INTER_BROKER_PASSWORD is not set"},
+		{three + ada + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=IN:SASL_PLAINTEXT KAFKA_CFG_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+			nil, "only a single controller"},
+		{"KAFKA_TLS_TYPE=JKS", nil, "no listener speaks TLS"},
+		{tls, nil, "/bitnami/kafka/config/certs/kafka.keystore.jks is missing"},
+		{tls + "KAFKA_TLS_TYPE=P12", nil, "it is JKS or PEM"},
+		{tls + "KAFKA_TLS_WWW_CLIENT_AUTH=required", files{certs + "kafka.keystore.jks": ""}, "KAFKA_TLS_WWW_CLIENT_AUTH is not supported"},
+		{"SCHEMA_REGISTRY_KAFKASTORE_CONNECTION_URL=zk:2181", nil, "needs SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"},
+		{"KAFKA_REST_BOOTSTRAP_SERVERS=k:1 CONNECT_BOOTSTRAP_SERVERS=k:1", nil, "a container runs one service"},
+	} {
+		if _, err := translate(c.env, c.files); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", c.env, err, c.want)
+		}
+	}
+}
+
+func TestEachListenerHasOnlyItsUsers(t *testing.T) {
+	s, err := translate(three+`KAFKA_CLIENT_USERS=ada;bob KAFKA_CLIENT_PASSWORDS=a"\,b KAFKA_LISTENERS=OUT://:1,IN://:2,RAFT://:3
+		KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=OUT:SASL_PLAINTEXT,IN:SASL_PLAINTEXT,RAFT:SASL_PLAINTEXT
+		KAFKA_CFG_INTER_BROKER_LISTENER_NAME=IN KAFKA_INTER_BROKER_USER=broker KAFKA_INTER_BROKER_PASSWORD=i
+		KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN KAFKA_CONTROLLER_PASSWORD=c`, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for listener, want := range map[string]map[string]string{
+		"OUT":  {"user_ada": `a"\`, "user_bob": "b"},
+		"IN":   {"user_ada": `a"\`, "user_bob": "b", "user_broker": "i", "username": "broker", "password": "i"},
+		"RAFT": {"user_controller_user": "c", "username": "controller_user", "password": "c"},
+	} {
+		if m, err := jaas.Parse(s.Values[moduleKey(listener, "PLAIN")]); err != nil || !maps.Equal(m.Options, want) {
+			t.Errorf("%s has %v (%v), want %v", listener, m.Options, err, want)
+		}
+	}
+	if got := s.Values[ofListener("RAFT", mechanismsKey)]; got != "PLAIN" {
+		t.Errorf("the controllers' listener has the mechanisms %q", got)
+	}
+}
+
+func TestAnErrorNamesTheVariables(t *testing.T) {
+	s, _ := translate("KAFKA_NUM_PARTITIONS=x", files{apacheFile: "log.dirs=/d"})
+	got := s.Explain(errors.New(`"num.partitions": wrong, and so are log.dirs and node.id.`)).Error()
+	if want := "(num.partitions comes from KAFKA_NUM_PARTITIONS, log.dirs comes from " + apacheFile + ")"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %s", got)
+	}
+}
+
+// FuzzTranslate holds that every variable of a broker acts or is named, and that the properties can be read back.
+func FuzzTranslate(f *testing.F) {
+	for _, c := range translated {
+		f.Add(c.env, "num.partitions=2")
+	}
+	f.Fuzz(func(t *testing.T, env, file string) {
+		s, err := translate(env+" KAFKA_CANARY=1", files{apacheFile: file, "/proc/self/mountinfo": file})
+		if err != nil {
+			return
+		}
+		if s.Values["canary"] == "" && !slices.Contains(s.Ignored, "KAFKA_CANARY") && s.Origins["canary"] == "" {
+			t.Errorf("a variable passes in silence: %+v", s)
+		}
+		var text strings.Builder
+		s.Properties().WriteTo(&text)
+		if _, err := config.ParseProperties(strings.NewReader(text.String())); err != nil {
+			t.Error(err)
+		}
+	})
+}
