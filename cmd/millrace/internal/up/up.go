@@ -57,6 +57,7 @@ A node with settings of its own is started with "millrace server FILE.properties
 		Args: command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return up(cmd, o) },
 	}
+	cmd.PreRun = warnOfKafkaVariables
 	cmd.AddCommand(nodeCommand(false), nodeCommand(true))
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 1, "how many nodes to start: 1, 3 or 5; their ports count up from --listen and --http")
