@@ -18,6 +18,8 @@ type entry struct {
 	mode  fs.FileMode // 0o644 if zero; may have fs.ModeDir, fs.ModeSymlink and fs.ModeSticky
 	data  []byte      // the content, or the target of a link
 	owner int         // the id of both user and group
+
+	rootGroup bool // the group is 0, whoever the owner is
 }
 
 // under returns the entries, moved into a directory.
@@ -83,6 +85,9 @@ func (e entry) permissions() fs.FileMode {
 
 func (e entry) header(modified time.Time) *tar.Header {
 	h := &tar.Header{Name: e.name, Mode: int64(e.permissions()), Uid: e.owner, Gid: e.owner, ModTime: modified}
+	if e.rootGroup {
+		h.Gid = 0
+	}
 	if e.mode&fs.ModeSticky != 0 {
 		h.Mode |= 0o1000
 	}

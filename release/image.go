@@ -24,56 +24,96 @@ import (
 // imageUser is the id of the user and the group, as in deploy/kubernetes.
 const imageUser = 10001
 
-// writeImage writes an OCI image layout as a tar file. It holds one index, with an image for each architecture.
+// A taggedImage is an index, with an image for each architecture.
+type taggedImage struct {
+	suffix string // of its name, after "millrace" or the name that --push gives
+	tag    string
+	index  v1.ImageIndex
+}
+
+// writeImage writes the image that has only the program.
 func writeImage(ctx context.Context, r *release) error {
-	r.image = mutate.Annotations(empty.Index, r.imageLabels()).(v1.ImageIndex)
-	err := r.forEachBinary(ctx, func(b *binary) error {
-		image, err := r.imageOf(ctx, b)
-		if err == nil {
-			descriptor := v1.Descriptor{Platform: &v1.Platform{OS: b.os, Architecture: b.arch}}
-			r.image = mutate.AppendManifests(r.image, mutate.IndexAddendum{Add: image, Descriptor: descriptor})
-		}
-		return err
+	index, err := r.imageIndex(ctx, r.imageConfig(), func(b *binary) ([]v1.Layer, error) {
+		layer, err := r.programLayer(ctx, b, imageFiles(b))
+		return []v1.Layer{layer}, err
 	})
 	if err != nil {
 		return err
 	}
-	// The archive has the tag but no name, because the name depends on the registry.
-	tag := v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": r.version}}
-	dir := filepath.Join(r.work, "image")
-	if _, err := layout.Write(dir, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: r.image, Descriptor: tag})); err != nil {
+	return r.writeImages(taggedImage{"", r.version, index})
+}
+
+// writeImages writes the tags of one name as an OCI image layout in a tar file.
+func (r *release) writeImages(images ...taggedImage) error {
+	var all v1.ImageIndex = empty.Index
+	for _, image := range images {
+		// The archive has the tag but no name, because the name depends on the registry.
+		tag := v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": image.tag}}
+		all = mutate.AppendManifests(all, mutate.IndexAddendum{Add: image.index, Descriptor: tag})
+	}
+	name := "millrace" + images[0].suffix + "-" + r.version
+	dir := filepath.Join(r.work, name)
+	if _, err := layout.Write(dir, all); err != nil {
 		return err
 	}
 	entries, err := readFiles(os.DirFS(dir))
 	if err != nil {
 		return err
 	}
-	return r.write("millrace-"+r.version+".oci.tar", func(w io.Writer) error { return writeTar(w, r.time, withDirectories(entries)) })
+	r.images = append(r.images, images...)
+	return r.write(name+".oci.tar", func(w io.Writer) error { return writeTar(w, r.time, withDirectories(entries)) })
 }
 
-func (r *release) imageOf(ctx context.Context, b *binary) (v1.Image, error) {
-	licenses, err := r.licenses(ctx, b)
-	if err != nil {
-		return nil, err
-	}
-	var packed bytes.Buffer
-	if err := writeTarGz(&packed, r.time, withDirectories(slices.Concat(imageFiles(b), under("usr", licenses)))); err != nil {
-		return nil, err
-	}
-	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed.Bytes())), nil }
-	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
-	if err != nil {
-		return nil, err
-	}
+func (r *release) imageIndex(ctx context.Context, c v1.Config, layersOf func(*binary) ([]v1.Layer, error)) (v1.ImageIndex, error) {
+	index := mutate.Annotations(empty.Index, c.Labels).(v1.ImageIndex)
+	err := r.forEachBinary(ctx, func(b *binary) error {
+		layers, err := layersOf(b)
+		if err != nil {
+			return err
+		}
+		image, err := r.imageOf(b.platform, c, layers)
+		if err == nil {
+			descriptor := v1.Descriptor{Platform: &v1.Platform{OS: b.os, Architecture: b.arch}}
+			index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: descriptor})
+		}
+		return err
+	})
+	return index, err
+}
+
+func (r *release) imageOf(p platform, c v1.Config, layers []v1.Layer) (v1.Image, error) {
 	created := v1.Time{Time: r.time}
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	image, err = mutate.ConfigFile(image, &v1.ConfigFile{
-		OS: b.os, Architecture: b.arch, Created: created, Config: r.imageConfig(), RootFS: v1.RootFS{Type: "layers"},
+	image, err := mutate.ConfigFile(image, &v1.ConfigFile{
+		OS: p.os, Architecture: p.arch, Created: created, Config: c, RootFS: v1.RootFS{Type: "layers"},
 	})
 	if err != nil {
 		return nil, err
 	}
-	return mutate.Append(image, mutate.Addendum{Layer: layer, History: v1.History{Created: created, CreatedBy: "millrace " + r.version}})
+	var added []mutate.Addendum
+	for _, layer := range layers {
+		added = append(added, mutate.Addendum{Layer: layer, History: v1.History{Created: created, CreatedBy: "millrace " + r.version}})
+	}
+	return mutate.Append(image, added...)
+}
+
+// programLayer adds to the files of the program its licenses and the public authorities.
+func (r *release) programLayer(ctx context.Context, b *binary, files []entry) (v1.Layer, error) {
+	licenses, err := r.licenses(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	authorities := []entry{{name: "etc/ssl/certs/ca-certificates.crt", data: publicAuthorities()}}
+	return r.layer(slices.Concat(files, authorities, under("usr", licenses)))
+}
+
+func (r *release) layer(files []entry) (v1.Layer, error) {
+	var packed bytes.Buffer
+	if err := writeTarGz(&packed, r.time, withDirectories(files)); err != nil {
+		return nil, err
+	}
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed.Bytes())), nil }
+	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
 }
 
 func imageFiles(b *binary) []entry {
@@ -84,7 +124,6 @@ func imageFiles(b *binary) []entry {
 		{name: "tmp", mode: fs.ModeDir | fs.ModeSticky | 0o777},
 		{name: "etc/passwd", data: fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nmillrace:x:%d:%[1]d::/data:/sbin/nologin\n", imageUser)},
 		{name: "etc/group", data: fmt.Appendf(nil, "root:x:0:\nmillrace:x:%d:\n", imageUser)},
-		{name: "etc/ssl/certs/ca-certificates.crt", data: publicAuthorities()},
 	}
 }
 

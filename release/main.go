@@ -1,4 +1,4 @@
-// Command release builds the files of a release from one commit: tarballs, packages, an image, a chart and an SBOM.
+// Command release builds the files of a release from one commit: tarballs, packages, two images, a chart and an SBOM.
 //
 //	go run -C release . --version 1.4.0
 //
@@ -32,6 +32,7 @@ var products = []product{
 	{"deb", debFormat.write},
 	{"rpm", rpmFormat.write},
 	{"image", writeImage},
+	{kafkaImage, writeKafkaImage},
 	{"chart", writeChart},
 	{"sbom", writeSBOM},
 }
@@ -43,6 +44,8 @@ type options struct {
 	commit        string
 	out           string
 	push          string
+	debs          string
+	pins          string // of the files in debs
 	architectures []string
 	only          []string
 }
@@ -62,6 +65,10 @@ func run(ctx context.Context, args []string, progress io.Writer) error {
 	if err != nil {
 		return err
 	}
+	return build(ctx, o, progress)
+}
+
+func build(ctx context.Context, o options, progress io.Writer) error {
 	work, err := os.MkdirTemp("", "millrace-release-")
 	if err != nil {
 		return err
@@ -82,7 +89,7 @@ func run(ctx context.Context, args []string, progress io.Writer) error {
 	if err := r.writeSums(); err != nil || o.push == "" {
 		return err
 	}
-	return pushImage(ctx, r)
+	return pushImages(ctx, r)
 }
 
 // versionPattern is the part of semantic versions that Go, dpkg, rpm, Helm and the tags of images all accept.
@@ -99,7 +106,8 @@ func parse(args []string, help io.Writer) (o options, err error) {
 	f.StringVar(&o.source, "source", "..", "the `clone` of Millrace to build")
 	f.StringVar(&o.commit, "commit", "", "the `commit` to build (default: HEAD, if no tracked file is changed)")
 	f.StringVar(&o.out, "out", "../dist", "the `directory` for the files")
-	f.StringVar(&o.push, "push", "", "push the image to `REGISTRY/NAME`, with the version as its tag")
+	f.StringVar(&o.push, "push", "", "push the image to `REGISTRY/NAME`, with the version as its tag, and the second to NAME-kafka")
+	f.StringVar(&o.debs, "debs", "", "the `directory` with the files of debian.sha256, for the image millrace-kafka")
 	arch := f.String("arch", "amd64,arm64", "the `architectures`")
 	only := f.String("only", strings.Join(names, ","), "the `products` to build")
 	if err := f.Parse(args); err != nil {
@@ -116,10 +124,21 @@ func parse(args []string, help io.Writer) (o options, err error) {
 	if o.architectures, err = choose("--arch", *arch, []string{"amd64", "arm64"}); err != nil {
 		return o, err
 	}
-	if o.only, err = choose("--only", *only, names); err != nil || o.push == "" {
+	if o.only, err = choose("--only", *only, names); err != nil {
 		return o, err
 	}
-	if !slices.Contains(o.only, "image") {
+	switch second := slices.Contains(o.only, kafkaImage); {
+	case o.debs != "" && !second:
+		return o, errors.New("--debs is for the product " + kafkaImage + ", which --only leaves out")
+	case o.debs == "" && second && len(o.only) < len(names):
+		return o, errors.New("the product " + kafkaImage + " needs --debs")
+	case o.debs == "":
+		o.only = slices.DeleteFunc(o.only, func(name string) bool { return name == kafkaImage })
+	}
+	if o.pins = debianPins; o.push == "" {
+		return o, nil
+	}
+	if !slices.Contains(o.only, "image") && o.debs == "" {
 		return o, errors.New("--push needs the image, which --only leaves out")
 	}
 	_, err = o.imageTag()

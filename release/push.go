@@ -22,14 +22,23 @@ func (o options) imageTag() (name.Tag, error) {
 	return repository.Tag(o.version), nil
 }
 
-// pushImage publishes the image, with the login that `docker login` or `podman login` has stored. It never replaces another image:
+func pushImages(ctx context.Context, r *release) error {
+	for _, image := range r.images {
+		if err := pushImage(ctx, r, image); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pushImage publishes an image, with the login that `docker login` or `podman login` has stored. It never replaces another image:
 // nodes that pull a version at different times must get the same program.
-func pushImage(ctx context.Context, r *release) error {
-	tag, err := r.imageTag()
+func pushImage(ctx context.Context, r *release, image taggedImage) error {
+	tag, err := options{push: r.push + image.suffix, version: image.tag}.imageTag()
 	if err != nil {
 		return err
 	}
-	digest, err := r.image.Digest()
+	digest, err := image.index.Digest()
 	if err != nil {
 		return err
 	}
@@ -40,7 +49,7 @@ func pushImage(ctx context.Context, r *release) error {
 	case err == nil && there.Digest != digest:
 		return fmt.Errorf("%s is another image, %s; choose a new version, or delete that tag", tag, there.Digest)
 	}
-	if err := remote.WriteIndex(tag, r.image, with...); err != nil {
+	if err := remote.WriteIndex(tag, image.index, with...); err != nil {
 		return fmt.Errorf("push %s: %w", tag, err)
 	}
 	fmt.Fprintf(r.progress, "%s@%s\n", tag, digest)

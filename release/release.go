@@ -13,8 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-
-	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
 const sumsFile = "SHA256SUMS"
@@ -33,17 +31,24 @@ type release struct {
 	work     string // a temporary directory
 	progress io.Writer
 	sums     map[string][]byte // of the files written, by name
+	debian   debianFiles       // none without --debs
 
 	// Made on first use.
 	built  map[platform]*binary
 	shared []entry // the part of contents that is equal for all architectures
-	image  v1.ImageIndex
+	images []taggedImage
 }
 
 func newRelease(ctx context.Context, o options, work string, progress io.Writer) (*release, error) {
 	c, err := checkOut(ctx, o, filepath.Join(work, "source"))
 	if err != nil {
 		return nil, err
+	}
+	var debian debianFiles
+	if o.debs != "" {
+		if debian, err = readDebian(o); err != nil {
+			return nil, err
+		}
 	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return nil, err
@@ -52,7 +57,7 @@ func newRelease(ctx context.Context, o options, work string, progress io.Writer)
 	if err := os.Remove(filepath.Join(o.out, sumsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	r := &release{options: o, checkout: c, work: work, progress: progress}
+	r := &release{options: o, checkout: c, work: work, progress: progress, debian: debian}
 	r.sums, r.built = make(map[string][]byte), make(map[platform]*binary)
 	return r, nil
 }

@@ -148,8 +148,13 @@ func checkRPM(t *testing.T, dist string) {
 
 // openImage returns the index in the OCI archive of version 1.4.0.
 func openImage(t *testing.T, dist string) v1.ImageIndex {
+	return openImages(t, dist, "millrace-1.4.0.oci.tar", "1.4.0")[0]
+}
+
+// openImages returns the indexes of an OCI archive, which must have these tags.
+func openImages(t *testing.T, dist, archive string, tags ...string) (indexes []v1.ImageIndex) {
 	var entries []entry
-	for name, file := range unpack(fileIn(t, dist, "millrace-1.4.0.oci.tar")) {
+	for name, file := range unpack(fileIn(t, dist, archive)) {
 		if !file.FileInfo().IsDir() {
 			entries = append(entries, entry{name: name, data: []byte(file.data)})
 		}
@@ -159,11 +164,15 @@ func openImage(t *testing.T, dist string) v1.ImageIndex {
 		t.Fatal(err)
 	}
 	outer := must(layout.ImageIndexFromPath(dir))
-	listed := must(outer.IndexManifest()).Manifests
-	if len(listed) != 1 || listed[0].Annotations["org.opencontainers.image.ref.name"] != "1.4.0" {
-		t.Fatalf("the archive lists %+v", listed)
+	var listed []string
+	for _, m := range must(outer.IndexManifest()).Manifests {
+		listed = append(listed, m.Annotations["org.opencontainers.image.ref.name"])
+		indexes = append(indexes, must(outer.ImageIndex(m.Digest)))
 	}
-	return must(outer.ImageIndex(listed[0].Digest))
+	if !slices.Equal(listed, tags) {
+		t.Fatalf("the archive lists %v", listed)
+	}
+	return indexes
 }
 
 func checkImage(t *testing.T, dist string) {
@@ -243,6 +252,9 @@ func TestRefusals(t *testing.T) {
 		"--version=1.3.0":                        "--commit v1.3.0 builds that release",
 		"--arch=x86_64":                          "it takes amd64, arm64",
 		"--only=apk":                             `--only has "apk"`,
+		"--only=kafka-image":                     "needs --debs",
+		"--debs=. --only=deb":                    "--only leaves out",
+		"--debs=. --commit=HEAD":                 "--debs lacks a file of release/debian.sha256",
 		"--commit=none-such":                     `has no commit "none-such"`,
 		"--source=" + source + "/absent":         "is not a clone",
 		"--push=millrace":                        "it is REGISTRY/NAME",

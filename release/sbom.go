@@ -71,6 +71,9 @@ func writeSBOM(ctx context.Context, r *release) error {
 	if err != nil {
 		return err
 	}
+	for _, c := range debianComponents(r.debian) {
+		components[c.Ref] = c
+	}
 	doc.Metadata.Timestamp = r.time
 	doc.Metadata.Component.Type = "application"
 	doc.Metadata.Component.Licenses = []map[string]string{{"expression": spdxLicense}}
@@ -86,6 +89,24 @@ func writeSBOM(ctx context.Context, r *release) error {
 		out.SetIndent("", "  ")
 		return out.Encode(doc)
 	})
+}
+
+// debianComponents returns what the image millrace-kafka has beside the program.
+func debianComponents(d debianFiles) (all []bomComponent) {
+	if len(d) == 0 {
+		return nil
+	}
+	for _, p := range fromDebian {
+		purl := "pkg:deb/debian/" + p.name + "@" + strings.ReplaceAll(d.version(p), "+", "%2B") + "?arch=source"
+		c := bomComponent{Ref: purl, Type: "application", Name: p.name, Version: d.version(p), PURL: purl}
+		if p == glibc {
+			c.Type = "library"
+		}
+		c.Licenses = []map[string]string{{"expression": p.license}}
+		c.Properties = []bomProperty{{"millrace:image", "millrace-kafka"}}
+		all = append(all, c)
+	}
+	return all
 }
 
 func binaryComponent(b *binary) bomComponent {

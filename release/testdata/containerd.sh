@@ -3,19 +3,8 @@
 # This is the first process of new namespaces for processes and mounts, so nothing outlives it.
 set -eu
 archive=$1 image=$2 login=$3
-mount -t tmpfs tmpfs /run
-cat >containerd.toml <<END
-version = 2
-root = "$PWD/containerd"
-disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]
-END
-containerd --config containerd.toml >containerd.log 2>&1 &
+. "$(dirname "$0")/daemon.sh"
 
-await() {
-	for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done
-	cat ./*.log
-	"$@"
-}
 millrace() { ctr tasks exec --exec-id "$(date +%N)" node millrace "$@"; }
 start() {
 	ctr run --detach --read-only --cgroup "" --log-uri "file://$PWD/node.log" --mount "type=bind,src=$PWD/data,dst=/data,options=rbind:rw" "$1" node
@@ -27,7 +16,6 @@ stop() {
 	ctr containers delete node
 }
 
-await ctr version
 install -d -o 10001 -g 10001 data
 ctr images pull --plain-http --user "$login" "$image" >/dev/null
 start "$image"

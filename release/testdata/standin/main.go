@@ -18,6 +18,10 @@ func main() {
 		os.Stdout.WriteString(info.Main.Version)
 	case command == "completion":
 		os.Stdout.WriteString("completions for " + os.Args[2] + os.Getenv("TZ"))
+	case command == "__completeNoDesc" && hasManual:
+		os.Stdout.WriteString("connect\nconnect-distributed\ncontainer\nkafka-topics\n:4\n")
+	case command == "__completeNoDesc":
+		os.Stdout.WriteString("kafka-topics\n:4\n")
 	case command == "man" && hasManual:
 		os.Mkdir(os.Args[2], 0o777)
 		os.WriteFile(os.Args[2]+"/millrace.1", []byte(".TH MILLRACE 1\n"), 0o666)
