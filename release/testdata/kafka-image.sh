@@ -26,6 +26,31 @@ one_node() {
 	stop kafka
 }
 
+# A service of a CI job has no variables, or only its address.
+ci_service() {
+	start kafka
+	serving kafka
+	round_trip kafka localhost:9092
+	remove kafka
+	start kafka KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092 KAFKA_BROKERS=kafka:9092
+	printed kafka 'no effect here: KAFKA_BROKERS'
+	serving kafka
+	job -- kafka-topics --bootstrap-server kafka:9092 --create --topic orders >/dev/null
+	inside kafka kafka-topics --bootstrap-server localhost:9092 --list >/dev/null
+	remove kafka
+}
+
+# Three controllers begin a cluster, and a broker finds them by the same list of voters.
+separate_roles() {
+	local id all=(KAFKA_CONTROLLER_QUORUM_VOTERS=1@c1:9093,2@c2:9093,3@c3:9093 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER)
+	host c1 c2 c3
+	for id in 1 2 3; do start c$id "${all[@]}" KAFKA_PROCESS_ROLES=controller KAFKA_NODE_ID=$id KAFKA_LISTENERS=CONTROLLER://:9093; done
+	start kafka "${all[@]}" KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092
+	serving kafka
+	round_trip kafka kafka:9092
+	remove kafka c1 c2 c3
+}
+
 three_nodes() {
 	local nodes=(kafka-1 kafka-2 kafka-3) node
 	host "${nodes[@]}"
