@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -181,11 +180,6 @@ func TestShareGroupShowsWaitingRecords(t *testing.T) {
 	q.hold()
 	q.fill(100, false)
 	q.work(100, func(*kgo.Record) kgo.AckStatus { return kgo.AckAccept })
-	g := &groups.Group{Name: "g", Type: groups.Share}
-	groups.FetchOffsets(t.Context(), q.client, g)
-	if o := g.Offsets[kafka.TopicPartition{Topic: "t"}]; g.OffsetsErr != nil || o.Waiting != 1 || *o.Unfinished != 1 {
-		t.Errorf("%+v, %v", o, g.OffsetsErr)
-	}
 	if got := figure(t, q.node, `millrace_share_records_waiting{group="g",topic="t"}`); got != 1 {
 		t.Errorf("the gauge has %v", got)
 	}

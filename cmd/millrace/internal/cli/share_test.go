@@ -38,6 +38,20 @@ func TestShareGroups(t *testing.T) {
 	s.is(s.run("", "group", "delete", "jobs"), "Deleted group jobs.\n")
 }
 
+func TestShareGroupWithAWaitingRecord(t *testing.T) {
+	s := newShell(t)
+	s.cluster.CreateTopic("t", 1)
+	s.run("a\nb\nc\n", "produce", "t")
+	s.try("", "config", "set", "group", "jobs", "share.retry.backoff.ms=1h", "share.auto.offset.reset=earliest")
+	s.follow(transcript{{"kafka-console-share-consumer --bootstrap-server {b} --topic t --group jobs --max-messages 1 --release " +
+		"--command-property share.acquire.mode=record_limit --command-property max.poll.records=1", "", "a\n", ""}})
+	s.is(s.run("", "consume", "t", "--share", "jobs"), "b\nc\n")
+	out := s.run("", "group", "describe", "jobs")
+	if !strings.Contains(out, "Waiting     1 record, for a retry\n") || !regexp.MustCompile(`LAG +WAITING.*\nt +0 +0 +3 +1 +1 `).MatchString(out) {
+		t.Error(out)
+	}
+}
+
 func TestKafkaShareTools(t *testing.T) {
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
