@@ -199,7 +199,9 @@ func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
 
 // offsetsFetched notes an id that the coordinator refuses. kgo then drops the partition, so no fetch would show that id.
 func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
-	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool { return p.ErrorCode == kerr.UnknownTopicID.Code }
+	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool {
+		return p.ErrorCode == kerr.UnknownTopicID.Code
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, group := range resp.Groups {
