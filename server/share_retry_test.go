@@ -17,10 +17,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// retryQueue is the topic t with a member of the share group g.
+// retryQueue is the topic t with the share group g.
 type retryQueue struct {
 	*bench
-	member  *kgo.Client
 	fetched atomic.Int64 // bytes
 }
 
@@ -37,7 +36,6 @@ func newRetryQueue(t *testing.T) *retryQueue {
 	q.topic("t")
 	q.set("share.auto.offset.reset", "earliest")
 	q.set("share.isolation.level", "read_committed")
-	q.member = q.connect(kgo.ConsumeTopics("t"), kgo.ShareGroup("g"), kgo.WithHooks(q))
 	return q
 }
 
@@ -59,17 +57,19 @@ func (q *retryQueue) set(key, value string) {
 	})
 }
 
-// work acknowledges deliveries, and returns when the broker has stored that.
+// work has a member acknowledge deliveries, and returns when the broker has stored that.
 func (q *retryQueue) work(deliveries int, decide func(*kgo.Record) kgo.AckStatus) {
 	ctx, cancel := context.WithTimeout(q.Context(), 5*time.Minute)
 	defer cancel()
+	member := q.connect(kgo.ConsumeTopics("t"), kgo.ShareGroup("g"), kgo.WithHooks(q))
+	defer member.Close() // an idle member fetches ahead, and its locks would expire while the topic is filled
 	for deliveries > 0 && ctx.Err() == nil {
-		q.member.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+		member.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			r.Ack(decide(r))
 			deliveries--
 		})
 	}
-	if err := q.member.FlushAcks(ctx); err != nil || deliveries > 0 {
+	if err := member.FlushAcks(ctx); err != nil || deliveries > 0 {
 		testrun.TimedOut(q, "%d deliveries are missing: %v", deliveries, err)
 	}
 }

@@ -46,7 +46,8 @@ public class Member {
     }
 
     static void step(KafkaShareConsumer<String, String> consumer) throws Exception {
-        ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(500));
+        // A poll that ends together with a fetch can leave the client idle for the next one, so it is shorter than fetch.max.wait.ms.
+        ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(100));
         Map<ConsumerRecord<String, String>, AcknowledgeType> sent = new LinkedHashMap<>();
         for (ConsumerRecord<String, String> r : records) {
             System.out.println("got " + r.partition() + " " + r.offset() + " " + r.deliveryCount().get() + " " + r.value()
