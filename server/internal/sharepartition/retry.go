@@ -5,6 +5,10 @@ import "time"
 // maxSpan is the longest range from the start offset to the last acquired record. The stored count of its finished records is an int32.
 const maxSpan = 1 << 30
 
+// exactSpan is the highest limit on locks. Finished records that lie further behind the start offset are all stored alike, with the highest
+// rank. A share coordinator of an earlier release merges only equal batches, and stores nothing once a snapshot is too large.
+const exactSpan = 10_000
+
 // delays reports whether records wait after a failed delivery.
 func (o *Settings) delays() bool { return o.Backoff > 0 }
 

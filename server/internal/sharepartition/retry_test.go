@@ -2,6 +2,7 @@ package sharepartition
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -128,4 +129,15 @@ func TestTheDelayHasALimit(t *testing.T) {
 	state := &State{next: maxSpan - 3, runs: []run{{count: 1, until: 1}, {first: 1, last: maxSpan - 4, status: archived}}}
 	settings.RecordLocks = 2000
 	check(t, "room in a long range", state.room(&settings), 3)
+}
+
+// A share coordinator of an earlier release merges only equal batches, and refuses all writes once a snapshot exceeds 1 MB.
+func TestFinishedRecordsFarBehindTheStartAreStoredAlike(t *testing.T) {
+	b := &board{t: t}
+	for _, command := range []string{"group locks=20000", "backoff 1h 1h", "log 0-19999", "fetch a 20000",
+		"ack a 0-0=release 1-1=accept 10001-10004=accept,gap,accept,release"} {
+		b.run(strings.Fields(command))
+	}
+	check(t, "the write", b.run([]string{"write"}), "start offset 0, delivery complete count 4\n"+
+		"0-0 available*1\n1-1 acknowledged*1\n10001-10003 archived*25\n10004-10004 available*1\n")
 }
