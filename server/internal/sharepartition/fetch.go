@@ -259,6 +259,13 @@ func (p *partition) acquire(f *Fetch, r *FetchPartition, limits *Limits, maxByte
 			return
 		}
 		from, last, ok := p.state.NextFetch(limits.Records, &settings)
+		if !ok && p.state.runs[0].waits() && p.state.start < p.log.LogStart() { // deleted records must not hold the locks until they are due
+			p.dropDeleted(&settings, &then)
+			p.setTimer()
+			p.mu.Unlock()
+			then.run()
+			continue
+		}
 		if !ok || from <= previous {
 			p.mu.Unlock()
 			return
@@ -283,7 +290,7 @@ func (p *partition) acquire(f *Fetch, r *FetchPartition, limits *Limits, maxByte
 			}
 			p.write(&then)
 		case kafka.CodeOf(err) == kafka.OffsetOutOfRange: // because of retention or DeleteRecords
-			p.state.SetLogStart(p.log.LogStart())
+			p.dropDeleted(&settings, &then)
 		case isFenced(err):
 			p.fence(err, &then)
 			r.Err = err
@@ -301,6 +308,16 @@ func (p *partition) acquire(f *Fetch, r *FetchPartition, limits *Limits, maxByte
 			return
 		}
 		// The records may all have been archived, as those of an aborted transaction are. Then the next ones follow.
+	}
+}
+
+// dropDeleted drops the state of records before the start of the log. With a retry delay it stores that, because the stored state would
+// show them as waiting until the next acknowledgement. The lock is held.
+func (p *partition) dropDeleted(settings *Settings, then *calls) {
+	start := p.state.start
+	if p.state.SetLogStart(p.log.LogStart()); settings.delays() && p.state.start > start {
+		p.state.due = true
+		p.write(then)
 	}
 }
 

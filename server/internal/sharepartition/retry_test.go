@@ -141,3 +141,27 @@ func TestFinishedRecordsFarBehindTheStartAreStoredAlike(t *testing.T) {
 	check(t, "the write", b.run([]string{"write"}), "start offset 0, delivery complete count 4\n"+
 		"0-0 available*1\n1-1 acknowledged*1\n10001-10003 archived*25\n10004-10004 available*1\n")
 }
+
+// Waiting records that the log has deleted give up their locks, and the stored state stops showing them.
+func TestDeletedRecordsDoNotWait(t *testing.T) {
+	for _, c := range []struct {
+		records int
+		after   time.Duration
+	}{{100, 0}, {1, 2 * time.Hour}} { // all locks are taken; the record becomes due
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, 1, "share.auto.offset.reset", "earliest", metadata.ShareBackoff, "3600000", "share.partition.max.record.locks", "100")
+			defer n.close()
+			end := int64(c.records)
+			n.join("a", 1)
+			n.append(0, c.records)
+			n.fetch("a", c.records, time.Second)
+			check(t, "release", n.acknowledge("a", 0, 0, end-1, ackRelease), kafka.None)
+			n.replicas.DeleteRecords("t", 0, end, time.Minute, func(_ int64, err error) { check(t, "deletion", err, nil) })
+			time.Sleep(time.Second + c.after)
+			check(t, "a fetch of nothing", n.fetch("a", 1, time.Second), "")
+			check(t, "stored start offset", n.persister.state("g", topicT, 0).start, end)
+			n.append(0, 1)
+			check(t, "the next record", n.fetch("a", 1, time.Second), fmt.Sprintf("0: %d-%[1]d*1", end))
+		})
+	}
+}
