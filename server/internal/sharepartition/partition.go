@@ -157,6 +157,7 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 	p.mu.Unlock()
 	then.run()
 	p.wakeFetches()
+	p.m.removeIdle(p) // the last session may have ended meanwhile
 }
 
 // initialState returns the state of a group without a stored one.

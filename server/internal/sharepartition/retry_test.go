@@ -165,3 +165,21 @@ func TestDeletedRecordsDoNotWait(t *testing.T) {
 		})
 	}
 }
+
+func TestAResetActsAfterAMemberHasLeftDuringTheRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, session := failed(t, "3600000")
+		defer n.close()
+		session.Close()
+		time.Sleep(time.Minute)
+		n.persister.set(func(m *memoryPersister) { m.block = true })
+		session = n.join("a", 1)
+		n.fetch("a", 1, time.Second)
+		session.Close()
+		n.persister.unblock()
+		synctest.Wait()
+		n.persister.set(func(m *memoryPersister) { clear(m.state("g", topicT, 0).records) })
+		n.join("a", 1)
+		n.next("0: 0-0*1", 0)
+	})
+}
