@@ -137,6 +137,9 @@ func (g *Group) Lags(starts, ends map[kafka.TopicPartition]int64) []Lag {
 		}
 		if l.Behind != nil && l.Start != nil && l.End != nil {
 			l.Retained = new(min(*l.Behind, max(0, *l.End-*l.Start)))
+			if l.Waiting > 0 && *l.At < *l.Start { // finished records follow the deleted one, so the log can be longer than the lag
+				l.Retained = new(min(*l.Retained, max(0, *l.Behind-1)))
+			}
 		}
 		lags = append(lags, l)
 	}

@@ -144,3 +144,14 @@ func TestLatePolls(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+// The first unfinished record of a share group can lie before the start of a log that is longer than the lag.
+func TestFindingOfAWaitingRecordThatWasDeleted(t *testing.T) {
+	tp, pace := kafka.TopicPartition{Topic: "t"}, new(groups.Pace)
+	g := &groups.Group{Type: groups.Share, Members: []groups.Member{{Assigned: []kafka.TopicPartition{tp}}},
+		Offsets: map[kafka.TopicPartition]groups.Offset{tp: {At: new(int64(3)), Unfinished: new(int64(1)), Waiting: 1}}}
+	lags := g.Backlog(nil, map[kafka.TopicPartition]int64{tp: 50}, map[kafka.TopicPartition]int64{tp: 100})
+	if f := pace.Judge(g, lags); f.Condition != groups.LosingRecords {
+		t.Errorf("%+v", f)
+	}
+}
