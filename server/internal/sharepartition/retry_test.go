@@ -149,7 +149,8 @@ func TestDeletedRecordsDoNotWait(t *testing.T) {
 		after   time.Duration
 	}{{100, 0}, {1, 2 * time.Hour}} { // all locks are taken; the record becomes due
 		synctest.Test(t, func(t *testing.T) {
-			n := newNode(t, 1, "share.auto.offset.reset", "earliest", metadata.ShareBackoff, "3600000", "share.partition.max.record.locks", "100")
+			n := newNode(t, 1, "share.auto.offset.reset", "earliest", metadata.ShareBackoff, "3600000",
+				"share.partition.max.record.locks", "100")
 			defer n.close()
 			end := int64(c.records)
 			n.join("a", 1)
