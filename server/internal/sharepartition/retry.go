@@ -6,7 +6,7 @@ import "time"
 const maxSpan = 1 << 30
 
 // exactSpan is the highest limit on locks. Finished records that lie further behind the start offset are all stored alike, with the highest
-// rank. A share coordinator of an earlier release merges only equal batches, and stores nothing once a snapshot is too large.
+// rank. The share coordinator merges only equal batches, and stores nothing once a snapshot is too large.
 const exactSpan = 10_000
 
 // delays reports whether records wait after a failed delivery.

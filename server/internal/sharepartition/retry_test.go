@@ -131,7 +131,7 @@ func TestTheDelayHasALimit(t *testing.T) {
 	check(t, "room in a long range", state.room(&settings), 3)
 }
 
-// A share coordinator of an earlier release merges only equal batches, and refuses all writes once a snapshot exceeds 1 MB.
+// The share coordinator merges only equal batches, and refuses all writes once a snapshot exceeds 1 MB.
 func TestFinishedRecordsFarBehindTheStartAreStoredAlike(t *testing.T) {
 	b := &board{t: t}
 	for _, command := range []string{"group locks=20000", "backoff 1h 1h", "log 0-19999", "fetch a 20000",

@@ -39,13 +39,18 @@ func TestShareGroups(t *testing.T) {
 }
 
 func TestShareGroupWithAWaitingRecord(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
 	s.run("a\nb\nc\n", "produce", "t")
-	s.try("", "config", "set", "group", "jobs", "share.retry.backoff.ms=1h", "share.auto.offset.reset=earliest")
+	s.run("", "config", "set", "group", "jobs", "share.retry.backoff.ms=1h", "share.auto.offset.reset=earliest")
+	s.agree()
 	s.follow(transcript{{"kafka-console-share-consumer --bootstrap-server {b} --topic t --group jobs --max-messages 1 --release " +
 		"--command-property share.acquire.mode=record_limit --command-property max.poll.records=1", "", "a\n", ""}})
-	s.is(s.run("", "consume", "t", "--share", "jobs"), "b\nc\n")
+	code, rest, stderr := s.try("", "consume", "t", "--share", "jobs")
+	if code != 0 || rest != "b\nc\n" || !strings.Contains(stderr, "group jobs keeps 1 record for a retry") {
+		t.Errorf("code %d\n%s%s", code, rest, stderr)
+	}
 	out := s.run("", "group", "describe", "jobs")
 	if !strings.Contains(out, "Waiting     1 record, for a retry\n") || !regexp.MustCompile(`LAG +WAITING.*\nt +0 +0 +3 +1 +1 `).MatchString(out) {
 		t.Error(out)

@@ -103,12 +103,28 @@ func (s *shareReader) read(ctx context.Context) (err error) {
 			last = time.Now()
 		case s.follow:
 		case time.Since(last) >= sharePatience:
+			s.warnOfWaiting(ctx)
 			return nil
 		default:
 			if done, err := s.atEnds(ctx); done || err != nil && !s.outages.explains(err) {
 				return err
 			}
 		}
+	}
+}
+
+// warnOfWaiting says that the group is not done, although it has no records for this member now.
+func (s *shareReader) warnOfWaiting(ctx context.Context) {
+	g := &groups.Group{Name: s.group, Type: groups.Share}
+	_ = s.FetchOffsets(ctx, g) // atEnds has reported its errors
+	var waiting int64
+	for tp, o := range g.Offsets {
+		if tp.Topic == s.topic {
+			waiting += o.Waiting
+		}
+	}
+	if waiting > 0 {
+		s.warn("group %s keeps %s for a retry; --follow waits for that", s.group, command.Plural(waiting, "record"))
 	}
 }
 

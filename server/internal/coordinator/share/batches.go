@@ -61,27 +61,6 @@ func count(batches []batch, counts func(*batch) bool) (n int32) {
 	return n
 }
 
-// manyBatches is the number of batches from which on a state no longer keeps how its finished records ended.
-const manyBatches = 1000
-
-// condensed merges finished neighbours, in place, if there are many batches. Behind a record that waits for a retry, other retried records
-// and the markers of transactions would add batches without limit. A merged batch ranks at least as high as each of its parts, so a late
-// write cannot bring a record back.
-func condensed(batches []batch) []batch {
-	if len(batches) <= manyBatches {
-		return batches
-	}
-	out := batches[:1]
-	for _, b := range batches[1:] {
-		if last := &out[len(out)-1]; last.finished() && b.finished() && last.LastOffset == b.FirstOffset-1 {
-			last.LastOffset, last.DeliveryState, last.DeliveryCount = b.LastOffset, archived, max(last.DeliveryCount, b.DeliveryCount)
-		} else {
-			out = append(out, b)
-		}
-	}
-	return out
-}
-
 // rank orders two states of a record: the one after more deliveries wins, and for the same delivery the more advanced state.
 func (b *batch) rank(other *batch) int {
 	return cmp.Or(cmp.Compare(b.DeliveryCount, other.DeliveryCount), cmp.Compare(b.DeliveryState, other.DeliveryState))

@@ -43,25 +43,6 @@ func TestCombined(t *testing.T) {
 	}
 }
 
-func TestCondensed(t *testing.T) {
-	var many []batch
-	for at := int64(10); len(many) < manyBatches; at += 2 {
-		many = append(many, batch{at, at, acknowledged, 1}, batch{at + 1, at + 1, archived, 2})
-	}
-	if got := condensed(slices.Clone(many)); !slices.Equal(got, many) {
-		t.Errorf("%d batches became %d", len(many), len(got))
-	}
-	// Records that are unfinished, or have no stored state, stay apart.
-	rest := []batch{{1010, 1010, available, 1}, {1011, 1011, acknowledged, 3}, {1013, 1013, acknowledged, 1}, {1014, 1014, 3, 5}}
-	got, want := condensed(slices.Concat(many, rest)), append([]batch{{10, 1009, archived, 2}}, rest...)
-	if !slices.Equal(got, want) {
-		t.Errorf("%s, want %s", shown(got), shown(want))
-	}
-	if got = combined(append(got, batch{11, 11, available, 2}), 0); !slices.Equal(got, want) {
-		t.Errorf("after a late write: %s, want %s", shown(got), shown(want))
-	}
-}
-
 // A request may say anything.
 func TestCombinedOfTheLargestOffsets(t *testing.T) {
 	all := []batch{{math.MinInt64, math.MaxInt64, 0, 1}, {math.MinInt64, 5, 0, 2}, {math.MaxInt64, math.MaxInt64, 2, 1}, {7, 6, 0, 9}}

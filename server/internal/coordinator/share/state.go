@@ -43,7 +43,7 @@ func (t *state) merged(v *wire.ShareUpdateValue) *state {
 	}
 	next.fence = max(t.fence, v.LeaderEpoch)
 	next.complete = v.DeliveryCompleteCount
-	next.batches = condensed(combined(slices.Concat(t.batches, converted[batch](v.StateBatches)), next.start))
+	next.batches = combined(slices.Concat(t.batches, converted[batch](v.StateBatches)), next.start)
 	if v.StartOffset != unknown && v.StartOffset < t.start { // the leader has counted from its own start offset
 		next.complete = count(next.batches, (*batch).finished)
 	}
