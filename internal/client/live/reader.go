@@ -23,7 +23,8 @@ type Offsets = map[string]map[int32]kgo.Offset
 // ReaderConfig configures a reader.
 type ReaderConfig struct {
 	// Open returns a consumer, with these options after its own. It is a member of a group or a share group, reads whole topics, or gets
-	// partitions by Assign. The reader calls Open again for a member whose topic was replaced, after it has closed the last client.
+	// partitions by Assign. The reader calls Open again for a member whose topic was replaced or whose offsets were refused,
+	// after it has closed the last client.
 	Open func(more ...kgo.Opt) (*kgo.Client, error)
 	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil.
 	Adjust func(context.Context, Offsets) (Offsets, error)
@@ -65,6 +66,8 @@ type Reader struct {
 	interrupt context.CancelFunc // of the poll under way
 	reported  map[string]string  // the last error of each topic
 	lockedOut bool               // a login was refused since the last records
+	refused   []kadm.TopicID     // by the coordinator, in its last answer about offsets
+	rejoin    bool               // a dropped topic can be read now, so the next poll opens another client
 }
 
 // inlet is the state of one topic.
@@ -78,6 +81,8 @@ type inlet struct {
 	successor  *Topic          // has the name now
 	told       bool            // the owner knows of the successor, so the next poll begins it
 	renewed    bool            // it has replaced another, so all its records are new
+	dropped    bool            // kgo got no offsets for partitions of this member; it keeps them, and never reads them
+	refused    []kadm.TopicID  // of the answer that made kgo drop them
 }
 
 // NewReader opens a reader.
@@ -197,17 +202,18 @@ func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
 	}
 }
 
-// offsetsFetched notes an id that the coordinator refuses. kgo then drops the partition, so no fetch would show that id.
+// offsetsFetched notes the ids that the coordinator refuses, for adjust. kgo may have forgotten their names.
 func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
-	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool { return p.ErrorCode == kerr.UnknownTopicID.Code }
+	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool {
+		return p.ErrorCode == kerr.UnknownTopicID.Code
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.refused = nil
 	for _, group := range resp.Groups {
 		for _, t := range group.Topics {
-			if t.Topic != "" && slices.ContainsFunc(t.Partitions, refused) {
-				in := r.inlet(t.Topic)
-				in.id, in.unknown = t.TopicID, true
-				signal(r.nudge)
+			if slices.ContainsFunc(t.Partitions, refused) {
+				r.refused = append(r.refused, t.TopicID)
 			}
 		}
 	}
@@ -218,6 +224,11 @@ func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.Off
 func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error) {
 	r.mu.Lock()
 	for topic, partitions := range from {
+		if len(partitions) == 0 { // the coordinator has refused them
+			in := r.inlet(topic)
+			in.dropped, in.refused = true, r.refused
+			signal(r.nudge)
+		}
 		for p, at := range partitions {
 			if r.inlet(topic).renewed && at.EpochOffset().Offset < 0 { // whatever auto.offset.reset says
 				partitions[p] = kgo.NewOffset().AtStart()
@@ -253,7 +264,7 @@ func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r.mu.Lock()
-	if r.interrupt = cancel; len(r.notices) > 0 {
+	if r.interrupt = cancel; len(r.notices) > 0 || r.rejoin {
 		cancel()
 	}
 	r.mu.Unlock()

@@ -39,7 +39,7 @@ func (r *Reader) watch(ctx context.Context) {
 				r.compare(name, in, now)
 			}
 		}
-		if len(r.notices) > 0 && r.interrupt != nil {
+		if (len(r.notices) > 0 || r.rejoin) && r.interrupt != nil {
 			r.interrupt()
 		}
 		r.mu.Unlock()
@@ -47,15 +47,18 @@ func (r *Reader) watch(ctx context.Context) {
 }
 
 // compare notes what has become of a topic. One broker may have old metadata, so a topic counts as replaced only when its leaders have
-// refused the old id, too. The mutex is held.
+// refused the old id, too, or the group's coordinator has. The mutex is held.
 func (r *Reader) compare(name string, in *inlet, now Topic) {
 	if r.config.Share && in.id == (kadm.TopicID{}) {
 		in.id = now.ID
 	}
+	stale := len(in.refused) > 0 && !slices.Contains(in.refused, now.ID) && in.id != now.ID
 	switch same := in.id == now.ID || in.id == (kadm.TopicID{}); {
-	case !same && in.unknown:
+	case !same && in.unknown, stale:
 		in.successor = &now
 		r.notices = append(r.notices, Notice{Kind: Replaced, Topic: name})
+	case in.dropped && !r.config.Stay: // the coordinator was behind, or a right was missing
+		r.rejoin = true
 	case same && now.Partitions > in.partitions:
 		if in.partitions > 0 {
 			r.notices = append(r.notices, Notice{Kind: Grown, Topic: name, From: int64(in.partitions), To: int64(now.Partitions)})
@@ -97,7 +100,7 @@ func fromStart(offsets Offsets, topic string, partition int32) {
 	offsets[topic][partition] = kgo.NewOffset().AtStart()
 }
 
-// beginReplaced moves the reader to the new topics that its owner knows of.
+// beginReplaced moves the reader to the new topics that its owner knows of, and makes a member with a dropped topic join again.
 func (r *Reader) beginReplaced() error {
 	if r.closed {
 		return r.reopen()
@@ -126,8 +129,9 @@ func (r *Reader) beginReplaced() error {
 		r.inlets[name] = &inlet{next: map[int32]int64{}, partitions: in.successor.Partitions, whole: in.whole, renewed: true}
 		delete(r.reported, name)
 	}
+	rejoin := r.rejoin
 	r.mu.Unlock()
-	if len(names) == 0 {
+	if len(names) == 0 && !rejoin {
 		return nil
 	}
 	r.pause, r.resume = 0, time.Time{}
@@ -150,6 +154,12 @@ func (r *Reader) beginReplaced() error {
 	}
 	client.SetOffsets(stale)
 	client.CloseAllowingRebalance()
+	r.mu.Lock()
+	r.rejoin = false
+	for _, in := range r.inlets {
+		in.dropped, in.refused = false, nil
+	}
+	r.mu.Unlock()
 	return r.reopen()
 }
 

@@ -1,0 +1,70 @@
+package live_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/live"
+)
+
+func TestAMemberGetsAReplacedTopicThatItHasNeverRead(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		member := []kgo.Opt{kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())}
+		owner := b.Client(member...)
+		time.Sleep(10 * time.Second)
+		r := b.reader(live.ReaderConfig{}, member...)
+		b.expect(r, nil)
+		b.recreate(1)
+		b.write(b.writer(live.WriterConfig{}), 1, 2)
+		_, err := live.Describe(b.Context(), r.Client(), "t") // as the watch does; kgo then has no name for the old id
+		b.must(err)
+		owner.Close()
+		if got, notices := b.read(r); len(got) != 2 {
+			b.Errorf("read %v with notices %q", got, notices)
+		}
+	})
+}
+
+// lagging is a connection to a broker that does not know the id of a topic until a certain time.
+type lagging struct {
+	net.Conn
+	id    []byte
+	until time.Time
+}
+
+func (c lagging) Write(request []byte) (int, error) {
+	if kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.OffsetFetch && time.Now().Before(c.until) {
+		request = bytes.ReplaceAll(request, c.id, bytes.Repeat([]byte{7}, len(c.id)))
+	}
+	return c.Conn.Write(request)
+}
+
+func (c lagging) Read(answer []byte) (int, error) {
+	n, err := c.Conn.Read(answer)
+	copy(answer, bytes.ReplaceAll(answer[:n], bytes.Repeat([]byte{7}, len(c.id)), c.id))
+	return n, err
+}
+
+func TestAMemberReadsATopicThatItsCoordinatorLearnsOfLate(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		b.write(b.writer(live.WriterConfig{}), 1, 2)
+		topics, err := live.Describe(b.Context(), b.Client(), "t")
+		b.must(err)
+		id, until := topics["t"].ID, time.Now().Add(20*time.Second)
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := b.Dialer()(ctx, network, address)
+			return lagging{conn, id[:], until}, err
+		}
+		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.Dialer(dial))
+		b.expect(r, []int{1, 2}, "topic t was not found; waiting for it")
+	})
+}
