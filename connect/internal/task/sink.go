@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -385,6 +386,10 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 		moved[p] = next
 	}
 	r.mu.Unlock()
+	for _, topic := range r.outdated(ctx, slices.Collect(maps.Keys(offsets))) {
+		delete(offsets, topic)
+		maps.DeleteFunc(moved, func(p *part, _ int64) bool { return p.from.Topic == topic })
+	}
 	if len(moved) == 0 {
 		return nil
 	}
@@ -400,6 +405,19 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 		p.committed, p.outdated = next, false
 	}
 	return nil
+}
+
+// outdated returns those of the topics that were replaced since they were read. Brokers before Kafka 4.2 would take their offsets for
+// the new topic, and a task that is paused or full has no notice of it. The request leaves half of the time of ctx to the commit.
+func (r *sink) outdated(ctx context.Context, topics []string) []string {
+	limit := 2 * time.Second
+	if deadline, has := ctx.Deadline(); has {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	replaced, _ := r.reader.Outdated(ctx, topics...) // the commit reports what is wrong with the cluster
+	return replaced
 }
 
 // reject leaves a record out, or returns the error that fails the task. With a dead-letter queue it is done when it is there.

@@ -31,6 +31,8 @@ type skipper struct {
 	opts   []kgo.Opt
 	stored *store.Offsets
 
+	control *task.Control // of the task that was started last
+
 	mu    sync.Mutex
 	texts []string
 }
@@ -99,8 +101,10 @@ func (s *skipper) start(tasks int) (stop func()) {
 			},
 		}
 		sink.FlushInterval = time.Hour // only a stop commits records
+		control := task.NewControl(false)
+		s.control = control
 		running.Go(func() {
-			if err := sink.Run(ctx, task.NewControl(false)); err != nil {
+			if err := sink.Run(ctx, control); err != nil {
 				s.t.Error(err)
 			}
 		})
@@ -255,5 +259,22 @@ func TestASinkBeginsOnlyWhenItHasStoredTheTopic(t *testing.T) {
 		s.addPartitions(1)
 		s.write("words", "a2")
 		s.run("a2")
+	})
+}
+
+// Brokers before Kafka 4.2 take a commit by the topic's name. A task that is paused or full does not poll, so it has no notice.
+func TestOffsetsOfADeletedTopicAreNotCommittedForTheNextOne(t *testing.T) {
+	withSkipper(t, func(_ *testing.T, s *skipper) {
+		s.opts = []kgo.Opt{kgo.MaxVersions(kversion.V4_1_0())}
+		stop := s.start(1)
+		s.write("words", "a0")
+		s.control.Pause(true)
+		s.write("words", "b0")
+		s.write("words", "c0") // stays in the client, which then fetches no more
+		s.createAgain()
+		s.write("words", "d0", "e0", "f0")
+		stop()
+		s.expect("a0")
+		s.run("d0 e0 f0")
 	})
 }
