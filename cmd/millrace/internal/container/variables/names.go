@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/millrace-io/millrace/config"
 )
 
 const (
@@ -55,12 +57,25 @@ func (t *translation) readPrefix(prefix string, except ...string) {
 		if renamed := bitnamiAliases[name]; t.bitnami && renamed != "" {
 			key = renamed
 		}
-		value := t.take(name)
+		value := unescaped(t.take(name))
 		if other := t.Origins[key]; strings.HasPrefix(other, bitnamiPrefix) && t.Values[key] != value {
 			t.warn("%s and %s differ; %[1]s applies", name, other)
 		}
 		t.set(key, value, name)
 	}
+}
+
+// unescaped returns a value as Kafka reads it. The images copy it into a properties file, where a backslash escapes the next character
+// or continues the line. A line end without a backslash stays in the value, and so does all of a value with a wrong escape.
+func unescaped(value string) string {
+	if !strings.Contains(value, `\`) {
+		return value
+	}
+	oneEntry := strings.NewReplacer(`\\`, `\\`, "\\\r\n", "\\\n", "\\\n", "\\\n", "\n", `\n`, "\r", `\r`).Replace(value)
+	if properties, err := config.ParseProperties(strings.NewReader("value=" + oneEntry)); err == nil {
+		value, _ = properties.Get("value")
+	}
+	return value
 }
 
 // readLogLevel takes the one variable of log4j that has a counterpart.

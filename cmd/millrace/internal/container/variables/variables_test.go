@@ -148,6 +148,21 @@ func TestTranslate(t *testing.T) {
 	}
 }
 
+func TestAValueHasTheEscapesOfAPropertiesFile(t *testing.T) {
+	for value, want := range map[string]string{
+		"Module required \\\n  a=\"1\" \\\r\n  b=\"2\";\n": "Module required a=\"1\" b=\"2\";\n",
+		`Module required \ a="1";`:                         `Module required  a="1";`,
+		`BEGIN\nkey\nEND`:                                  "BEGIN\nkey\nEND",
+		"RULE:a\\\\.b\\\\\nDEFAULT":                        "RULE:a\\.b\\\nDEFAULT",
+		`C:\users`:                                         `C:\users`,
+	} {
+		s, err := Translate(Container{Env: []string{"KAFKA_X=" + value}, Files: fstest.MapFS{}})
+		if err != nil || s.Values["x"] != want {
+			t.Errorf("%q: got %+v (%v), want %q", value, s, err, want)
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	for _, c := range []struct {
 		env   string
