@@ -20,6 +20,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/jaas"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/server"
+	"github.com/millrace-io/millrace/server/offline"
 )
 
 // A box stands for a container: variables, and a directory that has the properties and the data.
@@ -142,6 +144,40 @@ func TestABrokerThatNamesZooKeeperServesAndKeepsItsData(t *testing.T) {
 	wantText(t, await(lastLine), "CLUSTER_ID is another, but the data belongs to the cluster "+variables.DefaultClusterID)
 	if m, err := admin(t, address).Metadata(t.Context()); err != nil || len(m.Topics["orders"].Partitions) != 7 {
 		t.Errorf("the metadata is %+v (%v)", m, err)
+	}
+}
+
+// format does what a line with kafka-storage format does between configure and launch.
+func (b *box) format(cluster string) {
+	b.Helper()
+	if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
+		b.Fatal(err)
+	}
+	cfg, err := server.LoadConfig(b.file())
+	if err != nil {
+		b.Fatal(err)
+	}
+	o := cfg.FormatOptions()
+	if _, err := (offline.FormatRequest{ClusterID: cluster}).Complete(&o); err != nil {
+		b.Fatal(err)
+	}
+	if _, err := offline.Format(o); err != nil {
+		b.Fatal(err)
+	}
+}
+
+func TestAClusterIDMayBePadded(t *testing.T) {
+	const id = variables.DefaultClusterID + "=="
+	for _, formatted := range []bool{false, true} {
+		b := newBox(t, "CLUSTER_ID=%s KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", id)
+		if formatted {
+			b.format(id)
+		}
+		await, stop := b.start()
+		if said := await(lastLine); strings.Contains(said, "belongs to the cluster") {
+			t.Errorf("the node printed:\n%s", said)
+		}
+		stop()
 	}
 }
 

@@ -87,16 +87,21 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	}
 	format := cfg.FormatOptions()
 	stored := storedCluster(format)
-	if stored != "" && s.ClusterID != "" && stored != s.ClusterID {
+	wanted := strings.TrimRight(s.ClusterID, "=") // many files pad the id, which is base64
+	if stored != "" && wanted != "" && strings.TrimRight(stored, "=") != wanted {
 		log.Warn(fmt.Sprintf("%s is %s, but the data belongs to the cluster %s, which applies", s.ClusterVariable, s.ClusterID, stored))
 	}
-	cluster := cmp.Or(stored, s.ClusterID, variables.DefaultClusterID)
+	cluster := cmp.Or(stored, wanted, variables.DefaultClusterID)
 	if stored == "" && len(s.Credentials) > 0 {
 		if err := formatWith(format, cluster, s.Credentials); err != nil {
 			return err
 		}
 	}
-	return node.Run(cmd, cfg, log, []server.Option{server.OfCluster(cluster), server.Managed()}, func(*server.Server) (leave func()) {
+	options := []server.Option{server.Managed()}
+	if !strings.HasSuffix(stored, "=") { // OfCluster refuses the padding, which kafka-storage may have stored
+		options = append(options, server.OfCluster(cluster))
+	}
+	return node.Run(cmd, cfg, log, options, func(*server.Server) (leave func()) {
 		fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID)
 		return func() {}
 	})
