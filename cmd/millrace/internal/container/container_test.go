@@ -181,13 +181,20 @@ func TestAClusterIDMayBePadded(t *testing.T) {
 	}
 }
 
-func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) {
+func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) { testThreeVoters(t, false) }
+
+func TestThreeVotersThatAScriptFormats(t *testing.T) { testThreeVoters(t, true) }
+
+func testThreeVoters(t *testing.T, formatted bool) {
 	at := testrun.Addresses(t, 6)
 	var boxes []*box
 	for i := range 3 {
 		boxes = append(boxes, newBox(t, `KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=%d KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
 			KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=0@%s,1@%s,2@%s
 			KAFKA_CONTROLLED_SHUTDOWN_ENABLE=false`, i, at[3+i], at[i], at[0], at[1], at[2]))
+		if formatted {
+			boxes[i].format(variables.DefaultClusterID)
+		}
 	}
 	for round := range 2 {
 		var awaits []func(string) string
@@ -197,7 +204,7 @@ func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) {
 			awaits, stops = append(awaits, await), append(stops, stop)
 		}
 		for _, await := range awaits {
-			if said := await(lastLine); strings.Contains(said, "has no metadata yet") != (round == 0) {
+			if said := await(lastLine); strings.Contains(said, "has no metadata yet") != (round == 0 && !formatted) {
 				t.Errorf("start %d printed:\n%s", round+1, said)
 			}
 		}

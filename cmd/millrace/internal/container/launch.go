@@ -77,7 +77,7 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := server.LoadConfig(file)
+	cfg, err := server.LoadConfig(file, s.Founding...)
 	if err != nil {
 		return err
 	}

@@ -94,6 +94,7 @@ func (t *translation) refuseSeveralBrokers() error {
 
 // foundTogether lets several voters begin a cluster on empty directories. Formatting each for controller.quorum.voters would let a
 // node that has lost its disk vote without its log; controllers that find each other by their addresses notice that case.
+// The change stays out of the properties: a start script may run kafka-storage format on them, which needs the voters.
 func (t *translation) foundTogether() {
 	voters, own := t.list(votersKey), t.ownVoter()
 	if len(voters) < 2 || own == "" || t.hasMetadata() {
@@ -104,21 +105,22 @@ func (t *translation) foundTogether() {
 		_, address, _ := strings.Cut(voter, "@")
 		addresses = append(addresses, address)
 	}
-	t.set(bootstrapKey, strings.Join(addresses, ","), t.Origins[votersKey])
-	delete(t.Values, votersKey)
+	t.Founding = []string{votersKey + "=", bootstrapKey + "=" + strings.Join(addresses, ",")}
 
 	const advertised = "advertised.listeners"
+	told := t.list(advertised)
 	if len(t.listeners(advertised)) == 0 { // a listener that the list leaves out would be hidden
-		t.Values[advertised] = ""
+		told = nil
 		for _, l := range t.listeners("listeners") {
 			if l.name != t.controllerListener() {
-				t.add(advertised, l.name+"://:"+l.port)
+				told = append(told, l.name+"://:"+l.port)
 			}
 		}
 	}
 	if !t.hasListener(advertised, t.controllerListener()) {
-		t.add(advertised, t.controllerListener()+"://"+own)
+		told = append(told, t.controllerListener()+"://"+own)
 	}
+	t.Founding = append(t.Founding, advertised+"="+strings.Join(told, ","))
 	t.choose("this controller has no metadata yet; a new cluster begins when all %d of %s have started", len(voters), t.Name(votersKey))
 }
 

@@ -36,6 +36,7 @@ type Settings struct {
 	ClusterID, ClusterVariable string // both are empty if no variable names the cluster
 	JAASFile                   string // a mounted file that KAFKA_OPTS does not name
 	Credentials                []Credential
+	Founding                   []string // key=value, over the properties while several voters begin their cluster
 }
 
 // DefaultClusterID is the id in Apache's image. It is a constant so that the nodes of one compose file agree without a variable.
