@@ -51,9 +51,11 @@ func (t *translation) singleNode() error {
 	t.setDefault("node.id", cmp.Or(t.nodeID(), "1"))
 	t.setDefault("process.roles", "broker,controller")
 	name := t.controllerListener()
-	t.setDefault("controller.listener.names", name)
-	if !t.hasListener("listeners", name) {
-		t.add("listeners", name+"://127.0.0.1:0")
+	if t.hasListener("listeners", name) { // the node needs none, and one that we add would not ask for the others' login
+		t.setDefault("controller.listener.names", name)
+	} else if t.get("controller.listener.names") != "" {
+		t.Ignored = append(t.Ignored, t.Name("controller.listener.names"))
+		delete(t.Values, "controller.listener.names")
 	}
 	t.set(votersKey, t.nodeID()+"@127.0.0.1:0", "") // the only voter never connects to itself
 	if zooKeeper {

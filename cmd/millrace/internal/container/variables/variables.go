@@ -60,7 +60,7 @@ func Translate(c Container) (*Settings, error) {
 			return nil, err
 		}
 	}
-	t.Ignored = slices.DeleteFunc(t.names(""), func(name string) bool { return !ofAnImage(name) })
+	t.Ignored = append(t.Ignored, slices.DeleteFunc(t.names(""), func(name string) bool { return !ofAnImage(name) })...)
 	return &t.Settings, nil
 }
 

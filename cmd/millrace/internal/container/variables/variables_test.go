@@ -51,7 +51,7 @@ var translated = []struct {
 	files      files
 	want, says string
 }{
-	{name: "no variables", want: `node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:0
+	{name: "no variables", want: `node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092
 		advertised.listeners=PLAINTEXT://localhost:9092 log.dirs=/var/lib/kafka/data`, says: "is not on a volume"},
 	{name: "underscores", env: "KAFKA_A_B__C___D=1 KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM= KAFKA_X=a=b",
 		want: "a.b_c-d=1 ssl.endpoint.identification.algorithm= x=a=b"},
@@ -62,7 +62,7 @@ var translated = []struct {
 	{name: "the cluster", env: "CLUSTER_ID=abc", want: "!cluster.id", says: "cluster: abc"},
 	{name: "Bitnami's cluster", env: "KAFKA_KRAFT_CLUSTER_ID=abc", want: "!kraft.cluster.id", says: "cluster: abc"},
 	{name: "the advertised ports are bound", env: zooKeeper + "KAFKA_ADVERTISED_LISTENERS=IN://k:7000,OUT://[::1]:7001",
-		want: "listeners=IN://0.0.0.0:7000,OUT://0.0.0.0:7001,CONTROLLER://127.0.0.1:0"},
+		want: "listeners=IN://0.0.0.0:7000,OUT://0.0.0.0:7001"},
 	{name: "the voter's port is bound", env: kraft + "KAFKA_CONTROLLER_QUORUM_VOTERS=2@k:7002 KAFKA_ADVERTISED_LISTENERS=IN://k:7000",
 		want: "listeners=IN://0.0.0.0:7000,RAFT://0.0.0.0:7002 controller.quorum.voters=2@k:7002"},
 	{name: "Apache's file", env: "KAFKA_NUM_PARTITIONS=5", files: files{apacheFile: "num.partitions=2\nlog.dirs=/d\n"},
@@ -76,6 +76,8 @@ var translated = []struct {
 	{name: "ZooKeeper chooses the id", env: zooKeeper + "KAFKA_BROKER_ID=-1", want: "node.id=1 !broker.id"},
 	{name: "ZooKeeper and a controller's listener", env: zooKeeper + "KAFKA_LISTENERS=IN://:7000,CONTROLLER://:7001",
 		want: "listeners=IN://:7000,CONTROLLER://:7001 controller.listener.names=CONTROLLER"},
+	{name: "ZooKeeper opens no port beside a login", env: zooKeeper + "KAFKA_LISTENERS=SASL_SSL://:7000 KAFKA_CONTROLLER_LISTENER_NAMES=C",
+		want: "listeners=SASL_SSL://:7000 !controller.listener.names", says: "ignored: [KAFKA_CONTROLLER_LISTENER_NAMES]"},
 	{name: "a single broker says so", env: zooKeeper + "KAFKA_BROKER_ID=7 MILLRACE_SINGLE_NODE=true", want: "node.id=7", says: "ignored: []"},
 
 	{name: "voters begin together", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000", says: "all 3 of KAFKA_CONTROLLER_QUORUM_VOTERS",
@@ -96,7 +98,7 @@ var translated = []struct {
 		want: "listener.name.sasl_ssl.x..y=1 message.max.bytes=9 offsets.topic.replication.factor=1 !advertised.listeners"},
 	{name: "Bitnami's aliases win", env: "KAFKA_CFG_NUM_PARTITIONS=2 KAFKA_NUM_PARTITIONS=3", want: "num.partitions=3", says: "differ"},
 	{name: "Bitnami binds 9092", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://h:7000",
-		want: "listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:0"},
+		want: "listeners=PLAINTEXT://0.0.0.0:9092"},
 	{name: "Bitnami's voters", env: "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@k:7001",
 		want: "node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:7001"},
 	{name: "Bitnami's file", env: "KAFKA_CFG_NUM_PARTITIONS=5", files: files{bitnamiFile: "num.partitions=2"},
