@@ -9,7 +9,9 @@ import (
 )
 
 // bitnamiAliases are the plain variables of Bitnami's image whose keys do not follow from their names.
-var bitnamiAliases = map[string]string{"KAFKA_MAX_MESSAGE_BYTES": "message.max.bytes", "KAFKA_SEGMENT_BYTES": "log.segment.bytes"}
+var bitnamiAliases = map[string]string{
+	"KAFKA_MAX_MESSAGE_BYTES": "message.max.bytes", "KAFKA_SEGMENT_BYTES": "log.segment.bytes", "KAFKA_LOGS_DIRS": "log.dirs",
+}
 
 // The beginnings of the variables with which Bitnami's image sets up security. None is a key of Kafka.
 var (

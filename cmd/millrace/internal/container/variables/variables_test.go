@@ -89,7 +89,12 @@ var translated = []struct {
 	{name: "a broker beside the voters", env: three + "KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4", want: "!controller.quorum.bootstrap.servers"},
 
 	{name: "data", files: files{"/tmp/kafka-logs/meta.properties": ""}, want: "log.dirs=/tmp/kafka-logs", says: "has data"},
-	{name: "log.dir", env: "KAFKA_LOG_DIR=/d", want: "!log.dirs"},
+	{name: "log.dir", env: "KAFKA_LOG_DIR=/d", want: "log.dirs=/d"},
+	{name: "log.dir beside data", env: "KAFKA_LOG_DIR=d", files: files{dataDirs[0] + "/meta.properties": ""},
+		want: "log.dirs=/var/lib/kafka/data", says: "KAFKA_LOG_DIR is ignored"},
+	{name: "log.dir beside a volume", env: "KAFKA_LOG_DIR=d", files: mounts(dataDirs[0]), want: "log.dirs=/var/lib/kafka/data"},
+	{name: "log.dir with data", env: "KAFKA_LOG_DIR=/tmp/kafka-logs/", files: files{dataDirs[2] + "/meta.properties": ""}, says: "has data"},
+	{name: "Bitnami's alias of log.dirs", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_LOGS_DIRS=/d", want: "log.dirs=/d"},
 	{name: "a volume above", env: "WRITABLE=yes", files: mounts("/bitnami"), want: "log.dirs=/bitnami/kafka/data"},
 	{name: "a volume in /tmp", files: mounts("/tmp", "/tmp/kraft-combined-logs"), want: "log.dirs=/tmp/kraft-combined-logs"},
 	{name: "a volume of another user", files: mounts("/bitnami"), want: "log.dirs=/var/lib/kafka/data", says: "cannot write"},
