@@ -39,6 +39,9 @@ func (t *translation) chooseData() error {
 		dir, why = used[0], "has data"
 	case slices.ContainsFunc(mounted, t.Writable):
 		dir, why = mounted[slices.IndexFunc(mounted, t.Writable)], "is on a volume"
+	case len(mounted) > 0 && !strings.HasPrefix(mounted[0], "/tmp/"):
+		return fmt.Errorf("%s is on a volume that this user cannot write: %s. Change the volume's owner or the tag, or remove the volume "+
+			"if the data need not outlive the container", mounted[0], otherUser)
 	case len(mounted) > 0:
 		t.warn("%s is on a volume that this user cannot write; %s", mounted[0], otherUser)
 	}

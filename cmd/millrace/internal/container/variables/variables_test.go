@@ -22,6 +22,9 @@ func translate(env string, tree files) (*Settings, error) {
 		root[name[1:]] = &fstest.MapFile{Data: []byte(text)}
 	}
 	writable := func(dir string) bool {
+		if strings.HasPrefix(dir, "/tmp") {
+			return !strings.Contains(env, "TMP=closed")
+		}
 		return !strings.HasPrefix(dir, "/bitnami") || strings.Contains(env, "WRITABLE=yes")
 	}
 	return Translate(Container{Env: strings.Fields(env), Files: root, Dir: "/home/appuser", Writable: writable})
@@ -97,7 +100,8 @@ var translated = []struct {
 	{name: "Bitnami's alias of log.dirs", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_LOGS_DIRS=/d", want: "log.dirs=/d"},
 	{name: "a volume above", env: "WRITABLE=yes", files: mounts("/bitnami"), want: "log.dirs=/bitnami/kafka/data"},
 	{name: "a volume in /tmp", files: mounts("/tmp", "/tmp/kraft-combined-logs"), want: "log.dirs=/tmp/kraft-combined-logs"},
-	{name: "a volume of another user", files: mounts("/bitnami"), want: "log.dirs=/var/lib/kafka/data", says: "cannot write"},
+	{name: "a volume of another user in /tmp", env: "TMP=closed", files: mounts("/tmp"),
+		want: "log.dirs=/var/lib/kafka/data", says: "cannot write"},
 
 	{name: "Bitnami's names", env: "KAFKA_CFG_LISTENER_NAME_SASL_SSL_X__Y=1 KAFKA_MAX_MESSAGE_BYTES=9",
 		want: "listener.name.sasl_ssl.x..y=1 message.max.bytes=9 offsets.topic.replication.factor=1 !advertised.listeners"},
@@ -187,6 +191,7 @@ func TestRefusals(t *testing.T) {
 		{"KAFKA_NODE_ID_COMMAND=hostname", nil, "KAFKA_NODE_ID_COMMAND is not run"},
 		{"", files{initScripts + "/users.sh": ""}, "/docker-entrypoint-initdb.d/users.sh is not run"},
 		{"", files{dataDirs[0] + "/meta.properties": "", dataDirs[2] + "/meta.properties": ""}, "set KAFKA_LOG_DIRS"},
+		{"", mounts("/bitnami"), "/bitnami/kafka/data is on a volume that this user cannot write"},
 		{"KAFKA_SSL_KEY_CREDENTIALS=pw", nil, "KAFKA_SSL_KEY_CREDENTIALS: open /etc/kafka/secrets/pw"},
 		{ada, nil, "KAFKA_CLIENT_USERS is set, but no listener asks for a login"},
 		{sasl, nil, "KAFKA_CLIENT_PASSWORDS is not set; there is no default password"},
