@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -40,7 +41,8 @@ func (t *translation) singleNode() error {
 	}
 	if zooKeeper && t.get("authorizer.class.name") != "" {
 		return fmt.Errorf("%s is set, but the access rules are in ZooKeeper, which Millrace does not read: use KRaft's variables "+
-			"with org.apache.kafka.metadata.authorizer.StandardAuthorizer, and add the rules again", t.Name("authorizer.class.name"))
+			"with org.apache.kafka.metadata.authorizer.StandardAuthorizer, and add the rules again. If there are no rules and every "+
+			"client may do everything, remove the variable", t.Name("authorizer.class.name"))
 	}
 	if err := t.refuseSeveralBrokers(); err != nil {
 		return err
@@ -59,8 +61,8 @@ func (t *translation) singleNode() error {
 	}
 	t.set(votersKey, t.nodeID()+"@127.0.0.1:0", "") // the only voter never connects to itself
 	if zooKeeper {
-		t.warn("%s is not contacted: this node keeps the metadata itself, and tools that read ZooKeeper find nothing there",
-			t.Name("zookeeper.connect"))
+		t.warn("%s is not contacted: this node keeps the metadata itself, and tools that read ZooKeeper find nothing there. "+
+			"Another broker with the same ZooKeeper becomes another cluster", t.Name("zookeeper.connect"))
 		delete(t.Values, "zookeeper.connect")
 	}
 	return nil
@@ -81,15 +83,43 @@ func (t *translation) refuseSeveralBrokers() error {
 	if t.bitnami {
 		prefix = bitnamiPrefix
 	}
+	if key := t.signOfOthers(); key != "" {
+		return fmt.Errorf("%s is %s, which suggests several brokers. Millrace does not use ZooKeeper, so each would become a cluster "+
+			"of its own.\nIf this is the only broker, set %s=true.\nOtherwise give every broker its own %[4]sNODE_ID, and "+
+			"%[4]sPROCESS_ROLES=broker,controller, %[4]sCONTROLLER_LISTENER_NAMES=CONTROLLER, "+
+			"%[4]sCONTROLLER_QUORUM_VOTERS=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093 and %[4]sLISTENERS with CONTROLLER://:9093",
+			t.Name(key), t.get(key), singleNode, prefix)
+	}
+	return nil
+}
+
+// laterHost matches a listener on a host such as kafka2 or broker-03.
+var laterHost = regexp.MustCompile(`(?i)://[a-z_-]*(kafka|broker)[a-z_-]*0*[2-9][.:]`)
+
+// signOfOthers returns a key whose value suggests several brokers, or "".
+func (t *translation) signOfOthers() string {
 	for _, key := range []string{
 		"broker.id", "node.id", "default.replication.factor", "offsets.topic.replication.factor", "transaction.state.log.replication.factor",
 	} {
 		if n, _ := strconv.Atoi(t.get(key)); n > 1 {
-			return fmt.Errorf("%s is %d, which suggests several brokers. Millrace does not use ZooKeeper, so each would become a cluster "+
-				"of its own.\nIf this is the only broker, set %s=true.\nOtherwise give every broker %[4]sPROCESS_ROLES=broker,controller, "+
-				"%[4]sCONTROLLER_LISTENER_NAMES=CONTROLLER, %[4]sCONTROLLER_QUORUM_VOTERS=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093 "+
-				"and %[4]sLISTENERS with CONTROLLER://:9093", t.Name(key), n, singleNode, prefix)
+			return key
 		}
+	}
+	if len(t.list(votersKey)) > 1 {
+		return votersKey
+	}
+	if id := t.nodeID(); (id == "" || id == "-1") && laterHost.MatchString(t.get("advertised.listeners")) { // ZooKeeper chose the ids
+		return "advertised.listeners"
+	}
+	return ""
+}
+
+// refuseUnknownControllers refuses Bitnami's list of first controllers where no setting leads to them: each would begin its own cluster.
+func (t *translation) refuseUnknownControllers() error {
+	if first := config.ParseList(t.get("initial.controllers")); len(first) > 1 &&
+		t.get(votersKey) == "" && len(t.list(bootstrapKey)) < len(first) && strings.Contains(t.get("process.roles"), "controller") {
+		return fmt.Errorf("%s is not read: give every node the addresses of all %d controllers in "+
+			"KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, as HOST:PORT", t.Name("initial.controllers"), len(first))
 	}
 	return nil
 }

@@ -81,6 +81,8 @@ var translated = []struct {
 		want: "listeners=IN://:7000,CONTROLLER://:7001 controller.listener.names=CONTROLLER"},
 	{name: "ZooKeeper opens no port beside a login", env: zooKeeper + "KAFKA_LISTENERS=SASL_SSL://:7000 KAFKA_CONTROLLER_LISTENER_NAMES=C",
 		want: "listeners=SASL_SSL://:7000 !controller.listener.names", says: "ignored: [KAFKA_CONTROLLER_LISTENER_NAMES]"},
+	{name: "an id counts more than a host's name", env: zooKeeper + "KAFKA_BROKER_ID=1 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka2:1",
+		says: "becomes another cluster"},
 	{name: "a single broker says so", env: zooKeeper + "KAFKA_BROKER_ID=7 MILLRACE_SINGLE_NODE=true", want: "node.id=7", says: "ignored: []"},
 
 	{name: "voters begin together", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000", says: "all 3 of KAFKA_CONTROLLER_QUORUM_VOTERS",
@@ -186,6 +188,9 @@ func TestRefusals(t *testing.T) {
 	}{
 		{zooKeeper + "KAFKA_BROKER_ID=2", nil, "KAFKA_BROKER_ID is 2, which suggests several brokers"},
 		{"KAFKA_CFG_ZOOKEEPER_CONNECT=z KAFKA_CFG_DEFAULT_REPLICATION_FACTOR=3", nil, "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@"},
+		{zooKeeper + "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka-02:9092", nil, "kafka-02:9092, which suggests several brokers"},
+		{zooKeeper + "KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:1,1@b:1", nil, "1@b:1, which suggests several brokers"},
+		{kraft + "KAFKA_INITIAL_CONTROLLERS=1@a:1:x,2@b:1:y", nil, "KAFKA_INITIAL_CONTROLLERS is not read"},
 		{zooKeeper + "MILLRACE_SINGLE_NODE=maybe", nil, "it is true or false"},
 		{zooKeeper + "KAFKA_AUTHORIZER_CLASS_NAME=x", nil, "KAFKA_AUTHORIZER_CLASS_NAME is set, but the access rules are in ZooKeeper"},
 		{"KAFKA_NODE_ID_COMMAND=hostname", nil, "KAFKA_NODE_ID_COMMAND is not run"},
