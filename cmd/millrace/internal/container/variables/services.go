@@ -70,11 +70,7 @@ func (t *translation) chooseService() error {
 }
 
 func (t *translation) readService() error {
-	options := t.left["KAFKA_OPTS"]
-	jaasFile := strings.Contains(options, "-Djava.security.auth.login.config")
-	if jaasFile && !strings.Contains(options, "-javaagent") {
-		t.take("KAFKA_OPTS") // the node and the clients read it themselves
-	}
+	jaasFile := t.takeJAASOption("KAFKA_OPTS")
 	if t.Service == Broker {
 		return t.readBroker(jaasFile)
 	}
@@ -84,5 +80,22 @@ func (t *translation) readService() error {
 		t.warn("this worker runs only the connectors that are built into Millrace; keep the worker's old image for connectors in Java")
 	}
 	t.readPrefix(t.Service.prefix(), java...)
+	if t.Service != Connect && strings.EqualFold(t.get("authentication.method"), "BASIC") && t.get("authentication.file") == "" {
+		t.takeJAASOption("SCHEMA_REGISTRY_OPTS")
+	}
+	for _, key := range []string{"resource.extension.class", "schema.registry.resource.extension.class", "kafka.rest.resource.extension.class"} {
+		if strings.Contains(strings.ToLower(t.get(key)), "security") {
+			return fmt.Errorf("%s names a security plug-in in Java, which this %s cannot run: keep the service's old image", t.Name(key), t.Service)
+		}
+	}
 	return nil
+}
+
+// takeJAASOption reports whether a variable with options of the JVM names a JAAS file. The services read that variable themselves.
+func (t *translation) takeJAASOption(name string) bool {
+	named := strings.Contains(t.left[name], "-Djava.security.auth.login.config")
+	if named && !strings.Contains(t.left[name], "-javaagent") {
+		t.take(name)
+	}
+	return named
 }

@@ -131,6 +131,8 @@ var translated = []struct {
 
 	{name: "a registry", env: "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1 KAFKA_BROKERS=k:1",
 		want: "kafkastore.bootstrap.servers=k:1 !node.id", says: "ignored: [KAFKA_BROKERS] level: info service: schema registry"},
+	{name: "a registry's JAAS file", says: "ignored: [KAFKAREST_OPTS]", env: `SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1
+		SCHEMA_REGISTRY_AUTHENTICATION_METHOD=BASIC SCHEMA_REGISTRY_OPTS=-Djava.security.auth.login.config=/j KAFKAREST_OPTS=x`},
 	{name: "a proxy", env: "KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_LOG4J_ROOT_LOGLEVEL=error",
 		want: "bootstrap.servers=k:1", says: "level: error service: REST proxy"},
 	{name: "a worker", env: "CONNECT_BOOTSTRAP_SERVERS=k:1 CONNECT_PLUGIN_PATH=/p SCHEMA_REGISTRY_URL=u",
@@ -209,6 +211,7 @@ func TestRefusals(t *testing.T) {
 		{tls + "KAFKA_TLS_TYPE=P12", nil, "it is JKS or PEM"},
 		{tls + "KAFKA_TLS_WWW_CLIENT_AUTH=required", files{certs + "kafka.keystore.jks": ""}, "KAFKA_TLS_WWW_CLIENT_AUTH is not supported"},
 		{"SCHEMA_REGISTRY_KAFKASTORE_CONNECTION_URL=zk:2181", nil, "needs SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"},
+		{"KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_KAFKA_REST_RESOURCE_EXTENSION_CLASS=a.security.B", nil, "names a security plug-in"},
 		{"KAFKA_REST_BOOTSTRAP_SERVERS=k:1 CONNECT_BOOTSTRAP_SERVERS=k:1", nil, "a container runs one service"},
 	} {
 		if _, err := translate(c.env, c.files); !strings.Contains(fmt.Sprint(err), c.want) {
