@@ -25,6 +25,7 @@ const (
 	bitnamiUser = 1001
 
 	scriptsDir = "etc/confluent/docker"
+	bitnamiDir = "opt/bitnami/scripts/kafka"
 	kafkaHome  = "home/appuser"
 )
 
@@ -129,8 +130,11 @@ func kafkaFiles(tools []string) []entry {
 	for _, name := range []string{"cub", "nc", "zookeeper-server-start"} {
 		files = append(files, entry{name: "usr/bin/" + name, mode: 0o755, data: script(name)})
 	}
+	files = append(files, entry{name: bitnamiDir + "/entrypoint.sh", mode: 0o755, data: script("entrypoint.sh")})
+	link("entrypoint.sh", "/"+bitnamiDir+"/entrypoint.sh")
+	link("run.sh", "/"+scriptsDir+"/run")
 	link("etc/kafka/docker/run", "/"+scriptsDir+"/run")
-	link("opt/bitnami/scripts/kafka/run.sh", "/"+scriptsDir+"/run")
+	link(bitnamiDir+"/run.sh", "/"+scriptsDir+"/run")
 	link("bin", "usr/bin")
 	link("usr/bin/ub", "cub")
 	link("usr/bin/sh", "bash") // BusyBox's shell would prefer its own nc to the script

@@ -97,6 +97,7 @@ func checkKafkaFiles(t *testing.T, files map[string]unpacked) {
 		"opt/kafka/bin/kafka-topics.sh": "/usr/bin/millrace", "opt/bitnami/kafka/bin/kafka-topics.sh": "/usr/bin/millrace",
 		"usr/share/doc/glibc/COPYING.LIB": "the license of glibc", "usr/share/doc/SOURCES": "busybox 1-2: GPL-2.0-only",
 		"etc/confluent/docker/launch": "exec millrace container launch", "usr/bin/cub": "kafka-ready",
+		"opt/bitnami/scripts/kafka/entrypoint.sh": `exec "$@"`, "entrypoint.sh": "kafka/entrypoint.sh", "run.sh": "docker/run",
 	} {
 		wantText(t, name, files[name].data+files[name].Linkname, want)
 	}

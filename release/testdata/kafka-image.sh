@@ -148,7 +148,7 @@ logins() {
 		KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=one,two)
 	local trust=("ssl.truststore.location=$at/kafka.truststore.jks" ssl.truststore.password=changeit)
 
-	tag=-bitnami start kafka "${node[@]}" KAFKA_CERTIFICATE_PASSWORD=changeit -- /opt/bitnami/scripts/kafka/run.sh
+	tag=-bitnami start kafka "${node[@]}" KAFKA_CERTIFICATE_PASSWORD=changeit -- /opt/bitnami/scripts/kafka/{entrypoint,run}.sh
 	serving kafka
 	[ "$(stat -c %u bitnami/kafka/data/meta.properties)" = 1001 ] || fail "the data is not on the volume"
 	for mechanism in PLAIN SCRAM-SHA-256 SCRAM-SHA-512; do
