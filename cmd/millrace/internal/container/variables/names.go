@@ -43,7 +43,9 @@ func ofKubernetes(name string) bool {
 
 // ofAnImage reports whether one of Kafka's images would read a variable.
 func ofAnImage(name string) bool {
-	prefixes := []string{brokerPrefix, "KAFKAREST_", "CONFLUENT_", "SCHEMA_REGISTRY_", "CONNECT_", "JMX_", "BITNAMI_", "CLUSTER_ID", singleNode}
+	prefixes := []string{
+		brokerPrefix, "KAFKAREST_", "CONFLUENT_", "SCHEMA_REGISTRY_", "CONNECT_", "JMX_", "BITNAMI_", "CLUSTER_ID", singleNode,
+	}
 	return !ofKubernetes(name) && slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 

@@ -83,8 +83,8 @@ func (t *translation) readService() error {
 	if t.Service != Connect && strings.EqualFold(t.get("authentication.method"), "BASIC") && t.get("authentication.file") == "" {
 		t.takeJAASOption("SCHEMA_REGISTRY_OPTS")
 	}
-	for _, key := range []string{"resource.extension.class", "schema.registry.resource.extension.class", "kafka.rest.resource.extension.class"} {
-		if strings.Contains(strings.ToLower(t.get(key)), "security") {
+	for _, prefix := range []string{"", "schema.registry.", "kafka.rest."} {
+		if key := prefix + "resource.extension.class"; strings.Contains(strings.ToLower(t.get(key)), "security") {
 			return fmt.Errorf("%s names a security plug-in in Java, which this %s cannot run: keep the service's old image", t.Name(key), t.Service)
 		}
 	}

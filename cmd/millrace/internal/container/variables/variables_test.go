@@ -86,9 +86,11 @@ var translated = []struct {
 	{name: "a single broker says so", env: zooKeeper + "KAFKA_BROKER_ID=7 MILLRACE_SINGLE_NODE=true", want: "node.id=7", says: "ignored: []"},
 
 	{name: "voters begin together", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000", says: "all 3 of KAFKA_CONTROLLER_QUORUM_VOTERS",
-		want: "controller.quorum.voters= controller.quorum.bootstrap.servers=a:7001,b:7002,c:7003 advertised.listeners=IN://b:7000,RAFT://b:7002"},
+		want: "controller.quorum.voters= controller.quorum.bootstrap.servers=a:7001,b:7002,c:7003 " +
+			"advertised.listeners=IN://b:7000,RAFT://b:7002"},
 	{name: "voters hide no listener", env: three, want: "advertised.listeners=IN://:7000,RAFT://b:7002"},
-	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""}, want: "controller.quorum.voters="},
+	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""},
+		want: "controller.quorum.voters="},
 	{name: "voters with metadata", env: three + "KAFKA_LOG_DIRS=d,e", files: files{"/home/appuser/d/__cluster_metadata-0/0.log": ""},
 		want: "controller.quorum.voters=1@a:7001,2@b:7002,3@c:7003 !controller.quorum.bootstrap.servers !advertised.listeners"},
 	{name: "a broker beside the voters", env: three + "KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4", want: "!controller.quorum.bootstrap.servers"},
