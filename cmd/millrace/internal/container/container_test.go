@@ -20,6 +20,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/jaas"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/server"
+	"github.com/millrace-io/millrace/server/offline"
 )
 
 // A box stands for a container: variables, and a directory that has the properties and the data.
@@ -145,13 +147,54 @@ func TestABrokerThatNamesZooKeeperServesAndKeepsItsData(t *testing.T) {
 	}
 }
 
-func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) {
+// format does what a line with kafka-storage format does between configure and launch.
+func (b *box) format(cluster string) {
+	b.Helper()
+	if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
+		b.Fatal(err)
+	}
+	cfg, err := server.LoadConfig(b.file())
+	if err != nil {
+		b.Fatal(err)
+	}
+	o := cfg.FormatOptions()
+	if _, err := (offline.FormatRequest{ClusterID: cluster}).Complete(&o); err != nil {
+		b.Fatal(err)
+	}
+	if _, err := offline.Format(o); err != nil {
+		b.Fatal(err)
+	}
+}
+
+func TestAClusterIDMayBePadded(t *testing.T) {
+	const id = variables.DefaultClusterID + "=="
+	for _, formatted := range []bool{false, true} {
+		b := newBox(t, "CLUSTER_ID=%s KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", id)
+		if formatted {
+			b.format(id)
+		}
+		await, stop := b.start()
+		if said := await(lastLine); strings.Contains(said, "belongs to the cluster") {
+			t.Errorf("the node printed:\n%s", said)
+		}
+		stop()
+	}
+}
+
+func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) { testThreeVoters(t, false) }
+
+func TestThreeVotersThatAScriptFormats(t *testing.T) { testThreeVoters(t, true) }
+
+func testThreeVoters(t *testing.T, formatted bool) {
 	at := testrun.Addresses(t, 6)
 	var boxes []*box
 	for i := range 3 {
 		boxes = append(boxes, newBox(t, `KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=%d KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
 			KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=0@%s,1@%s,2@%s
 			KAFKA_CONTROLLED_SHUTDOWN_ENABLE=false`, i, at[3+i], at[i], at[0], at[1], at[2]))
+		if formatted {
+			boxes[i].format(variables.DefaultClusterID)
+		}
 	}
 	for round := range 2 {
 		var awaits []func(string) string
@@ -161,7 +204,7 @@ func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) {
 			awaits, stops = append(awaits, await), append(stops, stop)
 		}
 		for _, await := range awaits {
-			if said := await(lastLine); strings.Contains(said, "has no metadata yet") != (round == 0) {
+			if said := await(lastLine); strings.Contains(said, "has no metadata yet") != (round == 0 && !formatted) {
 				t.Errorf("start %d printed:\n%s", round+1, said)
 			}
 		}

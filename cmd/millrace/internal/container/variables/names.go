@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/millrace-io/millrace/config"
 )
 
 const (
@@ -41,7 +43,9 @@ func ofKubernetes(name string) bool {
 
 // ofAnImage reports whether one of Kafka's images would read a variable.
 func ofAnImage(name string) bool {
-	prefixes := []string{brokerPrefix, "CONFLUENT_", "SCHEMA_REGISTRY_", "CONNECT_", "JMX_", "BITNAMI_", "CLUSTER_ID", singleNode}
+	prefixes := []string{
+		brokerPrefix, "KAFKAREST_", "CONFLUENT_", "SCHEMA_REGISTRY_", "CONNECT_", "JMX_", "BITNAMI_", "CLUSTER_ID", singleNode,
+	}
 	return !ofKubernetes(name) && slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
@@ -55,12 +59,25 @@ func (t *translation) readPrefix(prefix string, except ...string) {
 		if renamed := bitnamiAliases[name]; t.bitnami && renamed != "" {
 			key = renamed
 		}
-		value := t.take(name)
+		value := unescaped(t.take(name))
 		if other := t.Origins[key]; strings.HasPrefix(other, bitnamiPrefix) && t.Values[key] != value {
 			t.warn("%s and %s differ; %[1]s applies", name, other)
 		}
 		t.set(key, value, name)
 	}
+}
+
+// unescaped returns a value as Kafka reads it. The images copy it into a properties file, where a backslash escapes the next character
+// or continues the line. A line end without a backslash stays in the value, and so does all of a value with a wrong escape.
+func unescaped(value string) string {
+	if !strings.Contains(value, `\`) {
+		return value
+	}
+	oneEntry := strings.NewReplacer(`\\`, `\\`, "\\\r\n", "\\\n", "\\\n", "\\\n", "\n", `\n`, "\r", `\r`).Replace(value)
+	if properties, err := config.ParseProperties(strings.NewReader("value=" + oneEntry)); err == nil {
+		value, _ = properties.Get("value")
+	}
+	return value
 }
 
 // readLogLevel takes the one variable of log4j that has a counterpart.

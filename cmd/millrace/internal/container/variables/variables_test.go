@@ -22,6 +22,9 @@ func translate(env string, tree files) (*Settings, error) {
 		root[name[1:]] = &fstest.MapFile{Data: []byte(text)}
 	}
 	writable := func(dir string) bool {
+		if strings.HasPrefix(dir, "/tmp") {
+			return !strings.Contains(env, "TMP=closed")
+		}
 		return !strings.HasPrefix(dir, "/bitnami") || strings.Contains(env, "WRITABLE=yes")
 	}
 	return Translate(Container{Env: strings.Fields(env), Files: root, Dir: "/home/appuser", Writable: writable})
@@ -51,7 +54,7 @@ var translated = []struct {
 	files      files
 	want, says string
 }{
-	{name: "no variables", want: `node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:0
+	{name: "no variables", want: `node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092
 		advertised.listeners=PLAINTEXT://localhost:9092 log.dirs=/var/lib/kafka/data`, says: "is not on a volume"},
 	{name: "underscores", env: "KAFKA_A_B__C___D=1 KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM= KAFKA_X=a=b",
 		want: "a.b_c-d=1 ssl.endpoint.identification.algorithm= x=a=b"},
@@ -62,7 +65,7 @@ var translated = []struct {
 	{name: "the cluster", env: "CLUSTER_ID=abc", want: "!cluster.id", says: "cluster: abc"},
 	{name: "Bitnami's cluster", env: "KAFKA_KRAFT_CLUSTER_ID=abc", want: "!kraft.cluster.id", says: "cluster: abc"},
 	{name: "the advertised ports are bound", env: zooKeeper + "KAFKA_ADVERTISED_LISTENERS=IN://k:7000,OUT://[::1]:7001",
-		want: "listeners=IN://0.0.0.0:7000,OUT://0.0.0.0:7001,CONTROLLER://127.0.0.1:0"},
+		want: "listeners=IN://0.0.0.0:7000,OUT://0.0.0.0:7001"},
 	{name: "the voter's port is bound", env: kraft + "KAFKA_CONTROLLER_QUORUM_VOTERS=2@k:7002 KAFKA_ADVERTISED_LISTENERS=IN://k:7000",
 		want: "listeners=IN://0.0.0.0:7000,RAFT://0.0.0.0:7002 controller.quorum.voters=2@k:7002"},
 	{name: "Apache's file", env: "KAFKA_NUM_PARTITIONS=5", files: files{apacheFile: "num.partitions=2\nlog.dirs=/d\n"},
@@ -76,27 +79,39 @@ var translated = []struct {
 	{name: "ZooKeeper chooses the id", env: zooKeeper + "KAFKA_BROKER_ID=-1", want: "node.id=1 !broker.id"},
 	{name: "ZooKeeper and a controller's listener", env: zooKeeper + "KAFKA_LISTENERS=IN://:7000,CONTROLLER://:7001",
 		want: "listeners=IN://:7000,CONTROLLER://:7001 controller.listener.names=CONTROLLER"},
+	{name: "ZooKeeper opens no port beside a login", env: zooKeeper + "KAFKA_LISTENERS=SASL_SSL://:7000 KAFKA_CONTROLLER_LISTENER_NAMES=C",
+		want: "listeners=SASL_SSL://:7000 !controller.listener.names", says: "ignored: [KAFKA_CONTROLLER_LISTENER_NAMES]"},
+	{name: "an id counts more than a host's name", env: zooKeeper + "KAFKA_BROKER_ID=1 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka2:1",
+		says: "becomes another cluster"},
 	{name: "a single broker says so", env: zooKeeper + "KAFKA_BROKER_ID=7 MILLRACE_SINGLE_NODE=true", want: "node.id=7", says: "ignored: []"},
 
 	{name: "voters begin together", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000", says: "all 3 of KAFKA_CONTROLLER_QUORUM_VOTERS",
-		want: "!controller.quorum.voters controller.quorum.bootstrap.servers=a:7001,b:7002,c:7003 advertised.listeners=IN://b:7000,RAFT://b:7002"},
+		want: "controller.quorum.voters= controller.quorum.bootstrap.servers=a:7001,b:7002,c:7003 " +
+			"advertised.listeners=IN://b:7000,RAFT://b:7002"},
 	{name: "voters hide no listener", env: three, want: "advertised.listeners=IN://:7000,RAFT://b:7002"},
-	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""}, want: "!controller.quorum.voters"},
+	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""},
+		want: "controller.quorum.voters="},
 	{name: "voters with metadata", env: three + "KAFKA_LOG_DIRS=d,e", files: files{"/home/appuser/d/__cluster_metadata-0/0.log": ""},
 		want: "controller.quorum.voters=1@a:7001,2@b:7002,3@c:7003 !controller.quorum.bootstrap.servers !advertised.listeners"},
 	{name: "a broker beside the voters", env: three + "KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4", want: "!controller.quorum.bootstrap.servers"},
 
 	{name: "data", files: files{"/tmp/kafka-logs/meta.properties": ""}, want: "log.dirs=/tmp/kafka-logs", says: "has data"},
-	{name: "log.dir", env: "KAFKA_LOG_DIR=/d", want: "!log.dirs"},
+	{name: "log.dir", env: "KAFKA_LOG_DIR=/d", want: "log.dirs=/d"},
+	{name: "log.dir beside data", env: "KAFKA_LOG_DIR=d", files: files{dataDirs[0] + "/meta.properties": ""},
+		want: "log.dirs=/var/lib/kafka/data", says: "KAFKA_LOG_DIR is ignored"},
+	{name: "log.dir beside a volume", env: "KAFKA_LOG_DIR=d", files: mounts(dataDirs[0]), want: "log.dirs=/var/lib/kafka/data"},
+	{name: "log.dir with data", env: "KAFKA_LOG_DIR=/tmp/kafka-logs/", files: files{dataDirs[2] + "/meta.properties": ""}, says: "has data"},
+	{name: "Bitnami's alias of log.dirs", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_LOGS_DIRS=/d", want: "log.dirs=/d"},
 	{name: "a volume above", env: "WRITABLE=yes", files: mounts("/bitnami"), want: "log.dirs=/bitnami/kafka/data"},
 	{name: "a volume in /tmp", files: mounts("/tmp", "/tmp/kraft-combined-logs"), want: "log.dirs=/tmp/kraft-combined-logs"},
-	{name: "a volume of another user", files: mounts("/bitnami"), want: "log.dirs=/var/lib/kafka/data", says: "cannot write"},
+	{name: "a volume of another user in /tmp", env: "TMP=closed", files: mounts("/tmp"),
+		want: "log.dirs=/var/lib/kafka/data", says: "cannot write"},
 
 	{name: "Bitnami's names", env: "KAFKA_CFG_LISTENER_NAME_SASL_SSL_X__Y=1 KAFKA_MAX_MESSAGE_BYTES=9",
 		want: "listener.name.sasl_ssl.x..y=1 message.max.bytes=9 offsets.topic.replication.factor=1 !advertised.listeners"},
 	{name: "Bitnami's aliases win", env: "KAFKA_CFG_NUM_PARTITIONS=2 KAFKA_NUM_PARTITIONS=3", want: "num.partitions=3", says: "differ"},
 	{name: "Bitnami binds 9092", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://h:7000",
-		want: "listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:0"},
+		want: "listeners=PLAINTEXT://0.0.0.0:9092"},
 	{name: "Bitnami's voters", env: "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@k:7001",
 		want: "node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:7001"},
 	{name: "Bitnami's file", env: "KAFKA_CFG_NUM_PARTITIONS=5", files: files{bitnamiFile: "num.partitions=2"},
@@ -118,6 +133,8 @@ var translated = []struct {
 
 	{name: "a registry", env: "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1 KAFKA_BROKERS=k:1",
 		want: "kafkastore.bootstrap.servers=k:1 !node.id", says: "ignored: [KAFKA_BROKERS] level: info service: schema registry"},
+	{name: "a registry's JAAS file", says: "ignored: [KAFKAREST_OPTS]", env: `SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1
+		SCHEMA_REGISTRY_AUTHENTICATION_METHOD=BASIC SCHEMA_REGISTRY_OPTS=-Djava.security.auth.login.config=/j KAFKAREST_OPTS=x`},
 	{name: "a proxy", env: "KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_LOG4J_ROOT_LOGLEVEL=error",
 		want: "bootstrap.servers=k:1", says: "level: error service: REST proxy"},
 	{name: "a worker", env: "CONNECT_BOOTSTRAP_SERVERS=k:1 CONNECT_PLUGIN_PATH=/p SCHEMA_REGISTRY_URL=u",
@@ -132,6 +149,10 @@ func TestTranslate(t *testing.T) {
 			s, err := translate(c.env, c.files)
 			if err != nil {
 				t.Fatal(err)
+			}
+			for _, override := range s.Founding {
+				key, value, _ := strings.Cut(override, "=")
+				s.Values[key] = value
 			}
 			for want := range strings.FieldsSeq(c.want) {
 				key, value, wanted := strings.Cut(strings.TrimPrefix(want, "!"), "=")
@@ -148,6 +169,21 @@ func TestTranslate(t *testing.T) {
 	}
 }
 
+func TestAValueHasTheEscapesOfAPropertiesFile(t *testing.T) {
+	for value, want := range map[string]string{
+		"Module required \\\n  a=\"1\" \\\r\n  b=\"2\";\n": "Module required a=\"1\" b=\"2\";\n",
+		`Module required \ a="1";`:                         `Module required  a="1";`,
+		`BEGIN\nkey\nEND`:                                  "BEGIN\nkey\nEND",
+		"RULE:a\\\\.b\\\\\nDEFAULT":                        "RULE:a\\.b\\\nDEFAULT",
+		`C:\users`:                                         `C:\users`,
+	} {
+		s, err := Translate(Container{Env: []string{"KAFKA_X=" + value}, Files: fstest.MapFS{}})
+		if err != nil || s.Values["x"] != want {
+			t.Errorf("%q: got %+v (%v), want %q", value, s, err, want)
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	for _, c := range []struct {
 		env   string
@@ -156,11 +192,15 @@ func TestRefusals(t *testing.T) {
 	}{
 		{zooKeeper + "KAFKA_BROKER_ID=2", nil, "KAFKA_BROKER_ID is 2, which suggests several brokers"},
 		{"KAFKA_CFG_ZOOKEEPER_CONNECT=z KAFKA_CFG_DEFAULT_REPLICATION_FACTOR=3", nil, "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@"},
+		{zooKeeper + "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka-02:9092", nil, "kafka-02:9092, which suggests several brokers"},
+		{zooKeeper + "KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:1,1@b:1", nil, "1@b:1, which suggests several brokers"},
+		{kraft + "KAFKA_INITIAL_CONTROLLERS=1@a:1:x,2@b:1:y", nil, "KAFKA_INITIAL_CONTROLLERS is not read"},
 		{zooKeeper + "MILLRACE_SINGLE_NODE=maybe", nil, "it is true or false"},
 		{zooKeeper + "KAFKA_AUTHORIZER_CLASS_NAME=x", nil, "KAFKA_AUTHORIZER_CLASS_NAME is set, but the access rules are in ZooKeeper"},
 		{"KAFKA_NODE_ID_COMMAND=hostname", nil, "KAFKA_NODE_ID_COMMAND is not run"},
 		{"", files{initScripts + "/users.sh": ""}, "/docker-entrypoint-initdb.d/users.sh is not run"},
 		{"", files{dataDirs[0] + "/meta.properties": "", dataDirs[2] + "/meta.properties": ""}, "set KAFKA_LOG_DIRS"},
+		{"", mounts("/bitnami"), "/bitnami/kafka/data is on a volume that this user cannot write"},
 		{"KAFKA_SSL_KEY_CREDENTIALS=pw", nil, "KAFKA_SSL_KEY_CREDENTIALS: open /etc/kafka/secrets/pw"},
 		{ada, nil, "KAFKA_CLIENT_USERS is set, but no listener asks for a login"},
 		{sasl, nil, "KAFKA_CLIENT_PASSWORDS is not set; there is no default password"},
@@ -173,6 +213,7 @@ func TestRefusals(t *testing.T) {
 		{tls + "KAFKA_TLS_TYPE=P12", nil, "it is JKS or PEM"},
 		{tls + "KAFKA_TLS_WWW_CLIENT_AUTH=required", files{certs + "kafka.keystore.jks": ""}, "KAFKA_TLS_WWW_CLIENT_AUTH is not supported"},
 		{"SCHEMA_REGISTRY_KAFKASTORE_CONNECTION_URL=zk:2181", nil, "needs SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"},
+		{"KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_KAFKA_REST_RESOURCE_EXTENSION_CLASS=a.security.B", nil, "names a security plug-in"},
 		{"KAFKA_REST_BOOTSTRAP_SERVERS=k:1 CONNECT_BOOTSTRAP_SERVERS=k:1", nil, "a container runs one service"},
 	} {
 		if _, err := translate(c.env, c.files); !strings.Contains(fmt.Sprint(err), c.want) {
