@@ -1,7 +1,6 @@
 package connectors
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -48,14 +47,20 @@ func fileOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
 	return from, nil
 }
 
-// jdbcFields are those of an offset of Java's JDBC sources, in the order in which they sort rows.
+// jdbcFields are those of an offset of Java's JDBC sources.
 var jdbcFields = []string{"timestamp", "timestamp_nanos", "incrementing"}
 
 // jdbcOffsets renames the tables. Millrace's source calls one DATABASE.SCHEMA.TABLE. Java's leaves the database out unless its driver
-// reports one, which the REST API does not show. So Java gets both names, and of two that come from it the later offset counts.
+// reports one, which the REST API does not show. So Java gets both names, with the mark in their offsets. Java's next offset replaces
+// the one that it uses, without the mark. The other stays behind, and is ahead of the true one after a user has set that back.
 func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offsets, err error) {
-	latest, database := map[string]fields{}, databaseOf(config["connection.url"])
+	own, unused, database := map[string][]fields{}, map[string][]fields{}, databaseOf(config["connection.url"])
 	for _, e := range from {
+		by := own
+		if e.Offset[markKey] != nil {
+			by, e.Offset = unused, maps.Clone(e.Offset)
+			delete(e.Offset, markKey)
+		}
 		for _, key := range slices.Sorted(maps.Keys(e.Offset)) {
 			if _, is := e.Offset.integer(key); !is || !slices.Contains(jdbcFields, key) {
 				return nil, differs(e, "both know only the integers "+strings.Join(jdbcFields, ", "))
@@ -76,33 +81,30 @@ func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offse
 		if len(parts) == 3 {
 			database, parts = parts[0], parts[1:]
 		}
-		if table := strings.Join(parts, "."); latest[table] == nil || compareRows(e.Offset, latest[table]) > 0 {
-			latest[table] = e.Offset
-		}
+		table := strings.Join(parts, ".")
+		by[table] = append(by[table], e.Offset)
 	}
-	for _, table := range slices.Sorted(maps.Keys(latest)) {
+	tables := maps.Clone(unused)
+	maps.Copy(tables, own)
+	for _, table := range slices.Sorted(maps.Keys(tables)) {
+		all := tables[table]
+		if all[0].String() != all[len(all)-1].String() || own[table] == nil && len(all) == 1 {
+			return nil, fmt.Errorf("it is unclear which offset of %s counts; remove the one under the name that Java does not use, "+
+				"and store the other without %s", table, markKey)
+		}
 		if database == "" {
 			return nil, fmt.Errorf("Millrace's offset of %s needs the name of the database, and connection.url does not show it", table)
 		}
-		names := []string{database + "." + table}
+		names, offset := []string{database + "." + table}, maps.Clone(all[0])
 		if toJava {
-			names = append(names, table)
+			names, offset[markKey] = append(names, table), json.RawMessage("true")
 		}
 		for _, name := range names {
 			partition, _ := json.Marshal(map[string]string{"protocol": "1", "table": name})
-			out = append(out, entry{partition, latest[table]})
+			out = append(out, entry{partition, offset})
 		}
 	}
 	return out, nil
-}
-
-func compareRows(a, b fields) (order int) {
-	for _, key := range jdbcFields {
-		x, _ := a.integer(key)
-		y, _ := b.integer(key)
-		order = cmp.Or(order, cmp.Compare(x, y))
-	}
-	return order
 }
 
 // databaseOf returns the database of a JDBC URL, or "" if it has none, if a config provider gives it, or if it has a dot.

@@ -24,6 +24,7 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		jdbc, shop   = "io.confluent.connect.jdbc.JdbcSourceConnector", "jdbc:postgresql://a:1,b:2/shop?sslrootcert=/etc/ca"
 		early, late  = `{"incrementing":9007199254740993,"timestamp":5}`, `{"incrementing":2,"timestamp":6}`
 		query, file  = `{"partition":{"query":"query"},"offset":{"incrementing":1}}`, `{"partition":{"filename":"f"},"offset":{"position":3}}`
+		unused       = `{"incrementing":2,"millrace.move":true,"timestamp":6}`
 		ours, javas  = false, true
 		fromProvider = "${file:/db:url}"
 	)
@@ -33,13 +34,16 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		from, want string
 	}{
 		{jdbc, shop, ours, table("public.t", early), table("shop.public.t", early)},
-		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", late), table("shop.public.t", late)},
-		{jdbc, shop, ours, table("public.t", late) + "," + table("shop.public.t", early), table("shop.public.t", late)},
-		{jdbc, fromProvider, javas, table("shop.public.t", early), table("shop.public.t", early) + "," + table("public.t", early)},
+		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", unused), table("shop.public.t", early)},
+		{jdbc, shop, ours, table("public.t", unused) + "," + table("shop.public.t", early), table("shop.public.t", early)},
+		{jdbc, shop, ours, table("public.t", unused) + "," + table("shop.public.t", unused), table("shop.public.t", late)},
+		{jdbc, fromProvider, javas, table("shop.public.t", late), table("shop.public.t", unused) + "," + table("public.t", unused)},
 		{"JdbcSource", fromProvider, ours, query, query},
 		{"FileStreamSource", "", javas, file, file},
 
 		{jdbc, fromProvider, ours, table("public.t", early), "needs the name of the database"},
+		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", late), "unclear which offset"},
+		{jdbc, shop, ours, table("shop.public.t", unused), "unclear which offset"},
 		{jdbc, shop, ours, table("other.public.t", early), "not in the database"},
 		{jdbc, shop, ours, `{"partition":{"table":"t"},"offset":{"incrementing":1}}`, "only protocol 1"},
 		{jdbc, shop, javas, table("shop.public.t", `{"incrementing":"0190-abc"}`), "only the integers"},

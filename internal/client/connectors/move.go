@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// markKey is in the configuration of a copy whose offsets are not complete.
+// markKey is in the configuration of a copy whose offsets are not complete. jdbcOffsets also puts it into offsets.
 const markKey = "millrace.move"
 
 // Unfinished is the error of a move that has begun to change the workers. The same move continues it, and the opposite one undoes it.
