@@ -107,7 +107,7 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 	if err != nil {
 		return nil, err
 	}
-	if _, err := translate(origin, now, m.To); err != nil {
+	if _, err := m.translate(origin, now); err != nil {
 		add("It cannot continue at its position: %v.", err)
 	}
 	return all, nil

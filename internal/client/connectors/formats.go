@@ -22,15 +22,15 @@ func shortClass(class string) string {
 }
 
 // translate returns the offsets that the target needs to continue where the origin is.
-func translate(origin *placed, from offsets, to *Worker) (offsets, error) {
-	if origin.Type == "sink" || origin.on.java() == to.java() {
+func (m Move) translate(origin *placed, from offsets) (offsets, error) {
+	if origin.Type == "sink" || m.From.java() == m.To.java() {
 		return from, nil
 	}
 	f := formats[shortClass(origin.class())]
 	if f == nil {
 		return nil, fmt.Errorf("the offsets of %s are not known to have the same format in Java and in Millrace", origin.class())
 	}
-	return f(from, origin.Config, to.java())
+	return f(from, m.config(origin), m.To.java())
 }
 
 func differs(e entry, why string) error {

@@ -51,12 +51,12 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		{"FileStreamSource", "", ours, `{"partition":{"filename":null},"offset":{"position":3}}`, "not a position in a file"},
 		{"DatagenConnector", "", ours, "", "not known to have the same format"},
 	} {
-		origin, to := &placed{on: &Worker{}, Type: "source"}, &Worker{Commit: "millrace"}
-		origin.Config = map[string]string{"connector.class": test.class, "connection.url": test.url}
+		m := Move{From: &Worker{}, To: &Worker{Commit: "millrace"}, Changes: map[string]string{"connection.url": test.url}}
+		origin := &placed{Type: "source", Config: map[string]string{"connector.class": test.class, "connection.url": "jdbc:postgresql://a/old"}}
 		if test.toJava {
-			origin.on, to = to, origin.on
+			m.From, m.To = m.To, m.From
 		}
-		got, err := translate(origin, offsetsOf(t, test.from), to)
+		got, err := m.translate(origin, offsetsOf(t, test.from))
 		if text, _ := json.Marshal(got); err == nil && string(text) != "["+test.want+"]" || err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %s, %v; want %s", test.from, text, err, test.want)
 		}

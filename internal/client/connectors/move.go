@@ -149,7 +149,7 @@ func (m Move) settled(ctx context.Context, origin, target *placed) (wanted, have
 			return nil, nil, err
 		}
 		if after.equal(before) {
-			wanted, err = translate(origin, after, m.To)
+			wanted, err = m.translate(origin, after)
 			return wanted, have, err
 		}
 		before = after
