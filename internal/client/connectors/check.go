@@ -7,6 +7,8 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,9 +23,12 @@ type Move struct {
 	Changes  map[string]string // settings for the target, over those of the origin
 	// SameConverters says that both workers have the same default converters with the same settings. The REST API does not show them.
 	SameConverters bool
-	Resume         bool          // a paused or stopped connector may move, which starts it
-	Settle         time.Duration // how long the offsets of a stopped connector must stay the same
-	Report         func(string)  // gets a sentence for each step that is done, and for each warning of the target
+	// SameProviders says that the target resolves the references of the configuration as the origin does. A worker takes a reference to
+	// a config provider that it lacks for plain text, and its validation passes.
+	SameProviders bool
+	Resume        bool          // a paused or stopped connector may move, which starts it
+	Settle        time.Duration // how long the offsets of a stopped connector must stay the same
+	Report        func(string)  // gets a sentence for each step that is done, and for each warning of the target
 }
 
 // Verdict says what would become of a connector on the target. Its sentences have no secret of the configuration.
@@ -77,6 +82,9 @@ func (m Move) judge(ctx context.Context, origin *placed) (v Verdict, err error) 
 	return v, err
 }
 
+// reference is one to a config provider, such as ${file:/run/secrets/db:password}.
+var reference = regexp.MustCompile(`\$\{[^}]*:[^}]*\}`)
+
 func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]string) (all []string, err error) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	if m.From.Cluster != m.To.Cluster {
@@ -94,6 +102,16 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 	if len(inherited) > 0 && !m.SameConverters {
 		add("It uses its worker's %s, and the other worker may have another format. Add the settings of the worker's file as KEY=VALUE, "+
 			"or give --same-converters if both workers have the same.", strings.Join(inherited, " and "))
+	}
+	var referring []string
+	for _, key := range slices.Sorted(maps.Keys(config)) {
+		if _, changed := m.Changes[key]; !changed && reference.MatchString(config[key]) {
+			referring = append(referring, key)
+		}
+	}
+	if len(referring) > 0 && !m.SameProviders {
+		add("It refers to a config provider in %s, and a worker without that provider would use the reference as the value. "+
+			"Give --same-providers if both workers have it, or set other values as KEY=VALUE.", strings.Join(referring, " and "))
 	}
 	if !m.From.since(5) {
 		add("%s has version %s; a connector can be stopped and its offsets read from Kafka 3.5 on.", m.From, m.From.Version)

@@ -13,12 +13,14 @@ import (
 )
 
 // route is the two workers of `check` and `move`: that of --url, and that of --to.
-type route struct{ sameConverters bool }
+type route struct{ sameConverters, sameProviders bool }
 
 func (r *route) flags(cmd *cobra.Command) {
 	cmd.Flags().String("to", "", command.BesideWorker.Usage("the `URL` of the other worker"))
 	cmd.Flags().BoolVar(&r.sameConverters, "same-converters", false,
 		"both workers have the same key.converter and value.converter with the same settings, so a connector need not set its own")
+	cmd.Flags().BoolVar(&r.sameProviders, "same-providers", false,
+		"both workers have the config providers that a connector refers to, with the same values")
 }
 
 // with calls do with a move between the two workers.
@@ -40,7 +42,7 @@ func (r *route) with(cmd *cobra.Command, do func(connectors.Move) error) error {
 			return unreached(err, flag)
 		}
 	}
-	return do(connectors.Move{From: workers[0], To: workers[1], SameConverters: r.sameConverters})
+	return do(connectors.Move{From: workers[0], To: workers[1], SameConverters: r.sameConverters, SameProviders: r.sameProviders})
 }
 
 func checkCommand() *cobra.Command {

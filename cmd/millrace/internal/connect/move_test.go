@@ -250,6 +250,16 @@ func TestASinkMovesWithNewSettings(t *testing.T) {
 	}
 }
 
+func TestAReferenceMovesOnlyToTheSameProviders(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	a, b := startSide(t, c, "a", nil), startSide(t, c, "b", nil)
+	a.must(t, "create copy connector.class=FileStreamSink topics=none file="+t.TempDir()+"/${env:SITE}")
+	a.refuses(t, moveTo(b, "copy"), "refers to a config provider in file")
+	a.must(t, moveTo(b, "copy")+" --same-providers")
+	b.must(t, moveTo(a, "copy")+" file="+t.TempDir()+"/${env:PLACE}")
+}
+
 func TestCheckAndMoveRefuse(t *testing.T) {
 	t.Parallel()
 	dir, c, n := t.TempDir(), kafkatest.Start(t), new(numbers)
