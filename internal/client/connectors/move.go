@@ -16,6 +16,9 @@ import (
 // markKey is in the configuration of a copy whose offsets are not complete. jdbcOffsets also puts it into offsets.
 const markKey = "millrace.move"
 
+// planning bounds the wait for the first task. A connector may have none.
+const planning = 10 * time.Second
+
 // Unfinished is the error of a move that has begun to change the workers. The same move continues it, and the opposite one undoes it.
 type Unfinished struct{ error }
 
@@ -54,10 +57,12 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 		return fmt.Errorf("%s on %s is the copy of an unfinished move, and its offsets may be missing", m.Name, m.From)
 	case origin.stopped() && origin.marked(): // even if the target seems to run: it may have been told to stop
 		m.Report(fmt.Sprintf("An unfinished move to %s is undone: %s continues at its own offsets.", m.From, m.To))
-		return m.resume(ctx, origin, target)
+		if err := m.resume(ctx, origin, target); err != nil {
+			return err
+		}
+		return m.outcome(target)
 	case there && !target.stopped():
-		m.Report(fmt.Sprintf("%s has moved already: it is %s on %s.", m.Name, strings.ToLower(target.state()), m.To))
-		return nil
+		return m.movedAlready(target)
 	case (origin.state() == "PAUSED" || origin.stopped() && !there) && !m.Resume:
 		return fmt.Errorf("%s is %s, and the move would start it; --resume allows that", m.Name, strings.ToLower(origin.state()))
 	}
@@ -79,6 +84,28 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 	if err := m.carry(ctx, origin, target); err != nil {
 		return Unfinished{err}
 	}
+	return m.outcome(target)
+}
+
+func (m Move) movedAlready(target *placed) error {
+	for _, key := range slices.Sorted(maps.Keys(m.Changes)) {
+		if target.Config[key] != m.Changes[key] {
+			return fmt.Errorf("%s has moved already, with another value of %s; change it on %s", m.Name, key, m.To)
+		}
+	}
+	if target.failed() {
+		return m.outcome(target)
+	}
+	m.Report(fmt.Sprintf("%s has moved already: it is %s on %s.", m.Name, strings.ToLower(target.state()), m.To))
+	return nil
+}
+
+// outcome reports how a target fares that has been started.
+func (m Move) outcome(target *placed) error {
+	if target.failed() {
+		return fmt.Errorf("%s has moved to %s and has failed there; its status says why. Repair it there, or move it back", m.Name, m.To)
+	}
+	m.Report(fmt.Sprintf("%s runs on %s. A stopped copy stays on %s.", m.Name, m.To, m.From))
 	return nil
 }
 
@@ -172,7 +199,7 @@ func (m Move) copyOffsets(ctx context.Context, origin, target *placed) (int, err
 	})
 }
 
-// resume starts the target. The origin is stopped once more, because a user may have resumed it meanwhile.
+// resume starts the target, and watches its first tasks. The origin is stopped once more, because a user may have resumed it meanwhile.
 func (m Move) resume(ctx context.Context, origin, target *placed) error {
 	if err := origin.stop(ctx); err != nil {
 		return err
@@ -180,12 +207,14 @@ func (m Move) resume(ctx context.Context, origin, target *placed) error {
 	if err := target.call(ctx, "PUT", "/resume", nil, nil); err != nil {
 		return err
 	}
-	err := target.await(ctx, "started", func() (bool, error) { return target.state() == "RUNNING" || target.state() == "FAILED", nil })
-	if err == nil && target.state() == "FAILED" {
-		return fmt.Errorf("%s has failed on %s", m.Name, m.To)
+	began := time.Now()
+	if err := target.await(ctx, "started", func() (bool, error) {
+		return target.failed() || target.state() == "RUNNING" && (len(target.status.Tasks) > 0 || time.Since(began) > planning), nil
+	}); err != nil || target.failed() {
+		return err
 	}
-	if err == nil {
-		m.Report(fmt.Sprintf("%s runs on %s. A stopped copy stays on %s.", m.Name, m.To, m.From))
+	if err := retry.Sleep(ctx, m.Settle); err != nil { // a task may fail at its first record
+		return err
 	}
-	return err
+	return target.read(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -104,7 +105,7 @@ type status struct {
 		State  string
 		Worker string `json:"worker_id"`
 	}
-	Tasks []struct{}
+	Tasks []struct{ State string }
 }
 
 func (w *Worker) find(ctx context.Context, name string) (*placed, error) {
@@ -125,12 +126,25 @@ func (p *placed) state() string { return p.status.Connector.State }
 func (p *placed) stopped() bool { return p.state() == "STOPPED" }
 func (p *placed) marked() bool  { return p.Config[markKey] != "" }
 
+// failed reports whether the instance or a task has failed.
+func (p *placed) failed() bool {
+	return p.state() == "FAILED" || slices.Contains(p.status.Tasks, struct{ State string }{"FAILED"})
+}
+
+// read reads the status. A new connector has none yet.
+func (p *placed) read(ctx context.Context) error {
+	p.status = status{}
+	if err := p.call(ctx, "GET", "/status", nil, &p.status); !missing(err) {
+		return err
+	}
+	return nil
+}
+
 // await reads the status until done accepts it.
 func (p *placed) await(ctx context.Context, what string, done func() (bool, error)) error {
 	deadline := time.Now().Add(patience)
 	for backoff := retry.Between(20*time.Millisecond, 500*time.Millisecond); ; {
-		p.status = status{}
-		if err := p.call(ctx, "GET", "/status", nil, &p.status); err != nil && !missing(err) { // a new connector has no status yet
+		if err := p.read(ctx); err != nil {
 			return err
 		}
 		if is, err := done(); is || err != nil {

@@ -260,6 +260,24 @@ func TestAReferenceMovesOnlyToTheSameProviders(t *testing.T) {
 	b.must(t, moveTo(a, "copy")+" file="+t.TempDir()+"/${env:PLACE}")
 }
 
+func TestAMoveFailsWithItsTask(t *testing.T) {
+	t.Parallel()
+	c, n := kafkatest.Start(t), new(numbers)
+	broken := n.class("b")
+	broken.Open = func(context.Context, sdk.Config, *sdk.SourceContext) (sdk.SourceTask, error) {
+		return nil, os.ErrPermission
+	}
+	a, b := startSide(t, c, "a", nil, n.class("a")), startSide(t, c, "b", nil, broken)
+	a.must(t, "create n connector.class=Numbers errors.restart=none")
+	n.await(t, a)
+	for range 2 {
+		a.refuses(t, moveTo(b, "n")+" --settle 500ms", "has failed there")
+	}
+	a.refuses(t, moveTo(b, "n")+" tasks.max=2", "another value of tasks.max")
+	b.must(t, moveTo(a, "n"))
+	n.await(t, a)
+}
+
 func TestCheckAndMoveRefuse(t *testing.T) {
 	t.Parallel()
 	dir, c, n := t.TempDir(), kafkatest.Start(t), new(numbers)
