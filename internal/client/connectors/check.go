@@ -41,19 +41,29 @@ type Verdict struct {
 
 // Check changes nothing on either worker.
 func (m Move) Check(ctx context.Context) (Verdict, error) {
-	origin, err := m.origin(ctx)
+	origin, target, err := m.copies(ctx)
+	if err == nil {
+		err = errors.Join(origin.read(ctx), target.read(ctx))
+	}
 	if err != nil {
 		return Verdict{}, err
 	}
-	return m.judge(ctx, origin)
+	v, err := m.judge(ctx, origin)
+	if conflict := m.conflict(origin, target); conflict != nil {
+		v.Obstacles = append(v.Obstacles, conflict.Error()+".")
+	}
+	return v, redact.Error(err, redact.Secrets(origin.Config)...)
 }
 
-func (m Move) origin(ctx context.Context) (*placed, error) {
-	origin, err := m.From.find(ctx, m.Name)
+func (m Move) copies(ctx context.Context) (origin, target *placed, err error) {
+	origin, err = m.From.find(ctx, m.Name)
 	if err == nil && origin.Config == nil {
 		err = fmt.Errorf("%s has no connector %s", m.From, m.Name)
 	}
-	return origin, err
+	if err == nil {
+		target, err = m.To.find(ctx, m.Name)
+	}
+	return origin, target, err
 }
 
 // config returns the configuration for the target.

@@ -27,11 +27,7 @@ func (u Unfinished) Unwrap() error { return u.error }
 // Run moves the connector. When it returns nil, the target has been told to run the connector, and the origin has a stopped copy.
 // At no time do both run it. Two moves of one connector must not run at once.
 func (m Move) Run(ctx context.Context) error {
-	origin, err := m.origin(ctx)
-	if err != nil {
-		return err
-	}
-	target, err := m.To.find(ctx, m.Name)
+	origin, target, err := m.copies(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,12 +37,12 @@ func (m Move) Run(ctx context.Context) error {
 	return redact.Error(m.decide(ctx, origin, target), redact.Secrets(m.config(origin))...)
 }
 
-// decide finds the row of the package's table that the two copies are in.
-func (m Move) decide(ctx context.Context, origin, target *placed) error {
+// conflict returns why the states of the two copies forbid a move.
+func (m Move) conflict(origin, target *placed) error {
 	there := target.Config != nil
 	switch {
 	case there && origin.status.Connector.Worker == target.status.Connector.Worker && origin.state() == target.state() &&
-		maps.Equal(origin.Config, target.Config) && m.From.Commit == m.To.Commit:
+		maps.Equal(origin.Config, target.Config):
 		return fmt.Errorf("%s and %s are workers of one group; a connector moves between two groups", m.From, m.To)
 	case there && shortClass(target.class()) != shortClass(origin.class()):
 		return fmt.Errorf("%s has another connector with the name %s, of the class %s", m.To, m.Name, target.class())
@@ -55,6 +51,19 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 			m.Name, strings.ToLower(origin.state()), m.From, strings.ToLower(target.state()), m.To)
 	case origin.stopped() && origin.marked() && (!there || target.marked()):
 		return fmt.Errorf("%s on %s is the copy of an unfinished move, and its offsets may be missing", m.Name, m.From)
+	case (origin.state() == "PAUSED" || origin.stopped() && !there) && !m.Resume:
+		return fmt.Errorf("%s is %s, and the move would start it; --resume allows that", m.Name, strings.ToLower(origin.state()))
+	}
+	return nil
+}
+
+// decide finds the row of the package's table that the two copies are in.
+func (m Move) decide(ctx context.Context, origin, target *placed) error {
+	if err := m.conflict(origin, target); err != nil {
+		return err
+	}
+	there := target.Config != nil
+	switch {
 	case origin.stopped() && origin.marked(): // even if the target seems to run: it may have been told to stop
 		m.Report(fmt.Sprintf("An unfinished move to %s is undone: %s continues at its own offsets.", m.From, m.To))
 		if err := m.resume(ctx, origin, target); err != nil {
@@ -63,8 +72,6 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 		return m.outcome(target)
 	case there && !target.stopped():
 		return m.movedAlready(target)
-	case (origin.state() == "PAUSED" || origin.stopped() && !there) && !m.Resume:
-		return fmt.Errorf("%s is %s, and the move would start it; --resume allows that", m.Name, strings.ToLower(origin.state()))
 	}
 	v, err := m.judge(ctx, origin)
 	if err != nil {

@@ -278,6 +278,18 @@ func TestAMoveFailsWithItsTask(t *testing.T) {
 	n.await(t, a)
 }
 
+func TestWorkersOfTwoKindsInOneGroupAreRefused(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	a, b := startSide(t, c, "a", nil), startSide(t, c, "a", nil)
+	b.root.Store(strings.Replace(b.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
+	a.must(t, "create copy connector.class=FileStreamSink topics=none file="+t.TempDir()+"/a")
+	a.must(t, "stop copy")
+	a.awaitState(t, "copy", "STOPPED")
+	b.awaitState(t, "copy", "STOPPED")
+	a.refuses(t, moveTo(b, "copy"), "workers of one group")
+}
+
 func TestCheckAndMoveRefuse(t *testing.T) {
 	t.Parallel()
 	dir, c, n := t.TempDir(), kafkatest.Start(t), new(numbers)
@@ -308,6 +320,7 @@ func TestCheckAndMoveRefuse(t *testing.T) {
 	a.refuses(t, moveTo(b, "n")+" name=m", "cannot change name")
 	bare.must(t, "create n connector.class=FileStreamSink topics=none file="+dir+"/n")
 	a.refuses(t, moveTo(bare, "n"), "another connector with the name n")
+	a.refuses(t, "check n --to "+bare.url, "another connector with the name n")
 	for _, test := range [][3]string{
 		{"4.3.1", root.Cluster, "not known to have the same format"}, {"7.6.0-ccs", root.Cluster, "from Kafka 3.7 on"},
 		{"4.3.1", "other", "different Kafka clusters"},
@@ -323,6 +336,9 @@ func TestCheckAndMoveRefuse(t *testing.T) {
 	b.claim("7.7.0-ccs", root.Cluster)
 	a.must(t, "pause n")
 	a.awaitState(t, "n", "PAUSED")
+	if out := a.must(t, "check n --same-converters --to "+b.url); !strings.Contains(out, "yes   no") || !strings.Contains(out, "paused") {
+		t.Errorf("check printed:\n%s", out)
+	}
 	a.refuses(t, moveTo(b, "n"), "--resume allows that")
 	a.must(t, moveTo(b, "n")+" --resume")
 	n.await(t, b)
