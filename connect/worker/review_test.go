@@ -83,7 +83,7 @@ func TestUnknownKeysGiveWarnings(t *testing.T) {
 	props := map[string]string{"connector.class": "Idle", "confluent.license": "", "topic.creation.default.partitions": "1", "producer.override.linger.ms": "5",
 		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false", "key.converter.schemas.enable": "false",
 		"transforms": "a", "transforms.a.type": "HoistField$Value", "transforms.a.field": "f", "transforms.a.plugin.version": "latest",
-		"predicates": "p", "predicates.p.type": "RecordIsTombstone"}
+		"predicates": "p", "predicates.p.type": "RecordIsTombstone", "millrace.move": "unfinished"}
 	var want []string
 	for key, warning := range map[string]string{
 		"table.whitlist":                    "is unknown and has no effect. The nearest known key is table.whitelist.",

@@ -45,6 +45,7 @@ func (s *Set) Review(props, worker map[string]string) []connect.Finding {
 		return nil
 	}
 	r := &review{Set: s, props: props, rest: maps.Clone(props)}
+	delete(r.rest, "millrace.move") // `connect move` marks its stopped copy with this key
 	if err := class.CheckOpen(); err != nil {
 		r.found = append(r.found, connect.Finding{Key: "connector.class", Refused: true, Message: err.Error()})
 	}
