@@ -1,9 +1,17 @@
 package worker
 
 import (
+	"maps"
+
 	"github.com/millrace-io/millrace/connect/internal/group"
 	"github.com/millrace-io/millrace/connect/internal/store"
 )
+
+// verdict is what plugin.Set.Missing has said about a configuration. It is kept because each heartbeat asks, and parsing may be slow.
+type verdict struct {
+	props   map[string]string
+	missing string
+}
 
 // lacks returns the stored connectors that need a class which this worker does not have.
 func (w *Worker) lacks() (all []group.Lack) {
@@ -14,11 +22,17 @@ func (w *Worker) lacks() (all []group.Lack) {
 		configs[i] = w.herder.Configs.Get(name).Props // an update replaces the map
 	}
 	w.mu.Unlock()
+	verdicts := make(map[string]verdict, len(names))
 	for i, name := range names {
-		if class := w.plugins.Missing(configs[i]); class != "" {
-			all = append(all, group.Lack{Connector: name, Class: class, Elsewhere: w.elsewhere(name)})
+		v := w.verdicts[name]
+		if !maps.Equal(v.props, configs[i]) {
+			v = verdict{configs[i], w.plugins.Missing(configs[i])}
+		}
+		if verdicts[name] = v; v.missing != "" {
+			all = append(all, group.Lack{Connector: name, Class: v.missing, Elsewhere: w.elsewhere(name)})
 		}
 	}
+	w.verdicts = verdicts
 	return all
 }
 

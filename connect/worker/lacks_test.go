@@ -59,6 +59,20 @@ func TestAConnectorStaysWithTheWorkersThatHaveItsClass(t *testing.T) {
 	await(t, "the connector to return", func() bool { return able.runsAll("count") })
 }
 
+func TestAConnectorStaysWithTheWorkerThatAcceptsItsValues(t *testing.T) {
+	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
+	able := start(t, c, shared(), class)
+	able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "dialect": "mysql"})
+	await(t, "the connector", func() bool { return able.runsAll("count") })
+	class.Config = append(connect.ConfigDef{connect.Optional("dialect", "", "", connect.OneOf("", "postgresql"))}, class.Config...)
+	start(t, c, shared(), class, log.of)
+	able.put("lines", map[string]string{"connector.class": "FileStreamSink", "topics": "none", "file": t.TempDir() + "/out", "tasks.max": "4"})
+	await(t, "both workers to share what both can run", func() bool { return len(spread(able.status("lines"))) == 2 })
+	if !able.runsAll("count") || !log.has("com.example.Counter for this dialect") {
+		t.Errorf("the second worker has taken a part, or does not name the key: %+v", able.status("count"))
+	}
+}
+
 func TestAnUpdateMovesAConnectorToTheWorkerThatHasItsTransform(t *testing.T) {
 	c, class := kafkatest.Start(t), new(counter).class()
 	own := connect.TransformClass{Class: "com.example.Own", New: func(connect.Config) (connect.Transform, error) { return nil, nil }}

@@ -75,6 +75,8 @@ type Worker struct {
 	handler  http.Handler
 	peers    *http.Client // reaches other workers
 
+	verdicts map[string]verdict // by connector; only the goroutine of the group's member uses it
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	loops  sync.WaitGroup

@@ -142,7 +142,8 @@ func (s *Set) Connectors() []Connector {
 	return out
 }
 
-// Missing returns a class that a connector names and the set lacks, or "". It does not judge a name that a config provider gives.
+// Missing returns a class that a connector names and the set lacks, or "". A class that rejects one of the connector's values is lacking
+// too, such as the JDBC source with a URL of MySQL. Missing does not judge a name or a value that a config provider gives.
 func (s *Set) Missing(props map[string]string) string {
 	var missing string
 	check := func(key string, find func(name string) error) {
@@ -159,6 +160,14 @@ func (s *Set) Missing(props map[string]string) string {
 	}
 	for _, step := range config.ParseList(props["predicates"]) {
 		check("predicates."+step+".type", func(name string) error { _, err := s.Predicate(name); return err })
+	}
+	if class, err := s.Connector(props["connector.class"]); missing == "" && err == nil {
+		for _, setting := range class.Config() {
+			key := setting.Info().Name
+			if _, err := (connect.ConfigDef{setting}).Parse(props); err != nil && !strings.Contains(props[key], "${") {
+				return class.Class() + " for this " + key
+			}
+		}
 	}
 	return missing
 }
