@@ -185,6 +185,9 @@ func (j *javaWorker) supervise(ctx context.Context, brokers []string, out io.Wri
 
 // run returns when the process has ended. It takes the JVM's options from the variables that Kafka's scripts read.
 func (j *javaWorker) run(ctx context.Context, output *os.File, ready func()) error {
+	if _, err := freeOnLoopback(j.address); err != nil { // or the answer of another worker would count as that of this one
+		return err
+	}
 	options := strings.Fields(cmp.Or(os.Getenv("KAFKA_HEAP_OPTS"), "-Xmx2G") + " " +
 		cmp.Or(os.Getenv("KAFKA_LOG4J_OPTS"), "-Dlog4j2.level=WARN") + " " + os.Getenv("KAFKA_OPTS"))
 	child := exec.CommandContext(ctx, j.program,

@@ -142,6 +142,12 @@ func TestUpNamesAJavaThatDoesNotStart(t *testing.T) {
 	}
 }
 
+func TestUpDoesNotTakeItsOwnWorkerForJavas(t *testing.T) {
+	home, address := kafkaHome(t, "exec sleep 60"), testrun.Address(t)
+	_, out, ended := startUp(t, upFlags(t.TempDir(), "--plugins", home, "--kafka-home", home, "--connect-java", address, "--connect", address))
+	out.Await(t, "cannot listen on "+address+" for Java's worker", ended)
+}
+
 func TestUpRefusesFlagsForJava(t *testing.T) {
 	home, secure := kafkaHome(t, ""), t.TempDir()
 	if _, err := openSafe(secure, command.DefaultListen, "", ""); err != nil {
