@@ -119,10 +119,18 @@ func (m Move) outcome(target *placed) error {
 // agree returns an error if two stopped copies have different offsets. Either may have run last.
 func (m Move) agree(ctx context.Context, origin, target *placed) error {
 	wanted, have, err := m.settled(ctx, origin, target)
-	if err == nil && !have.equal(wanted) {
-		return fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
+	if err != nil || have.equal(wanted) {
+		return err
 	}
-	return err
+	own, err := origin.offsets(ctx)
+	if err != nil {
+		return err
+	}
+	// The origin's may be a copy of the target's, in a format that does not translate back to the same entries.
+	if back, err := (Move{From: m.To, To: m.From}).translate(target, have); err == nil && own.equal(back) {
+		return nil
+	}
+	return fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
 }
 
 // carry does the steps 2 to 6.

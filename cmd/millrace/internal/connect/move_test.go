@@ -140,6 +140,16 @@ func (s *side) get(t *testing.T, path string) string {
 	return string(text)
 }
 
+func (s *side) send(t *testing.T, method, path, body string) {
+	r, _ := http.NewRequest(method, s.url+path, strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/json")
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil || answer.StatusCode >= 300 {
+		t.Fatalf("%s %s: %v %v", method, path, answer, err)
+	}
+	answer.Body.Close()
+}
+
 // run runs `millrace connect` against the worker, and returns what it prints, with its error.
 func (s *side) run(t *testing.T, line string) (string, bool) {
 	var out bytes.Buffer
@@ -288,6 +298,22 @@ func TestWorkersOfTwoKindsInOneGroupAreRefused(t *testing.T) {
 	a.awaitState(t, "copy", "STOPPED")
 	b.awaitState(t, "copy", "STOPPED")
 	a.refuses(t, moveTo(b, "copy"), "workers of one group")
+}
+
+// A move from Java is cut before its last step, so both copies are stopped, and each has the offset under its own name.
+func TestAMoveOfAJDBCSourceIsUndoneAtItsEnd(t *testing.T) {
+	t.Parallel()
+	c, class := kafkatest.Start(t), new(numbers).class("any")
+	class.Class = "com.example.JdbcSourceConnector"
+	java, ours := startSide(t, c, "java", nil, class), startSide(t, c, "ours", nil, class)
+	java.root.Store(strings.Replace(java.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
+	for s, table := range map[*side]string{java: "public.t", ours: "shop.public.t"} {
+		s.send(t, "POST", "/connectors", `{"name":"n","initial_state":"STOPPED","config":{"connector.class":"`+class.Class+
+			`","connection.url":"jdbc:postgresql://db/shop"}}`)
+		s.awaitState(t, "n", "STOPPED")
+		s.send(t, "PATCH", "/connectors/n/offsets", `{"offsets":[{"partition":{"protocol":"1","table":"`+table+`"},"offset":{"incrementing":5}}]}`)
+	}
+	ours.must(t, moveTo(java, "n"))
 }
 
 func TestCheckAndMoveRefuse(t *testing.T) {
