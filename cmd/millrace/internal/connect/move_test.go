@@ -311,7 +311,8 @@ func TestAMoveOfAJDBCSourceIsUndoneAtItsEnd(t *testing.T) {
 		s.send(t, "POST", "/connectors", `{"name":"n","initial_state":"STOPPED","config":{"connector.class":"`+class.Class+
 			`","connection.url":"jdbc:postgresql://db/shop"}}`)
 		s.awaitState(t, "n", "STOPPED")
-		s.send(t, "PATCH", "/connectors/n/offsets", `{"offsets":[{"partition":{"protocol":"1","table":"`+table+`"},"offset":{"incrementing":5}}]}`)
+		s.send(t, "PATCH", "/connectors/n/offsets",
+			`{"offsets":[{"partition":{"protocol":"1","table":"`+table+`"},"offset":{"incrementing":5}}]}`)
 	}
 	ours.must(t, moveTo(java, "n"))
 }
