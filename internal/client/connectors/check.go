@@ -7,6 +7,8 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,9 +23,12 @@ type Move struct {
 	Changes  map[string]string // settings for the target, over those of the origin
 	// SameConverters says that both workers have the same default converters with the same settings. The REST API does not show them.
 	SameConverters bool
-	Resume         bool          // a paused or stopped connector may move, which starts it
-	Settle         time.Duration // how long the offsets of a stopped connector must stay the same
-	Report         func(string)  // gets a sentence for each step that is done, and for each warning of the target
+	// SameProviders says that the target resolves the references of the configuration as the origin does. A worker takes a reference to
+	// a config provider that it lacks for plain text, and its validation passes.
+	SameProviders bool
+	Resume        bool          // a paused or stopped connector may move, which starts it
+	Settle        time.Duration // how long the offsets of a stopped connector must stay the same
+	Report        func(string)  // gets a sentence for each step that is done, and for each warning of the target
 }
 
 // Verdict says what would become of a connector on the target. Its sentences have no secret of the configuration.
@@ -36,19 +41,29 @@ type Verdict struct {
 
 // Check changes nothing on either worker.
 func (m Move) Check(ctx context.Context) (Verdict, error) {
-	origin, err := m.origin(ctx)
+	origin, target, err := m.copies(ctx)
+	if err == nil {
+		err = errors.Join(origin.read(ctx), target.read(ctx))
+	}
 	if err != nil {
 		return Verdict{}, err
 	}
-	return m.judge(ctx, origin)
+	v, err := m.judge(ctx, origin)
+	if conflict := m.conflict(origin, target); conflict != nil {
+		v.Obstacles = append(v.Obstacles, conflict.Error()+".")
+	}
+	return v, redact.Error(err, redact.Secrets(origin.Config)...)
 }
 
-func (m Move) origin(ctx context.Context) (*placed, error) {
-	origin, err := m.From.find(ctx, m.Name)
+func (m Move) copies(ctx context.Context) (origin, target *placed, err error) {
+	origin, err = m.From.find(ctx, m.Name)
 	if err == nil && origin.Config == nil {
 		err = fmt.Errorf("%s has no connector %s", m.From, m.Name)
 	}
-	return origin, err
+	if err == nil {
+		target, err = m.To.find(ctx, m.Name)
+	}
+	return origin, target, err
 }
 
 // config returns the configuration for the target.
@@ -77,6 +92,9 @@ func (m Move) judge(ctx context.Context, origin *placed) (v Verdict, err error) 
 	return v, err
 }
 
+// reference is one to a config provider, such as ${file:/run/secrets/db:password}.
+var reference = regexp.MustCompile(`\$\{[^}]*:[^}]*\}`)
+
 func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]string) (all []string, err error) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	if m.From.Cluster != m.To.Cluster {
@@ -95,6 +113,16 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 		add("It uses its worker's %s, and the other worker may have another format. Add the settings of the worker's file as KEY=VALUE, "+
 			"or give --same-converters if both workers have the same.", strings.Join(inherited, " and "))
 	}
+	var referring []string
+	for _, key := range slices.Sorted(maps.Keys(config)) {
+		if _, changed := m.Changes[key]; !changed && reference.MatchString(config[key]) {
+			referring = append(referring, key)
+		}
+	}
+	if len(referring) > 0 && !m.SameProviders {
+		add("It refers to a config provider in %s, and a worker without that provider would use the reference as the value. "+
+			"Give --same-providers if both workers have it, or set other values as KEY=VALUE.", strings.Join(referring, " and "))
+	}
 	if !m.From.since(5) {
 		add("%s has version %s; a connector can be stopped and its offsets read from Kafka 3.5 on.", m.From, m.From.Version)
 		return all, nil
@@ -107,7 +135,7 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 	if err != nil {
 		return nil, err
 	}
-	if _, err := translate(origin, now, m.To); err != nil {
+	if _, err := m.translate(origin, now); err != nil {
 		add("It cannot continue at its position: %v.", err)
 	}
 	return all, nil

@@ -24,6 +24,7 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		jdbc, shop   = "io.confluent.connect.jdbc.JdbcSourceConnector", "jdbc:postgresql://a:1,b:2/shop?sslrootcert=/etc/ca"
 		early, late  = `{"incrementing":9007199254740993,"timestamp":5}`, `{"incrementing":2,"timestamp":6}`
 		query, file  = `{"partition":{"query":"query"},"offset":{"incrementing":1}}`, `{"partition":{"filename":"f"},"offset":{"position":3}}`
+		unused       = `{"incrementing":2,"millrace.move":true,"timestamp":6}`
 		ours, javas  = false, true
 		fromProvider = "${file:/db:url}"
 	)
@@ -33,13 +34,16 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		from, want string
 	}{
 		{jdbc, shop, ours, table("public.t", early), table("shop.public.t", early)},
-		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", late), table("shop.public.t", late)},
-		{jdbc, shop, ours, table("public.t", late) + "," + table("shop.public.t", early), table("shop.public.t", late)},
-		{jdbc, fromProvider, javas, table("shop.public.t", early), table("shop.public.t", early) + "," + table("public.t", early)},
+		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", unused), table("shop.public.t", early)},
+		{jdbc, shop, ours, table("public.t", unused) + "," + table("shop.public.t", early), table("shop.public.t", early)},
+		{jdbc, shop, ours, table("public.t", unused) + "," + table("shop.public.t", unused), table("shop.public.t", late)},
+		{jdbc, fromProvider, javas, table("shop.public.t", late), table("shop.public.t", unused) + "," + table("public.t", unused)},
 		{"JdbcSource", fromProvider, ours, query, query},
 		{"FileStreamSource", "", javas, file, file},
 
 		{jdbc, fromProvider, ours, table("public.t", early), "needs the name of the database"},
+		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", late), "unclear which offset"},
+		{jdbc, shop, ours, table("shop.public.t", unused), "unclear which offset"},
 		{jdbc, shop, ours, table("other.public.t", early), "not in the database"},
 		{jdbc, shop, ours, `{"partition":{"table":"t"},"offset":{"incrementing":1}}`, "only protocol 1"},
 		{jdbc, shop, javas, table("shop.public.t", `{"incrementing":"0190-abc"}`), "only the integers"},
@@ -47,12 +51,12 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		{"FileStreamSource", "", ours, `{"partition":{"filename":null},"offset":{"position":3}}`, "not a position in a file"},
 		{"DatagenConnector", "", ours, "", "not known to have the same format"},
 	} {
-		origin, to := &placed{on: &Worker{}, Type: "source"}, &Worker{Commit: "millrace"}
-		origin.Config = map[string]string{"connector.class": test.class, "connection.url": test.url}
+		m := Move{From: &Worker{}, To: &Worker{Commit: "millrace"}, Changes: map[string]string{"connection.url": test.url}}
+		origin := &placed{Type: "source", Config: map[string]string{"connector.class": test.class, "connection.url": "jdbc:postgresql://a/old"}}
 		if test.toJava {
-			origin.on, to = to, origin.on
+			m.From, m.To = m.To, m.From
 		}
-		got, err := translate(origin, offsetsOf(t, test.from), to)
+		got, err := m.translate(origin, offsetsOf(t, test.from))
 		if text, _ := json.Marshal(got); err == nil && string(text) != "["+test.want+"]" || err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %s, %v; want %s", test.from, text, err, test.want)
 		}

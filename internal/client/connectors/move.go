@@ -13,8 +13,11 @@ import (
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// markKey is in the configuration of a copy whose offsets are not complete.
+// markKey is in the configuration of a copy whose offsets are not complete. jdbcOffsets also puts it into offsets.
 const markKey = "millrace.move"
+
+// planning bounds the wait for the first task. A connector may have none.
+const planning = 10 * time.Second
 
 // Unfinished is the error of a move that has begun to change the workers. The same move continues it, and the opposite one undoes it.
 type Unfinished struct{ error }
@@ -24,11 +27,7 @@ func (u Unfinished) Unwrap() error { return u.error }
 // Run moves the connector. When it returns nil, the target has been told to run the connector, and the origin has a stopped copy.
 // At no time do both run it. Two moves of one connector must not run at once.
 func (m Move) Run(ctx context.Context) error {
-	origin, err := m.origin(ctx)
-	if err != nil {
-		return err
-	}
-	target, err := m.To.find(ctx, m.Name)
+	origin, target, err := m.copies(ctx)
 	if err != nil {
 		return err
 	}
@@ -38,12 +37,12 @@ func (m Move) Run(ctx context.Context) error {
 	return redact.Error(m.decide(ctx, origin, target), redact.Secrets(m.config(origin))...)
 }
 
-// decide finds the row of the package's table that the two copies are in.
-func (m Move) decide(ctx context.Context, origin, target *placed) error {
+// conflict returns why the states of the two copies forbid a move.
+func (m Move) conflict(origin, target *placed) error {
 	there := target.Config != nil
 	switch {
 	case there && origin.status.Connector.Worker == target.status.Connector.Worker && origin.state() == target.state() &&
-		maps.Equal(origin.Config, target.Config) && m.From.Commit == m.To.Commit:
+		maps.Equal(origin.Config, target.Config):
 		return fmt.Errorf("%s and %s are workers of one group; a connector moves between two groups", m.From, m.To)
 	case there && shortClass(target.class()) != shortClass(origin.class()):
 		return fmt.Errorf("%s has another connector with the name %s, of the class %s", m.To, m.Name, target.class())
@@ -52,14 +51,27 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 			m.Name, strings.ToLower(origin.state()), m.From, strings.ToLower(target.state()), m.To)
 	case origin.stopped() && origin.marked() && (!there || target.marked()):
 		return fmt.Errorf("%s on %s is the copy of an unfinished move, and its offsets may be missing", m.Name, m.From)
-	case origin.stopped() && origin.marked(): // even if the target seems to run: it may have been told to stop
-		m.Report(fmt.Sprintf("An unfinished move to %s is undone: %s continues at its own offsets.", m.From, m.To))
-		return m.resume(ctx, origin, target)
-	case there && !target.stopped():
-		m.Report(fmt.Sprintf("%s has moved already: it is %s on %s.", m.Name, strings.ToLower(target.state()), m.To))
-		return nil
 	case (origin.state() == "PAUSED" || origin.stopped() && !there) && !m.Resume:
 		return fmt.Errorf("%s is %s, and the move would start it; --resume allows that", m.Name, strings.ToLower(origin.state()))
+	}
+	return nil
+}
+
+// decide finds the row of the package's table that the two copies are in.
+func (m Move) decide(ctx context.Context, origin, target *placed) error {
+	if err := m.conflict(origin, target); err != nil {
+		return err
+	}
+	there := target.Config != nil
+	switch {
+	case origin.stopped() && origin.marked(): // even if the target seems to run: it may have been told to stop
+		m.Report(fmt.Sprintf("An unfinished move to %s is undone: %s continues at its own offsets.", m.From, m.To))
+		if err := m.resume(ctx, origin, target); err != nil {
+			return err
+		}
+		return m.outcome(target)
+	case there && !target.stopped():
+		return m.movedAlready(target)
 	}
 	v, err := m.judge(ctx, origin)
 	if err != nil {
@@ -79,16 +91,46 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 	if err := m.carry(ctx, origin, target); err != nil {
 		return Unfinished{err}
 	}
+	return m.outcome(target)
+}
+
+func (m Move) movedAlready(target *placed) error {
+	for _, key := range slices.Sorted(maps.Keys(m.Changes)) {
+		if target.Config[key] != m.Changes[key] {
+			return fmt.Errorf("%s has moved already, with another value of %s; change it on %s", m.Name, key, m.To)
+		}
+	}
+	if target.failed() {
+		return m.outcome(target)
+	}
+	m.Report(fmt.Sprintf("%s has moved already: it is %s on %s.", m.Name, strings.ToLower(target.state()), m.To))
+	return nil
+}
+
+// outcome reports how a target fares that has been started.
+func (m Move) outcome(target *placed) error {
+	if target.failed() {
+		return fmt.Errorf("%s has moved to %s and has failed there; its status says why. Repair it there, or move it back", m.Name, m.To)
+	}
+	m.Report(fmt.Sprintf("%s runs on %s. A stopped copy stays on %s.", m.Name, m.To, m.From))
 	return nil
 }
 
 // agree returns an error if two stopped copies have different offsets. Either may have run last.
 func (m Move) agree(ctx context.Context, origin, target *placed) error {
 	wanted, have, err := m.settled(ctx, origin, target)
-	if err == nil && !have.equal(wanted) {
-		return fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
+	if err != nil || have.equal(wanted) {
+		return err
 	}
-	return err
+	own, err := origin.offsets(ctx)
+	if err != nil {
+		return err
+	}
+	// The origin's may be a copy of the target's, in a format that does not translate back to the same entries.
+	if back, err := (Move{From: m.To, To: m.From}).translate(target, have); err == nil && own.equal(back) {
+		return nil
+	}
+	return fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
 }
 
 // carry does the steps 2 to 6.
@@ -149,7 +191,7 @@ func (m Move) settled(ctx context.Context, origin, target *placed) (wanted, have
 			return nil, nil, err
 		}
 		if after.equal(before) {
-			wanted, err = translate(origin, after, m.To)
+			wanted, err = m.translate(origin, after)
 			return wanted, have, err
 		}
 		before = after
@@ -172,7 +214,7 @@ func (m Move) copyOffsets(ctx context.Context, origin, target *placed) (int, err
 	})
 }
 
-// resume starts the target. The origin is stopped once more, because a user may have resumed it meanwhile.
+// resume starts the target, and watches its first tasks. The origin is stopped once more, because a user may have resumed it meanwhile.
 func (m Move) resume(ctx context.Context, origin, target *placed) error {
 	if err := origin.stop(ctx); err != nil {
 		return err
@@ -180,12 +222,14 @@ func (m Move) resume(ctx context.Context, origin, target *placed) error {
 	if err := target.call(ctx, "PUT", "/resume", nil, nil); err != nil {
 		return err
 	}
-	err := target.await(ctx, "started", func() (bool, error) { return target.state() == "RUNNING" || target.state() == "FAILED", nil })
-	if err == nil && target.state() == "FAILED" {
-		return fmt.Errorf("%s has failed on %s", m.Name, m.To)
+	began := time.Now()
+	if err := target.await(ctx, "started", func() (bool, error) {
+		return target.failed() || target.state() == "RUNNING" && (len(target.status.Tasks) > 0 || time.Since(began) > planning), nil
+	}); err != nil || target.failed() {
+		return err
 	}
-	if err == nil {
-		m.Report(fmt.Sprintf("%s runs on %s. A stopped copy stays on %s.", m.Name, m.To, m.From))
+	if err := retry.Sleep(ctx, m.Settle); err != nil { // a task may fail at its first record
+		return err
 	}
-	return err
+	return target.read(ctx)
 }

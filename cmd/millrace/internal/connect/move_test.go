@@ -140,6 +140,16 @@ func (s *side) get(t *testing.T, path string) string {
 	return string(text)
 }
 
+func (s *side) send(t *testing.T, method, path, body string) {
+	r, _ := http.NewRequest(method, s.url+path, strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/json")
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil || answer.StatusCode >= 300 {
+		t.Fatalf("%s %s: %v %v", method, path, answer, err)
+	}
+	answer.Body.Close()
+}
+
 // run runs `millrace connect` against the worker, and returns what it prints, with its error.
 func (s *side) run(t *testing.T, line string) (string, bool) {
 	var out bytes.Buffer
@@ -250,6 +260,63 @@ func TestASinkMovesWithNewSettings(t *testing.T) {
 	}
 }
 
+func TestAReferenceMovesOnlyToTheSameProviders(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	a, b := startSide(t, c, "a", nil), startSide(t, c, "b", nil)
+	a.must(t, "create copy connector.class=FileStreamSink topics=none file="+t.TempDir()+"/${env:SITE}")
+	a.refuses(t, moveTo(b, "copy"), "refers to a config provider in file")
+	a.must(t, moveTo(b, "copy")+" --same-providers")
+	b.must(t, moveTo(a, "copy")+" file="+t.TempDir()+"/${env:PLACE}")
+}
+
+func TestAMoveFailsWithItsTask(t *testing.T) {
+	t.Parallel()
+	c, n := kafkatest.Start(t), new(numbers)
+	broken := n.class("b")
+	broken.Open = func(context.Context, sdk.Config, *sdk.SourceContext) (sdk.SourceTask, error) {
+		return nil, os.ErrPermission
+	}
+	a, b := startSide(t, c, "a", nil, n.class("a")), startSide(t, c, "b", nil, broken)
+	a.must(t, "create n connector.class=Numbers errors.restart=none")
+	n.await(t, a)
+	for range 2 {
+		a.refuses(t, moveTo(b, "n")+" --settle 500ms", "has failed there")
+	}
+	a.refuses(t, moveTo(b, "n")+" tasks.max=2", "another value of tasks.max")
+	b.must(t, moveTo(a, "n"))
+	n.await(t, a)
+}
+
+func TestWorkersOfTwoKindsInOneGroupAreRefused(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	a, b := startSide(t, c, "a", nil), startSide(t, c, "a", nil)
+	b.root.Store(strings.Replace(b.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
+	a.must(t, "create copy connector.class=FileStreamSink topics=none file="+t.TempDir()+"/a")
+	a.must(t, "stop copy")
+	a.awaitState(t, "copy", "STOPPED")
+	b.awaitState(t, "copy", "STOPPED")
+	a.refuses(t, moveTo(b, "copy"), "workers of one group")
+}
+
+// A move from Java is cut before its last step, so both copies are stopped, and each has the offset under its own name.
+func TestAMoveOfAJDBCSourceIsUndoneAtItsEnd(t *testing.T) {
+	t.Parallel()
+	c, class := kafkatest.Start(t), new(numbers).class("any")
+	class.Class = "com.example.JdbcSourceConnector"
+	java, ours := startSide(t, c, "java", nil, class), startSide(t, c, "ours", nil, class)
+	java.root.Store(strings.Replace(java.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
+	for s, table := range map[*side]string{java: "public.t", ours: "shop.public.t"} {
+		s.send(t, "POST", "/connectors", `{"name":"n","initial_state":"STOPPED","config":{"connector.class":"`+class.Class+
+			`","connection.url":"jdbc:postgresql://db/shop"}}`)
+		s.awaitState(t, "n", "STOPPED")
+		s.send(t, "PATCH", "/connectors/n/offsets",
+			`{"offsets":[{"partition":{"protocol":"1","table":"`+table+`"},"offset":{"incrementing":5}}]}`)
+	}
+	ours.must(t, moveTo(java, "n"))
+}
+
 func TestCheckAndMoveRefuse(t *testing.T) {
 	t.Parallel()
 	dir, c, n := t.TempDir(), kafkatest.Start(t), new(numbers)
@@ -280,6 +347,7 @@ func TestCheckAndMoveRefuse(t *testing.T) {
 	a.refuses(t, moveTo(b, "n")+" name=m", "cannot change name")
 	bare.must(t, "create n connector.class=FileStreamSink topics=none file="+dir+"/n")
 	a.refuses(t, moveTo(bare, "n"), "another connector with the name n")
+	a.refuses(t, "check n --to "+bare.url, "another connector with the name n")
 	for _, test := range [][3]string{
 		{"4.3.1", root.Cluster, "not known to have the same format"}, {"7.6.0-ccs", root.Cluster, "from Kafka 3.7 on"},
 		{"4.3.1", "other", "different Kafka clusters"},
@@ -295,6 +363,9 @@ func TestCheckAndMoveRefuse(t *testing.T) {
 	b.claim("7.7.0-ccs", root.Cluster)
 	a.must(t, "pause n")
 	a.awaitState(t, "n", "PAUSED")
+	if out := a.must(t, "check n --same-converters --to "+b.url); !strings.Contains(out, "yes   no") || !strings.Contains(out, "paused") {
+		t.Errorf("check printed:\n%s", out)
+	}
 	a.refuses(t, moveTo(b, "n"), "--resume allows that")
 	a.must(t, moveTo(b, "n")+" --resume")
 	n.await(t, b)
