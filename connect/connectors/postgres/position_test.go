@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
@@ -41,5 +42,23 @@ func TestOffsets(t *testing.T) {
 	}
 	if got := texts.position(connect.Fields{"incrementing": int64(0)}); got != (position{}) {
 		t.Errorf("the 0 that earlier versions stored for a UUID is read as %v", got)
+	}
+}
+
+func TestATableKeepsTheNameOfAnOldDriver(t *testing.T) {
+	const own, short = "shop.public.orders", "public.orders"
+	for _, c := range []struct {
+		stored []string
+		want   string
+	}{{nil, own}, {[]string{own}, own}, {[]string{short}, short}, {[]string{own, short}, own}} {
+		got := partitionOf("shop", relation{Schema: "public", Name: "orders"}, func(f connect.Fields) *connect.Partition {
+			if slices.Contains(c.stored, f.Text("table")) {
+				return connect.NewPartition(f, connect.Fields{"incrementing": int64(5)})
+			}
+			return connect.NewPartition(f, nil)
+		})
+		if name := got.Fields().Text("table"); name != c.want {
+			t.Errorf("with offsets of %v the table is %s, want %s", c.stored, name, c.want)
+		}
 	}
 }

@@ -93,11 +93,21 @@ func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext)
 		case added.isQuery():
 			added.from = t.Partition(connect.Fields{"query": "query"})
 		default:
-			added.from = t.Partition(connect.Fields{"protocol": "1", "table": config.Database + "." + r.String()})
+			added.from = partitionOf(config.Database, r, t.Partition)
 		}
 		s.tables = append(s.tables, added)
 	}
 	return s, nil
+}
+
+// partitionOf returns the partition of a table. Java's source names it without the database if its driver is old; if only that name has
+// an offset, the table keeps it.
+func partitionOf(database string, r relation, find func(connect.Fields) *connect.Partition) *connect.Partition {
+	own := find(connect.Fields{"protocol": "1", "table": database + "." + r.String()})
+	if short := find(connect.Fields{"protocol": "1", "table": r.String()}); own.Stored() == nil && short.Stored() != nil {
+		return short
+	}
+	return own
 }
 
 func (s *source) Close() error { return hangUp(s.conn) }
