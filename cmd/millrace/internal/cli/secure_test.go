@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
@@ -84,6 +85,16 @@ func TestUpSecure(t *testing.T) {
 	fails("uthorization", append([]string{"topic", "create", "bills"}, ada...)...)
 	succeeds("", "acl", "allow", "User:ada", "create", "topic:bills", "-b", kafka, "--command-config", client)
 	succeeds("Created topic bills", append([]string{"topic", "create", "bills"}, ada...)...)
+
+	// A connector with her login has her rights.
+	worker := []string{"--url", connectors, "--command-config", client}
+	millrace(t, append([]string{"connect", "create", "hers", "connector.class=FileStreamSink", "file=" + typed + ".out", "topics=orders",
+		"consumer.override." + ada[len(ada)-1]}, worker...)...)
+	testrun.Await(t, time.Minute, "the sink is refused", func() bool {
+		_, out, _ := millrace(t, append([]string{"connect", "status", "hers"}, worker...)...)
+		return strings.Contains(out, "AUTHORIZATION_FAILED")
+	})
+	succeeds("", append([]string{"connect", "delete", "hers"}, worker...)...)
 	stop()
 
 	files := func() (all string) {

@@ -3,6 +3,7 @@
 package up
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -42,13 +43,21 @@ var upWorker = map[string]string{
 }
 
 // workerClient connects a client of the worker to this cluster, unless a connector overrides bootstrap.servers with another one. That
-// one never gets the worker's login.
+// one never gets the worker's login, and neither does a client with a login of its own.
 func (all *doors) workerClient(properties map[string]string) ([]kgo.Opt, error) {
-	options, err := command.ConnectClient(properties)
-	if slices.ContainsFunc(config.ParseList(properties["bootstrap.servers"]), all.isOwn) {
-		options = append(options, all.inside()...)
+	var inside []kgo.Opt
+	switch {
+	case !slices.ContainsFunc(config.ParseList(properties["bootstrap.servers"]), all.isOwn):
+	case all.by != nil && properties["sasl.jaas.config"] != "":
+		properties = maps.Clone(properties)
+		properties["security.protocol"] = "SASL_PLAINTEXT" // the transport has TLS
+		properties["sasl.mechanism"] = cmp.Or(properties["sasl.mechanism"], "SCRAM-SHA-512")
+		inside = all.transport()
+	default:
+		inside = all.inside()
 	}
-	return options, err
+	options, err := command.ConnectClient(properties)
+	return append(options, inside...), err
 }
 
 // isOwn reports whether an entry of bootstrap.servers is a node of this process: by its own address, or by localhost.

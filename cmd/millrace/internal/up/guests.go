@@ -326,6 +326,14 @@ func (d *door) address() string {
 // inside returns what a guest reaches the nodes with: their addresses without a socket, others as usual. To a secure node it is a
 // client as all others, with TLS and a login.
 func (all *doors) inside() []kgo.Opt {
+	if all.by == nil {
+		return all.transport()
+	}
+	return append(all.transport(), kgo.SASL(all.by.login()))
+}
+
+// transport is inside without the login.
+func (all *doors) transport() []kgo.Opt {
 	by := all.by
 	var outside net.Dialer
 	connect := func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -339,7 +347,7 @@ func (all *doors) inside() []kgo.Opt {
 	if by == nil {
 		return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
 	}
-	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.SASL(by.login()),
+	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			host, _, err := net.SplitHostPort(address)
 			if err != nil {
