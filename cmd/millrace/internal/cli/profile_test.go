@@ -18,8 +18,8 @@ import (
 
 // withoutProfile are commands without a profile: each has a file of its own, or works on this machine alone. The console has one, and
 // connects when a browser does.
-var withoutProfile = []string{"console", "up", "server", "registry", "rest-proxy", "connect worker", "connect try", "connect from-logstash",
-	"logs recipes", "logs show", "mirror", "storage", "log", "profile", "plan", "simulate", "version", "man", "completion", "help"}
+var withoutProfile = []string{"console", "up", "server", "container", "registry", "rest-proxy", "connect worker", "connect try",
+	"connect from-logstash", "logs recipes", "logs show", "mirror", "storage", "log", "profile", "plan", "simulate", "version", "man", "completion", "help"}
 
 // withProfile has arguments for each of the other commands. The names are those of nothing, should a command ask another cluster after all.
 var withProfile = map[string]string{
@@ -33,6 +33,8 @@ var withProfile = map[string]string{
 	"config describe": "topic none-such",
 	"config get":      "topic none-such retention.ms",
 	"config set":      "topic none-such retention.ms=1",
+	"connect check":   "--to http://127.0.0.1:1",
+	"connect move":    "none-such --to http://127.0.0.1:1",
 	"connect create":  "none-such connector.class=x",
 	"connect delete":  "none-such",
 	"connect explain": "none-such",

@@ -43,7 +43,7 @@ func TestShareGroupWithAWaitingRecord(t *testing.T) {
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
 	s.run("a\nb\nc\n", "produce", "t")
-	s.run("", "config", "set", "group", "jobs", "share.retry.backoff.ms=1h", "share.auto.offset.reset=earliest")
+	s.run("", "config", "set", "group", "jobs", "share.retry.backoff.ms=3600000", "share.auto.offset.reset=earliest")
 	s.agree()
 	s.follow(transcript{{"kafka-console-share-consumer --bootstrap-server {b} --topic t --group jobs --max-messages 1 --release " +
 		"--command-property share.acquire.mode=record_limit --command-property max.poll.records=1", "", "a\n", ""}})
