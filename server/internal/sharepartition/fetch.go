@@ -120,6 +120,7 @@ func (f *Fetch) run() (ended bool) {
 				f.Undo()
 			}
 			f.removeFromPartitions()
+			f.removeIdle()
 			f.Done(f)
 			return true
 		case !f.again:
@@ -139,6 +140,15 @@ func (f *Fetch) removeFromPartitions() {
 				p.fetches = slices.Delete(p.fetches, at, at+1)
 			}
 			p.mu.Unlock()
+		}
+	}
+}
+
+// removeIdle removes the partitions that only the fetch has kept, because it has outlasted the last session of its group.
+func (f *Fetch) removeIdle() {
+	for i := range f.Partitions {
+		if p := f.Partitions[i].from; p != nil && p.m.removeIdle(p) {
+			return
 		}
 	}
 }

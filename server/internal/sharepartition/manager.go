@@ -242,23 +242,23 @@ func (m *Manager) removeLocked(p *partition) {
 
 // removeIdle removes a partition whose group has no sessions on this node, if its state is stored. If records wait, it keeps their due
 // times and drops the rest: a reset of the group takes effect because the next session reads the stored state.
-func (m *Manager) removeIdle(p *partition) {
+func (m *Manager) removeIdle(p *partition) (hasSessions bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if g := m.groups[p.group]; g == nil || g.sessions > 0 {
-		return
+		return g != nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err != nil || !p.idle() {
-		return
+		return false
 	}
 	if p.state != nil {
 		p.state, p.kept = nil, p.state.Waiting()
 	}
 	if len(p.kept) > 0 {
 		p.setTimer()
-		return
+		return false
 	}
 	p.err = kafka.NotLeaderOrFollower // for goroutines that still use it
 	if p.timer != nil {
@@ -268,6 +268,7 @@ func (m *Manager) removeIdle(p *partition) {
 		p.unwatch()
 	}
 	m.removeLocked(p)
+	return false
 }
 
 // Acknowledge applies the acknowledgements of a member for one partition. done is called once, possibly before Acknowledge returns.

@@ -184,3 +184,19 @@ func TestAResetActsAfterAMemberHasLeftDuringTheRead(t *testing.T) {
 		n.next("0: 0-0*1", 0)
 	})
 }
+
+// A member's last request may come on another connection than its fetch, which then ends after the session.
+func TestAResetActsAfterAFetchHasOutlastedTheSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, session := failed(t, "3600000")
+		defer n.close()
+		time.Sleep(time.Minute)
+		_, done := n.startFetch("a", 1, time.Second, 0)
+		session.Close()
+		<-done
+		synctest.Wait()
+		n.persister.set(func(m *memoryPersister) { clear(m.state("g", topicT, 0).records) })
+		n.join("a", 1)
+		n.next("0: 0-0*1", 0)
+	})
+}
