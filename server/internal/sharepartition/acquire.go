@@ -76,7 +76,7 @@ func (s *State) Acquire(limits *Limits, from int64, batches []Batch, settings *S
 		s.due = s.due || s.unsaved
 	}
 	s.advance()
-	s.due = s.due || a.storeTo > s.start
+	s.due = s.due || a.storeTo > s.start || a.failed
 	return a.result
 }
 
@@ -89,13 +89,14 @@ type acquisition struct {
 	left     int64 // how many more records to acquire
 	result   []Acquired
 	storeTo  int64 // the offset behind the last archived record that is to be stored
+	failed   bool  // an archived record has failed before, so the stored state shows it as waiting
 }
 
 // archive archives records that are aborted or compacted away. The next leader would find that out again, so it is stored only with a
 // retry delay: the start offset can then stay for long, and the share coordinator cannot merge batches across a gap.
 func (a *acquisition) archive(r *run) {
 	if a.settings.delays() {
-		r.write, a.storeTo = due, r.last+1
+		r.write, a.storeTo, a.failed = due, r.last+1, a.failed || r.count > 0
 	}
 	r.set(archived)
 }

@@ -200,3 +200,13 @@ func TestAResetActsAfterAFetchHasOutlastedTheSession(t *testing.T) {
 		n.next("0: 0-0*1", 0)
 	})
 }
+
+// The stored state would show the record as waiting until a later one is acknowledged.
+func TestAWaitingRecordThatIsCompactedAwayLeavesTheStoredState(t *testing.T) {
+	b := &board{t: t}
+	for _, command := range []string{"group", "backoff 1s 1s", "log 0-0 1-9", "fetch a 10", "ack a 0-0=release 1-9=accept", "write", "written",
+		"log 1-9", "wait 1s", "fetch a 10"} {
+		b.run(strings.Fields(command))
+	}
+	check(t, "the write", b.run([]string{"write"}), "start offset 10, delivery complete count 0\n")
+}
