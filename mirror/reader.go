@@ -106,9 +106,8 @@ func (r *Reader) Move(ctx context.Context, region ...kgo.Opt) error {
 		r.reader = nil
 	}
 	options := append(slices.Clone(region), kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(r.topics...), kgo.DisableAutoCommit(),
-		kgo.BlockRebalanceOnPoll(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.OnOffsetsFetched(r.found))
-	reader, err := live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		kgo.BlockRebalanceOnPoll(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	reader, err := live.NewReader(live.ReaderConfig{OffsetsFetched: r.found, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
@@ -129,7 +128,7 @@ func (r *Reader) learn(ctx context.Context) error {
 }
 
 // found takes over what the group has read, when partitions are assigned.
-func (r *Reader) found(_ context.Context, _ *kgo.Client, response *kmsg.OffsetFetchResponse) error {
+func (r *Reader) found(response *kmsg.OffsetFetchResponse) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	note := func(topic string, partition int32, metadata *string) {
@@ -154,7 +153,6 @@ func (r *Reader) found(_ context.Context, _ *kgo.Client, response *kmsg.OffsetFe
 			}
 		}
 	}
-	return nil
 }
 
 // Poll returns the next records that the group has not read, or none when ctx ends. Those that it returned before count as read. After a batch that

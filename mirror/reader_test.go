@@ -2,8 +2,10 @@ package mirror_test
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -41,6 +43,37 @@ func TestAReaderStopsAtABatchThatIsTooLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 		n += len(records)
+	}
+}
+
+// A promotion leaves a group at an offset before records that it has read in another region, and names those in the metadata.
+func TestANewReaderSkipsWhatItsGroupHasRead(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	c.CreateTopic("orders", 1)
+	admin := kadm.NewClient(c.Client())
+	for _, value := range []string{"first", "second"} {
+		produce(t, c, &kgo.Record{Topic: "orders", Value: []byte(value)})
+		r, err := mirror.NewReader(t.Context(), "group", []string{"orders"}, c.KafkaOpts()...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		records, err := r.Poll(t.Context())
+		err = errors.Join(err, r.Commit(t.Context()))
+		r.Close()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(records[0].Value); got != value {
+			t.Fatalf("the reader begins with %q, want %q", got, value)
+		}
+		committed, err := admin.FetchOffsets(t.Context(), "group")
+		at, _ := committed.Lookup("orders", 0)
+		back := kadm.Offsets{}
+		back.Add(kadm.Offset{Topic: "orders", LeaderEpoch: -1, Metadata: at.Metadata})
+		if err := errors.Join(err, admin.CommitAllOffsets(t.Context(), "group", back)); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

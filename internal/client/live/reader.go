@@ -28,6 +28,8 @@ type ReaderConfig struct {
 	Open func(more ...kgo.Opt) (*kgo.Client, error)
 	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil.
 	Adjust func(context.Context, Offsets) (Offsets, error)
+	// OffsetsFetched takes the place of kgo.OnOffsetsFetched; it may be nil.
+	OffsetsFetched func(*kmsg.OffsetFetchResponse)
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.
@@ -204,6 +206,9 @@ func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
 
 // offsetsFetched notes the ids that the coordinator refuses, for adjust. kgo may have forgotten their names.
 func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+	if r.config.OffsetsFetched != nil {
+		r.config.OffsetsFetched(resp)
+	}
 	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool {
 		return p.ErrorCode == kerr.UnknownTopicID.Code
 	}
