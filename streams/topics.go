@@ -46,12 +46,14 @@ func (i *instance) read(ctx context.Context, reader *live.Reader, most int) (kgo
 	return polled.Fetches, nil
 }
 
-// notice logs added partitions and deleted records, and returns an error for a topic that was replaced.
+// notice logs added partitions and deleted records, and returns an error for a topic that was replaced or is not read.
 func (i *instance) notice(notices []live.Notice) error {
 	for _, n := range notices {
 		switch n.Kind {
 		case live.Replaced:
 			return fmt.Errorf("%w: %s was deleted and created again", errTopicChanged, n.Topic)
+		case live.Dropped:
+			return fmt.Errorf("%w: %s", errTopicChanged, n)
 		case live.Grown, live.Skipped:
 			i.config.log().Warn("streams: " + n.String())
 		}

@@ -1,18 +1,22 @@
 package streams_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
@@ -58,7 +62,8 @@ func (l life) delete(topic string) {
 // run starts the application. wait returns what Run returns.
 func (l life) run(config streams.Config, define func(*streams.Builder)) (stop func(), wait func() error) {
 	ctx, cancel := context.WithCancel(l.Context())
-	config.ApplicationID, config.Client = "app", append(l.KafkaOpts(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	config.ApplicationID = "app"
+	config.Client = slices.Concat(l.KafkaOpts(), config.Client, []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression())})
 	ended := make(chan error, 1)
 	go func() { ended <- streams.Run(ctx, define, config) }()
 	wait = sync.OnceValue(func() error { return <-ended })
@@ -143,6 +148,47 @@ func TestAnInputThatIsCreatedAgainIsRead(t *testing.T) {
 				return slices.ContainsFunc(l.out.PollFetches(ctx).Records(), func(r *kgo.Record) bool { return string(r.Value) == "new" })
 			})
 		})
+	}
+}
+
+// lagging is a connection to a coordinator that does not know the id of a topic in its first answers about offsets.
+type lagging struct {
+	net.Conn
+	id       []byte
+	refusals *atomic.Int32
+}
+
+var unknownID = bytes.Repeat([]byte{7}, 16)
+
+func (c lagging) Write(request []byte) (int, error) {
+	if kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.OffsetFetch && bytes.Contains(request, c.id) && c.refusals.Add(-1) >= 0 {
+		request = bytes.ReplaceAll(request, c.id, unknownID)
+	}
+	return c.Conn.Write(request)
+}
+
+func (c lagging) Read(answer []byte) (int, error) {
+	n, err := c.Conn.Read(answer)
+	copy(answer, bytes.ReplaceAll(answer[:n], unknownID, c.id))
+	return n, err
+}
+
+func TestAnInputThatTheCoordinatorLearnsOfLateIsRead(t *testing.T) {
+	l := newLife(t)
+	topics, err := kadm.NewClient(l.Client()).ListTopics(t.Context(), "in")
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, refusals := topics["in"].ID, new(atomic.Int32)
+	refusals.Store(4) // kgo gives up after the fourth
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return lagging{conn, id[:], refusals}, err
+	}
+	l.put("in", "k=")
+	l.run(streams.Config{Client: []kgo.Opt{kgo.Dialer(dial)}}, passOn)
+	if l.results(1); refusals.Load() >= 0 {
+		t.Error("the offsets were not asked for again")
 	}
 }
 

@@ -19,6 +19,7 @@ const (
 	Grown                    // the topic had From partitions, and has To
 	Skipped                  // the offsets of Partition from From to before To were deleted before they were read
 	Failing                  // the topic cannot be read or written for now, because of Err
+	Dropped                  // a member with Stay got no offsets for the topic, and does not read it; its owner opens another reader
 )
 
 // Notice tells the owner of a reader or a writer about an event.
@@ -48,6 +49,8 @@ func (n Notice) String() string {
 		return fmt.Sprintf("topic %s has grown from %d to %d partitions", n.Topic, n.From, n.To)
 	case n.Kind == Skipped:
 		return fmt.Sprintf("offsets %d to %d of %s-%d were deleted before they were read", n.From, n.To-1, n.Topic, n.Partition)
+	case n.Kind == Dropped:
+		return fmt.Sprintf("the group's coordinator refused the offsets of topic %s", n.Topic)
 	case errors.Is(n.Err, kerr.UnknownTopicID), errors.Is(n.Err, kerr.UnknownTopicOrPartition):
 		return fmt.Sprintf("topic %s was not found; waiting for it", n.Topic)
 	case n.Topic == "":

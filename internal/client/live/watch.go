@@ -57,7 +57,10 @@ func (r *Reader) compare(name string, in *inlet, now Topic) {
 	case !same && in.unknown, stale:
 		in.successor = &now
 		r.notices = append(r.notices, Notice{Kind: Replaced, Topic: name})
-	case in.dropped && !r.config.Stay: // the coordinator was behind, or a right was missing
+	case in.dropped && r.config.Stay:
+		in.dropped = false
+		r.notices = append(r.notices, Notice{Kind: Dropped, Topic: name})
+	case in.dropped: // the coordinator was behind, or a right was missing
 		r.rejoin = true
 	case same && now.Partitions > in.partitions:
 		if in.partitions > 0 {
