@@ -53,18 +53,43 @@ func (c lagging) Read(answer []byte) (int, error) {
 	return n, err
 }
 
+// lag returns the option of a client whose coordinator learns of the topic t after some time.
+func (b bench) lag(d time.Duration) kgo.Opt {
+	topics, err := live.Describe(b.Context(), b.Client(), "t")
+	b.must(err)
+	id, until := topics["t"].ID, time.Now().Add(d)
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := b.Dialer()(ctx, network, address)
+		return lagging{conn, id[:], until}, err
+	})
+}
+
 func TestAMemberReadsATopicThatItsCoordinatorLearnsOfLate(t *testing.T) {
 	run(t, func(b bench) {
 		b.CreateTopic("t", 1)
 		b.write(b.writer(live.WriterConfig{}), 1, 2)
-		topics, err := live.Describe(b.Context(), b.Client(), "t")
-		b.must(err)
-		id, until := topics["t"].ID, time.Now().Add(20*time.Second)
-		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := b.Dialer()(ctx, network, address)
-			return lagging{conn, id[:], until}, err
-		}
-		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.Dialer(dial))
+		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), b.lag(20*time.Second))
 		b.expect(r, []int{1, 2}, "topic t was not found; waiting for it")
+	})
+}
+
+func TestAMemberReadsItsOtherTopicsWhileOneIsRefused(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		b.CreateTopic("other", 1)
+		b.must(b.Client().ProduceSync(b.Context(), &kgo.Record{Topic: "other", Value: []byte("1")}).FirstErr())
+		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t", "other"), kgo.ConsumerGroup("g"), kgo.Balancers(kgo.RangeBalancer()),
+			b.lag(time.Hour))
+		clients := map[*kgo.Client]bool{}
+		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+		defer cancel()
+		read := 0
+		for ctx.Err() == nil {
+			read += r.Poll(ctx, 0).Fetches.NumRecords()
+			clients[r.Client()] = true
+		}
+		if read == 0 || len(clients) > 3 {
+			b.Errorf("%d clients read %d records in a minute", len(clients), read)
+		}
 	})
 }

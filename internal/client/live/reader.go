@@ -70,6 +70,7 @@ type Reader struct {
 	lockedOut bool               // a login was refused since the last records
 	refused   []kadm.TopicID     // by the coordinator, in its last answer about offsets
 	rejoin    bool               // a dropped topic can be read now, so the next poll opens another client
+	rejoined  time.Time          // when a poll last did that
 }
 
 // inlet is the state of one topic.

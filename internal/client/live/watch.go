@@ -12,6 +12,9 @@ import (
 // watchInterval is how often a reader looks for added partitions.
 const watchInterval = 5 * time.Second
 
+// rejoinInterval is the least time between two joins for a dropped topic. Each join stops the member's other topics, and its group.
+const rejoinInterval = 30 * time.Second
+
 // watch compares the topics of a reader with those of the cluster, and leaves notices for the next poll.
 func (r *Reader) watch(ctx context.Context) {
 	defer close(r.stopped)
@@ -60,7 +63,7 @@ func (r *Reader) compare(name string, in *inlet, now Topic) {
 	case in.dropped && r.config.Stay:
 		in.dropped = false
 		r.notices = append(r.notices, Notice{Kind: Dropped, Topic: name})
-	case in.dropped: // the coordinator was behind, or a right was missing
+	case in.dropped && time.Since(r.rejoined) >= rejoinInterval: // the coordinator was behind, or a right was missing
 		r.rejoin = true
 	case same && now.Partitions > in.partitions:
 		if in.partitions > 0 {
@@ -158,7 +161,9 @@ func (r *Reader) beginReplaced() error {
 	client.SetOffsets(stale)
 	client.CloseAllowingRebalance()
 	r.mu.Lock()
-	r.rejoin = false
+	if r.rejoin {
+		r.rejoin, r.rejoined = false, time.Now()
+	}
 	for _, in := range r.inlets {
 		in.dropped, in.refused = false, nil
 	}
