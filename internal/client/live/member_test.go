@@ -4,14 +4,20 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"net"
+	"strconv"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 func TestAMemberGetsAReplacedTopicThatItHasNeverRead(t *testing.T) {
@@ -90,6 +96,38 @@ func TestAMemberReadsItsOtherTopicsWhileOneIsRefused(t *testing.T) {
 		}
 		if read == 0 || len(clients) > 3 {
 			b.Errorf("%d clients read %d records in a minute", len(clients), read)
+		}
+	})
+}
+
+func TestAMemberReadsADeniedTopicAgainAlthoughAnotherWasDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Property("allow.everyone.if.no.acl.found", "true"),
+			kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
+		b := bench{t, c, kadm.NewClient(c.Client())}
+		b.CreateTopic("t", 1)
+		b.write(b.writer(live.WriterConfig{}), 1, 2)
+		// The error for t has to come first, and the order of topics is random.
+		for attempt := range 8 {
+			b.CreateTopic("other", 1)
+			rule := kadm.NewACLs().Topics("t").ResourcePatternType(kadm.ACLPatternLiteral).Deny("User:*").DenyHosts("*").Operations(kadm.OpAll)
+			var once sync.Once
+			r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t", "other"), kgo.ConsumerGroup(strconv.Itoa(attempt)),
+				kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
+					once.Do(func() {
+						_, denied := b.admin.CreateACLs(b.Context(), rule)
+						if _, err := b.admin.DeleteTopic(b.Context(), "other"); errors.Join(denied, err) != nil {
+							b.Error(denied, err)
+						}
+					})
+				}))
+			before, _ := b.read(r)
+			_, err := b.admin.DeleteACLs(b.Context(), rule)
+			b.must(err)
+			if after, _ := b.read(r); len(before) != 0 || len(after) != 2 {
+				b.Fatalf("read %v without the right, and %v with it", before, after)
+			}
+			r.Close()
 		}
 	})
 }

@@ -351,6 +351,12 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 		if errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.ListenerNotFound) {
 			p.Leaderless = append(p.Leaderless, failure)
 		}
+		// When kgo asks for offsets again, it leaves out a topic that was denied, so adjust misses it. The error that kgo then makes up
+		// has neither the id nor the high watermark of a broker's answer.
+		madeUp := t.TopicID == [16]byte{} && part.HighWatermark == 0 && part.Partition >= 0
+		if r.member && !r.config.Share && madeUp && errors.Is(err, kerr.TopicAuthorizationFailed) {
+			in.dropped = true
+		}
 		if errors.Is(err, kerr.UnknownTopicID) {
 			if in.unknown = true; in.successor == nil {
 				signal(r.nudge)
