@@ -4,14 +4,20 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"net"
+	"strconv"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 func TestAMemberGetsAReplacedTopicThatItHasNeverRead(t *testing.T) {
@@ -53,18 +59,75 @@ func (c lagging) Read(answer []byte) (int, error) {
 	return n, err
 }
 
+// lag returns the option of a client whose coordinator learns of the topic t after some time.
+func (b bench) lag(d time.Duration) kgo.Opt {
+	topics, err := live.Describe(b.Context(), b.Client(), "t")
+	b.must(err)
+	id, until := topics["t"].ID, time.Now().Add(d)
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := b.Dialer()(ctx, network, address)
+		return lagging{conn, id[:], until}, err
+	})
+}
+
 func TestAMemberReadsATopicThatItsCoordinatorLearnsOfLate(t *testing.T) {
 	run(t, func(b bench) {
 		b.CreateTopic("t", 1)
 		b.write(b.writer(live.WriterConfig{}), 1, 2)
-		topics, err := live.Describe(b.Context(), b.Client(), "t")
-		b.must(err)
-		id, until := topics["t"].ID, time.Now().Add(20*time.Second)
-		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := b.Dialer()(ctx, network, address)
-			return lagging{conn, id[:], until}, err
-		}
-		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.Dialer(dial))
+		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), b.lag(20*time.Second))
 		b.expect(r, []int{1, 2}, "topic t was not found; waiting for it")
+	})
+}
+
+func TestAMemberReadsItsOtherTopicsWhileOneIsRefused(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		b.CreateTopic("other", 1)
+		b.must(b.Client().ProduceSync(b.Context(), &kgo.Record{Topic: "other", Value: []byte("1")}).FirstErr())
+		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t", "other"), kgo.ConsumerGroup("g"), kgo.Balancers(kgo.RangeBalancer()),
+			b.lag(time.Hour))
+		clients := map[*kgo.Client]bool{}
+		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+		defer cancel()
+		read := 0
+		for ctx.Err() == nil {
+			read += r.Poll(ctx, 0).Fetches.NumRecords()
+			clients[r.Client()] = true
+		}
+		if read == 0 || len(clients) > 3 {
+			b.Errorf("%d clients read %d records in a minute", len(clients), read)
+		}
+	})
+}
+
+func TestAMemberReadsADeniedTopicAgainAlthoughAnotherWasDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Property("allow.everyone.if.no.acl.found", "true"),
+			kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
+		b := bench{t, c, kadm.NewClient(c.Client())}
+		b.CreateTopic("t", 1)
+		b.write(b.writer(live.WriterConfig{}), 1, 2)
+		// The error for t has to come first, and the order of topics is random.
+		for attempt := range 8 {
+			b.CreateTopic("other", 1)
+			rule := kadm.NewACLs().Topics("t").ResourcePatternType(kadm.ACLPatternLiteral).Deny("User:*").DenyHosts("*").Operations(kadm.OpAll)
+			var once sync.Once
+			r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t", "other"), kgo.ConsumerGroup(strconv.Itoa(attempt)),
+				kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
+					once.Do(func() {
+						_, denied := b.admin.CreateACLs(b.Context(), rule)
+						if _, err := b.admin.DeleteTopic(b.Context(), "other"); errors.Join(denied, err) != nil {
+							b.Error(denied, err)
+						}
+					})
+				}))
+			before, _ := b.read(r)
+			_, err := b.admin.DeleteACLs(b.Context(), rule)
+			b.must(err)
+			if after, _ := b.read(r); len(before) != 0 || len(after) != 2 {
+				b.Fatalf("read %v without the right, and %v with it", before, after)
+			}
+			r.Close()
+		}
 	})
 }

@@ -28,6 +28,8 @@ type ReaderConfig struct {
 	Open func(more ...kgo.Opt) (*kgo.Client, error)
 	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil.
 	Adjust func(context.Context, Offsets) (Offsets, error)
+	// OffsetsFetched takes the place of kgo.OnOffsetsFetched; it may be nil.
+	OffsetsFetched func(*kmsg.OffsetFetchResponse)
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.
@@ -68,6 +70,7 @@ type Reader struct {
 	lockedOut bool               // a login was refused since the last records
 	refused   []kadm.TopicID     // by the coordinator, in its last answer about offsets
 	rejoin    bool               // a dropped topic can be read now, so the next poll opens another client
+	rejoined  time.Time          // when a poll last did that
 }
 
 // inlet is the state of one topic.
@@ -204,6 +207,9 @@ func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
 
 // offsetsFetched notes the ids that the coordinator refuses, for adjust. kgo may have forgotten their names.
 func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+	if r.config.OffsetsFetched != nil {
+		r.config.OffsetsFetched(resp)
+	}
 	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool {
 		return p.ErrorCode == kerr.UnknownTopicID.Code
 	}
@@ -344,6 +350,12 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 		p.Errors = append(p.Errors, failure)
 		if errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.ListenerNotFound) {
 			p.Leaderless = append(p.Leaderless, failure)
+		}
+		// When kgo asks for offsets again, it leaves out a topic that was denied, so adjust misses it. The error that kgo then makes up
+		// has neither the id nor the high watermark of a broker's answer.
+		madeUp := t.TopicID == [16]byte{} && part.HighWatermark == 0 && part.Partition >= 0
+		if r.member && !r.config.Share && madeUp && errors.Is(err, kerr.TopicAuthorizationFailed) {
+			in.dropped = true
 		}
 		if errors.Is(err, kerr.UnknownTopicID) {
 			if in.unknown = true; in.successor == nil {
