@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -181,6 +182,27 @@ func TestAClusterIDMayBePadded(t *testing.T) {
 	}
 }
 
+func TestANodeThatRanAloneIsNotOneOfSeveralVoters(t *testing.T) {
+	const roles = " KAFKA_PROCESS_ROLES=broker,controller "
+	for _, alone := range []string{"KAFKA_ZOOKEEPER_CONNECT=zookeeper.invalid:2181", roles} {
+		at := testrun.Addresses(t, 3)
+		b := newBox(t, "KAFKA_NODE_ID=1 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s %s",
+			at[0], at[1], alone)
+		await, stop := b.start()
+		await(lastLine)
+		stop()
+
+		b.env += roles + fmt.Sprintf("KAFKA_ZOOKEEPER_CONNECT= KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s,2@%s", at[1], at[2])
+		if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		err := b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
+		wantText(t, fmt.Sprint(err), "as its only controller", "give each an empty volume")
+	}
+}
+
 func TestThreeVotersBeginOnEmptyDirectoriesAndStartAgain(t *testing.T) { testThreeVoters(t, false) }
 
 func TestThreeVotersThatAScriptFormats(t *testing.T) { testThreeVoters(t, true) }
@@ -204,7 +226,8 @@ func testThreeVoters(t *testing.T, formatted bool) {
 			awaits, stops = append(awaits, await), append(stops, stop)
 		}
 		for _, await := range awaits {
-			if said := await(lastLine); strings.Contains(said, "has no metadata yet") != (round == 0 && !formatted) {
+			said := await(lastLine)
+			if strings.Contains(said, "has no metadata yet") != (round == 0 && !formatted) || strings.Contains(said, "does not change the voters") {
 				t.Errorf("start %d printed:\n%s", round+1, said)
 			}
 		}
@@ -216,6 +239,11 @@ func testThreeVoters(t *testing.T, formatted bool) {
 			stopping.Go(stop)
 		}
 		stopping.Wait()
+	}
+	if !formatted {
+		boxes[0].env += " KAFKA_CONTROLLER_QUORUM_VOTERS=0@" + at[0]
+		await, _ := boxes[0].start()
+		await(fmt.Sprintf("does not change the voters of the stored metadata, 0@%s,1@%s,2@%s", at[0], at[1], at[2]))
 	}
 }
 

@@ -85,6 +85,9 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	if s.JAASFile != "" {
 		os.Setenv("KAFKA_OPTS", os.Getenv("KAFKA_OPTS")+" -Djava.security.auth.login.config="+s.JAASFile)
 	}
+	if err := checkVoters(cfg, log); err != nil {
+		return err
+	}
 	format := cfg.FormatOptions()
 	stored := storedCluster(format)
 	wanted := strings.TrimRight(s.ClusterID, "=") // many files pad the id, which is base64

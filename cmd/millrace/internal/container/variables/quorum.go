@@ -85,7 +85,7 @@ func (t *translation) refuseSeveralBrokers() error {
 	}
 	if key := t.signOfOthers(); key != "" {
 		return fmt.Errorf("%s is %s, which suggests several brokers. Millrace does not use ZooKeeper, so each would become a cluster "+
-			"of its own.\nIf this is the only broker, set %s=true.\nOtherwise give every broker its own %[4]sNODE_ID, and "+
+			"of its own.\nIf this is the only broker, set %s=true.\nOtherwise give every broker an empty volume, its own %[4]sNODE_ID, and "+
 			"%[4]sPROCESS_ROLES=broker,controller, %[4]sCONTROLLER_LISTENER_NAMES=CONTROLLER, "+
 			"%[4]sCONTROLLER_QUORUM_VOTERS=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093 and %[4]sLISTENERS with CONTROLLER://:9093",
 			t.Name(key), t.get(key), singleNode, prefix)
