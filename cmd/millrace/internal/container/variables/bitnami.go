@@ -26,7 +26,7 @@ func bitnamiSecurity() []string { return slices.Concat(certificateVariables, log
 
 func (t *translation) isBitnami() bool {
 	_, plaintext := t.left["ALLOW_PLAINTEXT_LISTENER"]
-	return plaintext || t.exists(bitnamiFile) || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
+	return plaintext || t.mounted(path.Base(bitnamiFile)) != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
 }
 
 // first returns a variable that is left, has a value and begins with one of the prefixes, or "".
@@ -68,7 +68,7 @@ func (t *translation) secret(name string) (string, error) {
 
 // mounted returns the path of a file in one of the two directories of Bitnami's configuration, or "".
 func (t *translation) mounted(name string) string {
-	for _, dir := range []string{path.Dir(bitnamiFile), "/opt/bitnami/kafka/config"} {
+	for _, dir := range []string{path.Dir(bitnamiFile), path.Dir(bitnamiOwnFile)} {
 		if t.exists(path.Join(dir, name)) {
 			return path.Join(dir, name)
 		}

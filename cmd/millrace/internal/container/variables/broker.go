@@ -14,6 +14,8 @@ const (
 	apacheFile  = "/mnt/shared/config/server.properties"    // variables win over it
 	bitnamiFile = "/bitnami/kafka/config/server.properties" // it replaces the variables
 	secretsDir  = "/etc/kafka/secrets"
+
+	bitnamiOwnFile = "/opt/bitnami/kafka/config/server.properties" // if it configures a node, it replaces bitnamiFile too
 )
 
 // readBroker makes the properties of a node. jaasFile says that KAFKA_OPTS names a file with login modules.
@@ -23,11 +25,18 @@ func (t *translation) readBroker(jaasFile bool) error {
 			t.ClusterID, t.ClusterVariable = strings.TrimSpace(t.take(name)), name
 		}
 	}
-	if t.exists(bitnamiFile) {
-		if err := t.readFile(bitnamiFile); err != nil {
+	for _, file := range []string{bitnamiOwnFile, bitnamiFile} {
+		if !t.exists(file) {
+			continue
+		}
+		if err := t.readFile(file); err != nil {
 			return err
 		}
-		t.choose("%s replaces the variables", bitnamiFile)
+		if file == bitnamiOwnFile && t.get("process.roles")+t.get("zookeeper.connect") == "" { // a start script has added some lines
+			t.choose("%s applies where no variable sets a key", file)
+			continue
+		}
+		t.choose("%s replaces the variables", file)
 		t.findJAASFile(jaasFile)
 		return t.complete()
 	}
