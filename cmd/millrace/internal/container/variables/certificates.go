@@ -17,16 +17,29 @@ func (t *translation) readCertificates() error {
 		return nil
 	}
 	const clientAuth = "KAFKA_TLS_CLIENT_AUTH"
-	t.setMissing("ssl.client.auth", cmp.Or(t.take(clientAuth), "required"), clientAuth)
+	if err := t.readClientAuth("ssl.client.auth", clientAuth); err != nil {
+		return err
+	}
+	t.setMissing("ssl.client.auth", "required", clientAuth)
 	for _, name := range encrypted {
-		variable := "KAFKA_TLS_" + name + "_CLIENT_AUTH"
-		t.setMissing(ofListener(name, "ssl.client.auth"), t.take(variable), variable)
+		if err := t.readClientAuth(ofListener(name, "ssl.client.auth"), "KAFKA_TLS_"+name+"_CLIENT_AUTH"); err != nil {
+			return err
+		}
 	}
 	if err := t.readStores(encrypted[0]); err != nil {
 		return err
 	}
 	if name := t.first([]string{"KAFKA_TLS_"}); name != "" {
 		return fmt.Errorf("%s is not supported, or names no listener that speaks TLS; remove it", name)
+	}
+	return nil
+}
+
+// readClientAuth sets a key from one of Bitnami's variables, and refuses another value for the key: one of them is the weaker.
+func (t *translation) readClientAuth(key, variable string) error {
+	value := strings.TrimSpace(t.take(variable))
+	if t.setMissing(key, value, variable); value != "" && !strings.EqualFold(t.get(key), value) {
+		return fmt.Errorf("%s and %s differ; remove one", variable, t.Name(key))
 	}
 	return nil
 }

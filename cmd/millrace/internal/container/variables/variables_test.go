@@ -213,6 +213,8 @@ func TestRefusals(t *testing.T) {
 			nil, "only a single controller"},
 		{"KAFKA_TLS_TYPE=JKS", nil, "no listener speaks TLS"},
 		{tls, nil, "/bitnami/kafka/config/certs/kafka.keystore.jks is missing"},
+		{tls + "KAFKA_TLS_CLIENT_AUTH=required KAFKA_CFG_SSL_CLIENT_AUTH=none", nil, "KAFKA_CFG_SSL_CLIENT_AUTH differ"},
+		{tls + "KAFKA_TLS_WEB_CLIENT_AUTH=required KAFKA_CFG_LISTENER_NAME_WEB_SSL_CLIENT_AUTH=none", nil, "WEB_SSL_CLIENT_AUTH differ"},
 		{tls + "KAFKA_TLS_TYPE=P12", nil, "it is JKS or PEM"},
 		{tls + "KAFKA_TLS_WWW_CLIENT_AUTH=required", files{certs + "kafka.keystore.jks": ""}, "KAFKA_TLS_WWW_CLIENT_AUTH is not supported"},
 		{"SCHEMA_REGISTRY_KAFKASTORE_CONNECTION_URL=zk:2181", nil, "needs SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS"},
