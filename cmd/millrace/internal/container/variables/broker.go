@@ -144,6 +144,10 @@ func (t *translation) defaultListeners() {
 	}
 	advertised := t.listeners("advertised.listeners")
 	if len(advertised) == 0 || t.bitnami && len(advertised) == 1 && advertised[0].name == "PLAINTEXT" {
+		if len(advertised) == 1 && advertised[0].port != "9092" { // files for other images have Bitnami's variables too
+			t.warn("the node binds 9092 as Bitnami's image does, but clients are sent to %s; unless that port is mapped to 9092, "+
+				"set KAFKA_LISTENERS=PLAINTEXT://:%[1]s", advertised[0].port)
+		}
 		advertised = []listener{{"PLAINTEXT", "9092"}}
 	}
 	if t.get("process.roles") == "controller" {

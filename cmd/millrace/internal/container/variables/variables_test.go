@@ -111,7 +111,7 @@ var translated = []struct {
 		want: "listener.name.sasl_ssl.x..y=1 message.max.bytes=9 offsets.topic.replication.factor=1 !advertised.listeners"},
 	{name: "Bitnami's aliases win", env: "KAFKA_CFG_NUM_PARTITIONS=2 KAFKA_NUM_PARTITIONS=3", want: "num.partitions=3", says: "differ"},
 	{name: "Bitnami binds 9092", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://h:7000",
-		want: "listeners=PLAINTEXT://0.0.0.0:9092"},
+		want: "listeners=PLAINTEXT://0.0.0.0:9092", says: "set KAFKA_LISTENERS=PLAINTEXT://:7000"},
 	{name: "Bitnami's voters", env: "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@k:7001",
 		want: "node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:7001"},
 	{name: "Bitnami's file in /opt", files: files{bitnamiOwnFile: "process.roles=broker\nlisteners=SSL://:1", bitnamiFile: "a=1"},
