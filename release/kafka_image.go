@@ -39,6 +39,7 @@ var applets = strings.Fields(`[ awk base64 basename cat chgrp chmod chown cmp cp
 var writableDirs = []string{
 	kafkaHome, scriptsDir, "etc/kafka", "etc/kafka/secrets", "mnt/shared/config", "var/lib/kafka", "var/lib/kafka/data",
 	"bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kafka-logs", "tmp/kraft-combined-logs", "opt/kafka/config", "opt/bitnami/kafka/config",
+	"opt/kafka", "opt/bitnami/kafka", "var/log/kafka", // KAFKA_LOG_DIRS may lie in these, which Kafka's images can write
 }
 
 // writeKafkaImage writes the image under two tags that differ in the user, and the sources that must be offered with it.

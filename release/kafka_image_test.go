@@ -101,7 +101,7 @@ func checkKafkaFiles(t *testing.T, files map[string]unpacked) {
 	} {
 		wantText(t, name, files[name].data+files[name].Linkname, want)
 	}
-	for _, name := range []string{"var/lib/kafka/data/", "etc/kafka/", "etc/confluent/docker/configure"} {
+	for _, name := range []string{"var/lib/kafka/data/", "var/log/kafka/", "opt/kafka/", "etc/kafka/", "etc/confluent/docker/configure"} {
 		if f := files[name]; f.Uid != 1000 || f.Gid != 0 || f.Mode != 0o775 {
 			t.Errorf("%s belongs to %d:%d and has the mode %o", name, f.Uid, f.Gid, f.Mode)
 		}
