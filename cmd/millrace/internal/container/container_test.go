@@ -227,7 +227,7 @@ func testThreeVoters(t *testing.T, formatted bool) {
 		}
 		for _, await := range awaits {
 			said := await(lastLine)
-			if strings.Contains(said, "has no metadata yet") != (round == 0 && !formatted) || strings.Contains(said, "does not change the voters") {
+			if strings.Contains(said, "has no metadata yet") != (round == 0 && !formatted) || strings.Contains(said, "does not change") {
 				t.Errorf("start %d printed:\n%s", round+1, said)
 			}
 		}
