@@ -14,6 +14,8 @@ const (
 	apacheFile  = "/mnt/shared/config/server.properties"    // variables win over it
 	bitnamiFile = "/bitnami/kafka/config/server.properties" // it replaces the variables
 	secretsDir  = "/etc/kafka/secrets"
+
+	bitnamiOwnFile = "/opt/bitnami/kafka/config/server.properties" // if it configures a node, it replaces bitnamiFile too
 )
 
 // readBroker makes the properties of a node. jaasFile says that KAFKA_OPTS names a file with login modules.
@@ -23,11 +25,18 @@ func (t *translation) readBroker(jaasFile bool) error {
 			t.ClusterID, t.ClusterVariable = strings.TrimSpace(t.take(name)), name
 		}
 	}
-	if t.exists(bitnamiFile) {
-		if err := t.readFile(bitnamiFile); err != nil {
+	for _, file := range []string{bitnamiOwnFile, bitnamiFile} {
+		if !t.exists(file) {
+			continue
+		}
+		if err := t.readFile(file); err != nil {
 			return err
 		}
-		t.choose("%s replaces the variables", bitnamiFile)
+		if file == bitnamiOwnFile && t.get("process.roles")+t.get("zookeeper.connect") == "" { // a start script has added some lines
+			t.choose("%s applies where no variable sets a key", file)
+			continue
+		}
+		t.choose("%s replaces the variables", file)
 		t.findJAASFile(jaasFile)
 		return t.complete()
 	}
@@ -135,6 +144,10 @@ func (t *translation) defaultListeners() {
 	}
 	advertised := t.listeners("advertised.listeners")
 	if len(advertised) == 0 || t.bitnami && len(advertised) == 1 && advertised[0].name == "PLAINTEXT" {
+		if len(advertised) == 1 && advertised[0].port != "9092" { // files for other images have Bitnami's variables too
+			t.warn("the node binds 9092 as Bitnami's image does, but clients are sent to %s; unless that port is mapped to 9092, "+
+				"set KAFKA_LISTENERS=PLAINTEXT://:%[1]s", advertised[0].port)
+		}
 		advertised = []listener{{"PLAINTEXT", "9092"}}
 	}
 	if t.get("process.roles") == "controller" {
