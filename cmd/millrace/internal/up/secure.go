@@ -267,12 +267,16 @@ sasl.mechanism=PLAIN
 sasl.jaas.config=` + loginModule("username", "admin", "password", password) + `
 ssl.truststore.type=PEM
 ssl.truststore.certificates=` + ca + "\n"
+	if registry != "" || connect != "" {
+		text += `
+# The login for the HTTP services below.
+basic.auth.credentials.source=USER_INFO
+basic.auth.user.info=admin:` + password + "\n"
+	}
 	if registry != "" {
 		text += `
 # The schema registry, for serializers.
 schema.registry.url=https://` + registry + `
-basic.auth.credentials.source=USER_INFO
-basic.auth.user.info=admin:` + password + `
 schema.registry.ssl.truststore.type=PEM
 schema.registry.ssl.truststore.certificates=` + ca + "\n"
 	}

@@ -40,3 +40,11 @@ func TestSecureFilesAreNeverReplaced(t *testing.T) {
 		t.Errorf("a certificate that nobody can sign: %v", err)
 	}
 }
+
+func TestTheClientFileLogsInToEachService(t *testing.T) {
+	for _, at := range [][2]string{{"registry:1", ""}, {"", "worker:2"}, {"registry:1", "worker:2"}} {
+		if text := clientProperties("ca", "word", at[0], at[1]); strings.Count(text, "\nbasic.auth.user.info=admin:word\n") != 1 {
+			t.Errorf("the file for %q has not one login for HTTP:\n%s", at, text)
+		}
+	}
+}
