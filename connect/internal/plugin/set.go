@@ -2,6 +2,7 @@
 package plugin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -146,30 +147,55 @@ func (s *Set) Connectors() []Connector {
 // too, such as the JDBC source with a URL of MySQL. Missing does not judge a name or a value that a config provider gives.
 func (s *Set) Missing(props map[string]string) string {
 	var missing string
-	check := func(key string, find func(name string) error) {
-		if name := strings.TrimSpace(props[key]); missing == "" && name != "" && !strings.Contains(name, "${") && find(name) != nil {
+	// check judges the class that a key names, with the settings under a prefix.
+	check := func(key, prefix string, find func(name string) (connect.ConfigDef, error)) {
+		name := strings.TrimSpace(props[key])
+		if missing != "" || name == "" || strings.Contains(name, "${") {
+			return
+		}
+		if def, err := find(name); err != nil {
 			missing = name
+		} else if key := rejected(def, under(props, prefix)); key != "" {
+			missing = name + " for this " + prefix + key
 		}
 	}
-	check("connector.class", func(name string) error { _, err := s.Connector(name); return err })
-	for _, key := range []string{"key.converter", "value.converter", "header.converter"} {
-		check(key, func(name string) error { _, err := s.Converter(name); return err })
+	check("connector.class", "", func(name string) (connect.ConfigDef, error) {
+		class, err := s.Connector(name)
+		if err != nil {
+			return nil, err
+		}
+		return class.Config(), nil
+	})
+	for _, key := range converterKeys {
+		check(key, key+".", func(name string) (connect.ConfigDef, error) {
+			class, err := s.Converter(name)
+			return cmp.Or(class, new(connect.ConverterClass)).Config, err
+		})
 	}
 	for _, step := range config.ParseList(props["transforms"]) {
-		check("transforms."+step+".type", func(name string) error { _, err := s.Transform(name); return err })
+		check("transforms."+step+".type", "transforms."+step+".", func(name string) (connect.ConfigDef, error) {
+			class, err := s.Transform(name)
+			return cmp.Or(class, new(connect.TransformClass)).Config, err
+		})
 	}
 	for _, step := range config.ParseList(props["predicates"]) {
-		check("predicates."+step+".type", func(name string) error { _, err := s.Predicate(name); return err })
-	}
-	if class, err := s.Connector(props["connector.class"]); missing == "" && err == nil {
-		for _, setting := range class.Config() {
-			key := setting.Info().Name
-			if _, err := (connect.ConfigDef{setting}).Parse(props); err != nil && !strings.Contains(props[key], "${") {
-				return class.Class() + " for this " + key
-			}
-		}
+		check("predicates."+step+".type", "predicates."+step+".", func(name string) (connect.ConfigDef, error) {
+			class, err := s.Predicate(name)
+			return cmp.Or(class, new(connect.PredicateClass)).Config, err
+		})
 	}
 	return missing
+}
+
+// rejected returns the first key whose value a definition rejects, or "".
+func rejected(def connect.ConfigDef, props map[string]string) string {
+	for _, setting := range def {
+		key := setting.Info().Name
+		if _, err := (connect.ConfigDef{setting}).Parse(props); err != nil && !strings.Contains(props[key], "${") {
+			return key
+		}
+	}
+	return ""
 }
 
 // UnknownError says that a worker does not have a class.
