@@ -55,9 +55,10 @@ var jdbcFields = []string{"timestamp", "timestamp_nanos", "incrementing"}
 // the one that it uses, without the mark. The other stays behind, and is ahead of the true one after a user has set that back.
 func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offsets, err error) {
 	own, unused, database := map[string][]fields{}, map[string][]fields{}, databaseOf(config["connection.url"])
+	preferred := map[string][]fields{}
 	for _, e := range from {
-		by := own
-		if e.Offset[markKey] != nil {
+		by, marked := own, e.Offset[markKey] != nil
+		if marked {
 			by, e.Offset = unused, maps.Clone(e.Offset)
 			delete(e.Offset, markKey)
 		}
@@ -78,12 +79,16 @@ func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offse
 		if len(parts) == 3 && database != "" && parts[0] != database {
 			return nil, differs(e, "its table is not in the database of connection.url")
 		}
+		if len(parts) == 3 && toJava && !marked { // Millrace's source prefers this name to one that it took over from Java
+			by = preferred
+		}
 		if len(parts) == 3 {
 			database, parts = parts[0], parts[1:]
 		}
 		table := strings.Join(parts, ".")
 		by[table] = append(by[table], e.Offset)
 	}
+	maps.Copy(own, preferred)
 	tables := maps.Clone(unused)
 	maps.Copy(tables, own)
 	for _, table := range slices.Sorted(maps.Keys(tables)) {

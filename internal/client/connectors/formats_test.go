@@ -38,6 +38,8 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		{jdbc, shop, ours, table("public.t", unused) + "," + table("shop.public.t", early), table("shop.public.t", early)},
 		{jdbc, shop, ours, table("public.t", unused) + "," + table("shop.public.t", unused), table("shop.public.t", late)},
 		{jdbc, fromProvider, javas, table("shop.public.t", late), table("shop.public.t", unused) + "," + table("public.t", unused)},
+		{jdbc, shop, javas, table("public.t", early) + "," + table("shop.public.t", late),
+			table("shop.public.t", unused) + "," + table("public.t", unused)},
 		{"JdbcSource", fromProvider, ours, query, query},
 		{"FileStreamSource", "", javas, file, file},
 
