@@ -123,6 +123,10 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 		add("It refers to a config provider in %s, and a worker without that provider would use the reference as the value. "+
 			"Give --same-providers if both workers have it, or set other values as KEY=VALUE.", strings.Join(referring, " and "))
 	}
+	if m.startsNow(config) {
+		add("With timestamp.initial=-1, Java stores no offset for a table before its first row, and such a table would skip the rows that " +
+			"arrive during the move. Add timestamp.initial=MILLISECONDS with the present time; tables with an offset ignore it.")
+	}
 	if !m.From.since(5) {
 		add("%s has version %s; a connector can be stopped and its offsets read from Kafka 3.5 on.", m.From, m.From.Version)
 		return all, nil
@@ -139,6 +143,14 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 		add("It cannot continue at its position: %v.", err)
 	}
 	return all, nil
+}
+
+// startsNow reports whether the target would begin some tables of Java's JDBC source at the time of its own start. Millrace's source
+// stores the time at which it began.
+func (m Move) startsNow(config map[string]string) bool {
+	_, changed := m.Changes["timestamp.initial"]
+	return m.From.java() && !changed && shortClass(config["connector.class"]) == "JdbcSource" &&
+		strings.Contains(config["mode"], "timestamp") && strings.TrimSpace(config["timestamp.initial"]) == "-1"
 }
 
 // validate returns what the worker finds wrong with a configuration.

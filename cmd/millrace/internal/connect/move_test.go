@@ -317,6 +317,19 @@ func TestAMoveOfAJDBCSourceIsUndoneAtItsEnd(t *testing.T) {
 	ours.must(t, moveTo(java, "n"))
 }
 
+func TestAJDBCSourceThatStartsNowLeavesJavaOnlyWithATime(t *testing.T) {
+	t.Parallel()
+	c, class := kafkatest.Start(t), new(numbers).class("any")
+	class.Class = "com.example.JdbcSourceConnector"
+	java, ours := startSide(t, c, "java", nil, class), startSide(t, c, "ours", nil, class)
+	java.root.Store(strings.Replace(java.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
+	java.send(t, "POST", "/connectors", `{"name":"n","initial_state":"STOPPED","config":{"connector.class":"`+class.Class+
+		`","mode":"timestamp","timestamp.initial":"-1"}}`)
+	java.awaitState(t, "n", "STOPPED")
+	java.refuses(t, moveTo(ours, "n")+" --resume", "Add timestamp.initial=MILLISECONDS")
+	java.must(t, moveTo(ours, "n")+" --resume timestamp.initial=1700000000000")
+}
+
 func TestCheckAndMoveRefuse(t *testing.T) {
 	t.Parallel()
 	dir, c, n := t.TempDir(), kafkatest.Start(t), new(numbers)
