@@ -62,3 +62,17 @@ func TestATableKeepsTheNameOfAnOldDriver(t *testing.T) {
 		}
 	}
 }
+
+func TestATableKeepsTheNameThatJavaUsedAfterAMove(t *testing.T) {
+	for _, used := range []string{"shop.public.orders", "public.orders"} {
+		got := partitionOf("shop", relation{Schema: "public", Name: "orders"}, func(f connect.Fields) *connect.Partition {
+			if f.Text("table") == used {
+				return connect.NewPartition(f, connect.Fields{"incrementing": int64(100)})
+			}
+			return connect.NewPartition(f, connect.Fields{"incrementing": int64(30), "millrace.move": true})
+		})
+		if name := got.Fields().Text("table"); name != used {
+			t.Errorf("Java used %s, and the table is %s", used, name)
+		}
+	}
+}

@@ -101,10 +101,12 @@ func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext)
 }
 
 // partitionOf returns the partition of a table. Java's source names it without the database if its driver is old; if only that name has
-// an offset, the table keeps it.
+// an offset, the table keeps it. `connect move` gives Java both names with a mark, and Java drops the mark from the one that it uses.
 func partitionOf(database string, r relation, find func(connect.Fields) *connect.Partition) *connect.Partition {
 	own := find(connect.Fields{"protocol": "1", "table": database + "." + r.String()})
-	if short := find(connect.Fields{"protocol": "1", "table": r.String()}); own.Stored() == nil && short.Stored() != nil {
+	short := find(connect.Fields{"protocol": "1", "table": r.String()})
+	marked := func(p *connect.Partition) bool { return p.Stored()["millrace.move"] != nil }
+	if short.Stored() != nil && (own.Stored() == nil || marked(own) && !marked(short)) {
 		return short
 	}
 	return own
