@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 const (
@@ -30,7 +31,7 @@ type Ask struct {
 // Chunk is what came of an Ask.
 type Chunk struct {
 	Partition int32
-	First     bool   // it was the first one of its request, which always gets a batch if there is one
+	First     bool   // it has a batch if there is one: it was the first of its request, and the leader did not wait for object storage
 	Batches   []byte // the last one may be torn
 	Gone      int64  // the start of the log, where the offset is no longer in it; else -1
 	End       int64  // the end of what the reader may see
@@ -59,6 +60,18 @@ func (t *Topic) fetch(ctx context.Context, asks []Ask, most int32) (chunks []Chu
 				return nil, err
 			}
 			c.Gone = starts[c.Partition]
+		} else if c.First && len(c.Batches) == 0 {
+			asked := asks[slices.IndexFunc(asks, func(a Ask) bool { return a.Partition == c.Partition })].Offset
+			if asked >= c.End {
+				continue
+			}
+			tiered, err := t.Tiered(ctx, c.Partition, asked)
+			if c.First = !tiered; tiered {
+				err = retry.Sleep(ctx, idlePause) // with a quota on the store, the leader answers at once
+			}
+			if err != nil {
+				return nil, err
+			}
 		}
 	}
 	return chunks, nil

@@ -42,6 +42,16 @@ func (t *Topic) Offsets(ctx context.Context, partitions []int32, timestamp int64
 	return all, err
 }
 
+// Tiered reports whether an offset lies only in object storage. A leader that waits for the store answers a fetch without records, as
+// it does if compaction has left none.
+func (t *Topic) Tiered(ctx context.Context, partition int32, offset int64) (bool, error) {
+	local, err := t.Offsets(ctx, []int32{partition}, earliestLocal)
+	if faults.Unsupported(err) {
+		return false, nil
+	}
+	return offset < local[partition], err
+}
+
 func (t *Topic) failed(partition int32, err error) error {
 	return fmt.Errorf("partition %d of %s cannot be read: %w", partition, t.Detail.Topic, err)
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/client"
-	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -150,7 +149,8 @@ func (s *Scan) take(ctx context.Context, p *place, c Chunk, each func(*Record) e
 	case c.Gone >= 0:
 		return s.topic.failed(p.Partition, fmt.Errorf("it has lost its records before offset %d", p.From))
 	case len(c.Batches) == 0 && c.First && c.End > p.From:
-		return s.skipGap(ctx, p, c.End)
+		p.From = c.End // compaction has removed the last records of the log
+		return nil
 	case len(c.Batches) == 0:
 		return nil
 	}
@@ -171,19 +171,6 @@ func (s *Scan) take(ctx context.Context, p *place, c Chunk, each func(*Record) e
 	}
 	p.From = next
 	return cmp.Or(failure, err)
-}
-
-// skipGap moves past offsets for which the leader has sent nothing: compaction has removed the last records of the log. A leader also sends
-// nothing while it waits for object storage, so offsets that lie there are asked for again.
-func (s *Scan) skipGap(ctx context.Context, p *place, end int64) error {
-	local, err := s.topic.Offsets(ctx, []int32{p.Partition}, earliestLocal)
-	if err != nil && !faults.Unsupported(err) {
-		return err
-	}
-	if local[p.Partition] <= p.From {
-		p.From = end
-	}
-	return nil
 }
 
 // rest pauses after a round that brought nothing, and fails if records that should be there do not come.

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // consumeOptions are the flags of `millrace consume`.
@@ -422,7 +423,11 @@ func (r *reader) afterGap(ctx context.Context, detail kadm.TopicDetail, p int32,
 			return offset, nil // the client will fetch the same
 		}
 		return max(offset, next), nil
-	case r.committed:
+	}
+	if tiered, err := (&scan.Topic{Client: r.Client, Detail: detail}).Tiered(ctx, p, offset); tiered || err != nil {
+		return offset, ctx.Err()
+	}
+	if r.committed {
 		return max(offset, got.LastStableOffset), nil
 	}
 	return max(offset, got.HighWatermark), nil
