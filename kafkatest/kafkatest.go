@@ -31,6 +31,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server"
@@ -493,7 +494,7 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 	request.TimeoutMillis = 30_000
 	request.Topics = append(request.Topics, topic)
 
-	client, err := kgo.NewClient(c.KafkaOpts()...)
+	client, err := kgo.NewClient(append(c.KafkaOpts(), kgo.MetadataMinAge(10*time.Millisecond))...)
 	if err != nil {
 		c.t.Fatalf("kafkatest: %v", err)
 	}
@@ -509,6 +510,15 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 	if err != nil {
 		c.t.Fatalf("kafkatest: create topic %s: %v", name, err)
 	}
+	// The controller answers before the leaders have opened their logs. A leader that the test has stopped never does.
+	const patience = 5 * time.Second
+	ctx, cancel = context.WithTimeout(ctx, patience)
+	defer cancel()
+	var all []kafka.TopicPartition
+	for p := range max(partitions, 1) {
+		all = append(all, kafka.TopicPartition{Topic: name, Partition: p})
+	}
+	offsets.Leaders{Client: client, Patience: patience}.List(ctx, all, kafka.TimestampLatest)
 }
 
 // testWriter puts log lines into the output of a test, for as long as the test runs.

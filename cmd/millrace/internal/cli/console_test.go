@@ -48,12 +48,12 @@ func TestConsoleProducerEndsWhileItWaits(t *testing.T) {
 	defer typing.Close()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	_, ended := s.running(ctx, in, "kafka-console-producer --bootstrap-server {b} --topic t --timeout 60000")
+	out, ended := s.running(ctx, in, "kafka-console-producer --bootstrap-server {b} --topic t --timeout 60000")
 	io.WriteString(typing, "one\ntwo\n")
 	io.WriteString(typing, "thr") // returns when what came before is read
 	interrupt()
-	if code := awaitEnd(t, ended); code != 130 {
-		t.Errorf("it ended with %d", code)
+	if code := awaitEnd(t, ended); code != 130 || strings.Contains(out.String(), "Error") {
+		t.Errorf("it ended with %d: %s", code, out)
 	}
 	s.is(s.run("", "consume", "t"), "one\ntwo\n")
 }
