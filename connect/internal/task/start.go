@@ -83,11 +83,7 @@ func (r *sink) resolve(ctx context.Context, open kadm.TopicsSet, setting kgo.Off
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	admin := kadm.NewClient(r.reader.Client())
-	list := admin.ListEndOffsets
-	if level, _ := r.reader.Client().OptValue(kgo.FetchIsolationLevel).(int8); level != 0 { // an open transaction is still to come
-		list = admin.ListCommittedOffsets
-	}
-	ends, err := list(ctx, open.Topics()...)
+	ends, err := live.Ends(ctx, r.reader.Client(), open.Topics()...)
 	byTime := ends
 	if setting != kgo.NewOffset().AtEnd() { // after the ends, so that a record between the two requests is read
 		byTime, err = admin.ListOffsetsAfterMilli(ctx, max(setting.EpochOffset().Offset, 0), open.Topics()...)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -130,4 +131,36 @@ func TestAMemberReadsADeniedTopicAgainAlthoughAnotherWasDeleted(t *testing.T) {
 			r.Close()
 		}
 	})
+}
+
+// The group has no offsets, so only the reader knows where the end was when it began.
+func TestAMemberThatBeganAtTheEndMissesNothingWhenItJoinsAgain(t *testing.T) {
+	for _, fate := range []string{"idle", "read", "replaced, too"} {
+		t.Run(fate, func(t *testing.T) {
+			run(t, func(b bench) {
+				b.CreateTopic("t", 1)
+				b.CreateTopic("other", 1)
+				b.write(b.writer(live.WriterConfig{}), 1)
+				r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t", "other"), kgo.ConsumerGroup("g"), kgo.DisableAutoCommit(),
+					kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+				b.expect(r, nil)
+				if fate == "read" {
+					b.write(b.writer(live.WriterConfig{}), 2)
+					b.expect(r, []int{2})
+				}
+				_, err := b.admin.DeleteTopic(b.Context(), "other")
+				b.must(err)
+				b.CreateTopic("other", 1)
+				for !slices.ContainsFunc(r.Poll(b.Context(), 0).Notices, func(n live.Notice) bool { return n.Kind == live.Replaced }) {
+				}
+				if fate == "replaced, too" {
+					b.recreate(1)
+				}
+				b.write(b.writer(live.WriterConfig{}), 3, 4)
+				if got, notices := b.read(r); !slices.Equal(got, []int{3, 4}) {
+					b.Errorf("read %v with notices %q, want [3 4]", got, notices)
+				}
+			})
+		})
+	}
 }

@@ -26,7 +26,7 @@ type ReaderConfig struct {
 	// partitions by Assign. The reader calls Open again for a member whose topic was replaced or whose offsets were refused,
 	// after it has closed the last client.
 	Open func(more ...kgo.Opt) (*kgo.Client, error)
-	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil.
+	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil. An owner with Adjust keeps the positions of latest itself.
 	Adjust func(context.Context, Offsets) (Offsets, error)
 	// OffsetsFetched takes the place of kgo.OnOffsetsFetched; it may be nil.
 	OffsetsFetched func(*kmsg.OffsetFetchResponse)
@@ -78,6 +78,8 @@ type inlet struct {
 	id         kadm.TopicID    // under which kgo fetches; zero: not known yet
 	partitions int32           // 0: not known yet
 	next       map[int32]int64 // the offsets that come next, where they are known
+	left       map[int32]int64 // next, when the member left its group to join again
+	placed     kadm.TopicID    // in which partitions began at the end
 	assigned   []int32         // by Assign
 	whole      bool            // Follow: partitions that are added are assigned, too
 	unknown    bool            // brokers do not know the id
@@ -246,6 +248,8 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 		if from, err = r.config.Adjust(ctx, from); err != nil {
 			return nil, err
 		}
+	} else {
+		r.placeLatest(ctx, from)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -165,7 +166,7 @@ func (r *Reader) beginReplaced() error {
 		r.rejoin, r.rejoined = false, time.Now()
 	}
 	for _, in := range r.inlets {
-		in.dropped, in.refused = false, nil
+		in.dropped, in.refused, in.left = false, nil, maps.Clone(in.next)
 	}
 	r.mu.Unlock()
 	return r.reopen()
