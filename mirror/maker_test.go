@@ -83,3 +83,32 @@ func TestMakerCopiesAsAGroup(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAMakerThatBeganAtTheEndCopiesWhatCameWhileItWasStopped(t *testing.T) {
+	t.Parallel()
+	a, b := kafkatest.Start(t, kafkatest.Property("group.initial.rebalance.delay.ms", "0")), kafkatest.Start(t)
+	a.CreateTopic("orders", 1)
+	b.CreateTopic("orders", 1)
+	begin := func() (stop func()) {
+		m := &mirror.Maker{Include: "orders", CommitEvery: 100 * time.Millisecond, Target: b.KafkaOpts(),
+			Source: append(a.KafkaOpts(), kgo.ConsumerGroup("maker"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))}
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- m.Run(ctx) }()
+		return func() {
+			if cancel(); <-ended != nil {
+				t.Error("the maker failed")
+			}
+		}
+	}
+	stop := begin()
+	testrun.Await(t, 20*time.Second, "the commit of the start", func() bool {
+		offsets, _ := kadm.NewClient(a.Client()).FetchOffsets(t.Context(), "maker")
+		_, committed := offsets.Lookup("orders", 0)
+		return committed
+	})
+	stop()
+	produce(t, a, &kgo.Record{Topic: "orders", Value: []byte("meanwhile")})
+	defer begin()()
+	read(t, b, "orders", 1)
+}

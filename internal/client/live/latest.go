@@ -2,6 +2,7 @@ package live
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -20,7 +21,8 @@ func Ends(ctx context.Context, consumer *kgo.Client, topics ...string) (kadm.Lis
 
 // placeLatest gives a position to the partitions that would begin at the end. When the reader leaves its group and joins again, such a
 // partition continues at its position, or at the start if its topic was replaced meanwhile. Without an answer, kgo finds the end.
-func (r *Reader) placeLatest(ctx context.Context, from Offsets) {
+// It returns the last record before each end that it has looked up.
+func (r *Reader) placeLatest(ctx context.Context, from Offsets) (skipped []*kgo.Record) {
 	end := kgo.NewOffset().AtEnd()
 	var names []string
 	for name, partitions := range from {
@@ -29,7 +31,7 @@ func (r *Reader) placeLatest(ctx context.Context, from Offsets) {
 		}
 	}
 	if len(names) == 0 {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -53,8 +55,25 @@ func (r *Reader) placeLatest(ctx context.Context, from Offsets) {
 				from[name][p] = kgo.NewOffset().At(left)
 			case found && listed.Err == nil && listed.Offset >= 0:
 				from[name][p] = kgo.NewOffset().At(listed.Offset)
+				skipped = append(skipped, &kgo.Record{Topic: name, Partition: p, Offset: listed.Offset - 1, LeaderEpoch: -1})
 			}
 			delete(in.left, p)
 		}
+	}
+	return skipped
+}
+
+// commitEnds commits the offsets after records, if the owner wants that.
+func (r *Reader) commitEnds(ctx context.Context, skipped []*kgo.Record) {
+	if !r.config.CommitEnds || len(skipped) == 0 {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	if err := r.Client().CommitRecords(limited, skipped...); err != nil && ctx.Err() == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		err = fmt.Errorf("the start of some partitions was not committed, so auto.offset.reset may act again: %w", err)
+		r.notices = append(r.notices, Notice{Kind: Failing, Partition: -1, Err: err})
 	}
 }

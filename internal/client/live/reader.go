@@ -30,6 +30,8 @@ type ReaderConfig struct {
 	Adjust func(context.Context, Offsets) (Offsets, error)
 	// OffsetsFetched takes the place of kgo.OnOffsetsFetched; it may be nil.
 	OffsetsFetched func(*kmsg.OffsetFetchResponse)
+	// CommitEnds makes a member commit the end at which it begins in a partition, so that the next owner does not skip to a later end.
+	CommitEnds bool
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.
@@ -249,7 +251,7 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 			return nil, err
 		}
 	} else {
-		r.placeLatest(ctx, from)
+		r.commitEnds(ctx, r.placeLatest(ctx, from))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
