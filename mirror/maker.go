@@ -131,7 +131,8 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 	// Partitions are given away only between polls, when all that was read is with the writer.
 	revoked := func(_ context.Context, c *kgo.Client, _ map[string][]int32) { r.commit(c) }
 	r.mu.Lock()
-	r.reader, err = live.NewReader(live.ReaderConfig{CommitEnds: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	always := func() bool { return true }
+	r.reader, err = live.NewReader(live.ReaderConfig{Commits: always, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return r.consumer(topics, append(more, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsRevoked(revoked))...)
 	}})
 	r.mu.Unlock()

@@ -103,7 +103,7 @@ func (i *instance) join(options ...kgo.Opt) (*live.Reader, error) {
 	all = append(all, kgo.FetchMaxWait(500*time.Millisecond), kgo.Balancers(kgo.RangeBalancer()))
 	all = append(all, i.proxy.cfg.Consumer...)
 	all = append(all, kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost/2), kgo.ConsumeResetOffset(i.reset))
-	return live.NewReader(live.ReaderConfig{CommitEnds: i.auto, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	return live.NewReader(live.ReaderConfig{Commits: func() bool { return i.auto }, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(all, options, more)...)
 	}})
 }

@@ -65,7 +65,7 @@ func (r *Reader) placeLatest(ctx context.Context, from Offsets) (skipped []*kgo.
 
 // commitEnds commits the offsets after records, if the owner wants that.
 func (r *Reader) commitEnds(ctx context.Context, skipped []*kgo.Record) {
-	if !r.config.CommitEnds || len(skipped) == 0 {
+	if len(skipped) == 0 || r.config.Commits == nil || !r.config.Commits() {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, lookupTimeout)

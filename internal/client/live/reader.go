@@ -30,8 +30,9 @@ type ReaderConfig struct {
 	Adjust func(context.Context, Offsets) (Offsets, error)
 	// OffsetsFetched takes the place of kgo.OnOffsetsFetched; it may be nil.
 	OffsetsFetched func(*kmsg.OffsetFetchResponse)
-	// CommitEnds makes a member commit the end at which it begins in a partition, so that the next owner does not skip to a later end.
-	CommitEnds bool
+	// Commits reports whether the owner commits offsets by itself; it may be nil. Such a member also commits the end at which it begins
+	// in a partition, so that the next owner does not skip to a later end.
+	Commits func() bool
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.

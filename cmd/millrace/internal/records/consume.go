@@ -136,7 +136,8 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 	}
 	r := &reader{topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn, outages: hooks}
 	// A partition that ends in the marker of a transaction must be read to its end, too.
-	r.source, err = live.NewReader(live.ReaderConfig{Markers: true, Share: o.share != "", Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	config := live.ReaderConfig{Markers: true, Share: o.share != "", Commits: func() bool { return member.commits }}
+	config.Open = func(more ...kgo.Opt) (*kgo.Client, error) {
 		cl, err := o.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
 			own, err := options(p)
 			return append(own, more...), err
@@ -146,8 +147,8 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		}
 		r.Cluster = cl
 		return cl.Client, nil
-	}})
-	if err != nil {
+	}
+	if r.source, err = live.NewReader(config); err != nil {
 		return err
 	}
 	defer r.source.Close()

@@ -260,6 +260,10 @@ func (s *consoleConsumer) start() (kgo.Offset, error) {
 	}
 }
 
+func (s *consoleConsumer) commits() bool {
+	return s.group != "" && s.props["enable.auto.commit"] != "false"
+}
+
 // consume prints records until there are enough of them, none comes for too long, or it is interrupted.
 func (s *consoleConsumer) consume() error {
 	patience := time.Duration(math.MaxInt64 / 2) // as long as it would read
@@ -267,7 +271,7 @@ func (s *consoleConsumer) consume() error {
 		patience = time.Duration(s.Int("timeout-ms")) * time.Millisecond
 	}
 	stop := func() {}
-	reader, err := live.NewReader(live.ReaderConfig{Share: s.share, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	reader, err := live.NewReader(live.ReaderConfig{Share: s.share, Commits: s.commits, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		stop()
 		cl, err := s.Open(s.props, patience, slices.Concat(s.options, more)...)
 		if err == nil {
@@ -314,7 +318,7 @@ func (s *consoleConsumer) mark(cl *kgo.Client, r *kgo.Record, failed error) erro
 }
 
 func (s *consoleConsumer) commit(ctx context.Context, cl *kgo.Client) error {
-	if s.group == "" || s.props["enable.auto.commit"] == "false" {
+	if !s.commits() {
 		return nil
 	}
 	if err := cl.CommitMarkedOffsets(ctx); err != nil {
