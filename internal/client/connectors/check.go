@@ -125,7 +125,8 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 	}
 	if m.startsNow(config) {
 		add("With timestamp.initial=-1, Java stores no offset for a table before its first row, and such a table would skip the rows that " +
-			"arrive during the move. Add timestamp.initial=MILLISECONDS with the present time; tables with an offset ignore it.")
+			"Java has not sent. Add timestamp.initial=MILLISECONDS with the time at which the connector last started on Java; " +
+			"a later time can skip rows. Tables with an offset ignore it.")
 	}
 	if !m.From.since(5) {
 		add("%s has version %s; a connector can be stopped and its offsets read from Kafka 3.5 on.", m.From, m.From.Version)

@@ -326,7 +326,7 @@ func TestAJDBCSourceThatStartsNowLeavesJavaOnlyWithATime(t *testing.T) {
 	java.send(t, "POST", "/connectors", `{"name":"n","initial_state":"STOPPED","config":{"connector.class":"`+class.Class+
 		`","mode":"timestamp","timestamp.initial":"-1"}}`)
 	java.awaitState(t, "n", "STOPPED")
-	java.refuses(t, moveTo(ours, "n")+" --resume", "Add timestamp.initial=MILLISECONDS")
+	java.refuses(t, moveTo(ours, "n")+" --resume", "Add timestamp.initial=MILLISECONDS with the time at which the connector last started")
 	java.must(t, moveTo(ours, "n")+" --resume timestamp.initial=1700000000000")
 }
 
