@@ -88,8 +88,15 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 			return err
 		}
 	}
+	tables, err := m.tablesToKeep(ctx, origin)
+	if err != nil {
+		return err
+	}
 	if err := m.carry(ctx, origin, target); err != nil {
 		return Unfinished{err}
+	}
+	if err := m.keepsTables(ctx, target, tables); err != nil {
+		return err
 	}
 	return m.outcome(target)
 }

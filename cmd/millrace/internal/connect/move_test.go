@@ -330,6 +330,35 @@ func TestAJDBCSourceThatStartsNowLeavesJavaOnlyWithATime(t *testing.T) {
 	java.must(t, moveTo(ours, "n")+" --resume timestamp.initial=1700000000000")
 }
 
+func TestAMoveNamesTheTablesThatTheTargetDoesNotRead(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	reading := func(key, tables string) sdk.Source {
+		class := new(numbers).class("any")
+		class.Class = "com.example.JdbcSourceConnector"
+		class.Plan = func(_ context.Context, c sdk.Config, _ int) ([]sdk.Config, error) {
+			return []sdk.Config{c.With(key, tables)}, nil
+		}
+		class.Open = func(context.Context, sdk.Config, *sdk.SourceContext) (sdk.SourceTask, error) { return idleTask{}, nil }
+		return class
+	}
+	java := startSide(t, c, "java", nil, reading("tables", `"shop"."public"."users","shop"."public"."orders_1"`))
+	ours := startSide(t, c, "ours", nil, reading("task.tables", `"public"."users"`+"\n"+`"public"."orders"`))
+	java.root.Store(strings.Replace(java.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
+	ours.send(t, "POST", "/connectors", `{"name":"n","config":{"connector.class":"com.example.JdbcSourceConnector"}}`)
+	testrun.Await(t, time.Minute, "the task", func() bool { return strings.Contains(ours.get(t, "/connectors/n/tasks"), "orders") })
+	ours.refuses(t, moveTo(java, "n"), "does not read public.orders there")
+	out := java.must(t, moveTo(ours, "n")+" table.whitelist=users,orders")
+	if !strings.Contains(out, "now also reads public.orders.") || !strings.Contains(out, "no longer reads public.orders_1.") {
+		t.Errorf("a move that selects other tables printed %q", out)
+	}
+}
+
+type idleTask struct{}
+
+func (idleTask) Poll(context.Context) ([]sdk.SourceRecord, error) { return nil, io.EOF }
+func (idleTask) Close() error                                     { return nil }
+
 func TestCheckAndMoveRefuse(t *testing.T) {
 	t.Parallel()
 	dir, c, n := t.TempDir(), kafkatest.Start(t), new(numbers)
