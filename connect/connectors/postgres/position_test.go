@@ -45,7 +45,7 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-func TestATableKeepsTheNameOfAnOldDriver(t *testing.T) {
+func TestATableKeepsTheNameOfConfluentsSource(t *testing.T) {
 	const own, short = "shop.public.orders", "public.orders"
 	for _, c := range []struct {
 		stored []string

@@ -100,7 +100,7 @@ func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext)
 	return s, nil
 }
 
-// partitionOf returns the partition of a table. Java's source names it without the database if its driver is old; if only that name has
+// partitionOf returns the partition of a table. Confluent's source names it without the database; if only that name has
 // an offset, the table keeps it. `connect move` gives Java both names with a mark, and Java drops the mark from the one that it uses.
 func partitionOf(database string, r relation, find func(connect.Fields) *connect.Partition) *connect.Partition {
 	own := find(connect.Fields{"protocol": "1", "table": database + "." + r.String()})

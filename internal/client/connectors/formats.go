@@ -50,8 +50,8 @@ func fileOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
 // jdbcFields are those of an offset of Java's JDBC sources.
 var jdbcFields = []string{"timestamp", "timestamp_nanos", "incrementing"}
 
-// jdbcOffsets renames the tables. Millrace's source calls one DATABASE.SCHEMA.TABLE. Java's leaves the database out unless its driver
-// reports one, which the REST API does not show. So Java gets both names, with the mark in their offsets. Java's next offset replaces
+// jdbcOffsets renames the tables. Millrace's source calls one DATABASE.SCHEMA.TABLE. Confluent's leaves the database out, and Aiven's
+// may have it; the REST API does not show which. So Java gets both names, with the mark in their offsets. Java's next offset replaces
 // the one that it uses, without the mark. The other stays behind, and is ahead of the true one after a user has set that back.
 func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offsets, err error) {
 	own, unused, database := map[string][]fields{}, map[string][]fields{}, databaseOf(config["connection.url"])
