@@ -144,7 +144,8 @@ func (s *Set) Connectors() []Connector {
 }
 
 // Missing returns a class that a connector names and the set lacks, or "". A class that rejects one of the connector's values is lacking
-// too, such as the JDBC source with a URL of MySQL. Missing does not judge a name or a value that a config provider gives.
+// too, such as the JDBC source with a URL of MySQL, and so is one that refuses a setting. Missing does not judge a name or a value that
+// a config provider gives.
 func (s *Set) Missing(props map[string]string) string {
 	var missing string
 	// check judges the class that a key names, with the settings under a prefix.
@@ -172,7 +173,11 @@ func (s *Set) Missing(props map[string]string) string {
 			return cmp.Or(class, new(connect.ConverterClass)).Config, err
 		})
 	}
+	onlyHere := false // no Java worker runs it, and the review of a pipeline would load its files
 	for _, step := range config.ParseList(props["transforms"]) {
+		if class, err := s.Transform(props["transforms."+step+".type"]); err == nil && strings.HasPrefix(class.Class, "io.millrace.") {
+			onlyHere = true
+		}
 		check("transforms."+step+".type", "transforms."+step+".", func(name string) (connect.ConfigDef, error) {
 			class, err := s.Transform(name)
 			return cmp.Or(class, new(connect.TransformClass)).Config, err
@@ -184,7 +189,15 @@ func (s *Set) Missing(props map[string]string) string {
 			return cmp.Or(class, new(connect.PredicateClass)).Config, err
 		})
 	}
-	return missing
+	if missing != "" || onlyHere {
+		return missing
+	}
+	for _, f := range s.Review(props, nil) { // the connector would run here, as if it did not have the setting
+		if f.Refused && !strings.Contains(props[f.Key], "${") {
+			return props["connector.class"] + " for this " + f.Key
+		}
+	}
+	return ""
 }
 
 // rejected returns the first key whose value a definition rejects, or "".

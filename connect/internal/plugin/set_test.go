@@ -1,6 +1,7 @@
 package plugin
 
 import (
+	"context"
 	"maps"
 	"testing"
 
@@ -8,8 +9,27 @@ import (
 )
 
 func TestAClassThatRejectsAValueIsMissing(t *testing.T) {
-	def := connect.ConfigDef{connect.Optional("kind", "", "", connect.OneOf("known"))}
-	s := &Set{Sinks: []connect.Sink{{Class: "Sink", Config: def}}, Converters: []connect.ConverterClass{{Class: "Converter", Config: def}},
+	testMissing(t, connect.Optional("kind", "", "", connect.OneOf("known")), func(class string) string { return class })
+}
+
+func TestAClassThatRefusesASettingIsMissing(t *testing.T) {
+	sink := func(string) string { return "Sink" }
+	testMissing(t, connect.Refused("kind", "", "known"), sink)
+	testMissing(t, connect.Optional("kind", "", "", connect.OneOf("known"), connect.Lenient()), sink)
+}
+
+func TestMissingDoesNotReviewAPipeline(t *testing.T) {
+	text := connect.Optional("text", "", "", connect.RefuseIf(func(connect.Config) error { t.Error("it was reviewed"); return nil }))
+	s := &Set{Sinks: []connect.Sink{{Class: "Sink"}},
+		Transforms: []connect.TransformClass{{Class: "io.millrace.Pipeline", Config: connect.ConfigDef{text}}}}
+	s.Missing(map[string]string{"connector.class": "Sink", "transforms": "t", "transforms.t.type": "Pipeline", "transforms.t.text": "x"})
+}
+
+func testMissing(t *testing.T, kind connect.Setting, blamed func(class string) string) {
+	def := connect.ConfigDef{kind}
+	open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return nil, nil }
+	s := &Set{Sinks: []connect.Sink{{Class: "Sink", Config: def, Open: open}},
+		Converters: []connect.ConverterClass{{Class: "Converter", Config: def}},
 		Transforms: []connect.TransformClass{{Class: "Transform", Config: def}},
 		Predicates: []connect.PredicateClass{{Class: "Predicate", Config: def}}}
 	all := map[string]string{"connector.class": "Sink", "value.converter": "Converter",
@@ -17,7 +37,7 @@ func TestAClassThatRejectsAValueIsMissing(t *testing.T) {
 	for key, class := range map[string]string{
 		"kind": "Sink", "value.converter.kind": "Converter", "transforms.t.kind": "Transform", "predicates.p.kind": "Predicate",
 	} {
-		for value, want := range map[string]string{"known": "", "${env:KIND}": "", "other": class + " for this " + key} {
+		for value, want := range map[string]string{"known": "", "${env:KIND}": "", "other": blamed(class) + " for this " + key} {
 			props := maps.Clone(all)
 			props[key] = value
 			if got := s.Missing(props); got != want {
