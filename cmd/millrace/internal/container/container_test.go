@@ -182,24 +182,57 @@ func TestAClusterIDMayBePadded(t *testing.T) {
 	}
 }
 
-func TestANodeThatRanAloneIsNotOneOfSeveralVoters(t *testing.T) {
-	const roles = " KAFKA_PROCESS_ROLES=broker,controller "
-	for _, alone := range []string{"KAFKA_ZOOKEEPER_CONNECT=zookeeper.invalid:2181", roles} {
+func TestANodeThatRanAloneJoinsNoOtherControllers(t *testing.T) {
+	const (
+		roles = " KAFKA_PROCESS_ROLES=broker,controller "
+		trims = ` KAFKA_METADATA_LOG_SEGMENT_MS=100 KAFKA_METADATA_MAX_RETENTION_MS=100 KAFKA_METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS=100`
+	)
+	for _, alone := range []string{"KAFKA_ZOOKEEPER_CONNECT=zookeeper.invalid:2181", roles, trims} {
 		at := testrun.Addresses(t, 3)
 		b := newBox(t, "KAFKA_NODE_ID=1 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s %s",
 			at[0], at[1], alone)
 		await, stop := b.start()
 		await(lastLine)
+		if alone == trims {
+			b.outliveFirstSegment(admin(t, at[0]))
+		}
 		stop()
 
-		b.env += roles + fmt.Sprintf("KAFKA_ZOOKEEPER_CONNECT= KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s,2@%s", at[1], at[2])
-		if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
-			t.Fatal(err)
+		b.env += roles + "KAFKA_ZOOKEEPER_CONNECT= "
+		for _, others := range []string{
+			fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s,2@%s", at[1], at[2]),
+			fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_VOTERS=2@%s KAFKA_PROCESS_ROLES=broker KAFKA_LISTENERS=PLAINTEXT://%s", at[2], at[0]),
+		} {
+			changed := &box{t, b.dir, b.env + others}
+			if err := changed.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			err := changed.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
+			wantText(t, fmt.Sprint(err), "as its only controller", "an empty volume")
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		err := b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
-		wantText(t, fmt.Sprint(err), "as its only controller", "give each an empty volume")
+
+		b.env += fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=%s,%s", at[1], at[2])
+		await, stop = b.start()
+		wantText(t, await(lastLine), "stays a cluster of its own")
+		stop()
+	}
+}
+
+// outliveFirstSegment writes metadata until the log has deleted the record of the first election.
+func (b *box) outliveFirstSegment(client *kadm.Client) {
+	b.Helper()
+	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+	defer cancel()
+	for i := 0; ; i++ {
+		if _, err := os.Stat(b.dir + "/data/__cluster_metadata-0/00000000000000000000.log"); err != nil {
+			return
+		}
+		if _, err := client.CreateTopic(ctx, 1, 1, nil, fmt.Sprint("topic", i)); err != nil {
+			b.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond) // segments and snapshots follow the clock
 	}
 }
 

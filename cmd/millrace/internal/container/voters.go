@@ -4,6 +4,7 @@ package container
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -25,17 +26,43 @@ type storedVoter struct {
 	}
 }
 
-// checkVoters compares several configured voters with those of the stored metadata, since variables change between starts.
+// aloneFile lies beside the metadata log of a node that was the only one of controller.quorum.voters. The log names such voters only at
+// an election, and deletes that record in time.
+const aloneFile = "millrace-only-voter"
+
+func metadataLog(cfg *server.Config) string {
+	return filepath.Join(cfg.MetadataLogDir, kafka.MetadataTopic+"-0")
+}
+
+// noteAlone writes aloneFile, if the node that has started is the only configured voter.
+func noteAlone(cfg *server.Config, log *slog.Logger) {
+	if cfg.Controller && len(cfg.Voters) == 1 {
+		if err := os.WriteFile(filepath.Join(metadataLog(cfg), aloneFile), nil, 0o644); err != nil {
+			log.Warn("cannot note that this node is the only controller", "err", err)
+		}
+	}
+}
+
+// checkVoters compares the configured controllers with those of the stored metadata, since variables change between starts.
 // Nodes that ran alone have the same default cluster id, so nothing else keeps them from writing into each other's metadata.
 func checkVoters(cfg *server.Config, log *slog.Logger) error {
+	stored := storedVoters(metadataLog(cfg))
+	if _, err := os.Stat(filepath.Join(metadataLog(cfg), aloneFile)); err == nil && len(stored) == 0 {
+		stored = []storedVoter{{VoterID: cfg.NodeID}}
+	}
+	if len(stored) == 1 && stored[0].VoterID == cfg.NodeID {
+		has := cfg.MetadataLogDir + " has the data of a cluster with this node as its only controller"
+		if !cfg.Controller || len(cfg.Voters) > 1 {
+			return errors.New(has + ", but the settings name other controllers; nothing was changed. " +
+				"To begin a cluster with them, give each node an empty volume. To read the data, start this node alone as before")
+		}
+		if len(cfg.Voters) == 0 && len(cfg.ControllerServers) > 1 {
+			log.Warn(has + ": another of controller.quorum.bootstrap.servers follows it only from an empty volume. " +
+				"One that ran alone too stays a cluster of its own")
+		}
+	}
 	if !cfg.Controller || len(cfg.Voters) == 0 {
 		return nil
-	}
-	stored := storedVoters(cfg.MetadataLogDir)
-	if len(cfg.Voters) > 1 && len(stored) == 1 && stored[0].VoterID == cfg.NodeID {
-		return fmt.Errorf("%s has the data of a cluster with this node as its only controller, but controller.quorum.voters names %d; "+
-			"nothing was changed. To begin a cluster of these, give each an empty volume. To read the data, start this node alone as before",
-			cfg.MetadataLogDir, len(cfg.Voters))
 	}
 	var addresses []string
 	differ := len(stored) != len(cfg.Voters)
@@ -54,7 +81,7 @@ func checkVoters(cfg *server.Config, log *slog.Logger) error {
 }
 
 // storedVoters returns the last voters that a metadata log of Millrace or Kafka names. The node reports a log that cannot be read.
-func storedVoters(metadataLogDir string) []storedVoter {
+func storedVoters(dir string) []storedVoter {
 	last := make(map[string][]storedVoter) // by the kind of record
 	collect := func(b *offline.Batch) error {
 		if !b.Control || !b.Valid {
@@ -71,7 +98,6 @@ func storedVoters(metadataLogDir string) []storedVoter {
 		}
 		return nil
 	}
-	dir := filepath.Join(metadataLogDir, kafka.MetadataTopic+"-0")
 	files, _ := os.ReadDir(dir)
 	for _, kind := range []string{".checkpoint", ".log"} {
 		for _, file := range files {
