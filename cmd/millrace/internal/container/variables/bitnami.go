@@ -66,9 +66,9 @@ func (t *translation) secret(name string) (string, error) {
 	return text, nil
 }
 
-// mounted returns the path of a file in one of the two directories of Bitnami's configuration, or "".
+// mounted returns the path of a file in one of the directories of Bitnami's configuration, or "".
 func (t *translation) mounted(name string) string {
-	for _, dir := range []string{path.Dir(bitnamiFile), path.Dir(bitnamiOwnFile)} {
+	for _, dir := range []string{path.Dir(bitnamiFile), path.Dir(bitnamiOldFile), path.Dir(bitnamiOwnFile)} {
 		if t.exists(path.Join(dir, name)) {
 			return path.Join(dir, name)
 		}

@@ -15,7 +15,9 @@ const (
 	bitnamiFile = "/bitnami/kafka/config/server.properties" // it replaces the variables
 	secretsDir  = "/etc/kafka/secrets"
 
-	bitnamiOwnFile = "/opt/bitnami/kafka/config/server.properties" // if it configures a node, it replaces bitnamiFile too
+	apacheOwnFile  = "/etc/kafka/docker/server.properties"         // it applies if nothing else sets a key
+	bitnamiOldFile = "/opt/bitnami/kafka/conf/server.properties"   // the former place of bitnamiFile
+	bitnamiOwnFile = "/opt/bitnami/kafka/config/server.properties" // if it configures a node, it replaces the variables too
 )
 
 // readBroker makes the properties of a node. jaasFile says that KAFKA_OPTS names a file with login modules.
@@ -25,20 +27,19 @@ func (t *translation) readBroker(jaasFile bool) error {
 			t.ClusterID, t.ClusterVariable = strings.TrimSpace(t.take(name)), name
 		}
 	}
-	for _, file := range []string{bitnamiOwnFile, bitnamiFile} {
-		if !t.exists(file) {
-			continue
+	if file := t.mounted(path.Base(bitnamiFile)); file != "" {
+		if file != bitnamiOwnFile && t.exists(bitnamiOwnFile) {
+			t.warn("%s is not read: %s takes its place", bitnamiOwnFile, file)
 		}
 		if err := t.readFile(file); err != nil {
 			return err
 		}
-		if file == bitnamiOwnFile && t.get("process.roles")+t.get("zookeeper.connect") == "" { // a start script has added some lines
-			t.choose("%s applies where no variable sets a key", file)
-			continue
+		if file != bitnamiOwnFile || t.get("process.roles")+t.get("zookeeper.connect") != "" {
+			t.choose("%s replaces the variables", file)
+			t.findJAASFile(jaasFile)
+			return t.complete()
 		}
-		t.choose("%s replaces the variables", file)
-		t.findJAASFile(jaasFile)
-		return t.complete()
+		t.choose("%s applies where no variable sets a key", file) // a start script has added some lines
 	}
 	if t.exists(apacheFile) {
 		if err := t.readFile(apacheFile); err != nil {
@@ -47,6 +48,13 @@ func (t *translation) readBroker(jaasFile bool) error {
 	}
 	t.readPrefix(bitnamiPrefix)
 	t.readPrefix(brokerPrefix, append(bitnamiSecurity(), restProxyPrefix, bitnamiPrefix, "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")...)
+	if t.exists(apacheOwnFile) {
+		if len(t.Values) > 0 {
+			t.warn("%s is not read beside other settings, as in Apache's image; mount it at %s", apacheOwnFile, apacheFile)
+		} else if err := t.readFile(apacheOwnFile); err != nil {
+			return err
+		}
+	}
 	if err := t.readSecrets(); err != nil {
 		return err
 	}
