@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -20,10 +21,15 @@ func (t *translation) readCertificates() error {
 	if err := t.readClientAuth("ssl.client.auth", clientAuth); err != nil {
 		return err
 	}
+	asked := t.get("ssl.client.auth") == "required"
 	t.setMissing("ssl.client.auth", "required", clientAuth)
 	for _, name := range encrypted {
 		if err := t.readClientAuth(ofListener(name, "ssl.client.auth"), "KAFKA_TLS_"+name+"_CLIENT_AUTH"); err != nil {
 			return err
+		}
+		if asked && slices.Contains(t.listenersWith("SASL"), name) && t.get(ofListener(name, "ssl.client.auth")) == "" {
+			t.warn("as in Kafka, %s does not act on %s, which has a login; to ask for certificates there, set KAFKA_TLS_%[2]s_CLIENT_AUTH",
+				t.Name("ssl.client.auth"), name)
 		}
 	}
 	if err := t.readStores(encrypted[0]); err != nil {

@@ -126,6 +126,8 @@ var translated = []struct {
 	{name: "some lines in Bitnami's /opt", env: "KAFKA_CFG_A=1", files: files{bitnamiOwnFile: "a=2\nb=2"}, want: "a=1 b=2"},
 	{name: "Bitnami's file", env: "KAFKA_CFG_NUM_PARTITIONS=5", files: files{bitnamiFile: "num.partitions=2"},
 		want: "num.partitions=2", says: "ignored: [KAFKA_CFG_NUM_PARTITIONS]"},
+	{name: "SASL_SSL", env: tls + ada + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=WEB:SASL_SSL KAFKA_TLS_CLIENT_AUTH=required",
+		files: files{certs + "kafka.keystore.jks": ""}, says: "set KAFKA_TLS_WEB_CLIENT_AUTH"},
 	{name: "JKS", env: tls + "KAFKA_CERTIFICATE_PASSWORD_FILE=/pw KAFKA_TLS_WEB_CLIENT_AUTH=none",
 		files: files{certs + "kafka.keystore.jks": "", certs + "kafka.truststore.jks": "", "/pw": "s3\n"}, says: "ignored: []",
 		want: "ssl.keystore.location=" + certs + "kafka.keystore.jks ssl.truststore.location=" + certs + `kafka.truststore.jks
