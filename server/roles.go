@@ -148,6 +148,10 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 
 // startQuorum lets the quorum elect. A node that is its only voter leads when it returns.
 func (s *Server) startQuorum(n *node) error {
+	if !s.cfg.Controller && n.quorum.Alone() {
+		return fmt.Errorf("the metadata in %s has this node as its only controller, but process.roles lacks that role. "+
+			"Add it; a broker of other controllers needs empty directories", s.cfg.MetadataLogDir)
+	}
 	s.at("the quorum elects a leader")
 	if err := n.quorum.Start(); err != nil {
 		return err

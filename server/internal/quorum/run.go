@@ -188,8 +188,8 @@ func (n *Node) static() Voters {
 	return VotersOf(Voter{ID: n.o.NodeID})
 }
 
-// alone reports whether there is no other voter.
-func (n *Node) alone() bool {
+// Alone reports whether this node is the only voter.
+func (n *Node) Alone() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.step.alone()
@@ -206,7 +206,7 @@ func (n *Node) Start() error {
 	if n.o.Ask != nil {
 		n.wg.Go(n.observe)
 	}
-	if n.alone() {
+	if n.Alone() {
 		n.mu.Lock()
 		for !n.accept && n.failure == nil {
 			n.changed.Wait()
@@ -638,7 +638,7 @@ func (n *Node) Close() error {
 // Resign refuses further proposals, finishes the accepted ones, and hands leadership to another voter. This node then continues as a
 // follower until Close.
 func (n *Node) Resign() {
-	if n.alone() {
+	if n.Alone() {
 		return
 	}
 	n.mu.Lock()
@@ -650,7 +650,7 @@ func (n *Node) Resign() {
 // finish waits for the accepted proposals, then for another voter to lead.
 func (n *Node) finish() {
 	late := false
-	if !n.alone() {
+	if !n.Alone() {
 		timer := time.AfterFunc(finishWithin, func() {
 			n.mu.Lock()
 			late = true
