@@ -82,6 +82,8 @@ type instance struct {
 	assigned map[spot]bool
 	pending  []*kgo.Record              // fetched, but not handed out
 	next     map[spot]kgo.EpochOffset   // behind the last record that was handed out
+	began    map[spot]int64             // where auto.offset.reset=latest has begun, until the instance commits an offset
+	sought   map[spot]bool              // by a member, with no records since
 	stopped  map[spot]*client.Oversized // the next batch of these partitions is one that the client does not unpack; skip goes on behind it
 }
 
@@ -95,6 +97,7 @@ func newInstance(p *Proxy, m member) *instance {
 func (i *instance) clear() {
 	i.reader, i.manual, i.topics, i.pending = nil, false, []string{}, nil
 	i.assigned, i.next, i.stopped = make(map[spot]bool), make(map[spot]kgo.EpochOffset), make(map[spot]*client.Oversized)
+	i.began, i.sought = make(map[spot]int64), make(map[spot]bool)
 }
 
 // join makes a client with options of its own.
@@ -103,9 +106,8 @@ func (i *instance) join(options ...kgo.Opt) (*live.Reader, error) {
 	all = append(all, kgo.FetchMaxWait(500*time.Millisecond), kgo.Balancers(kgo.RangeBalancer()))
 	all = append(all, i.proxy.cfg.Consumer...)
 	all = append(all, kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost/2), kgo.ConsumeResetOffset(i.reset))
-	return live.NewReader(live.ReaderConfig{Commits: func() bool { return i.auto }, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(all, options, more)...)
-	}})
+	open := func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(all, options, more)...) }
+	return live.NewReader(live.ReaderConfig{Commits: func() bool { return i.auto }, Placed: i.placed, Open: open})
 }
 
 var errMixed = illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
@@ -178,6 +180,8 @@ func (i *instance) lose(lost map[string][]int32) {
 // forget drops what was read of a partition. The caller has the lock.
 func (i *instance) forget(s spot) {
 	delete(i.next, s)
+	delete(i.began, s)
+	delete(i.sought, s)
 	i.pending = slices.DeleteFunc(i.pending, func(r *kgo.Record) bool { return r.Topic == s.Topic && r.Partition == s.Partition })
 	delete(i.stopped, s)
 }
@@ -192,6 +196,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if i.reader != nil && !i.manual {
 		return errMixed
 	}
+	kept := i.positions(ctx)
 	i.leave(true)
 	if len(partitions) == 0 {
 		return nil
@@ -214,12 +219,16 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if err != nil {
 		return errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
+	began := placeLatest(ctx, reader.Client(), from, kept)
 	reader.Assign(from)
 	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.reader, i.manual = reader, true
+	i.reader, i.manual, i.began = reader, true, began
 	for _, s := range partitions {
 		i.assigned[s] = true
+	}
+	i.mu.Unlock()
+	if i.auto {
+		i.commitRead(ctx) // mark tries again
 	}
 	return nil
 }
@@ -288,11 +297,17 @@ func (i *instance) read() map[string]map[int32]kgo.EpochOffset {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	all := make(map[string]map[int32]kgo.EpochOffset)
-	for s, at := range i.next {
+	set := func(s spot, at kgo.EpochOffset) {
 		if all[s.Topic] == nil {
 			all[s.Topic] = make(map[int32]kgo.EpochOffset)
 		}
 		all[s.Topic][s.Partition] = at
+	}
+	for s, at := range i.began {
+		set(s, kgo.EpochOffset{Epoch: -1, Offset: at})
+	}
+	for s, at := range i.next {
+		set(s, at)
 	}
 	return all
 }
@@ -300,10 +315,15 @@ func (i *instance) read() map[string]map[int32]kgo.EpochOffset {
 func (i *instance) commitRead(ctx context.Context) error { return i.commit(ctx, i.read(), nil) }
 
 // commit commits offsets, some with metadata. The caller has work.
-func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.EpochOffset, metadata map[spot]string) error {
+func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.EpochOffset, metadata map[spot]string) (failure error) {
 	if len(offsets) == 0 {
 		return nil
 	}
+	defer func() {
+		if failure == nil {
+			i.settle(offsets)
+		}
+	}()
 	if i.reader == nil || i.manual { // as a consumer that is no member of the group
 		all := make(kadm.Offsets)
 		for topic, partitions := range offsets {
@@ -323,7 +343,6 @@ func (i *instance) commit(ctx context.Context, offsets map[string]map[int32]kgo.
 		}
 		return nil
 	})
-	var failure error
 	i.reader.Client().CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, r *kmsg.OffsetCommitResponse, err error) {
 		failure = err
 		if err != nil {
@@ -378,15 +397,13 @@ func (i *instance) seek(to map[spot]int64) error {
 		}
 		offsets[s.Topic][s.Partition] = kgo.EpochOffset{Epoch: -1, Offset: at}
 	}
+	for s, at := range to {
+		i.forget(s) // what was fetched from the old place
+		i.next[s], i.sought[s] = kgo.EpochOffset{Epoch: -1, Offset: at}, !i.manual
+	}
 	i.mu.Unlock()
 	i.reader.Client().MarkCommitOffsets(offsets) // SetOffsets passes over partitions of which nothing is known yet
 	i.reader.SetOffsets(offsets)
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for s, at := range to {
-		i.forget(s) // what was fetched from the old place
-		i.next[s] = kgo.EpochOffset{Epoch: -1, Offset: at}
-	}
 	return nil
 }
 
@@ -446,6 +463,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		stopped := poll.Err() != nil
 		done()
 		skips := i.keep(polled)
+		i.seekAgain()
 		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again
 			continue
 		}

@@ -33,6 +33,9 @@ type ReaderConfig struct {
 	// Commits reports whether the owner commits offsets by itself; it may be nil. Such a member also commits the end at which it begins
 	// in a partition, so that the next owner does not skip to a later end.
 	Commits func() bool
+	// Placed sees where a member without Adjust begins, and may change that; it may be nil. ends has the last record before each end
+	// that the reader has looked up.
+	Placed func(from Offsets, ends []*kgo.Record)
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.
@@ -201,13 +204,22 @@ func (r *Reader) Follow(topic string, partitions int32) {
 // SetOffsets is that of kgo. Records that the owner passes over in this way are not reported as deleted.
 func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
 	r.Client().SetOffsets(to)
+	assigned, from := map[string][]int32{}, Offsets{}
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	for topic, partitions := range to {
+		in := r.inlet(topic)
+		from[topic] = map[int32]kgo.Offset{}
 		for p, at := range partitions {
-			r.inlet(topic).begin(p, at.Offset)
+			if in.begin(p, at.Offset); slices.Contains(in.assigned, p) {
+				assigned[topic] = append(assigned[topic], p)
+				from[topic][p] = kgo.NewOffset().At(at.Offset).WithEpoch(at.Epoch)
+			}
 		}
 	}
+	r.mu.Unlock()
+	// kgo has passed over the partitions that it has not begun to fetch.
+	r.Client().RemoveConsumePartitions(assigned)
+	r.Client().AddConsumePartitions(from)
 }
 
 // offsetsFetched notes the ids that the coordinator refuses, for adjust. kgo may have forgotten their names.
@@ -252,7 +264,10 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 			return nil, err
 		}
 	} else {
-		r.commitEnds(ctx, r.placeLatest(ctx, from))
+		ends := r.placeLatest(ctx, from)
+		if r.commitEnds(ctx, ends); r.config.Placed != nil {
+			r.config.Placed(from, ends)
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,0 +1,67 @@
+package restproxy_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+const firstPartition = `{"partitions":[{"topic":"t","partition":0}]}`
+
+func TestASeekRightAfterTheAssignmentActs(t *testing.T) {
+	p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"passed"},{"value":"wanted"}]}`, "200 .*")
+	for n := range 8 {
+		group, reset := fmt.Sprint("/consumers/g", n), []string{"latest", "earliest"}[n%2]
+		a := group + "/instances/a"
+		p.expect("POST", group, v2, `{"name":"a","format":"json","auto.offset.reset":"`+reset+`"}`, "200 .*")
+		if n < 2 {
+			p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+		} else {
+			p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+		}
+		for t.Context().Err() == nil && p.do("POST", a+"/positions", v2, `{"offsets":[{"topic":"t","partition":0,"offset":1}]}`) != "204" {
+		}
+		if got := p.read(a, text); !strings.Contains(got, "wanted") || strings.Contains(got, "passed") {
+			t.Errorf("%s with %s read %s", group, reset, got)
+		}
+	}
+}
+
+func TestAnInstanceKeepsTheEndAtWhichItBegan(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	for _, c := range []struct{ name, auto, path, body string }{
+		{"assigned", "true", "/assignments", firstPartition},
+		{"assigned again", "false", "/assignments", firstPartition},
+		{"committed by hand", "false", "/subscription", `{"topics":["t"]}`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+			p.cluster.CreateTopic("t", 1)
+			p.expect("POST", "/topics/t", text, `{"records":[{"value":"before"}]}`, "200 .*")
+			instance := `{"name":"a","format":"json","auto.commit.enable":"` + c.auto + `"}`
+			p.expect("POST", "/consumers/g", v2, instance, "200 .*")
+			p.exactly("POST", a+c.path, v2, c.body, "204")
+			if c.name == "committed by hand" {
+				testrun.Await(t, 20*time.Second, "the commit of the start", func() bool {
+					p.exactly("POST", a+"/offsets", v2, "", "200 []")
+					return strings.Contains(p.do("GET", a+"/offsets", v2, firstPartition), `"offset":1`)
+				})
+			}
+			p.expect("POST", "/topics/t", text, `{"records":[{"value":"after"}]}`, "200 .*")
+			if c.name != "assigned again" {
+				p.exactly("DELETE", a, v2, "", "204")
+				p.expect("POST", "/consumers/g", v2, instance, "200 .*")
+			}
+			p.exactly("POST", a+c.path, v2, c.body, "204")
+			if got := p.read(a, text); !strings.Contains(got, "after") || strings.Contains(got, "before") {
+				t.Errorf("read %s", got)
+			}
+		})
+	}
+}
