@@ -125,8 +125,9 @@ func TestAMemberReadsADeniedTopicAgainAlthoughAnotherWasDeleted(t *testing.T) {
 			before, _ := b.read(r)
 			_, err := b.admin.DeleteACLs(b.Context(), rule)
 			b.must(err)
-			if after, _ := b.read(r); len(before) != 0 || len(after) != 2 {
-				b.Fatalf("read %v without the right, and %v with it", before, after)
+			after, notices := b.read(r)
+			if len(before) != 0 || len(after) != 2 || slices.Contains(notices, live.Notice{Kind: live.Replaced, Topic: "t"}.String()) {
+				b.Fatalf("read %v without the right, and %v with it, with notices %q", before, after, notices)
 			}
 			r.Close()
 		}

@@ -228,14 +228,14 @@ func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.Off
 		r.config.OffsetsFetched(resp)
 	}
 	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool {
-		return p.ErrorCode == kerr.UnknownTopicID.Code
+		return p.ErrorCode == kerr.UnknownTopicID.Code || p.ErrorCode == kerr.TopicAuthorizationFailed.Code
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refused = nil
 	for _, group := range resp.Groups {
 		for _, t := range group.Topics {
-			if slices.ContainsFunc(t.Partitions, refused) {
+			if t.TopicID != [16]byte{} && slices.ContainsFunc(t.Partitions, refused) {
 				r.refused = append(r.refused, t.TopicID)
 			}
 		}
