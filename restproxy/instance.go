@@ -467,7 +467,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again
 			continue
 		}
-		if err := fetchError(polled.Errors); err != nil && len(out) == 0 {
+		if err := fetchError(polled.Errors, i.reset != kgo.NoResetOffset()); err != nil && len(out) == 0 {
 			return nil, err
 		}
 		if stopped && !skips || skips && len(out) > 0 { // an error is for the next request
@@ -578,9 +578,12 @@ func (i *instance) decode(ctx context.Context, data []byte) (any, error) {
 	return rawJSON(decoded)
 }
 
-// fetchError returns an error that does not pass by itself.
-func fetchError(errs []kgo.FetchError) error {
+// fetchError returns an error that does not pass by itself. resets says that the client leaves an offset that is out of range.
+func fetchError(errs []kgo.FetchError, resets bool) error {
 	for _, e := range errs {
+		if !resets && errors.Is(e.Err, kerr.OffsetOutOfRange) {
+			return errKafka.with("Offset out of range in partition %s-%d, with auto.offset.reset=none; seek to go on.", e.Topic, e.Partition)
+		}
 		if errors.Is(e.Err, kgo.ErrClientClosed) {
 			return e.Err
 		}

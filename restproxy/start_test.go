@@ -65,3 +65,17 @@ func TestAnInstanceKeepsTheEndAtWhichItBegan(t *testing.T) {
 		})
 	}
 }
+
+func TestAnInstanceThatMayNotResetReportsAnOffsetOutOfRange(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.offset.reset":"none"}`, "200 .*")
+	p.exactly("POST", a+"/offsets", v2, `{"offsets":[{"topic":"t","partition":0,"offset":5}]}`, "200 []")
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+	for range 2 {
+		if got := p.read(a, text); !strings.Contains(got, "t-0, with auto.offset.reset=none") {
+			t.Errorf("read %s", got)
+		}
+	}
+}
