@@ -106,8 +106,8 @@ func (i *instance) join(options ...kgo.Opt) (*live.Reader, error) {
 	all = append(all, kgo.FetchMaxWait(500*time.Millisecond), kgo.Balancers(kgo.RangeBalancer()))
 	all = append(all, i.proxy.cfg.Consumer...)
 	all = append(all, kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost/2), kgo.ConsumeResetOffset(i.reset))
-	open := func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(all, options, more)...) }
-	return live.NewReader(live.ReaderConfig{Commits: func() bool { return i.auto }, Placed: i.placed, Open: open})
+	return live.NewReader(live.ReaderConfig{Commits: func() bool { return i.auto }, Placed: i.placed,
+		Open: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(all, options, more)...) }})
 }
 
 var errMixed = illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
