@@ -28,13 +28,16 @@ func guard(p map[string]string, log *slog.Logger, api http.Handler) (http.Handle
 		if err != nil {
 			return nil, fmt.Errorf("rest.extension.classes: %w", err)
 		}
-		login := &front.Login{Realm: "Kafka Connect", Users: users, Skip: fields(p["rest.basic.auth.skip.paths"]), Message: "User cannot access the resource.",
+		login := &front.Login{Realm: realm, Users: users, Skip: fields(p["rest.basic.auth.skip.paths"]), Message: "User cannot access the resource.",
 			Free: func(r *http.Request) bool { return betweenWorkers.MatchString(r.Method + " " + r.URL.EscapedPath()) }}
 		api = login.Guard(front.Config{Name: "worker for connectors", Log: log}, api)
 	}
 	api = crossOrigin(p["access.control.allow.origin"], p["access.control.allow.methods"], api)
 	return answerHeaders(p["response.http.headers.config"], api)
 }
+
+// realm is that of the login. Kafka's worker names none.
+const realm = "Kafka Connect"
 
 // betweenWorkers are the requests that workers sign instead of logging in.
 var betweenWorkers = regexp.MustCompile(`^(POST /connectors/[^/]+/tasks|PUT /connectors/[^/]+/fence)/?$`)

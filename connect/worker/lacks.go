@@ -1,9 +1,16 @@
 package worker
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
 	"maps"
+	"net/http"
+	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/group"
+	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 )
 
@@ -11,6 +18,7 @@ import (
 type verdict struct {
 	props   map[string]string
 	missing string
+	runs    bool
 }
 
 // lacks returns the stored connectors that need a class which this worker does not have.
@@ -26,14 +34,33 @@ func (w *Worker) lacks() (all []group.Lack) {
 	for i, name := range names {
 		v := w.verdicts[name]
 		if !maps.Equal(v.props, configs[i]) {
-			v = verdict{configs[i], w.plugins.Missing(configs[i])}
+			v.props = configs[i]
+			v.missing, v.runs = w.plugins.Missing(v.props)
 		}
 		if verdicts[name] = v; v.missing != "" {
-			all = append(all, group.Lack{Connector: name, Class: v.missing, Elsewhere: w.elsewhere(name)})
+			all = append(all, group.Lack{Connector: name, Class: v.missing, Elsewhere: w.elsewhere(name), Setting: v.runs})
 		}
 	}
 	w.verdicts = verdicts
 	return all
+}
+
+// isMillrace asks another worker what it is. The group's protocol does not tell an earlier release from Apache Kafka.
+func (w *Worker) isMillrace(ctx context.Context, url string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, "GET", url, nil)
+	if err != nil {
+		return false
+	}
+	answer, err := w.peers.Do(r)
+	if err != nil {
+		return false
+	}
+	defer answer.Body.Close()
+	var root struct{ Commit string }
+	return answer.Header.Get("WWW-Authenticate") == fmt.Sprintf("Basic realm=%q", realm) ||
+		json.NewDecoder(io.LimitReader(answer.Body, 4096)).Decode(&root) == nil && root.Commit == rest.Commit
 }
 
 // elsewhere judges by the tasks of a connector, and by its instance if it has none: the instance runs without the transforms.

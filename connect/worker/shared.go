@@ -91,7 +91,7 @@ func (w *Worker) startShared(ctx context.Context) error {
 	w.group = group.Start(group.Config{
 		Client: topics.Client, Group: keyGroup.Get(w.settings), URL: w.url(), Protocol: keyProtocol.Get(w.settings),
 		Session: keySession.Get(w.settings), Heartbeat: keyHeartbeat.Get(w.settings), Rebalance: keyRebalance.Get(w.settings), Log: w.log, Post: w.post,
-		Lacks: w.lacks,
+		Lacks: w.lacks, Millrace: w.isMillrace,
 		Assign: func(eager bool, last, generation int32, offset int64, members map[string][]herder.Unit, lacking herder.Lacking) (
 			map[string]herder.Share, int64, bool) {
 			units, read := w.configured()

@@ -18,6 +18,7 @@ import (
 type Lack struct {
 	Connector, Class string
 	Elsewhere        Elsewhere
+	Setting          bool // only a setting is refused: the connector runs without it, as it does on an earlier release
 }
 
 // Elsewhere is what the status of a connector says about other workers.
@@ -57,23 +58,30 @@ func (m *Member) watchLacks(s *membership) {
 	}
 }
 
-// endangered returns a connector that the worker cannot run, and whose status is at least as given.
-func (m *Member) endangered(least Elsewhere) (Lack, bool) {
-	for _, l := range m.Lacks() {
-		if l.Elsewhere >= least {
-			return l, true
-		}
+// endangered returns a connector that the worker cannot run, and whose status is at least as given. A refused setting does not count if
+// the leader is known, and is a Millrace worker: a group must be able to upgrade one worker at a time.
+func (m *Member) endangered(least Elsewhere, by assignment) (Lack, bool) {
+	lacks := slices.DeleteFunc(m.Lacks(), func(l Lack) bool { return l.Elsewhere < least })
+	if at := slices.IndexFunc(lacks, func(l Lack) bool { return !l.Setting }); at >= 0 {
+		return lacks[at], true
 	}
-	return Lack{}, false
+	if len(lacks) == 0 {
+		return Lack{}, false
+	}
+	if by.leader != "" && (by.leader == m.kin || m.Millrace(m.ctx, by.leaderURL)) {
+		m.kin = by.leader
+		return Lack{}, false
+	}
+	return lacks[0], true
 }
 
 // yield gives the membership up if the leader might move a connector to this worker that it cannot run. The herder then stops all that
 // runs here, and asks to join again. Moving does not count: a connector that no worker can run is in that state at each rebalance.
 func (m *Member) yield(s *membership) bool {
-	if s.careful {
+	if s.given.careful {
 		return false
 	}
-	if _, found := m.endangered(Runs); !found {
+	if _, found := m.endangered(Runs, s.given); !found {
 		return false
 	}
 	*s = membership{id: s.id, generation: -1, last: -1} // awaitTurn leaves with the id, when nothing runs here
@@ -84,7 +92,7 @@ func (m *Member) yield(s *membership) bool {
 // awaitTurn waits until a worker that is no member can join without harm. It returns false when the member is closed.
 func (m *Member) awaitTurn(s *membership) bool {
 	for logged := false; ; {
-		l, found := m.endangered(Moving)
+		l, found := m.endangered(Moving, assignment{})
 		if !found {
 			return true
 		}
@@ -108,7 +116,7 @@ func (m *Member) awaitTurn(s *membership) bool {
 	}
 }
 
-// open reports whether the group is empty or has a careful leader. During a rebalance it is not settled, and its leader is not known.
+// open reports whether the group is empty or has a harmless leader. During a rebalance it is not settled, and its leader is not known.
 func (m *Member) open() (open, settled bool, err error) {
 	r := kmsg.NewPtrDescribeGroupsRequest()
 	r.Groups = []string{m.Group}
@@ -121,8 +129,15 @@ func (m *Member) open() (open, settled bool, err error) {
 			return false, false, err
 		}
 		for _, member := range g.Members {
+			if g.State != "Stable" {
+				return false, false, nil
+			}
 			a, _ := decodeAssignment(member.MemberAssignment)
-			return a.careful && g.State == "Stable", g.State == "Stable", nil
+			if a.careful {
+				return true, true, nil
+			}
+			_, found := m.endangered(Moving, a)
+			return !found, true, nil
 		}
 	}
 	return true, true, nil

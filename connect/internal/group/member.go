@@ -33,6 +33,8 @@ type Config struct {
 		shares map[string]herder.Share, read int64, ok bool)
 	// Lacks returns the connectors that this worker cannot run, by name.
 	Lacks func() []Lack
+	// Millrace reports whether a Millrace worker, of any release, answers at a URL.
+	Millrace func(ctx context.Context, url string) bool
 	// Post takes the events of the membership: herder.Joined, herder.Called and herder.Lost.
 	Post func(herder.Event)
 }
@@ -49,6 +51,7 @@ type Member struct {
 	asked chan struct{}
 
 	lacks []string // what the member said when it joined last; only its goroutine uses it
+	kin   string   // the last leader that Config.Millrace has confirmed; the same
 }
 
 // Start returns a member that joins when Join is called first.
@@ -82,9 +85,9 @@ type membership struct {
 	generation int32
 	last       int32 // generation of the last round that was completed here
 	joined     bool
-	heard      time.Time // of the coordinator
-	called     bool      // the herder was told to join again
-	careful    bool      // see assignment
+	heard      time.Time  // of the coordinator
+	called     bool       // the herder was told to join again
+	given      assignment // the last one
 }
 
 func (m *Member) loop() {
@@ -219,7 +222,7 @@ func (m *Member) round(s *membership, j herder.Join) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("the leader's assignment: %w", err)
 	}
-	s.joined, s.last, s.heard, s.careful = true, s.generation, time.Now(), a.careful
+	s.joined, s.last, s.heard, s.given = true, s.generation, time.Now(), a
 	if m.yield(s) {
 		return true, nil
 	}

@@ -144,10 +144,9 @@ func (s *Set) Connectors() []Connector {
 }
 
 // Missing returns a class that a connector names and the set lacks, or "". A class that rejects one of the connector's values is lacking
-// too, such as the JDBC source with a URL of MySQL, and so is one that refuses a setting. Missing does not judge a name or a value that
-// a config provider gives.
-func (s *Set) Missing(props map[string]string) string {
-	var missing string
+// too, such as the JDBC source with a URL of MySQL, and so is one that refuses a setting; the connector then runs, without the setting.
+// Missing does not judge a name or a value that a config provider gives.
+func (s *Set) Missing(props map[string]string) (missing string, runs bool) {
 	// check judges the class that a key names, with the settings under a prefix.
 	check := func(key, prefix string, find func(name string) (connect.ConfigDef, error)) {
 		name := strings.TrimSpace(props[key])
@@ -190,14 +189,14 @@ func (s *Set) Missing(props map[string]string) string {
 		})
 	}
 	if missing != "" || onlyHere {
-		return missing
+		return missing, false
 	}
-	for _, f := range s.Review(props, nil) { // the connector would run here, as if it did not have the setting
+	for _, f := range s.Review(props, nil) {
 		if f.Refused && !strings.Contains(props[f.Key], "${") {
-			return props["connector.class"] + " for this " + f.Key
+			return props["connector.class"] + " for this " + f.Key, true
 		}
 	}
-	return ""
+	return "", false
 }
 
 // rejected returns the first key whose value a definition rejects, or "".

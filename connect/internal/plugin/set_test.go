@@ -9,13 +9,13 @@ import (
 )
 
 func TestAClassThatRejectsAValueIsMissing(t *testing.T) {
-	testMissing(t, connect.Optional("kind", "", "", connect.OneOf("known")), func(class string) string { return class })
+	testMissing(t, connect.Optional("kind", "", "", connect.OneOf("known")), false, func(class string) string { return class })
 }
 
 func TestAClassThatRefusesASettingIsMissing(t *testing.T) {
 	sink := func(string) string { return "Sink" }
-	testMissing(t, connect.Refused("kind", "", "known"), sink)
-	testMissing(t, connect.Optional("kind", "", "", connect.OneOf("known"), connect.Lenient()), sink)
+	testMissing(t, connect.Refused("kind", "", "known"), true, sink)
+	testMissing(t, connect.Optional("kind", "", "", connect.OneOf("known"), connect.Lenient()), true, sink)
 }
 
 func TestMissingDoesNotReviewAPipeline(t *testing.T) {
@@ -25,7 +25,7 @@ func TestMissingDoesNotReviewAPipeline(t *testing.T) {
 	s.Missing(map[string]string{"connector.class": "Sink", "transforms": "t", "transforms.t.type": "Pipeline", "transforms.t.text": "x"})
 }
 
-func testMissing(t *testing.T, kind connect.Setting, blamed func(class string) string) {
+func testMissing(t *testing.T, kind connect.Setting, runs bool, blamed func(class string) string) {
 	def := connect.ConfigDef{kind}
 	open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return nil, nil }
 	s := &Set{Sinks: []connect.Sink{{Class: "Sink", Config: def, Open: open}},
@@ -40,7 +40,7 @@ func testMissing(t *testing.T, kind connect.Setting, blamed func(class string) s
 		for value, want := range map[string]string{"known": "", "${env:KIND}": "", "other": blamed(class) + " for this " + key} {
 			props := maps.Clone(all)
 			props[key] = value
-			if got := s.Missing(props); got != want {
+			if got, does := s.Missing(props); got != want || does != (runs && want != "") {
 				t.Errorf("with %s=%s the set lacks %q, want %q", key, value, got, want)
 			}
 		}
