@@ -7,9 +7,11 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/group"
+	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 )
@@ -35,7 +37,7 @@ func (w *Worker) lacks() (all []group.Lack) {
 		v := w.verdicts[name]
 		if !maps.Equal(v.props, configs[i]) {
 			v.props = configs[i]
-			v.missing, v.runs = w.plugins.Missing(v.props)
+			v.missing, v.runs = w.missing(v.props)
 		}
 		if verdicts[name] = v; v.missing != "" {
 			all = append(all, group.Lack{Connector: name, Class: v.missing, Elsewhere: w.elsewhere(name), Setting: v.runs})
@@ -43,6 +45,20 @@ func (w *Worker) lacks() (all []group.Lack) {
 	}
 	w.verdicts = verdicts
 	return all
+}
+
+// missing is plugin.Set.Missing, with the refusal that depends on the worker. Kafka's worker prefers a source's own topic of offsets, which
+// this one does not write, and would repeat all that the source has sent here.
+func (w *Worker) missing(props map[string]string) (class string, runs bool) {
+	if class, runs = w.plugins.Missing(props); class != "" {
+		return class, runs
+	}
+	key := plugin.OffsetsTopic.Info().Name
+	c, _ := w.plugins.Connector(props["connector.class"])
+	if topic := strings.TrimSpace(props[key]); c.Source != nil && topic != "" && topic != keyOffsetTopic.Get(w.settings) {
+		return props["connector.class"] + " for this " + key, true
+	}
+	return "", false
 }
 
 // isMillrace asks another worker what it is. The group's protocol does not tell an earlier release from Apache Kafka.

@@ -85,3 +85,16 @@ func TestAnUpdateMovesAConnectorToTheWorkerThatHasItsTransform(t *testing.T) {
 	able.put("count", props)
 	await(t, "both tasks on one worker", func() bool { return able.runsAll("count") })
 }
+
+func TestASourceStaysWithTheWorkerThatHasItsTopicOfOffsets(t *testing.T) {
+	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
+	able := start(t, c, shared("offset.storage.topic", "own"), class)
+	able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "offsets.storage.topic": "own"})
+	await(t, "the connector", func() bool { return able.runsAll("count") })
+	start(t, c, shared(), class, log.of)
+	able.put("lines", map[string]string{"connector.class": "FileStreamSink", "topics": "none", "file": t.TempDir() + "/out", "tasks.max": "4"})
+	await(t, "both workers to share what both can run", func() bool { return len(spread(able.status("lines"))) == 2 })
+	if !able.runsAll("count") || !log.has("com.example.Counter for this offsets.storage.topic") {
+		t.Errorf("the second worker has taken a part, or does not name the key: %+v", able.status("count"))
+	}
+}
