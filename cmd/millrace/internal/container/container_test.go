@@ -220,6 +220,35 @@ func TestANodeThatRanAloneJoinsNoOtherControllers(t *testing.T) {
 	}
 }
 
+func TestAFollowerOfTheOnlyControllerBecomesNoVoter(t *testing.T) {
+	const node = `KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_NODE_ID=%d
+		KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=%s KAFKA_METADATA_LOG_SEGMENT_MS=100`
+	const trims = " KAFKA_METADATA_MAX_RETENTION_MS=100 KAFKA_METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS=100"
+	for _, more := range []string{"", trims} {
+		at := testrun.Addresses(t, 5)
+		first, stopFirst := newBox(t, node, 1, at[0], at[1], "1@"+at[1]).start()
+		first(lastLine)
+		b := newBox(t, node+more, 2, at[2], at[3], fmt.Sprintf("1@%s,2@%s,3@%s", at[1], at[3], at[4]))
+		await, stop := b.start()
+		wantText(t, await(lastLine), "node 1 runs as the only controller")
+		if more == trims {
+			b.outliveFirstSegment(admin(t, at[0]))
+		}
+		stop()
+
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		err := b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
+		wantText(t, fmt.Sprint(err), "node 1 as its only controller", "only the role broker")
+
+		b.env += fmt.Sprintf(" KAFKA_PROCESS_ROLES=broker KAFKA_LISTENERS=PLAINTEXT://%s KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s", at[2], at[1])
+		await, stop = b.start()
+		await(lastLine)
+		stop()
+		stopFirst()
+	}
+}
+
 // outliveFirstSegment writes metadata until the log has deleted the record of the first election.
 func (b *box) outliveFirstSegment(client *kadm.Client) {
 	b.Helper()

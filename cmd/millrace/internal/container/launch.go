@@ -105,7 +105,7 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 		options = append(options, server.OfCluster(cluster))
 	}
 	return node.Run(cmd, cfg, log, options, func(*server.Server) (leave func()) {
-		noteAlone(cfg, log)
+		noteAlone(cfg, len(s.Founding) > 0, log)
 		fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID)
 		return func() {}
 	})

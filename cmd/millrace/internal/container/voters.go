@@ -26,29 +26,48 @@ type storedVoter struct {
 	}
 }
 
-// aloneFile lies beside the metadata log of a node that was the only one of controller.quorum.voters. The log names such voters only at
-// an election, and deletes that record in time.
+// aloneFile lies beside a controller's metadata log, and has the id of the only voter of controller.quorum.voters that has led it. The log
+// names such voters only at an election, and deletes that record in time.
 const aloneFile = "millrace-only-voter"
 
 func metadataLog(cfg *server.Config) string {
 	return filepath.Join(cfg.MetadataLogDir, kafka.MetadataTopic+"-0")
 }
 
-// noteAlone writes aloneFile, if the node that has started is the only configured voter.
-func noteAlone(cfg *server.Config, log *slog.Logger) {
-	if cfg.Controller && len(cfg.Voters) == 1 {
-		if err := os.WriteFile(filepath.Join(metadataLog(cfg), aloneFile), nil, 0o644); err != nil {
-			log.Warn("cannot note that this node is the only controller", "err", err)
+// noteAlone writes aloneFile, if the node that has started is the only configured voter, or was empty and now follows such a one.
+func noteAlone(cfg *server.Config, wasEmpty bool, log *slog.Logger) {
+	only, found := cfg.NodeID, cfg.Controller && len(cfg.Voters) == 1
+	if wasEmpty {
+		if only, found = onlyOther(cfg, storedVoters(metadataLog(cfg))); found {
+			log.Warn(fmt.Sprintf("node %d runs as the only controller, so this node has no vote, and will not start again as one of "+
+				"controller.quorum.voters. "+followAdvice, only))
 		}
 	}
+	if found {
+		if err := os.WriteFile(filepath.Join(metadataLog(cfg), aloneFile), fmt.Append(nil, only), 0o644); err != nil {
+			log.Warn("cannot note that the cluster has only one controller", "err", err)
+		}
+	}
+}
+
+const followAdvice = "To keep the data, give this node only the role broker, and node %[1]d as its only voter. " +
+	"To begin a cluster of several controllers, give each node an empty volume"
+
+// onlyOther returns the only stored voter, if it is another node, and the log does not decide who votes.
+func onlyOther(cfg *server.Config, stored []storedVoter) (id int32, found bool) {
+	if len(stored) != 1 || stored[0].VoterID == cfg.NodeID || len(stored[0].Endpoints) > 0 {
+		return 0, false
+	}
+	return stored[0].VoterID, true
 }
 
 // checkVoters compares the configured controllers with those of the stored metadata, since variables change between starts.
 // Nodes that ran alone have the same default cluster id, so nothing else keeps them from writing into each other's metadata.
 func checkVoters(cfg *server.Config, log *slog.Logger) error {
 	stored := storedVoters(metadataLog(cfg))
-	if _, err := os.Stat(filepath.Join(metadataLog(cfg), aloneFile)); err == nil && len(stored) == 0 {
+	if text, err := os.ReadFile(filepath.Join(metadataLog(cfg), aloneFile)); err == nil && len(stored) == 0 {
 		stored = []storedVoter{{VoterID: cfg.NodeID}}
+		fmt.Sscan(string(text), &stored[0].VoterID) // a crash may leave the file empty
 	}
 	if len(stored) == 1 && stored[0].VoterID == cfg.NodeID {
 		has := cfg.MetadataLogDir + " has the data of a cluster with this node as its only controller"
@@ -63,6 +82,10 @@ func checkVoters(cfg *server.Config, log *slog.Logger) error {
 	}
 	if !cfg.Controller || len(cfg.Voters) == 0 {
 		return nil
+	}
+	if only, found := onlyOther(cfg, stored); found && len(cfg.Voters) > 1 { // this node and others would elect a second leader
+		return fmt.Errorf("%[2]s has the data of a cluster with node %[1]d as its only controller, but the settings make this node a voter; "+
+			"nothing was changed. "+followAdvice, only, cfg.MetadataLogDir)
 	}
 	var addresses []string
 	differ := len(stored) != len(cfg.Voters)
