@@ -10,7 +10,6 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/internal/testrun"
-	"github.com/millrace-io/millrace/kafkatest"
 )
 
 // leadCarelessly makes a group whose only member writes its assignment as Kafka's workers and earlier releases do.
@@ -34,13 +33,8 @@ func leadCarelessly(t *testing.T, client *kgo.Client, group string) (a assignmen
 	return a
 }
 
-func TestARefusedSettingDoesNotStopARollingUpgrade(t *testing.T) {
-	c := kafkatest.Start(t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.Dialer()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+// CheckRollingUpgrade needs a cluster, which only the outside tests of this package may start.
+func CheckRollingUpgrade(t *testing.T, client *kgo.Client) {
 	given := leadCarelessly(t, client, "g")
 	for _, c := range []struct{ setting, millrace, joins bool }{{true, true, true}, {true, false, false}, {false, true, false}} {
 		m := &Member{ctx: t.Context(), Config: Config{Client: client, Group: "g", Post: func(herder.Event) {},
