@@ -463,7 +463,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		stopped := poll.Err() != nil
 		done()
 		skips := i.keep(polled)
-		i.seekAgain()
+		i.seekAgain(polled.Fetches)
 		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again
 			continue
 		}

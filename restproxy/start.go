@@ -26,9 +26,16 @@ func (i *instance) placed(from live.Offsets, ends []*kgo.Record) {
 
 // seekAgain repeats a member's seek once if the first records after it begin elsewhere: kgo passes over a seek while it looks up or
 // checks a partition's first offset. The caller has work.
-func (i *instance) seekAgain() {
+func (i *instance) seekAgain(fetched kgo.Fetches) {
 	missed := make(map[string]map[int32]kgo.EpochOffset)
 	i.mu.Lock()
+	fetched.EachPartition(func(p kgo.FetchTopicPartition) {
+		s := spot{p.Topic, p.Partition}
+		outside := i.next[s].Offset < p.LogStartOffset || i.next[s].Offset > p.HighWatermark
+		if len(p.Records) > 0 && outside && i.reset == kgo.NewOffset().AtEnd() { // a second reset would skip these records
+			delete(i.sought, s)
+		}
+	})
 	for _, r := range slices.Clone(i.pending) {
 		s := spot{r.Topic, r.Partition}
 		if at := i.next[s]; i.sought[s] && r.Offset != at.Offset {

@@ -79,3 +79,21 @@ func TestAnInstanceThatMayNotResetReportsAnOffsetOutOfRange(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberReadsTheFirstRecordsAfterASeekOutOfRange(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json"}`, "200 .*")
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+	testrun.Await(t, 20*time.Second, "the seek", func() bool {
+		return p.do("POST", a+"/positions", v2, `{"offsets":[{"topic":"t","partition":0,"offset":1000}]}`) == "204"
+	})
+	for range 2 { // the client goes to the end
+		p.exactly("GET", a+"/records", text, "", "200 []")
+	}
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"first"}]}`, "200 .*")
+	if got := p.read(a, text); !strings.Contains(got, "first") {
+		t.Errorf("read %s", got)
+	}
+}
