@@ -67,6 +67,7 @@ type instance struct {
 
 	marked  time.Time // when mark committed last
 	skipped bool      // since then, the client has gone on behind a batch; guarded by work
+	checkAt time.Time // when checkSeeks is due; zero: never; guarded by work
 
 	idle  *time.Timer
 	users int // requests under way; guarded by Proxy.mu
@@ -399,7 +400,9 @@ func (i *instance) seek(to map[spot]int64) error {
 	}
 	for s, at := range to {
 		i.forget(s) // what was fetched from the old place
-		i.next[s], i.sought[s] = kgo.EpochOffset{Epoch: -1, Offset: at}, !i.manual
+		if i.next[s] = (kgo.EpochOffset{Epoch: -1, Offset: at}); !i.manual {
+			i.sought[s], i.checkAt = true, time.Now().Add(seekTime)
+		}
 	}
 	i.mu.Unlock()
 	i.reader.Client().MarkCommitOffsets(offsets) // SetOffsets passes over partitions of which nothing is known yet
@@ -464,6 +467,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		done()
 		skips := i.keep(polled)
 		i.seekAgain(polled.Fetches)
+		i.checkSeeks(ctx)
 		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again
 			continue
 		}

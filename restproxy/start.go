@@ -4,11 +4,17 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
 )
+
+// seekTime is how long records may take after a member's seek before the instance checks it, and how long the check may take.
+const seekTime = time.Second
 
 // placed notes the ends at which a member begins, and applies the seeks that came while its client asked for the group's offsets.
 func (i *instance) placed(from live.Offsets, ends []*kgo.Record) {
@@ -49,6 +55,44 @@ func (i *instance) seekAgain(fetched kgo.Fetches) {
 	}
 	i.mu.Unlock()
 	if len(missed) > 0 {
+		i.reader.SetOffsets(missed)
+	}
+}
+
+// checkSeeks repeats a member's seeks once if no records have followed them, although their partitions have some. The caller has work.
+func (i *instance) checkSeeks(ctx context.Context) {
+	if i.checkAt.IsZero() || time.Now().Before(i.checkAt) {
+		return
+	}
+	var waiting []kafka.TopicPartition
+	i.mu.Lock()
+	for s := range i.sought {
+		waiting = append(waiting, kafka.TopicPartition(s))
+	}
+	i.mu.Unlock()
+	if i.checkAt = (time.Time{}); len(waiting) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, seekTime)
+	defer cancel()
+	spans, err := offsets.Leaders{Client: i.proxy.client}.Spans(ctx, waiting)
+	if err != nil {
+		i.checkAt = time.Now().Add(5 * seekTime)
+		return
+	}
+	for _, epoch := range []int32{-2, -1} { // both mean none; kgo ignores a seek that equals the last one
+		missed := make(map[string]map[int32]kgo.EpochOffset)
+		i.mu.Lock()
+		for tp, span := range spans {
+			at := i.next[spot(tp)].Offset
+			if i.sought[spot(tp)] && at < span.End && (at >= span.Start || i.reset != kgo.NewOffset().AtEnd()) {
+				if missed[tp.Topic] == nil {
+					missed[tp.Topic] = make(map[int32]kgo.EpochOffset)
+				}
+				missed[tp.Topic][tp.Partition] = kgo.EpochOffset{Epoch: epoch, Offset: at}
+			}
+		}
+		i.mu.Unlock()
 		i.reader.SetOffsets(missed)
 	}
 }

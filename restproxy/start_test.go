@@ -3,11 +3,16 @@ package restproxy_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/restproxy"
 )
 
 const firstPartition = `{"partitions":[{"topic":"t","partition":0}]}`
@@ -94,6 +99,37 @@ func TestAMemberReadsTheFirstRecordsAfterASeekOutOfRange(t *testing.T) {
 	}
 	p.expect("POST", "/topics/t", text, `{"records":[{"value":"first"}]}`, "200 .*")
 	if got := p.read(a, text); !strings.Contains(got, "first") {
+		t.Errorf("read %s", got)
+	}
+}
+
+// validation holds a client's first check of a leader epoch until resume is closed.
+type validation struct {
+	once          sync.Once
+	begun, resume chan struct{}
+}
+
+func (v *validation) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.OffsetForLeaderEpoch.Int16() {
+		v.once.Do(func() { close(v.begun); <-v.resume })
+	}
+}
+
+func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	v := &validation{begun: make(chan struct{}), resume: make(chan struct{})}
+	p := start(t, func(c *restproxy.Config) { c.Consumer = []kgo.Opt{kgo.WithHooks(v)} },
+		kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"wanted"}]}`, "200 .*")
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.offset.reset":"earliest"}`, "200 .*")
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+	p.read(a, text)
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204") // it commits, and joins again
+	<-v.begun
+	time.AfterFunc(200*time.Millisecond, func() { close(v.resume) })
+	p.exactly("POST", a+"/positions/beginning", v2, firstPartition, "204")
+	if got := p.read(a, text); !strings.Contains(got, "wanted") {
 		t.Errorf("read %s", got)
 	}
 }
