@@ -197,7 +197,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if i.reader != nil && !i.manual {
 		return errMixed
 	}
-	kept := i.positions(ctx)
+	kept, replaced := i.positions(ctx)
 	i.leave(true)
 	if len(partitions) == 0 {
 		return nil
@@ -212,6 +212,9 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 			from[s.Topic] = make(map[int32]kgo.Offset)
 		}
 		from[s.Topic][s.Partition] = i.reset
+		if slices.Contains(replaced, s.Topic) {
+			from[s.Topic][s.Partition] = kgo.NewOffset().AtStart()
+		}
 		if at, known := committed.Lookup(s.Topic, s.Partition); known && at.Err == nil && at.At >= 0 {
 			from[s.Topic][s.Partition] = kgo.NewOffset().At(at.At)
 		}
@@ -220,6 +223,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if err != nil {
 		return errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
+	reader.Identify(ctx, slices.Collect(maps.Keys(from))...)
 	began := placeLatest(ctx, reader.Client(), from, kept)
 	reader.Assign(from)
 	i.mu.Lock()

@@ -97,16 +97,16 @@ func (i *instance) checkSeeks(ctx context.Context) {
 	}
 }
 
-// positions returns where the instance goes on in the topics that were not replaced. The caller has work.
-func (i *instance) positions(ctx context.Context) map[string]map[int32]kgo.EpochOffset {
-	all := i.read()
-	if len(all) > 0 {
-		outdated, _ := i.reader.Outdated(ctx, slices.Collect(maps.Keys(all))...)
-		for _, topic := range outdated {
-			delete(all, topic)
-		}
+// positions returns where an instance with an assignment goes on, and the topics that were replaced. The caller has work.
+func (i *instance) positions(ctx context.Context) (kept map[string]map[int32]kgo.EpochOffset, replaced []string) {
+	var topics []string
+	for _, s := range i.partitions() {
+		topics = append(topics, s.Topic)
 	}
-	return all
+	if len(topics) > 0 {
+		replaced, _ = i.reader.Outdated(ctx, slices.Compact(topics)...)
+	}
+	return i.read(), replaced
 }
 
 // placeLatest gives a position to the assigned partitions that would begin at the end, and returns those positions. A partition of

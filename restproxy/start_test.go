@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -130,6 +131,25 @@ func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
 	time.AfterFunc(200*time.Millisecond, func() { close(v.resume) })
 	p.exactly("POST", a+"/positions/beginning", v2, firstPartition, "204")
 	if got := p.read(a, text); !strings.Contains(got, "wanted") {
+		t.Errorf("read %s", got)
+	}
+}
+
+func TestTheEndOfADeletedTopicIsNoPositionInTheNewOne(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil)
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"old"}]}`, "200 .*")
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.commit.enable":"false"}`, "200 .*")
+	p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+	if _, err := kadm.NewClient(p.cluster.Client()).DeleteTopic(t.Context(), "t"); err != nil {
+		t.Fatal(err)
+	}
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"first"},{"value":"second"}]}`, "200 .*")
+	p.expect("POST", a+"/offsets", v2, "", "404 .*")
+	p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+	if got := p.read(a, text); !strings.Contains(got, "first") {
 		t.Errorf("read %s", got)
 	}
 }
