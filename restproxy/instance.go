@@ -67,6 +67,7 @@ type instance struct {
 
 	marked  time.Time // when mark committed last
 	skipped bool      // since then, the client has gone on behind a batch; guarded by work
+	checkAt time.Time // when checkSeeks is due; zero: never; guarded by work
 
 	idle  *time.Timer
 	users int // requests under way; guarded by Proxy.mu
@@ -196,7 +197,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if i.reader != nil && !i.manual {
 		return errMixed
 	}
-	kept := i.positions(ctx)
+	kept, replaced := i.positions(ctx)
 	i.leave(true)
 	if len(partitions) == 0 {
 		return nil
@@ -211,6 +212,9 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 			from[s.Topic] = make(map[int32]kgo.Offset)
 		}
 		from[s.Topic][s.Partition] = i.reset
+		if slices.Contains(replaced, s.Topic) {
+			from[s.Topic][s.Partition] = kgo.NewOffset().AtStart()
+		}
 		if at, known := committed.Lookup(s.Topic, s.Partition); known && at.Err == nil && at.At >= 0 {
 			from[s.Topic][s.Partition] = kgo.NewOffset().At(at.At)
 		}
@@ -219,6 +223,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	if err != nil {
 		return errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
+	reader.Identify(ctx, slices.Collect(maps.Keys(from))...)
 	began := placeLatest(ctx, reader.Client(), from, kept)
 	reader.Assign(from)
 	i.mu.Lock()
@@ -399,7 +404,9 @@ func (i *instance) seek(to map[spot]int64) error {
 	}
 	for s, at := range to {
 		i.forget(s) // what was fetched from the old place
-		i.next[s], i.sought[s] = kgo.EpochOffset{Epoch: -1, Offset: at}, !i.manual
+		if i.next[s] = (kgo.EpochOffset{Epoch: -1, Offset: at}); !i.manual {
+			i.sought[s], i.checkAt = true, time.Now().Add(seekTime)
+		}
 	}
 	i.mu.Unlock()
 	i.reader.Client().MarkCommitOffsets(offsets) // SetOffsets passes over partitions of which nothing is known yet
@@ -463,7 +470,8 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		stopped := poll.Err() != nil
 		done()
 		skips := i.keep(polled)
-		i.seekAgain()
+		i.seekAgain(polled.Fetches)
+		i.checkSeeks(ctx)
 		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again
 			continue
 		}

@@ -4,11 +4,17 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
 )
+
+// seekTime is how long records may take after a member's seek before the instance checks it, and how long the check may take.
+const seekTime = time.Second
 
 // placed notes the ends at which a member begins, and applies the seeks that came while its client asked for the group's offsets.
 func (i *instance) placed(from live.Offsets, ends []*kgo.Record) {
@@ -26,9 +32,16 @@ func (i *instance) placed(from live.Offsets, ends []*kgo.Record) {
 
 // seekAgain repeats a member's seek once if the first records after it begin elsewhere: kgo passes over a seek while it looks up or
 // checks a partition's first offset. The caller has work.
-func (i *instance) seekAgain() {
+func (i *instance) seekAgain(fetched kgo.Fetches) {
 	missed := make(map[string]map[int32]kgo.EpochOffset)
 	i.mu.Lock()
+	fetched.EachPartition(func(p kgo.FetchTopicPartition) {
+		s := spot{p.Topic, p.Partition}
+		outside := i.next[s].Offset < p.LogStartOffset || i.next[s].Offset > p.HighWatermark
+		if len(p.Records) > 0 && outside && i.reset == kgo.NewOffset().AtEnd() { // a second reset would skip these records
+			delete(i.sought, s)
+		}
+	})
 	for _, r := range slices.Clone(i.pending) {
 		s := spot{r.Topic, r.Partition}
 		if at := i.next[s]; i.sought[s] && r.Offset != at.Offset {
@@ -46,16 +59,54 @@ func (i *instance) seekAgain() {
 	}
 }
 
-// positions returns where the instance goes on in the topics that were not replaced. The caller has work.
-func (i *instance) positions(ctx context.Context) map[string]map[int32]kgo.EpochOffset {
-	all := i.read()
-	if len(all) > 0 {
-		outdated, _ := i.reader.Outdated(ctx, slices.Collect(maps.Keys(all))...)
-		for _, topic := range outdated {
-			delete(all, topic)
-		}
+// checkSeeks repeats a member's seeks once if no records have followed them, although their partitions have some. The caller has work.
+func (i *instance) checkSeeks(ctx context.Context) {
+	if i.checkAt.IsZero() || time.Now().Before(i.checkAt) {
+		return
 	}
-	return all
+	var waiting []kafka.TopicPartition
+	i.mu.Lock()
+	for s := range i.sought {
+		waiting = append(waiting, kafka.TopicPartition(s))
+	}
+	i.mu.Unlock()
+	if i.checkAt = (time.Time{}); len(waiting) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, seekTime)
+	defer cancel()
+	spans, err := offsets.Leaders{Client: i.proxy.client}.Spans(ctx, waiting)
+	if err != nil {
+		i.checkAt = time.Now().Add(5 * seekTime)
+		return
+	}
+	for _, epoch := range []int32{-2, -1} { // both mean none; kgo ignores a seek that equals the last one
+		missed := make(map[string]map[int32]kgo.EpochOffset)
+		i.mu.Lock()
+		for tp, span := range spans {
+			at := i.next[spot(tp)].Offset
+			if i.sought[spot(tp)] && at < span.End && (at >= span.Start || i.reset != kgo.NewOffset().AtEnd()) {
+				if missed[tp.Topic] == nil {
+					missed[tp.Topic] = make(map[int32]kgo.EpochOffset)
+				}
+				missed[tp.Topic][tp.Partition] = kgo.EpochOffset{Epoch: epoch, Offset: at}
+			}
+		}
+		i.mu.Unlock()
+		i.reader.SetOffsets(missed)
+	}
+}
+
+// positions returns where an instance with an assignment goes on, and the topics that were replaced. The caller has work.
+func (i *instance) positions(ctx context.Context) (kept map[string]map[int32]kgo.EpochOffset, replaced []string) {
+	var topics []string
+	for _, s := range i.partitions() {
+		topics = append(topics, s.Topic)
+	}
+	if len(topics) > 0 {
+		replaced, _ = i.reader.Outdated(ctx, slices.Compact(topics)...)
+	}
+	return i.read(), replaced
 }
 
 // placeLatest gives a position to the assigned partitions that would begin at the end, and returns those positions. A partition of

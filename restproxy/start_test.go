@@ -3,11 +3,17 @@ package restproxy_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/restproxy"
 )
 
 const firstPartition = `{"partitions":[{"topic":"t","partition":0}]}`
@@ -77,5 +83,73 @@ func TestAnInstanceThatMayNotResetReportsAnOffsetOutOfRange(t *testing.T) {
 		if got := p.read(a, text); !strings.Contains(got, "t-0, with auto.offset.reset=none") {
 			t.Errorf("read %s", got)
 		}
+	}
+}
+
+func TestAMemberReadsTheFirstRecordsAfterASeekOutOfRange(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json"}`, "200 .*")
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+	testrun.Await(t, 20*time.Second, "the seek", func() bool {
+		return p.do("POST", a+"/positions", v2, `{"offsets":[{"topic":"t","partition":0,"offset":1000}]}`) == "204"
+	})
+	for range 2 { // the client goes to the end
+		p.exactly("GET", a+"/records", text, "", "200 []")
+	}
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"first"}]}`, "200 .*")
+	if got := p.read(a, text); !strings.Contains(got, "first") {
+		t.Errorf("read %s", got)
+	}
+}
+
+// validation holds a client's first check of a leader epoch until resume is closed.
+type validation struct {
+	once          sync.Once
+	begun, resume chan struct{}
+}
+
+func (v *validation) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.OffsetForLeaderEpoch.Int16() {
+		v.once.Do(func() { close(v.begun); <-v.resume })
+	}
+}
+
+func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	v := &validation{begun: make(chan struct{}), resume: make(chan struct{})}
+	p := start(t, func(c *restproxy.Config) { c.Consumer = []kgo.Opt{kgo.WithHooks(v)} },
+		kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"wanted"}]}`, "200 .*")
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.offset.reset":"earliest"}`, "200 .*")
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+	p.read(a, text)
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204") // it commits, and joins again
+	<-v.begun
+	time.AfterFunc(200*time.Millisecond, func() { close(v.resume) })
+	p.exactly("POST", a+"/positions/beginning", v2, firstPartition, "204")
+	if got := p.read(a, text); !strings.Contains(got, "wanted") {
+		t.Errorf("read %s", got)
+	}
+}
+
+func TestTheEndOfADeletedTopicIsNoPositionInTheNewOne(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil)
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"old"}]}`, "200 .*")
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.commit.enable":"false"}`, "200 .*")
+	p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+	if _, err := kadm.NewClient(p.cluster.Client()).DeleteTopic(t.Context(), "t"); err != nil {
+		t.Fatal(err)
+	}
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"first"},{"value":"second"}]}`, "200 .*")
+	p.expect("POST", a+"/offsets", v2, "", "404 .*")
+	p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+	if got := p.read(a, text); !strings.Contains(got, "first") {
+		t.Errorf("read %s", got)
 	}
 }
