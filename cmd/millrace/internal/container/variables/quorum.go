@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -124,6 +125,37 @@ func (t *translation) refuseUnknownControllers() error {
 	return nil
 }
 
+// advertiseVoter gives the controller's listener of one of several voters the address that the voters name. At every start a voter writes
+// what it advertises into the metadata. By default that is the container's host name, which the next container does not have.
+func (t *translation) advertiseVoter() {
+	const advertised = "advertised.listeners"
+	name, own := t.controllerListener(), t.ownVoter()
+	if len(t.list(votersKey)) < 2 || own == "" || !t.hasListener("listeners", name) {
+		return
+	}
+	told := t.list(advertised)
+	if len(t.listeners(advertised)) == 0 { // a listener that the list leaves out would be hidden
+		told = nil
+		for _, l := range t.listeners("listeners") {
+			if l.name != name {
+				told = append(told, l.name+"://:"+l.port)
+			}
+		}
+	}
+	entry := name + "://" + own
+	switch i := slices.IndexFunc(told, func(e string) bool { return strings.HasPrefix(strings.ToUpper(e), name+"://") }); {
+	case i < 0:
+		told = append(told, entry)
+	case ownHost.MatchString(told[i]) && !strings.EqualFold(told[i], entry):
+		t.warn("%s has %s, but the other voters need %s, which applies", t.Name(advertised), told[i], entry)
+		told[i] = entry
+	}
+	t.Values[advertised] = strings.Join(told, ",")
+}
+
+// ownHost matches a listener whose host means something else in each container.
+var ownHost = regexp.MustCompile(`://(|localhost|127\.0\.0\.1):`)
+
 // foundTogether lets several voters begin a cluster on empty directories. Formatting each for controller.quorum.voters would let a
 // node that has lost its disk vote without its log; controllers that find each other by their addresses notice that case.
 // The change stays out of the properties: a start script may run kafka-storage format on them, which needs the voters.
@@ -138,21 +170,6 @@ func (t *translation) foundTogether() {
 		addresses = append(addresses, address)
 	}
 	t.Founding = []string{votersKey + "=", bootstrapKey + "=" + strings.Join(addresses, ",")}
-
-	const advertised = "advertised.listeners"
-	told := t.list(advertised)
-	if len(t.listeners(advertised)) == 0 { // a listener that the list leaves out would be hidden
-		told = nil
-		for _, l := range t.listeners("listeners") {
-			if l.name != t.controllerListener() {
-				told = append(told, l.name+"://:"+l.port)
-			}
-		}
-	}
-	if !t.hasListener(advertised, t.controllerListener()) {
-		told = append(told, t.controllerListener()+"://"+own)
-	}
-	t.Founding = append(t.Founding, advertised+"="+strings.Join(told, ","))
 	t.choose("this controller has no metadata yet; a new cluster begins when all %d of %s have started", len(voters), t.Name(votersKey))
 }
 

@@ -92,7 +92,14 @@ var translated = []struct {
 	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""},
 		want: "controller.quorum.voters="},
 	{name: "voters with metadata", env: three + "KAFKA_LOG_DIRS=d,e", files: files{"/home/appuser/d/__cluster_metadata-0/0.log": ""},
-		want: "controller.quorum.voters=1@a:7001,2@b:7002,3@c:7003 !controller.quorum.bootstrap.servers !advertised.listeners"},
+		want: "controller.quorum.voters=1@a:7001,2@b:7002,3@c:7003 !controller.quorum.bootstrap.servers " +
+			"advertised.listeners=IN://:7000,RAFT://b:7002"},
+	{name: "a voter advertises no host", env: three + "KAFKA_ADVERTISED_LISTENERS=RAFT://:7002,IN://b:7000",
+		want: "advertised.listeners=RAFT://b:7002,IN://b:7000", says: "the other voters need RAFT://b:7002"},
+	{name: "a voter advertises localhost", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000,RAFT://localhost:7002",
+		want: "advertised.listeners=IN://b:7000,RAFT://b:7002"},
+	{name: "a voter advertises another name", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000,RAFT://b.example:7002",
+		want: "advertised.listeners=IN://b:7000,RAFT://b.example:7002"},
 	{name: "a broker beside the voters", env: three + "KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4", want: "!controller.quorum.bootstrap.servers"},
 
 	{name: "data", files: files{"/tmp/kafka-logs/meta.properties": ""}, want: "log.dirs=/tmp/kafka-logs", says: "has data"},
