@@ -78,6 +78,7 @@ func (t *translation) complete() error {
 			return err
 		}
 	}
+	t.warnOfQuorum()
 	t.advertiseVoter()
 	t.foundTogether()
 	return nil

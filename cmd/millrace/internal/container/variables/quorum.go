@@ -125,6 +125,24 @@ func (t *translation) refuseUnknownControllers() error {
 	return nil
 }
 
+// warnOfQuorum names the cases in which no list of voters says where a controller and its peers are.
+func (t *translation) warnOfQuorum() {
+	if !slices.Contains(t.list("process.roles"), "controller") || t.get(votersKey) != "" {
+		return
+	}
+	named := func(entry string) bool {
+		return strings.HasPrefix(strings.ToUpper(entry), t.controllerListener()+"://") && !ownHost.MatchString(entry) &&
+			!strings.Contains(entry, "://0.0.0.0:")
+	}
+	switch servers := t.list(bootstrapKey); {
+	case len(servers) == 0:
+		t.warn("neither %s nor %s is set, so this node is a cluster of its own", votersKey, bootstrapKey)
+	case len(servers) > 1 && !slices.ContainsFunc(slices.Concat(t.list("advertised.listeners"), t.list("listeners")), named):
+		t.warn("add %s://HOST:PORT to advertised.listeners, with this node's address in %s: the metadata stores what a controller "+
+			"advertises, and a new container has another host name", t.controllerListener(), t.Name(bootstrapKey))
+	}
+}
+
 // advertiseVoter gives the controller's listener of one of several voters the address that the voters name. At every start a voter writes
 // what it advertises into the metadata. By default that is the container's host name, which the next container does not have.
 func (t *translation) advertiseVoter() {

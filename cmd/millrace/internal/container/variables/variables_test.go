@@ -100,6 +100,11 @@ var translated = []struct {
 		want: "advertised.listeners=IN://b:7000,RAFT://b:7002"},
 	{name: "a voter advertises another name", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000,RAFT://b.example:7002",
 		want: "advertised.listeners=IN://b:7000,RAFT://b.example:7002"},
+	{name: "a controller without voters", env: kraft, says: "this node is a cluster of its own"},
+	{name: "a controller without a lasting name", env: kraft + "KAFKA_LISTENERS=RAFT://:1 KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1,b:1",
+		says: "add RAFT://HOST:PORT to advertised.listeners"},
+	{name: "a controller with a lasting name", env: kraft + "KAFKA_LISTENERS=RAFT://b:1 KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1,b:1",
+		says: "[] ignored: []"},
 	{name: "a broker beside the voters", env: three + "KAFKA_PROCESS_ROLES=broker KAFKA_NODE_ID=4", want: "!controller.quorum.bootstrap.servers"},
 
 	{name: "data", files: files{"/tmp/kafka-logs/meta.properties": ""}, want: "log.dirs=/tmp/kafka-logs", says: "has data"},
