@@ -249,6 +249,35 @@ func TestAFollowerOfTheOnlyControllerBecomesNoVoter(t *testing.T) {
 	}
 }
 
+func TestNodesThatJoinTheOnlyControllerAfterItsLogIsTrimmed(t *testing.T) {
+	const node = `KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_NODE_ID=%d
+		KAFKA_LISTENERS=PLAINTEXT://%s,CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s`
+	at := testrun.Addresses(t, 6)
+	first := newBox(t, node+` KAFKA_METADATA_LOG_SEGMENT_MS=100 KAFKA_METADATA_MAX_RETENTION_MS=100
+		KAFKA_METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS=100`, 1, at[0], at[1], at[1])
+	await, _ := first.start()
+	await(lastLine)
+	first.outliveFirstSegment(admin(t, at[0]))
+	others := fmt.Sprintf(",2@%s,3@%s", at[3], at[5])
+	await, _ = newBox(t, node+others, 3, at[4], at[5], at[1]).start()
+	wantText(t, await(lastLine), "there could be two leaders")
+
+	b := newBox(t, node, 2, at[2], at[3], at[1])
+	voter := b.env + others
+	b.env += " KAFKA_PROCESS_ROLES=broker KAFKA_LISTENERS=PLAINTEXT://" + at[2]
+	await, stop := b.start()
+	await(lastLine)
+	stop()
+	b.env = voter
+	if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	err := b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
+	wantText(t, fmt.Sprint(err), "node 1 as its only controller")
+}
+
 // outliveFirstSegment writes metadata until the log has deleted the record of the first election.
 func (b *box) outliveFirstSegment(client *kadm.Client) {
 	b.Helper()

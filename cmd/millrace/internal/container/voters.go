@@ -26,7 +26,7 @@ type storedVoter struct {
 	}
 }
 
-// aloneFile lies beside a controller's metadata log, and has the id of the only voter of controller.quorum.voters that has led it. The log
+// aloneFile lies beside a node's metadata log, and has the id of the only voter of controller.quorum.voters that has led it. The log
 // names such voters only at an election, and deletes that record in time.
 const aloneFile = "millrace-only-voter"
 
@@ -34,13 +34,20 @@ func metadataLog(cfg *server.Config) string {
 	return filepath.Join(cfg.MetadataLogDir, kafka.MetadataTopic+"-0")
 }
 
-// noteAlone writes aloneFile, if the node that has started is the only configured voter, or was empty and now follows such a one.
+// noteAlone writes aloneFile, if the node that has started has only one configured voter, or was empty and now follows such a one.
 func noteAlone(cfg *server.Config, wasEmpty bool, log *slog.Logger) {
-	only, found := cfg.NodeID, cfg.Controller && len(cfg.Voters) == 1
-	if wasEmpty {
-		if only, found = onlyOther(cfg, storedVoters(metadataLog(cfg))); found {
+	var only int32
+	found := len(cfg.Voters) == 1
+	if found {
+		only = cfg.Voters[0].ID
+	} else if wasEmpty {
+		stored := storedVoters(metadataLog(cfg))
+		if only, found = onlyOther(cfg, stored); found {
 			log.Warn(fmt.Sprintf("node %d runs as the only controller, so this node has no vote, and will not start again as one of "+
 				"controller.quorum.voters. "+followAdvice, only))
+		} else if len(stored) == 0 {
+			log.Warn("this node has joined a cluster whose metadata does not name its voters. Unless `kafka-metadata-quorum describe " +
+				"--status` lists it among them, do not start it again as one of controller.quorum.voters: there could be two leaders")
 		}
 	}
 	if found {
