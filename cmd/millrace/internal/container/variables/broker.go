@@ -78,6 +78,8 @@ func (t *translation) complete() error {
 			return err
 		}
 	}
+	t.warnOfQuorum()
+	t.advertiseVoter()
 	t.foundTogether()
 	return nil
 }
