@@ -4,7 +4,10 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"testing"
+
+	"github.com/millrace-io/millrace/connect/internal/plugin"
 )
 
 func TestAnEarlierReleaseIsToldFromKafka(t *testing.T) {
@@ -25,5 +28,19 @@ func TestAnEarlierReleaseIsToldFromKafka(t *testing.T) {
 			t.Errorf("%+v: %v", c, got)
 		}
 		leader.Close()
+	}
+}
+
+func TestAVerdictFollowsItsConfigProviders(t *testing.T) {
+	env := []string{"config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider"}
+	w := &Worker{plugins: new(plugin.Set), providers: env}
+	v := verdict{props: map[string]string{"connector.class": "${env:CLASS}"}}
+	for _, step := range []struct{ class, judged string }{{"", ""}, {"First", "First"}, {"", "First"}, {"Second", "Second"}} {
+		if t.Setenv("CLASS", step.class); step.class == "" {
+			os.Unsetenv("CLASS")
+		}
+		if v = w.judge(v); v.values["connector.class"] != step.judged || step.judged != "" && v.missing != "${env:CLASS}" {
+			t.Errorf("%+v: %+v", step, v)
+		}
 	}
 }

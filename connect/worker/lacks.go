@@ -18,7 +18,9 @@ import (
 
 // verdict is what plugin.Set.Missing has said about a configuration. It is kept because each heartbeat asks, and parsing may be slow.
 type verdict struct {
-	props   map[string]string
+	props   map[string]string // as written
+	values  map[string]string // as a task gets them
+	read    time.Time         // when config providers were asked
 	missing string
 	runs    bool
 }
@@ -36,8 +38,9 @@ func (w *Worker) lacks() (all []group.Lack) {
 	for i, name := range names {
 		v := w.verdicts[name]
 		if !maps.Equal(v.props, configs[i]) {
-			v.props = configs[i]
-			v.missing, v.runs = w.missing(v.props)
+			v = w.judge(verdict{props: configs[i]})
+		} else if time.Since(v.read) > reloadEvery && !maps.Equal(v.props, v.values) {
+			v = w.judge(v)
 		}
 		if verdicts[name] = v; v.missing != "" {
 			all = append(all, group.Lack{Connector: name, Class: v.missing, Elsewhere: w.elsewhere(name), Setting: v.runs})
@@ -45,6 +48,28 @@ func (w *Worker) lacks() (all []group.Lack) {
 	}
 	w.verdicts = verdicts
 	return all
+}
+
+// judge brings a verdict up to date with the config providers. While they cannot be read the old values apply, as they do in a task.
+func (w *Worker) judge(v verdict) verdict {
+	class := v.props["connector.class"]
+	values, err := w.expand(v.props)
+	v.read = time.Now()
+	switch {
+	case err != nil && v.values == nil: // a task tries again until it can read them
+		_, unknown := w.plugins.Connector(class)
+		v.missing, v.runs = class+" with the values of its config providers", unknown == nil
+	case err == nil && !maps.Equal(values, v.values):
+		v.values = values
+		if guarded(func() error { v.missing, v.runs = w.missing(values); return nil }) != nil {
+			v.missing, v.runs = class+" with checks that do not panic", false
+		} else if v.missing != "" {
+			var hidden secrets
+			hidden.learn(w.providers, v.props, values)
+			v.missing = hidden.hide(v.missing)
+		}
+	}
+	return v
 }
 
 // missing is plugin.Set.Missing, with the refusal that depends on the worker. Kafka's worker prefers a source's own topic of offsets, which

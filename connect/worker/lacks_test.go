@@ -98,3 +98,58 @@ func TestASourceStaysWithTheWorkerThatHasItsTopicOfOffsets(t *testing.T) {
 		t.Errorf("the second worker has taken a part, or does not name the key: %+v", able.status("count"))
 	}
 }
+
+// withEnv returns the settings of a worker that has the config provider env.
+func withEnv(more ...string) map[string]string {
+	return shared(append(more, "config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider")...)
+}
+
+// keepsCount fails the test if a worker that joins takes a part of the connector count.
+func (n *node) keepsCount() {
+	n.t.Helper()
+	n.put("lines", map[string]string{"connector.class": "FileStreamSink", "topics": "none", "file": n.t.TempDir() + "/out", "tasks.max": "4"})
+	await(n.t, "both workers to share what both can run", func() bool { return len(spread(n.status("lines"))) == 2 })
+	if !n.runsAll("count") {
+		n.t.Errorf("the second worker has taken a part: %+v", n.status("count"))
+	}
+}
+
+func TestAWorkerJudgesTheValuesThatATaskWouldGet(t *testing.T) {
+	t.Setenv("DIALECT", "mysql")
+	known := connect.OneOf("", "postgresql")
+	for name, x := range map[string]struct {
+		value   string
+		setting connect.Setting
+		worker  map[string]string
+	}{
+		"rejected":    {"${env:DIALECT}", connect.Optional("dialect", "", "", known), withEnv()},
+		"refused":     {"${env:DIALECT}", connect.Refused("dialect", ""), withEnv()},
+		"pattern":     {"${topic}", connect.Refused("dialect", ""), withEnv()},
+		"no provider": {"${env:DIALECT}", connect.Optional("dialect", "", "", connect.OneOf("", "mysql")), shared()},
+		"unreadable":  {"${env:DIALECT}", connect.Optional("dialect", "", ""), withEnv("config.providers.env.param.allowlist.pattern", "NONE")},
+		"panic":       {"mysql", connect.Optional("dialect", "", "", connect.RefuseIf(func(connect.Config) error { panic("no") })), shared()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, class := kafkatest.Start(t), new(counter).class()
+			able := start(t, c, withEnv(), class)
+			able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "dialect": x.value})
+			await(t, "the connector", func() bool { return able.runsAll("count") })
+			class.Config = append(connect.ConfigDef{x.setting}, class.Config...)
+			start(t, c, x.worker, class)
+			able.keepsCount()
+		})
+	}
+}
+
+func TestACheckDoesNotSeeAReference(t *testing.T) {
+	t.Setenv("TABLE", "public.orders")
+	class := new(counter).class()
+	class.Config = append(connect.ConfigDef{connect.Optional("table", "a.b", "", connect.Check(func(table string) error {
+		_ = strings.Split(table, ".")[1]
+		return nil
+	}))}, class.Config...)
+	n := start(t, kafkatest.Start(t), withEnv(), class)
+	n.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "table": "${env:TABLE}"})
+	await(t, "the connector", func() bool { return n.runsAll("count") })
+}

@@ -145,12 +145,12 @@ func (s *Set) Connectors() []Connector {
 
 // Missing returns a class that a connector names and the set lacks, or "". A class that rejects one of the connector's values is lacking
 // too, such as the JDBC source with a URL of MySQL, and so is one that refuses a setting; the connector then runs, without the setting.
-// Missing does not judge a name or a value that a config provider gives.
+// props must have the values of config providers in place of their references.
 func (s *Set) Missing(props map[string]string) (missing string, runs bool) {
 	// check judges the class that a key names, with the settings under a prefix.
 	check := func(key, prefix string, find func(name string) (connect.ConfigDef, error)) {
 		name := strings.TrimSpace(props[key])
-		if missing != "" || name == "" || strings.Contains(name, "${") {
+		if missing != "" || name == "" {
 			return
 		}
 		if def, err := find(name); err != nil {
@@ -192,7 +192,7 @@ func (s *Set) Missing(props map[string]string) (missing string, runs bool) {
 		return missing, false
 	}
 	for _, f := range s.Review(props, nil) {
-		if f.Refused && !strings.Contains(props[f.Key], "${") {
+		if f.Refused {
 			return props["connector.class"] + " for this " + f.Key, true
 		}
 	}
@@ -202,9 +202,8 @@ func (s *Set) Missing(props map[string]string) (missing string, runs bool) {
 // rejected returns the first key whose value a definition rejects, or "".
 func rejected(def connect.ConfigDef, props map[string]string) string {
 	for _, setting := range def {
-		key := setting.Info().Name
-		if _, err := (connect.ConfigDef{setting}).Parse(props); err != nil && !strings.Contains(props[key], "${") {
-			return key
+		if _, err := (connect.ConfigDef{setting}).Parse(props); err != nil {
+			return setting.Info().Name
 		}
 	}
 	return ""

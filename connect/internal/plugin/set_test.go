@@ -37,7 +37,8 @@ func testMissing(t *testing.T, kind connect.Setting, runs bool, blamed func(clas
 	for key, class := range map[string]string{
 		"kind": "Sink", "value.converter.kind": "Converter", "transforms.t.kind": "Transform", "predicates.p.kind": "Predicate",
 	} {
-		for value, want := range map[string]string{"known": "", "${env:KIND}": "", "other": blamed(class) + " for this " + key} {
+		lack := blamed(class) + " for this " + key
+		for value, want := range map[string]string{"known": "", "${topic}": lack, "other": lack} {
 			props := maps.Clone(all)
 			props[key] = value
 			if got, does := s.Missing(props); got != want || does != (runs && want != "") {
