@@ -153,3 +153,16 @@ func TestACheckDoesNotSeeAReference(t *testing.T) {
 	n.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "table": "${env:TABLE}"})
 	await(t, "the connector", func() bool { return n.runsAll("count") })
 }
+
+func TestARefusedSettingWeighsLessThanAMissingClass(t *testing.T) {
+	c, class := kafkatest.Start(t), new(counter).class()
+	first := start(t, c, shared(), class)
+	first.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "dialect": "mysql"})
+	await(t, "the connector", func() bool { return first.runsAll("count") })
+	first.Close()
+	class.Config = append(connect.ConfigDef{connect.Refused("dialect", "")}, class.Config...)
+	able := start(t, c, shared(), class)
+	await(t, "the connector", func() bool { return able.runsAll("count") })
+	start(t, c, shared())
+	able.keepsCount()
+}

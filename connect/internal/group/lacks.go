@@ -30,15 +30,36 @@ const (
 	Runs                     // another worker has it; or it is new, and so the leader has just validated it
 )
 
-func connectorsOf(lacks []Lack) (names []string) {
+// connectorsOf returns the names of all connectors, and of those that run without a setting.
+func connectorsOf(lacks []Lack) (all, partly []string) {
 	for _, l := range lacks {
-		names = append(names, l.Connector)
+		all = append(all, l.Connector)
+		if l.Setting {
+			partly = append(partly, l.Connector)
+		}
 	}
-	return names
+	return all, partly
 }
 
-// sayLacks returns the list for a JoinGroup request, and logs the connectors that are new in it.
-func (m *Member) sayLacks() []string {
+// lackingOf returns the connectors that each member is not to get. A refused setting counts only if another member has no lack.
+func lackingOf(members map[string]metadata) herder.Lacking {
+	unable := map[string]int{}
+	for _, said := range members {
+		for _, c := range said.lacks {
+			unable[c]++
+		}
+	}
+	lacking := herder.Lacking{}
+	for id, said := range members {
+		lacking[id] = slices.DeleteFunc(slices.Clone(said.lacks), func(c string) bool {
+			return unable[c] == len(members) && slices.Contains(said.partly, c)
+		})
+	}
+	return lacking
+}
+
+// sayLacks returns the lists for a JoinGroup request, and logs the connectors that are new in them.
+func (m *Member) sayLacks() (all, partly []string) {
 	lacks := m.Lacks()
 	for _, l := range lacks {
 		if !slices.Contains(m.lacks, l.Connector) {
@@ -46,13 +67,16 @@ func (m *Member) sayLacks() []string {
 				"connector", l.Connector, "class", l.Class)
 		}
 	}
-	m.lacks = connectorsOf(lacks)
-	return m.lacks
+	m.lacks, m.partly = connectorsOf(lacks)
+	return m.lacks, m.partly
 }
 
 // watchLacks has the member join again when its list is out of date. An update of a connector need not cause a rebalance.
 func (m *Member) watchLacks(s *membership) {
-	if s.joined && !s.called && !slices.Equal(m.lacks, connectorsOf(m.Lacks())) {
+	if !s.joined || s.called {
+		return
+	}
+	if all, partly := connectorsOf(m.Lacks()); !slices.Equal(m.lacks, all) || !slices.Equal(m.partly, partly) {
 		s.called = true
 		m.Post(herder.Called{})
 	}

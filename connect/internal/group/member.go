@@ -50,8 +50,8 @@ type Member struct {
 	next  *herder.Join
 	asked chan struct{}
 
-	lacks []string // what the member said when it joined last; only its goroutine uses it
-	kin   string   // the last leader that Config.Millrace has confirmed; the same
+	lacks, partly []string // what the member said when it joined last; only its goroutine uses it
+	kin           string   // the last leader that Config.Millrace has confirmed; the same
 }
 
 // Start returns a member that joins when Join is called first.
@@ -182,7 +182,8 @@ func (m *Member) round(s *membership, j herder.Join) (bool, error) {
 	join := kmsg.NewPtrJoinGroupRequest()
 	join.Group, join.MemberID, join.ProtocolType = m.Group, s.id, "connect"
 	join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = int32(m.Session.Milliseconds()), int32(m.Rebalance.Milliseconds())
-	said := metadata{m.URL, j.Offset, j.Mine, m.sayLacks()}
+	said := metadata{url: m.URL, offset: j.Offset, mine: j.Mine}
+	said.lacks, said.partly = m.sayLacks()
 	for _, name := range protocolsOf(m.Protocol) {
 		p := kmsg.NewJoinGroupRequestProtocol()
 		p.Name, p.Metadata = name, said.encode(versionOf(name), s.id)
@@ -236,16 +237,16 @@ func (m *Member) round(s *membership, j herder.Join) (bool, error) {
 // lead makes the assignments of all members.
 func (m *Member) lead(s *membership, resp *kmsg.JoinGroupResponse, version int16) (out []kmsg.SyncGroupRequestGroupAssignment, owners map[herder.Unit]string, err error) {
 	members, urls, offset := map[string][]herder.Unit{}, map[string]string{}, int64(-1)
-	lacking := herder.Lacking{}
+	all := map[string]metadata{}
 	for _, r := range resp.Members {
 		said, err := decodeMetadata(r.ProtocolMetadata)
 		if err != nil {
 			return nil, nil, fmt.Errorf("what member %s says: %w", r.MemberID, err)
 		}
 		members[r.MemberID], urls[r.MemberID], offset = said.mine, said.url, max(offset, said.offset)
-		lacking[r.MemberID] = said.lacks
+		all[r.MemberID] = said
 	}
-	shares, read, ok := m.Assign(version == 0, s.last, s.generation, offset, members, lacking)
+	shares, read, ok := m.Assign(version == 0, s.last, s.generation, offset, members, lackingOf(all))
 	if ok {
 		offset = read
 	}

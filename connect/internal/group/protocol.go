@@ -42,14 +42,15 @@ func protocolsOf(setting string) []string {
 // metadata is what a member says when it joins.
 //
 //	version int16 | url string | offset int64 | length int32 and an assignment: what it runs now, from version 1 on |
-//	mark | [connector string] that it cannot run
+//	mark | [connector string] that it cannot run | [connector string] of these, that run without a setting
 //
-// The mark and the list are there only if the list has a connector. Version 0 then has the length -1 before them.
+// The mark and the lists are there only if the first has a connector. Version 0 then has the length -1 before them.
 type metadata struct {
 	url    string
 	offset int64 // of the config topic
 	mine   []herder.Unit
 	lacks  []string
+	partly []string
 }
 
 // mark begins what only this implementation writes. It follows Kafka's fields, and Kafka's workers do not read beyond these.
@@ -72,6 +73,14 @@ type assignment struct {
 
 func appendString(dst []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(s))), s...)
+}
+
+func appendStrings(dst []byte, all []string) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(all)))
+	for _, s := range all {
+		dst = appendString(dst, s)
+	}
+	return dst
 }
 
 func appendUnits(dst []byte, units []herder.Unit) []byte {
@@ -125,10 +134,7 @@ func (m metadata) encode(version int16, member string) []byte {
 		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(now))), now...)
 	}
 	if len(m.lacks) > 0 {
-		dst = binary.BigEndian.AppendUint32(append(dst, mark...), uint32(len(m.lacks)))
-		for _, connector := range m.lacks {
-			dst = appendString(dst, connector)
-		}
+		dst = appendStrings(appendStrings(append(dst, mark...), m.lacks), m.partly)
 	}
 	return dst
 }
@@ -163,6 +169,13 @@ func (d *decoder) string() string {
 		return ""
 	}
 	return string(d.take(n))
+}
+
+func (d *decoder) strings() (all []string) {
+	for n := d.int32(); n > 0 && d.err == nil; n-- {
+		all = append(all, d.string())
+	}
+	return all
 }
 
 // marked takes the mark, if it comes next.
@@ -221,9 +234,7 @@ func decodeMetadata(b []byte) (m metadata, err error) {
 		m.mine = now.assigned
 	}
 	if d.marked() {
-		for n := d.int32(); n > 0 && d.err == nil; n-- {
-			m.lacks = append(m.lacks, d.string())
-		}
+		m.lacks, m.partly = d.strings(), d.strings()
 	}
 	return m, d.err
 }

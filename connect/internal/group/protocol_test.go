@@ -26,7 +26,7 @@ func TestAssignmentHasItsBytes(t *testing.T) {
 	if back, err := decodeAssignment(eagerly.encode(0)); err != nil || !reflect.DeepEqual(back, eagerly) {
 		t.Errorf("%+v %v", back, err)
 	}
-	m := metadata{"http://b/", 7, a.assigned, nil}
+	m := metadata{"http://b/", 7, a.assigned, nil, nil}
 	if back, err := decodeMetadata(m.encode(1, "m2")); err != nil || !reflect.DeepEqual(back, m) {
 		t.Errorf("%+v %v", back, err)
 	}
@@ -47,7 +47,7 @@ func TestAdditionsFollowKafkasFields(t *testing.T) {
 			plain.mine = units
 		}
 		m := plain
-		m.lacks = []string{"debezium", "mongo"}
+		m.lacks, m.partly = []string{"debezium", "mongo"}, []string{"mongo"}
 		back, err := decodeMetadata(m.encode(version, "m"))
 		if err != nil || !reflect.DeepEqual(back, m) || !bytes.HasPrefix(m.encode(version, "m"), plain.encode(version, "m")) {
 			t.Errorf("version %d: %+v %v", version, back, err)
@@ -63,7 +63,7 @@ func TestAdditionsFollowKafkasFields(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	a := assignment{leader: "m", assigned: []herder.Unit{{Connector: "c", Task: 3}}}
 	f.Add(a.encode(1))
-	f.Add(metadata{"u", 1, a.assigned, []string{"c"}}.encode(2, "m"))
+	f.Add(metadata{"u", 1, a.assigned, []string{"c"}, nil}.encode(2, "m"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if a, err := decodeAssignment(b); err == nil {
 			if _, err := decodeAssignment(a.encode(2)); err != nil {
