@@ -225,6 +225,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	}
 	reader.Identify(ctx, slices.Collect(maps.Keys(from))...)
 	began := placeLatest(ctx, reader.Client(), from, kept)
+	maps.Copy(began, i.pin(ctx, reader, from))
 	reader.Assign(from)
 	i.mu.Lock()
 	i.reader, i.manual, i.began = reader, true, began
@@ -470,6 +471,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		stopped := poll.Err() != nil
 		done()
 		skips := i.keep(polled)
+		i.pinReplaced(ctx, polled.Notices)
 		i.seekAgain(polled.Fetches)
 		i.checkSeeks(ctx)
 		if polled.Fetches.NumRecords() > 0 { // an error that lasts comes again

@@ -2,10 +2,12 @@ package restproxy
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -97,14 +99,20 @@ func (i *instance) checkSeeks(ctx context.Context) {
 	}
 }
 
-// positions returns where an instance with an assignment goes on, and the topics that were replaced. The caller has work.
+// positions returns where an instance with an assignment goes on, and the topics that were replaced or deleted. The caller has work.
 func (i *instance) positions(ctx context.Context) (kept map[string]map[int32]kgo.EpochOffset, replaced []string) {
 	var topics []string
 	for _, s := range i.partitions() {
 		topics = append(topics, s.Topic)
 	}
-	if len(topics) > 0 {
-		replaced, _ = i.reader.Outdated(ctx, slices.Compact(topics)...)
+	if topics = slices.Compact(topics); len(topics) > 0 {
+		now, _ := live.Describe(ctx, i.reader.Client(), topics...)
+		replaced, _ = i.reader.Outdated(ctx, topics...)
+		for name, topic := range now {
+			if errors.Is(topic.Err, kerr.UnknownTopicOrPartition) {
+				replaced = append(replaced, name)
+			}
+		}
 	}
 	return i.read(), replaced
 }
@@ -131,6 +139,38 @@ func placeLatest(ctx context.Context, c *kgo.Client, from live.Offsets, kept map
 		}
 	}
 	return began
+}
+
+// pin is live.Pin for an instance with an assignment. It returns the positions that it has given.
+func (i *instance) pin(ctx context.Context, reader *live.Reader, from live.Offsets) map[spot]int64 {
+	before, deleted := live.Pin(ctx, reader.Client(), from)
+	for _, n := range deleted {
+		i.proxy.cfg.Log.Warn(n.String(), "group", i.group, "instance", i.name)
+	}
+	began := make(map[spot]int64)
+	for _, last := range before {
+		began[spot{last.Topic, last.Partition}] = last.Offset + 1
+	}
+	return began
+}
+
+// pinReplaced notes the starts at which an instance with an assignment begins in replaced topics. The caller has work.
+func (i *instance) pinReplaced(ctx context.Context, notices []live.Notice) {
+	for _, n := range notices {
+		if n.Kind != live.Replaced || !i.manual {
+			continue
+		}
+		from := live.Offsets{n.Topic: {}}
+		for _, s := range i.partitions() {
+			if s.Topic == n.Topic {
+				from[s.Topic][s.Partition] = kgo.NewOffset().AtStart()
+			}
+		}
+		began := i.pin(ctx, i.reader, from)
+		i.mu.Lock()
+		maps.Copy(i.began, began)
+		i.mu.Unlock()
+	}
 }
 
 // settle forgets the starts of partitions whose offsets were committed.

@@ -153,3 +153,83 @@ func TestTheEndOfADeletedTopicIsNoPositionInTheNewOne(t *testing.T) {
 		t.Errorf("read %s", got)
 	}
 }
+
+func TestTheStartOfARecreatedTopicIsAPosition(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	for _, c := range []struct{ auto, path, steps string }{
+		{"false", "/assignments", "delete choose create write"},
+		{"false", "/assignments", "delete create write choose choose"},
+		{"false", "/assignments", "delete create probe write choose"},
+		{"true", "/assignments", "delete create probe end write begin choose"},
+		{"true", "/subscription", "delete create probe end write begin choose"},
+	} {
+		t.Run(c.path[1:]+" "+c.steps, func(t *testing.T) {
+			p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+			p.cluster.CreateTopic("t", 2)
+			p.expect("POST", "/topics/t/partitions/0", text, `{"records":[{"value":"old"}]}`, "200 .*")
+			for step := range strings.FieldsSeq("begin choose join " + c.steps) {
+				switch step {
+				case "begin":
+					p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.commit.enable":"`+c.auto+`"}`, "200 .*")
+				case "choose":
+					p.exactly("POST", a+c.path, v2, bothPartitions[c.path], "204")
+				case "join":
+					p.awaitCommit(a, c.auto, 1)
+				case "delete":
+					if _, err := kadm.NewClient(p.cluster.Client()).DeleteTopic(t.Context(), "t"); err != nil {
+						t.Fatal(err)
+					}
+				case "create":
+					p.cluster.CreateTopic("t", 2)
+				case "probe": // the instance is in the new topic when it reads the other partition
+					p.expect("POST", "/topics/t/partitions/1", text, `{"records":[{"value":"probe"}]}`, "200 .*")
+					p.read(a, text)
+				case "write":
+					p.expect("POST", "/topics/t/partitions/0", text, `{"records":[{"value":"first"},{"value":"second"}]}`, "200 .*")
+				case "end":
+					p.exactly("DELETE", a, v2, "", "204")
+				}
+			}
+			p.awaitRecord(a, "first")
+		})
+	}
+}
+
+// Otherwise each instance would skip to a later end, and the group would never read what comes between two of them.
+func TestTheEndBehindDeletedRecordsIsCommitted(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	for path, body := range bothPartitions {
+		t.Run(path[1:], func(t *testing.T) {
+			p := start(t, nil, kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+			p.cluster.CreateTopic("t", 2)
+			p.expect("POST", "/topics/t/partitions/0", text, `{"records":[{"value":0},{"value":1},{"value":2}]}`, "200 .*")
+			p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json"}`, "200 .*")
+			p.exactly("POST", a+"/offsets", v2, `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`, "200 []")
+			if _, err := kadm.NewClient(p.cluster.Client()).DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 2}}}); err != nil {
+				t.Fatal(err)
+			}
+			p.exactly("POST", a+path, v2, body, "204")
+			p.awaitCommit(a, "true", 3)
+		})
+	}
+}
+
+var bothPartitions = map[string]string{
+	"/assignments":  `{"partitions":[{"topic":"t","partition":0},{"topic":"t","partition":1}]}`,
+	"/subscription": `{"topics":["t"]}`,
+}
+
+// awaitCommit waits for an offset in the first partition, if the instance commits by itself.
+func (p *proxy) awaitCommit(instance, auto string, offset int) {
+	p.t.Helper()
+	testrun.Await(p.t, 20*time.Second, "the commit", func() bool {
+		return auto != "true" || strings.Contains(p.do("GET", instance+"/offsets", v2, firstPartition), fmt.Sprintf(`"offset":%d,`, offset))
+	})
+}
+
+func (p *proxy) awaitRecord(instance, value string) {
+	p.t.Helper()
+	testrun.Await(p.t, 20*time.Second, "the record "+value, func() bool {
+		return strings.Contains(p.do("GET", instance+"/records", text, ""), value)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -61,6 +62,40 @@ func (r *Reader) placeLatest(ctx context.Context, from Offsets) (skipped []*kgo.
 		}
 	}
 	return skipped
+}
+
+// Pin gives a position to the partitions that a consumer with auto.offset.reset=latest would otherwise place without a word: those
+// that begin at the start, and those whose offset was deleted, which begin at the end. If the owner kept no such position, the next
+// consumer would skip to a later end. Pin returns the last record before each position, and the notices of deleted records.
+// Without an answer, kgo places the partitions.
+func Pin(ctx context.Context, consumer *kgo.Client, from Offsets) (before []*kgo.Record, deleted []Notice) {
+	if reset, _ := consumer.OptValue(kgo.ConsumeResetOffset).(kgo.Offset); reset != kgo.NewOffset().AtEnd() || len(from) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	starts, _ := kadm.NewClient(consumer).ListStartOffsets(ctx, slices.Collect(maps.Keys(from))...)
+	for name, partitions := range from {
+		ends := sync.OnceValue(func() kadm.ListedOffsets { listed, _ := Ends(ctx, consumer, name); return listed })
+		pin := func(to kadm.ListedOffset) {
+			partitions[to.Partition] = kgo.NewOffset().At(to.Offset)
+			before = append(before, &kgo.Record{Topic: name, Partition: to.Partition, Offset: to.Offset - 1, LeaderEpoch: -1})
+		}
+		for p, at := range partitions {
+			next := at.EpochOffset().Offset
+			switch start, found := starts.Lookup(name, p); {
+			case !found || start.Err != nil || start.Offset < 0:
+			case at == kgo.NewOffset().AtStart():
+				pin(start)
+			case next >= 0 && next < start.Offset:
+				if end, found := ends().Lookup(name, p); found && end.Err == nil && end.Offset >= start.Offset {
+					pin(end)
+					deleted = append(deleted, Notice{Kind: Skipped, Topic: name, Partition: p, From: next, To: start.Offset})
+				}
+			}
+		}
+	}
+	return before, deleted
 }
 
 // commitEnds commits the offsets after records, if the owner wants that.

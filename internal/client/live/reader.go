@@ -34,7 +34,7 @@ type ReaderConfig struct {
 	// in a partition, so that the next owner does not skip to a later end.
 	Commits func() bool
 	// Placed sees where a member without Adjust begins, and may change that; it may be nil. ends has the last record before each end
-	// that the reader has looked up.
+	// or start that the reader has looked up.
 	Placed func(from Offsets, ends []*kgo.Record)
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
@@ -265,6 +265,12 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 		}
 	} else {
 		ends := r.placeLatest(ctx, from)
+		if r.config.Commits != nil {
+			pinned, deleted := Pin(ctx, r.Client(), from)
+			r.mu.Lock()
+			ends, r.notices = append(ends, pinned...), append(r.notices, deleted...)
+			r.mu.Unlock()
+		}
 		if r.commitEnds(ctx, ends); r.config.Placed != nil {
 			r.config.Placed(from, ends)
 		}
