@@ -98,7 +98,7 @@ func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offse
 				"and store the other without %s", table, markKey)
 		}
 		if database == "" {
-			return nil, fmt.Errorf("Millrace's offset of %s needs the name of the database, and connection.url does not show it", table)
+			return nil, fmt.Errorf("the offset of %s in Millrace needs the name of the database, and connection.url does not show it", table)
 		}
 		names, offset := []string{database + "." + table}, maps.Clone(all[0])
 		if toJava {
