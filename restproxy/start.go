@@ -33,7 +33,7 @@ func (i *instance) placed(from live.Offsets, ends []*kgo.Record) {
 }
 
 // seekAgain repeats a member's seek once if the first records after it begin elsewhere: kgo passes over a seek while it looks up or
-// checks a partition's first offset. The caller has work.
+// checks a partition's first offset. The caller holds i.work.
 func (i *instance) seekAgain(fetched kgo.Fetches) {
 	missed := make(map[string]map[int32]kgo.EpochOffset)
 	i.mu.Lock()
@@ -61,7 +61,7 @@ func (i *instance) seekAgain(fetched kgo.Fetches) {
 	}
 }
 
-// checkSeeks repeats a member's seeks once if no records have followed them, although their partitions have some. The caller has work.
+// checkSeeks repeats a member's seeks once if no records have followed them, although their partitions have some. The caller holds i.work.
 func (i *instance) checkSeeks(ctx context.Context) {
 	if i.checkAt.IsZero() || time.Now().Before(i.checkAt) {
 		return
@@ -99,7 +99,7 @@ func (i *instance) checkSeeks(ctx context.Context) {
 	}
 }
 
-// positions returns where an instance with an assignment goes on, and the topics that were replaced or deleted. The caller has work.
+// positions returns the next offset of each assigned partition, and the replaced or deleted topics. The caller holds i.work.
 func (i *instance) positions(ctx context.Context) (kept map[string]map[int32]kgo.EpochOffset, replaced []string) {
 	var topics []string
 	for _, s := range i.partitions() {
@@ -154,7 +154,7 @@ func (i *instance) pin(ctx context.Context, reader *live.Reader, from live.Offse
 	return began
 }
 
-// pinReplaced notes the starts at which an instance with an assignment begins in replaced topics. The caller has work.
+// pinReplaced notes the starts at which an instance with an assignment begins in replaced topics. The caller holds i.work.
 func (i *instance) pinReplaced(ctx context.Context, notices []live.Notice) {
 	for _, n := range notices {
 		if n.Kind != live.Replaced || !i.manual {

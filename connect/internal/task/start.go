@@ -74,7 +74,7 @@ func (r *sink) unplaced(at live.Offsets, setting kgo.Offset) (open []connect.Top
 	return open
 }
 
-// resolve calls place with the offset that auto.offset.reset stands for in each partition. It returns an error if it leaves one out.
+// resolve looks up the offset that auto.offset.reset selects in each partition, and calls place. It returns an error if a lookup fails.
 func (r *sink) resolve(ctx context.Context, open kadm.TopicsSet, setting kgo.Offset,
 	place func(connect.TopicPartition, kgo.EpochOffset)) (missing error) {
 	if len(open) == 0 {

@@ -25,7 +25,7 @@ import (
 	"github.com/millrace-io/millrace/server/offline"
 )
 
-// A box stands for a container: variables, and a directory that has the properties and the data.
+// A box imitates a container. It has variables, and a directory for the properties and the data.
 type box struct {
 	*testing.T
 	dir, env string

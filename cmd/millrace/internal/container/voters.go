@@ -17,7 +17,7 @@ import (
 	"github.com/millrace-io/millrace/server/offline"
 )
 
-// A storedVoter is a voter in a control record of the metadata log. It has endpoints only if the log decides who votes.
+// A storedVoter is a voter that a control record of the metadata log names. Only a dynamic quorum (kraft.version 1) stores endpoints.
 type storedVoter struct {
 	VoterID   int32
 	Endpoints []struct {
@@ -60,7 +60,7 @@ func noteAlone(cfg *server.Config, wasEmpty bool, log *slog.Logger) {
 const followAdvice = "To keep the data, give this node only the role broker, and node %[1]d as its only voter. " +
 	"To begin a cluster of several controllers, give each node an empty volume"
 
-// onlyOther returns the only stored voter, if it is another node, and the log does not decide who votes.
+// onlyOther returns the voter's id if the stored quorum is static and another node is its only voter.
 func onlyOther(cfg *server.Config, stored []storedVoter) (id int32, found bool) {
 	if len(stored) != 1 || stored[0].VoterID == cfg.NodeID || len(stored[0].Endpoints) > 0 {
 		return 0, false

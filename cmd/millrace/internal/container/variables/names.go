@@ -20,7 +20,7 @@ var (
 	bitnamiRule = strings.NewReplacer("sasl_ssl", "sasl_ssl", "sasl_plaintext", "sasl_plaintext", "_", ".")
 )
 
-// keyOf returns the key that a variable with a prefix stands for.
+// keyOf translates the name of a variable into a property key. It removes the prefix.
 func keyOf(name, prefix string) string {
 	name = strings.ToLower(strings.TrimPrefix(name, prefix))
 	if prefix == bitnamiPrefix {
