@@ -11,5 +11,6 @@
 //	an error that lasts            returns the records first, then pauses    pauses, or fails the records
 //	a login is refused             tries again                               tries again
 //
-// Both know a topic by its id, and report each event once to their owner as a [Notice].
+// Both know a topic by its id, and report each event once to their owner as a [Notice]. With auto.offset.reset=latest, the reader
+// looks up where a member begins, and commits that position if its owner commits (latest.go).
 package live
