@@ -11,7 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
-	"github.com/millrace-io/millrace/server/internal/peer"
+	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
 // Awaited says for which other nodes a planned restart of this one should wait, or returns "". These are the brokers that are out of
@@ -24,18 +24,8 @@ func (s *Server) Awaited(ctx context.Context) (string, error) {
 		return "", errors.New("the metadata quorum has no leader")
 	}
 	if s.cfg.Controller {
-		answer, err := n.controllers.Call(ctx, leader, peer.Requests, &wire.DescribeQuorumRequest{Topics: []wire.DescribeQuorumRequestTopics{
-			{TopicName: kafka.MetadataTopic, Partitions: []wire.DescribeQuorumRequestPartitions{{}}},
-		}})
+		q, err := quorum.DescribeAt(ctx, n.askController, leader)
 		if err != nil {
-			return "", err
-		}
-		r := answer.(*wire.DescribeQuorumResponse)
-		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			return "", fmt.Errorf("the leader of the metadata quorum answers %s", r.ErrorCode)
-		}
-		q := &r.Topics[0].Partitions[0]
-		if err := errorOf(q.ErrorCode, q.ErrorMessage); err != nil {
 			return "", err
 		}
 		if away := awaitedVoters(q, me); len(away) > 0 {

@@ -22,6 +22,7 @@ import (
 type founders struct {
 	t       *testing.T
 	more    []string // properties
+	format  server.Option
 	mu      sync.Mutex
 	servers map[int]*server.Server
 	disks   map[int]*server.Disk
@@ -29,7 +30,8 @@ type founders struct {
 }
 
 func newFounders(t *testing.T, more ...string) *founders {
-	f := &founders{t: t, more: more, servers: make(map[int]*server.Server), disks: make(map[int]*server.Disk), cancels: make(map[int]context.CancelFunc)}
+	f := &founders{t: t, more: more, format: server.OfCluster("a-cluster"),
+		servers: make(map[int]*server.Server), disks: make(map[int]*server.Disk), cancels: make(map[int]context.CancelFunc)}
 	t.Cleanup(func() {
 		var closing sync.WaitGroup
 		for id := range f.disks {
@@ -75,7 +77,7 @@ func (f *founders) start(id int, replace ...string) chan error {
 	if f.disks[id] == nil {
 		f.disks[id] = server.NewMemoryDisk()
 	}
-	s, err := server.New(cfg, server.OfCluster("a-cluster"), server.WithDisk(f.disks[id]), server.WithoutSockets(), server.WithNetwork(f.dial))
+	s, err := server.New(cfg, f.format, server.WithDisk(f.disks[id]), server.WithoutSockets(), server.WithNetwork(f.dial))
 	if err != nil {
 		f.t.Fatal(err)
 	}

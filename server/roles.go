@@ -129,6 +129,9 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 		return err
 	}
 	s.serve(n, true)
+	if err := s.checkMembership(ctx, n); err != nil { // after serve: controllers that start together ask each other
+		return err
+	}
 	if err := s.startQuorum(n); err != nil {
 		return err
 	}
@@ -148,10 +151,6 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 
 // startQuorum lets the quorum elect. A node that is its only voter leads when it returns.
 func (s *Server) startQuorum(n *node) error {
-	if !s.cfg.Controller && n.quorum.Alone() {
-		return fmt.Errorf("the metadata in %s has this node as its only controller, but process.roles lacks that role. "+
-			"Add it; a broker of other controllers needs empty directories", s.cfg.MetadataLogDir)
-	}
 	s.at("the quorum elects a leader")
 	if err := n.quorum.Start(); err != nil {
 		return err
@@ -495,9 +494,7 @@ func (s *Server) serve(n *node, controllers bool) {
 			options.Image, options.Forwarder, options.Replicas, options.ProducerID, options.Groups = n.broker.Image, n.broker, n.replicas, n.broker.ProducerID, n.groups
 			options.Txns, options.Transactions, options.ShareStates, options.Shares = n.txns, n.between, n.shareStates, n.shares
 			options.Schemas, options.Links = schemas, n.links
-			options.AskController = func(ctx context.Context, id int32, request wire.Message) (wire.Message, error) {
-				return n.controllers.Call(ctx, id, laneOf(request), request)
-			}
+			options.AskController = n.askController
 			gate = api.New(options)
 			n.gate.Store(gate)
 		}

@@ -196,6 +196,9 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 	if f.snapshot == nil {
 		return errors.New("it offers no snapshot")
 	}
+	if err := fetchElectors(ctx, o, from); err != nil {
+		return err
+	}
 	content, index, err := fetchSnapshot(ctx, o.FS, dir, o.Ask, o.NodeID, Install{f.leader.Node, *f.snapshot})
 	if err != nil || content.index > 0 || index <= 1 {
 		return err

@@ -100,6 +100,10 @@ type Node struct {
 	voters atomic.Pointer[wire.VotersRecord] // of the log, as far as it is applied
 	told   atomic.Pointer[wire.VotersRecord] // those in force, as VotersChanged was told
 
+	// electors are the voters of the last election, and electorsKept those in electorsFile. Both belong to the applier.
+	electors, electorsKept []int32
+	strangers              sync.Once // the warning of Receive
+
 	observed
 	snapshots
 }
@@ -175,8 +179,17 @@ func (n *Node) open(found Found) (err error) {
 	var seed [16]byte
 	crand.Read(seed[:])
 	dice := rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:])))
-	n.step, err = NewStep(StepOptions{NodeID: n.o.NodeID, DirectoryID: n.o.DirectoryID, Static: n.static(), Rand: dice, Log: n.log}, found)
-	return err
+	n.step, err = NewStep(StepOptions{NodeID: n.o.NodeID, DirectoryID: n.o.DirectoryID, Static: n.static(), Observer: n.o.Observer,
+		Rand: dice, Log: n.log}, found)
+	if err != nil {
+		return err
+	}
+	n.told.Store(n.step.latest().voters)
+	n.electorsKept = readElectors(n.store.fs, n.store.dir)
+	if n.electors = n.electorsKept; found.election != nil {
+		n.electors = electorsOf(found.election)
+	}
+	return nil
 }
 
 // static are the voters while the log names none: those of the configuration. Without any the node is alone, unless it got its
@@ -383,6 +396,7 @@ func (n *Node) applier() {
 		n.changed.Broadcast()
 		n.mu.Unlock()
 		n.poke()
+		n.keepElectors()
 		n.lookSnapshot()
 	}
 }
@@ -472,6 +486,9 @@ func (n *Node) apply(e Entry, d *record.Decompressor) error {
 		}
 		n.kraft.Store(int32(s.KRaftVersion))
 		n.voters.Store(s.Voters)
+		if s.Leader != nil {
+			n.electors = electorsOf(s.Leader)
+		}
 	} else {
 		values, err := valuesOf(b, d)
 		if err != nil {
@@ -508,9 +525,18 @@ func (n *Node) fail(err error) {
 	}
 }
 
-// Receive takes messages of another voter.
+// Receive takes messages of another voter. The only static voter drops them: they come from another quorum with the same cluster id,
+// whose leader would overwrite this log.
 func (n *Node) Receive(messages []Message) {
 	n.mu.Lock()
+	if len(messages) > 0 && n.step.alone() && !n.step.dynamic() {
+		n.mu.Unlock()
+		n.strangers.Do(func() {
+			n.log.Warn("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters",
+				"from", nodeOf(messages[0].GetFrom()))
+		})
+		return
+	}
 	// A node that does not keep up is sent everything again: more than this is not worth keeping.
 	if n.failure == nil && len(n.inbox) < 4096 {
 		n.inbox = append(n.inbox, messages...)

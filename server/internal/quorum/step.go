@@ -49,6 +49,8 @@ type StepOptions struct {
 	Kept   uint64
 	Log    *slog.Logger
 	Broken Broken
+	// Observer says that the node is no controller, and does not vote even if the log names it.
+	Observer bool
 }
 
 // Broken are rules that are broken on purpose, for the simulator to find it.
@@ -210,7 +212,8 @@ type Found struct {
 	Entries  []Entry
 	End      int64 // of the log
 
-	content *snapshotContent
+	content  *snapshotContent
+	election *wire.LeaderChangeMessage // the last one in the log, or nil
 }
 
 // NewStep makes a voter of what its store found.

@@ -195,9 +195,14 @@ func (s *Store) found(content *snapshotContent) (Found, error) {
 	}
 	index := s.state.index // of the next batch
 	f.Snapshot = SnapshotPosition{content.id, index - 1}
+	var controls Stored
+	var d record.Decompressor
 	err := s.each(s.state.offset, func(b record.Batch) error {
 		if err := b.CheckCRC(); err != nil {
 			return err
+		}
+		if b.Control() && controls.control(b, &d) == nil { // apply reports a record that cannot be read
+			f.election = controls.Leader
 		}
 		if b.NextOffset() <= content.id.end { // the snapshot has it
 			f.Snapshot.Index = index

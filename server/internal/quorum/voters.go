@@ -110,9 +110,10 @@ const (
 )
 
 // peerID is the Raft id of a voter. A voter with this node's id and another directory is not this node: the disk was replaced, and the
-// votes and entries on it are lost. The only voter of a quorum is always this node.
+// votes and entries on it are lost. The only voter of a quorum is always this node. An observer leaves its former vote unused.
 func (s *Step) peerID(v *wire.VotersRecordVoters, alone bool) uint64 {
-	if v.VoterID == s.o.NodeID && !alone && !v.VoterDirectoryID.IsZero() && !s.o.DirectoryID.IsZero() && v.VoterDirectoryID != s.o.DirectoryID {
+	otherDisk := !v.VoterDirectoryID.IsZero() && !s.o.DirectoryID.IsZero() && v.VoterDirectoryID != s.o.DirectoryID
+	if v.VoterID == s.o.NodeID && (s.o.Observer || !alone && otherDisk) {
 		return raftID(v.VoterID) | replaced
 	}
 	return raftID(v.VoterID)
@@ -136,6 +137,9 @@ func (s *Step) confState(voters Voters) *pb.ConfState {
 
 // latest are the voters in force.
 func (s *Step) latest() votersFrom { return s.sets[len(s.sets)-1] }
+
+// dynamic reports whether the voters in force come from the log.
+func (s *Step) dynamic() bool { return s.latest().voters != s.static }
 
 // both reports whether this node's own vote is to be taken away by the newest voters, and that is not applied yet. Until then it needs a
 // majority of them and of those before: its log may be the longest, so that the others cannot do without it.

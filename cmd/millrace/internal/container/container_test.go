@@ -203,14 +203,9 @@ func TestANodeThatRanAloneJoinsNoOtherControllers(t *testing.T) {
 			fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s,2@%s", at[1], at[2]),
 			fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_VOTERS=2@%s KAFKA_PROCESS_ROLES=broker KAFKA_LISTENERS=PLAINTEXT://%s", at[2], at[0]),
 		} {
-			changed := &box{t, b.dir, b.env + others}
-			if err := changed.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
-				t.Fatal(err)
+			if alone != roles || strings.Contains(others, "ROLES") { // a dynamic quorum ignores the voters of the settings
+				(&box{t, b.dir, b.env + others}).refuses("as its only controller", "empty directories")
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			defer cancel()
-			err := changed.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
-			wantText(t, fmt.Sprint(err), "as its only controller", "an empty volume")
 		}
 
 		b.env += fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=%s,%s", at[1], at[2])
@@ -230,16 +225,13 @@ func TestAFollowerOfTheOnlyControllerBecomesNoVoter(t *testing.T) {
 		first(lastLine)
 		b := newBox(t, node+more, 2, at[2], at[3], fmt.Sprintf("1@%s,2@%s,3@%s", at[1], at[3], at[4]))
 		await, stop := b.start()
-		wantText(t, await(lastLine), "node 1 runs as the only controller")
+		wantText(t, await(lastLine), "this controller has no vote")
 		if more == trims {
 			b.outliveFirstSegment(admin(t, at[0]))
 		}
 		stop()
 
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		err := b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
-		wantText(t, fmt.Sprint(err), "node 1 as its only controller", "only the role broker")
+		b.refuses("the cluster has the voters [1]", "only the role broker")
 
 		b.env += fmt.Sprintf(" KAFKA_PROCESS_ROLES=broker KAFKA_LISTENERS=PLAINTEXT://%s KAFKA_CONTROLLER_QUORUM_VOTERS=1@%s", at[2], at[1])
 		await, stop = b.start()
@@ -255,12 +247,14 @@ func TestNodesThatJoinTheOnlyControllerAfterItsLogIsTrimmed(t *testing.T) {
 	at := testrun.Addresses(t, 6)
 	first := newBox(t, node+` KAFKA_METADATA_LOG_SEGMENT_MS=100 KAFKA_METADATA_MAX_RETENTION_MS=100
 		KAFKA_METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS=100`, 1, at[0], at[1], at[1])
-	await, _ := first.start()
+	await, stopFirst := first.start()
 	await(lastLine)
 	first.outliveFirstSegment(admin(t, at[0]))
 	others := fmt.Sprintf(",2@%s,3@%s", at[3], at[5])
-	await, _ = newBox(t, node+others, 3, at[4], at[5], at[1]).start()
-	wantText(t, await(lastLine), "there could be two leaders")
+	third := newBox(t, node+others, 3, at[4], at[5], at[1])
+	await, stopThird := third.start()
+	wantText(t, await(lastLine), "this controller has no vote")
+	stopThird()
 
 	b := newBox(t, node, 2, at[2], at[3], at[1])
 	voter := b.env + others
@@ -269,13 +263,20 @@ func TestNodesThatJoinTheOnlyControllerAfterItsLogIsTrimmed(t *testing.T) {
 	await(lastLine)
 	stop()
 	b.env = voter
+	stopFirst() // so only their own directories can tell them
+	b.refuses("the cluster has the voters [1]")
+	third.refuses("the cluster has the voters [1]")
+}
+
+// refuses expects that launch ends with an error that has all the texts.
+func (b *box) refuses(texts ...string) {
+	b.Helper()
 	if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
-		t.Fatal(err)
+		b.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(b.Context(), 30*time.Second)
 	defer cancel()
-	err := b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)
-	wantText(t, fmt.Sprint(err), "node 1 as its only controller")
+	wantText(b.T, fmt.Sprint(b.command(commandtest.NewOutput(), "launch", "--file", b.file()).ExecuteContext(ctx)), texts...)
 }
 
 // outliveFirstSegment writes metadata until the log has deleted the record of the first election.

@@ -85,9 +85,6 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	if s.JAASFile != "" {
 		os.Setenv("KAFKA_OPTS", os.Getenv("KAFKA_OPTS")+" -Djava.security.auth.login.config="+s.JAASFile)
 	}
-	if err := checkVoters(cfg, log); err != nil {
-		return err
-	}
 	format := cfg.FormatOptions()
 	stored := storedCluster(format)
 	wanted := strings.TrimRight(s.ClusterID, "=") // many files pad the id, which is base64
@@ -105,7 +102,6 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 		options = append(options, server.OfCluster(cluster))
 	}
 	return node.Run(cmd, cfg, log, options, func(*server.Server) (leave func()) {
-		noteAlone(cfg, len(s.Founding) > 0, log)
 		fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID)
 		return func() {}
 	})
