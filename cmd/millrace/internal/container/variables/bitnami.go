@@ -22,10 +22,12 @@ var (
 	}
 )
 
+const allowPlaintext = "ALLOW_PLAINTEXT_LISTENER"
+
 func bitnamiSecurity() []string { return slices.Concat(certificateVariables, loginVariables) }
 
 func (t *translation) isBitnami() bool {
-	_, plaintext := t.left["ALLOW_PLAINTEXT_LISTENER"]
+	_, plaintext := t.left[allowPlaintext]
 	return plaintext || t.mounted(path.Base(bitnamiFile)) != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
 }
 
@@ -51,6 +53,30 @@ func (t *translation) bitnamiDefaults() {
 		t.setDefault("controller.listener.names", "CONTROLLER")
 		t.setDefault("node.id", cmp.Or(t.nodeID(), "1"))
 	}
+}
+
+// refusePlaintext applies ALLOW_PLAINTEXT_LISTENER. As in Bitnami's image, one listener with TLS or SASL satisfies it.
+func (t *translation) refusePlaintext() error {
+	value := strings.TrimSpace(t.take(allowPlaintext))
+	if slices.Contains([]string{"", "yes", "true", "1"}, strings.ToLower(strings.Trim(value, `"'`))) {
+		return nil
+	}
+	all, secure := t.listeners("listeners"), slices.Concat(t.listenersWith("SSL"), t.listenersWith("SASL"))
+	var open []string
+	for _, l := range all {
+		if !slices.Contains(secure, l.name) {
+			open = append(open, l.name)
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	problem := fmt.Sprintf("%s is %s, but these listeners have neither TLS nor SASL: %s", allowPlaintext, value, strings.Join(open, ", "))
+	if len(open) == len(all) {
+		return fmt.Errorf("%s. Configure a secure listener, or set it to yes", problem)
+	}
+	t.warn("%s", problem)
+	return nil
 }
 
 // secret takes a variable, or the content of the file that NAME_FILE names.

@@ -73,7 +73,7 @@ func (t *translation) readBroker(jaasFile bool) error {
 // complete adds what the images, or ZooKeeper, supply beside the variables.
 func (t *translation) complete() error {
 	t.defaultListeners()
-	for _, step := range []func() error{t.refuseUnknownControllers, t.singleNode, t.chooseData} {
+	for _, step := range []func() error{t.refuseUnknownControllers, t.singleNode, t.refusePlaintext, t.chooseData} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -124,6 +124,9 @@ var translated = []struct {
 	{name: "Bitnami's aliases win", env: "KAFKA_CFG_NUM_PARTITIONS=2 KAFKA_NUM_PARTITIONS=3", want: "num.partitions=3", says: "differ"},
 	{name: "Bitnami binds 9092", env: "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://h:7000",
 		want: "listeners=PLAINTEXT://0.0.0.0:9092", says: "set KAFKA_LISTENERS=PLAINTEXT://:7000"},
+	{name: "no plaintext", env: sasl + ada + "ALLOW_PLAINTEXT_LISTENER=no", want: "listeners=SASL_PLAINTEXT://:7000"},
+	{name: "plaintext beside SASL", env: ada + "ALLOW_PLAINTEXT_LISTENER=no KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1,PLAINTEXT://:2",
+		says: "neither TLS nor SASL: PLAINTEXT"},
 	{name: "Bitnami's voters", env: "KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=1@k:7001",
 		want: "node.id=1 process.roles=broker,controller listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:7001"},
 	{name: "Bitnami's file in /opt", files: files{bitnamiOwnFile: "process.roles=broker\nlisteners=SSL://:1"},
@@ -297,4 +300,13 @@ func FuzzTranslate(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestPlaintextCanBeForbidden(t *testing.T) {
+	for value, tree := range map[string]files{"no": nil, "false": {bitnamiFile: "listeners=PLAINTEXT://:1"}} {
+		_, err := translate("ALLOW_PLAINTEXT_LISTENER="+value, tree)
+		if err == nil || !strings.Contains(err.Error(), "neither TLS nor SASL: PLAINTEXT") {
+			t.Errorf("%s: %v", value, err)
+		}
+	}
 }
