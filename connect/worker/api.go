@@ -88,7 +88,11 @@ func (w *Worker) validate(ctx context.Context, props map[string]string, stored b
 	if w.shared {
 		rules.WorkerGroup, rules.Offsets = keyGroup.Get(w.settings), keyOffsetTopic.Get(w.settings)
 	}
-	infos, err := w.plugins.Validate(ctx, expanded, rules)
+	var infos plugin.Infos
+	err = guarded(func() (err error) {
+		infos, err = w.plugins.Validate(ctx, expanded, rules)
+		return err
+	})
 	if err != nil {
 		return plugin.Infos{}, hidden.hideIn(err)
 	}

@@ -67,6 +67,8 @@ func (w *Worker) judge(v verdict) verdict {
 			var hidden secrets
 			hidden.learn(w.providers, v.props, values)
 			v.missing = hidden.hide(v.missing)
+		} else if names := w.lackedProviders(v.props); len(names) > 0 {
+			v.missing, v.runs = class+" with the config provider "+names[0], true
 		}
 	}
 	return v

@@ -126,6 +126,7 @@ func TestAWorkerJudgesTheValuesThatATaskWouldGet(t *testing.T) {
 		"refused":     {"${env:DIALECT}", connect.Refused("dialect", ""), withEnv()},
 		"pattern":     {"${topic}", connect.Refused("dialect", ""), withEnv()},
 		"no provider": {"${env:DIALECT}", connect.Optional("dialect", "", "", connect.OneOf("", "mysql")), shared()},
+		"any text":    {"${env:DIALECT}", connect.Optional("dialect", "", ""), shared()},
 		"unreadable":  {"${env:DIALECT}", connect.Optional("dialect", "", ""), withEnv("config.providers.env.param.allowlist.pattern", "NONE")},
 		"panic":       {"mysql", connect.Optional("dialect", "", "", connect.RefuseIf(func(connect.Config) error { panic("no") })), shared()},
 	} {
@@ -165,4 +166,39 @@ func TestARefusedSettingWeighsLessThanAMissingClass(t *testing.T) {
 	await(t, "the connector", func() bool { return able.runsAll("count") })
 	start(t, c, shared())
 	able.keepsCount()
+}
+
+func TestExplainNamesAProviderThatTheWorkerLacks(t *testing.T) {
+	class := new(counter).class()
+	n := start(t, kafkatest.Start(t), shared(), class)
+	n.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1",
+		"site": "${vault:a:b}", "x.pipeline": "${PORT:80}"})
+	await(t, "the connector", func() bool { return n.runsAll("count") })
+	if _, got := n.call("GET", "/connectors/count/explain", ""); !strings.Contains(got, "provider vault") || strings.Contains(got, "PORT") {
+		t.Errorf("the explanation is %s", got)
+	}
+}
+
+func TestACheckThatPanicsFailsOnlyItsConnector(t *testing.T) {
+	for name, option := range map[string]connect.Option{
+		"Check":    connect.Check(func(string) error { panic("broken") }),
+		"RefuseIf": connect.RefuseIf(func(connect.Config) error { panic("broken") }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, class := kafkatest.Start(t), new(counter).class()
+			n := start(t, c, shared(), class)
+			n.put("count", map[string]string{"connector.class": class.Class, "limit": "1", "dialect": "mysql"})
+			n.Close()
+			class.Config = append(connect.ConfigDef{connect.Optional("dialect", "", "", option)}, class.Config...)
+			n = start(t, c, shared(), class)
+			await(t, "the failure", func() bool { return n.status("count").Connector.State == "FAILED" })
+			for _, r := range [][3]string{{"GET", "status"}, {"GET", "explain"}, {"PATCH", "config", `{"limit":"2"}`}} {
+				await(t, "the panic in "+r[1], func() bool {
+					_, got := n.call(r[0], "/connectors/count/"+r[1], r[2])
+					return strings.Contains(got, "panic: broken")
+				})
+			}
+		})
+	}
 }

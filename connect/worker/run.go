@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -231,7 +232,7 @@ func (r *run) main() {
 		began := time.Now()
 		life, end := context.WithCancelCause(r.ctx)
 		r.life = life
-		err := r.once(end)
+		err := guarded(func() error { return r.once(end) })
 		end(nil)
 		if r.ctx.Err() != nil {
 			return
@@ -282,16 +283,28 @@ func isProviderKey(key string) bool {
 	return key == config.ProvidersKey || strings.HasPrefix(key, config.ProvidersKey+".")
 }
 
-// unknownProviders returns the config providers that a connector names and refers to, and the worker does not have. References to them are text.
-func (w *Worker) unknownProviders(props map[string]string) (names []string) {
+// providerName matches a reference to a config provider. A pattern such as ${topic} has no colon.
+var providerName = regexp.MustCompile(`\$\{([^}:]+):[^}]*\}`)
+
+// lackedProviders returns the config providers that a connector refers to and the worker does not have. References to them are text.
+func (w *Worker) lackedProviders(props map[string]string) (names []string) {
 	known := config.ParseList(w.config.Properties[config.ProvidersKey])
-	for _, name := range config.ParseList(props[config.ProvidersKey]) {
-		refers := func(value string) bool { return strings.Contains(value, "${"+name+":") }
-		if !slices.Contains(known, name) && slices.ContainsFunc(slices.Collect(maps.Values(props)), refers) {
-			names = append(names, name)
+	for key, value := range props {
+		for _, match := range providerName.FindAllStringSubmatch(value, -1) {
+			variable := strings.HasSuffix(key, ".pipeline") && match[1] == strings.ToUpper(match[1]) // Logstash's ${NAME:default}
+			if !variable && !slices.Contains(known, match[1]) {
+				names = append(names, match[1])
+			}
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// unknownProviders returns those of lackedProviders that the connector names in its own config.providers.
+func (w *Worker) unknownProviders(props map[string]string) []string {
+	own := config.ParseList(props[config.ProvidersKey])
+	return slices.DeleteFunc(w.lackedProviders(props), func(name string) bool { return !slices.Contains(own, name) })
 }
 
 // providers returns the worker's settings of config providers.
@@ -356,29 +369,36 @@ func (r *run) once(end context.CancelCauseFunc) error {
 	return r.task(class, c, props)
 }
 
+// A planner returns the configurations of a connector's tasks.
+type planner = func(ctx context.Context, c connect.Config, most int) ([]connect.Config, error)
+
+// plannerOf returns the Plan of a class. Without one, a source has one task and a sink as many as it may.
+func plannerOf(class plugin.Connector) planner {
+	switch {
+	case class.Source != nil && class.Source.Plan != nil:
+		return class.Source.Plan
+	case class.Sink != nil && class.Sink.Plan != nil:
+		return class.Sink.Plan
+	}
+	return func(_ context.Context, c connect.Config, most int) ([]connect.Config, error) {
+		if class.Source != nil {
+			most = 1
+		}
+		return slices.Repeat([]connect.Config{c}, most), nil
+	}
+}
+
 // connector plans the tasks, and again when the connector says so.
 func (r *run) connector(class plugin.Connector, c connect.Config) error {
-	plan, watch := (func(context.Context, connect.Config, int) ([]connect.Config, error))(nil), (func(context.Context, connect.Config, func()) error)(nil)
+	var watch func(context.Context, connect.Config, func()) error
 	if class.Source != nil {
-		plan, watch = class.Source.Plan, class.Source.Watch
+		watch = class.Source.Watch
 	} else {
-		plan, watch = class.Sink.Plan, class.Sink.Watch
+		watch = class.Sink.Watch
 	}
 	common, err := plugin.Common(c.Map())
 	if err != nil {
 		return permanent{err}
-	}
-	if plan == nil {
-		plan = func(_ context.Context, c connect.Config, most int) ([]connect.Config, error) {
-			if class.Source != nil {
-				most = 1
-			}
-			tasks := make([]connect.Config, most)
-			for i := range tasks {
-				tasks[i] = c
-			}
-			return tasks, nil
-		}
 	}
 	ctx, cancel := context.WithCancelCause(r.life)
 	defer cancel(nil)
@@ -427,7 +447,7 @@ func (r *run) connector(class plugin.Connector, c connect.Config) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-again:
-			if err := r.plan(ctx, class.Class(), c, common, plan); err != nil {
+			if err := r.plan(ctx, class.Class(), c, common, plannerOf(class)); err != nil {
 				return err
 			}
 		}
@@ -446,7 +466,7 @@ func tasksMost(props map[string]string) int {
 }
 
 // plan asks the connector for its tasks, and has them written if they are new.
-func (r *run) plan(ctx context.Context, class string, c, common connect.Config, plan func(context.Context, connect.Config, int) ([]connect.Config, error)) error {
+func (r *run) plan(ctx context.Context, class string, c, common connect.Config, plan planner) error {
 	most, room := plugin.TasksMax.Get(common), tasksMost(c.Map())
 	var planned []connect.Config
 	err := guarded(func() (err error) {
@@ -495,6 +515,7 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 	}
 }
 
+// guarded calls code of a plugin, and returns its panic as an error.
 func guarded(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

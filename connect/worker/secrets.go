@@ -210,7 +210,11 @@ func (d discreet) Offsets(ctx context.Context, connector string) ([]rest.Offset,
 }
 
 func (d discreet) Alter(ctx context.Context, connector string, offsets []rest.Offset) (string, error) {
-	out, err := d.api.Alter(ctx, connector, offsets)
+	var out string
+	err := guarded(func() (err error) {
+		out, err = d.api.Alter(ctx, connector, offsets)
+		return err
+	})
 	if err != nil {
 		err = d.secretsOf(connector).hideIn(err)
 	}

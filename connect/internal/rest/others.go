@@ -183,10 +183,11 @@ func (s *server) definitions(r *request) error {
 	return r.answer(http.StatusOK, out)
 }
 
-func (s *server) validate(r *request) error {
+// classConfig returns the configuration in the body of a request about a class.
+func (r *request) classConfig() (map[string]string, error) {
 	all, err := props(r.body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	config := map[string]string{}
 	for key, value := range all {
@@ -196,7 +197,15 @@ func (s *server) validate(r *request) error {
 	}
 	short := func(name string) string { return strings.TrimSuffix(name, "Connector") }
 	if class, has := config["connector.class"]; has && !strings.HasSuffix(short(class), short(r.PathValue("class"))) {
-		return badRequest("Included connector type %s does not match request type %s", class, r.PathValue("class"))
+		return nil, badRequest("Included connector type %s does not match request type %s", class, r.PathValue("class"))
+	}
+	return config, nil
+}
+
+func (s *server) validate(r *request) error {
+	config, err := r.classConfig()
+	if err != nil {
+		return err
 	}
 	infos, err := s.w.Validate(r.Context(), config)
 	if err != nil {
@@ -204,6 +213,32 @@ func (s *server) validate(r *request) error {
 	}
 	warn(r.w.Header(), infos.Warnings)
 	return r.answer(http.StatusOK, infos)
+}
+
+// plan answers with the tasks that a configuration would get. Kafka's worker lacks this route.
+func (s *server) plan(r *request) error {
+	config, err := r.classConfig()
+	if err != nil {
+		return err
+	}
+	infos, err := s.w.Validate(r.Context(), config)
+	if err != nil {
+		return err
+	}
+	if infos.ErrorCount > 0 {
+		return badRequest("%s", infos.Message())
+	}
+	planned, err := s.w.Preview(r.Context(), config)
+	if err != nil {
+		return err
+	}
+	tasks := make([]struct {
+		Config map[string]string `json:"config"`
+	}, len(planned))
+	for i := range tasks {
+		tasks[i].Config = planned[i]
+	}
+	return r.answer(http.StatusOK, tasks)
 }
 
 // Loggers are the loggers of a worker, and their levels.

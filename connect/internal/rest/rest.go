@@ -25,6 +25,8 @@ type Worker interface {
 	Ready() bool
 	Plugins() *plugin.Set
 	Validate(ctx context.Context, props map[string]string) (plugin.Infos, error)
+	// Preview returns the keys that each task of a valid configuration would get from its connector.
+	Preview(ctx context.Context, props map[string]string) ([]map[string]string, error)
 
 	// View calls f with the configurations, which f may only read and must not keep.
 	View(f func(*herder.Configs))
@@ -114,6 +116,7 @@ func Handler(w Worker, peers *http.Client) http.Handler {
 		"GET /connector-plugins":                         s.plugins,
 		"GET /connector-plugins/{class}/config":          s.definitions,
 		"PUT /connector-plugins/{class}/config/validate": s.validate,
+		"PUT /connector-plugins/{class}/config/plan":     s.plan,
 
 		"GET /admin/loggers":          s.loggers,
 		"GET /admin/loggers/{logger}": s.logger,
