@@ -37,6 +37,8 @@ type Verdict struct {
 	Errors    []string // why the target cannot run it
 	Obstacles []string // why it cannot move there, although the target can run it
 	Warnings  []string
+
+	tables []string // that a JDBC source is expected to read on the target
 }
 
 // Check changes nothing on either worker.
@@ -48,7 +50,7 @@ func (m Move) Check(ctx context.Context) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, err
 	}
-	v, err := m.judge(ctx, origin)
+	v, err := m.judge(ctx, origin, target)
 	if conflict := m.conflict(origin, target); conflict != nil {
 		v.Obstacles = append(v.Obstacles, conflict.Error()+".")
 	}
@@ -74,11 +76,14 @@ func (m Move) config(origin *placed) map[string]string {
 	return config
 }
 
-func (m Move) judge(ctx context.Context, origin *placed) (v Verdict, err error) {
+func (m Move) judge(ctx context.Context, origin, target *placed) (v Verdict, err error) {
 	config := m.config(origin)
 	v.Class = origin.class()
 	if v.Errors, v.Warnings, err = m.To.validate(ctx, config); err == nil && len(v.Errors) == 0 {
 		v.Obstacles, err = m.obstacles(ctx, origin, config)
+	}
+	if err == nil && len(v.Errors)+len(v.Obstacles) == 0 {
+		err = m.judgeTables(ctx, origin, target, &v)
 	}
 	if strings.EqualFold(config["consumer.override.auto.offset.reset"], "latest") {
 		v.Warnings = append(v.Warnings, "With auto.offset.reset=latest, a partition without a committed offset skips what arrives during the move.")
@@ -123,10 +128,8 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 		add("It refers to a config provider in %s, and a worker without that provider would use the reference as the value. "+
 			"Give --same-providers if both workers have it, or set other values as KEY=VALUE.", strings.Join(referring, " and "))
 	}
-	if m.startsNow(config) {
-		add("With timestamp.initial=-1, Java stores no offset for a table before its first row, and such a table would skip the rows that " +
-			"Java has not sent. Add timestamp.initial=MILLISECONDS with the time at which the connector last started on Java; " +
-			"a later time can skip rows. Tables with an offset ignore it.")
+	if why := m.lateStart(origin); why != "" {
+		add("%s", why)
 	}
 	if !m.From.since(5) {
 		add("%s has version %s; a connector can be stopped and its offsets read from Kafka 3.5 on.", m.From, m.From.Version)
@@ -144,14 +147,6 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 		add("It cannot continue at its position: %v.", err)
 	}
 	return all, nil
-}
-
-// startsNow reports whether the target would begin some tables of Java's JDBC source at the time of its own start. Millrace's source
-// stores the time at which it began.
-func (m Move) startsNow(config map[string]string) bool {
-	_, changed := m.Changes["timestamp.initial"]
-	return m.From.java() && !changed && shortClass(config["connector.class"]) == "JdbcSource" &&
-		strings.Contains(config["mode"], "timestamp") && strings.TrimSpace(config["timestamp.initial"]) == "-1"
 }
 
 // validate returns what the worker finds wrong with a configuration.

@@ -73,7 +73,7 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 	case there && !target.stopped():
 		return m.movedAlready(target)
 	}
-	v, err := m.judge(ctx, origin)
+	v, err := m.judge(ctx, origin, target)
 	if err != nil {
 		return err
 	}
@@ -88,14 +88,10 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 			return err
 		}
 	}
-	tables, err := m.tablesToKeep(ctx, origin)
-	if err != nil {
-		return err
-	}
 	if err := m.carry(ctx, origin, target); err != nil {
 		return Unfinished{err}
 	}
-	if err := m.keepsTables(ctx, target, tables); err != nil {
+	if err := m.keepsTables(ctx, target, v.tables); err != nil {
 		return err
 	}
 	return m.outcome(target)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,36 +14,124 @@ import (
 // selecting matches the keys with which a JDBC source selects its tables.
 var selecting = regexp.MustCompile(`^(table\.(whitelist|blacklist|include\.list|exclude\.list|types)|(schema|catalog)\.pattern|query)$`)
 
-// tables returns those that the tasks of a JDBC source read, as SCHEMA.TABLE. A stopped connector has none.
-func (p *placed) tables(ctx context.Context) (all []string, err error) {
-	var tasks []struct{ Config map[string]string }
-	if err := p.call(ctx, "GET", "/tasks", nil, &tasks); err != nil {
-		return nil, err
-	}
+const (
+	partitioned  = "PARTITIONED TABLE"
+	tablesDiffer = "Java's source reads the partitions of a table, and Millrace's their parent; see docs/connect/java.md"
+)
+
+type task struct{ Config map[string]string }
+
+// tablesOf returns the tables of a JDBC source's tasks on this worker.
+func (w *Worker) tablesOf(tasks []task) []string {
 	key, separator := "task.tables", "\n"
-	if p.on.java() {
+	if w.java() {
 		key, separator = "tables", ","
 	}
-	for _, task := range tasks {
-		for name := range strings.SplitSeq(strings.ReplaceAll(task.Config[key], `"`, ""), separator) {
-			if parts := strings.Split(name, "."); len(parts) > 1 {
-				all = append(all, strings.Join(parts[len(parts)-2:], "."))
-			}
+	var names []string
+	for _, t := range tasks {
+		names = append(names, strings.Split(t.Config[key], separator)...)
+	}
+	return tableSet(names)
+}
+
+var unquote = strings.NewReplacer(`"`, "", "`", "")
+
+// tableSet returns each table once, as SCHEMA.TABLE, sorted.
+func tableSet(names []string) (all []string) {
+	for _, name := range names {
+		if parts := strings.Split(unquote.Replace(name), "."); len(parts) > 1 {
+			all = append(all, strings.Join(parts[len(parts)-2:], "."))
 		}
 	}
 	slices.Sort(all)
-	return all, nil
+	return slices.Compact(all)
 }
 
-// tablesToKeep returns those of a JDBC source that moves between Java and Millrace, which select tables by different rules.
-func (m Move) tablesToKeep(ctx context.Context, origin *placed) ([]string, error) {
-	if m.From.java() == m.To.java() || shortClass(origin.class()) != "JdbcSource" {
-		return nil, nil
+// tables returns those that the tasks read. A stopped connector has none.
+func (p *placed) tables(ctx context.Context) ([]string, error) {
+	var tasks []task
+	err := p.call(ctx, "GET", "/tasks", nil, &tasks)
+	return p.on.tablesOf(tasks), err
+}
+
+// plannedTables returns those that a Millrace worker would read with a configuration.
+func (w *Worker) plannedTables(ctx context.Context, config map[string]string) ([]string, error) {
+	var tasks []task
+	_, err := w.call(ctx, "PUT", "/connector-plugins/"+url.PathEscape(config["connector.class"])+"/config/plan", config, &tasks)
+	return w.tablesOf(tasks), err
+}
+
+// ownTables is tables, also for a source without tasks. Java's shows only those with an offset then.
+func (p *placed) ownTables(ctx context.Context) ([]string, error) {
+	names, err := p.tables(ctx)
+	if err != nil || len(names) > 0 {
+		return names, err
 	}
-	return origin.tables(ctx)
+	if !p.on.java() {
+		if names, err := p.on.plannedTables(ctx, p.Config); err == nil { // a source must be able to leave a worker where it fails
+			return names, nil
+		}
+	}
+	stored, err := p.offsets(ctx)
+	for _, e := range stored {
+		names = append(names, e.partition().text("table"))
+	}
+	return tableSet(names), err
 }
 
-// keepsTables returns an error if the running target leaves out one of the origin's tables. No worker shows them before it starts tasks.
+// targetTables returns the tables that the target is going to read. Java's worker cannot say, so the origin lists the partitioned
+// tables, which Java's source skips unless table.types names them.
+func (m Move) targetTables(ctx context.Context, origin *placed, before []string) ([]string, error) {
+	config := m.config(origin)
+	if !m.To.java() {
+		return m.To.plannedTables(ctx, config)
+	}
+	if strings.Contains(strings.ToUpper(config["table.types"]), partitioned) {
+		return before, nil
+	}
+	config = maps.Clone(origin.Config)
+	config["table.types"] = partitioned
+	parents, err := m.From.plannedTables(ctx, config)
+	return without(before, parents), err
+}
+
+// judgeTables compares the tables of a JDBC source that moves between Java and Millrace, which select them by different rules.
+func (m Move) judgeTables(ctx context.Context, origin, target *placed, v *Verdict) error {
+	if m.From.java() == m.To.java() || shortClass(origin.class()) != "JdbcSource" || origin.Config["query"]+origin.Config["query.masked"] != "" {
+		return nil
+	}
+	before, err := origin.ownTables(ctx)
+	if err != nil {
+		return err
+	}
+	if v.tables, err = m.targetTables(ctx, origin, before); err != nil {
+		if m.To.java() || missing(err) { // an earlier release lacks the route
+			v.tables, v.Warnings = before, append(v.Warnings, fmt.Sprintf("Its tables are compared only after the start: %v.", err))
+		} else {
+			v.Obstacles = append(v.Obstacles, fmt.Sprintf("Its tables cannot be listed: %v.", err))
+		}
+		return nil
+	}
+	if added := without(v.tables, before); len(added) > 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("On %s it also reads %s.", m.To, strings.Join(added, ", ")))
+	}
+	// An interrupted move has passed this check with the tasks' tables. The offsets may also name tables that were dropped.
+	continues := m.From.java() && origin.stopped() && target.Config != nil
+	switch left := strings.Join(without(before, v.tables), ", "); {
+	case left == "":
+	case m.selectsTables() || continues:
+		v.Warnings = append(v.Warnings, fmt.Sprintf("On %s it no longer reads %s.", m.To, left))
+	default:
+		v.Obstacles = append(v.Obstacles, fmt.Sprintf("It would not read %s on %s. Select its tables with KEY=VALUE. %s.", left, m.To, tablesDiffer))
+	}
+	return nil
+}
+
+func (m Move) selectsTables() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(m.Changes)), selecting.MatchString)
+}
+
+// keepsTables returns an error if the running target leaves out one of the tables that judgeTables has expected.
 func (m Move) keepsTables(ctx context.Context, target *placed, before []string) error {
 	if len(before) == 0 || target.failed() {
 		return nil
@@ -63,13 +152,12 @@ func (m Move) keepsTables(ctx context.Context, target *placed, before []string) 
 	if len(left) == 0 {
 		return nil
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Keys(m.Changes)), selecting.MatchString) {
+	if m.selectsTables() {
 		m.Report(fmt.Sprintf("Warning: it no longer reads %s.", strings.Join(left, ", ")))
 		return nil
 	}
-	return fmt.Errorf("%s has moved to %s, and does not read %s there. Java's source reads the partitions of a table, and Millrace's "+
-		"their parent. The offsets are kept: change its tables there, or move it back. See docs/connect/java.md",
-		m.Name, m.To, strings.Join(left, ", "))
+	return fmt.Errorf("%s has moved to %s, and does not read %s there. The offsets are kept: change its tables there, or move it back. %s",
+		m.Name, m.To, strings.Join(left, ", "), tablesDiffer)
 }
 
 // without returns the names that the sorted others lack.

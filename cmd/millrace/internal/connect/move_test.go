@@ -330,28 +330,84 @@ func TestAJDBCSourceThatStartsNowLeavesJavaOnlyWithATime(t *testing.T) {
 	java.must(t, moveTo(ours, "n")+" --resume timestamp.initial=1700000000000")
 }
 
-func TestAMoveNamesTheTablesThatTheTargetDoesNotRead(t *testing.T) {
-	t.Parallel()
+// jdbcSides returns two workers whose JDBC source finds the table users, and orders with its partition orders_1.
+func jdbcSides(t *testing.T) (java, ours *side) {
 	c := kafkatest.Start(t)
 	reading := func(key, tables string) sdk.Source {
-		class := new(numbers).class("any")
-		class.Class = "com.example.JdbcSourceConnector"
-		class.Plan = func(_ context.Context, c sdk.Config, _ int) ([]sdk.Config, error) {
-			return []sdk.Config{c.With(key, tables)}, nil
-		}
-		class.Open = func(context.Context, sdk.Config, *sdk.SourceContext) (sdk.SourceTask, error) { return idleTask{}, nil }
-		return class
+		return sdk.Source{Class: "io.aiven.connect.jdbc.JdbcSourceConnector", Version: "1",
+			Open: func(context.Context, sdk.Config, *sdk.SourceContext) (sdk.SourceTask, error) { return idleTask{}, nil },
+			Plan: func(_ context.Context, c sdk.Config, _ int) ([]sdk.Config, error) {
+				switch types, _ := c.Lookup("table.types"); types {
+				case "PARTITIONED TABLE":
+					return []sdk.Config{c.With(key, `"public"."orders"`)}, nil
+				case "SECRET":
+					return nil, os.ErrPermission
+				}
+				return []sdk.Config{c.With(key, tables)}, nil
+			}}
 	}
-	java := startSide(t, c, "java", nil, reading("tables", `"shop"."public"."users","shop"."public"."orders_1"`))
-	ours := startSide(t, c, "ours", nil, reading("task.tables", `"public"."users"`+"\n"+`"public"."orders"`))
+	java = startSide(t, c, "java", nil, reading("tables", `"shop"."public"."users","shop"."public"."orders_1"`))
+	ours = startSide(t, c, "ours", nil, reading("task.tables", `"public"."users"`+"\n"+`"public"."orders"`))
 	java.root.Store(strings.Replace(java.get(t, "/"), `"millrace"`, `"0123abc"`, 1))
-	ours.send(t, "POST", "/connectors", `{"name":"n","config":{"connector.class":"com.example.JdbcSourceConnector"}}`)
-	testrun.Await(t, time.Minute, "the task", func() bool { return strings.Contains(ours.get(t, "/connectors/n/tasks"), "orders") })
-	ours.refuses(t, moveTo(java, "n"), "does not read public.orders there")
-	out := java.must(t, moveTo(ours, "n")+" table.whitelist=users,orders")
-	if !strings.Contains(out, "now also reads public.orders.") || !strings.Contains(out, "no longer reads public.orders_1.") {
-		t.Errorf("a move that selects other tables printed %q", out)
+	return java, ours
+}
+
+// createJDBC creates the source n of jdbcSides. more are further members of its JSON.
+func (s *side) createJDBC(t *testing.T, more string) {
+	s.send(t, "POST", "/connectors", `{"name":"n","config":{"connector.class":"io.aiven.connect.jdbc.JdbcSourceConnector"`+more+`}}`)
+	testrun.Await(t, time.Minute, "the task", func() bool { return strings.Contains(s.get(t, "/connectors/n/tasks"), "orders") })
+}
+
+func TestTablesAreComparedBeforeAMove(t *testing.T) {
+	for _, table := range []string{"public.orders_1", "public.orders"} {
+		t.Run(table, func(t *testing.T) {
+			t.Parallel()
+			from, to := jdbcSides(t)
+			if table == "public.orders" {
+				from, to = to, from
+			}
+			from.createJDBC(t, "")
+			want := "would not read " + table + " on"
+			if out := from.must(t, "check --same-converters --to "+to.url); !strings.Contains(out, want) {
+				t.Errorf("check printed %q", out)
+			}
+			from.refuses(t, moveTo(to, "n"), want)
+			from.must(t, "stop n")
+			from.awaitState(t, "n", "STOPPED")
+			testrun.Await(t, time.Minute, "no task", func() bool { return strings.HasPrefix(from.get(t, "/connectors/n/tasks"), "[]") })
+			if from.name == "java" {
+				from.send(t, "PATCH", "/connectors/n/offsets",
+					`{"offsets":[{"partition":{"protocol":"1","table":"shop.`+table+`"},"offset":{"incrementing":5}}]}`)
+				from.refuses(t, moveTo(to, "n")+" --resume table.types=SECRET", "tables cannot be listed")
+			}
+			from.refuses(t, moveTo(to, "n")+" --resume", want)
+			if got := to.get(t, "/connectors"); !strings.HasPrefix(got, "[]") {
+				t.Fatalf("a refused move has created %s", got)
+			}
+			out := from.must(t, moveTo(to, "n")+" --resume table.whitelist=users,orders")
+			if strings.Count(out, "also reads public.orders") != 1 || strings.Count(out, "no longer reads "+table+".") != 1 {
+				t.Errorf("a move that selects other tables printed %q", out)
+			}
+		})
 	}
+}
+
+func TestTablesAreComparedAgainAfterTheStart(t *testing.T) {
+	t.Parallel()
+	java, ours := jdbcSides(t)
+	ours.createJDBC(t, `,"table.types":"TABLE,PARTITIONED TABLE"`)
+	ours.refuses(t, moveTo(java, "n"), "does not read public.orders there")
+}
+
+func TestAivensSourceDoesNotBeginLaterAfterAMove(t *testing.T) {
+	t.Parallel()
+	java, ours := jdbcSides(t)
+	java.createJDBC(t, `,"mode":"timestamp","timestamp.initial.ms":"-1"`)
+	move := moveTo(ours, "n") + " table.whitelist=users timestamp.initial.ms=0"
+	for _, later := range []string{"-1", "1700000000000"} {
+		java.refuses(t, move+" timestamp.initial="+later, "Aiven's source begins a table -1 ms after 1970")
+	}
+	java.must(t, move)
 }
 
 type idleTask struct{}
