@@ -80,3 +80,6 @@ func (s *Server) LeadsQuorum() bool {
 	leader, _ := s.node.quorum.Leader()
 	return leader == s.cfg.NodeID
 }
+
+// MetadataDirectory returns the id that `add-controller` reads from meta.properties.
+func (s *Server) MetadataDirectory() [16]byte { return s.node.dirs.metadata }

@@ -19,17 +19,16 @@ const growthAdvice = "To add controllers, raise kraft.version to 1, start them w
 // that: it stays when the settings change, and many clusters have the default id of an image. The node has not voted or fetched yet.
 func (s *Server) checkMembership(ctx context.Context, n *node) error {
 	stored := n.quorum.Membership()
-	alone := slices.Equal(stored.IDs, []int32{s.cfg.NodeID})
 	has := "the metadata in " + s.cfg.MetadataLogDir + " has this node as its only controller"
 	switch {
-	case alone && !s.cfg.Controller:
+	case stored.Alone && !s.cfg.Controller:
 		return fmt.Errorf("%s, but process.roles lacks that role. Add it; a broker of other controllers needs empty directories", has)
 	case !s.cfg.Controller:
 		return s.checkFormerVoter(ctx, n)
-	case alone && len(s.cfg.Voters) > 1 && (!stored.Dynamic || n.leadersVoters(ctx, s.cfg.voterIDs()) != nil):
+	case stored.Alone && len(s.cfg.Voters) > 1 && (!stored.Dynamic || n.leadersVoters(ctx, s.cfg.voterIDs()) != nil):
 		// A dynamic quorum may have shrunk to this node, so only another leader shows that there are two clusters.
 		return fmt.Errorf("%s, but controller.quorum.voters names others. To keep the data, start it alone as before. %s", has, growthAdvice)
-	case alone && max(len(s.cfg.Voters), len(s.cfg.ControllerServers)) > 1:
+	case stored.Alone && max(len(s.cfg.Voters), len(s.cfg.ControllerServers)) > 1:
 		s.log.Warn(has + ": another controller follows it only from empty directories, and votes after `add-controller`. " +
 			"One that ran alone too stays a cluster of its own")
 	case stored.Dynamic:
@@ -56,6 +55,9 @@ func (s *Server) checkStaticVoters(ctx context.Context, n *node, known []int32) 
 	case outvote(configured, known):
 		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters has %v, and the new ones could elect a second "+
 			"leader. Set the cluster's voters, and give other nodes only the role broker. %s", known, configured, growthAdvice)
+	case len(s.cfg.Voters) == 0 && n.quorum.Alone():
+		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters is not set, so this node would elect itself. "+
+			"Set it again, and keep it until this node has run with kraft.version 1", known)
 	case len(configured) > 0:
 		s.log.Warn("controller.quorum.voters differs from the cluster's voters; controllers with different lists can elect two leaders",
 			"configured", configured, "cluster", known)

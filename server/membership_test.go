@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/server"
@@ -106,4 +107,56 @@ func TestAVoterThatStartsAsABrokerBeforeTheOthersServes(t *testing.T) {
 	broker := f.start(2, asBroker(2)...)
 	f.awaitReason(2, "the broker registers")
 	f.wait(f.start(0), f.start(1), broker)
+}
+
+// The leader's newest snapshot is still the first one, which names node 0 as the only voter.
+func TestTheFirstControllerOfAGrownQuorumGetsANewDisk(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ first, later []string }{
+		"controller": {asVoters(), nil}, "broker": {asVoters(), asBroker(0)}, "once static": {asVoters(0), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFounders(t, "controlled.shutdown.enable", "false")
+			f.wait(f.start(0, c.first...))
+			raiseKRaftVersion(t, f.client())
+			f.wait(f.start(1), f.start(2))
+			f.addController(1)
+			f.addController(2)
+			create(t, f.client(), "before")
+			remove := kmsg.NewPtrRemoveRaftVoterRequest()
+			remove.VoterID, remove.VoterDirectoryID = 0, voterDirectory(t, f.client(), 0)
+			voterChange(t, f.client(), remove)
+			f.stop(0)
+
+			f.disks[0] = server.NewMemoryDisk()
+			f.wait(f.start(0, c.later...))
+			if f.servers[0].LeadsQuorum() {
+				t.Fatal("the node leads a quorum of its own")
+			}
+			if c.later == nil {
+				f.addController(0)
+			}
+			if topics, err := kadm.NewClient(f.client()).ListTopics(t.Context()); err != nil || !topics.Has("before") {
+				t.Errorf("the topics are %v: %v", topics.Names(), err)
+			}
+		})
+	}
+}
+
+func (f *founders) addController(id int) {
+	f.t.Helper()
+	add := kmsg.NewPtrAddRaftVoterRequest()
+	add.VoterID, add.VoterDirectoryID = int32(id), f.servers[id].MetadataDirectory()
+	add.Listeners = []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER", Host: "127.0.0.1", Port: uint16(9093 + 10*id)}}
+	voterChange(f.t, f.client(), add)
+}
+
+func TestAStaticVoterWithBootstrapServersDoesNotElectItself(t *testing.T) {
+	t.Parallel()
+	f, all := newFormatted(t), asVoters(0, 1, 2)
+	f.wait(f.start(0, all...), f.start(1, all...), f.start(2, all...))
+	f.stop(2)
+	f.refuses(2, "would elect itself")
+	f.wait(f.start(2, all...))
 }

@@ -75,16 +75,20 @@ type Membership struct {
 	IDs []int32
 	// Dynamic says that the log stores the voters, so the configuration does not count.
 	Dynamic bool
+	// Alone says that this node is the only one of them.
+	Alone bool
 }
 
 // Membership must be called before Start.
 func (n *Node) Membership() Membership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.step.dynamic() {
-		return Membership{IDs: slices.Clone(n.step.voters), Dynamic: true}
+	me := []int32{n.o.NodeID}
+	if s := n.step; s.dynamic() {
+		alone := slices.Equal(s.voters, me) && !s.formerDisk(&s.latest().voters.Voters[0], true)
+		return Membership{IDs: slices.Clone(s.voters), Dynamic: true, Alone: alone}
 	}
-	return Membership{IDs: n.electors}
+	return Membership{IDs: n.electors, Alone: slices.Equal(n.electors, me)}
 }
 
 // DescribeAt asks another controller for the state of its quorum.

@@ -180,7 +180,7 @@ func (n *Node) open(found Found) (err error) {
 	crand.Read(seed[:])
 	dice := rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:])))
 	n.step, err = NewStep(StepOptions{NodeID: n.o.NodeID, DirectoryID: n.o.DirectoryID, Static: n.static(), Observer: n.o.Observer,
-		Rand: dice, Log: n.log}, found)
+		Joined: joined(n.store.fs, n.store.dir), Rand: dice, Log: n.log}, found)
 	if err != nil {
 		return err
 	}

@@ -51,6 +51,8 @@ type StepOptions struct {
 	Broken Broken
 	// Observer says that the node is no controller, and does not vote even if the log names it.
 	Observer bool
+	// Joined says that the node got its metadata from others.
+	Joined bool
 }
 
 // Broken are rules that are broken on purpose, for the simulator to find it.

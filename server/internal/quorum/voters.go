@@ -109,11 +109,17 @@ const (
 	nobody   uint64 = 1 << 62 // the only voter where none is known
 )
 
-// peerID is the Raft id of a voter. A voter with this node's id and another directory is not this node: the disk was replaced, and the
-// votes and entries on it are lost. The only voter of a quorum is always this node. An observer leaves its former vote unused.
+// formerDisk reports whether a voter has this node's id and another directory: the disk was replaced, and the votes and entries on it
+// are lost. The only voter of a quorum is this node in any directory, unless the node has joined: its first snapshot may be older than
+// the other voters.
+func (s *Step) formerDisk(v *wire.VotersRecordVoters, alone bool) bool {
+	other := !v.VoterDirectoryID.IsZero() && !s.o.DirectoryID.IsZero() && v.VoterDirectoryID != s.o.DirectoryID
+	return v.VoterID == s.o.NodeID && other && (!alone || s.o.Joined)
+}
+
+// peerID is the Raft id of a voter. A node does not use the vote of its former disk, and an observer uses none.
 func (s *Step) peerID(v *wire.VotersRecordVoters, alone bool) uint64 {
-	otherDisk := !v.VoterDirectoryID.IsZero() && !s.o.DirectoryID.IsZero() && v.VoterDirectoryID != s.o.DirectoryID
-	if v.VoterID == s.o.NodeID && (s.o.Observer || !alone && otherDisk) {
+	if s.formerDisk(v, alone) || v.VoterID == s.o.NodeID && s.o.Observer {
 		return raftID(v.VoterID) | replaced
 	}
 	return raftID(v.VoterID)
