@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // startTimeout bounds a request for the start of partitions. A partition without a leader must not hold back the others.
@@ -39,22 +40,29 @@ func (r *sink) begin(ctx context.Context, at live.Offsets, setting kgo.Offset) e
 		starts[tp.Topic][tp.Partition] = start
 		at[tp.Topic][tp.Partition] = kgo.NewOffset().At(start.Offset).WithEpoch(start.Epoch)
 	}
-	first := kadm.TopicsSet{}
+	first := map[kafka.TopicPartition]live.Known{}
 	for _, tp := range open {
 		if later[tp].unread || at[tp.Topic][tp.Partition] != setting { // the reader has seen the topic replaced
 			place(tp, kgo.EpochOffset{Epoch: -1})
 		} else {
-			first.Add(tp.Topic, tp.Partition)
+			first[kafka.TopicPartition(tp)] = live.Known{At: live.NoOffset}
 		}
 	}
-	err = errors.Join(err, r.resolve(ctx, first, setting, place))
+	var missing error
+	for tp, to := range live.Place(ctx, r.reader.Client(), setting, first) {
+		if to.Err != nil {
+			missing = fmt.Errorf("the offsets of %s: %w", connect.TopicPartition(tp), to.Err)
+			continue
+		}
+		place(connect.TopicPartition(tp), to.At)
+	}
 	limited, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	failed := commitOffsets(limited, r.reader.Client(), starts)
 	if failed == nil {
 		failed = r.Starts.begun(limited, later)
 	}
-	if err = errors.Join(err, failed); err != nil && ctx.Err() == nil {
+	if err = errors.Join(err, missing, failed); err != nil && ctx.Err() == nil {
 		const what = "the start of some partitions was not stored; auto.offset.reset may act again until a record of them is committed"
 		r.Events.Add(what, "error", err)
 		r.Log.Warn(what, "err", err)
@@ -72,36 +80,6 @@ func (r *sink) unplaced(at live.Offsets, setting kgo.Offset) (open []connect.Top
 		}
 	}
 	return open
-}
-
-// resolve looks up the offset that auto.offset.reset selects in each partition, and calls place. It returns an error if a lookup fails.
-func (r *sink) resolve(ctx context.Context, open kadm.TopicsSet, setting kgo.Offset,
-	place func(connect.TopicPartition, kgo.EpochOffset)) (missing error) {
-	if len(open) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	admin := kadm.NewClient(r.reader.Client())
-	ends, err := live.Ends(ctx, r.reader.Client(), open.Topics()...)
-	byTime := ends
-	if setting != kgo.NewOffset().AtEnd() { // after the ends, so that a record between the two requests is read
-		byTime, err = admin.ListOffsetsAfterMilli(ctx, max(setting.EpochOffset().Offset, 0), open.Topics()...)
-	}
-	open.Each(func(topic string, n int32) {
-		tp := connect.TopicPartition{Topic: topic, Partition: n}
-		start, hasEnd := ends.Lookup(topic, n)
-		other, hasOther := byTime.Lookup(topic, n)
-		if !hasEnd || !hasOther || start.Err != nil || other.Err != nil || min(start.Offset, other.Offset) < 0 {
-			missing = errors.Join(fmt.Errorf("the brokers list no offset for %s", tp), err, start.Err)
-			return
-		}
-		if other.Offset < start.Offset {
-			start = other
-		}
-		place(tp, kgo.EpochOffset{Epoch: start.LeaderEpoch, Offset: start.Offset})
-	})
-	return missing
 }
 
 // Starts remembers what each topic was like when a group first began in it. The group's offsets cannot say that: they go with a

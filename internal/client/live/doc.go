@@ -12,5 +12,6 @@
 //	a login is refused             tries again                               tries again
 //
 // Both know a topic by its id, and report each event once to their owner as a [Notice]. With auto.offset.reset=latest, the reader
-// looks up where a member begins, and commits that position if its owner commits (latest.go).
+// looks up where a member begins, and commits that position if its owner commits (latest.go). [Place] has the rules of
+// auto.offset.reset, for the reader and for owners that keep their positions themselves.
 package live

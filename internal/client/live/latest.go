@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // Ends lists where a consumer with auto.offset.reset=latest begins in topics.
@@ -37,9 +38,7 @@ func (r *Reader) placeLatest(ctx context.Context, from Offsets) (skipped []*kgo.
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	topics, _ := Describe(ctx, r.Client(), names...)
-	ends, _ := Ends(ctx, r.Client(), names...)
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	for _, name := range names {
 		in := r.inlet(name)
 		if id := topics[name].ID; id != (kadm.TopicID{}) {
@@ -47,20 +46,18 @@ func (r *Reader) placeLatest(ctx context.Context, from Offsets) (skipped []*kgo.
 			in.placed = id
 		}
 		for p, at := range from[name] {
-			left, known := in.left[p]
-			switch listed, found := ends.Lookup(name, p); {
+			switch left, known := in.left[p]; {
 			case at != end:
 			case in.renewed:
 				from[name][p] = kgo.NewOffset().AtStart()
 			case known:
 				from[name][p] = kgo.NewOffset().At(left)
-			case found && listed.Err == nil && listed.Offset >= 0:
-				from[name][p] = kgo.NewOffset().At(listed.Offset)
-				skipped = append(skipped, &kgo.Record{Topic: name, Partition: p, Offset: listed.Offset - 1, LeaderEpoch: -1})
 			}
 			delete(in.left, p)
 		}
 	}
+	r.mu.Unlock()
+	skipped, _ = pin(ctx, r.Client(), from, func(at kgo.Offset) bool { return at == end })
 	return skipped
 }
 
@@ -74,25 +71,26 @@ func Pin(ctx context.Context, consumer *kgo.Client, from Offsets) (before []*kgo
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	starts, _ := kadm.NewClient(consumer).ListStartOffsets(ctx, slices.Collect(maps.Keys(from))...)
+	return pin(ctx, consumer, from, func(at kgo.Offset) bool { return at != kgo.NewOffset().AtEnd() })
+}
+
+// pin applies Place with auto.offset.reset=latest to some of the offsets. Its results are those of Pin.
+func pin(ctx context.Context, consumer *kgo.Client, from Offsets, wanted func(kgo.Offset) bool) (before []*kgo.Record, deleted []Notice) {
+	known := map[kafka.TopicPartition]Known{}
 	for name, partitions := range from {
-		ends := sync.OnceValue(func() kadm.ListedOffsets { listed, _ := Ends(ctx, consumer, name); return listed })
-		pin := func(to kadm.ListedOffset) {
-			partitions[to.Partition] = kgo.NewOffset().At(to.Offset)
-			before = append(before, &kgo.Record{Topic: name, Partition: to.Partition, Offset: to.Offset - 1, LeaderEpoch: -1})
-		}
 		for p, at := range partitions {
-			next := at.EpochOffset().Offset
-			switch start, found := starts.Lookup(name, p); {
-			case !found || start.Err != nil || start.Offset < 0:
-			case at == kgo.NewOffset().AtStart():
-				pin(start)
-			case next >= 0 && next < start.Offset:
-				if end, found := ends().Lookup(name, p); found && end.Err == nil && end.Offset >= start.Offset {
-					pin(end)
-					deleted = append(deleted, Notice{Kind: Skipped, Topic: name, Partition: p, From: next, To: start.Offset})
-				}
+			if wanted(at) {
+				known[kafka.TopicPartition{Topic: name, Partition: p}] = Known{At: at.EpochOffset(), New: at == kgo.NewOffset().AtStart()}
 			}
+		}
+	}
+	for tp, to := range Place(ctx, consumer, kgo.NewOffset().AtEnd(), known) {
+		if to.Err == nil && to.At != known[tp].At {
+			from[tp.Topic][tp.Partition] = kgo.NewOffset().At(to.At.Offset)
+			before = append(before, &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Offset: to.At.Offset - 1, LeaderEpoch: -1})
+		}
+		if to.Deleted != nil {
+			deleted = append(deleted, *to.Deleted)
 		}
 	}
 	return before, deleted

@@ -165,3 +165,21 @@ func TestAMemberThatBeganAtTheEndMissesNothingWhenItJoinsAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestALeaderWithoutPartitionsAssignsAnAddedOne(t *testing.T) {
+	run(t, func(b bench) {
+		b.CreateTopic("t", 1)
+		member := func(name string) *live.Reader { // the first name gets the first partition
+			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.ClientID(name),
+				kgo.Balancers(kgo.RangeBalancer()))
+		}
+		leader := member("z")
+		time.Sleep(time.Second) // within the group's initial delay
+		member("a")
+		b.expect(leader, nil)
+		_, err := b.admin.CreatePartitions(b.Context(), 1, "t")
+		b.must(err)
+		b.must(b.writer(live.WriterConfig{}).ProduceSync(b.Context(), &kgo.Record{Topic: "t", Partition: 1, Value: []byte("1")}).FirstErr())
+		b.expect(leader, []int{1}, "topic t has grown from 1 to 2 partitions")
+	})
+}

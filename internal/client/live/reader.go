@@ -42,6 +42,8 @@ type ReaderConfig struct {
 	Share bool
 	// Stay keeps the reader from going on with a topic that has replaced another, for an owner whose state is the old topic's contents.
 	Stay bool
+	// Passive keeps a member from fetching, for an owner that reads the member's partitions with another reader.
+	Passive bool
 }
 
 // Polled is the result of a poll. Its owner handles the notices, then the records, then the errors: the client has moved past the
@@ -88,6 +90,7 @@ type inlet struct {
 	placed     kadm.TopicID    // in which partitions began at the end
 	assigned   []int32         // by Assign
 	whole      bool            // Follow: partitions that are added are assigned, too
+	grown      bool            // the watch found more partitions when it last looked
 	unknown    bool            // brokers do not know the id
 	successor  *Topic          // has the name now
 	told       bool            // the owner knows of the successor, so the next poll begins it
@@ -259,6 +262,9 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 		}
 	}
 	r.mu.Unlock()
+	if r.config.Passive {
+		return nil, nil
+	}
 	if r.config.Adjust != nil {
 		if from, err = r.config.Adjust(ctx, from); err != nil {
 			return nil, err

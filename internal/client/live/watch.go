@@ -28,7 +28,11 @@ func (r *Reader) watch(ctx context.Context) {
 		case <-tick.C:
 		case <-r.nudge:
 		}
+		subscribed := r.subscribed()
 		r.mu.Lock()
+		for _, name := range subscribed {
+			r.inlet(name)
+		}
 		ids, names := map[string]kadm.TopicID{}, []string(nil)
 		for name, in := range r.inlets {
 			if name != "" {
@@ -50,15 +54,24 @@ func (r *Reader) watch(ctx context.Context) {
 	}
 }
 
+// subscribed returns the topics of a member. Only the leader of a group assigns added partitions, and it may have none of their topic.
+func (r *Reader) subscribed() []string {
+	if !r.member {
+		return nil
+	}
+	return r.Client().GetConsumeTopics()
+}
+
 // compare notes what has become of a topic. One broker may have old metadata, so a topic counts as replaced only when its leaders have
-// refused the old id, too, or the group's coordinator has. The mutex is held.
+// refused the old id, too, or the group's coordinator has. A passive member asks no leader, and risks only a rebalance.
+// The mutex is held.
 func (r *Reader) compare(name string, in *inlet, now Topic) {
-	if r.config.Share && in.id == (kadm.TopicID{}) {
+	if (r.config.Share || r.config.Passive) && in.id == (kadm.TopicID{}) {
 		in.id = now.ID
 	}
 	stale := len(in.refused) > 0 && !slices.Contains(in.refused, now.ID) && in.id != now.ID
 	switch same := in.id == now.ID || in.id == (kadm.TopicID{}); {
-	case !same && in.unknown, stale:
+	case !same && (in.unknown || r.config.Passive), stale:
 		in.successor = &now
 		r.notices = append(r.notices, Notice{Kind: Replaced, Topic: name})
 	case in.dropped && r.config.Stay:
@@ -70,8 +83,11 @@ func (r *Reader) compare(name string, in *inlet, now Topic) {
 		if in.partitions > 0 {
 			r.notices = append(r.notices, Notice{Kind: Grown, Topic: name, From: int64(in.partitions), To: int64(now.Partitions)})
 		}
-		in.partitions = now.Partitions
+		in.partitions, in.grown = now.Partitions, true
 		r.Client().ForceMetadataRefresh() // the leader of a group then assigns the partitions that it did not know
+	case in.grown: // a broker with old metadata may have answered the first refresh
+		in.grown = false
+		r.Client().ForceMetadataRefresh()
 	}
 }
 
