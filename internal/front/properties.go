@@ -3,7 +3,6 @@ package front
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -110,8 +109,8 @@ func Unbind(all []*Address) {
 }
 
 // ReadLogin reads the authentication.* keys of Confluent's servers; nil: they ask for no login. A change of the file of users
-// acts without a restart.
-func ReadLogin(p map[string]string) (*Login, error) {
+// acts without a restart. The JAAS file is that of the first variable that names one: the server's own, then SCHEMA_REGISTRY_OPTS.
+func ReadLogin(p map[string]string, variables ...string) (*Login, error) {
 	switch method := strings.ToUpper(strings.TrimSpace(p["authentication.method"])); method {
 	case "", "NONE":
 		return nil, nil
@@ -124,17 +123,17 @@ func ReadLogin(p map[string]string) (*Login, error) {
 		l.Roles = nil
 	}
 	file := strings.TrimSpace(p[AuthenticationFile])
-	if file == "" {
-		const variable = "SCHEMA_REGISTRY_OPTS"
-		var err error
-		if file, err = FileOfJAAS(variable, l.Realm); err != nil {
+	variables = append(variables, "SCHEMA_REGISTRY_OPTS")
+	var err error
+	for n := 0; file == "" && n < len(variables); n++ {
+		if file, err = FileOfJAAS(variables[n], l.Realm); err != nil {
 			return nil, fmt.Errorf("authentication.realm: %w", err)
 		}
-		if file == "" {
-			return nil, errors.New("authentication.method=BASIC needs " + AuthenticationFile + ", a file with a line USER: PASSWORD,ROLE for each user, or " + variable + " with " + JAASOption + "FILE")
-		}
 	}
-	var err error
+	if file == "" {
+		return nil, fmt.Errorf("authentication.method=BASIC needs %s, a file with a line USER: PASSWORD,ROLE for each user, or %s with %sFILE",
+			AuthenticationFile, variables[0], JAASOption)
+	}
 	if l.file, err = openUsers(file); err != nil {
 		return nil, fmt.Errorf("the users of authentication.method=BASIC: %w", err)
 	}

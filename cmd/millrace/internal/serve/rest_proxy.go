@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,12 +59,31 @@ type restProxyFile struct {
 	inert     []string
 }
 
+// restProxyOptions is the variable in which Confluent's proxy takes options of the JVM.
+const restProxyOptions = "KAFKAREST_OPTS"
+
+// takeRESTProxyOptions passes those options to the clients, which read KAFKA_OPTS; that variable keeps precedence. It returns the names
+// of the options that are neither the JAAS file nor Kerberos' file.
+func takeRESTProxyOptions() (inert []string) {
+	options := os.Getenv(restProxyOptions)
+	if options != "" {
+		os.Setenv("KAFKA_OPTS", options+" "+os.Getenv("KAFKA_OPTS"))
+	}
+	for word := range strings.FieldsSeq(options) {
+		name, _, _ := strings.Cut(strings.Trim(word, `"'`), "=") // a value may be a password
+		if strings.HasPrefix(name, "-") && name+"=" != front.JAASOption && name != "-Djava.security.krb5.conf" {
+			inert = append(inert, restProxyOptions+":"+name)
+		}
+	}
+	return inert
+}
+
 func loadRESTProxyFile(file string) (*restProxyFile, error) {
 	p, err := dial.LoadUnder(file, nil)
 	if err != nil {
 		return nil, err
 	}
-	f := &restProxyFile{}
+	f := &restProxyFile{inert: takeRESTProxyOptions()}
 	if err := f.read(p); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -105,7 +125,7 @@ func (f *restProxyFile) read(p dial.Properties) error {
 		return err
 	}
 	var err error
-	if f.login, err = front.ReadLogin(p); err != nil {
+	if f.login, err = front.ReadLogin(p, restProxyOptions); err != nil {
 		return err
 	}
 	f.ID = p["id"]

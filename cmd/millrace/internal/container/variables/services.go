@@ -83,6 +83,9 @@ func (t *translation) readService() error {
 	if t.Service != Connect && strings.EqualFold(t.get("authentication.method"), "BASIC") && t.get("authentication.file") == "" {
 		t.takeJAASOption("SCHEMA_REGISTRY_OPTS")
 	}
+	if t.Service == RESTProxy {
+		t.takeJAASOption("KAFKAREST_OPTS")
+	}
 	for _, prefix := range []string{"", "schema.registry.", "kafka.rest."} {
 		if key := prefix + "resource.extension.class"; strings.Contains(strings.ToLower(t.get(key)), "security") {
 			return fmt.Errorf("%s names a security plug-in in Java, which this %s cannot run: keep the service's old image", t.Name(key), t.Service)

@@ -157,6 +157,8 @@ var translated = []struct {
 
 	{name: "a registry", env: "SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1 KAFKA_BROKERS=k:1",
 		want: "kafkastore.bootstrap.servers=k:1 !node.id", says: "ignored: [KAFKA_BROKERS] level: info service: schema registry"},
+	{name: "a proxy's JAAS file", says: "ignored: []",
+		env: "KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKAREST_OPTS=-Djava.security.auth.login.config=/j"},
 	{name: "a registry's JAAS file", says: "ignored: [KAFKAREST_OPTS]", env: `SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=k:1
 		SCHEMA_REGISTRY_AUTHENTICATION_METHOD=BASIC SCHEMA_REGISTRY_OPTS=-Djava.security.auth.login.config=/j KAFKAREST_OPTS=x`},
 	{name: "a proxy", env: "KAFKA_REST_BOOTSTRAP_SERVERS=k:1 KAFKA_REST_LOG4J_ROOT_LOGLEVEL=error",
