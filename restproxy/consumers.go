@@ -209,7 +209,11 @@ func subscribe(c *call, i *instance) (any, error) {
 func subscription(_ *call, i *instance) (any, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return map[string][]string{"topics": append([]string{}, i.topics...)}, nil
+	topics := []string{}
+	if i.joined != nil {
+		topics = append(topics, i.joined.topics...)
+	}
+	return map[string][]string{"topics": topics}, nil
 }
 
 func unsubscribe(_ *call, i *instance) (any, error) {
@@ -274,7 +278,7 @@ func commitOffsets(c *call, i *instance) (any, error) {
 	i.work.Lock()
 	defer i.work.Unlock()
 	if c.body == nil {
-		return []any{}, i.commitRead(c.ctx)
+		return []any{}, i.commitPositions(c.ctx)
 	}
 	var request struct {
 		Offsets []offsetV2 `json:"offsets"`
@@ -282,20 +286,18 @@ func commitOffsets(c *call, i *instance) (any, error) {
 	if err := c.decode(&request); err != nil {
 		return nil, err
 	}
-	offsets, metadata := make(map[string]map[int32]kgo.EpochOffset), make(map[spot]string)
+	offsets := make(map[spot]commit)
 	for _, o := range request.Offsets {
 		if o.Offset < 0 || o.Partition < 0 || o.Topic == "" {
 			return nil, errUnprocessable.with("offsets: each has a topic, and a partition and an offset from 0 on")
 		}
-		if offsets[o.Topic] == nil {
-			offsets[o.Topic] = make(map[int32]kgo.EpochOffset)
-		}
-		offsets[o.Topic][o.Partition] = kgo.EpochOffset{Epoch: -1, Offset: o.Offset + 1} // clients name the last record that they have read
+		next := commit{at: kgo.EpochOffset{Epoch: -1, Offset: o.Offset + 1}} // clients name the last record that they have read
 		if o.Metadata != nil {
-			metadata[o.spot] = *o.Metadata
+			next.metadata = *o.Metadata
 		}
+		offsets[o.spot] = next
 	}
-	return []any{}, i.commit(c.ctx, offsets, metadata)
+	return []any{}, i.commitNamed(c.ctx, offsets)
 }
 
 func committedOffsets(c *call, i *instance) (any, error) {
@@ -345,7 +347,7 @@ func seek(c *call, i *instance) (any, error) {
 			return nil, err
 		}
 	}
-	return nothing{}, i.seek(to)
+	return nothing{}, i.seek(c.ctx, to)
 }
 
 func seekToBeginning(c *call, i *instance) (any, error) {
@@ -373,7 +375,7 @@ func seekTo(c *call, i *instance, place offsets.Kind) (any, error) {
 	if err := i.find(c.ctx, to, offsets.Position{Kind: place}, request.Partitions...); err != nil {
 		return nil, err
 	}
-	return nothing{}, i.seek(to)
+	return nothing{}, i.seek(c.ctx, to)
 }
 
 // find adds the offsets of a position to a map.

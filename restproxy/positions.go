@@ -1,184 +1,335 @@
 package restproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// seekTime is how long records may take after a member's seek before the instance checks it, and how long the check may take.
-const seekTime = time.Second
+// placeInterval is the least time between two attempts of a request to place partitions.
+const placeInterval = 200 * time.Millisecond
 
-// placed notes the ends at which a member begins, and applies the seeks that came while its client asked for the group's offsets.
-func (i *instance) placed(from live.Offsets, ends []*kgo.Record) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for _, last := range ends {
-		i.began[spot{last.Topic, last.Partition}] = last.Offset + 1
+// verifyInterval is the least time between two checks of the ids of idle topics.
+const verifyInterval = 5 * time.Second
+
+// position is where an instance is in a partition. There is no second copy: the reader gets offsets from it and may not reset them,
+// and commits are made of it.
+//
+//	gain, seek, an error of a fetch      place           steer
+//	-------------------------------> open -----> placed -------> fetched; hand advances At
+type position struct {
+	live.Known
+	id      kadm.TopicID // of the topic in which At is an offset; zero: not known
+	readIn  kadm.TopicID // of the last record that was handed out; the offsets that the client names belong to that topic
+	owned   bool         // false during a rebalance, which may return the partition
+	gained  bool         // the group's offset has not been looked up since
+	open    bool         // place has to decide or confirm At
+	proven  bool         // since steer, the reader has returned records of the topic with that id
+	failure error        // why it is still open
+
+	stored  int64             // the group's offset, as the instance last read or wrote it; -1: none
+	due     kgo.EpochOffset   // for the next automatic commit, or live.NoOffset
+	stopped *client.Oversized // the next batch, if the reader does not unpack it
+}
+
+// differ reports whether two ids are known, and belong to two topics.
+func differ(a, b kadm.TopicID) bool { return a != b && a != kadm.TopicID{} && b != kadm.TopicID{} }
+
+// gain adds partitions, and forgets the lost ones that are not among them. The caller holds i.mu.
+func (i *instance) gain(partitions []spot) {
+	for _, s := range partitions {
+		if i.positions[s] == nil {
+			i.positions[s] = &position{Known: live.Known{At: live.NoOffset}, stored: -1, due: live.NoOffset}
+		}
+		if p := i.positions[s]; !p.owned {
+			p.owned, p.gained, p.open, p.failure = true, true, true, nil
+		}
 	}
-	for s := range i.sought {
-		if _, given := from[s.Topic][s.Partition]; given {
-			from[s.Topic][s.Partition] = kgo.NewOffset().At(i.next[s].Offset)
+	maps.DeleteFunc(i.positions, func(_ spot, p *position) bool { return !p.owned })
+	i.interrupt()
+}
+
+// lose stops reading and committing partitions. The caller holds i.mu.
+func (i *instance) lose(partitions []spot) {
+	for _, s := range partitions {
+		if p := i.positions[s]; p != nil {
+			p.owned, p.due = false, live.NoOffset
+			i.refetch(s.Topic)
 		}
 	}
 }
 
-// seekAgain repeats a member's seek once if the first records after it begin elsewhere: kgo passes over a seek while it looks up or
-// checks a partition's first offset. The caller holds i.work.
-func (i *instance) seekAgain(fetched kgo.Fetches) {
-	missed := make(map[string]map[int32]kgo.EpochOffset)
-	i.mu.Lock()
-	fetched.EachPartition(func(p kgo.FetchTopicPartition) {
-		s := spot{p.Topic, p.Partition}
-		outside := i.next[s].Offset < p.LogStartOffset || i.next[s].Offset > p.HighWatermark
-		if len(p.Records) > 0 && outside && i.reset == kgo.NewOffset().AtEnd() { // a second reset would skip these records
-			delete(i.sought, s)
-		}
-	})
-	for _, r := range slices.Clone(i.pending) {
-		s := spot{r.Topic, r.Partition}
-		if at := i.next[s]; i.sought[s] && r.Offset != at.Offset {
-			if missed[s.Topic] == nil {
-				missed[s.Topic] = make(map[int32]kgo.EpochOffset)
-			}
-			i.forget(s)
-			i.next[s], missed[s.Topic][s.Partition] = at, at
-		}
-		delete(i.sought, s)
-	}
-	i.mu.Unlock()
-	if len(missed) > 0 {
-		i.reader.SetOffsets(missed)
+// refetch drops what was fetched of a topic, and has steer begin it again at its positions. The caller holds i.mu.
+func (i *instance) refetch(topic string) {
+	if !i.moved[topic] {
+		i.moved[topic] = true
+		i.pending = slices.DeleteFunc(i.pending, func(r *kgo.Record) bool { return r.Topic == topic })
+		i.interrupt()
 	}
 }
 
-// checkSeeks repeats a member's seeks once if no records have followed them, although their partitions have some. The caller holds i.work.
-func (i *instance) checkSeeks(ctx context.Context) {
-	if i.checkAt.IsZero() || time.Now().Before(i.checkAt) {
-		return
-	}
-	var waiting []kafka.TopicPartition
+// seek has partitions go on elsewhere. The caller holds i.work.
+func (i *instance) seek(ctx context.Context, to map[spot]int64) error {
 	i.mu.Lock()
-	for s := range i.sought {
-		waiting = append(waiting, kafka.TopicPartition(s))
+	for s := range to {
+		if p := i.positions[s]; p == nil || !p.owned {
+			i.mu.Unlock()
+			return illegalState("No current assignment for partition %s-%d", s.Topic, s.Partition)
+		}
+	}
+	for s, at := range to {
+		i.positions[s] = &position{Known: live.Known{At: kgo.EpochOffset{Epoch: -1, Offset: at}}, owned: true, open: true,
+			stored: i.positions[s].stored, due: live.NoOffset}
+		i.refetch(s.Topic)
 	}
 	i.mu.Unlock()
-	if i.checkAt = (time.Time{}); len(waiting) == 0 {
-		return
+	i.place(ctx) // the next request for records tries again
+	return nil
+}
+
+// place decides the open positions. It returns an error if it could not ask the cluster.
+func (i *instance) place(ctx context.Context) error {
+	open := i.snapshot(func(p *position) bool { return p.open })
+	if len(open) == 0 {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, seekTime)
-	defer cancel()
-	spans, err := offsets.Leaders{Client: i.proxy.client}.Spans(ctx, waiting)
+	decided := maps.Clone(open)
+	err := i.decide(ctx, decided)
+	began := false
+	i.mu.Lock()
+	for s, next := range decided {
+		switch p := i.positions[s]; {
+		case p == nil || *p != open[s]: // a seek, a commit or a rebalance came between
+		case err != nil || next.failure != nil:
+			p.failure = cmp.Or(err, next.failure)
+		default:
+			*p, began = next, began || next.due != live.NoOffset
+			i.refetch(s.Topic)
+		}
+	}
+	i.mu.Unlock()
+	if began {
+		i.commitDue(ctx)
+	}
+	return err
+}
+
+// decide closes copies of open positions, or sets their failures.
+func (i *instance) decide(ctx context.Context, open map[spot]position) error {
+	// The ids come first. If a topic is replaced meanwhile, its offsets then have the old id, and the first fetch opens them again.
+	topics, err := live.Describe(ctx, i.proxy.client, topicsOf(open)...)
+	var committed kadm.OffsetResponses
+	if err == nil && slices.ContainsFunc(slices.Collect(maps.Values(open)), func(p position) bool { return p.gained }) {
+		committed, err = i.proxy.committed(kadm.RequireStable(ctx), i.group)
+	}
 	if err != nil {
-		i.checkAt = time.Now().Add(5 * seekTime)
-		return
+		return err
 	}
-	for _, epoch := range []int32{-2, -1} { // both mean none; kgo ignores a seek that equals the last one
-		missed := make(map[string]map[int32]kgo.EpochOffset)
-		i.mu.Lock()
-		for tp, span := range spans {
-			at := i.next[spot(tp)].Offset
-			if i.sought[spot(tp)] && at < span.End && (at >= span.Start || i.reset != kgo.NewOffset().AtEnd()) {
-				if missed[tp.Topic] == nil {
-					missed[tp.Topic] = make(map[int32]kgo.EpochOffset)
-				}
-				missed[tp.Topic][tp.Partition] = kgo.EpochOffset{Epoch: epoch, Offset: at}
+	known := make(map[kafka.TopicPartition]live.Known)
+	for s, p := range open {
+		now := topics[s.Topic]
+		if now.Err == nil && s.Partition >= now.Partitions {
+			now.Err = kerr.UnknownTopicOrPartition
+		}
+		if differ(p.id, now.ID) && now.Err == nil {
+			i.warn(live.Notice{Kind: live.Replaced, Topic: s.Topic})
+		}
+		offset, found := committed.Lookup(s.Topic, s.Partition)
+		if !found {
+			offset.At = -1
+		}
+		p.learn(now.ID, offset.Offset, i.isNew(s, now))
+		if p.failure = cmp.Or(now.Err, offset.Err); p.failure == nil {
+			known[kafka.TopicPartition(s)] = p.Known
+		}
+		open[s] = p
+	}
+	for tp, to := range live.Place(ctx, i.reader.Client(), i.reset, known) {
+		p := open[spot(tp)]
+		if to.Deleted != nil {
+			i.warn(*to.Deleted)
+		}
+		if to.At != p.At {
+			if p.Reached, p.due = true, live.NoOffset; i.auto && i.reset == kgo.NewOffset().AtEnd() {
+				p.due = to.At // or the next owner would skip to a later end
 			}
 		}
-		i.mu.Unlock()
-		i.reader.SetOffsets(missed)
+		p.At, p.Refused, p.open, p.failure = to.At, false, false, to.Err
+		open[spot(tp)] = p
 	}
+	return nil
 }
 
-// positions returns the next offset of each assigned partition, and the replaced or deleted topics. The caller holds i.work.
-func (i *instance) positions(ctx context.Context) (kept map[string]map[int32]kgo.EpochOffset, replaced []string) {
-	var topics []string
-	for _, s := range i.partitions() {
-		topics = append(topics, s.Topic)
+// learn takes the topic's id and the group's offset. That offset counts in a gained partition if another consumer has committed it.
+func (p *position) learn(id kadm.TopicID, committed kadm.Offset, isNew bool) {
+	if p.New = isNew; differ(p.id, id) {
+		p.Known, p.stored, p.due = live.Known{At: live.NoOffset, New: true}, -1, live.NoOffset
 	}
-	if topics = slices.Compact(topics); len(topics) > 0 {
-		now, _ := live.Describe(ctx, i.reader.Client(), topics...)
-		replaced, _ = i.reader.Outdated(ctx, topics...)
-		for name, topic := range now {
-			if errors.Is(topic.Err, kerr.UnknownTopicOrPartition) {
-				replaced = append(replaced, name)
-			}
-		}
+	if p.gained && committed.At >= 0 && (committed.At != p.stored || p.At == live.NoOffset) {
+		p.Known, p.stored = live.Known{At: kgo.EpochOffset{Epoch: committed.LeaderEpoch, Offset: committed.At}}, committed.At
 	}
-	return i.read(), replaced
+	p.id, p.gained = id, false
 }
 
-// placeLatest gives a position to the assigned partitions that would begin at the end, and returns those positions. A partition of
-// the last assignment keeps its own. Without an answer, kgo finds the end.
-func placeLatest(ctx context.Context, c *kgo.Client, from live.Offsets, kept map[string]map[int32]kgo.EpochOffset) map[spot]int64 {
-	began := make(map[spot]int64)
-	for topic, partitions := range from {
-		if !slices.Contains(slices.Collect(maps.Values(partitions)), kgo.NewOffset().AtEnd()) {
-			continue
-		}
-		limited, cancel := context.WithTimeout(ctx, closeTimeout)
-		ends, _ := live.Ends(limited, c, topic)
-		cancel()
-		for n, at := range partitions {
-			end, found := ends.Lookup(topic, n)
-			if last, known := kept[topic][n]; known {
-				end.Offset, end.Err, found = last.Offset, nil, true
-			}
-			if at == kgo.NewOffset().AtEnd() && found && end.Err == nil && end.Offset >= 0 {
-				partitions[n], began[spot{topic, n}] = kgo.NewOffset().At(end.Offset), end.Offset
-			}
-		}
-	}
-	return began
-}
-
-// pin is live.Pin for an instance with an assignment. It returns the positions that it has given.
-func (i *instance) pin(ctx context.Context, reader *live.Reader, from live.Offsets) map[spot]int64 {
-	before, deleted := live.Pin(ctx, reader.Client(), from)
-	for _, n := range deleted {
-		i.proxy.cfg.Log.Warn(n.String(), "group", i.group, "instance", i.name)
-	}
-	began := make(map[spot]int64)
-	for _, last := range before {
-		began[spot{last.Topic, last.Partition}] = last.Offset + 1
-	}
-	return began
-}
-
-// pinReplaced notes the starts at which an instance with an assignment begins in replaced topics. The caller holds i.work.
-func (i *instance) pinReplaced(ctx context.Context, notices []live.Notice) {
-	for _, n := range notices {
-		if n.Kind != live.Replaced || !i.manual {
-			continue
-		}
-		from := live.Offsets{n.Topic: {}}
-		for _, s := range i.partitions() {
-			if s.Topic == n.Topic {
-				from[s.Topic][s.Partition] = kgo.NewOffset().AtStart()
-			}
-		}
-		began := i.pin(ctx, i.reader, from)
-		i.mu.Lock()
-		maps.Copy(i.began, began)
-		i.mu.Unlock()
-	}
-}
-
-// settle forgets the starts of partitions whose offsets were committed.
-func (i *instance) settle(committed map[string]map[int32]kgo.EpochOffset) {
+// isNew reports whether a partition is read from its start because it was created after the instance first met its topic.
+func (i *instance) isNew(s spot, now live.Topic) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	maps.DeleteFunc(i.began, func(s spot, _ int64) bool {
-		_, is := committed[s.Topic][s.Partition]
-		return is
-	})
+	first, met := i.met[s.Topic]
+	if !met && (now.Err == nil || errors.Is(now.Err, kerr.UnknownTopicOrPartition)) {
+		i.met[s.Topic] = now
+	}
+	return met && (differ(first.ID, now.ID) || s.Partition >= first.Partitions && i.reset != kgo.NoResetOffset())
+}
+
+// steer places the open partitions, and moves the reader to the positions that have changed. The caller holds i.work.
+func (i *instance) steer(ctx context.Context) {
+	if !time.Now().Before(i.verifyAt) {
+		i.verify(ctx)
+		i.verifyAt = time.Now().Add(verifyInterval)
+	}
+	if began := time.Now(); !began.Before(i.placeAt) && len(i.snapshot(func(p *position) bool { return p.open })) > 0 {
+		limited, cancel := context.WithTimeout(ctx, askTimeout)
+		i.place(limited) // the positions keep the error
+		cancel()
+		i.placeAt = time.Now().Add(max(placeInterval, time.Since(began))) // a slow leader leaves time for the other partitions
+	}
+	from := live.Offsets{}
+	i.mu.Lock()
+	for topic := range i.moved {
+		from[topic] = make(map[int32]kgo.Offset)
+	}
+	for s, p := range i.positions {
+		if !i.moved[s.Topic] {
+			continue
+		}
+		if p.stopped, p.proven = nil, false; p.owned && !p.open {
+			from[s.Topic][s.Partition] = kgo.NewOffset().At(p.At.Offset).WithEpoch(p.At.Epoch)
+		}
+	}
+	clear(i.moved)
+	i.mu.Unlock()
+	if len(from) > 0 {
+		i.reader.Renew(from)
+	}
+}
+
+// verify opens the positions whose topic was replaced before the reader got there. If such an offset is the new topic's end, the reader
+// returns neither records nor an error.
+func (i *instance) verify(ctx context.Context) {
+	unproven := i.snapshot(func(p *position) bool { return !p.open && !p.proven })
+	topics, _ := live.Describe(ctx, i.proxy.client, topicsOf(unproven)...) // polls report what is wrong with the cluster
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for s, p := range i.positions {
+		p.open = p.open || differ(unproven[s].id, topics[s.Topic].ID)
+	}
+}
+
+// fetching returns the position of a partition if the reader follows it, or nil. The caller holds i.mu.
+func (i *instance) fetching(s spot) *position {
+	if p := i.positions[s]; p != nil && p.owned && !p.open && !i.moved[s.Topic] {
+		return p
+	}
+	return nil
+}
+
+// keep takes over the records of a poll, and opens the positions that the poll puts in doubt.
+func (i *instance) keep(polled live.Polled) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, n := range polled.Notices {
+		if n.Kind != live.Replaced { // decide reports that
+			i.warn(n)
+			continue
+		}
+		for s, p := range i.positions {
+			p.open = p.open || s.Topic == n.Topic
+		}
+	}
+	for _, fetch := range polled.Fetches {
+		for _, t := range fetch.Topics {
+			for _, part := range t.Partitions {
+				switch p := i.fetching(spot{t.Topic, part.Partition}); {
+				case p == nil:
+				case differ(p.id, t.TopicID):
+					p.open = true
+				default:
+					i.pending, p.proven = append(i.pending, part.Records...), p.proven || len(part.Records) > 0
+				}
+			}
+		}
+	}
+	for _, e := range polled.Errors {
+		if p := i.fetching(spot{e.Topic, e.Partition}); p != nil {
+			p.fail(e)
+		}
+	}
+}
+
+// fail takes the error of a fetch.
+func (p *position) fail(e kgo.FetchError) {
+	switch loss, truncated := errors.AsType[*kgo.ErrDataLoss](e.Err); {
+	case truncated:
+		p.At, p.due, p.open = kgo.EpochOffset{Epoch: -1, Offset: min(p.At.Offset, loss.ResetTo)}, live.NoOffset, true
+	case errors.Is(e.Err, kerr.OffsetOutOfRange):
+		p.Refused, p.open = true, true
+	case errors.Is(e.Err, kerr.UnknownTopicID):
+		p.open = true
+	default:
+		p.stopped = cmp.Or(client.OversizedOf(e.Topic, e.Partition, e.Err), p.stopped)
+	}
+}
+
+// unplaced returns why partitions are open. needsSeek is the error of one that auto.offset.reset=none keeps open.
+func (i *instance) unplaced() (failures []kgo.FetchError, needsSeek error) {
+	for s, p := range i.snapshot(func(p *position) bool { return p.open }) {
+		where := fmt.Sprintf("partition %s-%d, with auto.offset.reset=none; seek to go on.", s.Topic, s.Partition)
+		switch {
+		case errors.Is(p.failure, live.ErrNoOffset):
+			return nil, errKafka.with("Undefined offset in %s", where)
+		case errors.Is(p.failure, kerr.OffsetOutOfRange):
+			return nil, errKafka.with("Offset out of range in %s", where)
+		}
+		failures = append(failures, kgo.FetchError{Topic: s.Topic, Partition: s.Partition, Err: p.failure})
+	}
+	return failures, nil
+}
+
+// snapshot returns copies of some of the assigned positions.
+func (i *instance) snapshot(wanted func(*position) bool) map[spot]position {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	some := make(map[spot]position)
+	for s, p := range i.positions {
+		if p.owned && wanted(p) {
+			some[s] = *p
+		}
+	}
+	return some
+}
+
+// partitions returns what is assigned, in order.
+func (i *instance) partitions() []spot {
+	return append([]spot{}, slices.SortedFunc(maps.Keys(i.snapshot(func(*position) bool { return true })), compareSpots)...)
+}
+
+func topicsOf[V any](partitions map[spot]V) []string {
+	names := make(map[string]bool)
+	for s := range partitions {
+		names[s.Topic] = true
+	}
+	return slices.Sorted(maps.Keys(names))
 }

@@ -3,7 +3,7 @@ package restproxy_test
 import (
 	"fmt"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -104,21 +104,21 @@ func TestAMemberReadsTheFirstRecordsAfterASeekOutOfRange(t *testing.T) {
 	}
 }
 
-// validation holds a client's first check of a leader epoch until resume is closed.
+// validation holds a client's next check of a leader epoch until resume is closed.
 type validation struct {
-	once          sync.Once
-	begun, resume chan struct{}
+	armed  atomic.Bool
+	resume chan struct{}
 }
 
 func (v *validation) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
-	if key == kmsg.OffsetForLeaderEpoch.Int16() {
-		v.once.Do(func() { close(v.begun); <-v.resume })
+	if key == kmsg.OffsetForLeaderEpoch.Int16() && v.armed.Swap(false) {
+		<-v.resume
 	}
 }
 
 func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
 	const a = "/consumers/g/instances/a"
-	v := &validation{begun: make(chan struct{}), resume: make(chan struct{})}
+	v := &validation{resume: make(chan struct{})}
 	p := start(t, func(c *restproxy.Config) { c.Consumer = []kgo.Opt{kgo.WithHooks(v)} },
 		kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
 	p.cluster.CreateTopic("t", 1)
@@ -126,8 +126,13 @@ func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
 	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json","auto.offset.reset":"earliest"}`, "200 .*")
 	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
 	p.read(a, text)
-	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204") // it commits, and joins again
-	<-v.begun
+	p.exactly("DELETE", a+"/subscription", v2, "", "204") // it commits
+	v.armed.Store(true)
+	p.exactly("POST", a+"/subscription", v2, `{"topics":["t"]}`, "204")
+	testrun.Await(t, 20*time.Second, "the check", func() bool {
+		p.exactly("GET", a+"/records?timeout=50", text, "", "200 []")
+		return !v.armed.Load()
+	})
 	time.AfterFunc(200*time.Millisecond, func() { close(v.resume) })
 	p.exactly("POST", a+"/positions/beginning", v2, firstPartition, "204")
 	if got := p.read(a, text); !strings.Contains(got, "wanted") {
