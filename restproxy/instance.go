@@ -73,13 +73,15 @@ type instance struct {
 	positions map[spot]*position
 	met       map[string]live.Topic // each topic as the instance first found it
 	moved     map[string]bool       // topics in which the reader is not at the positions
+	stale     map[string]bool       // topics that the reader may know under an old id
 	pending   []*kgo.Record         // fetched, but not handed out; none is of a moved topic
 	interrupt func()                // ends the poll under way
 }
 
 func newInstance(p *Proxy, m member) *instance {
 	return &instance{member: m, proxy: p, interrupt: func() {}, committing: make(chan struct{}, 1),
-		positions: make(map[spot]*position), met: make(map[string]live.Topic), moved: make(map[string]bool)}
+		positions: make(map[spot]*position), met: make(map[string]live.Topic),
+		moved: make(map[string]bool), stale: make(map[string]bool)}
 }
 
 func (i *instance) warn(n live.Notice) {
@@ -157,6 +159,7 @@ func (i *instance) leave(read bool) {
 	clear(i.positions)
 	clear(i.met)
 	clear(i.moved)
+	clear(i.stale)
 }
 
 // close ends an instance that was removed. read is that of leave.

@@ -28,6 +28,7 @@ func TestPositionsAgainstALedger(t *testing.T) {
 		"write read commit write read trim rewind read commit write restart read",
 		"write read vanish write choose read",
 		"recreate write read again recreate write read", // the old position is the new end
+		"widen recreate commit restart read",
 		"read grow write read",
 	}
 	steps := strings.Fields("write write write read read commit choose widen restart seek rewind beyond trim recreate vanish grow")

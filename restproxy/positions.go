@@ -21,7 +21,7 @@ import (
 // placeInterval is the least time between two attempts of a request to place partitions.
 const placeInterval = 200 * time.Millisecond
 
-// verifyInterval is the least time between two checks of the ids of idle topics.
+// verifyInterval is the time between two checks of the ids of idle topics.
 const verifyInterval = 5 * time.Second
 
 // position is where an instance is in a partition. There is no second copy: the reader gets offsets from it and may not reset them,
@@ -115,6 +115,9 @@ func (i *instance) place(ctx context.Context) error {
 		case err != nil || next.failure != nil:
 			p.failure = cmp.Or(err, next.failure)
 		default:
+			if differ(p.id, next.id) {
+				i.stale[s.Topic] = true
+			}
 			*p, began = next, began || next.due != live.NoOffset
 			i.refetch(s.Topic)
 		}
@@ -196,18 +199,30 @@ func (i *instance) isNew(s spot, now live.Topic) bool {
 
 // steer places the open partitions, and moves the reader to the positions that have changed. The caller holds i.work.
 func (i *instance) steer(ctx context.Context) {
-	if !time.Now().Before(i.verifyAt) {
-		i.verify(ctx)
-		i.verifyAt = time.Now().Add(verifyInterval)
-	}
 	if began := time.Now(); !began.Before(i.placeAt) && len(i.snapshot(func(p *position) bool { return p.open })) > 0 {
 		limited, cancel := context.WithTimeout(ctx, askTimeout)
 		i.place(limited) // the positions keep the error
 		cancel()
 		i.placeAt = time.Now().Add(max(placeInterval, time.Since(began))) // a slow leader leaves time for the other partitions
 	}
-	from := live.Offsets{}
+	from, forget := i.moves()
+	if len(forget) > 0 {
+		i.reader.Renew(forget)
+	}
+	if len(from) > 0 {
+		i.reader.Reassign(ctx, from)
+	}
+	if len(from) > 0 || !time.Now().Before(i.verifyAt) {
+		i.verify(ctx)
+		i.verifyAt = time.Now().Add(verifyInterval)
+	}
+}
+
+// moves returns the positions in the moved topics, and those of these topics that the reader has to forget first.
+func (i *instance) moves() (from, forget live.Offsets) {
+	from, forget = live.Offsets{}, live.Offsets{}
 	i.mu.Lock()
+	defer i.mu.Unlock()
 	for topic := range i.moved {
 		from[topic] = make(map[int32]kgo.Offset)
 	}
@@ -219,11 +234,14 @@ func (i *instance) steer(ctx context.Context) {
 			from[s.Topic][s.Partition] = kgo.NewOffset().At(p.At.Offset).WithEpoch(p.At.Epoch)
 		}
 	}
-	clear(i.moved)
-	i.mu.Unlock()
-	if len(from) > 0 {
-		i.reader.Renew(from)
+	for topic, partitions := range from {
+		if i.stale[topic] || len(partitions) == 0 {
+			forget[topic] = map[int32]kgo.Offset{}
+			delete(i.stale, topic)
+		}
 	}
+	clear(i.moved)
+	return from, forget
 }
 
 // verify opens the positions whose topic was replaced before the reader got there. If such an offset is the new topic's end, the reader
@@ -255,6 +273,7 @@ func (i *instance) keep(polled live.Polled) {
 			i.warn(n)
 			continue
 		}
+		i.stale[n.Topic] = true
 		for s, p := range i.positions {
 			p.open = p.open || s.Topic == n.Topic
 		}
@@ -265,7 +284,7 @@ func (i *instance) keep(polled live.Polled) {
 				switch p := i.fetching(spot{t.Topic, part.Partition}); {
 				case p == nil:
 				case differ(p.id, t.TopicID):
-					p.open = true
+					p.open, i.stale[t.Topic] = true, true
 				default:
 					i.pending, p.proven = append(i.pending, part.Records...), p.proven || len(part.Records) > 0
 				}
@@ -273,6 +292,9 @@ func (i *instance) keep(polled live.Polled) {
 		}
 	}
 	for _, e := range polled.Errors {
+		if errors.Is(e.Err, kerr.UnknownTopicID) {
+			i.stale[e.Topic] = true
+		}
 		if p := i.fetching(spot{e.Topic, e.Partition}); p != nil {
 			p.fail(e)
 		}

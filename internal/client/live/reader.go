@@ -57,7 +57,7 @@ type Polled struct {
 	Leaderless []kgo.FetchError
 }
 
-// Reader reads topics. One goroutine at a time calls Poll, Renew and Close; any may call the other methods.
+// Reader reads topics. One goroutine at a time calls Poll, Renew, Reassign and Close; any may call the other methods.
 type Reader struct {
 	config ReaderConfig
 	client atomic.Pointer[kgo.Client]
@@ -196,6 +196,42 @@ func (r *Reader) Renew(from Offsets) {
 	r.Assign(from)
 }
 
+// Reassign makes a reader without a group read just these partitions of some topics, from exactly these offsets. If kgo gets an offset
+// before it knows the partition, it moves that offset into the log's range without a word. So Reassign first waits a moment for kgo.
+func (r *Reader) Reassign(ctx context.Context, from Offsets) {
+	if !r.knows(from) {
+		r.Assign(maps.Clone(from)) // kgo deletes from its argument
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		for ctx.Err() == nil && !r.knows(from) {
+			retry.Sleep(ctx, 5*time.Millisecond)
+		}
+	}
+	old := map[string][]int32{}
+	r.mu.Lock()
+	for topic := range from {
+		if in := r.inlets[topic]; in != nil {
+			old[topic], in.assigned = in.assigned, nil
+		}
+	}
+	r.mu.Unlock()
+	r.pause, r.resume = 0, time.Time{}
+	r.Client().RemoveConsumePartitions(old)
+	r.Assign(from)
+}
+
+// knows reports whether kgo has metadata of all these partitions.
+func (r *Reader) knows(from Offsets) bool {
+	for topic, partitions := range from {
+		for p := range partitions {
+			if leader, _, err := r.Client().PartitionLeader(topic, p); leader < 0 && err == nil {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // Follow makes a reader without a group read the partitions that a topic gets beyond those it has now, each from its start.
 func (r *Reader) Follow(topic string, partitions int32) {
 	r.mu.Lock()
@@ -263,6 +299,7 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 	}
 	r.mu.Unlock()
 	if r.config.Passive {
+		signal(r.nudge) // no fetch will bring the ids
 		return nil, nil
 	}
 	if r.config.Adjust != nil {
