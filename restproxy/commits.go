@@ -5,16 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/retry"
 )
@@ -96,7 +95,18 @@ func (i *instance) commitNamed(ctx context.Context, offsets map[spot]commit) err
 		}
 	}
 	i.mu.Unlock()
-	return i.commit(ctx, offsets)
+	if err := i.commit(ctx, offsets); err != nil || i.polled {
+		return err
+	}
+	// Java's consumer looks for the group's offsets at its first poll, so it would begin at these.
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for s := range offsets {
+		if p := i.positions[s]; p != nil && !p.sought {
+			p.gained, p.open, p.stored, p.failure = true, true, -1, nil
+		}
+	}
+	return nil
 }
 
 // commit commits for a request. A member waits a while for a rebalance to end. The caller holds i.work.
@@ -116,35 +126,38 @@ func rebalancing(err error) bool {
 	return slices.Contains([]*kerr.Error{kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownMemberID, kerr.StaleMemberEpoch}, code)
 }
 
-// store sends offsets to the coordinator. The caller holds i.committing.
+// store sends offsets to the coordinator. It refuses those of topics that are missing or were replaced: brokers before Kafka 4.2 take
+// an offset by the topic's name, and the group would skip records of the new topic. The caller holds i.committing.
 func (i *instance) store(ctx context.Context, offsets map[spot]commit, automatic bool) error {
 	topics, err := live.Describe(ctx, i.proxy.client, topicsOf(offsets)...)
 	if err != nil {
 		return err
 	}
-	request, refused := i.commitRequest(offsets, topics)
-	if len(request.Topics) == 0 {
+	var refused error
+	valid, ids := kadm.Offsets{}, live.IDs{}
+	for s, c := range offsets {
+		switch now := topics[s.Topic]; {
+		case now.Err != nil:
+			refused = now.Err
+		case differ(c.id, now.ID):
+			refused = fmt.Errorf("topic %s was deleted and created again: %w", s.Topic, kerr.UnknownTopicID)
+		default:
+			ids[s.Topic] = now.ID
+			valid.Add(kadm.Offset{Topic: s.Topic, Partition: s.Partition, At: c.at.Offset, LeaderEpoch: c.at.Epoch, Metadata: c.metadata})
+		}
+	}
+	if len(valid) == 0 {
 		return refused
 	}
-	names := make(map[kadm.TopicID]string) // newer brokers answer with ids
-	for name, t := range topics {
-		names[t.ID] = name
-	}
+	as := i.committer()
 	return cmp.Or(faults.Settled(ctx, func() error {
-		response, err := request.RequestWith(ctx, i.proxy.client)
-		if err != nil {
-			return err
-		}
+		stored, err := as.Commit(ctx, i.proxy.client, valid, ids)
 		i.mu.Lock()
 		defer i.mu.Unlock()
-		for _, t := range response.Topics {
-			for _, part := range t.Partitions {
-				s := spot{cmp.Or(t.Topic, names[t.TopicID]), part.Partition}
-				err = cmp.Or(err, kerr.ErrorForCode(part.ErrorCode))
-				if p := i.positions[s]; p != nil && part.ErrorCode == 0 {
-					if p.stored = offsets[s].at.Offset; !automatic || p.due == offsets[s].at {
-						p.due = live.NoOffset
-					}
+		for _, tp := range stored {
+			if p, at := i.positions[spot(tp)], offsets[spot(tp)].at; p != nil {
+				if p.stored = at.Offset; !automatic || p.due == at {
+					p.due = live.NoOffset
 				}
 			}
 		}
@@ -152,31 +165,13 @@ func (i *instance) store(ctx context.Context, offsets map[spot]commit, automatic
 	}), refused)
 }
 
-// commitRequest leaves out the offsets of topics that are missing or were replaced: brokers before Kafka 4.2 take an offset by the
-// topic's name, and the group would skip records of the new topic.
-func (i *instance) commitRequest(offsets map[spot]commit, topics map[string]live.Topic) (_ *kmsg.OffsetCommitRequest, refused error) {
-	request := kmsg.NewPtrOffsetCommitRequest()
-	request.Group = i.group
+// committer returns the instance as the coordinator knows it now.
+func (i *instance) committer() groups.Committer {
 	i.mu.Lock()
+	defer i.mu.Unlock()
+	c := groups.Committer{Group: i.group, Generation: -1}
 	if i.joined != nil {
-		request.MemberID, request.Generation = i.joined.reader.Client().GroupMetadata()
+		c.MemberID, c.Generation = i.joined.reader.Client().GroupMetadata()
 	}
-	i.mu.Unlock()
-	for _, s := range slices.SortedFunc(maps.Keys(offsets), compareSpots) {
-		c, now := offsets[s], topics[s.Topic]
-		if differ(c.id, now.ID) {
-			now.Err = fmt.Errorf("topic %s was deleted and created again: %w", s.Topic, kerr.UnknownTopicID)
-		}
-		if now.Err != nil {
-			refused = now.Err
-			continue
-		}
-		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != s.Topic {
-			request.Topics = append(request.Topics, kmsg.OffsetCommitRequestTopic{Topic: s.Topic, TopicID: now.ID})
-		}
-		t, part := &request.Topics[len(request.Topics)-1], kmsg.NewOffsetCommitRequestTopicPartition()
-		part.Partition, part.Offset, part.LeaderEpoch, part.Metadata = s.Partition, c.at.Offset, c.at.Epoch, &c.metadata
-		t.Partitions = append(t.Partitions, part)
-	}
-	return request, refused
+	return c
 }

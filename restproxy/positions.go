@@ -35,6 +35,7 @@ type position struct {
 	readIn  kadm.TopicID // of the last record that was handed out; the offsets that the client names belong to that topic
 	owned   bool         // false during a rebalance, which may return the partition
 	gained  bool         // the group's offset has not been looked up since
+	sought  bool         // the client has chosen the position
 	open    bool         // place has to decide or confirm At
 	proven  bool         // since steer, the reader has returned records of the topic with that id
 	failure error        // why it is still open
@@ -90,7 +91,7 @@ func (i *instance) seek(ctx context.Context, to map[spot]int64) error {
 		}
 	}
 	for s, at := range to {
-		i.positions[s] = &position{Known: live.Known{At: kgo.EpochOffset{Epoch: -1, Offset: at}}, owned: true, open: true,
+		i.positions[s] = &position{Known: live.Known{At: kgo.EpochOffset{Epoch: -1, Offset: at}}, owned: true, open: true, sought: true,
 			stored: i.positions[s].stored, due: live.NoOffset}
 		i.refetch(s.Topic)
 	}

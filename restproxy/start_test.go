@@ -104,21 +104,20 @@ func TestAMemberReadsTheFirstRecordsAfterASeekOutOfRange(t *testing.T) {
 	}
 }
 
-// validation holds a client's next check of a leader epoch until resume is closed.
+// validation holds a client's next check of a leader epoch for a moment, as a slow broker would.
 type validation struct {
-	armed  atomic.Bool
-	resume chan struct{}
+	armed atomic.Bool
 }
 
 func (v *validation) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
 	if key == kmsg.OffsetForLeaderEpoch.Int16() && v.armed.Swap(false) {
-		<-v.resume
+		time.Sleep(300 * time.Millisecond)
 	}
 }
 
 func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
 	const a = "/consumers/g/instances/a"
-	v := &validation{resume: make(chan struct{})}
+	v := &validation{}
 	p := start(t, func(c *restproxy.Config) { c.Consumer = []kgo.Opt{kgo.WithHooks(v)} },
 		kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
 	p.cluster.CreateTopic("t", 1)
@@ -133,7 +132,6 @@ func TestASeekActsWhileTheCommittedOffsetIsChecked(t *testing.T) {
 		p.exactly("GET", a+"/records?timeout=50", text, "", "200 []")
 		return !v.armed.Load()
 	})
-	time.AfterFunc(200*time.Millisecond, func() { close(v.resume) })
 	p.exactly("POST", a+"/positions/beginning", v2, firstPartition, "204")
 	if got := p.read(a, text); !strings.Contains(got, "wanted") {
 		t.Errorf("read %s", got)
@@ -237,4 +235,17 @@ func (p *proxy) awaitRecord(instance, value string) {
 	testrun.Await(p.t, 20*time.Second, "the record "+value, func() bool {
 		return strings.Contains(p.do("GET", instance+"/records", text, ""), value)
 	})
+}
+
+func TestACommitBeforeTheFirstReadSetsTheStart(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil)
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"passed"},{"value":"wanted"}]}`, "200 .*")
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","format":"json"}`, "200 .*")
+	p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+	p.exactly("POST", a+"/offsets", v2, `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`, "200 []")
+	if got := p.read(a, text); !strings.Contains(got, "wanted") || strings.Contains(got, "passed") {
+		t.Errorf("read %s", got)
+	}
 }
