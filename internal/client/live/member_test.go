@@ -167,7 +167,9 @@ func TestAMemberThatBeganAtTheEndMissesNothingWhenItJoinsAgain(t *testing.T) {
 }
 
 func TestALeaderWithoutPartitionsAssignsAnAddedOne(t *testing.T) {
-	run(t, func(b bench) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Property("group.initial.rebalance.delay.ms", "3000"))
+		b := bench{t, c, kadm.NewClient(c.Client())}
 		b.CreateTopic("t", 1)
 		member := func(name string) *live.Reader { // the first name gets the first partition
 			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.ClientID(name),
