@@ -3,6 +3,7 @@ package restproxy
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 
@@ -69,7 +70,8 @@ func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 		defer i.mu.Unlock()
 		i.lose(spotsOf(partitions))
 	}
-	options = append(options, kgo.ConsumerGroup(i.group), kgo.AutoCommitMarks(), // there are no marks, so kgo commits nothing
+	options = append(options, kgo.ConsumerGroup(i.group),
+		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the instance commits
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 			i.mu.Lock()
 			i.gain(spotsOf(partitions))

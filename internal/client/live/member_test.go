@@ -173,7 +173,7 @@ func TestALeaderWithoutPartitionsAssignsAnAddedOne(t *testing.T) {
 		b.CreateTopic("t", 1)
 		member := func(name string) *live.Reader { // the first name gets the first partition
 			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.ClientID(name),
-				kgo.Balancers(kgo.RangeBalancer()))
+				kgo.Balancers(kgo.RangeBalancer()), kgo.DisableAutoCommit()) // a commit during a join would stop the bubble's clock
 		}
 		leader := member("z")
 		time.Sleep(time.Second) // within the group's initial delay
