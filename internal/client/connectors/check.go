@@ -128,7 +128,7 @@ func (m Move) obstacles(ctx context.Context, origin *placed, config map[string]s
 		add("It refers to a config provider in %s, and a worker without that provider would use the reference as the value. "+
 			"Give --same-providers if both workers have it, or set other values as KEY=VALUE.", strings.Join(referring, " and "))
 	}
-	if why := m.lateStart(origin); why != "" {
+	if why := m.otherStart(origin); why != "" {
 		add("%s", why)
 	}
 	if !m.From.since(5) {

@@ -13,21 +13,26 @@ const (
 	aivenInitialKey = "timestamp.initial.ms" // -1 is a millisecond before 1970
 )
 
-// lateStart says why the target could skip rows in a table for which Java's JDBC source has no offset yet, or returns "".
-// Millrace's source stores the time at which it began.
-func (m Move) lateStart(origin *placed) string {
+// otherStart says why the target would begin a table without an offset at another time than the origin, or returns "".
+// With timestamp.initial=-1, Millrace's source stores the time at which it began.
+func (m Move) otherStart(origin *placed) string {
 	config := m.config(origin)
-	if !m.From.java() || shortClass(origin.class()) != "JdbcSource" || !strings.Contains(config["mode"], "timestamp") {
+	if shortClass(origin.class()) != "JdbcSource" || !strings.Contains(config["mode"], "timestamp") {
 		return ""
 	}
 	initial, aiven := strings.TrimSpace(config[initialKey]), strings.TrimSpace(origin.Config[aivenInitialKey])
 	if strings.HasPrefix(origin.class(), "io.aiven.") || aiven != "" && !strings.HasPrefix(origin.class(), "io.confluent.") {
-		if m.To.java() {
-			return ""
+		switch ms, _ := strconv.ParseInt(initial, 10, 64); {
+		case m.From.java() == m.To.java():
+		case m.From.java():
+			return laterThanAiven(cmp.Or(aiven, "0"), initial)
+		case ms > 0 && m.Changes[aivenInitialKey] == "":
+			return fmt.Sprintf("Aiven's source ignores timestamp.initial, so a table without an offset would send its older rows too. "+
+				"Add timestamp.initial.ms=%d.", ms)
 		}
-		return laterThanAiven(cmp.Or(aiven, "0"), initial)
+		return ""
 	}
-	if _, changed := m.Changes[initialKey]; changed || initial != "-1" {
+	if _, changed := m.Changes[initialKey]; changed || initial != "-1" || !m.From.java() {
 		return ""
 	}
 	return "With timestamp.initial=-1, Java stores no offset for a table before its first row, and such a table would skip the rows that " +
@@ -35,7 +40,7 @@ func (m Move) lateStart(origin *placed) string {
 		"a later time can skip rows. Tables with an offset ignore it."
 }
 
-// laterThanAiven is lateStart for the values of the two keys. It cannot judge a reference to a config provider.
+// laterThanAiven is otherStart for the values of the two keys. It cannot judge a reference to a config provider.
 func laterThanAiven(aiven, initial string) string {
 	from, err := strconv.ParseInt(aiven, 10, 64)
 	to, _ := strconv.ParseInt(initial, 10, 64)

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// selecting matches the keys with which a JDBC source selects its tables.
-var selecting = regexp.MustCompile(`^(table\.(whitelist|blacklist|include\.list|exclude\.list|types)|(schema|catalog)\.pattern|query)$`)
+// selecting matches the keys with which a JDBC source selects tables without naming them.
+var selecting = regexp.MustCompile(`^(table\.(include\.list|exclude\.list|types)|(schema|catalog)\.pattern|query)$`)
 
 const (
 	partitioned  = "PARTITIONED TABLE"
@@ -117,18 +117,33 @@ func (m Move) judgeTables(ctx context.Context, origin, target *placed, v *Verdic
 	}
 	// An interrupted move has passed this check with the tasks' tables. The offsets may also name tables that were dropped.
 	continues := m.From.java() && origin.stopped() && target.Config != nil
-	switch left := strings.Join(without(before, v.tables), ", "); {
-	case left == "":
-	case m.selectsTables() || continues:
-		v.Warnings = append(v.Warnings, fmt.Sprintf("On %s it no longer reads %s.", m.To, left))
-	default:
-		v.Obstacles = append(v.Obstacles, fmt.Sprintf("It would not read %s on %s. Select its tables with KEY=VALUE. %s.", left, m.To, tablesDiffer))
+	left := without(before, v.tables)
+	if lost := m.stillSelected(left); len(lost) > 0 && !continues {
+		v.Obstacles = append(v.Obstacles, fmt.Sprintf("It would not read %s on %s. Select its tables with KEY=VALUE. %s.",
+			strings.Join(lost, ", "), m.To, tablesDiffer))
+	} else if len(left) > 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("On %s it no longer reads %s.", m.To, strings.Join(left, ", ")))
 	}
 	return nil
 }
 
-func (m Move) selectsTables() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(m.Changes)), selecting.MatchString)
+// stillSelected returns the tables that the changes are not meant to leave out.
+func (m Move) stillSelected(tables []string) []string {
+	if slices.ContainsFunc(slices.Collect(maps.Keys(m.Changes)), selecting.MatchString) {
+		return nil
+	}
+	white, black := m.Changes["table.whitelist"], m.Changes["table.blacklist"]
+	return slices.DeleteFunc(slices.Clone(tables), func(table string) bool {
+		return listed(black, table) || white != "" && !listed(white, table)
+	})
+}
+
+// listed reports whether a list of [[DATABASE.]SCHEMA.]TABLE has a SCHEMA.TABLE.
+func listed(list, table string) bool {
+	return slices.ContainsFunc(strings.Split(unquote.Replace(list), ","), func(name string) bool {
+		name = "." + strings.TrimSpace(name)
+		return strings.HasSuffix(table, name) || strings.HasSuffix(name, "."+table)
+	})
 }
 
 // keepsTables returns an error if the running target leaves out one of the tables that judgeTables has expected.
@@ -149,15 +164,14 @@ func (m Move) keepsTables(ctx context.Context, target *placed, before []string) 
 	if len(added) > 0 {
 		m.Report(fmt.Sprintf("Warning: it now also reads %s.", strings.Join(added, ", ")))
 	}
-	if len(left) == 0 {
-		return nil
+	if lost := m.stillSelected(left); len(lost) > 0 {
+		return fmt.Errorf("%s has moved to %s, and does not read %s there. The offsets are kept: change its tables there, "+
+			"or move it back. %s", m.Name, m.To, strings.Join(lost, ", "), tablesDiffer)
 	}
-	if m.selectsTables() {
+	if len(left) > 0 {
 		m.Report(fmt.Sprintf("Warning: it no longer reads %s.", strings.Join(left, ", ")))
-		return nil
 	}
-	return fmt.Errorf("%s has moved to %s, and does not read %s there. The offsets are kept: change its tables there, or move it back. %s",
-		m.Name, m.To, strings.Join(left, ", "), tablesDiffer)
+	return nil
 }
 
 // without returns the names that the sorted others lack.

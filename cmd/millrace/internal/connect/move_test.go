@@ -380,11 +380,13 @@ func TestTablesAreComparedBeforeAMove(t *testing.T) {
 					`{"offsets":[{"partition":{"protocol":"1","table":"shop.`+table+`"},"offset":{"incrementing":5}}]}`)
 				from.refuses(t, moveTo(to, "n")+" --resume table.types=SECRET", "tables cannot be listed")
 			}
-			from.refuses(t, moveTo(to, "n")+" --resume", want)
+			for _, keeps := range []string{"", "table.blacklist=other", "table.whitelist=", "table.whitelist=orders,shop.public.orders_1"} {
+				from.refuses(t, moveTo(to, "n")+" --resume "+keeps, want)
+			}
 			if got := to.get(t, "/connectors"); !strings.HasPrefix(got, "[]") {
 				t.Fatalf("a refused move has created %s", got)
 			}
-			out := from.must(t, moveTo(to, "n")+" --resume table.whitelist=users,orders")
+			out := from.must(t, moveTo(to, "n")+" --resume table.blacklist="+table)
 			if strings.Count(out, "also reads public.orders") != 1 || strings.Count(out, "no longer reads "+table+".") != 1 {
 				t.Errorf("a move that selects other tables printed %q", out)
 			}
@@ -396,7 +398,7 @@ func TestTablesAreComparedAgainAfterTheStart(t *testing.T) {
 	t.Parallel()
 	java, ours := jdbcSides(t)
 	ours.createJDBC(t, `,"table.types":"TABLE,PARTITIONED TABLE"`)
-	ours.refuses(t, moveTo(java, "n"), "does not read public.orders there")
+	ours.refuses(t, moveTo(java, "n")+" table.whitelist=users,orders", "does not read public.orders there")
 }
 
 func TestAivensSourceDoesNotBeginLaterAfterAMove(t *testing.T) {
@@ -408,6 +410,15 @@ func TestAivensSourceDoesNotBeginLaterAfterAMove(t *testing.T) {
 		java.refuses(t, move+" timestamp.initial="+later, "Aiven's source begins a table -1 ms after 1970")
 	}
 	java.must(t, move)
+}
+
+func TestAivensSourceGetsTheInitialTimeUnderItsOwnKey(t *testing.T) {
+	t.Parallel()
+	java, ours := jdbcSides(t)
+	ours.createJDBC(t, `,"mode":"timestamp","timestamp.initial.ms":"0","timestamp.initial":"1700000000000"`)
+	move := moveTo(java, "n") + " table.whitelist=users"
+	ours.refuses(t, move, "Add timestamp.initial.ms=1700000000000")
+	ours.must(t, move+" timestamp.initial.ms=1700000000000")
 }
 
 type idleTask struct{}
