@@ -33,9 +33,6 @@ type ReaderConfig struct {
 	// Commits reports whether the owner commits offsets by itself; it may be nil. Such a member also commits the end at which it begins
 	// in a partition, so that the next owner does not skip to a later end.
 	Commits func() bool
-	// Placed sees where a member without Adjust begins, and may change that; it may be nil. ends has the last record before each end
-	// or start that the reader has looked up.
-	Placed func(from Offsets, ends []*kgo.Record)
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.
@@ -314,9 +311,7 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 			ends, r.notices = append(ends, pinned...), append(r.notices, deleted...)
 			r.mu.Unlock()
 		}
-		if r.commitEnds(ctx, ends); r.config.Placed != nil {
-			r.config.Placed(from, ends)
-		}
+		r.commitEnds(ctx, ends)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

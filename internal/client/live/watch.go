@@ -195,18 +195,6 @@ func (r *Reader) reopen() error {
 	return err
 }
 
-// Identify notes the ids that topics have now, so that Outdated knows them before the first records. Without an answer it does nothing.
-func (r *Reader) Identify(ctx context.Context, names ...string) {
-	topics, _ := Describe(ctx, r.Client(), names...)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for name, now := range topics {
-		if in := r.inlet(name); in.id == (kadm.TopicID{}) && now.Err == nil {
-			in.id = now.ID
-		}
-	}
-}
-
 // Outdated returns those of the topics whose name now belongs to another topic than the one that the reader has read. It asks the
 // cluster, so it knows before a poll does. An owner that commits by name calls it first.
 func (r *Reader) Outdated(ctx context.Context, names ...string) (outdated []string, err error) {
