@@ -90,9 +90,10 @@ func (i *instance) commitNamed(ctx context.Context, offsets map[spot]commit) err
 	i.mu.Lock()
 	for s, c := range offsets {
 		if p := i.positions[s]; p != nil {
-			c.id = cmp.Or(p.readIn, p.id)
-			offsets[s] = c
+			c.id = p.id
 		}
+		c.id = cmp.Or(i.readIn[s], c.id)
+		offsets[s] = c
 	}
 	i.mu.Unlock()
 	if err := i.commit(ctx, offsets); err != nil || i.polled {

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -72,6 +73,7 @@ type instance struct {
 	joined    *membership // nil without a subscription; a change needs work, too
 	positions map[spot]*position
 	met       map[string]live.Topic // each topic as the instance first found it
+	readIn    map[spot]kadm.TopicID // of the last record handed out, to which the client's offsets refer; outlives a lost position
 	moved     map[string]bool       // topics in which the reader is not at the positions
 	stale     map[string]bool       // topics that the reader may know under an old id
 	pending   []*kgo.Record         // fetched, but not handed out; none is of a moved topic
@@ -80,7 +82,7 @@ type instance struct {
 
 func newInstance(p *Proxy, m member) *instance {
 	return &instance{member: m, proxy: p, interrupt: func() {}, committing: make(chan struct{}, 1),
-		positions: make(map[spot]*position), met: make(map[string]live.Topic),
+		positions: make(map[spot]*position), met: make(map[string]live.Topic), readIn: make(map[spot]kadm.TopicID),
 		moved: make(map[string]bool), stale: make(map[string]bool)}
 }
 
@@ -158,6 +160,7 @@ func (i *instance) leave(read bool) {
 	i.reader, i.polled, i.pending = nil, false, nil
 	clear(i.positions)
 	clear(i.met)
+	clear(i.readIn)
 	clear(i.moved)
 	clear(i.stale)
 }
@@ -288,8 +291,9 @@ func (i *instance) advance(r *kgo.Record) bool {
 	}
 	i.pending[0] = nil // it holds the memory of its whole batch
 	i.pending = i.pending[1:]
-	p := i.positions[spot{r.Topic, r.Partition}]
-	p.At, p.Reached, p.readIn = kgo.EpochOffset{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}, true, p.id
+	s := spot{r.Topic, r.Partition}
+	p := i.positions[s]
+	p.At, p.Reached, i.readIn[s] = kgo.EpochOffset{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}, true, p.id
 	return true
 }
 
@@ -299,7 +303,7 @@ func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int6
 	bounded bool) (full bool, err error) {
 	for {
 		i.mu.Lock()
-		if len(i.pending) == 0 {
+		if len(i.pending) == 0 || ctx.Err() != nil { // a client that has given up would not get the records
 			i.mu.Unlock()
 			return false, nil
 		}

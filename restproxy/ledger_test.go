@@ -67,6 +67,7 @@ type ledger struct {
 	*testing.T
 	reset        string
 	member, auto bool
+	consumer     []kgo.Opt
 	random       *rand.Rand
 	cluster      *kafkatest.Cluster
 	client       *kgo.Client
@@ -80,11 +81,13 @@ type ledger struct {
 	replaced      bool // it has outlived a topic
 }
 
-func (l *ledger) start(t *testing.T) {
-	l.T, l.cluster = t, kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+func (l *ledger) start(t *testing.T, options ...kafkatest.Option) {
+	options = append(options, kafkatest.InMemory(), kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+	l.T, l.cluster = t, kafkatest.Start(t, options...)
 	l.client = l.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
 	l.admin = kadm.NewClient(l.client)
-	p, err := restproxy.New(restproxy.Config{Kafka: l.cluster.KafkaOpts(), Limits: restproxy.Limits{Wait: 3 * time.Second}})
+	p, err := restproxy.New(restproxy.Config{Kafka: l.cluster.KafkaOpts(), Consumer: l.consumer,
+		Limits: restproxy.Limits{Wait: 3 * time.Second}})
 	l.must(err)
 	t.Cleanup(func() { p.Close() })
 	l.proxy = p.Handler()

@@ -72,13 +72,14 @@ func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 	}
 	options = append(options, kgo.ConsumerGroup(i.group),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the instance commits
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, partitions map[string][]int32) {
 			i.mu.Lock()
 			i.gain(spotsOf(partitions))
 			i.mu.Unlock()
 			limited, cancel := context.WithTimeout(ctx, askTimeout)
 			defer cancel()
-			i.place(limited) // the next request for records tries again
+			i.meet(limited, c.GetConsumeTopics()) // its first partition of a topic may be one that is added later
+			i.place(limited)                      // the next request for records tries again
 		}),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, c *kgo.Client, partitions map[string][]int32) {
 			i.commitDue(ctx)

@@ -1,6 +1,7 @@
 package restproxy_test
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -49,4 +50,76 @@ func TestAnIdleMemberCommitsBehindTheMarkerOfATransaction(t *testing.T) {
 			t.Errorf("read %v and committed %s", got, answer)
 		}
 	})
+}
+
+func TestEachKindOfMemberKeepsItsPositions(t *testing.T) {
+	for name, options := range map[string][]kgo.Opt{
+		"cooperative":       {kgo.Balancers(kgo.CooperativeStickyBalancer())},
+		"consumer protocol": {kgo.ServerSideBalancer()},
+		"static":            {kgo.InstanceID("one")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &ledger{reset: "latest", member: true, auto: true, consumer: options, random: rand.New(rand.NewPCG(1, 1))}
+				l.start(t)
+				for step := range strings.FieldsSeq("write begin write read restart read commit recreate read grow read restart read") {
+					l.history = append(l.history, step)
+					l.step(step)
+				}
+			})
+		})
+	}
+}
+
+// The member has no partitions while the topic is missing, and its client still works on the old records.
+func TestAMemberCommitsNoOffsetOfADeletedTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{reset: "earliest", member: true, consumer: []kgo.Opt{kgo.ServerSideBalancer()}}
+		l.start(t)
+		l.write()
+		l.begin()
+		l.read()
+		_, err := l.admin.DeleteTopic(t.Context(), "t")
+		l.must(err)
+		time.Sleep(20 * time.Second)
+		l.cluster.CreateTopic("t", 2)
+		l.accounts = []*account{{}, {}}
+		l.changed()
+		const first = `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`
+		if _, err := l.send("POST", ledgerInstance+"/offsets", first); err == nil {
+			t.Error("the group has an offset behind an unread record")
+		}
+		l.read()
+		l.do("POST", ledgerInstance+"/offsets", first)
+	})
+}
+
+func TestASpareMemberReadsAnAddedPartitionFromItsStart(t *testing.T) {
+	for subscription, sticky := range map[string][]kgo.Opt{
+		`{"topic_pattern":"t"}`: {kgo.Balancers(kgo.CooperativeStickyBalancer())},
+		`{"topics":["t"]}`:      {kgo.Balancers(kgo.CooperativeStickyBalancer()), kgo.ServerSideBalancer()},
+	} {
+		t.Run(subscription, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &ledger{consumer: sticky}
+				l.start(t)
+				names := []string{"a", "b", "c"}
+				for _, name := range names {
+					l.do("POST", "", `{"name":"`+name+`","format":"json"}`)
+					l.do("POST", "/instances/"+name+"/subscription", subscription)
+					time.Sleep(16 * time.Second)
+				}
+				_, err := l.admin.CreatePartitions(t.Context(), 1, "t")
+				l.must(err)
+				l.accounts = append(l.accounts, &account{})
+				l.changed()
+				for _, name := range names {
+					answer, err := l.send("GET", "/instances/"+name+"/records", "")
+					if l.must(err); strings.Count(string(answer), `"offset":0`) != 1 {
+						t.Errorf("%s read %s", name, answer)
+					}
+				}
+			})
+		})
+	}
 }

@@ -32,7 +32,6 @@ const verifyInterval = 5 * time.Second
 type position struct {
 	live.Known
 	id      kadm.TopicID // of the topic in which At is an offset; zero: not known
-	readIn  kadm.TopicID // of the last record that was handed out; the offsets that the client names belong to that topic
 	owned   bool         // false during a rebalance, which may return the partition
 	gained  bool         // the group's offset has not been looked up since
 	sought  bool         // the client has chosen the position
@@ -93,6 +92,7 @@ func (i *instance) seek(ctx context.Context, to map[spot]int64) error {
 	for s, at := range to {
 		i.positions[s] = &position{Known: live.Known{At: kgo.EpochOffset{Epoch: -1, Offset: at}}, owned: true, open: true, sought: true,
 			stored: i.positions[s].stored, due: live.NoOffset}
+		delete(i.readIn, s)
 		i.refetch(s.Topic)
 	}
 	i.mu.Unlock()
@@ -133,7 +133,7 @@ func (i *instance) place(ctx context.Context) error {
 // decide closes copies of open positions, or sets their failures.
 func (i *instance) decide(ctx context.Context, open map[spot]position) error {
 	// The ids come first. If a topic is replaced meanwhile, its offsets then have the old id, and the first fetch opens them again.
-	topics, err := live.Describe(ctx, i.proxy.client, topicsOf(open)...)
+	topics, err := i.meet(ctx, topicsOf(open))
 	var committed kadm.OffsetResponses
 	if err == nil && slices.ContainsFunc(slices.Collect(maps.Values(open)), func(p position) bool { return p.gained }) {
 		committed, err = i.proxy.committed(kadm.RequireStable(ctx), i.group)
@@ -187,14 +187,24 @@ func (p *position) learn(id kadm.TopicID, committed kadm.Offset, isNew bool) {
 	p.id, p.gained = id, false
 }
 
+// meet describes topics, and notes those that the instance finds for the first time.
+func (i *instance) meet(ctx context.Context, names []string) (map[string]live.Topic, error) {
+	topics, err := live.Describe(ctx, i.proxy.client, names...)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for name, now := range topics {
+		if _, met := i.met[name]; !met && (now.Err == nil || errors.Is(now.Err, kerr.UnknownTopicOrPartition)) {
+			i.met[name] = now
+		}
+	}
+	return topics, err
+}
+
 // isNew reports whether a partition is read from its start because it was created after the instance first met its topic.
 func (i *instance) isNew(s spot, now live.Topic) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	first, met := i.met[s.Topic]
-	if !met && (now.Err == nil || errors.Is(now.Err, kerr.UnknownTopicOrPartition)) {
-		i.met[s.Topic] = now
-	}
 	return met && (differ(first.ID, now.ID) || s.Partition >= first.Partitions && i.reset != kgo.NoResetOffset())
 }
 
