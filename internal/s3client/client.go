@@ -99,10 +99,16 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
 // Put stores an object with one request.
 func (c *Client) Put(ctx context.Context, key string, content []byte, options minio.PutObjectOptions) error {
+	_, err := c.PutVersion(ctx, key, content, options)
+	return err
+}
+
+// PutVersion is Put, and returns the object's version id if the bucket has versions.
+func (c *Client) PutVersion(ctx context.Context, key string, content []byte, options minio.PutObjectOptions) (string, error) {
 	options.DisableContentSha256 = true // no chunked signature: the request has the sum of the whole body
 	md5Sum, shaSum := sums(content)
-	_, err := c.PutObject(ctx, c.bucket, key, bytes.NewReader(content), int64(len(content)), md5Sum, shaSum, options)
-	return c.checked(err)
+	info, err := c.PutObject(ctx, c.bucket, key, bytes.NewReader(content), int64(len(content)), md5Sum, shaSum, options)
+	return info.VersionID, c.checked(err)
 }
 
 // PutPart stores a part of a multipart upload. Parts count from 1. sse may be nil.

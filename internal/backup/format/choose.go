@@ -1,0 +1,119 @@
+package format
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// ErrNoPoint is returned when a backup has no point of the wanted kind and time.
+var ErrNoPoint = errors.New("the backup has no such point")
+
+// Choice is the result of Choose.
+type Choice struct {
+	Point      *Point
+	Newer      []Header // the last loose and the last partial point within the time, if they are newer than Point
+	Unreadable []error  // damaged points that may be newer and within the time; the user must see them
+}
+
+// Choose returns the last point at or before a time that is of a kind or better. The zero time means the newest.
+// With ErrNoPoint, the choice still names the points of other kinds.
+func (b *Backup) Choose(ctx context.Context, at time.Time, accept Kind) (c Choice, err error) {
+	var last Header
+	if last, c.Unreadable, err = b.Last(ctx, at); err != nil {
+		return c, err
+	}
+	for kind := accept + 1; kind <= Partial; kind++ {
+		if n := last.Last(kind); n > last.Last(kind-1) {
+			if h, err := b.Header(ctx, n); err == nil {
+				c.Newer = append(c.Newer, h)
+			}
+		}
+	}
+	number := last.Last(accept)
+	if number == 0 {
+		err = fmt.Errorf("%w: none is %s", ErrNoPoint, [...]string{"exact", "exact or loose", "written"}[accept])
+		if !at.IsZero() {
+			err = fmt.Errorf("%w at or before %s", err, Stamp(at))
+		}
+		return c, errors.Join(err, errors.Join(c.Unreadable...))
+	}
+	p, err := b.Point(ctx, number)
+	if IsLoss(err) || err == nil && b.Lacks(p.Header) > 0 {
+		if kept, err := b.Kept(ctx); err == nil && !kept.Has(number) {
+			return c, fmt.Errorf("%w: point %d, the last that fits, has expired", ErrNoPoint, number)
+		}
+	}
+	c.Point = p
+	return c, err
+}
+
+// Stamp formats a time for messages, as --at takes it.
+func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// Last returns the last readable header at or before a time, or the zero header, and the errors of the damaged points that follow it.
+func (b *Backup) Last(ctx context.Context, at time.Time) (last Header, unreadable []error, err error) {
+	for low, high := 0, len(b.Points); low < high; {
+		middle := (low + high) / 2
+		if at.IsZero() {
+			middle = high - 1
+		}
+		h, skipped, err := b.lastReadable(ctx, b.Points[low:middle+1])
+		switch {
+		case err != nil:
+			return Header{}, nil, err
+		case h.Number == 0:
+			low, unreadable = middle+1, append(unreadable, skipped...)
+		case at.IsZero() || !h.Time.After(at):
+			low, last, unreadable = middle+1, h, skipped
+		default:
+			high = middle - len(skipped)
+		}
+	}
+	return last, unreadable, nil
+}
+
+func (b *Backup) lastReadable(ctx context.Context, of []Listed) (h Header, skipped []error, err error) {
+	for i := len(of) - 1; i >= 0; i-- {
+		if h, err = b.Header(ctx, of[i].Number); !IsLoss(err) {
+			return h, skipped, err
+		}
+		skipped = append(skipped, err)
+	}
+	return Header{}, skipped, nil
+}
+
+// Lacks returns how many of the earlier points that a point needs are not in the store.
+func (b *Backup) Lacks(h Header) int64 {
+	needs := max(h.Needs, 1)
+	from, _ := b.Search(needs)
+	to, _ := b.Search(h.Number)
+	return h.Number - needs - int64(to-from)
+}
+
+// Kept says which points have not expired. It tells expiry from loss, and never hides a point that is whole.
+type Kept struct {
+	From  int64 // this point and all later ones
+	Exact int64 // an earlier point that stays as the newest exact one, or 0
+}
+
+// Has reports whether a point is kept.
+func (k Kept) Has(number int64) bool { return number >= k.From || number == k.Exact }
+
+// Key returns the key of the empty object that records k.
+func (k Kept) Key() string { return fmt.Sprintf("%s%020d-%d", KeptFolder, k.From, k.Exact) }
+
+// Kept returns what the last expiry has kept.
+func (b *Backup) Kept(ctx context.Context) (Kept, error) {
+	all, err := Originals(ctx, b.Store, KeptFolder)
+	kept := Kept{From: 1}
+	for _, o := range all { // of two with the same From, the one without an exact point is listed first and is the later one
+		var k Kept
+		_, _ = fmt.Sscanf(o.Key, KeptFolder+"%d-%d", &k.From, &k.Exact)
+		if i, _ := b.Search(k.From); k.Key() == o.Key && k.From > kept.From && k.Exact < k.From && i < len(b.Points) {
+			kept = k
+		}
+	}
+	return kept, err
+}

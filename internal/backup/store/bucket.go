@@ -1,0 +1,179 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/millrace-io/millrace/internal/aws"
+	"github.com/millrace-io/millrace/internal/s3client"
+)
+
+// tries is how often a request is sent that fails with a temporary error.
+const tries = 4
+
+// bucket keeps objects under a prefix of an S3 bucket.
+type bucket struct {
+	client *s3client.Client
+	name   string
+	prefix string // empty, or ends with a slash
+}
+
+func openBucket(location string) (Store, error) {
+	u, err := url.Parse(location)
+	if err != nil || u.User != nil || u.Fragment != "" {
+		return nil, errors.New("the location is not s3://BUCKET/PREFIX; a key belongs in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	}
+	settings, err := bucketSettings(u)
+	if err != nil {
+		return nil, err
+	}
+	client, err := s3client.New(settings)
+	if errors.Is(err, aws.ErrNoLogin) {
+		return nil, fmt.Errorf("%w: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write ~/.aws/credentials; "+
+			"for a role, add ?credentials=container or ?credentials=instance to the location", err)
+	} else if err != nil {
+		return nil, err
+	}
+	return &bucket{client, u.Host, strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")}, nil
+}
+
+func bucketSettings(u *url.URL) (s3client.Settings, error) {
+	s := s3client.Settings{Bucket: u.Host, Tries: tries,
+		Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")),
+		Region:   cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))}
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return s, fmt.Errorf("the parameters of the location: %w", err)
+	}
+	for name := range query {
+		switch value := query.Get(name); {
+		case name == "endpoint":
+			s.Endpoint = value
+		case name == "region":
+			s.Region = value
+		case name == "path-style" && (value == "true" || value == "false"):
+			s.PathStyle = new(value == "true")
+		case name == "credentials" && value == "container":
+			s.Login.Provider = aws.Container
+		case name == "credentials" && value == "instance":
+			s.Login.Provider = aws.Instance
+		default:
+			return s, fmt.Errorf("the location's parameter %q is invalid; it takes endpoint=URL, region=NAME, path-style=true|false "+
+				"and credentials=container|instance", name)
+		}
+	}
+	if s.Endpoint != "" && !strings.HasPrefix(s.Endpoint, "http://") && !strings.HasPrefix(s.Endpoint, "https://") {
+		return s, errors.New("the endpoint of S3 must begin with https:// or http://")
+	}
+	return s, nil
+}
+
+func (b *bucket) String() string { return strings.TrimSuffix("s3://"+b.name+"/"+b.prefix, "/") }
+func (b *bucket) Close()         { b.client.Close() }
+
+func (b *bucket) failed(operation, key string, err error) error {
+	switch code := minio.ToErrorResponse(err).Code; {
+	case err == nil:
+		return nil
+	case code == "NoSuchKey" || code == "NoSuchVersion":
+		err = ErrMissing
+	case code == "PreconditionFailed":
+		err = ErrExists
+	case !s3client.Temporary(err):
+		err = fmt.Errorf("%w: %w", ErrDenied, err)
+	}
+	return fmt.Errorf("%s %s/%s: %w", operation, b, key, err)
+}
+
+func (b *bucket) Put(ctx context.Context, key string, content []byte) (Ref, error) {
+	var options minio.PutObjectOptions
+	options.SetMatchETagExcept("*")
+	version, err := b.client.PutVersion(ctx, b.prefix+key, content, options)
+	return Ref{key, version}, b.failed("put", key, err)
+}
+
+func (b *bucket) Get(ctx context.Context, ref Ref, position, length int64) ([]byte, error) {
+	if length <= 0 {
+		return nil, nil
+	}
+	options := minio.GetObjectOptions{VersionID: ref.Version}
+	if err := options.SetRange(position, position+length-1); err != nil {
+		return nil, err
+	}
+	body, info, _, err := b.client.Core.GetObject(ctx, b.name, b.prefix+ref.Key, options)
+	switch status := minio.ToErrorResponse(err).StatusCode; {
+	case status == http.StatusRequestedRangeNotSatisfiable:
+		return nil, nil
+	case ref.Version != "" && (status == http.StatusNotFound || status == http.StatusBadRequest):
+		// A backup that was copied to another bucket has other version ids. The caller checks the content.
+		return b.Get(ctx, Ref{Key: ref.Key}, position, length)
+	case err != nil:
+		return nil, b.failed("get", ref.Key, err)
+	}
+	defer body.Close()
+	var content []byte
+	if info.Size < 0 {
+		content, err = io.ReadAll(io.LimitReader(body, length))
+	} else {
+		content = make([]byte, min(info.Size, length))
+		_, err = io.ReadFull(body, content)
+	}
+	return content, b.failed("get", ref.Key, err)
+}
+
+func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
+	all, err := b.list(ctx, prefix, true)
+	if minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented {
+		all, err = b.list(ctx, prefix, false)
+	}
+	slices.Reverse(all) // S3 lists the newest version first, and versions may have equal times
+	slices.SortStableFunc(all, func(x, y Object) int { return cmp.Or(cmp.Compare(x.Key, y.Key), x.Modified.Compare(y.Modified)) })
+	return all, b.failed("list", prefix, err)
+}
+
+func (b *bucket) list(ctx context.Context, prefix string, versions bool) (all []Object, err error) {
+	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true, WithVersions: versions}
+	for o := range b.client.ListObjectsIter(ctx, b.name, options) {
+		if o.Err != nil {
+			return nil, o.Err
+		}
+		if rest, ok := strings.CutPrefix(o.Key, options.Prefix); ok && !strings.Contains(rest, "/") {
+			all = append(all, Object{Ref{prefix + rest, o.VersionID}, o.Size, o.LastModified, o.IsDeleteMarker})
+		}
+	}
+	return all, ctx.Err() // the library ends a cancelled listing without an error
+}
+
+func (b *bucket) Delete(ctx context.Context, ref Ref) error {
+	err := b.client.RemoveObject(ctx, b.name, b.prefix+ref.Key, minio.RemoveObjectOptions{VersionID: ref.Version})
+	if err = b.failed("delete", ref.Key, err); !errors.Is(err, ErrMissing) {
+		return err
+	}
+	return nil
+}
+
+func (b *bucket) Retention(ctx context.Context) (time.Duration, error) {
+	_, _, count, unit, err := b.client.GetObjectLockConfig(ctx, b.name)
+	if status := minio.ToErrorResponse(err).StatusCode; status == http.StatusNotFound || status == http.StatusNotImplemented {
+		return 0, nil
+	}
+	if err != nil || count == nil || unit == nil {
+		return 0, b.failed("get the Object Lock of", "", err)
+	}
+	retention := time.Duration(*count) * 24 * time.Hour
+	if *unit == minio.Years {
+		retention *= 365
+	}
+	return retention, nil
+}
