@@ -70,7 +70,7 @@ func (p *Point) Encode() ([]byte, error) {
 		if fields(&c, p); c.bad || len(c.buf) > partBytesMax || !h.valid() {
 			return nil, fmt.Errorf("point %d is invalid, or has over %d partitions, pieces and offsets", p.Number, partItemsMax)
 		}
-		part, err := compressor.Append(nil, c.buf, record.Zstd, 1)
+		part, err := compressor.Append(nil, c.buf, record.CodecZstd, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (p *Point) decodePart(data []byte, e extent, fields func(*coder, *Point)) e
 	}
 	d := decompressors.Get().(*record.Decompressor)
 	defer decompressors.Put(d)
-	plain, err := d.Append(nil, data[:e.Length], record.Zstd)
+	plain, err := d.Append(nil, data[:e.Length], record.CodecZstd)
 	if err != nil {
 		return damaged(err.Error())
 	}
