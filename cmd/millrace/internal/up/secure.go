@@ -4,8 +4,6 @@ package up
 
 import (
 	"cmp"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -15,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -30,6 +27,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/keystore"
 )
 
 // What `up --secure` keeps in the data directory, beside ClientFile. An existing file is never overwritten, so users can
@@ -164,7 +162,8 @@ func (s *safe) certify(host string) error {
 		return fmt.Errorf("%s is missing, and so is %s, which signs a new one: clients trust no other", s.path(nodeFile), s.path(authorityFile))
 	}
 	if err := s.make(authorityFile, 0o600, func() (string, error) {
-		return issue(&x509.Certificate{Subject: pkix.Name{CommonName: "Millrace authority"}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil)
+		c := &x509.Certificate{Subject: pkix.Name{CommonName: "Millrace authority"}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}
+		return keystore.Issue(c, nil, certificateLife)
 	}); err != nil {
 		return err
 	}
@@ -181,7 +180,7 @@ func (s *safe) certify(host string) error {
 		c := &x509.Certificate{Subject: pkix.Name{CommonName: nodeUser}, KeyUsage: x509.KeyUsageDigitalSignature,
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
 		c.DNSNames, c.IPAddresses = names(host)
-		return issue(c, &authority)
+		return keystore.Issue(c, &authority, certificateLife)
 	})
 }
 
@@ -218,32 +217,6 @@ func (s *safe) unnamed(listen string) (missing []string) {
 		}
 	}
 	return missing
-}
-
-// issue makes a key and its certificate as PEM text, signed by the authority; nil: by the key itself.
-func issue(c *x509.Certificate, by *tls.Certificate) (string, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return "", err
-	}
-	if c.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
-		return "", err
-	}
-	now := time.Now()
-	c.NotBefore, c.NotAfter, c.BasicConstraintsValid = now.Add(-time.Hour), now.Add(certificateLife), true // clocks differ
-	parent, signer := c, any(key)
-	if by != nil {
-		parent, signer = by.Leaf, by.PrivateKey
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), signer)
-	if err != nil {
-		return "", err
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return "", err
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), nil
 }
 
 // check verifies that clients trust the node's certificate.
