@@ -46,7 +46,7 @@ const (
 	Expired
 	// Limited means that the broker grants no hold now: one is in force, there were too many, or backup.hold.max.ms is 0.
 	Limited
-	// Denied means that the user is not in backup.principals.
+	// Denied means that the user is not in backup.principals, and lacks CLUSTER_ACTION.
 	Denied
 )
 

@@ -4090,6 +4090,7 @@ func (m *AlterClientQuotasRequestOps) appendTo(dst []byte, version int16) []byte
 // DescribeUserScramCredentialsRequest is a request of API key 50, versions 0-0.
 type DescribeUserScramCredentialsRequest struct {
 	Users []DescribeUserScramCredentialsRequestUsers
+	Keys  bool
 }
 
 func NewDescribeUserScramCredentialsRequest() *DescribeUserScramCredentialsRequest {
@@ -4109,12 +4110,32 @@ func (*DescribeUserScramCredentialsRequest) Info() MessageInfo {
 func (m *DescribeUserScramCredentialsRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	m.Users = decodeArray[DescribeUserScramCredentialsRequestUsers](r, version, true, allowed, 2)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Keys = r.Bool()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *DescribeUserScramCredentialsRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendArray(dst, m.Users, version, true, true)
-	dst = append(dst, 0)
+	tags := 0
+	hasKeys := m.Keys
+	if hasKeys {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasKeys {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendBool(dst, m.Keys)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -4192,6 +4213,7 @@ type AlterUserScramCredentialsRequestUpsertions struct {
 	Iterations     int32
 	Salt           []byte
 	SaltedPassword []byte
+	Keys           []byte
 }
 
 func (m *AlterUserScramCredentialsRequestUpsertions) decode(r *Reader, version int16) {
@@ -4200,7 +4222,16 @@ func (m *AlterUserScramCredentialsRequestUpsertions) decode(r *Reader, version i
 	m.Iterations = r.Int32()
 	m.Salt = r.bytes(true, never)
 	m.SaltedPassword = r.bytes(true, never)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Keys = r.bytes(true, never)
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *AlterUserScramCredentialsRequestUpsertions) appendTo(dst []byte, version int16) []byte {
@@ -4209,7 +4240,18 @@ func (m *AlterUserScramCredentialsRequestUpsertions) appendTo(dst []byte, versio
 	dst = appendInt32(dst, m.Iterations)
 	dst = appendBytes(dst, m.Salt, true, false)
 	dst = appendBytes(dst, m.SaltedPassword, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasKeys := len(m.Keys) > 0
+	if hasKeys {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasKeys {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendBytes(dst, m.Keys, true, false)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -5701,6 +5743,7 @@ type ListTransactionsRequest struct {
 	ProducerIDFilters      []int64
 	DurationFilter         int64
 	TransactionalIDPattern *string
+	Hold                   int8
 }
 
 func NewListTransactionsRequest() *ListTransactionsRequest {
@@ -5725,7 +5768,16 @@ func (m *ListTransactionsRequest) Decode(r *Reader, version int16) {
 	if version == 2 {
 		m.TransactionalIDPattern = r.stringPtr(true, true)
 	}
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Hold = r.Int8()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ListTransactionsRequest) AppendTo(dst []byte, version int16) []byte {
@@ -5737,7 +5789,18 @@ func (m *ListTransactionsRequest) AppendTo(dst []byte, version int16) []byte {
 	if version == 2 {
 		dst = appendStringPtr(dst, m.TransactionalIDPattern, true, true)
 	}
-	dst = append(dst, 0)
+	tags := 0
+	hasHold := m.Hold != 0
+	if hasHold {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasHold {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt8(dst, m.Hold)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

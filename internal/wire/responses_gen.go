@@ -5512,18 +5512,39 @@ func (m *DescribeUserScramCredentialsResponseResults) appendTo(dst []byte, versi
 type DescribeUserScramCredentialsResponseCredentialInfos struct {
 	Mechanism  int8
 	Iterations int32
+	Keys       []byte
 }
 
 func (m *DescribeUserScramCredentialsResponseCredentialInfos) decode(r *Reader, version int16) {
 	m.Mechanism = r.Int8()
 	m.Iterations = r.Int32()
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Keys = r.bytes(true, never)
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *DescribeUserScramCredentialsResponseCredentialInfos) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt8(dst, m.Mechanism)
 	dst = appendInt32(dst, m.Iterations)
-	dst = append(dst, 0)
+	tags := 0
+	hasKeys := len(m.Keys) > 0
+	if hasKeys {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasKeys {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendBytes(dst, m.Keys, true, false)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -7172,6 +7193,7 @@ type ListTransactionsResponse struct {
 	ErrorCode           kafka.ErrorCode
 	UnknownStateFilters []string
 	TransactionStates   []ListTransactionsResponseTransactionStates
+	Hold                int8
 }
 
 func NewListTransactionsResponse() *ListTransactionsResponse {
@@ -7192,7 +7214,16 @@ func (m *ListTransactionsResponse) Decode(r *Reader, version int16) {
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
 	m.UnknownStateFilters = r.strings(true, never)
 	m.TransactionStates = decodeArray[ListTransactionsResponseTransactionStates](r, version, true, never, 11)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Hold = r.Int8()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ListTransactionsResponse) AppendTo(dst []byte, version int16) []byte {
@@ -7200,7 +7231,18 @@ func (m *ListTransactionsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStrings(dst, m.UnknownStateFilters, true, false)
 	dst = appendArray(dst, m.TransactionStates, version, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasHold := m.Hold != 0
+	if hasHold {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasHold {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt8(dst, m.Hold)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

@@ -1,12 +1,14 @@
 package api
 
 import (
+	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/auth"
 )
 
 // DescribeUserScramCredentials, version 0 (KIP-554): which users have SCRAM credentials, for which mechanisms and with how many
-// iterations; null and the empty list ask for all.
+// iterations; null and the empty list ask for all. A user in backup.principals may ask for the stored keys, too.
 func describeUserScramCredentials(c *call, request *wire.DescribeUserScramCredentialsRequest) wire.Message {
 	response := wire.NewDescribeUserScramCredentialsResponse()
 	if !c.allowed(OpDescribe, ResCluster, clusterName) {
@@ -25,6 +27,7 @@ func describeUserScramCredentials(c *call, request *wire.DescribeUserScramCreden
 		err := kafka.DuplicateResource.Errorf("the request names the user %q more than once", u.Name)
 		response.Results[place].ErrorCode, response.Results[place].ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
 	}
+	withKeys := request.Keys && auth.RunsBackups(c.t.o.Static, c.Conn.Principal)
 	for credential := range c.image.ScramCredentials() {
 		place, known := places[credential.User]
 		if !known {
@@ -36,7 +39,11 @@ func describeUserScramCredentials(c *call, request *wire.DescribeUserScramCreden
 			response.Results = append(response.Results, wire.DescribeUserScramCredentialsResponseResults{User: credential.User})
 		}
 		if to := &response.Results[place]; to.ErrorCode == kafka.None {
-			to.CredentialInfos = append(to.CredentialInfos, wire.DescribeUserScramCredentialsResponseCredentialInfos{Mechanism: credential.Mechanism, Iterations: credential.Iterations})
+			info := wire.DescribeUserScramCredentialsResponseCredentialInfos{Mechanism: credential.Mechanism, Iterations: credential.Iterations}
+			if withKeys {
+				info.Keys = backupproto.Keys{Salt: credential.Salt, StoredKey: credential.StoredKey, ServerKey: credential.ServerKey}.Bytes()
+			}
+			to.CredentialInfos = append(to.CredentialInfos, info)
 		}
 	}
 	for i := range response.Results {

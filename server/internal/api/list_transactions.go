@@ -3,21 +3,36 @@ package api
 import (
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/auth"
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
 )
 
 // ListTransactions, versions 0 to 2, and DescribeTransactions, version 0 (KIP-664): the transactions that this broker
-// coordinates.
+// coordinates. With a private tag, a backup holds or releases the commits first (internal/backupproto).
 
 func listTransactions(c *call, request *wire.ListTransactionsRequest, respond func(wire.Message)) {
-	c.t.o.Txns.ListTransactions(request, func(response *wire.ListTransactionsResponse) {
-		response.TransactionStates = slices.DeleteFunc(response.TransactionStates, func(t wire.ListTransactionsResponseTransactionStates) bool {
-			return !c.allowed(OpDescribe, ResTxnID, t.TransactionalID)
+	list := func(outcome backupproto.Outcome) {
+		c.t.o.Txns.ListTransactions(request, func(response *wire.ListTransactionsResponse) {
+			response.TransactionStates = slices.DeleteFunc(response.TransactionStates, func(t wire.ListTransactionsResponseTransactionStates) bool {
+				return !c.allowed(OpDescribe, ResTxnID, t.TransactionalID)
+			})
+			response.Hold = int8(outcome)
+			respond(response)
 		})
-		respond(response)
-	})
+	}
+	switch ask := backupproto.Ask(request.Hold); {
+	case ask != backupproto.Hold && ask != backupproto.Release:
+		list(backupproto.Unsupported)
+	case !auth.RunsBackups(c.t.o.Static, c.Conn.Principal) && !c.shows(OpClusterAction, ResCluster, clusterName):
+		list(backupproto.Denied)
+	case ask == backupproto.Hold:
+		c.t.o.Txns.HoldCommits(list)
+	default:
+		list(c.t.o.Txns.ReleaseCommits())
+	}
 }
 
 func describeTransactions(c *call, request *wire.DescribeTransactionsRequest, respond func(wire.Message)) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/backupproto"
 )
 
 // StandardAuthorizer is the class of Apache Kafka whose rules these are.
@@ -33,9 +34,17 @@ const (
 
 // BrokerKeys returns the settings of the authorizer.
 func BrokerKeys() []config.Key {
+	principals := config.Func("User:name;…", func(value string) error {
+		_, err := parseUsers(value)
+		return err
+	})
 	return []config.Key{
 		{Name: "authorizer.class.name", Type: config.String, Default: config.Value(""), Valid: config.In("", StandardAuthorizer), Importance: config.Low,
 			Doc: "With " + StandardAuthorizer + " the access control lists of the cluster say who may do what; without it everything is allowed."},
+		{Name: backupproto.PrincipalsKey, Type: config.String, Default: config.Value(""), Valid: principals,
+			Importance: config.Medium, OnlySet: true,
+			Doc: "The users that run backups, as User:a;User:b. They may delay commits for backup.hold.max.ms, " +
+				"and read the stored keys of SCRAM users. A key of Millrace."},
 		{Name: AuditKey, Type: config.String, Default: config.Value(""), Importance: config.Medium,
 			Doc: "The topic in which this node notes what clients were allowed and denied, each once a minute with how often; none where it is empty. A key of Millrace."},
 		{Name: LearningKey, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
@@ -60,6 +69,12 @@ func ParseSettings(get func(key string) string) (s Settings, on bool, err error)
 		}
 	}
 	return s, true, nil
+}
+
+// RunsBackups reports whether a broker's properties list a principal in backup.principals.
+func RunsBackups(static map[string]string, principal string) bool {
+	users, _ := parseUsers(static[backupproto.PrincipalsKey]) // checked at the start
+	return users[principal]
 }
 
 func parseUsers(value string) (map[string]bool, error) {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/login"
@@ -50,17 +51,13 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 		})
 	}
 	for _, u := range r.Upsertions {
-		decide(u.Name, u.Mechanism, func() error {
-			switch {
-			case u.Iterations < login.MinIterations || u.Iterations > login.MaxIterations:
-				return kafka.UnacceptableCredential.Errorf("a credential has %d to %d iterations, not %d", login.MinIterations, login.MaxIterations, u.Iterations)
-			case len(u.Salt) == 0 || len(u.SaltedPassword) == 0:
-				return kafka.UnacceptableCredential.Errorf("the salt or the password is empty")
-			}
-			return nil
+		var keys backupproto.Keys
+		decide(u.Name, u.Mechanism, func() (err error) {
+			keys, err = scramKeys(u)
+			return err
 		}, func() wire.Message {
-			stored, server := login.ScramKeys(u.Mechanism, u.SaltedPassword)
-			return &wire.UserScramCredentialRecord{Name: u.Name, Mechanism: u.Mechanism, Salt: u.Salt, StoredKey: stored, ServerKey: server, Iterations: u.Iterations}
+			return &wire.UserScramCredentialRecord{Name: u.Name, Mechanism: u.Mechanism, Iterations: u.Iterations,
+				Salt: keys.Salt, StoredKey: keys.StoredKey, ServerKey: keys.ServerKey}
 		})
 	}
 	if len(records) > maxRecordsPerRequest {
@@ -71,4 +68,22 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 		response.Results = append(response.Results, wire.AlterUserScramCredentialsResponseResults{User: user, ErrorCode: kafka.CodeOf(errs[user]), ErrorMessage: kafka.MessageOf(errs[user])})
 	}
 	return change{records: records, response: response}, nil
+}
+
+// scramKeys returns what is stored of a credential. A restore sends these keys in place of the password, which no backup has.
+func scramKeys(u wire.AlterUserScramCredentialsRequestUpsertions) (keys backupproto.Keys, err error) {
+	stored, server := login.ScramKeys(u.Mechanism, u.SaltedPassword)
+	switch {
+	case u.Iterations < login.MinIterations || u.Iterations > login.MaxIterations:
+		return keys, kafka.UnacceptableCredential.Errorf("a credential has %d to %d iterations, not %d",
+			login.MinIterations, login.MaxIterations, u.Iterations)
+	case len(u.Keys) > 0:
+		if keys, err = backupproto.ParseKeys(u.Keys); err != nil || len(keys.StoredKey) != len(stored) {
+			return keys, kafka.UnacceptableCredential.Errorf("the keys do not fit the mechanism")
+		}
+		return keys, nil
+	case len(u.Salt) == 0 || len(u.SaltedPassword) == 0:
+		return keys, kafka.UnacceptableCredential.Errorf("the salt or the password is empty")
+	}
+	return backupproto.Keys{Salt: u.Salt, StoredKey: stored, ServerKey: server}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/backupproto"
 )
 
 // Config is the broker's configuration of transactions.
@@ -21,6 +22,8 @@ type Config struct {
 	// RetryBackoff and RetryMost apply to a broker that adds partitions for a producer while the producer's last transaction is being
 	// completed: how long it waits before a retry, and how long in total.
 	RetryBackoff, RetryMost time.Duration
+	// HoldMost is how long a backup may delay commits.
+	HoldMost time.Duration
 }
 
 // ParseConfig reads the settings from the broker's effective values, which get returns by key. A missing value is the default.
@@ -32,6 +35,7 @@ func ParseConfig(get func(key string) string) (Config, error) {
 		ExpireInterval:  v.Millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
 		LoadBufferBytes: int(v.Int64("transaction.state.log.load.buffer.size")), WriteTimeout: writeTimeout,
 		RetryBackoff: v.Millis("add.partitions.to.txn.retry.backoff.ms"), RetryMost: v.Millis("add.partitions.to.txn.retry.backoff.max.ms"),
+		HoldMost: v.Millis(backupproto.HoldMaxKey),
 	}
 	return c, v.Err()
 }
@@ -67,6 +71,10 @@ func BrokerKeys() []config.Key {
 			"How long the broker waits before it asks the coordinator again to add a partition that a producer writes to, while the producer's last transaction is being completed."),
 		key("add.partitions.to.txn.retry.backoff.max.ms", config.Int, "100", 0, config.High,
 			"How long the broker retries at most before the producer gets a retriable error."),
+		{Name: backupproto.HoldMaxKey, Type: config.Int, Default: config.Value("250"), Valid: config.Between(0, 2000),
+			Importance: config.Low, OnlySet: true,
+			Doc: "How long a backup may delay the commits of transactions, at most twice in 10 seconds. With 0 it may not, " +
+				"and a busy cluster gives few exact points. A key of Millrace."},
 		{Name: "transaction.partition.verification.enable", Type: config.Bool, Default: config.Value("true"), Importance: config.Low, Update: config.ClusterWide,
 			Doc: "Whether a partition takes the first records of a transaction only after the coordinator has confirmed that the transaction is open and contains the partition (KIP-890). Without it a late request can open a transaction that never ends."},
 	}

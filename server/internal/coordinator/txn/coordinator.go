@@ -55,6 +55,7 @@ type Coordinator struct {
 	runtime *coordinator.Runtime[*Shard]
 	image   atomic.Pointer[metadata.Image]
 	figures figures
+	hold    hold
 }
 
 // New makes a coordinator that leads nothing yet.
@@ -81,10 +82,16 @@ const loaders = 4
 func (c *Coordinator) Start() { c.runtime.Start() }
 
 // End ends all shards for good. Waiting requests get NOT_COORDINATOR.
-func (c *Coordinator) End() { c.runtime.End() }
+func (c *Coordinator) End() {
+	c.runtime.End()
+	c.hold.end()
+}
 
 // Close is End, and stops what Start began.
-func (c *Coordinator) Close() { c.runtime.Close() }
+func (c *Coordinator) Close() {
+	c.runtime.Close()
+	c.hold.end()
+}
 
 // Tick does what is due at now and returns when it wants to be called again. It is for callers that do not call Start.
 func (c *Coordinator) Tick(now time.Time) time.Time { return c.runtime.Tick(now) }
@@ -225,18 +232,27 @@ func (c *Coordinator) EndTxn(id string, p Producer, commit bool, version int16, 
 	if version >= 2 {
 		decide = end
 	}
-	c.change(id, func(_ *Shard, t *transaction, k clock) (*transaction, error) { return decide(t, p, commit, k) },
-		func(t *transaction, err error) {
-			if err != nil || version < 2 {
-				done(noProducer, err)
-				return
-			}
-			if t.state.decided() && t.next >= 0 {
-				done(Producer{t.next, 0}, nil)
-				return
-			}
-			done(t.Producer, nil)
-		})
+	c.change(id, func(_ *Shard, t *transaction, k clock) (*transaction, error) {
+		next, err := decide(t, p, commit, k)
+		if commit && next != nil && c.hold.inForce() { // under the shard's lock, so that drain sees every commit that passes
+			return nil, errHeld
+		}
+		return next, err
+	}, func(t *transaction, err error) {
+		if errors.Is(err, errHeld) {
+			c.hold.after(func() { c.EndTxn(id, p, commit, version, done) })
+			return
+		}
+		if err != nil || version < 2 {
+			done(noProducer, err)
+			return
+		}
+		if t.state.decided() && t.next >= 0 {
+			done(Producer{t.next, 0}, nil)
+			return
+		}
+		done(t.Producer, nil)
+	})
 }
 
 // abortLate aborts a transaction that has been open for too long, since a time, unless it has ended.
