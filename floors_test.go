@@ -66,6 +66,8 @@ var floors = map[string]int{
 	"mirror": 15, "mirror/...": 15, "client": 15,
 	"kafkatest": 16,
 
+	"internal/backup/store": 10, "internal/backup/format": 11, "internal/backup": 12,
+
 	"internal/client/offsets": 11, "internal/client/configs": 11, "internal/client/topics": 11,
 	"internal/client/producer": 11, "internal/client/txns": 12, "internal/client/connectors": 12,
 
@@ -162,7 +164,7 @@ var libraries = map[string][]string{
 	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
 	"github.com/jackc/pgx/v5":                  {"connect/connectors/postgres"},
-	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},
+	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3", "internal/backup/store"},
 	"github.com/spf13/cobra":                   {"cmd/millrace/..."},
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
 	"github.com/spf13/pflag":                   {"cmd/millrace/..."},
@@ -172,7 +174,7 @@ var libraries = map[string][]string{
 }
 
 // franzGo are the rooms that are clients.
-var franzGo = []string{"internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
+var franzGo = []string{"internal/backup", "internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
 
 type pkg struct {
 	ImportPath                         string

@@ -1,7 +1,7 @@
 // Package format encodes, finds and reads the objects of a backup.
 //
 //	backup.json               the format's version, the backup's id, the source's cluster id
-//	packs/NUMBER-RANDOM       record batches
+//	packs/NUMBER-RANDOM-RUN   record batches
 //	settings/NUMBER-SHA256    topics, ACLs, quotas and users
 //	points/NUMBER             lists the packs with its number; written after them
 //	kept/NUMBER-EXACT         the points before NUMBER have expired, except the point EXACT
@@ -42,9 +42,9 @@ var ErrNoBackup = errors.New("there is no backup")
 func PointKey(number int64) string { return fmt.Sprintf("%s%020d", PointsFolder, number) }
 
 // NewPackKey returns an unused key for a pack that a point will list.
-func NewPackKey(point int64) string {
-	return fmt.Sprintf("%s%020d-%s", PacksFolder, point, rand.Text())
-}
+func NewPackKey(point int64) string { return packPrefix(point) + rand.Text()[:16] }
+
+func packPrefix(point int64) string { return fmt.Sprintf("%s%020d-", PacksFolder, point) }
 
 // NumberOf returns the number of the point that a key belongs to, or 0 for a foreign key.
 func NumberOf(key string) int64 {

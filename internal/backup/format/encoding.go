@@ -174,6 +174,7 @@ func (c *coder) state(p *Point) {
 	list(c, &p.Topics, c.topic)
 	list(c, &p.Groups, c.group)
 	list(c, &p.Deleted, c.deleted)
+	list(c, &p.Tallies, c.tally)
 	number(c, &p.Keep)
 	number(c, &p.Renew)
 	number(c, &p.LastCopy)
@@ -214,6 +215,7 @@ func (c *coder) copy(v *Copy, cut *Cut) {
 		number(c, &m.Point)
 		c.time(&m.Time)
 	})
+	c.require(v.First == v.Next || v.First < v.Next && len(v.Marks) > 0)
 }
 
 func (c *coder) group(g *Group) {
@@ -227,6 +229,14 @@ func (c *coder) group(g *Group) {
 		c.text(&o.Metadata)
 		c.require(o.Partition >= 0)
 	})
+}
+
+func (c *coder) tally(t *Tally) {
+	c.text(&t.Run)
+	number(c, &t.First)
+	c.delta(&t.Last, t.First)
+	c.time(&t.Time)
+	number(c, &t.Bytes)
 }
 
 func (c *coder) deleted(d *Deleted) {

@@ -60,6 +60,7 @@ type Point struct {
 	Topics       []Topic   // sorted by name
 	Groups       []Group   // sorted by name
 	Deleted      []Deleted // oldest first
+	Tallies      []Tally   // oldest first
 
 	Keep, Renew time.Duration // the writer's options
 	LastCopy    CopyID        // the greatest id so far

@@ -1,0 +1,213 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backupproto"
+)
+
+const (
+	attemptsMax = 20
+	// The attempts for a point may take as long as the interval between points, within these bounds.
+	patienceMin, patienceMax = 2 * time.Second, time.Minute
+)
+
+var errBehind = errors.New("the backup is catching up")
+
+// bestCut makes attempts until one is exact. It returns the best cut or nil, and why that is not exact.
+func (w *writer) bestCut(ctx context.Context) (best *cut, why error) {
+	deadline := w.now().Add(min(max(w.Every, patienceMin), patienceMax))
+	holds, doubted := backupproto.HoldsMost, false
+	for n := range attemptsMax {
+		hold := doubted && holds > 0 // a quiet source needs no hold
+		if hold {
+			holds--
+		}
+		pause := 25 * time.Millisecond // an election may be under way
+		e, err := w.attempt(ctx, hold, deadline)
+		if why, doubted = err, false; err == nil {
+			if best, why = w.judge.decide(e); why == nil {
+				break
+			}
+			pause, doubted = 2*time.Millisecond, errors.Is(why, errCommitting) || errors.Is(why, errUnstable)
+		}
+		lasting := errors.Is(why, errDenied) || errors.Is(why, errNoLists) // two attempts give the best loose point
+		if lasting && n > 0 || w.fatal != nil || w.now().After(deadline) || w.sleep(ctx, time.Duration(n)*pause) != nil {
+			break
+		}
+	}
+	if !w.partialCut().continues(best) { // a later attempt has replaced a copy
+		return nil, why
+	}
+	return best, why
+}
+
+// attempt takes the steps that doc.go draws. An error means that the attempt is void.
+func (w *writer) attempt(ctx context.Context, hold bool, deadline time.Time) (*evidence, error) {
+	if err := w.prepare(ctx); err != nil {
+		return nil, err
+	}
+	e := &evidence{cut: *w.partialCut(), before: w.view}
+	e.probe = cmp.Or(w.blind, w.source.probe(ctx, w.view, w.deniedNames(aclTransactionalID)))
+	starts, err := w.source.offsets(ctx, w.partitions, logStart) // rule 4b
+	if err != nil {
+		return nil, err
+	}
+	stable, err := w.source.offsets(ctx, w.partitions, lastStable)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.window(ctx, e, hold); err != nil {
+		return nil, err
+	}
+	if err := w.endSchemas(ctx, e); err != nil {
+		return nil, err
+	}
+	e.time = w.now()
+	if err := w.copyUpTo(ctx, e.spans, deadline); err != nil {
+		return nil, err
+	}
+	for i, p := range w.partitions {
+		// A new leader may have an earlier start than the one at which the copy began.
+		e.spans[i].start, e.spans[i].stable = min(max(starts[i], p.current.First), e.spans[i].end()), stable[i]
+	}
+	if e.after, err = w.source.views(ctx, w.view); err != nil {
+		return nil, err
+	}
+	if err := e.void(); err != nil {
+		return nil, err
+	}
+	e.anyTransactions, e.newTransactions = w.anyTransactions, w.newTransactions
+	w.confirmed(e.groups)
+	return e, nil
+}
+
+// prepare reads the metadata, and makes sure that the present leader of each partition continues its copy.
+func (w *writer) prepare(ctx context.Context) error {
+	if err := w.refresh(ctx); err != nil {
+		return err
+	}
+	unchecked := func(c *logCopy) bool { return c.checked != c.of.leader || c.err != nil }
+	for range 2 { // the first round may begin new copies
+		w.round(ctx, w.currentCopies(unchecked))
+	}
+	for _, p := range w.partitions {
+		if err := p.problem(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// window takes the steps from A to B.
+func (w *writer) window(ctx context.Context, e *evidence, hold bool) error {
+	if hold {
+		began := w.now()
+		if w.holdOutcome = w.source.hold(ctx, w.view, backupproto.Hold); w.holdOutcome != backupproto.Unsupported {
+			defer func() {
+				w.source.hold(ctx, w.view, backupproto.Release)
+				w.Metrics.hold.Store(int64(w.now().Sub(began)))
+			}()
+		}
+	}
+	a, err := w.source.offsets(ctx, w.partitions, highWatermark)
+	if err != nil {
+		return err
+	}
+	e.firstList = w.source.committing(ctx, w.view)
+	// Rule 2c. A broker that knows the hold applies offsets before it completes a commit.
+	e.groups, err = w.source.groups(ctx, w.view, w.groups, w.holdOutcome == backupproto.Unsupported)
+	if e.offsets = err; errors.Is(err, errUnstable) {
+		e.groups, err = w.source.groups(ctx, w.view, w.groups, false)
+	}
+	if err != nil { // without its offsets, a group might skip records
+		return err
+	}
+	e.secondList = w.source.committing(ctx, w.view)
+	b, err := w.source.offsets(ctx, w.partitions, highWatermark) // rule 4a
+	for i := range e.spans {
+		e.spans[i].a, e.spans[i].b = a[i], b[i]
+	}
+	return err
+}
+
+// endSchemas is rule 5b.
+func (w *writer) endSchemas(ctx context.Context, e *evidence) error {
+	of := slices.DeleteFunc(slices.Clone(w.partitions), func(p *partition) bool { return p.topic.role != schemas })
+	ends, err := w.source.offsets(ctx, of, highWatermark)
+	for i := range e.spans {
+		if s := &e.spans[i]; s.role == schemas {
+			s.b, ends = ends[0], ends[1:]
+		}
+	}
+	return err
+}
+
+// copyUpTo copies each partition up to B, and notes markers and gaps in its span.
+func (w *writer) copyUpTo(ctx context.Context, spans []span, deadline time.Time) error {
+	copies := w.currentCopies(func(*logCopy) bool { return true })
+	defer func() {
+		for _, c := range copies {
+			c.span = nil
+		}
+	}()
+	for i, c := range copies {
+		// Rule 1 needs every batch from A on to arrive during the attempt.
+		if c.span = &spans[i]; c.Next > c.span.a || c.span.a > c.span.b {
+			c.checked = noLeader
+			return fmt.Errorf("the high watermark of %s went back", c.span.name)
+		}
+		c.of.high = c.span.b
+	}
+	for short, first := slices.Clone(copies), true; ; first = false {
+		if short = slices.DeleteFunc(short, func(c *logCopy) bool { return c.Next >= c.span.b }); len(short) == 0 {
+			return nil
+		}
+		if !first && w.now().After(deadline) {
+			return errBehind
+		}
+		progress := w.round(ctx, short)
+		for _, c := range short {
+			if c.err != nil {
+				return c.of.failed(c.err)
+			}
+		}
+		if !progress {
+			_ = w.sleep(ctx, 10*time.Millisecond)
+		}
+		if err := cmp.Or(w.fatal, ctx.Err()); err != nil {
+			return err
+		}
+	}
+}
+
+// confirmed records that every broker has confirmed the metadata: the offsets belong to these topics, and the ends were the true ones.
+func (w *writer) confirmed(groups []format.Group) {
+	w.groups = groups
+	for _, p := range w.partitions {
+		for c := range p.copies {
+			if c.checked == p.leader && !c.reached.IsZero() {
+				c.Complete, c.CaughtUp = c.reached, true
+			}
+		}
+	}
+}
+
+// partialCut returns all that was copied.
+func (w *writer) partialCut() *cut {
+	all := &cut{format.Partial, w.now(), make([]span, len(w.partitions)), w.groups}
+	for i, p := range w.partitions {
+		s := span{name: p.name(), role: p.topic.role, linked: p.topic.linked}
+		if c := p.current; c != nil {
+			s.copy, s.start, s.a, s.b = c.ID, min(max(c.First, c.sourceStart), c.Next), c.Next, c.Next
+		}
+		all.spans[i] = s
+	}
+	return all
+}

@@ -1,0 +1,227 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/client/faults"
+)
+
+// probePrefix begins the names that the backup asks for, and that nothing uses.
+const probePrefix = "millrace-backup-probe"
+
+// probeIDs returns an id for each partition of a coordinators' topic. Kafka places an id by its hash code in Java.
+func probeIDs(partitions int) []string {
+	ids := make([]string, partitions)
+	for n, left := 0, partitions; left > 0; n++ {
+		id, hash := probePrefix+"-"+strconv.Itoa(n), int32(0)
+		for _, r := range id {
+			hash = 31*hash + r
+		}
+		if i := int(max(hash, -hash)&math.MaxInt32) % partitions; ids[i] == "" {
+			ids[i], left = id, left-1
+		}
+	}
+	return ids
+}
+
+// shown returns the name that a rule must have to cover an id.
+func shown(id string) string {
+	if strings.HasPrefix(id, probePrefix) {
+		return "*"
+	}
+	return id
+}
+
+// probe asks only coordinators whose topic exists, because the request would create it.
+func (c *cluster) probe(ctx context.Context, v *view, transactionalIDs []string) error {
+	if _, err := c.committedOffsets(ctx, probeIDs(len(v.groupCoordinators)), false); err != nil || len(v.txnCoordinators) == 0 {
+		return err
+	}
+	const right = "DESCRIBE on the transactional id"
+	request := kmsg.NewPtrDescribeTransactionsRequest()
+	request.TransactionalIDs = append(probeIDs(len(v.txnCoordinators)), transactionalIDs...)
+	answers := 0
+	for _, shard := range c.client.RequestSharded(ctx, request) {
+		if faults.Unsupported(shard.Err) {
+			return errNoLists
+		} else if shard.Err != nil {
+			return needing(shard.Err, right, shown(shard.Req.(*kmsg.DescribeTransactionsRequest).TransactionalIDs[0]))
+		}
+		for _, t := range shard.Resp.(*kmsg.DescribeTransactionsResponse).TransactionStates {
+			if answers++; t.ErrorCode != 0 && t.ErrorCode != kerr.TransactionalIDNotFound.Code {
+				return refusal(t.ErrorCode, right, shown(t.TransactionalID))
+			}
+		}
+	}
+	if answers < len(request.TransactionalIDs) {
+		return errMoved
+	}
+	return nil
+}
+
+func listCommitting(v *view) *kmsg.ListTransactionsRequest {
+	request := kmsg.NewPtrListTransactionsRequest()
+	if len(v.txnCoordinators) > 0 { // otherwise the source is not Kafka, or has no transaction in any state
+		request.StateFilters = []string{"PrepareCommit"}
+	}
+	return request
+}
+
+func (c *cluster) hold(ctx context.Context, v *view, ask backupproto.Ask) backupproto.Outcome {
+	request := func(int32) kmsg.Request {
+		r := listCommitting(v)
+		r.UnknownTags.Set(backupproto.Tag, ask.Bytes())
+		return r
+	}
+	worst, known := backupproto.Unsupported, true
+	askEach(ctx, c, v.brokers, request, func(_ int32, response *kmsg.ListTransactionsResponse, err error) {
+		if err == nil {
+			outcome := backupproto.OutcomeOf(tagOf(&response.UnknownTags, backupproto.Tag))
+			worst, known = max(worst, outcome), known && outcome != backupproto.Unsupported
+		}
+	})
+	if !known {
+		return backupproto.Unsupported
+	}
+	return worst
+}
+
+func (c *cluster) committing(ctx context.Context, v *view) (failure error) {
+	request := func(int32) kmsg.Request { return listCommitting(v) }
+	askEach(ctx, c, v.brokers, request, func(_ int32, response *kmsg.ListTransactionsResponse, err error) {
+		switch {
+		case faults.Unsupported(err), err == nil && len(response.UnknownStateFilters) > 0:
+			err = errNoLists
+		case err == nil && len(response.TransactionStates) > 0:
+			err = errCommitting
+		case err == nil:
+			err = faults.Code(response.ErrorCode, nil)
+		}
+		failure = cmp.Or(failure, err)
+	})
+	return failure
+}
+
+func (c *cluster) groups(ctx context.Context, v *view, known []format.Group, stable bool) (_ []format.Group, failure error) {
+	share := make(map[string]bool, len(known))
+	for _, g := range known { // a list omits the groups of a coordinator that moves
+		share[g.Name] = g.Share
+	}
+	request := func(int32) kmsg.Request { return kmsg.NewPtrListGroupsRequest() }
+	askEach(ctx, c, v.brokers, request, func(_ int32, response *kmsg.ListGroupsResponse, err error) {
+		if failure = cmp.Or(failure, err); err == nil {
+			failure = cmp.Or(failure, faults.Code(response.ErrorCode, nil))
+			for _, g := range response.Groups {
+				share[g.Group] = strings.EqualFold(g.GroupType, "share")
+			}
+		}
+	})
+	if failure != nil {
+		return nil, fmt.Errorf("list the groups: %w", failure)
+	}
+	names := map[bool][]string{}
+	for _, name := range slices.Sorted(maps.Keys(share)) {
+		names[share[name]] = append(names[share[name]], name)
+	}
+	all, err := c.committedOffsets(ctx, names[false], stable)
+	shared, shareErr := c.shareOffsets(ctx, names[true])
+	all = slices.DeleteFunc(append(all, shared...), func(g format.Group) bool { return len(g.Offsets) == 0 })
+	slices.SortFunc(all, func(a, b format.Group) int { return cmp.Compare(a.Name, b.Name) })
+	for _, g := range all {
+		slices.SortFunc(g.Offsets, func(a, b format.Offset) int {
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), int(a.Partition-b.Partition))
+		})
+	}
+	return all, cmp.Or(err, shareErr)
+}
+
+// groupError returns nil for a group that no longer exists.
+func groupError(err error, group string) error {
+	switch code, _ := errors.AsType[*kerr.Error](err); {
+	case err == nil, code == kerr.GroupIDNotFound:
+		return nil
+	case code == kerr.UnstableOffsetCommit:
+		return errUnstable
+	}
+	return needing(fmt.Errorf("the offsets of the group %s: %w", group, faults.Explain(err)), "DESCRIBE on the group", shown(group))
+}
+
+func (c *cluster) committedOffsets(ctx context.Context, names []string, stable bool) (all []format.Group, failure error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	request := kmsg.NewPtrOffsetFetchRequest()
+	request.RequireStable = stable
+	for _, name := range names {
+		request.Groups = append(request.Groups, kmsg.OffsetFetchRequestGroup{Group: name, MemberEpoch: -1})
+	}
+	for _, shard := range c.client.RequestSharded(ctx, request) {
+		if shard.Err != nil {
+			asked := shard.Req.(*kmsg.OffsetFetchRequest)
+			name := asked.Group
+			if len(asked.Groups) > 0 {
+				name = asked.Groups[0].Group
+			}
+			failure = cmp.Or(failure, groupError(shard.Err, name))
+			continue
+		}
+		for _, answer := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
+			g, code := format.Group{Name: answer.Group}, answer.ErrorCode
+			for _, t := range answer.Topics {
+				if t.Topic != "" && !c.selects(t.Topic) {
+					continue
+				}
+				for _, p := range t.Partitions {
+					if code = cmp.Or(code, p.ErrorCode); p.ErrorCode == 0 && p.Offset >= 0 {
+						g.Offsets = append(g.Offsets, format.Offset{Topic: t.Topic, Partition: p.Partition, Offset: p.Offset,
+							LeaderEpoch: p.LeaderEpoch, Metadata: *cmp.Or(p.Metadata, new(""))})
+					}
+				}
+			}
+			all, failure = append(all, g), cmp.Or(failure, groupError(kerr.ErrorForCode(code), g.Name))
+		}
+	}
+	return all, failure
+}
+
+func (c *cluster) shareOffsets(ctx context.Context, names []string) (all []format.Group, failure error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, name := range names {
+		request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
+	}
+	for _, shard := range c.client.RequestSharded(ctx, request) {
+		if shard.Err != nil {
+			failure = cmp.Or(failure, groupError(shard.Err, shard.Req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups[0].GroupID))
+			continue
+		}
+		for _, answer := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
+			g, code := format.Group{Name: answer.GroupID, Share: true}, answer.ErrorCode
+			for _, t := range answer.Topics {
+				for _, p := range t.Partitions {
+					if code = cmp.Or(code, p.ErrorCode); p.ErrorCode == 0 && p.StartOffset >= 0 {
+						g.Offsets = append(g.Offsets,
+							format.Offset{Topic: t.Topic, Partition: p.Partition, Offset: p.StartOffset, LeaderEpoch: p.LeaderEpoch})
+					}
+				}
+			}
+			all, failure = append(all, g), cmp.Or(failure, groupError(kerr.ErrorForCode(code), g.Name))
+		}
+	}
+	return all, failure
+}

@@ -1,0 +1,176 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// This file judges attempts. It is pure. doc.go lists the rules.
+
+// role says where a topic ends in a cut.
+type role int
+
+const (
+	ordinary  role = iota // at B
+	positions             // at A
+	schemas               // after B
+)
+
+// span is what an attempt has seen of one partition.
+type span struct {
+	name   kafka.TopicPartition
+	copy   format.CopyID
+	role   role
+	linked bool // its transactions belong to another cluster
+
+	start, stable, a, b int64
+	commit              bool // a commit marker lies in [a, b)
+	gap                 bool // offsets below b were missing from what the attempt fetched
+}
+
+func (s *span) end() int64 {
+	if s.role == positions { // rule 5a
+		return s.a
+	}
+	return s.b
+}
+
+// cut is the content of a point.
+type cut struct {
+	kind   format.Kind
+	time   time.Time
+	spans  []span // in the order of writer.partitions
+	groups []format.Group
+}
+
+// evidence is all that an attempt has seen. A nil error means that the step found nothing.
+type evidence struct {
+	cut
+	before *view
+	after  []*view
+
+	probe, firstList, offsets, secondList error
+	// The backup has copied transactional batches: at all, and after it had caught up.
+	anyTransactions, newTransactions bool
+}
+
+var (
+	errChanged = errors.New("topics or leaders changed during the cut")
+	errMoved   = errors.New("a coordinator moved during the cut")
+)
+
+// unchanged is rule 6.
+func unchanged(before *view, after []*view) error {
+	for _, v := range after {
+		if v.clusterID != before.clusterID || !maps.EqualFunc(before.topics, v.topics, topicView.equal) {
+			return errChanged
+		}
+	}
+	return nil
+}
+
+// void returns why the attempt gives no point, or nil.
+func (e *evidence) void() error {
+	for i := range e.spans {
+		if s := &e.spans[i]; s.gap { // rule 7
+			return fmt.Errorf("%s was compacted during the cut", s.name)
+		}
+	}
+	return unchanged(e.before, e.after)
+}
+
+// doubt returns why an attempt that is not void is not exact, or nil.
+func (e *evidence) doubt() error {
+	lists := cmp.Or(e.firstList, e.secondList)
+	if len(e.before.txnCoordinators) == 0 {
+		if e.newTransactions { // this source keeps its transactions where the probe cannot reach them
+			lists = errNoLists
+		} else if errors.Is(lists, errNoLists) && !e.anyTransactions {
+			lists = nil
+		}
+	}
+	if err := cmp.Or(e.probe, e.offsets, lists); err != nil { // rules 3a and 2
+		return err
+	}
+	for _, v := range e.after { // rule 3b
+		if !slices.Equal(v.txnCoordinators, e.before.txnCoordinators) || !slices.Equal(v.groupCoordinators, e.before.groupCoordinators) {
+			return errMoved
+		}
+	}
+	if slices.ContainsFunc(e.spans, func(s span) bool { return s.commit && !s.linked }) { // rule 1
+		return errCommitting
+	}
+	return nil
+}
+
+// judge turns attempts into cuts. It remembers two earlier attempts for rule 9.
+type judge struct {
+	settled *cut                 // the output for its offsets is committed below the ends of any later attempt
+	waiting *cut                 // a later one, whose open transactions have yet to end
+	blocker kafka.TopicPartition // has such a transaction
+}
+
+// decide returns the best cut that an attempt gives, or nil, and why that is not exact. The attempt must not be void.
+func (j *judge) decide(e *evidence) (*cut, error) {
+	now, doubt := new(e.cut), e.doubt()
+	if doubt == nil {
+		now.kind, *j = format.Exact, judge{settled: now}
+		return now, nil
+	}
+	if !now.continues(j.settled) {
+		j.settled = nil
+	}
+	if !now.continues(j.waiting) {
+		j.waiting, j.blocker = now, kafka.TopicPartition{}
+	} else if j.blocker = now.openSince(j.waiting); j.blocker.Topic == "" {
+		j.settled, j.waiting = j.waiting, now
+	}
+	if j.settled == nil {
+		return nil, doubt
+	}
+	return now.loosened(j.settled), doubt
+}
+
+// continues reports whether c has the same copies as an earlier cut, which may be nil.
+func (c *cut) continues(earlier *cut) bool {
+	return earlier != nil && slices.EqualFunc(c.spans, earlier.spans, func(a, b span) bool { return a.copy == b.copy })
+}
+
+// openSince returns a partition in which a transaction of an earlier cut is still open, or the zero value.
+func (c *cut) openSince(earlier *cut) kafka.TopicPartition {
+	for i, s := range c.spans {
+		if !s.linked && s.stable < earlier.spans[i].end() {
+			return s.name
+		}
+	}
+	return kafka.TopicPartition{}
+}
+
+// loosened joins the ends of c with the starts, offsets and positions of an earlier cut.
+func (c *cut) loosened(earlier *cut) *cut {
+	joined := &cut{format.Loose, c.time, slices.Clone(c.spans), earlier.groups}
+	for i, was := range earlier.spans {
+		if joined.spans[i].start = was.start; was.role == positions {
+			joined.spans[i] = was
+		}
+	}
+	return joined
+}
+
+// floor returns the lowest start that a later cut can have in the partition of c.spans[i].
+func (j *judge) floor(c *cut, i int) int64 {
+	start := c.spans[i].start
+	for _, earlier := range []*cut{j.settled, j.waiting} {
+		if earlier != nil && i < len(earlier.spans) && earlier.spans[i].copy == c.spans[i].copy {
+			start = min(start, earlier.spans[i].start)
+		}
+	}
+	return start
+}

@@ -1,0 +1,128 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+// ExpireOptions configure Expire.
+type ExpireOptions struct {
+	Keep     time.Duration // 0: that of the writer
+	Plan     bool          // change nothing
+	Progress func(done, total int)
+}
+
+// Expired is what Expire has deleted, or would delete.
+type Expired struct {
+	Oldest          format.Header // all points from this one on are kept
+	Points, Objects int           // the objects include the points
+	Bytes           int64
+	Locked          int // obsolete objects that Object Lock still protects
+}
+
+// Expire deletes what no kept point needs. It keeps the newest exact point, and the points within Keep of the newest one that is not
+// partial, so a stopped backup loses nothing. It may run beside the writer, and continues after an interruption.
+func Expire(ctx context.Context, s store.Store, o ExpireOptions) (*Expired, error) {
+	if o.Keep != 0 && o.Keep < MinKeep {
+		return nil, errShortKeep
+	}
+	inv, err := takeInventory(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return inv.expire(ctx, o)
+}
+
+func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, error) {
+	if inv.lastLoss() > 0 {
+		return nil, errors.New("nothing expires while the newest point lacks objects; run `millrace backup verify`")
+	}
+	n, err := inv.horizon(ctx, max(cmp.Or(o.Keep, inv.newest.Keep), MinKeep))
+	if err != nil {
+		return nil, fmt.Errorf("find the points to keep: %w", err)
+	}
+	result, kept := &Expired{}, format.Kept{From: n.oldest.Number, Exact: n.exact.Number}
+	if result.Oldest, err = inv.firstReadable(ctx, max(kept.From, inv.kept.From)); err != nil || n.oldest.Needs <= 1 {
+		return result, err
+	}
+	obsolete, err := inv.obsolete(ctx, result, n)
+	if err != nil {
+		return nil, err
+	}
+	if !o.Plan && kept != inv.kept && len(obsolete) > 0 {
+		if _, err := inv.Store.Put(ctx, kept.Key(), nil); err != nil && !errors.Is(err, store.ErrExists) {
+			return nil, err
+		}
+		inv.kept = kept
+	}
+	remove := func(ctx context.Context, object store.Object) (_ struct{}, err error) {
+		if !o.Plan {
+			err = inv.Store.Delete(ctx, object.Ref)
+		}
+		return struct{}{}, err
+	}
+	return result, format.Ahead(ctx, obsolete, requestsAtOnce, remove, func(object store.Object, _ struct{}, err error) error {
+		if err != nil {
+			return err
+		}
+		if strings.HasPrefix(object.Key, format.PointsFolder) && !object.DeleteMarker {
+			result.Points++
+		}
+		if result.Objects, result.Bytes = result.Objects+1, result.Bytes+object.Size; o.Progress != nil {
+			o.Progress(result.Objects, len(obsolete))
+		}
+		return nil
+	})
+}
+
+// horizon finds the points to keep. A point expires when it is old by the clocks of both the store and the writer. The last old
+// point stays, because it has the state at the beginning of the period.
+func (inv *inventory) horizon(ctx context.Context, keep time.Duration) (n needs, err error) {
+	last, ok := inv.Search(inv.newest.LastLoose)
+	if !ok {
+		return n, nil
+	}
+	h, err := inv.Header(ctx, inv.newest.LastLoose)
+	if err != nil {
+		return n, err
+	}
+	limit := inv.Points[last].Modified.Add(-keep)
+	old := *inv.Backup
+	old.Points = old.Points[:slices.IndexFunc(old.Points, func(l format.Listed) bool { return l.Modified.After(limit) })]
+	if n.oldest, _, err = old.Last(ctx, h.Time.Add(-keep)); err == nil && 0 < h.LastExact && h.LastExact < n.oldest.Number {
+		n.exact, err = inv.Header(ctx, h.LastExact)
+	}
+	return n, err
+}
+
+// obsolete lists all versions of the objects whose point is not needed. Points come first, so that none outlives its packs.
+func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed needs) (all []store.Object, err error) {
+	lock, err := inv.Store.Retention(ctx)
+	if err != nil && !errors.Is(err, store.ErrDenied) {
+		return nil, err
+	}
+	for _, folder := range []string{format.PointsFolder, format.PacksFolder, format.SettingsFolder, format.KeptFolder} {
+		objects, err := inv.Store.List(ctx, folder)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			switch n := format.NumberOf(o.Key); {
+			case n == 0 || needed.has(n):
+			case lock > 0 && !o.DeleteMarker && time.Since(o.Modified) < lock+clockSkewMax:
+				result.Locked++
+			default:
+				all = append(all, o)
+			}
+		}
+	}
+	return all, nil
+}

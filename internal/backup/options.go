@@ -1,0 +1,92 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/linkproto"
+)
+
+const day = 24 * time.Hour
+
+// The defaults and limits of Options.
+const (
+	DefaultEvery     = 10 * time.Second
+	DefaultKeep      = 7 * day
+	DefaultRenew     = 14 * day
+	MinKeep          = day
+	MinRenew         = time.Hour
+	DefaultPositions = `.*connect.*[-_.]offsets?,mm2-offsets\..*`
+	DefaultSchemas   = "_schemas"
+)
+
+// Options configure Run. Only Client and Store are required. Lists of topics have names or regular expressions, as for a link.
+type Options struct {
+	Client []kgo.Opt
+	Store  store.Store
+
+	Topics, Exclude []string
+	Positions       []string // the topics in which connectors store how far they have read
+	Schemas         []string // the topics of schema registries
+	RenewNow        []string // the topics to copy anew
+
+	Every time.Duration // between points
+	Keep  time.Duration // how long a point stays restorable
+	Renew time.Duration // a partition that needs an older piece is copied anew
+	Rate  int64         // bytes per second; 0 for no limit
+	Once  bool          // end after one exact point
+
+	Log     *slog.Logger
+	Metrics *Metrics
+	OnPoint func(Progress) // called when a point is durable; the backup waits for it
+}
+
+// Progress describes a point that Run has written.
+type Progress struct {
+	format.Header
+	Topics, Groups    int
+	Bytes             int64 // copied by this run
+	Lag               int64 // offsets that are not copied yet
+	Reasons, Warnings []string
+}
+
+// patterns are the compiled lists of Options.
+type patterns struct{ topics, exclude, positions, schemas, renewNow linkproto.Patterns }
+
+func (p patterns) selects(topic string) bool {
+	return (len(p.topics) == 0 || p.topics.Match(topic)) && !p.exclude.Match(topic)
+}
+
+var errShortKeep = errors.New("--keep must be at least a day")
+
+// complete checks the options, and fills in the defaults.
+func (o *Options) complete() (p patterns, err error) {
+	o.Every, o.Keep, o.Renew = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.Keep, DefaultKeep), cmp.Or(o.Renew, DefaultRenew)
+	o.Log, o.Metrics = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), cmp.Or(o.Metrics, new(Metrics))
+	switch {
+	case o.Every < 0 || o.Rate < 0:
+		return p, errors.New("--every and --rate cannot be negative")
+	case o.Keep < MinKeep:
+		return p, errShortKeep
+	case o.Renew < MinRenew:
+		return p, errors.New("--renew must be at least an hour")
+	}
+	parse := func(flag string, list []string, otherwise string) linkproto.Patterns {
+		parsed, failed := linkproto.ParsePatterns(cmp.Or(strings.Join(list, ","), otherwise))
+		if failed != nil {
+			err = fmt.Errorf("%s: %w", flag, failed)
+		}
+		return parsed
+	}
+	p = patterns{parse("--topics", o.Topics, ""), parse("--exclude", o.Exclude, ""), parse("--positions", o.Positions, DefaultPositions),
+		parse("--schemas", o.Schemas, DefaultSchemas), parse("--renew-now", o.RenewNow, "")}
+	return p, err
+}

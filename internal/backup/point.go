@@ -1,0 +1,187 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// point writes the best point that the source gives now, and sets w.why. An error ends the backup.
+func (w *writer) point(ctx context.Context) error {
+	w.describeCluster(ctx)
+	var c *cut
+	if c, w.why = w.bestCut(ctx); c == nil {
+		w.refreshGroups(ctx)
+		c = w.partialCut()
+	}
+	w.describeTopics(ctx, w.topicNames())
+	if err := cmp.Or(w.fatal, ctx.Err()); err != nil {
+		return err
+	}
+	return w.write(ctx, c, w.why)
+}
+
+// refreshGroups reads the offsets for a partial point. If that fails, the point has the last known ones.
+func (w *writer) refreshGroups(ctx context.Context) {
+	groups, err := w.source.groups(ctx, w.view, w.groups, false)
+	if err != nil && !errors.Is(err, errDenied) {
+		groups = w.groups
+	}
+	// The deletion of a topic removes its offsets, and the topic's last point must have them.
+	after, err := w.source.views(ctx, w.view)
+	if err == nil && unchanged(w.view, after) == nil && len(w.view.topics) > 0 {
+		w.confirmed(groups)
+	}
+}
+
+// write stores the packs, the settings and then the point of a cut. why says why it is not exact.
+func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
+	w.deleted = slices.DeleteFunc(w.deleted, func(d format.Deleted) bool { return d.Point < w.keptFrom.Load() })
+	p := &format.Point{Header: w.header(c), Groups: w.ofCopiedTopics(c.groups), Deleted: w.deleted,
+		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c)}
+	if why != nil {
+		p.Reasons = []string{why.Error()}
+	}
+	if p.Packs, err = w.packer.flush(ctx, p.Number); err != nil {
+		return err
+	}
+	if err := w.writeSettings(ctx, p); err != nil {
+		return err
+	}
+	w.addTopics(p, c)
+	p.Count(w.tallies, w.packer.runID)
+	encoded, err := p.Encode()
+	if err != nil {
+		return err
+	}
+	if err := w.checkPrevious(ctx); err != nil {
+		return err
+	}
+	if w.previous, err = w.put(ctx, format.PointKey(p.Number), encoded); err != nil {
+		return err
+	}
+	w.number, w.tallies = w.number+1, p.Tallies
+	w.report(p)
+	return nil
+}
+
+func (w *writer) header(c *cut) format.Header {
+	h := w.last.Header
+	h.Number, h.Kind = w.number, c.kind
+	h.Time = time.UnixMilli(max(c.time.UnixMilli(), h.Time.UnixMilli())).UTC()
+	if c.kind <= format.Loose {
+		h.LastLoose = h.Number
+	}
+	if c.kind == format.Exact {
+		h.LastExact = h.Number
+	}
+	return h
+}
+
+// addTopics adds the cuts and copies of all partitions to a point, and finds the oldest point that they need.
+func (w *writer) addTopics(p *format.Point, c *cut) {
+	p.Needs = format.NumberOf(p.Settings.Key)
+	for i, of := range w.partitions {
+		s := &c.spans[i]
+		part := format.Partition{Cut: format.Cut{Copy: s.copy, Start: s.start, End: s.end(), A: s.a}, LeaderEpoch: of.leader.epoch}
+		for held := range of.copies {
+			if held.trim(w.judge.floor(c, i)); len(held.Marks) > 0 {
+				p.Needs = min(p.Needs, held.Marks[0].Point)
+			}
+			part.Copies, part.LeaderEpoch = append(part.Copies, held.Copy), max(part.LeaderEpoch, held.Epoch)
+		}
+		if part.Start < part.End {
+			part.FirstPoint = of.current.Marks[0].Point
+		}
+		if of.index == 0 {
+			p.Topics = append(p.Topics, format.Topic{Name: of.topic.name, ID: of.topic.id, Linked: s.linked})
+		}
+		t := &p.Topics[len(p.Topics)-1]
+		t.Partitions = append(t.Partitions, part)
+	}
+}
+
+// writeSettings stores the settings if they have changed. It also stores them daily, so that the old object can expire.
+func (w *writer) writeSettings(ctx context.Context, p *format.Point) error {
+	w.settings.Topics = make(map[string]format.TopicSettings, len(w.topics))
+	for name, t := range w.topics {
+		if t.settings != nil {
+			w.settings.Topics[name] = *t.settings
+		}
+	}
+	encoded, err := json.Marshal(&w.settings)
+	if err != nil {
+		return err
+	}
+	if key := w.settingsRef.Key; key != format.SettingsKey(format.NumberOf(key), encoded) || p.Time.Sub(w.settingsTime) > min(day, w.Renew) {
+		w.settingsTime = p.Time
+		w.settingsRef, err = w.put(ctx, format.SettingsKey(p.Number, encoded), encoded)
+	}
+	p.Settings, p.SettingsTime = w.settingsRef, w.settingsTime
+	return err
+}
+
+// checkPrevious stops a writer whose store was emptied or unmounted: its points would look good, and could not be restored.
+func (w *writer) checkPrevious(ctx context.Context) error {
+	if w.previous.Key == "" {
+		return nil
+	}
+	return w.insist(ctx, func() error {
+		_, err := w.Store.Get(ctx, w.previous, 0, 1)
+		if errors.Is(err, store.ErrMissing) {
+			return fmt.Errorf("the backup's last point has disappeared: %w", err)
+		}
+		return err
+	})
+}
+
+// put stores an object. If the key exists with this content, an earlier request succeeded and its answer was lost.
+func (w *writer) put(ctx context.Context, key string, content []byte) (ref store.Ref, err error) {
+	err = w.insist(ctx, func() (err error) {
+		if ref, err = w.Store.Put(ctx, key, content); !errors.Is(err, store.ErrExists) {
+			return err
+		}
+		found, err := format.Originals(ctx, w.Store, key)
+		if err != nil || len(found) == 0 {
+			return cmp.Or(err, fmt.Errorf("%s/%s exists, but is not listed", w.Store, key))
+		}
+		ref = found[0].Ref
+		stored, err := w.Store.Get(ctx, ref, 0, int64(len(content))+1)
+		if err == nil && !bytes.Equal(stored, content) {
+			return fmt.Errorf("another backup writes to %s: %s: %w", w.Store, key, store.ErrExists)
+		}
+		return err
+	})
+	return ref, err
+}
+
+// onceTries is how often a run with Once sends a request to a failing store. Other runs wait for the store.
+const onceTries = 6
+
+// insist repeats a request to the store while its error may be temporary. It may run on any goroutine.
+func (w *writer) insist(ctx context.Context, request func() error) error {
+	backoff := retry.Between(100*time.Millisecond, 10*time.Second)
+	for try := 1; ; try++ {
+		err := request()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		w.Metrics.storeErrors.Add(1)
+		if errors.Is(err, store.ErrDenied) || errors.Is(err, store.ErrExists) || format.IsLoss(err) || w.Once && try == onceTries {
+			return err
+		}
+		w.Log.Warn("a request to the backup's store failed; retrying", "error", err)
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+// clockSkewMax is how far the writer's clock may be ahead of the store's. S3 refuses requests beyond that.
+const clockSkewMax = 15 * time.Minute
+
+// Status describes a backup. A header with the number 0 means that there is no such point.
+type Status struct {
+	format.Identity
+	Oldest, Newest format.Header // of any kind
+	Exact, Loose   format.Header // the newest exact point, and the newest that is exact or loose
+
+	Topics, Partitions, Groups int
+	Bytes                      int64 // of all packs and points
+	Missed                     int64 // offsets that the source deleted before they were copied
+	Keep, Renew                time.Duration
+	Lock                       time.Duration // the bucket's default retention
+	Deleted                    []format.Deleted
+
+	Reasons  []string // why the newest point is not exact
+	Warnings []string
+	Faults   []string // why the newest points cannot be trusted
+}
+
+// ReadStatus lists the store, and reads a few points. It finds the missing objects of the newest point; Verify finds all damage.
+func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
+	inv, err := takeInventory(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	p := inv.newest
+	s := &Status{Identity: inv.Identity, Newest: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Missed: p.Missed,
+		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: p.Warnings}
+	s.Deleted = slices.DeleteFunc(p.Deleted, func(d format.Deleted) bool { return !inv.kept.Has(d.Point) })
+	for _, t := range p.Topics {
+		s.Partitions += len(t.Partitions)
+	}
+	for _, o := range inv.packs {
+		s.Bytes += o.Size
+	}
+	for _, l := range inv.Points {
+		s.Bytes += l.Size
+	}
+	for _, err := range inv.unreadable {
+		s.Faults = append(s.Faults, err.Error())
+	}
+	if p.Number > 0 {
+		if err := s.readPoints(ctx, inv); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.readLock(ctx, from)
+}
+
+// readPoints finds the range of the backup, and checks the newest point of each kind against the listings.
+func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
+	for _, number := range slices.Compact([]int64{0, s.Newest.LastExact, s.Newest.LastLoose, s.Newest.Number})[1:] {
+		p, err := inv.Point(ctx, number)
+		if err == nil {
+			_, err = inv.Settings(ctx, p)
+		}
+		if format.IsLoss(err) {
+			s.Faults = append(s.Faults, err.Error())
+			continue
+		} else if err != nil {
+			return err
+		}
+		if inv.Lacks(p.Header) > 0 || p.LastShortTally(inv.packs) > 0 {
+			s.Faults = append(s.Faults, fmt.Sprintf("the %s point of %s lacks objects; `millrace backup verify` names the topics",
+				p.Kind, format.Stamp(p.Time)))
+		}
+		if number == s.Newest.LastExact {
+			s.Exact = p.Header
+		}
+		if number == s.Newest.LastLoose {
+			s.Loose = p.Header
+		}
+	}
+	if i, _ := inv.Search(s.Newest.Number); s.Newest.Time.Sub(inv.Points[i].Modified) > clockSkewMax {
+		s.Faults = append(s.Faults, "the newest point's time is ahead of the store's clock, so its age is unknown")
+	}
+	var err error
+	s.Oldest, err = inv.firstReadable(ctx, inv.kept.From)
+	return err
+}
+
+// firstReadable returns the first readable header from a number on, or the zero header.
+func (inv *inventory) firstReadable(ctx context.Context, from int64) (format.Header, error) {
+	i, _ := inv.Search(from)
+	for _, l := range inv.Points[i:] {
+		if h, err := inv.Header(ctx, l.Number); !format.IsLoss(err) {
+			return h, err
+		}
+	}
+	return format.Header{}, nil
+}
+
+func (s *Status) readLock(ctx context.Context, from store.Store) (err error) {
+	if s.Lock, err = from.Retention(ctx); errors.Is(err, store.ErrDenied) {
+		s.Warnings = append(s.Warnings, "Object Lock cannot be checked: "+err.Error())
+		return nil
+	}
+	if needed := s.Keep + s.Renew + day; 0 < s.Lock && s.Lock < needed {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("Object Lock protects objects for %s, but the backup needs them for %s",
+			amount.Of(int64(s.Lock/day), "day"), amount.Of(int64((needed+day-1)/day), "day")))
+	}
+	return err
+}

@@ -1,0 +1,298 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// VerifyOptions configure Verify.
+type VerifyOptions struct {
+	ReadData float64 // the share of the packs to read, from 0 to 1; each run takes another sample
+	Progress func(done, total int)
+}
+
+// Verified is the result of Verify.
+type Verified struct {
+	Points, Packs, PacksRead int
+	BytesRead                int64
+	Faults                   []Fault
+}
+
+// Fault is a damaged or missing object.
+type Fault struct {
+	Problem  string    // names the object
+	Topics   []string  // those that cannot be restored; empty if no readable kept point needs the object
+	From, To time.Time // of the first and the last point that is affected
+}
+
+func (f Fault) String() string {
+	if len(f.Topics) == 0 {
+		return f.Problem + "; no other kept point is affected"
+	}
+	return fmt.Sprintf("%s; %s cannot be restored at points from %s to %s",
+		f.Problem, kafka.SomeOf(f.Topics), format.Stamp(f.From), format.Stamp(f.To))
+}
+
+// finding is a fault whose effects are being collected.
+type finding struct {
+	Fault
+	point  int64 // that the object belongs to
+	topics map[string]bool
+}
+
+func (f *finding) affects(p *format.Point, topic string) {
+	f.topics[topic], f.From, f.To = true, cmp.Or(f.From, p.Time), p.Time
+}
+
+// coverage is what the points so far list of a copy.
+type coverage struct {
+	next  int64
+	holes []hole
+}
+
+type hole struct {
+	from, to int64
+	cause    *finding // nil if no lost object explains it
+}
+
+// verifier passes once over the points, oldest first. Its memory grows with the copies, and not with their pieces.
+type verifier struct {
+	*inventory
+	VerifyOptions
+	result    Verified
+	findings  []*finding
+	lostPoint *finding // the last point that could not be read
+	unlisted  *finding // pieces are missing although no point is
+	copies    map[format.CopyID]*coverage
+	settings  map[store.Ref]*finding // nil for those that are whole
+	sample    float64                // a pack is read whenever this passes a whole number
+}
+
+// Verify checks that the objects of all kept points exist, and that each copy is continuous. In the packs that it reads, it checks
+// all checksums and offsets, and that no exact point has a commit marker within its cut's window.
+func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, error) {
+	if !(0 <= o.ReadData && o.ReadData <= 1) {
+		return nil, errors.New("--read-data must be between 0% and 100%")
+	}
+	inv, err := takeInventory(ctx, s)
+	if format.IsLoss(err) {
+		return nil, fmt.Errorf("no point can be restored: %w", err)
+	} else if err != nil {
+		return nil, err
+	}
+	needed, err := inv.needed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := &verifier{inventory: inv, VerifyOptions: o, copies: map[format.CopyID]*coverage{}, settings: map[store.Ref]*finding{},
+		sample: rand.Float64()}
+	points := slices.DeleteFunc(slices.Clone(inv.Points), func(l format.Listed) bool { return !needed.has(l.Number) })
+	done, previous := 0, int64(0)
+	read := func(ctx context.Context, l format.Listed) (*format.Point, error) { return inv.Point(ctx, l.Number) }
+	err = format.Ahead(ctx, points, requestsAtOnce, read, func(l format.Listed, p *format.Point, err error) error {
+		if first := needed.after(previous); first < l.Number {
+			v.lostPoint = v.found(l.Number-1, fmt.Errorf("%s lacks the points %d to %d", s, first, l.Number-1))
+		}
+		if done, previous = done+1, l.Number; o.Progress != nil {
+			o.Progress(done, len(points))
+		}
+		return v.check(ctx, l, p, err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v.finish(ctx)
+}
+
+// finish drops the findings that an expiry during the verification explains.
+func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
+	before := v.kept
+	if v.kept, err = v.Kept(ctx); err != nil {
+		return nil, err
+	}
+	needed, err := v.needed(ctx)
+	for _, f := range v.findings {
+		if f.Topics = slices.Sorted(maps.Keys(f.topics)); v.kept == before || needed.has(f.point) {
+			v.result.Faults = append(v.result.Faults, f.Fault)
+		}
+	}
+	return &v.result, err
+}
+
+func (v *verifier) found(point int64, problem error) *finding {
+	f := &finding{Fault{Problem: problem.Error()}, point, map[string]bool{}}
+	v.findings = append(v.findings, f)
+	return f
+}
+
+func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, err error) error {
+	whole := err == nil
+	if format.IsLoss(err) {
+		f := v.found(l.Number, fmt.Errorf("the point written at %s is lost: %w", format.Stamp(l.Modified), err))
+		if p, err = v.Contents(ctx, l.Number); format.IsLoss(err) { // later points need only the contents
+			v.lostPoint = f
+			return nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := v.checkPacks(ctx, p); err != nil || !whole || !v.kept.Has(p.Number) {
+		return err
+	}
+	v.result.Points++
+	if _, seen := v.settings[p.Settings]; !seen {
+		v.settings[p.Settings] = nil
+		if _, err := v.Settings(ctx, p); format.IsLoss(err) {
+			v.settings[p.Settings] = v.found(format.NumberOf(p.Settings.Key), err)
+		} else if err != nil {
+			return err
+		}
+	}
+	for _, t := range p.Topics {
+		if f := v.settings[p.Settings]; f != nil {
+			f.affects(p, t.Name)
+		}
+		for _, part := range t.Partitions {
+			v.checkCut(p, t.Name, part.Cut)
+		}
+	}
+	return nil
+}
+
+// reach returns the coverage of a copy, with a hole up to an offset that its pieces have not reached.
+func (v *verifier) reach(id format.CopyID, offset int64) *coverage {
+	c := v.copies[id]
+	if c == nil {
+		c = &coverage{}
+		v.copies[id] = c
+	}
+	if c.next < offset {
+		c.holes, c.next = append(c.holes, hole{c.next, offset, v.lostPoint}), offset
+	}
+	return c
+}
+
+func (v *verifier) checkCut(p *format.Point, topic string, cut format.Cut) {
+	for _, h := range v.reach(cut.Copy, cut.End).holes {
+		if max(h.from, cut.Start) >= min(h.to, cut.End) {
+			continue
+		}
+		if h.cause == nil && v.unlisted == nil {
+			v.unlisted = v.found(math.MaxInt64, errors.New("no point lists some pieces"))
+		}
+		cmp.Or(h.cause, v.unlisted).affects(p, topic)
+	}
+}
+
+// packCheck is the result for one pack.
+type packCheck struct {
+	format.Pack
+	read    bool
+	problem error
+	bad     map[int]bool // by index of the piece
+	split   []string     // the topics that break rule 1
+}
+
+// window is where an exact point must have no commit marker.
+type window struct {
+	topic    string
+	from, to int64
+}
+
+func windowsOf(p *format.Point) map[format.CopyID]window {
+	all := map[format.CopyID]window{}
+	for _, t := range p.Topics {
+		for _, part := range t.Partitions {
+			if p.Kind == format.Exact && !t.Linked && part.A < part.End {
+				all[part.Copy] = window{t.Name, part.A, part.End}
+			}
+		}
+	}
+	return all
+}
+
+func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
+	checks, windows := make([]*packCheck, len(p.Packs)), windowsOf(p)
+	for i, pack := range p.Packs {
+		before := v.sample
+		v.sample += v.ReadData
+		first := v.ReadData > 0 && v.result.Packs == 0 // a small backup has a sample, too
+		checks[i] = &packCheck{Pack: pack, read: first || v.ReadData == 1 || int(v.sample) > int(before), bad: map[int]bool{}}
+		v.result.Packs++
+	}
+	check := func(ctx context.Context, c *packCheck) (int, error) { return v.checkPack(ctx, c, windows) }
+	return format.Ahead(ctx, checks, uploadsMax, check, func(c *packCheck, bytes int, err error) error {
+		if v.result.BytesRead += int64(bytes); c.read {
+			v.result.PacksRead++
+		}
+		var f *finding
+		if c.problem != nil {
+			f = v.found(p.Number, fmt.Errorf("%s/%s: %w", v.Store, c.Key, c.problem))
+		}
+		for i, piece := range c.Pieces {
+			covered := v.reach(piece.Copy, piece.First)
+			if covered.next = max(covered.next, piece.Next); c.bad[i] {
+				covered.holes = append(covered.holes, hole{piece.First, piece.Next, f})
+			}
+		}
+		for _, topic := range c.split {
+			v.found(p.Number, fmt.Errorf("point %d is called exact, but a transaction committed during its cut", p.Number)).affects(p, topic)
+		}
+		return err
+	})
+}
+
+// checkPack fills in c, and returns how many bytes it has read. It runs concurrently.
+func (v *verifier) checkPack(ctx context.Context, c *packCheck, windows map[format.CopyID]window) (_ int, err error) {
+	var size int64
+	if i, ok := slices.BinarySearchFunc(v.packs, c.Key, func(o store.Object, key string) int { return cmp.Compare(o.Key, key) }); !ok {
+		c.problem, c.read = store.ErrMissing, false
+	} else if size = v.packs[i].Size; size != c.Size {
+		c.problem = fmt.Errorf("%w: it has %d bytes instead of %d", format.ErrDamaged, size, c.Size)
+	}
+	var data []byte
+	if c.read {
+		if data, err = v.Store.Get(ctx, c.Ref, 0, c.Size); err != nil && !format.IsLoss(err) {
+			return 0, err
+		}
+	}
+	var d record.Decompressor
+	for i, piece := range c.Pieces {
+		if piece.Length > 0 && piece.Position+piece.Length > size {
+			c.bad[i] = true
+		} else if c.read {
+			if err := c.checkPiece(piece, data, windows[piece.Copy], &d); err != nil {
+				c.problem, c.bad[i] = cmp.Or(c.problem, err), true
+			}
+		}
+	}
+	return len(data), nil
+}
+
+func (c *packCheck) checkPiece(piece format.Piece, pack []byte, w window, d *record.Decompressor) error {
+	batches, err := piece.In(pack, 0)
+	for next := piece.First; len(batches) > 0; {
+		h, rest, err := record.SplitChecked(batches)
+		if err != nil || h.NextOffset() <= next || h.NextOffset() > piece.Next {
+			return fmt.Errorf("%w: the batch after offset %d is invalid", format.ErrDamaged, next-1)
+		}
+		if w.from <= h.BaseOffset && h.BaseOffset < w.to && isCommit(&h, batches[:h.Length], d) && !slices.Contains(c.split, w.topic) {
+			c.split = append(c.split, w.topic)
+		}
+		batches, next = rest, h.NextOffset()
+	}
+	return err
+}
