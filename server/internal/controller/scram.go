@@ -19,14 +19,19 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 	for _, d := range r.Deletions {
 		name(d.Name)
 	}
-	for _, u := range r.Upsertions {
-		name(u.Name)
+	for i, u := range r.Upsertions {
+		// A restore sends both mechanisms of a user side by side, so that a user is never half restored.
+		if i == 0 || len(u.Keys) == 0 || u.Name != r.Upsertions[i-1].Name || u.Mechanism == r.Upsertions[i-1].Mechanism {
+			name(u.Name)
+		}
 	}
 	errs := make(map[string]error)
 	var records []record
 	decide := func(user string, mechanism int8, check func() error, message func() wire.Message) {
 		err := error(nil)
 		switch {
+		case errs[user] != nil:
+			return
 		case times[user] > 1:
 			err = kafka.DuplicateResource.Errorf("the request names the user %q more than once", user)
 		case user == "":

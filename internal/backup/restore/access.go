@@ -1,0 +1,145 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+func (r *Restore) checkQuotas(ctx context.Context, _ *cluster) error {
+	if r.o.has(Quotas) {
+		r.Plan.Quotas = len(r.settings.Quotas)
+	}
+	err := r.alterQuotas(ctx, true)
+	if errors.Is(err, kerr.InvalidRequest) {
+		r.Plan.refuse("%v; --without quotas leaves them out", err)
+		return nil
+	}
+	return err
+}
+
+func (r *Restore) setQuotas(ctx context.Context) error { return r.alterQuotas(ctx, false) }
+
+func (r *Restore) alterQuotas(ctx context.Context, checkOnly bool) error {
+	if !r.o.has(Quotas) {
+		return nil
+	}
+	for _, q := range r.settings.Quotas {
+		var entity kadm.ClientQuotaEntity
+		for _, kind := range slices.Sorted(maps.Keys(q.Entity)) {
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: q.Entity[kind]})
+		}
+		var ops []kadm.AlterClientQuotaOp
+		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
+			ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Value: q.Values[key]})
+		}
+		if err := access.AlterQuotas(ctx, r.o.Client, entity, ops, checkOnly); err != nil {
+			return fmt.Errorf("the quotas of %s: %w", entity, err)
+		}
+	}
+	return nil
+}
+
+// checkUsers chooses the credentials to add. A user who exists keeps the password and gets no second one: it may be the login of the
+// brokers, or of this command.
+func (r *Restore) checkUsers(ctx context.Context, _ *cluster) error {
+	if !r.o.has(Users) || len(r.settings.Users) == 0 {
+		return nil
+	}
+	existing, err := kadm.NewClient(r.o.Client).DescribeUserSCRAMs(ctx)
+	if err != nil {
+		return err
+	}
+	var kept, keyless, added []string
+	for _, u := range slices.SortedStableFunc(slices.Values(r.settings.Users), byName) {
+		switch _, exists := existing[u.Name]; {
+		case exists:
+			kept = append(kept, u.Name)
+		case len(u.StoredKey) == 0:
+			keyless = append(keyless, u.Name)
+		default:
+			r.users, added = append(r.users, u), append(added, u.Name)
+		}
+	}
+	if r.Plan.Users = len(slices.Compact(added)); len(kept) > 0 {
+		r.Plan.note("these users exist, and keep their passwords: %s", kafka.SomeOf(slices.Compact(kept)))
+	}
+	if len(keyless) > 0 {
+		r.Plan.note("the backup has no keys of these users, so create them again: %s", kafka.SomeOf(slices.Compact(keyless)))
+	}
+	return nil
+}
+
+func byName(a, b format.User) int { return strings.Compare(a.Name, b.Name) }
+
+// addUsers sends all credentials of a user in one request, so that a later run finds the user whole or absent.
+func (r *Restore) addUsers(ctx context.Context) error {
+	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	for i, u := range r.users {
+		one := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: u.Name, Mechanism: u.Mechanism, Iterations: u.Iterations}
+		one.UnknownTags.Set(backupproto.Tag, backupproto.Keys{Salt: u.Salt, StoredKey: u.StoredKey, ServerKey: u.ServerKey}.Field())
+		request.Upsertions = append(request.Upsertions, one)
+		if i+1 < len(r.users) && (len(request.Upsertions) < resourcesAtOnce || r.users[i+1].Name == u.Name) {
+			continue
+		}
+		response, err := request.RequestWith(ctx, r.o.Client)
+		if err != nil {
+			return faults.Explain(err)
+		}
+		for _, result := range response.Results {
+			if err := faults.Code(result.ErrorCode, result.ErrorMessage); err != nil {
+				return fmt.Errorf("%s: %w", result.User, err)
+			}
+		}
+		request = kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	}
+	return nil
+}
+
+// checkACLs refuses a cluster that would give protected records to every client.
+func (r *Restore) checkACLs(ctx context.Context, _ *cluster) error {
+	if !r.o.has(ACLs) || len(r.settings.ACLs) == 0 {
+		return nil
+	}
+	r.Plan.ACLs = len(r.settings.ACLs)
+	_, err := access.Rules(ctx, r.o.Client, nil)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		r.Plan.refuse("the backup has ACLs, and this cluster has no authorizer; --without acls restores the topics unprotected")
+		return nil
+	}
+	return err
+}
+
+func (r *Restore) addACLs(ctx context.Context) error {
+	if !r.o.has(ACLs) {
+		return nil
+	}
+	var rules []access.Rule
+	for _, a := range r.settings.ACLs {
+		on := access.Resource{Kind: kmsg.ACLResourceType(a.ResourceType), Name: a.ResourceName,
+			Pattern: kmsg.ACLResourcePatternType(a.PatternType)}
+		rules = append(rules, access.Rule{Resource: on, Principal: a.Principal, Host: a.Host,
+			Operation: kmsg.ACLOperation(a.Operation), Permission: kmsg.ACLPermissionType(a.Permission)})
+	}
+	slices.SortStableFunc(rules, func(a, b access.Rule) int { return cmp.Compare(a.Permission, b.Permission) }) // DENY comes first
+	for some := range slices.Chunk(rules, resourcesAtOnce) {
+		if err := access.AddRules(ctx, r.o.Client, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}

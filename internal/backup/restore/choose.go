@@ -1,0 +1,189 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/serve"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const linkPrefix = "restore-"
+
+func (r *Restore) checkRequest(context.Context) error {
+	q := r.o.Request
+	if (q.As != "" || q.Undelete) && len(q.Topics) != 1 {
+		return errors.New("a new name or an undelete needs exactly one topic")
+	}
+	if kafka.IsInternalTopic(q.As) {
+		return fmt.Errorf("%s is the name of an internal topic", q.As)
+	}
+	if q.As != "" {
+		return kafka.CheckTopicName(q.As)
+	}
+	return nil
+}
+
+// namePrefix begins the name of the link. It leaves out what a user may change in order to get past an obstacle.
+func (r *Restore) namePrefix() string {
+	q, sorted := r.o.Request, func(names []string) []string { return slices.Sorted(slices.Values(names)) }
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q %t %q %s",
+		r.o.Backup.ID, sorted(q.Topics), sorted(q.Exclude), q.As, q.Undelete, q.AtText, q.Accept))
+	return fmt.Sprintf("%s%x-", linkPrefix, sum[:5])
+}
+
+// idOf derives the id of a topic from the name of the link. Without a topic it is the id of the served cluster.
+func (r *Restore) idOf(topic string) kafka.UUID {
+	sum := sha256.Sum256([]byte(r.Plan.Link + "/" + topic))
+	sum[0] &= 0x7f // its text must not begin with a dash
+	return kafka.UUID(sum[:16])
+}
+
+// choosePoint takes the point of an unfinished restore of the same request, or else the one that the request means now.
+func (r *Restore) choosePoint(ctx context.Context) error {
+	names, err := links.List(ctx, r.o.Client)
+	if errors.Is(err, links.ErrUnsupported) {
+		return fmt.Errorf("only Millrace can be the target of a restore: %w", err)
+	} else if err != nil {
+		return faults.Explain(err)
+	}
+	prefix := r.namePrefix()
+	for _, name := range names {
+		var number int64
+		if _, err := fmt.Sscanf(name, prefix+"%d-", &number); err != nil {
+			continue
+		}
+		r.Plan.Link, r.Plan.Continues = name, true
+		if r.link, err = links.Open(ctx, r.o.Client, name); err != nil {
+			return err
+		}
+		if r.point, err = r.o.Backup.Point(ctx, number); format.IsLoss(err) {
+			err = fmt.Errorf("%w; %s", err, giveUp(name))
+		}
+		return err
+	}
+	if r.o.Undelete {
+		r.point, err = r.lastOfDeleted(ctx, r.o.Topics[0])
+	} else {
+		var notes []string
+		r.point, notes, err = Choose(ctx, r.o.Backup, r.o.At, r.o.Accept)
+		r.Plan.Notes = append(r.Plan.Notes, notes...)
+	}
+	if err == nil {
+		r.Plan.Link = fmt.Sprintf("%s%d-%s", prefix, r.point.Number, strings.ToLower(rand.Text()[:8]))
+	}
+	return err
+}
+
+// giveUp says how to remove an unfinished restore.
+func giveUp(link string) string {
+	return fmt.Sprintf("to give the restore up, delete the topics that `millrace link status %s` lists as copies, "+
+		"and run `millrace link delete %[1]s`", link)
+}
+
+// Choose returns the last point of a kind at or before a time, with notes about what it lacks and about newer points.
+func Choose(ctx context.Context, b *format.Backup, at time.Time, accept format.Kind) (_ *format.Point, notes []string, _ error) {
+	c, err := b.Choose(ctx, at, accept)
+	for _, h := range c.Newer {
+		notes = append(notes, fmt.Sprintf("--accept %s takes the newer point of %s", h.Kind, format.Stamp(h.Time)))
+	}
+	if err != nil {
+		for _, note := range notes {
+			err = fmt.Errorf("%w; %s", err, note)
+		}
+		return nil, nil, err
+	}
+	for _, err := range c.Unreadable {
+		notes = append(notes, fmt.Sprintf("a point that may be newer cannot be read: %v", err))
+	}
+	for _, reason := range c.Point.Reasons {
+		notes = append(notes, fmt.Sprintf("the point is %s: %s", c.Point.Kind, reason))
+	}
+	return c.Point, append(notes, c.Point.Warnings...), nil
+}
+
+// lastOfDeleted returns the point with all that was copied of the last deleted topic of a name.
+func (r *Restore) lastOfDeleted(ctx context.Context, name string) (*format.Point, error) {
+	c, err := r.o.Backup.Choose(ctx, time.Time{}, format.Partial)
+	if err != nil {
+		return nil, err
+	}
+	for _, err := range c.Unreadable {
+		r.Plan.note("a newer point cannot be read: %v", err)
+	}
+	existing, err := r.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The backup may have stopped, or may not have noticed the deletion yet.
+	gone := func(t format.Topic) bool { return t.Name == name && t.ID != existing.topics[name] }
+	var points []int64
+	var times []string
+	for _, d := range c.Point.Deleted {
+		if d.Name == name {
+			points, times = append(points, d.Point), append(times, format.Stamp(d.Time))
+		}
+	}
+	if slices.ContainsFunc(c.Point.Topics, gone) {
+		points = append(points, c.Point.Number)
+		r.Plan.note("the backup has not noticed the deletion; if it is running, its next point may have more records")
+	}
+	if len(points) == 0 {
+		return nil, fmt.Errorf("the backup has no deleted topic %q; `millrace backup status` lists those that it has", name)
+	}
+	if earlier := times[:len(points)-1]; len(earlier) > 0 {
+		r.Plan.note("earlier topics of this name were deleted at %s; `millrace backup restore %s --at TIME` restores those",
+			kafka.SomeOf(earlier), name)
+	}
+	return r.o.Backup.Point(ctx, points[len(points)-1])
+}
+
+// openView reads the settings, and locates the records of the chosen topics.
+func (r *Restore) openView(ctx context.Context) error {
+	chosen, err := serve.Select(r.point, r.o.Topics)
+	if err != nil {
+		return err
+	}
+	for _, pattern := range r.o.Exclude {
+		matches := func(t format.Topic) bool {
+			is, _ := path.Match(pattern, t.Name)
+			return is
+		}
+		if chosen = slices.DeleteFunc(chosen, matches); !slices.ContainsFunc(r.point.Topics, matches) {
+			r.Plan.note("--exclude %s matches no topic", pattern)
+		}
+	}
+	if r.settings, err = r.o.Backup.Settings(ctx, r.point); err != nil {
+		return fmt.Errorf("the settings of all topics at %s: %w", format.Stamp(r.point.Time), err)
+	}
+	r.view, err = serve.NewView(ctx, r.o.Backup, r.point, chosen, r.settings, func(done, total int) {
+		r.o.Progress(Progress{Step: StepIndex, Done: int64(done), Total: int64(total)})
+	})
+	if err != nil {
+		return err
+	}
+	if r.view.ClusterID = r.idOf("").String(); !r.o.has(Groups) {
+		r.view.Groups = nil
+	}
+	for _, shown := range r.view.Topics {
+		t := &topic{Topic: shown}
+		t.Name = cmp.Or(r.o.As, t.Name)
+		t.ID, t.Configs = r.idOf(t.Name), portable(t.Configs)
+		for _, p := range t.Partitions {
+			t.bytes += r.view.Index.Bytes(p.Copy)
+		}
+		r.topics = append(r.topics, t)
+	}
+	return nil
+}

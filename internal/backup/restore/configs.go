@@ -1,0 +1,278 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/backup/serve"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	keyCleanup    = "cleanup.policy"
+	keyRetention  = "retention.ms"
+	keyTombstones = "delete.retention.ms"
+	keyMinInSync  = "min.insync.replicas"
+
+	// resourcesAtOnce bounds a request that changes topics, users or ACLs.
+	resourcesAtOnce = 200
+)
+
+// portable returns the settings without those about the old cluster's links and reassignments.
+func portable(settings map[string]string) map[string]string {
+	kept := map[string]string{}
+	for key, value := range settings {
+		if first, _, _ := strings.Cut(key, "."); first != kafka.TopicLink && !strings.Contains(key, ".replication.throttled.") {
+			kept[key] = value
+		}
+	}
+	return kept
+}
+
+func (t *topic) has(policy string) bool {
+	return strings.Contains(cmp.Or(t.Value(keyCleanup), "delete"), policy)
+}
+
+// retention returns retention.ms if the topic deletes records by their age.
+func (t *topic) retention() (ms int64, limited bool) {
+	ms, err := config.ParseInt64(t.Value(keyRetention))
+	return ms, err == nil && ms >= 0 && t.has("delete")
+}
+
+// served returns the topic as the link sees it. Its records do not expire, since the restore may be killed right after the promotion.
+// Nor do its tombstones: a link stops when it has been behind for longer than they last.
+func (t *topic) served() serve.Topic {
+	shown := t.Topic
+	shown.Configs = maps.Clone(t.Configs)
+	if _, limited := t.retention(); limited {
+		shown.Configs[keyRetention] = "-1"
+	}
+	if ms, _ := config.ParseInt64(t.Value(keyTombstones)); t.has("compact") && ms < tombstonesKept.Milliseconds() {
+		shown.Configs[keyTombstones] = strconv.FormatInt(tombstonesKept.Milliseconds(), 10)
+	}
+	return shown
+}
+
+// tombstonesKept outlasts any restore. It is finite, because the cleaner writes the end of that time into the batches that it cleans.
+const tombstonesKept = 30 * 24 * time.Hour
+
+// final returns the changes after the promotion. They undo served, and add the settings that a link does not copy.
+func (t *topic) final(growth time.Duration) []configs.Change {
+	set, unset := maps.Clone(t.Configs), []string(nil)
+	if ms, limited := t.retention(); limited {
+		set[keyRetention] = strconv.FormatInt(ms+min(growth.Milliseconds(), math.MaxInt64-ms), 10)
+	}
+	if was := t.Value(keyTombstones); t.has("compact") && was != "" {
+		set[keyTombstones] = was
+	} else if t.has("compact") {
+		unset = append(unset, keyTombstones)
+	}
+	return configs.Changes(set, unset)
+}
+
+// growth is the age of the point, rounded up. With it, each record has as long to live as it had then.
+func (r *Restore) growth() time.Duration {
+	if r.o.OriginalRetention {
+		return 0
+	}
+	return max(time.Since(r.point.Time), 0).Truncate(time.Minute) + time.Minute
+}
+
+func (r *Restore) noteRetention() {
+	n := len(r.names(func(t *topic) bool {
+		_, limited := t.retention()
+		return limited
+	}))
+	switch count := amount.Of(int64(n), "topic"); {
+	case n == 0:
+	case r.o.OriginalRetention:
+		r.Plan.note("restored records that are older than retention.ms are deleted at once, in %s", count)
+	default:
+		r.Plan.note("retention.ms grows by the age of the point, now %s, in %s", strings.TrimSuffix(r.growth().String(), "0s"), count)
+	}
+}
+
+// sift returns the settings that the cluster refuses, with its reasons. try validates some settings together.
+func sift(settings map[string]string, try func(map[string]string) error) (refused map[string]error, _ error) {
+	invalid := func(err error) bool { return errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) }
+	if err := try(settings); !invalid(err) {
+		return nil, err
+	}
+	accepted, refused := map[string]string{}, map[string]error{}
+	keys := slices.Sorted(maps.Keys(settings))
+	for _, key := range slices.Concat(keys, keys) { // twice, since a key may need one that follows it
+		if _, has := accepted[key]; has {
+			continue
+		}
+		accepted[key] = settings[key]
+		if refused[key] = try(accepted); invalid(refused[key]) {
+			delete(accepted, key)
+		} else if refused[key] != nil {
+			return nil, refused[key]
+		} else {
+			delete(refused, key)
+		}
+	}
+	return refused, nil
+}
+
+// checkMinInSync returns an error if topics with these settings would take no write with acks=all.
+func checkMinInSync(settings map[string]string, replicas int) error {
+	if least, _ := strconv.Atoi(settings[keyMinInSync]); least > replicas {
+		return faults.Code(kerr.InvalidConfig.Code, new(fmt.Sprintf("%d is more than the number of replicas", least)))
+	}
+	return nil
+}
+
+// checkTopicSettings drops the settings that this cluster refuses, and names them. It asks once for each distinct set.
+func (r *Restore) checkTopicSettings(ctx context.Context, c *cluster) (err error) {
+	verdicts, dropped := map[string]map[string]error{}, map[string][]string{}
+	for _, t := range r.topics {
+		kind := fmt.Sprintf("%#v", t.TopicSettings)
+		refused, known := verdicts[kind]
+		if !known {
+			if refused, err = sift(t.Configs, func(some map[string]string) error { return r.tryTopic(ctx, c, t, some) }); err != nil {
+				return fmt.Errorf("the cluster would not create %s: %w", t.Name, err)
+			}
+			verdicts[kind] = refused
+		}
+		for key, why := range refused {
+			if slices.Contains(vital, key) {
+				return fmt.Errorf("the cluster would not create %s: %w", t.Name, why)
+			}
+			delete(t.Configs, key)
+			text := fmt.Sprintf("%s is not restored (%v)", key, why)
+			dropped[text] = append(dropped[text], t.Name)
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(dropped)) {
+		r.Plan.note("%s: %s", kafka.SomeOf(dropped[text]), text)
+	}
+	return nil
+}
+
+// vital are the settings without which a topic would lose records.
+var vital = []string{keyCleanup, keyRetention, "retention.bytes"}
+
+// tryTopic validates the creation of a topic with some settings of t. It takes another name, since an earlier run may have created t.
+func (r *Restore) tryTopic(ctx context.Context, c *cluster, t *topic, some map[string]string) error {
+	spec := topics.Spec{Name: r.Plan.Link, Partitions: 1, Replicas: topics.Default}
+	spec.Set(some)
+	for _, key := range vital {
+		if value := t.Value(key); value != "" {
+			spec.Configs[key] = &value
+		}
+	}
+	results, err := topics.Create(ctx, r.o.Client, true, spec)
+	if err := topics.One(results, err); err != nil {
+		return err
+	}
+	c.factor = int(results[0].Replicas)
+	return checkMinInSync(some, c.replicas(t))
+}
+
+func (r *Restore) configureTopics(ctx context.Context) error {
+	changes, growth := map[string][]configs.Change{}, r.growth()
+	for _, t := range r.topics {
+		changes[t.Name] = t.final(growth)
+	}
+	return r.alter(ctx, configs.Topic, changes)
+}
+
+func (r *Restore) alter(ctx context.Context, kind kmsg.ConfigResourceType, changes map[string][]configs.Change) error {
+	maps.DeleteFunc(changes, func(_ string, of []configs.Change) bool { return len(of) == 0 })
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(changes)), resourcesAtOnce) {
+		some := map[string][]configs.Change{}
+		for _, name := range names {
+			some[name] = changes[name]
+		}
+		refused, err := configs.Editor{To: r.o.Client, Kind: kind}.AlterEach(ctx, some)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if refused[name] != nil {
+				return fmt.Errorf("%s: %w", cmp.Or(name, "the cluster"), refused[name])
+			}
+		}
+	}
+	return nil
+}
+
+// accepted returns the settings of a group or of the cluster that the target takes, and names the others in the plan.
+func (r *Restore) accepted(ctx context.Context, kind kmsg.ConfigResourceType, name string, settings map[string]string) (
+	map[string]string, error) {
+	editor, kept := configs.Editor{To: r.o.Client, Kind: kind, CheckOnly: true}, portable(settings)
+	refused, err := sift(kept, func(some map[string]string) error {
+		return cmp.Or(checkMinInSync(some, r.Plan.Brokers), editor.Alter(ctx, name, configs.Changes(some, nil)...))
+	})
+	for _, key := range slices.Sorted(maps.Keys(refused)) {
+		r.Plan.note("%s: %s is not restored (%v)", cmp.Or(name, "the cluster"), key, refused[key])
+		delete(kept, key)
+	}
+	return kept, err
+}
+
+// checkDefaults refuses to change the defaults under other topics: a shorter retention would delete their records.
+func (r *Restore) checkDefaults(ctx context.Context, c *cluster) error {
+	if !r.o.has(Defaults) || len(r.settings.Cluster) == 0 {
+		return nil
+	}
+	current, err := configs.Query{Kind: configs.Broker}.Of(ctx, r.o.Client, "")
+	if err != nil {
+		return err
+	}
+	if r.defaults, err = r.accepted(ctx, configs.Broker, "", r.settings.Cluster); err != nil {
+		return err
+	}
+	maps.DeleteFunc(r.defaults, func(key, value string) bool { return current.Value(key) != nil && *current.Value(key) == value })
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return c.topics[name] == r.idOf(name) })
+	if keys := kafka.SomeOf(slices.Sorted(maps.Keys(r.defaults))); keys != "" && len(others) > 0 {
+		r.Plan.refuse("the backup's defaults (%s) would also apply to %s; --without defaults keeps this cluster's",
+			keys, kafka.SomeOf(others))
+	} else if keys != "" {
+		r.Plan.note("the cluster gets the backup's defaults: %s", keys)
+	}
+	return nil
+}
+
+func (r *Restore) setDefaults(ctx context.Context) error {
+	return r.alter(ctx, configs.Broker, map[string][]configs.Change{"": configs.Changes(r.defaults, nil)})
+}
+
+func (r *Restore) checkGroupSettings(ctx context.Context, _ *cluster) (err error) {
+	if !r.o.has(Groups) || len(r.o.Topics) > 0 {
+		return nil
+	}
+	r.groups = map[string]map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(r.settings.Groups)) {
+		if r.groups[name], err = r.accepted(ctx, configs.Group, name, r.settings.Groups[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Restore) configureGroups(ctx context.Context) error {
+	changes := map[string][]configs.Change{}
+	for name, settings := range r.groups {
+		changes[name] = configs.Changes(settings, nil)
+	}
+	return r.alter(ctx, configs.Group, changes)
+}

@@ -1,0 +1,121 @@
+package serve
+
+import (
+	"container/list"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+)
+
+const (
+	cacheBytes = 128 << 20
+	// extentCost is what an extent counts beside its bytes, so that the cache also bounds the number of small ones.
+	extentCost  = 4 << 10
+	readsAtOnce = 64
+)
+
+// cache has the ranges of packs that were used last. The brokers of a restore ask for different partitions, whose pieces alternate in
+// a pack, so one read often serves them all.
+type cache struct {
+	ctx     context.Context
+	view    *View
+	reading sync.WaitGroup
+	places  chan struct{}
+
+	mu     sync.Mutex
+	byPack map[int][]*extent
+	recent list.List // of *extent, the last used first
+	bytes  int64
+}
+
+// span is a range of bytes in a pack.
+type span struct {
+	pack     int
+	from, to int64
+}
+
+func spanOf(l format.Located) span { return span{l.Pack, l.Position, l.Position + l.Length} }
+
+// extent is a span that is read, or being read.
+type extent struct {
+	span
+	place *list.Element // nil once it has left the cache
+	done  chan struct{} // closed when data and err are set
+	data  []byte
+	err   error
+}
+
+func newCache(ctx context.Context, v *View) *cache {
+	return &cache{ctx: ctx, view: v, places: make(chan struct{}, readsAtOnce), byPack: map[int][]*extent{}}
+}
+
+// find returns an extent that contains a span, or nil.
+func (c *cache) find(s span) *extent {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.byPack[s.pack] {
+		if e.from <= s.from && s.to <= e.to {
+			c.recent.MoveToFront(e.place)
+			return e
+		}
+	}
+	return nil
+}
+
+// load begins to read a span, unless the cache has it.
+func (c *cache) load(s span) *extent {
+	if e := c.find(s); e != nil {
+		return e
+	}
+	e := &extent{span: s, done: make(chan struct{})}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.place, c.byPack[s.pack] = c.recent.PushFront(e), append(c.byPack[s.pack], e)
+	for c.bytes += s.to - s.from + extentCost; c.bytes > cacheBytes && c.recent.Len() > 1; {
+		c.drop(c.recent.Back().Value.(*extent))
+	}
+	c.reading.Go(func() {
+		c.places <- struct{}{}
+		e.data, e.err = c.view.Store.Get(c.ctx, c.view.Index.Packs[s.pack].Ref, s.from, s.to-s.from)
+		<-c.places
+		if e.err != nil {
+			c.forget(e)
+		}
+		close(e.done)
+	})
+	return e
+}
+
+// forget has the next request read an extent again.
+func (c *cache) forget(e *extent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.place != nil {
+		c.drop(e)
+	}
+}
+
+// drop takes an extent out of the cache. The caller holds mu.
+func (c *cache) drop(e *extent) {
+	c.recent.Remove(e.place)
+	e.place, c.bytes = nil, c.bytes-(e.to-e.from+extentCost)
+	c.byPack[e.pack] = slices.DeleteFunc(c.byPack[e.pack], func(other *extent) bool { return other == e })
+	if len(c.byPack[e.pack]) == 0 {
+		delete(c.byPack, e.pack)
+	}
+}
+
+// piece waits for an extent, and returns the checked bytes of a piece in it.
+func (c *cache) piece(e *extent, l format.Located) (data []byte, err error) {
+	<-e.done
+	if err = e.err; err == nil {
+		data, err = l.In(e.data, e.from)
+	}
+	if format.IsLoss(err) {
+		c.forget(e)
+		err = c.view.Loss([]int{l.Pack}, err)
+	}
+	return data, err
+}

@@ -1,0 +1,175 @@
+package serve
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	answerBytesMax = 16 << 20
+	fetchesAtOnce  = 8
+	// waitMax bounds the pause before an empty answer. Nothing can arrive, but a client would ask again at once.
+	waitMax = 500 * time.Millisecond
+)
+
+// cursor is a partition of a fetch that has not reached its end.
+type cursor struct {
+	log    *partition
+	answer *wire.FetchResponsePartitions
+	offset int64 // all batches before it are in the answer, or hidden
+	room   int
+	full   bool
+	shared bool  // the records of the answer are in the cache
+	last   int64 // the offset after the answer's last batch; at first, the asked offset
+}
+
+// fetch is one request in progress.
+type fetch struct {
+	*Server
+	cursors         []*cursor
+	link, committed bool
+	size, room      int // of all batches so far, hidden ones included
+}
+
+func (s *Server) fetch(request *wire.FetchRequest, link bool) wire.Message {
+	f := fetch{Server: s, link: link, committed: request.IsolationLevel == int8(kafka.ReadCommitted),
+		room: min(int(request.MaxBytes), answerBytesMax)}
+	response, refused := wire.NewFetchResponse(), false
+	for _, asked := range request.Topics {
+		t, answers := cmp.Or(s.byName[asked.Topic], s.byID[asked.TopicID]), make([]wire.FetchResponsePartitions, len(asked.Partitions))
+		for i, p := range asked.Partitions {
+			f.begin(t.log(p.Partition), p, &answers[i])
+			refused = refused || answers[i].ErrorCode != kafka.None
+		}
+		response.Responses = append(response.Responses,
+			wire.FetchResponseResponses{Topic: asked.Topic, TopicID: asked.TopicID, Partitions: answers})
+	}
+	if len(f.cursors) == 0 && !refused {
+		_ = retry.Sleep(s.ctx, min(time.Duration(request.MaxWaitMs)*time.Millisecond, waitMax))
+	}
+	f.fill()
+	return response
+}
+
+func (f *fetch) begin(p *partition, asked wire.FetchRequestPartitions, answer *wire.FetchResponsePartitions) {
+	*answer = wire.NewFetchResponsePartitions()
+	answer.PartitionIndex, answer.Records = asked.Partition, []byte{}
+	if p == nil {
+		answer.ErrorCode = kafka.UnknownTopicOrPartition
+		return
+	}
+	answer.LogStartOffset, answer.LastStableOffset, answer.HighWatermark = p.Start, p.End, p.End
+	if offset := asked.FetchOffset; offset < p.Start || offset > p.End {
+		answer.ErrorCode = kafka.OffsetOutOfRange
+	} else if offset < p.End {
+		c := &cursor{log: p, answer: answer, offset: offset, last: offset, room: int(asked.PartitionMaxBytes)}
+		if f.link && c.room > 1 { // a link takes more than it asks for, and a pack may have little else than this partition
+			c.room = f.room
+		}
+		f.cursors = append(f.cursors, c)
+	}
+}
+
+// fill gives at least one cursor a batch or an error. A link takes an empty answer about one partition for a hole up to the end.
+func (f *fetch) fill() {
+	f.fetching <- struct{}{}
+	defer func() { <-f.fetching }()
+	for more := true; more && f.size == 0; { // a piece may end with offsets that compaction has removed
+		runs := f.window(f.cursors)
+		more = len(runs) > 0 && f.takeRuns(runs[:min(len(runs), windowRuns/2)])
+	}
+	for _, c := range f.cursors {
+		// An empty batch leads the client over offsets without records. A link would store it, so it gets one only at the end.
+		if c.answer.ErrorCode == kafka.None && c.last < c.offset && (c.offset == c.log.End || !f.link) {
+			c.answer.Records = record.Emptied(slices.Clip(c.answer.Records), f.placeholder(c))
+		}
+	}
+}
+
+func (f *fetch) placeholder(c *cursor) *record.Header {
+	h := &record.Header{BaseOffset: c.offset - 1, LeaderEpoch: record.NoLeaderEpoch, Magic: 2, MaxTimestamp: record.NoTimestamp,
+		ProducerID: kafka.NoProducerID, ProducerEpoch: kafka.NoProducerEpoch, BaseSequence: -1}
+	if c.offset == c.log.End {
+		h.LeaderEpoch = c.log.epoch
+	}
+	return h
+}
+
+// takeRuns reports whether it has taken all steps.
+func (f *fetch) takeRuns(runs []*run) bool {
+	for _, r := range runs {
+		for _, step := range r.steps {
+			c := step.cursor
+			if f.size > 0 && f.size >= f.room {
+				return false
+			}
+			if c.full {
+				continue
+			}
+			if err := f.take(c, r.extent, step.Located); err != nil {
+				c.answer.ErrorCode, c.answer.Records = f.storageError(err), []byte{}
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// take adds the batches of a piece to an answer, as far as they fit. The first batch of a response always does (KIP-74).
+func (f *fetch) take(c *cursor, e *extent, l format.Located) error {
+	for b, err := range f.batches(c.log, e, l, c.offset) {
+		if err != nil {
+			return err
+		}
+		if c.full = f.size > 0 && b.Length > min(c.room, f.room-f.size); c.full {
+			if b.Length > f.room-f.size {
+				f.room = 0
+			}
+			return nil
+		}
+		hidden, err := f.hides(c.log, b)
+		if err != nil {
+			return err
+		}
+		if f.size, c.room, c.offset = f.size+b.Length, c.room-b.Length, b.NextOffset(); !hidden {
+			c.add(b.bytes)
+		}
+	}
+	c.offset = min(l.Next, c.log.End)
+	return nil
+}
+
+// add appends a batch. While the batches follow each other in one piece, the answer is a part of that piece, and nothing is copied.
+func (c *cursor) add(batch []byte) {
+	switch sofar, n := c.answer.Records, len(c.answer.Records); {
+	case n == 0:
+		c.answer.Records, c.shared = batch, true
+	case c.shared && cap(sofar) > n && &sofar[:n+1][n] == &batch[0]:
+		c.answer.Records = sofar[:n+len(batch)]
+	case c.shared:
+		c.answer.Records, c.shared = slices.Concat(sofar, batch), false
+	default:
+		c.answer.Records = append(sofar, batch...)
+	}
+	c.last = c.offset
+}
+
+func (f *fetch) hides(p *partition, b batch) (bool, error) {
+	switch {
+	case f.link || b.Magic < 2:
+		return false, nil
+	case b.bytes.Control():
+		return b.bytes.IsOpened(), nil
+	case f.committed && b.bytes.Transactional():
+		committed, err := f.commits(p, b.ProducerID, b.BaseOffset)
+		return !committed, err
+	}
+	return false, nil
+}
