@@ -33,10 +33,10 @@ stop() { # $LAST is a subshell, which ends after its command
 `
 
 // lasting matches the commands that run until the reader stops them.
-var lasting = regexp.MustCompile(`millrace (up|server|console|registry|rest-proxy|mirror run)( |$)|--follow|/tail\b|go run |&\s*$`)
+var lasting = regexp.MustCompile(`millrace (up|server|console|registry|rest-proxy|mirror run|backup run|backup serve)( |$)|--follow|/tail\b|go run |&\s*$`)
 
-// nodeOfUp matches the subcommands of up, which end by themselves.
-var nodeOfUp = regexp.MustCompile(`millrace up (stop|start)-node `)
+// ending matches those of them that end by themselves.
+var ending = regexp.MustCompile(`millrace up (stop|start)-node |backup run .*--once`)
 
 // startsUp matches the lasting commands that report when they are ready.
 var startsUp = regexp.MustCompile(`millrace up( |$)`)
@@ -104,7 +104,7 @@ func (s *shell) run(c step) error {
 	script := filepath.Join(s.dir, strconv.Itoa(c.line))
 	output := script + ".out"
 	command := c.command
-	lasts := !c.hidden && lasting.MatchString(command) && !nodeOfUp.MatchString(command)
+	lasts := !c.hidden && lasting.MatchString(command) && !ending.MatchString(command)
 	if lasts {
 		command = strings.TrimSuffix(strings.TrimSpace(command), "&")
 	}

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/serve"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -156,10 +156,11 @@ func (r *Restore) openView(ctx context.Context) error {
 		return err
 	}
 	for _, pattern := range r.o.Exclude {
-		matches := func(t format.Topic) bool {
-			is, _ := path.Match(pattern, t.Name)
-			return is
+		parsed, err := linkproto.ParsePatterns(pattern)
+		if err != nil {
+			return fmt.Errorf("--exclude: %w", err)
 		}
+		matches := func(t format.Topic) bool { return parsed.Match(t.Name) }
 		if chosen = slices.DeleteFunc(chosen, matches); !slices.ContainsFunc(r.point.Topics, matches) {
 			r.Plan.note("--exclude %s matches no topic", pattern)
 		}

@@ -44,7 +44,7 @@ var Parts = []Part{Groups, Defaults, Quotas, Users, ACLs}
 // Request says what is restored.
 type Request struct {
 	Topics   []string // none: the whole cluster
-	Exclude  []string // names of topics, or patterns with *
+	Exclude  []string // names of topics, or regular expressions
 	As       string   // another name for the only topic
 	Undelete bool     // the only topic was deleted, and comes back with all that was copied of it
 

@@ -245,7 +245,7 @@ func TestThePlanRefusesWhatWouldDoHarm(t *testing.T) {
 	if left := must(links.List(s.ctx, s.client)); len(left) > 0 {
 		t.Errorf("a refused restore has created %v", left)
 	}
-	q := restore.Request{Exclude: []string{"tab*"}, Without: []restore.Part{restore.Groups, restore.ACLs, restore.Defaults, restore.Quotas}}
+	q := restore.Request{Exclude: []string{"tab.*"}, Without: []restore.Part{restore.Groups, restore.ACLs, restore.Defaults, restore.Quotas}}
 	says(t, s.restore(b, q).Notes, "keep their passwords: app")
 	_, after := newest(s.backUp(t.TempDir()))
 	if delete(after.Topics, "orders"); !reflect.DeepEqual(before, after) || s.committed("billing", "orders") != -1 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/access"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/backup"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
@@ -47,6 +48,7 @@ var commands = []func() *cobra.Command{
 	consoleCommand,
 	mirror.Command,
 	link.Command,
+	backup.Command,
 	storageCommand,
 	logCommand,
 	topic.Command,

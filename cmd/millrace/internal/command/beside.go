@@ -29,6 +29,9 @@ var (
 	BesideNode     = Beside{"HTTP port", "node", "http", DefaultHTTP, false}
 )
 
+// BackupKey is the property that says where the backup of a cluster is.
+const BackupKey = "backup.url"
+
 // IsBeside reports whether a key belongs to an API beside the cluster, or to the serializers that use the schema registry. service.Open and
 // serde.Dial check these keys.
 func IsBeside(key string) bool {
@@ -37,7 +40,8 @@ func IsBeside(key string) bool {
 			return true
 		}
 	}
-	return key == "auto.register.schemas" || key == "normalize.schemas" || key == "use.latest.version" || strings.HasSuffix(key, ".subject.name.strategy")
+	return key == BackupKey ||
+		key == "auto.register.schemas" || key == "normalize.schemas" || key == "use.latest.version" || strings.HasSuffix(key, ".subject.name.strategy")
 }
 
 // Usage is the text of the flag.

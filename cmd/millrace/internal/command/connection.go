@@ -43,6 +43,9 @@ func propertyFlagsOf(cmd *cobra.Command) *PropertyFlags {
 	return &PropertyFlags{FlagText(cmd, "command-config"), FlagText(cmd, "profile"), words}
 }
 
+// Given reports whether the command line names a file, a profile or a property.
+func (f *PropertyFlags) Given() bool { return f.file != "" || f.profile != "" || len(f.Properties) > 0 }
+
 // FlagText is the value of a flag, "" where the command does not have it.
 func FlagText(cmd *cobra.Command, name string) string {
 	text, _ := cmd.Flags().GetString(name)

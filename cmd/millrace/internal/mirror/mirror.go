@@ -4,8 +4,6 @@ package mirror
 import (
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +14,6 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/faults"
-	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/mirror"
 )
 
@@ -117,21 +114,11 @@ func runMirror(cmd *cobra.Command, file string, clusters []string, metrics strin
 		defer out.Unlock()
 		fmt.Fprintf(cmd.OutOrStdout(), "The flow %s->%s runs.\n", source, target)
 	}}
-	if metrics != "" {
-		l, err := net.Listen("tcp", metrics)
-		if err != nil {
-			return fmt.Errorf("--metrics: %w", err)
-		}
-		mux := http.NewServeMux()
-		mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-			r.Metrics(w)
-		})
-		server := front.New(front.Config{Name: "mirror", Log: log}, mux)
-		server.Serve(l, nil)
-		defer server.Close(time.Second)
-		fmt.Fprintf(cmd.OutOrStdout(), "Metrics are at http://%s/metrics.\n", l.Addr())
+	stop, err := command.ServeMetrics(cmd, "mirror", metrics, log, r.Metrics)
+	if err != nil {
+		return err
 	}
+	defer stop()
 	return faults.Explain(r.Run(cmd.Context()))
 }
 

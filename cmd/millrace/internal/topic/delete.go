@@ -23,8 +23,10 @@ func deleteCommand() *cobra.Command {
 		Use:     "delete TOPIC...",
 		Aliases: []string{"rm"},
 		Short:   "Delete topics and all their records",
-		Long: `Delete deletes topics and all their records, for ever. At a terminal it asks first; in a script it does not.
-Either all of the topics exist and are deleted, or none is.`,
+		Long: `Delete deletes topics and all their records. At a terminal it asks first; in a script it does not.
+Either all of the topics exist and are deleted, or none is.
+
+"millrace topic undelete" brings back what a backup has copied of a topic. Without a backup, the records are gone for ever.`,
 		Example: `  millrace topic delete orders
   millrace topic delete orders --yes --if-exists`,
 		Args:              command.Arguments(1, -1, "the name of a topic"),
@@ -48,7 +50,7 @@ Either all of the topics exist and are deleted, or none is.`,
 		if len(existing) == 0 {
 			return nil
 		}
-		if err := yes.Ask(cmd, "Delete %s and all records in it?", strings.Join(existing, ", ")); err != nil {
+		if err := yes.Ask(cmd, "Only a backup can undo this. Delete %s and all records in it?", strings.Join(existing, ", ")); err != nil {
 			return err
 		}
 		deleted, err := topics.Delete(cmd.Context(), cl.Client, existing...)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/backup"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
 )
@@ -20,7 +21,8 @@ func Command() *cobra.Command {
 		Args:    cobra.ArbitraryArgs,
 		RunE:    command.Parent,
 	}
-	cmd.AddCommand(createCommand(), listCommand(), describeCommand(), alterCommand(), compactCommand(), deleteCommand())
+	cmd.AddCommand(createCommand(), listCommand(), describeCommand(), alterCommand(), compactCommand(), deleteCommand(),
+		backup.UndeleteCommand())
 	return cmd
 }
 

@@ -294,6 +294,7 @@ func (s *safe) apply(p *config.Properties) {
 		{"sasl.jaas.config", loginModule("username", nodeUser, "password", s.own, "user_"+nodeUser, s.own, "user_"+s.user, s.password)},
 		{"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
 		{"super.users", "User:" + nodeUser + ";User:" + s.user},
+		{"backup.principals", "User:" + nodeUser + ";User:" + s.user},
 		{"confluent.basic.auth.user.info", nodeUser + ":" + s.own},
 		{"confluent.ssl.truststore.type", "PEM"}, {"confluent.ssl.truststore.location", s.path(trustFile)},
 	} {

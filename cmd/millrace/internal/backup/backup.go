@@ -1,0 +1,165 @@
+// Package backup is `millrace backup` and `millrace topic undelete`.
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+// Where a command finds the backup if its command line names none.
+const locationVariable, locationKey = "MILLRACE_BACKUP", command.BackupKey
+
+const locationHelp = "LOCATION is a directory or s3://BUCKET/PREFIX. The default is $" + locationVariable + ", or " + locationKey +
+	" of the profile."
+
+// Command returns `millrace backup`.
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "backup",
+		Short: "Back up a running cluster, and restore a moment",
+		Long: `A backup copies the records, offsets and settings of Millrace or of any Kafka into a directory or a bucket. It writes a
+point every 10 seconds. A restore brings a point into Millrace, with the same offsets and with whole transactions.`,
+		GroupID: command.ClientGroup,
+		Args:    cobra.ArbitraryArgs,
+		RunE:    command.Parent,
+	}
+	cmd.AddCommand(runCommand(), statusCommand(), restoreCommand(), verifyCommand(), expireCommand(), serveCommand())
+	return cmd
+}
+
+// defaultLocation returns where the environment or the properties say that the backup is, or "". As with the brokers' address, properties
+// that the command line names go before the environment, and those of a default profile after it.
+func defaultLocation(properties *command.PropertyFlags) (string, error) {
+	read, err := properties.Read()
+	if err != nil {
+		return "", err
+	}
+	if properties.Given() {
+		return cmp.Or(read.Properties[locationKey], os.Getenv(locationVariable)), nil
+	}
+	return cmp.Or(os.Getenv(locationVariable), read.Properties[locationKey]), nil
+}
+
+// withStore opens the store at a location, or at the default one for "".
+func withStore(properties *command.PropertyFlags, location string, do func(store.Store) error) (err error) {
+	if location == "" {
+		if location, err = defaultLocation(properties); err != nil {
+			return err
+		}
+	}
+	if location == "" {
+		return command.Usagef("no backup is named: give a directory or s3://BUCKET/PREFIX, or set $%s, or %s in the profile",
+			locationVariable, locationKey)
+	}
+	s, err := store.Open(location)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return do(s)
+}
+
+// onStore completes a command that takes a location and needs no cluster.
+func onStore(cmd *cobra.Command, do func(store.Store) error) *cobra.Command {
+	var properties command.PropertyFlags
+	properties.Flags(cmd, cmd.Flags(), locationKey)
+	cmd.Long += "\n\n" + locationHelp
+	cmd.Args = command.Arguments(0, 1, "the location of a backup")
+	cmd.RunE = func(_ *cobra.Command, args []string) error { return withStore(&properties, cmp.Or(args...), do) }
+	return cmd
+}
+
+// span is a flag for a positive duration, which may be in days.
+type span struct{ *time.Duration }
+
+const day = 24 * time.Hour
+
+func (s span) Type() string { return "duration" }
+
+func (s span) String() string {
+	switch d := *s.Duration; {
+	case d == 0:
+		return "0"
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return s.Duration.String()
+}
+
+func (s span) Set(text string) (err error) {
+	if *s.Duration, err = time.ParseDuration(text); err != nil {
+		*s.Duration, err = sizing.Span(text)
+	}
+	if err != nil || *s.Duration <= 0 {
+		return errors.New("it is a time above 0, such as 30s, 12h or 7d")
+	}
+	return nil
+}
+
+// parseRate reads --rate; "" is no limit.
+func parseRate(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	return command.ParseSize("--rate", strings.TrimSuffix(text, "/s"))
+}
+
+// moment has the flags that choose a point.
+type moment struct{ at, accept string }
+
+func (m *moment) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&m.at, "at", "", "the last point at or before a `TIME`, such as 2026-12-26T11:40:00Z or -1h (default: the newest)")
+	cmd.Flags().StringVar(&m.accept, "accept", "exact", "the weakest `KIND` of point to take: exact, loose or partial")
+	cmd.RegisterFlagCompletionFunc("accept",
+		cobra.FixedCompletions([]string{"exact", "loose", "partial"}, cobra.ShellCompDirectiveNoFileComp))
+}
+
+func (m *moment) read(now time.Time) (at time.Time, accept format.Kind, err error) {
+	if accept, err = format.ParseKind(m.accept); err != nil {
+		return at, accept, command.Usagef("--accept: %v", err)
+	}
+	var ago time.Duration
+	switch text, past := strings.CutPrefix(m.at, "-"); {
+	case m.at == "":
+	case past && (span{&ago}).Set(text) == nil:
+		at = now.Add(-ago)
+	default:
+		if at, err = command.ParseTime(m.at, now); err != nil {
+			return at, accept, command.Usagef("--at: %v", err)
+		}
+	}
+	if at.After(now.Add(5 * time.Second)) { // it would take the newest point, which has the damage that the user wants to undo
+		return at, accept, command.Usagef("--at %s is %s, in the future; an hour ago is -1h", m.at, format.Stamp(at))
+	}
+	if !at.IsZero() && at.Nanosecond() == 0 && strings.Count(m.at, ":") >= 2 && !strings.Contains(m.at, ".") {
+		at = at.Add(time.Second - 1) // times are printed in whole seconds, and a printed time must find its point
+	}
+	return at, accept, nil
+}
+
+// counting returns a function that shows the progress of a step.
+func counting(line *command.ProgressLine, step string) func(done, total int) {
+	return func(done, total int) {
+		line.Line(fmt.Sprintf("%s: %s of %s", step, command.Grouped(int64(done)), command.Grouped(int64(total))))
+	}
+}
+
+func count(n int, noun string) string { return command.Plural(int64(n), noun) }
+
+func printEach(w io.Writer, label string, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, label, line)
+	}
+}

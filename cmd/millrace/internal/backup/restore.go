@@ -1,0 +1,193 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// restoring has the flags of `backup restore` and of `topic undelete`.
+type restoring struct {
+	restore.Options
+	c          command.Connection
+	out        command.OutputFlag
+	yes        command.YesFlag
+	from, rate string
+	without    []string
+	plan       bool
+}
+
+func restoreCommand() *cobra.Command {
+	var r restoring
+	var when moment
+	cmd := &cobra.Command{
+		Use:   "restore [TOPIC...]",
+		Short: "Bring back a whole cluster or some topics, as of a moment",
+		Long: `Restore creates topics with the records and offsets of a point, and sets the offsets of their groups. Without names it takes
+all topics, and the cluster's defaults, quotas, users and ACLs. It never changes a topic that exists.
+
+The brokers fetch the records from this command, so they must be able to reach it. The topics are read-only until all records have
+arrived. If the command is stopped, the same command continues. --plan makes the same checks, and exits with 1 if one fails.`,
+		Example: `  millrace backup restore --from s3://acme/prod -b new:9092 --plan
+  millrace backup restore --at 2026-12-26T11:40:00Z
+  millrace backup restore orders --at -1h --as orders-before`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	r.flags(cmd)
+	when.flags(cmd)
+	cmd.Flags().StringSliceVar(&r.Exclude, "exclude", nil, "`TOPICS` to leave out, as names or regular expressions")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if r.At, r.Accept, err = when.read(time.Now()); err != nil {
+			return err
+		}
+		r.AtText = when.at
+		return r.run(cmd, args)
+	}
+	return cmd
+}
+
+// UndeleteCommand returns `millrace topic undelete`.
+func UndeleteCommand() *cobra.Command {
+	var r restoring
+	r.Undelete = true
+	cmd := &cobra.Command{
+		Use:   "undelete TOPIC",
+		Short: "Bring a deleted topic back from a backup",
+		Long: `Undelete restores all that "millrace backup run" had copied of a deleted topic, with its settings and the offsets of its
+groups. Records that the backup had not fetched before the deletion are missing. Without a backup there is no undelete.`,
+		Example: `  millrace topic undelete invoices
+  millrace topic undelete invoices --from s3://acme/prod --as invoices-old`,
+		Args:              command.Arguments(1, 1, "the name of a topic"),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE:              r.run,
+	}
+	r.flags(cmd)
+	return cmd
+}
+
+func (r *restoring) flags(cmd *cobra.Command) {
+	r.c.Flags(cmd)
+	r.out.Flag(cmd, "text")
+	r.yes.Flag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&r.from, "from", "", "the `LOCATION` of the backup (default $"+locationVariable+", or "+locationKey+" of the profile)")
+	f.BoolVar(&r.plan, "plan", false, "make the checks, and change nothing")
+	f.StringVar(&r.As, "as", "", "restore the topic under another `NAME`, and leave its groups alone")
+	f.StringSliceVar(&r.without, "without", nil, "`PARTS` to leave out: groups, defaults, quotas, users, acls")
+	f.BoolVar(&r.OriginalRetention, "original-retention", false, "do not add the age of the point to retention.ms")
+	f.StringVar(&r.rate, "rate", "", "the most `BYTES` that each broker fetches in a second (default: no limit)")
+	f.StringVar(&r.Listen, "listen", "", "where the brokers connect to this command, as `HOST:PORT` (default: a free port)")
+	f.StringVar(&r.Advertise, "advertise", "", "the `HOST:PORT` at which the brokers reach --listen, if that differs")
+	f.DurationVar(&r.Patience, "wait", restore.DefaultPatience, "how long to wait without progress before giving up")
+}
+
+func (r *restoring) read(names []string) (err error) {
+	for _, name := range names {
+		if strings.Contains(name, "/") {
+			return command.Usagef("%s is not a topic; --from names the backup", name)
+		}
+	}
+	if r.Topics = names; r.As != "" && len(names) != 1 {
+		return command.Usagef("--as needs exactly one topic")
+	}
+	if r.Advertise != "" && r.Listen == "" {
+		return command.Usagef("--advertise needs --listen")
+	}
+	for _, word := range r.without {
+		if !slices.Contains(restore.Parts, restore.Part(word)) {
+			return command.Usagef("--without takes groups, defaults, quotas, users and acls, not %q", word)
+		}
+		r.Without = append(r.Without, restore.Part(word))
+	}
+	r.Rate, err = parseRate(r.rate)
+	return err
+}
+
+func (r *restoring) run(cmd *cobra.Command, names []string) error {
+	if err := r.read(names); err != nil {
+		return err
+	}
+	return withStore(&r.c.PropertyFlags, r.from, func(s store.Store) (err error) {
+		if r.Backup, err = format.Open(cmd.Context(), s); err != nil {
+			return err
+		}
+		return r.c.Run(r.into)(cmd, nil)
+	})
+}
+
+func (r *restoring) into(cmd *cobra.Command, cl *command.Cluster, _ []string) error {
+	line, w := command.NewProgress(cmd.ErrOrStderr()), cmd.OutOrStdout()
+	r.Client, r.Progress = cl.Client, showProgress(line)
+	prepared, err := restore.Prepare(cmd.Context(), r.Options)
+	if line.End(); err != nil {
+		return err
+	}
+	defer prepared.Close()
+	if r.out.JSON {
+		err, w = command.PrintJSON(w, prepared.Plan), io.Discard
+	}
+	r.printPlan(w, &prepared.Plan)
+	if err = cmp.Or(prepared.Plan.Err(), err); err != nil || r.plan {
+		return err
+	}
+	if err := r.yes.Ask(cmd, "Restore this into %s?", r.c.Address); err != nil {
+		return err
+	}
+	err = prepared.Run(cmd.Context())
+	if line.End(); err != nil {
+		if !format.IsLoss(err) {
+			fmt.Fprintln(cmd.ErrOrStderr(), "millrace: the restore is unfinished; the same command continues it")
+		}
+		return err
+	}
+	if len(r.Topics) > 0 {
+		fmt.Fprintf(w, "Restored %s.\n", kafka.SomeOf(prepared.Plan.Topics))
+	} else {
+		fmt.Fprintln(w, "Restored the cluster. Delete the state directories of stream applications, and restart all clients.")
+	}
+	return nil
+}
+
+func (r *restoring) printPlan(w io.Writer, p *restore.Plan) {
+	if p.Continues {
+		fmt.Fprintln(w, "This continues an unfinished restore.")
+	}
+	fmt.Fprintf(w, "Point %s, %s: %s, %s", format.Stamp(p.Time), p.Kind, count(len(p.Topics), "topic"), count(p.Groups, "group"))
+	if len(r.Topics) == 0 {
+		fmt.Fprintf(w, ", %s, %s, %s", count(p.Users, "user"), count(p.ACLs, "ACL"), count(p.Quotas, "quota"))
+	}
+	fmt.Fprintf(w, ". Needs %s per broker.\n", command.Size(p.Disk))
+	printEach(w, "note:", p.Notes)
+}
+
+func showProgress(line *command.ProgressLine) func(restore.Progress) {
+	var began time.Time
+	var first int64 // an earlier run may have copied these bytes
+	return func(p restore.Progress) {
+		text := p.Step
+		switch {
+		case p.Step == restore.StepIndex:
+			counting(line, p.Step)(int(p.Done), int(p.Total))
+			return
+		case p.Total > 0:
+			if text += fmt.Sprintf(": %s of %s", command.Size(p.Done), command.Size(p.Total)); first == 0 {
+				began, first = time.Now(), p.Done
+			} else if p.Done > first {
+				text += command.About(time.Duration(float64(time.Since(began)) * float64(p.Total-p.Done) / float64(p.Done-first)))
+			}
+		}
+		line.Line(strings.TrimSuffix(text+"; "+p.Note, "; "))
+	}
+}

@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/backup"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/metrics"
+)
+
+func runCommand() *cobra.Command {
+	var (
+		c             command.Connection
+		rate, address string
+		o             = backup.Options{Every: backup.DefaultEvery, Keep: backup.DefaultKeep, Renew: backup.DefaultRenew}
+	)
+	cmd := &cobra.Command{
+		Use:   "run [LOCATION]",
+		Short: "Copy a cluster into a backup, until it is stopped",
+		Long: `Run reads the cluster as a client, and writes nothing there. It continues from its last point after a stop or a kill. It
+deletes what is older than --keep, if the store allows that.
+
+` + locationHelp,
+		Example: `  millrace backup run s3://acme/prod -b kafka-1:9092 --keep 7d
+  millrace backup run /mnt/backup --exclude 'logs-.*' --metrics :9645
+  millrace backup run /mnt/backup --once`,
+		Args: command.Arguments(0, 1, "the location of a backup"),
+	}
+	c.Flags(cmd)
+	f := cmd.Flags()
+	f.StringSliceVar(&o.Topics, "topics", nil, "the `TOPICS` to copy, as names or regular expressions (default: all)")
+	f.StringSliceVar(&o.Exclude, "exclude", nil, "`TOPICS` to leave out")
+	f.StringSliceVar(&o.Positions, "positions", nil, "the `TOPICS` in which connectors store positions (default "+
+		backup.DefaultPositions+")")
+	f.StringSliceVar(&o.Schemas, "schemas", nil, "the `TOPICS` of schema registries (default _schemas)")
+	f.StringSliceVar(&o.RenewNow, "renew-now", nil, "`TOPICS` to copy anew, after damage to the backup")
+	f.Var(span{&o.Every}, "every", "the time between two points")
+	f.Var(span{&o.Keep}, "keep", "how long a point is kept; at least 1d")
+	f.Var(span{&o.Renew}, "renew", "the age at which records that the cluster still has are copied anew")
+	f.StringVar(&rate, "rate", "", "the most `BYTES` to read in a second, such as 50MiB (default: no limit)")
+	f.BoolVar(&o.Once, "once", false, "end after one exact point")
+	f.StringVar(&address, "metrics", "", "serve /metrics at `HOST:PORT`")
+	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) (err error) {
+		if o.Rate, err = parseRate(rate); err != nil {
+			return err
+		}
+		if o.Keep < backup.MinKeep {
+			return command.Usagef("--keep is at least %s", span{new(backup.MinKeep)})
+		}
+		return withStore(&c.PropertyFlags, cmp.Or(args...), func(s store.Store) error {
+			o.Store, o.Log, o.Metrics = s, log, new(backup.Metrics)
+			stop, err := command.ServeMetrics(cmd, "backup", address, o.Log, func(w io.Writer) { metrics.Write(w, o.Metrics.Families()...) })
+			if err != nil {
+				return err
+			}
+			defer stop()
+			return run(cmd, &c, o)
+		})
+	})
+	return cmd
+}
+
+func run(cmd *cobra.Command, c *command.Connection, o backup.Options) error {
+	cl, err := c.Open(cmd, func(p dial.Properties) (_ []kgo.Opt, err error) { // it explains a wrong address or login
+		o.Client, err = p.Options()
+		return nil, err
+	})
+	if err != nil {
+		return err
+	}
+	cl.Close()
+	fmt.Fprintf(cmd.OutOrStdout(), "Backing up %s to %s.\n", c.Address, o.Store)
+	quiet := false
+	o.OnPoint = func(p backup.Progress) {
+		if !quiet || p.Kind == format.Partial {
+			printPoint(cmd.OutOrStdout(), p)
+		}
+		quiet = p.Kind != format.Partial && !o.Once
+	}
+	return faults.Explain(backup.Run(cmd.Context(), o))
+}
+
+func printPoint(w io.Writer, p backup.Progress) {
+	fmt.Fprintf(w, "Point %s, %s: %s, %s, %s copied", format.Stamp(p.Time), p.Kind,
+		count(p.Topics, "topic"), count(p.Groups, "group"), command.Size(p.Bytes))
+	if p.Kind == format.Partial && p.Lag > 0 {
+		fmt.Fprintf(w, ", %s to go", command.Plural(p.Lag, "record"))
+	}
+	fmt.Fprintln(w, strings.Join(append([]string{""}, p.Reasons...), "; ")+".")
+}

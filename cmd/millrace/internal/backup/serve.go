@@ -1,0 +1,105 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/backup/serve"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+func serveCommand() *cobra.Command {
+	var (
+		when              moment
+		names             []string
+		listen, advertise string
+	)
+	cmd := &cobra.Command{
+		Use:   "serve [LOCATION]",
+		Short: "Offer a point as a read-only Kafka",
+		Long: `Serve lets consumers read a point without a restore. They must assign their partitions, since groups take no members. It has
+no TLS and no login, so every client that reaches the port can read all that it serves.`,
+		Example: `  millrace backup serve --at -1h
+  millrace backup serve s3://acme/prod --topics orders`,
+	}
+	when.flags(cmd)
+	cmd.Flags().StringSliceVar(&names, "topics", nil, "the `TOPICS` to serve (default: all)")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:9192", "where clients connect, as `HOST:PORT`")
+	cmd.Flags().StringVar(&advertise, "advertise", "", "the `HOST:PORT` at which clients reach it, if that differs")
+	return onStore(cmd, func(s store.Store) error {
+		point, view, err := openView(cmd, s, when, names)
+		if err != nil {
+			return err
+		}
+		l, err := net.Listen("tcp", listen)
+		if err != nil {
+			return fmt.Errorf("--listen: %w", err)
+		}
+		address, open := command.Reachable(l.Addr().String())
+		if open && advertise == "" {
+			l.Close()
+			return command.Usagef("--listen %s names no host, so --advertise must", listen)
+		}
+		address = cmp.Or(advertise, address)
+		server, err := serve.Start(view, l, address, reportChanges(cmd.ErrOrStderr()))
+		if err != nil {
+			return err
+		}
+		defer server.Close()
+		fmt.Fprintf(cmd.OutOrStdout(), "Serving %s of the %s point %s at %s, without a login.\n",
+			count(len(view.Topics), "topic"), point.Kind, format.Stamp(point.Time), address)
+		<-cmd.Context().Done()
+		return nil
+	})
+}
+
+func openView(cmd *cobra.Command, s store.Store, when moment, names []string) (*format.Point, *serve.View, error) {
+	at, accept, err := when.read(time.Now())
+	if err != nil {
+		return nil, nil, err
+	}
+	b, err := format.Open(cmd.Context(), s)
+	if err != nil {
+		return nil, nil, err
+	}
+	point, notes, err := restore.Choose(cmd.Context(), b, at, accept)
+	if err != nil {
+		return nil, nil, err
+	}
+	printEach(cmd.OutOrStdout(), "note:", notes)
+	chosen, err := serve.Select(point, names)
+	if err != nil {
+		return nil, nil, err
+	}
+	settings, err := b.Settings(cmd.Context(), point)
+	if err != nil {
+		return nil, nil, err
+	}
+	line := command.NewProgress(cmd.ErrOrStderr())
+	defer line.End()
+	view, err := serve.NewView(cmd.Context(), b, point, chosen, settings, counting(line, restore.StepIndex))
+	return point, view, err
+}
+
+// reportChanges prints each error that differs from the one before. Clients retry, and would repeat it.
+func reportChanges(w io.Writer) func(error) {
+	var mu sync.Mutex
+	var last string
+	return func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if text := err.Error(); text != last {
+			last = text
+			fmt.Fprintln(w, "millrace:", text)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/backup"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+func statusCommand() *cobra.Command {
+	var (
+		out    command.OutputFlag
+		maxAge time.Duration
+		accept string
+	)
+	cmd := &cobra.Command{
+		Use:   "status [LOCATION]",
+		Short: "Show which times can be restored",
+		Long: `Status reads the backup, and needs no cluster. It exits with 1 if no point can be restored, if the newest is older than
+--max-age, or if it finds that an object is lost.`,
+		Example: `  millrace backup status s3://acme/prod
+  millrace backup status --max-age 1m`,
+	}
+	out.Flag(cmd, "text")
+	cmd.Flags().Var(span{&maxAge}, "max-age", "fail if the newest point is older than this")
+	cmd.Flags().StringVar(&accept, "accept", "exact", "the weakest `KIND` of point that counts: exact, loose or partial")
+	return onStore(cmd, func(at store.Store) error {
+		kind, err := format.ParseKind(accept)
+		if err != nil {
+			return command.Usagef("--accept: %v", err)
+		}
+		s, err := backup.ReadStatus(cmd.Context(), at)
+		if err != nil {
+			return err
+		}
+		newest := [...]format.Header{s.Exact, s.Loose, s.Newest}[kind]
+		if out.JSON {
+			err = command.PrintJSON(cmd.OutOrStdout(), jsonOf(s))
+		} else {
+			printStatus(cmd.OutOrStdout(), s, newest)
+		}
+		switch {
+		case len(s.Faults) > 0:
+			return errors.New("the backup has lost objects; `millrace backup verify` names the topics and times")
+		case newest.Number == 0:
+			return fmt.Errorf("the backup has no %s point", kind)
+		case maxAge > 0 && time.Since(newest.Time) > maxAge:
+			return fmt.Errorf("the newest %s point is older than %s", kind, span{&maxAge})
+		}
+		return err
+	})
+}
+
+// statusJSON is the output of --output json. A time is null if there is no such point.
+type statusJSON struct {
+	ClusterID string               `json:"clusterId"`
+	Oldest    *time.Time           `json:"oldest"`
+	Exact     *time.Time           `json:"newestExact"`
+	Loose     *time.Time           `json:"newestLoose"`
+	Newest    *time.Time           `json:"newest"`
+	Topics    int                  `json:"topics"`
+	Groups    int                  `json:"groups"`
+	Bytes     int64                `json:"bytes"`
+	Missed    int64                `json:"missed"`
+	KeepMs    int64                `json:"keepMs"`
+	LockMs    int64                `json:"objectLockMs"`
+	Deleted   map[string]time.Time `json:"deleted"`
+	Reasons   []string             `json:"reasons"`
+	Warnings  []string             `json:"warnings"`
+	Faults    []string             `json:"faults"`
+}
+
+func jsonOf(s *backup.Status) statusJSON {
+	at := func(h format.Header) *time.Time {
+		if h.Number == 0 {
+			return nil
+		}
+		return new(h.Time.UTC())
+	}
+	list := func(texts []string) []string { return append([]string{}, texts...) }
+	deleted := map[string]time.Time{}
+	for _, d := range s.Deleted {
+		deleted[d.Name] = d.Time.UTC()
+	}
+	return statusJSON{s.ClusterID, at(s.Oldest), at(s.Exact), at(s.Loose), at(s.Newest), s.Topics, s.Groups, s.Bytes, s.Missed,
+		s.Keep.Milliseconds(), s.Lock.Milliseconds(), deleted, list(s.Reasons), list(s.Warnings), list(s.Faults)}
+}
+
+func printStatus(w io.Writer, s *backup.Status, newest format.Header) {
+	row := func(label string, texts ...string) { printEach(w, fmt.Sprintf("%-11s", label), texts) }
+	point := func(h format.Header) string {
+		return fmt.Sprintf("%s (%v ago), %s", format.Stamp(h.Time), time.Since(h.Time).Round(time.Second), h.Kind)
+	}
+	if newest.Number > 0 {
+		row("Restorable", format.Stamp(s.Oldest.Time)+" to "+point(newest))
+	}
+	for _, h := range []format.Header{s.Loose, s.Newest} {
+		if h.Number > newest.Number {
+			row("Newer", point(h))
+			newest = h
+		}
+	}
+	row("Not exact", s.Reasons...)
+	row("Content", fmt.Sprintf("%s, %s, %s", count(s.Topics, "topic"), count(s.Groups, "group"), command.Size(s.Bytes)))
+	if s.Lock > 0 {
+		row("Kept", fmt.Sprintf("%s; Object Lock %s", span{&s.Keep}, span{&s.Lock}))
+	} else if s.Keep > 0 {
+		row("Kept", span{&s.Keep}.String())
+	}
+	for _, d := range s.Deleted {
+		row("Deleted", d.Name+", "+format.Stamp(d.Time))
+	}
+	if s.Missed > 0 {
+		row("Missed", command.Plural(s.Missed, "record")+" that the cluster deleted before they were copied")
+	}
+	row("Warning", s.Warnings...)
+	row("Fault", s.Faults...)
+}

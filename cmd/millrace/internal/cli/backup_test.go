@@ -1,0 +1,57 @@
+package cli_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestBackupFromRunToUndelete(t *testing.T) {
+	t.Parallel()
+	s, dir := newShell(t), t.TempDir()
+	offline := func(code int, pattern, command string) {
+		t.Helper()
+		got, out, errs := millrace(t, append(strings.Fields(command), dir)...)
+		if got != code || !regexp.MustCompile(pattern).MatchString(out+errs) {
+			t.Errorf("%s ended with %d and printed\n%s%s\nwant %d and %s", command, got, out, errs, code, pattern)
+		}
+	}
+	profile := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(profile, []byte("backup.url="+filepath.ToSlash(dir)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	from := " --command-config " + profile
+	s.cluster.CreateTopic("orders", 1)
+	s.run("a\nb\n", "produce", "orders")
+	offline(1, "there is no backup", "backup status")
+	s.says(`exact: 1 topic, 0 groups`, "backup run --once --keep 2d"+from)
+	offline(0, `(?s)Restorable .* exact\n.*Kept +2d`, "backup status --max-age 1h")
+	offline(1, "older than 1ns", "backup status --max-age 1ns")
+	offline(0, `"topics":1,.*"faults":\[\]`, "backup status --output json")
+	offline(0, "0 faults", "backup verify --read-data 100%")
+	offline(2, "from 0% to 100%", "backup verify --read-data 0.1")
+	offline(0, "Would expire 0 points", "backup expire --plan")
+
+	s.refuses(1, "these topics exist: orders", "backup restore --plan"+from)
+	s.refuses(1, "none is exact at or before", "backup restore --at -2d"+from)
+	s.refuses(2, "in the future", "backup restore --at 1h"+from)
+	s.refuses(2, "--from names the backup", "backup restore "+dir)
+	s.refuses(2, "exactly one topic", "backup restore --as other"+from)
+	s.refuses(2, "--without takes", "backup restore --without topics"+from)
+	printed := strings.Trim(strings.Fields(s.run("", "backup", "restore", "orders", "--as=b", "--plan", "--from", dir))[1], ",")
+	s.says(`"topics":\["b"\]`, "backup restore orders --as b --plan --output json --at "+printed+from)
+
+	s.says("Deleted", "topic delete orders")
+	s.says("0 topics", "backup run --once "+dir)
+	offline(0, "Deleted +orders", "backup status")
+	if code, out, errs := s.try("", "topic", "undelete", "orders", "--from", dir); code != 0 { // a slow one shows its progress
+		t.Fatal(out, errs)
+	}
+	s.says("^a\nb\n$", "consume orders")
+	if err := os.RemoveAll(filepath.Join(dir, "packs")); err != nil {
+		t.Fatal(err)
+	}
+	offline(1, "fault: .*orders", "backup verify")
+}
