@@ -47,7 +47,7 @@ func shown(id string) string {
 
 // probe asks only coordinators whose topic exists, because the request would create it.
 func (c *cluster) probe(ctx context.Context, v *view, transactionalIDs []string) error {
-	if _, err := c.committedOffsets(ctx, probeIDs(len(v.groupCoordinators)), false); err != nil || len(v.txnCoordinators) == 0 {
+	if _, err := c.committedOffsets(ctx, v, probeIDs(len(v.groupCoordinators)), false); err != nil || len(v.txnCoordinators) == 0 {
 		return err
 	}
 	const right = "DESCRIBE on the transactional id"
@@ -136,8 +136,8 @@ func (c *cluster) groups(ctx context.Context, v *view, known []format.Group, sta
 	for _, name := range slices.Sorted(maps.Keys(share)) {
 		names[share[name]] = append(names[share[name]], name)
 	}
-	all, err := c.committedOffsets(ctx, names[false], stable)
-	shared, shareErr := c.shareOffsets(ctx, names[true])
+	all, err := c.committedOffsets(ctx, v, names[false], stable)
+	shared, shareErr := c.shareOffsets(ctx, v, names[true])
 	all = slices.DeleteFunc(append(all, shared...), func(g format.Group) bool { return len(g.Offsets) == 0 })
 	slices.SortFunc(all, func(a, b format.Group) int { return cmp.Compare(a.Name, b.Name) })
 	for _, g := range all {
@@ -159,7 +159,7 @@ func groupError(err error, group string) error {
 	return needing(fmt.Errorf("the offsets of the group %s: %w", group, faults.Explain(err)), "DESCRIBE on the group", shown(group))
 }
 
-func (c *cluster) committedOffsets(ctx context.Context, names []string, stable bool) (all []format.Group, failure error) {
+func (c *cluster) committedOffsets(ctx context.Context, v *view, names []string, stable bool) (all []format.Group, failure error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
@@ -181,7 +181,7 @@ func (c *cluster) committedOffsets(ctx context.Context, names []string, stable b
 		for _, answer := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
 			g, code := format.Group{Name: answer.Group}, answer.ErrorCode
 			for _, t := range answer.Topics {
-				if t.Topic != "" && !c.selects(t.Topic) {
+				if _, copied := v.topics[t.Topic]; !copied && t.Topic != "" { // the client reports an id that it cannot name
 					continue
 				}
 				for _, p := range t.Partitions {
@@ -197,7 +197,7 @@ func (c *cluster) committedOffsets(ctx context.Context, names []string, stable b
 	return all, failure
 }
 
-func (c *cluster) shareOffsets(ctx context.Context, names []string) (all []format.Group, failure error) {
+func (c *cluster) shareOffsets(ctx context.Context, v *view, names []string) (all []format.Group, failure error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
@@ -213,6 +213,9 @@ func (c *cluster) shareOffsets(ctx context.Context, names []string) (all []forma
 		for _, answer := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
 			g, code := format.Group{Name: answer.GroupID, Share: true}, answer.ErrorCode
 			for _, t := range answer.Topics {
+				if _, copied := v.topics[t.Topic]; !copied {
+					continue
+				}
 				for _, p := range t.Partitions {
 					if code = cmp.Or(code, p.ErrorCode); p.ErrorCode == 0 && p.StartOffset >= 0 {
 						g.Offsets = append(g.Offsets,

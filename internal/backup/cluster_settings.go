@@ -71,9 +71,9 @@ func valuesFrom(entries configs.Entries, source kmsg.ConfigSource) map[string]st
 	return values
 }
 
-func (c *cluster) clusterSettings(ctx context.Context, s *format.Settings, groups []format.Group) (warnings []string) {
+func (c *cluster) clusterSettings(ctx context.Context, s *format.Settings, groups []format.Group) (warnings []string, blind error) {
 	read := func(what, right string, err error) bool {
-		if err != nil && !faults.Unsupported(err) && !errors.Is(err, kerr.SecurityDisabled) {
+		if err != nil && !lacksFeature(err) {
 			warnings = append(warnings, fmt.Sprintf("the present %s are not in the backup: %v", what, needing(err, right, "on the cluster")))
 		}
 		return err == nil
@@ -86,6 +86,8 @@ func (c *cluster) clusterSettings(ctx context.Context, s *format.Settings, group
 	}
 	if all, err := c.acls(ctx); read("ACLs", "DESCRIBE", err) {
 		s.ACLs = all
+	} else if !lacksFeature(err) {
+		blind = needing(err, "DESCRIBE on the", "cluster")
 	}
 	if all, err := c.quotas(ctx); read("quotas", "DESCRIBE_CONFIGS", err) {
 		s.Quotas = all
@@ -97,7 +99,11 @@ func (c *cluster) clusterSettings(ctx context.Context, s *format.Settings, group
 		warnings = append(warnings, "SCRAM passwords are not in the backup: only Millrace gives out their keys, to users in "+
 			backupproto.PrincipalsKey)
 	}
-	return warnings
+	return warnings, blind
+}
+
+func lacksFeature(err error) bool {
+	return faults.Unsupported(err) || errors.Is(err, kerr.SecurityDisabled)
 }
 
 func (c *cluster) groupSettings(ctx context.Context, groups []format.Group) (map[string]map[string]string, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -128,6 +129,8 @@ func (w *writer) beginCopies(ctx context.Context) {
 		switch old := p.current; {
 		case old == nil:
 			p.current = c
+		case old.ended() && strings.HasSuffix(p.topic.name, "-repartition"): // Kafka Streams purges what it has processed: no loss
+			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)
 			w.Log.Warn("copying a partition anew", "partition", p.name().String(), "reason", old.err, "missed", missed)

@@ -49,8 +49,11 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if err != nil {
 		return nil, fmt.Errorf("find the points to keep: %w", err)
 	}
-	result, kept := &Expired{}, format.Kept{From: n.oldest.Number, Exact: n.exact.Number}
-	if result.Oldest, err = inv.firstReadable(ctx, max(kept.From, inv.kept.From)); err != nil || n.oldest.Needs <= 1 {
+	result, kept := &Expired{}, format.Kept{From: max(n.oldest.Number, inv.kept.From)}
+	if inv.newest.LastExact < kept.From {
+		kept.Exact = inv.newest.LastExact
+	}
+	if result.Oldest, err = inv.firstReadable(ctx, kept.From); err != nil || n.oldest.Needs <= 1 {
 		return result, err
 	}
 	obsolete, err := inv.obsolete(ctx, result, n)

@@ -40,7 +40,7 @@ type writer struct {
 	deleted                          []format.Deleted
 	settings                         format.Settings
 	clusterWarnings                  []string
-	blind                            error // why the coordinators' topics cannot be seen
+	blind                            error // why the lists of transactions and groups may be incomplete
 	holdOutcome                      backupproto.Outcome
 	anyTransactions, newTransactions bool
 

@@ -37,8 +37,9 @@ type source interface {
 
 	// topicSettings returns a result for each topic.
 	topicSettings(ctx context.Context, topics []string) map[string]described
-	// clusterSettings replaces those parts of s, other than topics, that it can read. It returns warnings about the rest.
-	clusterSettings(ctx context.Context, s *format.Settings, groups []format.Group) []string
+	// clusterSettings replaces those parts of s, other than topics, that it can read. It returns warnings about the rest,
+	// and an error if ACLs may exist that it has not read.
+	clusterSettings(ctx context.Context, s *format.Settings, groups []format.Group) ([]string, error)
 }
 
 var (

@@ -261,11 +261,11 @@ func (w *writer) deniedNames(kind kmsg.ACLResourceType) (names []string) {
 
 // describeCluster reads the settings other than those of topics, and finds out which topics the user cannot see.
 func (w *writer) describeCluster(ctx context.Context) {
-	w.clusterWarnings = w.source.clusterSettings(ctx, &w.settings, w.groups)
+	w.clusterWarnings, w.blind = w.source.clusterSettings(ctx, &w.settings, w.groups)
 	names := slices.Concat(w.deniedNames(aclTopic), w.patterns.topics.Names(), []string{probePrefix})
 	names = slices.DeleteFunc(names, func(name string) bool { return !w.patterns.selects(name) })
 	hidden, err := w.source.hidden(ctx, append(names, kafka.TransactionStateTopic, kafka.ConsumerOffsetsTopic))
-	if w.blind = err; len(hidden) == 0 {
+	if w.blind = cmp.Or(w.blind, err); len(hidden) == 0 {
 		return
 	}
 	lacks := fmt.Errorf("%w: DESCRIBE on the topics %s", errDenied, strings.Replace(kafka.SomeOf(hidden), probePrefix, "*", 1))

@@ -1,0 +1,178 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// steady is a source with one topic, whose partitions are all alike.
+type steady struct {
+	modelSource
+	partitions int
+	end        int64
+	removed    int64 // so many offsets before the end have no batch
+	open       int64 // so many offsets before the end are unstable
+	lists      error
+	policy     string
+}
+
+func (s *steady) view(context.Context) (*view, error) {
+	return &view{topics: map[string]topicView{"t": {kafka.TopicID{1}, 1, make([]leader, s.partitions)}}}, nil
+}
+func (s *steady) views(_ context.Context, v *view) ([]*view, error) { return []*view{v}, nil }
+func (s *steady) probe(context.Context, *view, []string) error      { return nil }
+func (s *steady) committing(context.Context, *view) error           { return s.lists }
+func (s *steady) oldestProducer(context.Context, *partition) int64  { return 77 }
+
+func (s *steady) groups(context.Context, *view, []format.Group, bool) ([]format.Group, error) {
+	return []format.Group{{Name: "g", Offsets: []format.Offset{{Topic: "t", Offset: s.end}}}}, nil
+}
+
+func (s *steady) topicSettings(context.Context, []string) map[string]described {
+	return map[string]described{"t": {TopicSettings: format.TopicSettings{Configs: map[string]string{"cleanup.policy": s.policy}}}}
+}
+
+func (s *steady) offsets(_ context.Context, of []*partition, which offsetKind) ([]int64, error) {
+	return slices.Repeat([]int64{[]int64{0, s.end - s.open, s.end}[which]}, len(of)), nil
+}
+
+func (s *steady) fetch(_ context.Context, copies []*logCopy, _ int) []fetched {
+	f := fetched{answered: true, first: true, high: s.end}
+	for offset := copies[0].Next; offset < s.end-s.removed; offset++ {
+		f.batches = append(f.batches, s.batch(entry{off: int(offset)})...)
+	}
+	return slices.Repeat([]fetched{f}, len(copies))
+}
+
+// start returns a writer of the source, and a function that appends a record to each partition and writes a point, 10 s later.
+func (s *steady) start(t *testing.T, m *memory) (*writer, func() *format.Header) {
+	w := must(newWriter(Options{Store: m}))
+	w.source, w.now = s, func() time.Time { return m.now }
+	w.sleep = func(_ context.Context, d time.Duration) error { m.now = m.now.Add(d); return nil }
+	succeeds(t, w.open(t.Context()))
+	return w, func() *format.Header {
+		s.end, m.now = s.end+1, m.now.Add(10*time.Second)
+		succeeds(t, w.point(t.Context()))
+		return &w.last.Header
+	}
+}
+
+type cost struct {
+	requests int
+	bytes    int64
+}
+
+func costs(t *testing.T, partitions, points int) map[string]cost {
+	m, source, ctx := newMemory(), &steady{partitions: partitions}, t.Context()
+	_, point := source.start(t, m)
+	for range points {
+		point()
+	}
+	b, all := must(format.Open(ctx, m)), map[string]cost{}
+	p := must(b.Point(ctx, int64(points)))
+	measure := func(name string, f func()) {
+		least := cost{bytes: 1 << 62}
+		for range 3 { // a run may have to fill the pools of zstd
+			m.requests = 0
+			least.bytes = min(least.bytes, testrun.Allocated(f))
+		}
+		all[name] = cost{m.requests, least.bytes}
+	}
+	measure("choose", func() { must(b.Choose(ctx, p.Time.Add(-time.Minute), format.Exact)) })
+	measure("index", func() { must(b.Index(ctx, p, p.Topics, nil)) })
+	measure("status", func() { must(ReadStatus(ctx, m)) })
+	measure("verify", func() { must(Verify(ctx, m, VerifyOptions{})) })
+	measure("expire", func() { must(Expire(ctx, m, ExpireOptions{})) })
+	measure("start", func() { source.start(t, m) })
+	measure("point", func() { point() })
+	return all
+}
+
+func TestTenTimesThePartitionsOrPointsCostNoMoreThanTheyMust(t *testing.T) {
+	testrun.Sequential(t)
+	base, wide, long := costs(t, 100, 20), costs(t, 1000, 20), costs(t, 100, 200)
+	for name, was := range base {
+		t.Logf("%-6s requests and bytes: %v; ten times the partitions: %v; ten times the points: %v", name, was, wide[name], long[name])
+		if wide[name].requests != was.requests || wide[name].bytes > 20*was.bytes {
+			t.Errorf("%s grows too fast with the partitions", name)
+		}
+		limit := cost{was.requests, 2*was.bytes + 180*2000} // the listings grow
+		switch name {
+		case "choose":
+			limit.requests += 4
+		case "index", "verify": // they read each point once
+			limit = cost{was.requests + 180, 15 * was.bytes}
+		}
+		if long[name].requests > limit.requests || long[name].bytes > limit.bytes {
+			t.Errorf("%s grows too fast with the points", name)
+		}
+	}
+	same(t, base["point"].requests, 3) // a pack, the check of the last point, the point
+}
+
+func TestFetchingPausesWhileTheStoreIsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		release, sealed := make(chan struct{}), atomic.Int32{}
+		k := packer{put: func(context.Context, string, []byte) (store.Ref, error) { <-release; return store.Ref{}, nil }}
+		go func() {
+			for i := range int64(20) {
+				k.add(kafka.TopicPartition{}, format.Piece{First: i, Next: i + 1}, []byte{1})
+				_ = k.seal(t.Context(), 1)
+				sealed.Add(1)
+			}
+		}()
+		synctest.Wait()
+		waiting := sealed.Load()
+		close(release)
+		synctest.Wait()
+		same(t, waiting, uploadsMax)
+		same(t, len(must(k.flush(t.Context(), 1))), 20)
+	})
+}
+
+func TestOnlyACompactedLogMayEndInAHole(t *testing.T) {
+	for policy, want := range map[string]format.Kind{"compact": format.Exact, "delete": format.Partial} {
+		m := newMemory()
+		_, point := (&steady{partitions: 1, end: 5, removed: 2, policy: policy}).start(t, m)
+		same(t, point().Kind, want)
+		same(t, must(Verify(t.Context(), m, VerifyOptions{ReadData: 1})).Faults, nil)
+	}
+}
+
+func TestAHangingTransactionKeepsOldOffsetsAndIsNamed(t *testing.T) {
+	m, s := newMemory(), &steady{partitions: 1}
+	w, point := s.start(t, m)
+	point()
+	for s.lists, s.open = errCommitting, 1; s.open < 10; s.open++ {
+		same(t, point().Kind, format.Loose)
+	}
+	same(t, must(must(format.Open(t.Context(), m)).Point(t.Context(), 10)).Groups[0].Offsets[0].Offset, 1)
+	says(t, w.last.Warnings, "producer 77 has an open transaction in t-0")
+	says(t, w.once(t.Context()), "the last point is only loose")
+}
+
+func TestASourceWithoutTheTransactionTopicIsExactOnlyWithoutTransactions(t *testing.T) {
+	for i, c := range []struct {
+		evidence
+		want error
+	}{
+		{evidence{firstList: errNoLists}, nil},
+		{evidence{firstList: errNoLists, anyTransactions: true}, errNoLists},
+		{evidence{anyTransactions: true}, nil}, // a restored cluster
+		{evidence{anyTransactions: true, newTransactions: true}, errNoLists},
+	} {
+		if c.before = new(view); !errors.Is(c.doubt(), c.want) {
+			t.Errorf("case %d: %v", i, c.doubt())
+		}
+	}
+}
