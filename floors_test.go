@@ -66,7 +66,7 @@ var floors = map[string]int{
 	"mirror": 15, "mirror/...": 15, "client": 15,
 	"kafkatest": 16,
 
-	"internal/backup/store": 10, "internal/backup/format": 11, "internal/backup": 12,
+	"internal/backup/store": 10, "internal/backup/store/storetest": 10, "internal/backup/format": 11, "internal/backup": 12,
 
 	"internal/client/offsets": 11, "internal/client/configs": 11, "internal/client/topics": 11,
 	"internal/client/producer": 11, "internal/client/txns": 12, "internal/client/connectors": 12,
@@ -100,6 +100,8 @@ var sameFloor = map[[2]string]bool{
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
+	// storetest tests the implementations of store.Store.
+	{"internal/backup/store/storetest", "internal/backup/store"}: true,
 	// These build on the basic operations.
 	{"internal/client/scan", "internal/client/offsets"}:  true,
 	{"internal/client/moves", "internal/client/offsets"}: true,

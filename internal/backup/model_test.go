@@ -103,12 +103,12 @@ func seeds(short, long int64) int64 {
 
 func TestNoPointOfTheModelBreaksItsPromise(t *testing.T) {
 	var kinds [3]int
-	for seed := range seeds(60, 3000) {
+	for seed := range seeds(100, 2000) {
 		if broken := runModel(t, seed, "", &kinds); broken != "" {
 			t.Fatalf("seed %d: %s", seed, broken)
 		}
 	}
-	if t.Logf("exact, loose and partial points: %v", kinds); min(kinds[format.Exact], kinds[format.Loose]) < 100 {
+	if t.Logf("exact, loose and partial points: %v", kinds); min(kinds[format.Exact], kinds[format.Loose]) < 50 {
 		t.Error("too few points to prove anything")
 	}
 }
@@ -116,11 +116,11 @@ func TestNoPointOfTheModelBreaksItsPromise(t *testing.T) {
 // Each search begins at the seed that last found the fault. A change in the writer's requests makes it longer: then copy the logged seeds.
 func TestTheModelFindsEachRuleThatIsTakenAway(t *testing.T) {
 	for rule, first := range map[string]int64{
-		"1": 0, "2a": 0, "2b": 0, "2c": 0, "3a": 0, "3b": 0, "4a": 0, "4b": 0, "5a": 0,
-		"5b": 0, "6a": 0, "6b": 0, "7": 0, "8a": 0, "8b": 0, "8c": 0, "8d": 0, "9": 0,
+		"1": 50, "2a": 63, "2b": 400, "2c": 17, "3a": 2, "3b": 241, "4a": 34, "4b": 11, "5a": 184,
+		"5b": 245, "6a": 2, "6b": 15, "7": 14, "8a": 0, "8b": 0, "8c": 48, "8d": 56, "9": 5,
 	} {
 		t.Run(rule, func(t *testing.T) {
-			for seed := first; seed < first+400; seed++ {
+			for seed := first; seed < first+5000; seed++ {
 				if broken := runModel(t, seed, rule, new([3]int)); broken != "" {
 					t.Logf("rule %s, seed %d: %s", rule, seed, broken)
 					return

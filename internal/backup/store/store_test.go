@@ -1,0 +1,59 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func TestPutSyncsNewFoldersThenTheContentThenTheName(t *testing.T) {
+	want := []string{" false", "/root false", "/root/f/key false", "/root/f true"} // what is synced, and whether the key exists then
+	for failing := range len(want) + 1 {
+		var synced []string
+		base := t.TempDir()
+		d := &directory{root: filepath.Join(base, "root"), sync: func(f *os.File) error {
+			name, _, _ := strings.Cut(strings.TrimPrefix(f.Name(), base), ".")
+			_, err := os.Stat(filepath.Join(base, "root/f/key"))
+			if synced = append(synced, fmt.Sprint(name, " ", err == nil)); len(synced) == failing {
+				return syscall.EIO
+			}
+			return nil
+		}}
+		_, err := d.Put(t.Context(), "f/key", []byte("x"))
+		left, _ := d.List(t.Context(), "f/")
+		if (err == nil) != (failing == 0) || failing == 0 && !slices.Equal(synced, want) || failing == 3 && len(left) > 0 {
+			t.Errorf("sync %d fails: %v; synced %q; left %v", failing, err, synced, left)
+		}
+	}
+}
+
+func TestAKeyCannotLeaveTheDirectory(t *testing.T) {
+	d := &directory{root: filepath.Join(t.TempDir(), "root")}
+	if _, err := d.Get(t.Context(), Ref{Key: "../other"}, 0, 1); !errors.Is(err, ErrDenied) {
+		t.Error(err)
+	}
+}
+
+func TestLocations(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:1") // Open sends no request
+	for location, want := range map[string]string{
+		"s3://acme": "s3://acme <nil>",
+		"s3://acme/a/b/?region=eu-west-1&path-style=true": "s3://acme/a/b <nil>",
+		"s3://acme?regoin=x":                              `"regoin" is invalid`,
+		"s3://acme?endpoint=store:9000":                   "must begin with https://",
+		"s3://id:hidden@acme":                             "a key belongs in",
+		"gs://acme":                                       "cannot be at gs://",
+		"":                                                "has no location",
+	} {
+		if got := fmt.Sprint(Open(location)); !strings.Contains(got, want) || strings.Contains(got, "hidden") {
+			t.Errorf("%s: %s", location, got)
+		}
+	}
+}
