@@ -118,13 +118,20 @@ func (r *Restore) promote(ctx context.Context) error {
 	if len(pending) == 0 {
 		return nil
 	}
-	_, err := r.link.Promote(ctx, links.Choice{Topics: pending}, r.o.Patience, func(obstacles []links.Finding) {
+	done, err := r.link.Promote(ctx, links.Choice{Topics: pending}, r.o.Patience, func(obstacles []links.Finding) {
 		r.o.Progress(Progress{Step: "promoting the topics", Note: obstacles[0].String()})
 	})
 	if _, waited := errors.AsType[*links.NotReady](err); waited {
 		return errors.New(strings.ReplaceAll(err.Error(), "--ignore-groups", "--without groups"))
+	} else if err != nil {
+		return err
 	}
-	return err
+	for _, f := range done.Findings { // the others compare this cluster with the server, and say nothing about the point
+		if strings.HasPrefix(f.Text, "the group ") {
+			r.Plan.note("%s", f)
+		}
+	}
+	return nil
 }
 
 // setShareOffsets sets the start offsets of share groups. A group that was started too early is set back:

@@ -131,7 +131,7 @@ func (r *Restore) Close() {
 	}
 }
 
-// Run carries out the plan, unless it has obstacles. After an error, the same request continues the restore.
+// Run carries out the plan, unless it has obstacles, and may add notes to it. After an error, the same request continues the restore.
 func (r *Restore) Run(ctx context.Context) error {
 	if err := r.Plan.Err(); err != nil {
 		return err

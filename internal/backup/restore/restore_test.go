@@ -76,7 +76,7 @@ func TestOffsetsStayAndOpenTransactionsAreAborted(t *testing.T) {
 func TestAnEarlierMomentUnderAnotherName(t *testing.T) {
 	t.Parallel()
 	s, dir := start(t), t.TempDir()
-	s.CreateTopic("orders", 1, "retention.ms=3600000")
+	s.CreateTopic("orders", 1, "retention.ms", "3600000")
 	s.write(s.client, "orders", "a b")
 	s.commit("billing", "orders", 1)
 	good := must(s.backUp(dir).Choose(s.ctx, time.Time{}, format.Exact)).Point.Time
@@ -98,7 +98,7 @@ func TestUndelete(t *testing.T) {
 	t.Parallel()
 	for _, noticed := range []bool{true, false} {
 		s, dir, q := start(t), t.TempDir(), restore.Request{Topics: []string{"invoices"}, Undelete: true}
-		s.CreateTopic("invoices", 2, "max.message.bytes=5000")
+		s.CreateTopic("invoices", 2, "max.message.bytes", "5000")
 		s.CreateTopic("other", 1)
 		s.write(s.client, "invoices", "a b")
 		s.commit("billing", "invoices", 1)
@@ -121,8 +121,8 @@ func TestUndelete(t *testing.T) {
 // furnished returns a cluster with one of everything that a backup has.
 func furnished(t *testing.T) *site {
 	s := start(t, secured...)
-	s.CreateTopic("orders", 2, "retention.ms=3600000", "durability=cache")
-	s.CreateTopic("table", 1, "cleanup.policy=compact", "delete.retention.ms=100")
+	s.CreateTopic("orders", 2, "retention.ms", "3600000", "durability", "cache")
+	s.CreateTopic("table", 1, "cleanup.policy", "compact", "delete.retention.ms", "100")
 	s.write(s.client, "orders", "a b c")
 	s.write(s.client, "table", "k")
 	s.commit("billing", "orders", 2)
@@ -257,7 +257,7 @@ func TestThePlanRefusesWhatWouldDoHarm(t *testing.T) {
 func TestSettingsThatDoNotFitAreNamed(t *testing.T) {
 	t.Parallel()
 	old, fresh := start(t), start(t)
-	old.CreateTopic("orders", 1, "min.insync.replicas=2", "segment.ms=7777777", "leader.replication.throttled.replicas=0:1")
+	old.CreateTopic("orders", 1, "min.insync.replicas", "2", "segment.ms", "7777777", "leader.replication.throttled.replicas", "0:1")
 	check(access.SetPassword(old.ctx, old.admin, "app", "secret", kadm.ScramSha256)) // the backup may not read its keys
 	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "orders: min.insync.replicas is not restored", "no keys.*app")
 	for key, want := range map[string]string{"min.insync.replicas": "1", "segment.ms": "7777777", "leader.replication.throttled.replicas": ""} {
@@ -301,4 +301,18 @@ func TestOnlyTheLinkReadsTheServedPoint(t *testing.T) {
 	defer c.Close()
 	_, err := c.Read(make([]byte, 1))
 	says(t, err, "certificate required")
+}
+
+func TestAnOffsetThatAClientCommitsDuringTheRestoreIsNamed(t *testing.T) {
+	t.Parallel()
+	old, fresh := start(t), start(t)
+	old.CreateTopic("orders", 1)
+	old.write(old.client, "orders", "a b c")
+	old.commit("billing", "orders", 1)
+	plan := must(fresh.try(fresh.ctx, restore.Options{Backup: old.backUp(t.TempDir()), Progress: func(p restore.Progress) {
+		if p.Step == "promoting the topics" {
+			fresh.commit("billing", "orders", 3)
+		}
+	}}))
+	says(t, plan.Notes, "the group billing: an offset that a client has committed")
 }

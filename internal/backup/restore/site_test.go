@@ -120,7 +120,8 @@ func (s *site) try(ctx context.Context, o restore.Options) (restore.Plan, error)
 		return restore.Plan{}, err
 	}
 	defer r.Close()
-	return r.Plan, r.Run(ctx)
+	err = r.Run(ctx)
+	return r.Plan, err
 }
 
 func (s *site) restore(b *format.Backup, q restore.Request) restore.Plan {

@@ -145,8 +145,11 @@ func (r *restoring) into(cmd *cobra.Command, cl *command.Cluster, _ []string) er
 	if err := r.yes.Ask(cmd, "Restore this into %s?", r.c.Address); err != nil {
 		return err
 	}
+	planned := len(prepared.Plan.Notes)
 	err = prepared.Run(cmd.Context())
-	if line.End(); err != nil {
+	line.End()
+	printEach(cmd.ErrOrStderr(), "millrace:", prepared.Plan.Notes[planned:])
+	if err != nil {
 		if !format.IsLoss(err) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "millrace: the restore is unfinished; the same command continues it")
 		}
