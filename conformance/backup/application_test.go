@@ -128,8 +128,15 @@ func (a *application) transact(ctx context.Context, s *kgo.GroupTransactSession,
 	if err := cmp.Or(ctx.Err(), s.Begin()); err != nil {
 		return err
 	}
-	if err := s.ProduceSync(ctx, out...).FirstErr(); err != nil {
-		return err
+	written := make(chan error, 1) // ProduceSync ignores its context for records that it has sent to a dead broker
+	go func() { written <- s.ProduceSync(ctx, out...).FirstErr() }()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case err := <-written:
+		if err != nil {
+			return err
+		}
 	}
 	committed, err := s.End(ctx, commit)
 	if committed {

@@ -76,7 +76,7 @@ func (s *site) awaitLines(more string) {
 }
 
 func (s *site) inventory() (all string) {
-	for _, command := range []string{"user list", "acl list", "quota list", "schema list", "schema get orders-value"} {
+	for _, command := range []string{"user list", "acl list", "quota list", "schema list", "schema show orders-value"} {
 		all += millrace(s.t, "", command)
 	}
 	return all

@@ -18,6 +18,9 @@ func FuzzKeys(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, field []byte) {
+		if keys, err := ParseKeys(field); err == nil && !bytes.Equal(field, keys.Bytes()) {
+			t.Errorf("%q was parsed as %q", field, keys)
+		}
 		if keys, err := KeysOfField(field); err == nil && (len(keys.Salt) == 0 || !bytes.HasSuffix(field, keys.Bytes())) {
 			t.Errorf("%q was read as %q", field, keys)
 		}
