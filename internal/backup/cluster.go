@@ -99,6 +99,9 @@ func (c *cluster) views(ctx context.Context, of *view) (all []*view, failure err
 }
 
 func (c *cluster) viewOf(response *kmsg.MetadataResponse) (*view, error) {
+	if response.Version < 10 {
+		return nil, errOldSource
+	}
 	if len(response.Brokers) == 0 || response.ClusterID == nil {
 		return nil, errors.New("the source's metadata has no broker or no cluster id")
 	}

@@ -24,9 +24,6 @@ func (w *writer) point(ctx context.Context) error {
 		c = w.partialCut()
 	}
 	w.describeTopics(ctx, w.topicNames())
-	if err := cmp.Or(w.fatal, ctx.Err()); err != nil {
-		return err
-	}
 	return w.write(ctx, c, w.why)
 }
 
@@ -45,6 +42,10 @@ func (w *writer) refreshGroups(ctx context.Context) {
 
 // write stores the packs, the settings and then the point of a cut. why says why it is not exact.
 func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
+	if err := cmp.Or(w.fatal, ctx.Err()); err != nil {
+		return err
+	}
+	defer func() { w.fatal = err }() // a later point would not list the packs of this one
 	w.deleted = slices.DeleteFunc(w.deleted, func(d format.Deleted) bool { return d.Point < w.keptFrom.Load() })
 	p := &format.Point{Header: w.header(c), Groups: w.ofCopiedTopics(c.groups), Deleted: w.deleted,
 		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c)}

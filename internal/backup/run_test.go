@@ -115,6 +115,7 @@ func same[T any](t testing.TB, got, want T) {
 }
 
 func TestRunContinuesFromItsLastPoint(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.CreateTopic("noise", 1)
 	s.produce("orders", 0, "a", "b")
@@ -175,6 +176,27 @@ func TestRecordsThatWereDeletedBeforeTheirCopyAreCounted(t *testing.T) {
 	s.produce(purged, 0, "a")
 	must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{purged: {0: {Topic: purged, At: 1}}}))
 	same(t, s.once().Missed, 2)
+}
+
+func TestAnUncleanElectionBeginsANewCopy(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, kafkatest.Brokers(2), kafkatest.Controllers(1))
+	must(s.admin.DeleteTopic(s.ctx, "orders"))
+	must(s.admin.CreateTopic(s.ctx, 1, 2, map[string]*string{"unclean.leader.election.enable": new("true"), "min.insync.replicas": new("1")}, "orders"))
+	brokers := must(s.admin.ListBrokers(s.ctx)).NodeIDs()
+	produce := func(values ...string) {
+		s.client = s.Client(append(slices.Clip(producing), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(50*time.Millisecond))...)
+		s.produce("orders", 0, values...)
+	}
+	produce("a")
+	s.StopNode(int(brokers[0]))
+	produce("lost")
+	before := s.once()
+	s.StopNode(int(brokers[1]))
+	s.StartNode(int(brokers[0]))
+	produce("b", "c")
+	same(t, s.values(s.once(), 0), []string{"a", "b", "c"})
+	same(t, s.values(before, 0), []string{"a", "lost"})
 }
 
 func TestBatchesLargerThanAFetchFillSeveralPacks(t *testing.T) {
@@ -320,6 +342,7 @@ func TestAMissingRightIsNamedAndNoPointIsExact(t *testing.T) {
 }
 
 func TestALinkedTopicIsFlaggedAndItsCopySurvivesThePromotion(t *testing.T) {
+	t.Parallel()
 	from, s := newSite(t), newSite(t)
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
 	from.Restart() // the batches have a greater leader epoch than the linked partition
@@ -340,6 +363,7 @@ func TestALinkedTopicIsFlaggedAndItsCopySurvivesThePromotion(t *testing.T) {
 }
 
 func TestRenewNowReplacesADamagedCopy(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.produce("orders", 0, "a")
 	s.store.objects[s.once().Packs[0].Key].content[30]++

@@ -201,7 +201,6 @@ func (w *writer) retireTopics(ctx context.Context, v *view) error {
 		w.deleted = append(w.deleted, format.Deleted{Name: name, ID: w.topics[name].id, Time: w.now(), Point: w.number})
 	}
 	if err := w.write(ctx, w.partialCut(), fmt.Errorf("the source has deleted %s", kafka.SomeOf(gone))); err != nil {
-		w.fatal = err
 		return err
 	}
 	for _, name := range gone {

@@ -184,6 +184,15 @@ func TestTheWriterStops(t *testing.T) {
 	for want, event := range map[string]func(*trial){
 		"another backup writes":      func(r *trial) { r.restart(); r.point() },
 		"last point has disappeared": func(r *trial) { clear(r.store.objects) },
+		"refuses the request": func(r *trial) { // once, after the packs are stored
+			r.store.fail = func(_, key string) error {
+				if !strings.HasPrefix(key, format.PointsFolder) {
+					return nil
+				}
+				r.store.fail = newMemory().fail
+				return store.ErrDenied
+			}
+		},
 		"the store refuses": func(r *trial) {
 			r.store.fail = func(_, key string) error {
 				return map[bool]error{true: store.ErrDenied}[strings.HasPrefix(key, format.PacksFolder)]
@@ -195,7 +204,9 @@ func TestTheWriterStops(t *testing.T) {
 		event(r)
 		r.run(30)
 		points := must(r.store.List(t.Context(), format.PointsFolder))
-		says(t, w.point(t.Context()), want)
+		for range 2 {
+			says(t, w.point(t.Context()), want)
+		}
 		same(t, must(r.store.List(t.Context(), format.PointsFolder)), points)
 	}
 }

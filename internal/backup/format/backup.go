@@ -18,6 +18,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,18 +103,28 @@ func Originals(ctx context.Context, s store.Store, prefix string) ([]store.Objec
 	return slices.CompactFunc(all, func(a, b store.Object) bool { return a.Key == b.Key }), err
 }
 
+func listPoints(ctx context.Context, s store.Store, upTo int64) ([]Listed, error) {
+	objects, err := Originals(ctx, s, PointsFolder)
+	points := make([]Listed, 0, len(objects))
+	for _, o := range objects {
+		if n := NumberOf(o.Key); 0 < n && n <= upTo && o.Key == PointKey(n) {
+			points = append(points, Listed{n, o})
+		}
+	}
+	return points, err
+}
+
 // Open reads a backup's identity, and lists its points.
 func Open(ctx context.Context, s store.Store) (*Backup, error) {
-	points, err := Originals(ctx, s, PointsFolder)
+	points, err := listPoints(ctx, s, math.MaxInt64)
+	// A listing may omit a point that is written meanwhile, and yet have the next. A gap that is still there afterwards is real.
+	if last := len(points) - 1; err == nil && last >= 0 && points[last].Number-points[0].Number > int64(last) {
+		points, err = listPoints(ctx, s, points[last].Number)
+	}
 	if err != nil {
 		return nil, err
 	}
-	b := &Backup{Store: s, Points: make([]Listed, 0, len(points))}
-	for _, o := range points {
-		if n := NumberOf(o.Key); n > 0 && o.Key == PointKey(n) {
-			b.Points = append(b.Points, Listed{n, o})
-		}
-	}
+	b := &Backup{Store: s, Points: points}
 	found, err := Originals(ctx, s, IdentityKey)
 	switch missing := len(found) == 0 || found[0].Key != IdentityKey; {
 	case err != nil:

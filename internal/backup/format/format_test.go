@@ -192,6 +192,27 @@ func TestTheIndexFindsEachOffsetAndNamesWhatALostPointAffects(t *testing.T) {
 	}
 }
 
+// racing omits the last object but one from its first listing.
+type racing struct {
+	store.Store
+	listed bool
+}
+
+func (r *racing) List(ctx context.Context, prefix string) ([]store.Object, error) {
+	all, err := r.Store.List(ctx, prefix)
+	if !r.listed {
+		all, r.listed = slices.Delete(all, len(all)-2, len(all)-1), true
+	}
+	return all, err
+}
+
+func TestAPointThatIsWrittenDuringTheListingIsNotLost(t *testing.T) {
+	b := backupOf(t, []*Point{{Header: Header{Number: 1}}, {Header: Header{Number: 2}}, {Header: Header{Number: 3}}})
+	if got := must(Open(t.Context(), &racing{Store: b.Store})).Points; len(got) != 3 {
+		t.Error(got)
+	}
+}
+
 func TestAPackOfAKilledRunDoesNotHideALostOne(t *testing.T) {
 	p := &Point{Header: Header{Number: 5, Needs: 5}, Packs: []Pack{{Size: 10}}}
 	p.Count(nil, "NEW")
@@ -212,5 +233,26 @@ func TestAheadKeepsTheOrderAndCancelsAfterAnError(t *testing.T) {
 	}, func(_, result int, err error) error { got = append(got, result); return err })
 	if err != ErrDamaged || !slices.Equal(got, []int{10, 20, 30, 40}) {
 		t.Error(got, err)
+	}
+}
+
+func TestAShelfMovesToAFileIfItCan(t *testing.T) {
+	dir := t.TempDir()
+	for folder, wantInMemory := range map[string]int{dir: 3, filepath.Join(dir, "missing"): 10} {
+		t.Setenv("TMPDIR", folder)
+		s, blocks := shelf{inMemory: 2}, map[place][]byte{}
+		for i := range 20 {
+			block := slices.Repeat([]byte{byte(i)}, 100_000+i)
+			blocks[s.put(block)] = block
+		}
+		for at, want := range blocks {
+			if !slices.Equal(s.get(at), want) {
+				t.Errorf("wrong bytes at %v", at)
+			}
+		}
+		inMemory := len(slices.DeleteFunc(s.chunks, func(c []byte) bool { return c == nil }))
+		if left := must(os.ReadDir(dir)); inMemory != wantInMemory || len(left) > 0 {
+			t.Errorf("%d chunks are in memory; files: %v", inMemory, left)
+		}
 	}
 }

@@ -20,11 +20,13 @@ const (
 	blockPieces = 64
 )
 
-// Index locates the pieces of a point. It takes about 20 bytes for a piece, and is safe for concurrent use.
+// Index locates the pieces of a point. It is safe for concurrent use.
+// A piece takes about 20 bytes. Beyond 64 MiB these are in a temporary file, and half a byte stays in memory.
 type Index struct {
 	Packs []IndexedPack // those with a needed piece, in the order in which they were written
 
 	backup *Backup
+	shelf  shelf
 	copies map[CopyID]*indexedCopy
 }
 
@@ -46,21 +48,23 @@ type indexedCopy struct {
 	cut       Cut
 	covered   int64 // the pieces reach from cut.Start to here without a hole
 	bytes     int64
-	blocks    []block
-	last      Piece // of the last block
+
+	// A block is a run of encoded pieces, each after the index of its pack.
+	full  []fullBlock
+	open  []byte
+	count int   // of the pieces in open
+	last  Piece // of open
 }
 
-// block is a run of encoded pieces, each after the index of its pack.
-type block struct {
-	next    int64
-	count   int
-	encoded []byte
+type fullBlock struct {
+	next int64
+	at   place
 }
 
 // Index reads the contents of the points that some topics of p need. It fails if a piece is not listed; a lost point that listed
 // none of these pieces does no harm. progress may be nil.
 func (b *Backup) Index(ctx context.Context, p *Point, topics []Topic, progress func(done, total int)) (*Index, error) {
-	x, first := &Index{backup: b, copies: map[CopyID]*indexedCopy{}}, p.Number+1
+	x, first := &Index{backup: b, shelf: shelf{inMemory: shelfChunksInMemory}, copies: map[CopyID]*indexedCopy{}}, p.Number+1
 	for _, t := range topics {
 		for i, part := range t.Partitions {
 			if part.Start < part.End {
@@ -120,7 +124,7 @@ func (x *Index) add(p *Point) {
 				continue
 			}
 			if c.covered = piece.Next; piece.Length > 0 {
-				c.add(Located{piece, len(x.Packs)})
+				c.add(Located{piece, len(x.Packs)}, &x.shelf)
 				needed = true
 			}
 		}
@@ -130,18 +134,15 @@ func (x *Index) add(p *Point) {
 	}
 }
 
-func (c *indexedCopy) add(l Located) {
-	if n := len(c.blocks); n == 0 || c.blocks[n-1].count == blockPieces {
-		c.blocks, c.last = append(c.blocks, block{}), Piece{}
-	}
-	b := &c.blocks[len(c.blocks)-1]
-	out := coder{buf: b.encoded}
+func (c *indexedCopy) add(l Located, s *shelf) {
+	out := coder{buf: c.open}
 	number(&out, &l.Pack)
 	out.piece(&l.Piece, &c.last)
-	if *b = (block{l.Next, b.count + 1, out.buf}); b.count == blockPieces {
-		b.encoded = slices.Clone(b.encoded) // frees the spare capacity
+	c.open, c.count, c.last, c.bytes = out.buf, c.count+1, l.Piece, c.bytes+l.Length
+	if c.count == blockPieces {
+		c.full = append(c.full, fullBlock{l.Next, s.put(c.open)})
+		c.open, c.count, c.last = c.open[:0], 0, Piece{}
 	}
-	c.last, c.bytes = l.Piece, c.bytes+l.Length
 }
 
 // Pieces returns the pieces of a copy that end after an offset, in order. None is empty. The first and the last piece of a copy may
@@ -152,10 +153,13 @@ func (x *Index) Pieces(id CopyID, offset int64) iter.Seq[Located] {
 		if c == nil {
 			return
 		}
-		for _, b := range c.blocks[sort.Search(len(c.blocks), func(i int) bool { return c.blocks[i].next > offset }):] {
-			in := coder{buf: b.encoded, reading: true}
+		for i := sort.Search(len(c.full), func(i int) bool { return c.full[i].next > offset }); i <= len(c.full); i++ {
+			in := coder{buf: c.open, reading: true}
+			if i < len(c.full) {
+				in.buf = x.shelf.get(c.full[i].at)
+			}
 			var l Located
-			for range b.count {
+			for len(in.buf) > 0 && !in.bad {
 				before := l.Piece
 				number(&in, &l.Pack)
 				if in.piece(&l.Piece, &before); l.Next > offset && !yield(l) {
