@@ -50,7 +50,8 @@ func askEach[R kmsg.Response](ctx context.Context, c *cluster, brokers []int32,
 // needing names the missing right if err is a failed authorization.
 func needing(err error, right, name string) error {
 	switch code, _ := errors.AsType[*kerr.Error](err); code {
-	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed:
+	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+		kerr.TransactionalIDAuthorizationFailed:
 		return fmt.Errorf("%w: %s %s", errDenied, right, name)
 	}
 	return err

@@ -232,7 +232,8 @@ func (w *writer) takeBatch(c *logCopy, h *record.Header, batch []byte, now time.
 	if h.Transactional() && !t.linked {
 		w.anyTransactions, w.newTransactions = true, w.newTransactions || c.CaughtUp && !h.Control()
 	}
-	w.extend(c, format.Piece{Next: h.NextOffset(), Epoch: h.LeaderEpoch, MaxTimestamp: h.MaxTimestamp, Transactional: h.Transactional()}, batch, now)
+	piece := format.Piece{Next: h.NextOffset(), Epoch: h.LeaderEpoch, MaxTimestamp: h.MaxTimestamp, Transactional: h.Transactional()}
+	w.extend(c, piece, batch, now)
 	return nil
 }
 

@@ -113,7 +113,8 @@ func TestNoPointOfTheModelBreaksItsPromise(t *testing.T) {
 	}
 }
 
-// Each search begins at the seed that last found the fault. A change in the writer's requests makes it longer: then copy the logged seeds.
+// Each search begins at the seed that last found the fault.
+// A change in the writer's requests makes it longer: then copy the logged seeds.
 func TestTheModelFindsEachRuleThatIsTakenAway(t *testing.T) {
 	for rule, first := range map[string]int64{
 		"1": 50, "2a": 63, "2b": 1672, "2c": 17, "3a": 2, "3b": 241, "4a": 34, "4b": 11, "5a": 184,

@@ -22,7 +22,8 @@ type Metrics struct {
 // Families returns the metrics for Prometheus.
 func (m *Metrics) Families() []*metrics.Family {
 	const prefix = "millrace_backup_"
-	last := metrics.Gauge(prefix+"last_point_timestamp_seconds", "Time of the newest point of this kind or a better one; 0 if there is none.")
+	last := metrics.Gauge(prefix+"last_point_timestamp_seconds",
+		"Time of the newest point of this kind or a better one; 0 if there is none.")
 	points := metrics.Counter(prefix+"points_total", "Points that this process has written.")
 	for kind := range format.Partial + 1 {
 		last.Add(float64(m.lastMs[kind].Load())/1000, "kind", kind.String())
@@ -40,7 +41,8 @@ func (m *Metrics) Families() []*metrics.Family {
 
 // report publishes a point that is durable. It logs only changes.
 func (w *writer) report(p *format.Point) {
-	now := Progress{Header: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Bytes: w.copied, Reasons: p.Reasons, Warnings: p.Warnings}
+	now := Progress{Header: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Bytes: w.copied,
+		Reasons: p.Reasons, Warnings: p.Warnings}
 	for _, part := range w.partitions {
 		for c := range part.copies {
 			now.Lag += max(0, part.high-c.Next)

@@ -182,7 +182,8 @@ func TestAnUncleanElectionBeginsANewCopy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, kafkatest.Brokers(2), kafkatest.Controllers(1))
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
-	must(s.admin.CreateTopic(s.ctx, 1, 2, map[string]*string{"unclean.leader.election.enable": new("true"), "min.insync.replicas": new("1")}, "orders"))
+	must(s.admin.CreateTopic(s.ctx, 1, 2,
+		map[string]*string{"unclean.leader.election.enable": new("true"), "min.insync.replicas": new("1")}, "orders"))
 	brokers := must(s.admin.ListBrokers(s.ctx)).NodeIDs()
 	produce := func(values ...string) {
 		s.client = s.Client(append(slices.Clip(producing), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(50*time.Millisecond))...)
@@ -290,7 +291,8 @@ func TestAPointHasTheSettingsOfTheCluster(t *testing.T) {
 	succeeds(t, access.AlterQuotas(s.ctx, s.client, kadm.ClientQuotaEntity{{Type: "user"}},
 		[]kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}, false))
 	succeeds(t, configs.Editor{To: s.client, Kind: configs.Broker}.Alter(s.ctx, "", configs.To("log.retention.ms", new("99000000"))))
-	succeeds(t, configs.Editor{To: s.client, Kind: configs.Group}.Alter(s.ctx, "idle", configs.To("share.auto.offset.reset", new("earliest"))))
+	succeeds(t, configs.Editor{To: s.client, Kind: configs.Group}.Alter(s.ctx, "idle",
+		configs.To("share.auto.offset.reset", new("earliest"))))
 	s.commit("billing", 1)
 	alter := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 		{Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 2}}}}}

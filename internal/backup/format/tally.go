@@ -12,8 +12,8 @@ import (
 // tallyPeriod is how long points share a tally.
 const tallyPeriod = 6 * time.Hour
 
-// Tally sums up the packs that one run of the writer has listed in a range of points. With the tallies of the newest point, a listing of the
-// store shows whether a pack is missing or short, without a request for each point.
+// Tally sums up the packs that one run of the writer has listed in a range of points. With the tallies of the newest point,
+// a listing of the store shows whether a pack is missing or short, without a request for each point.
 type Tally struct {
 	Run         string // ends the keys of the packs; a killed run may have left others with the same numbers
 	First, Last int64
