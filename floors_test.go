@@ -176,7 +176,7 @@ var libraries = map[string][]string{
 }
 
 // franzGo are the rooms that are clients.
-var franzGo = []string{"internal/backup", "internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
+var franzGo = []string{"internal/backup", "internal/backup/restore", "internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
 
 type pkg struct {
 	ImportPath                         string

@@ -78,6 +78,7 @@ func TestAKilledRestoreContinuesAndChangesNoRecord(t *testing.T) {
 	t.Logf("killed after %d of %d records", copied(), strings.Count(lines.String(), "\n"))
 	target.Kill()
 	target.Restart(t)
+	defer func(began time.Time) { t.Logf("continued and compared in %v", time.Since(began)) }(time.Now())
 	if out := millrace(t, "", command); !strings.Contains(out, "continues an unfinished restore") {
 		t.Errorf("the second run printed\n%s", out)
 	}

@@ -30,7 +30,7 @@ import (
 	"github.com/millrace-io/millrace/internal/keystore"
 )
 
-// What `up --secure` keeps in the data directory, beside ClientFile. An existing file is never overwritten, so users can
+// What `up --secure` keeps in the data directory, beside ClientFile. An edited file is never overwritten, so users can
 // replace it with their own.
 const (
 	authorityFile = "authority.pem" // the key that signs certificates, and its own certificate
@@ -112,7 +112,19 @@ func openSafe(dir, listen, registry, connect string) (*safe, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path(command.ClientFile), err)
 	}
+	if err := s.addServices(string(ca), registry, connect); err != nil {
+		return nil, err
+	}
 	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+command.ClientFile+".\n"+s.librdkafka())
+}
+
+// addServices completes a ClientFile that a start without services has written, as for a restore. It leaves an edited file alone.
+func (s *safe) addServices(ca, registry, connect string) error {
+	text, err := os.ReadFile(s.path(command.ClientFile))
+	if err != nil || registry+connect == "" || string(text) != clientProperties(ca, s.password, "", "") {
+		return err
+	}
+	return s.write(command.ClientFile, 0o600, clientProperties(ca, s.password, registry, connect))
 }
 
 // librdkafka returns the properties with which kcat and the clients built on librdkafka connect. They do not read Java's keys.
