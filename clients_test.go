@@ -26,7 +26,6 @@ var harmlessClients = map[string]int{
 	"connect/worker/replay.go":                                     2,
 	"console/console.go":                                           1,
 	"console/group_explain.go":                                     1,
-	"internal/backup/cluster.go":                                   1,
 	"mirror/keys.go":                                               1,
 	"mirror/maker.go":                                              2,
 	"mirror/mesh.go":                                               1,

@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/client/access"
@@ -36,8 +36,8 @@ type site struct {
 	ctx     context.Context
 	client  *kgo.Client
 	admin   *kadm.Client
-	store   *memory
-	options Options
+	store   *backup.Memory
+	options backup.Options
 }
 
 var producing = []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
@@ -47,9 +47,9 @@ var authorizer = []kafkatest.Option{kafkatest.Property("allow.everyone.if.no.acl
 	kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")}
 
 func newSite(t testing.TB, options ...kafkatest.Option) *site {
-	s := &site{Cluster: kafkatest.Start(t, options...), t: t, ctx: t.Context(), store: newMemory()}
+	s := &site{Cluster: kafkatest.Start(t, options...), t: t, ctx: t.Context(), store: backup.NewMemory()}
 	s.client = s.Client(producing...)
-	s.admin, s.options = kadm.NewClient(s.client), Options{Client: s.KafkaOpts(), Store: s.store, Once: true}
+	s.admin, s.options = kadm.NewClient(s.client), backup.Options{Client: s.KafkaOpts(), Store: s.store, Once: true}
 	s.CreateTopic("orders", 3, "max.message.bytes", "20000000")
 	return s
 }
@@ -71,18 +71,8 @@ func (s *site) last() *format.Point {
 
 func (s *site) once() *format.Point {
 	s.t.Helper()
-	succeeds(s.t, Run(s.ctx, s.options))
+	succeeds(s.t, backup.Run(s.ctx, s.options))
 	return s.last()
-}
-
-// writer returns an open writer, for a test that takes its steps.
-func (s *site) writer() *writer {
-	w := must(newWriter(s.options))
-	source := must(connect(s.options.Client, w.patterns.selects))
-	s.t.Cleanup(source.client.Close)
-	w.source = source
-	succeeds(s.t, w.open(s.ctx))
-	return w
 }
 
 // values returns the committed values that a point has in a partition of orders.
@@ -90,7 +80,7 @@ func (s *site) values(p *format.Point, partition int) (committed []string) {
 	i := slices.IndexFunc(p.Topics, func(t format.Topic) bool { return t.Name == "orders" })
 	var d record.Decompressor
 	open := map[int64][]string{}
-	for _, b := range batchesOf(must(s.backup().Index(s.ctx, p, p.Topics, nil)), p.Topics[i].Partitions[partition].Cut) {
+	for _, b := range backup.BatchesOf(must(s.backup().Index(s.ctx, p, p.Topics, nil)), p.Topics[i].Partitions[partition].Cut) {
 		id := b.ProducerID()
 		marker, isMarker, _ := b.Marker(&d)
 		for r := range b.Records(&d) {
@@ -107,11 +97,15 @@ func (s *site) values(p *format.Point, partition int) (committed []string) {
 	return committed
 }
 
-func same[T any](t testing.TB, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Fatalf("got %.500s, want %.500s", fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", want))
+var succeeds, says = backup.Succeeds, backup.Says
+
+func same[T any](t testing.TB, got, want T) { t.Helper(); backup.Same(t, got, want) }
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
 	}
+	return v
 }
 
 func TestRunContinuesFromItsLastPoint(t *testing.T) {
@@ -124,7 +118,7 @@ func TestRunContinuesFromItsLastPoint(t *testing.T) {
 	first := s.once()
 	s.Restart() // new leader epochs
 	s.produce("orders", 0, "c")
-	s.options.Metrics = new(Metrics)
+	s.options.Metrics = new(backup.Metrics)
 	second := s.once()
 	same(t, s.values(first, 0), []string{"a", "b"})
 	same(t, s.values(second, 0), []string{"a", "b", "c"})
@@ -137,20 +131,20 @@ func TestRunContinuesFromItsLastPoint(t *testing.T) {
 	says(t, &page, `millrace_backup_points_total{kind="exact"} 1`)
 
 	s.options.Client = kafkatest.Start(t).KafkaOpts()
-	says(t, Run(s.ctx, s.options), "give each cluster its own location")
+	says(t, backup.Run(s.ctx, s.options), "give each cluster its own location")
 }
 
 func TestADeletedTopicKeepsAllThatWasCopied(t *testing.T) {
 	s := newSite(t)
 	s.produce("orders", 0, "a")
 	s.commit("billing", 1)
-	w := s.writer()
-	succeeds(t, w.point(s.ctx))
+	w := backup.NewStepper(t, s.options)
+	must(w.Point(s.ctx))
 	s.produce("orders", 0, "after the point")
-	w.follow(s.ctx, time.Now())
+	w.Fetch(s.ctx)
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
 	s.CreateTopic("orders", 1)
-	succeeds(t, w.refresh(s.ctx))
+	succeeds(t, w.Refresh(s.ctx))
 	now := s.once() // another process
 	same(t, len(now.Deleted), 1)
 	same(t, s.values(now, 0), nil)
@@ -168,7 +162,7 @@ func TestRecordsThatWereDeletedBeforeTheirCopyAreCounted(t *testing.T) {
 	must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{"orders": {0: {Topic: "orders", At: 3}}}))
 	same(t, s.values(s.once(), 0), []string{"d"})
 	same(t, s.values(first, 0), []string{"a"})
-	same(t, must(ReadStatus(s.ctx, s.store)).Missed, 2)
+	same(t, must(backup.ReadStatus(s.ctx, s.store)).Missed, 2)
 
 	const purged = "app-repartition"
 	s.CreateTopic(purged, 1)
@@ -202,7 +196,7 @@ func TestAnUncleanElectionBeginsANewCopy(t *testing.T) {
 
 func TestBatchesLargerThanAFetchFillSeveralPacks(t *testing.T) {
 	s := newSite(t)
-	large := strings.Repeat("x", brokerFetchBytes+1)
+	large := strings.Repeat("x", backup.BrokerFetchBytes+1)
 	for p := range int32(3) {
 		s.produce("orders", p, "before", large, "after")
 	}
@@ -210,7 +204,7 @@ func TestBatchesLargerThanAFetchFillSeveralPacks(t *testing.T) {
 	for i := range 3 {
 		same(t, s.values(p, i), []string{"before", large, "after"})
 	}
-	v := must(Verify(s.ctx, s.store, VerifyOptions{ReadData: 1}))
+	v := must(backup.Verify(s.ctx, s.store, backup.VerifyOptions{ReadData: 1}))
 	if v.Packs < 2 || v.Faults != nil {
 		t.Errorf("%+v", v)
 	}
@@ -220,15 +214,13 @@ func TestTheRateIsKeptAndPointsArePartialMeanwhile(t *testing.T) {
 	s := newSite(t)
 	s.produce("orders", 0, slices.Repeat([]string{strings.Repeat("x", 930)}, 30)...) // batches of 1,000 bytes
 	s.options.Rate = 1000
-	w, began := s.writer(), time.Now()
-	now := began
-	w.now, w.sleep = func() time.Time { return now }, func(_ context.Context, d time.Duration) error { now = now.Add(max(d, 0)); return nil }
-	succeeds(t, w.point(s.ctx))
-	if w.last.Kind != format.Partial || w.why != errBehind || w.last.Lag != 30-int64(len(s.values(s.last(), 0))) {
-		t.Fatalf("%+v", w.last)
-	}
-	succeeds(t, w.once(s.ctx))
-	same(t, now.Sub(began).Round(5*time.Second), 30*time.Second)
+	w := backup.NewStepper(t, s.options)
+	first := must(w.Point(s.ctx))
+	same(t, first.Kind, format.Partial)
+	says(t, first.Reasons, "catching up")
+	same(t, first.Lag, 30-int64(len(s.values(s.last(), 0))))
+	succeeds(t, w.Finish(s.ctx))
+	same(t, w.Slept.Round(5*time.Second), 30*time.Second)
 }
 
 func TestExactPointsHaveWholeTransactionsUnderLoad(t *testing.T) {
@@ -258,14 +250,14 @@ func TestExactPointsHaveWholeTransactionsUnderLoad(t *testing.T) {
 	}
 	var exact []int64
 	s.options.Once, s.options.Every = false, 20*time.Millisecond
-	s.options.OnPoint = func(p Progress) {
+	s.options.OnPoint = func(p backup.Progress) {
 		if p.Kind == format.Exact {
 			if exact = append(exact, p.Number); len(exact) == 2 {
 				stop()
 			}
 		}
 	}
-	if succeeds(t, Run(ctx, s.options)); len(exact) < 2 {
+	if succeeds(t, backup.Run(ctx, s.options)); len(exact) < 2 {
 		testrun.TimedOut(t, "no exact points: %v", s.last().Reasons)
 	}
 	for _, number := range exact {
@@ -275,8 +267,10 @@ func TestExactPointsHaveWholeTransactionsUnderLoad(t *testing.T) {
 		same(t, sorted(1), sorted(0))
 		same(t, sorted(2), sorted(0))
 	}
-	same(t, must(Verify(s.ctx, s.store, VerifyOptions{ReadData: 1})).Faults, nil)
+	same(t, must(backup.Verify(s.ctx, s.store, backup.VerifyOptions{ReadData: 1})).Faults, nil)
 }
+
+const aclTopic, aclTransactionalID = kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeTransactionalId
 
 func rule(permission kmsg.ACLPermissionType, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) access.Rule {
 	return access.Rule{Resource: access.Resource{Kind: kind, Name: name, Pattern: kmsg.ACLResourcePatternTypeLiteral},
@@ -333,7 +327,7 @@ func TestAMissingRightIsNamedAndNoPointIsExact(t *testing.T) {
 		rules := []access.Rule{rule(kmsg.ACLPermissionTypeAllow, kmsg.ACLOperationAll, c.kind, c.name),
 			rule(kmsg.ACLPermissionTypeDeny, c.op, c.kind, c.name)}
 		succeeds(t, access.AddRules(s.ctx, s.client, rules))
-		says(t, Run(s.ctx, s.options), c.want)
+		says(t, backup.Run(s.ctx, s.options), c.want)
 		same(t, s.last().LastExact, exact)
 		must(access.RemoveRules(s.ctx, s.client, rules))
 	}
@@ -368,16 +362,16 @@ func TestRenewNowReplacesADamagedCopy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.produce("orders", 0, "a")
-	s.store.objects[s.once().Packs[0].Key].content[30]++
+	s.store.Damage(s.once().Packs[0].Key)
 	s.options.RenewNow = []string{"order"}
-	says(t, Run(s.ctx, s.options), "--renew-now matches no topic")
+	says(t, backup.Run(s.ctx, s.options), "--renew-now matches no topic")
 	s.options.RenewNow = []string{"orders"}
 	same(t, s.values(s.once(), 0), []string{"a"})
 }
 
 func TestTheProbeReachesEachPartition(t *testing.T) {
 	s := newSite(t, kafkatest.Property("offsets.topic.num.partitions", "7"))
-	for _, id := range probeIDs(7) {
+	for _, id := range backup.ProbeIDs(7) {
 		s.commit(id, 0)
 	}
 	ends := must(s.admin.ListEndOffsets(s.ctx, kafka.ConsumerOffsetsTopic))[kafka.ConsumerOffsetsTopic]
@@ -389,9 +383,9 @@ func TestTheProbeReachesEachPartition(t *testing.T) {
 }
 
 func TestInvalidOptionsAreRefusedByName(t *testing.T) {
-	for want, o := range map[string]Options{"--keep": {Keep: time.Hour}, "--renew": {Renew: time.Second}, "--rate": {Rate: -1},
+	for want, o := range map[string]backup.Options{"--keep": {Keep: time.Hour}, "--renew": {Renew: time.Second}, "--rate": {Rate: -1},
 		"--exclude": {Exclude: []string{"("}}} {
-		says(t, Run(t.Context(), o), want)
+		says(t, backup.Run(t.Context(), o), want)
 	}
 }
 
@@ -406,6 +400,6 @@ func BenchmarkBackup(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		s.options.Store = must(store.Open(b.TempDir()))
-		succeeds(b, Run(s.ctx, s.options))
+		succeeds(b, backup.Run(s.ctx, s.options))
 	}
 }
