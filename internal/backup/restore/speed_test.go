@@ -15,13 +15,14 @@ import (
 // BenchmarkCopy compares a restore with a link of the same records, each from the link's creation until all records are there.
 // The link has no TLS.
 func BenchmarkCopy(b *testing.B) {
-	const partitions, size = 100, 256 << 20
+	const partitions, size = 100, 128 << 20
 	old := start(b)
 	old.CreateTopic("load", partitions)
+	p := old.producer(kgo.MaxBufferedBytes(4 << 20))
 	for i, value := int32(0), make([]byte, 4096); int(i) < size/len(value); i++ {
-		old.client.Produce(old.ctx, &kgo.Record{Topic: "load", Partition: i % partitions, Value: value}, nil)
+		p.Produce(old.ctx, &kgo.Record{Topic: "load", Partition: i % partitions, Value: value}, nil)
 	}
-	check(old.client.Flush(old.ctx))
+	check(p.Flush(old.ctx))
 	saved := old.backUp(b.TempDir())
 	measure := func(name string, copyInto func(*testing.B, *site)) {
 		b.Run(name, func(b *testing.B) {
