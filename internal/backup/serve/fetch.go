@@ -1,8 +1,8 @@
 package serve
 
 import (
+	"bytes"
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -26,8 +26,8 @@ type cursor struct {
 	offset int64 // all batches before it are in the answer, or hidden
 	room   int
 	full   bool
-	shared bool  // the records of the answer are in the cache
-	last   int64 // the offset after the answer's last batch; at first, the asked offset
+	parts  [][]byte // the batches of the answer, in the cache
+	last   int64    // the offset after the answer's last batch; at first, the asked offset
 }
 
 // fetch is one request in progress.
@@ -88,7 +88,12 @@ func (f *fetch) fill() {
 	for _, c := range f.cursors {
 		// An empty batch leads the client over offsets without records. A link would store it, so it gets one only at the end.
 		if c.answer.ErrorCode == kafka.None && c.last < c.offset && (c.offset == c.log.End || !f.link) {
-			c.answer.Records = record.Emptied(slices.Clip(c.answer.Records), f.placeholder(c))
+			c.parts = append(c.parts, record.Emptied(nil, f.placeholder(c)))
+		}
+		if len(c.parts) == 1 {
+			c.answer.Records = c.parts[0]
+		} else if len(c.parts) > 1 {
+			c.answer.Records = bytes.Join(c.parts, nil)
 		}
 	}
 }
@@ -114,7 +119,7 @@ func (f *fetch) takeRuns(runs []*run) bool {
 				continue
 			}
 			if err := f.take(c, r.extent, step.Located); err != nil {
-				c.answer.ErrorCode, c.answer.Records = f.storageError(err), []byte{}
+				c.answer.ErrorCode, c.parts = f.storageError(err), nil
 				return false
 			}
 		}
@@ -146,19 +151,16 @@ func (f *fetch) take(c *cursor, e *extent, l format.Located) error {
 	return nil
 }
 
-// add appends a batch. While the batches follow each other in one piece, the answer is a part of that piece, and nothing is copied.
+// add appends a batch. Batches that follow each other in a piece form one part.
 func (c *cursor) add(batch []byte) {
-	switch sofar, n := c.answer.Records, len(c.answer.Records); {
-	case n == 0:
-		c.answer.Records, c.shared = batch, true
-	case c.shared && cap(sofar) > n && &sofar[:n+1][n] == &batch[0]:
-		c.answer.Records = sofar[:n+len(batch)]
-	case c.shared:
-		c.answer.Records, c.shared = slices.Concat(sofar, batch), false
-	default:
-		c.answer.Records = append(sofar, batch...)
-	}
 	c.last = c.offset
+	if n := len(c.parts); n > 0 {
+		if part := c.parts[n-1]; cap(part) > len(part) && &part[:cap(part)][len(part)] == &batch[0] {
+			c.parts[n-1] = part[:len(part)+len(batch)]
+			return
+		}
+	}
+	c.parts = append(c.parts, batch)
 }
 
 func (f *fetch) hides(p *partition, b batch) (bool, error) {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -173,10 +174,23 @@ func (s *Server) respond(w io.Writer, frame []byte) error {
 	}
 	response, out := s.answer(h, request), responses.Get().(*[]byte)
 	defer responses.Put(out)
-	*out = response.AppendTo(wire.AppendResponseHeader(wire.BeginFrame((*out)[:0]), h.Key, h.Version, h.CorrelationID), h.Version)
+	*out = slices.Grow((*out)[:0], sizeOf(response))
+	*out = response.AppendTo(wire.AppendResponseHeader(wire.BeginFrame(*out), h.Key, h.Version, h.CorrelationID), h.Version)
 	wire.EndFrame(*out, 0)
 	_, err = w.Write(*out)
 	return err
+}
+
+// sizeOf estimates a large response, so that its buffer grows once.
+func sizeOf(response wire.Message) (size int) {
+	if fetched, is := response.(*wire.FetchResponse); is {
+		for _, t := range fetched.Responses {
+			for _, p := range t.Partitions {
+				size += len(p.Records) + 128
+			}
+		}
+	}
+	return size
 }
 
 // storageError reports an error of the store, and returns the code for the client.
