@@ -24,6 +24,7 @@ var floors = map[string]int{
 	"internal/jsoncount": 0,
 
 	"internal/linkproto": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
+	"internal/backupproto": 1, "internal/backup/serve": 12, "internal/backup/restore": 13,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
@@ -65,6 +66,8 @@ var floors = map[string]int{
 	"mirror": 15, "mirror/...": 15, "client": 15,
 	"kafkatest": 16,
 
+	"internal/backup/store": 10, "internal/backup/store/storetest": 10, "internal/backup/format": 11, "internal/backup": 12,
+
 	"internal/client/offsets": 11, "internal/client/configs": 11, "internal/client/topics": 11,
 	"internal/client/producer": 11, "internal/client/txns": 12, "internal/client/connectors": 12,
 
@@ -97,6 +100,8 @@ var sameFloor = map[[2]string]bool{
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
+	// storetest tests the implementations of store.Store.
+	{"internal/backup/store/storetest", "internal/backup/store"}: true,
 	// These build on the basic operations.
 	{"internal/client/scan", "internal/client/offsets"}:  true,
 	{"internal/client/moves", "internal/client/offsets"}: true,
@@ -161,7 +166,7 @@ var libraries = map[string][]string{
 	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
 	"github.com/jackc/pgx/v5":                  {"connect/connectors/postgres"},
-	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},
+	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3", "internal/backup/store"},
 	"github.com/spf13/cobra":                   {"cmd/millrace/..."},
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
 	"github.com/spf13/pflag":                   {"cmd/millrace/..."},
@@ -171,7 +176,7 @@ var libraries = map[string][]string{
 }
 
 // franzGo are the rooms that are clients.
-var franzGo = []string{"internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
+var franzGo = []string{"internal/backup", "internal/backup/restore", "internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
 
 type pkg struct {
 	ImportPath                         string

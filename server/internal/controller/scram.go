@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/login"
@@ -18,14 +19,19 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 	for _, d := range r.Deletions {
 		name(d.Name)
 	}
-	for _, u := range r.Upsertions {
-		name(u.Name)
+	for i, u := range r.Upsertions {
+		// A restore sends both mechanisms of a user side by side, so that a user is never half restored.
+		if i == 0 || len(u.Keys) == 0 || u.Name != r.Upsertions[i-1].Name || u.Mechanism == r.Upsertions[i-1].Mechanism {
+			name(u.Name)
+		}
 	}
 	errs := make(map[string]error)
 	var records []record
 	decide := func(user string, mechanism int8, check func() error, message func() wire.Message) {
 		err := error(nil)
 		switch {
+		case errs[user] != nil:
+			return
 		case times[user] > 1:
 			err = kafka.DuplicateResource.Errorf("the request names the user %q more than once", user)
 		case user == "":
@@ -50,17 +56,13 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 		})
 	}
 	for _, u := range r.Upsertions {
-		decide(u.Name, u.Mechanism, func() error {
-			switch {
-			case u.Iterations < login.MinIterations || u.Iterations > login.MaxIterations:
-				return kafka.UnacceptableCredential.Errorf("a credential has %d to %d iterations, not %d", login.MinIterations, login.MaxIterations, u.Iterations)
-			case len(u.Salt) == 0 || len(u.SaltedPassword) == 0:
-				return kafka.UnacceptableCredential.Errorf("the salt or the password is empty")
-			}
-			return nil
+		var keys backupproto.Keys
+		decide(u.Name, u.Mechanism, func() (err error) {
+			keys, err = scramKeys(u)
+			return err
 		}, func() wire.Message {
-			stored, server := login.ScramKeys(u.Mechanism, u.SaltedPassword)
-			return &wire.UserScramCredentialRecord{Name: u.Name, Mechanism: u.Mechanism, Salt: u.Salt, StoredKey: stored, ServerKey: server, Iterations: u.Iterations}
+			return &wire.UserScramCredentialRecord{Name: u.Name, Mechanism: u.Mechanism, Iterations: u.Iterations,
+				Salt: keys.Salt, StoredKey: keys.StoredKey, ServerKey: keys.ServerKey}
 		})
 	}
 	if len(records) > maxRecordsPerRequest {
@@ -71,4 +73,22 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 		response.Results = append(response.Results, wire.AlterUserScramCredentialsResponseResults{User: user, ErrorCode: kafka.CodeOf(errs[user]), ErrorMessage: kafka.MessageOf(errs[user])})
 	}
 	return change{records: records, response: response}, nil
+}
+
+// scramKeys returns what is stored of a credential. A restore sends these keys in place of the password, which no backup has.
+func scramKeys(u wire.AlterUserScramCredentialsRequestUpsertions) (keys backupproto.Keys, err error) {
+	stored, server := login.ScramKeys(u.Mechanism, u.SaltedPassword)
+	switch {
+	case u.Iterations < login.MinIterations || u.Iterations > login.MaxIterations:
+		return keys, kafka.UnacceptableCredential.Errorf("a credential has %d to %d iterations, not %d",
+			login.MinIterations, login.MaxIterations, u.Iterations)
+	case len(u.Keys) > 0:
+		if keys, err = backupproto.ParseKeys(u.Keys); err != nil || len(keys.StoredKey) != len(stored) {
+			return keys, kafka.UnacceptableCredential.Errorf("the keys do not fit the mechanism")
+		}
+		return keys, nil
+	case len(u.Salt) == 0 || len(u.SaltedPassword) == 0:
+		return keys, kafka.UnacceptableCredential.Errorf("the salt or the password is empty")
+	}
+	return backupproto.Keys{Salt: u.Salt, StoredKey: stored, ServerKey: server}, nil
 }

@@ -4,8 +4,6 @@ package up
 
 import (
 	"cmp"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -15,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -30,9 +27,10 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/keystore"
 )
 
-// What `up --secure` keeps in the data directory, beside ClientFile. An existing file is never overwritten, so users can
+// What `up --secure` keeps in the data directory, beside ClientFile. An edited file is never overwritten, so users can
 // replace it with their own.
 const (
 	authorityFile = "authority.pem" // the key that signs certificates, and its own certificate
@@ -114,7 +112,19 @@ func openSafe(dir, listen, registry, connect string) (*safe, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path(command.ClientFile), err)
 	}
+	if err := s.addServices(string(ca), registry, connect); err != nil {
+		return nil, err
+	}
 	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+command.ClientFile+".\n"+s.librdkafka())
+}
+
+// addServices completes a ClientFile that a start without services has written, as for a restore. It leaves an edited file alone.
+func (s *safe) addServices(ca, registry, connect string) error {
+	text, err := os.ReadFile(s.path(command.ClientFile))
+	if err != nil || registry+connect == "" || string(text) != clientProperties(ca, s.password, "", "") {
+		return err
+	}
+	return s.write(command.ClientFile, 0o600, clientProperties(ca, s.password, registry, connect))
 }
 
 // librdkafka returns the properties with which kcat and the clients built on librdkafka connect. They do not read Java's keys.
@@ -164,7 +174,8 @@ func (s *safe) certify(host string) error {
 		return fmt.Errorf("%s is missing, and so is %s, which signs a new one: clients trust no other", s.path(nodeFile), s.path(authorityFile))
 	}
 	if err := s.make(authorityFile, 0o600, func() (string, error) {
-		return issue(&x509.Certificate{Subject: pkix.Name{CommonName: "Millrace authority"}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil)
+		c := &x509.Certificate{Subject: pkix.Name{CommonName: "Millrace authority"}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}
+		return keystore.Issue(c, nil, certificateLife)
 	}); err != nil {
 		return err
 	}
@@ -181,7 +192,7 @@ func (s *safe) certify(host string) error {
 		c := &x509.Certificate{Subject: pkix.Name{CommonName: nodeUser}, KeyUsage: x509.KeyUsageDigitalSignature,
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
 		c.DNSNames, c.IPAddresses = names(host)
-		return issue(c, &authority)
+		return keystore.Issue(c, &authority, certificateLife)
 	})
 }
 
@@ -218,32 +229,6 @@ func (s *safe) unnamed(listen string) (missing []string) {
 		}
 	}
 	return missing
-}
-
-// issue makes a key and its certificate as PEM text, signed by the authority; nil: by the key itself.
-func issue(c *x509.Certificate, by *tls.Certificate) (string, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return "", err
-	}
-	if c.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
-		return "", err
-	}
-	now := time.Now()
-	c.NotBefore, c.NotAfter, c.BasicConstraintsValid = now.Add(-time.Hour), now.Add(certificateLife), true // clocks differ
-	parent, signer := c, any(key)
-	if by != nil {
-		parent, signer = by.Leaf, by.PrivateKey
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), signer)
-	if err != nil {
-		return "", err
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return "", err
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), nil
 }
 
 // check verifies that clients trust the node's certificate.
@@ -321,6 +306,7 @@ func (s *safe) apply(p *config.Properties) {
 		{"sasl.jaas.config", loginModule("username", nodeUser, "password", s.own, "user_"+nodeUser, s.own, "user_"+s.user, s.password)},
 		{"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
 		{"super.users", "User:" + nodeUser + ";User:" + s.user},
+		{"backup.principals", "User:" + nodeUser + ";User:" + s.user},
 		{"confluent.basic.auth.user.info", nodeUser + ":" + s.own},
 		{"confluent.ssl.truststore.type", "PEM"}, {"confluent.ssl.truststore.location", s.path(trustFile)},
 	} {
