@@ -108,11 +108,7 @@ func newInsert(c connect.Config) (change, error) {
 			for _, f := range all {
 				fields = append(fields, connect.Field{Name: f.name, Schema: f.schema})
 			}
-			s, err := structOf(fields)
-			if err != nil {
-				return nil, err
-			}
-			return like(d.Schema, s), nil
+			return withFields(d.Schema.Required(), fields)
 		})
 		if err != nil {
 			return err

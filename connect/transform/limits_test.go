@@ -76,6 +76,8 @@ func TestTransformsGrowLinearly(t *testing.T) {
 		"InsertHeader": "header=h; value.literal=1", "MaskField": "fields=1", "RegexRouter": "regex=(.*); replacement=a$1",
 		"ReplaceField": "exclude=2; renames=1:a", "SetSchemaMetadata": "schema.name=a", "TimestampRouter": "",
 		"TimestampConverter": "field=1; target.type=Timestamp", "ValueToKey": "fields=1",
+		"ByLogicalTableRouter": "topic.regex=.*; topic.replacement=a", "ExtractNewRecordState": "add.fields=op",
+		"outbox.EventRouter": "table.expand.json.payload=true",
 	}
 	wide := func(n int, withSchema bool) connect.Record {
 		r, schema := connect.Record{Topic: "t", Time: time.Unix(1, 0)}, "null"
@@ -96,18 +98,24 @@ func TestTransformsGrowLinearly(t *testing.T) {
 		return r
 	}
 	for _, class := range Transforms {
-		name := strings.TrimPrefix(class.Class, javaPackage)
+		name, ofChanges := strings.CutPrefix(strings.TrimPrefix(class.Class, javaPackage), debeziumPackage)
 		kind, _, _ := strings.Cut(name, "$")
 		if _, has := settings[kind]; !has {
 			t.Errorf("the table lacks the transform %s", kind)
 			continue
 		}
 		for _, withSchema := range []bool{true, false} {
-			if !withSchema && kind == "SetSchemaMetadata" {
+			if !withSchema && (kind == "SetSchemaMetadata" || ofChanges) {
 				continue
 			}
 			testrun.Linear(t, name, 200, func(n int) func() {
 				r := wide(n, withSchema)
+				if kind == "outbox.EventRouter" {
+					r.Value = outboxRow("a", r.Value.Text())
+				}
+				if ofChanges {
+					r = changeOf("c", r.Value)
+				}
 				f, err := open(t, name, settings[kind])
 				if err != nil {
 					t.Fatal(name, err)

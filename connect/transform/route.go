@@ -16,24 +16,13 @@ var (
 	regexRouter = connect.TransformClass{
 		Class: javaPackage + "RegexRouter", Version: version, Doc: "A topic whose whole name matches gets another one.", Config: connect.ConfigDef{routeRegex, routeTo},
 		New: func(c connect.Config) (connect.Transform, error) {
-			p, err := javaregex.Parse(routeRegex.Get(c))
+			topic, err := newRenamer(routeRegex.Get(c), routeTo.Get(c))
 			if err != nil {
 				return nil, err
 			}
-			to, err := p.Substitution(routeTo.Get(c))
-			if err != nil {
-				return nil, err
-			}
-			return whole(func(r *connect.Record) (bool, error) {
-				if matches, err := p.Match(r.Topic); !matches {
-					return err == nil, err
-				}
-				topic, err := to.First(r.Topic)
-				if err != nil {
-					return false, err
-				}
-				r.Topic = topic
-				return true, nil
+			return whole(func(r *connect.Record) (_ bool, err error) {
+				r.Topic, _, err = topic.rename(r.Topic)
+				return err == nil, err
 			}), nil
 		},
 	}
@@ -67,4 +56,28 @@ var (
 func checkRegex(text string) error {
 	_, err := javaregex.Parse(text)
 	return err
+}
+
+// renamer replaces a name that matches a regular expression as a whole.
+type renamer struct {
+	from *javaregex.Expression
+	to   *javaregex.Substitution
+}
+
+func newRenamer(regex, replacement string) (r renamer, err error) {
+	if r.from, err = javaregex.Parse(regex); err == nil {
+		r.to, err = r.from.Substitution(replacement)
+	}
+	return r, err
+}
+
+// rename returns the name itself if it does not match.
+func (r renamer) rename(name string) (renamed string, matches bool, err error) {
+	if matches, err = r.from.Match(name); !matches {
+		return name, false, err
+	}
+	if renamed, err = r.to.First(name); err != nil {
+		return name, false, err
+	}
+	return renamed, true, nil
 }

@@ -1,4 +1,5 @@
-// Package transform has the transforms and predicates of Apache Kafka, which change records on their way or choose those that are changed.
+// Package transform has the transforms and predicates of Apache Kafka and Debezium, which change records on their way
+// or choose those that are changed.
 //
 // With a schema the output is Java's, byte for byte. Without one, a map has the same entries; their order, which in Java depends on the
 // version of the JVM, is that of a new HashMap.
@@ -22,6 +23,7 @@ const javaPackage = "org.apache.kafka.connect.transforms."
 var Transforms = concat(
 	cast, extractField, flatten, headerFrom, hoistField, insertField, maskField, replaceField, setSchemaMetadata, timestampConverter,
 	[]connect.TransformClass{dropHeaders, filter, insertHeader, regexRouter, timestampRouter, valueToKey},
+	[]connect.TransformClass{byLogicalTableRouter, eventRouter, extractNewRecordState},
 )
 
 func concat(all ...[]connect.TransformClass) (out []connect.TransformClass) {
@@ -108,6 +110,18 @@ func structOf(fields []connect.Field) (*connect.Schema, error) {
 		seen[f.Name] = true
 	}
 	return connect.StructOf("", fields...), nil
+}
+
+// withFields returns the schema of a struct with other fields, and without a default.
+func withFields(old *connect.Schema, fields []connect.Field) (*connect.Schema, error) {
+	s, err := structOf(fields)
+	if err != nil {
+		return nil, err
+	}
+	if old.IsOptional() {
+		s = s.Optional()
+	}
+	return like(old, s), nil
 }
 
 // put sets an entry of a map, in its place or at the end.

@@ -234,7 +234,7 @@ func (e *UnknownError) Error() string {
 
 // substitutes says what to use for widespread classes that no worker has.
 var substitutes = map[string]string{
-	"io.debezium.transforms.ExtractNewRecordState":     "Use org.apache.kafka.connect.transforms.ExtractField$Value with field=after: it leaves the new row, and null for a deleted one.",
+	"io.debezium.transforms.UnwrapFromEnvelope":        "Use its successor, io.debezium.transforms.ExtractNewRecordState.",
 	"io.confluent.connect.transforms.TombstoneHandler": "Use org.apache.kafka.connect.transforms.Filter with the predicate org.apache.kafka.connect.transforms.predicates.RecordIsTombstone.",
 }
 
