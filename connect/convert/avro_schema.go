@@ -22,6 +22,7 @@ type avroWriter struct {
 type avroStyle struct {
 	metaData bool // with the connect.* properties
 	scrub    bool // names that Avro does not allow are changed
+	file     bool // see AvroFileSchema
 }
 
 func (a avroStyle) name(name string) string {
@@ -34,10 +35,18 @@ func (a avroStyle) name(name string) string {
 	return scrub(name)
 }
 
-// recordName is name for a name with a namespace, which stays as it is.
+// recordName is name for a name with a namespace, which stays as it is except in files.
 func (a avroStyle) recordName(name string) string {
-	dot := strings.LastIndexByte(name, '.')
-	return name[:dot+1] + a.name(name[dot+1:])
+	if !a.scrub {
+		return name
+	}
+	parts := strings.Split(name, ".")
+	for i := range parts {
+		if a.file || i == len(parts)-1 {
+			parts[i] = a.name(parts[i])
+		}
+	}
+	return strings.Join(parts, ".")
 }
 
 func avroText(s *connect.Schema, style avroStyle) string {
@@ -79,6 +88,9 @@ func (w *avroWriter) base(s *connect.Schema) {
 	_, hasVersion := s.Version()
 	small := s.Type() == connect.TypeInt8 || s.Type() == connect.TypeInt16
 	logical := avroLogical(s)
+	if w.file && logical == "" {
+		logical = debeziumLogical[s.Name()]
+	}
 	described := s.Name() != "" || hasVersion || hasDefault || small || s.Doc() != "" || len(s.Params()) > 0
 	if plain := avroPlain[s.Type()]; plain != "" && logical == "" && !s.IsDecimal() && !(described && w.metaData) {
 		w.quote(plain)
@@ -204,8 +216,9 @@ func avroLogical(s *connect.Schema) string {
 }
 
 func (w *avroWriter) fullName(name string) {
+	name = w.recordName(name)
 	dot := strings.LastIndexByte(name, '.')
-	w.quote(w.name(name[dot+1:]))
+	w.quote(name[dot+1:])
 	if dot > 0 {
 		w.text("namespace", name[:dot])
 	}

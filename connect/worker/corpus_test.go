@@ -41,7 +41,6 @@ type outcome struct {
 const (
 	loan     = `{"id":7,"title":"atlas","email":"a@example.com","lent_at":1614556800000}` // on 1 March 2021, at 0:00 UTC
 	oneLoan  = "loans 7 " + loan
-	useJSON  = "format.class=io.confluent.connect.s3.format.json.JsonFormat"
 	basicKey = "Authorization: Basic d3JpdGVyOm5vdC1hLXNlY3JldA==" // writer:not-a-secret
 )
 
@@ -64,8 +63,8 @@ var outcomes = map[string]outcome{
 	"s3-bytes.json":     {input: []string{"loans 1 one", "loans 2 two"}, want: []string{"PUT /archive/topics/loans/partition=0/loans+0+0000000000.bin", "/eu-north-1/s3/", "one;two;"}},
 	"s3-by-event-time.json": {input: []string{oneLoan}, // one record is far from flush.size: the schedule stores it
 		want: []string{"PUT /archive/raw/loans/year=2021/month=03/day=01/hour=09/loans+0+0000000000.json"}},
-	"s3-parquet.json": {refused: []string{"neither Avro nor Parquet", "use io.confluent.connect.s3.format.json.JsonFormat"}, remedy: useJSON,
-		input: []string{oneLoan}, want: []string{"PUT /archive/topics/loans/year=2024/month=05/day=06/loans+0+0000000000.json"}},
+	"s3-parquet.json": {input: []string{`loans 7 {"schema":{"type":"struct","fields":[{"type":"int8","field":"id"}]},"payload":{"id":7}}`},
+		want: []string{"PUT /archive/topics/loans/year=2024/month=05/day=06/loans+0+0000000000.snappy.parquet", "PAR1"}},
 	"s3-by-pattern.properties": {input: []string{"team.draft 7 " + loan, "team.loans 7 " + loan},
 		want: []string{"PUT /archive/topics/team.loans/title=atlas/team.loans+0+0000000000.json", "X-Amz-Acl: bucket-owner-full-control"}, not: []string{"draft"}},
 	"s3-kms.properties": {refused: []string{"unless s3.ssea.name is aws:kms"}, remedy: "s3.ssea.name=aws:kms", input: []string{oneLoan},

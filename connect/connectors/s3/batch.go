@@ -2,7 +2,8 @@ package s3
 
 import (
 	"bytes"
-	"compress/gzip"
+	"fmt"
+	"io"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -32,22 +33,22 @@ type file struct {
 	siblings    []*file // the views of the same records, with this one
 
 	body   bytes.Buffer // what was not uploaded yet
-	zipped bool
-	closed bool // body has the end of the file
-	gzip   *gzip.Writer
+	layout *layout
+	closed bool           // body has the end of the file
+	writer io.WriteCloser // in front of body; nil: none
 	upload upload
 	stored bool // only its tags are missing
 }
 
-func (f *file) write(offset int64, entry []byte) {
+func (f *file) write(offset int64, entry []byte) error {
 	f.last = offset
 	f.count++
-	// Writes to a bytes.Buffer do not fail.
-	if f.gzip != nil {
-		_, _ = f.gzip.Write(entry)
-	} else {
+	if f.writer == nil {
 		f.body.Write(entry)
+	} else if _, err := f.writer.Write(entry); err != nil {
+		return fmt.Errorf("writing %s: %w", f.name, err)
 	}
+	return nil
 }
 
 // takeSpare gives the spare name to the file, and to its siblings whose upload has not begun, so that they stay beside it.
@@ -60,12 +61,14 @@ func (f *file) takeSpare() {
 }
 
 // close puts the rest of the file into body.
-func (f *file) close() {
-	f.closed = true
-	if f.gzip != nil {
-		_ = f.gzip.Close()
-		f.gzip = nil
+func (f *file) close() error {
+	if f.writer != nil {
+		if err := f.writer.Close(); err != nil {
+			return fmt.Errorf("writing %s: %w", f.name, err)
+		}
 	}
+	f.closed, f.writer = true, nil
+	return nil
 }
 
 // rotation has the rules that end a batch. They depend on the records alone, so a replay gives the same batches.

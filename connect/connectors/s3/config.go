@@ -31,9 +31,11 @@ const (
 	timePartitioner    = partitioners + "TimeBasedPartitioner"
 	fieldPartitioner   = partitioners + "FieldPartitioner"
 
-	formats     = "io.confluent.connect.s3.format."
-	jsonFormat  = formats + "json.JsonFormat"
-	bytesFormat = formats + "bytearray.ByteArrayFormat"
+	formats       = "io.confluent.connect.s3.format."
+	jsonFormat    = formats + "json.JsonFormat"
+	bytesFormat   = formats + "bytearray.ByteArrayFormat"
+	avroFormat    = formats + "avro.AvroFormat"
+	parquetFormat = formats + "parquet.ParquetFormat"
 )
 
 var lenient = connect.Lenient()
@@ -48,7 +50,7 @@ var (
 	accessKey = connect.Optional("aws.access.key.id", "", "The access key. By default it comes from the worker's environment or from ~/.aws/credentials.")
 	secretKey = connect.Optional("aws.secret.access.key", connect.Password(""), "The secret of the access key.")
 	provider  = connect.Optional(providerKey, "", "The role to log in with: "+aws.ProviderDoc+".", lenient, connect.RefuseIf(badProvider))
-	partSize  = connect.Optional("s3.part.size", 26214400, "A longer file is uploaded in parts of this many bytes. Each open file needs up to this much memory.", connect.AtLeast(5<<20), connect.AtMost(1<<30))
+	partSize  = connect.Optional("s3.part.size", 26214400, "A longer file is uploaded in parts of this many bytes. Each open file needs up to this much memory, and a Parquet file about twice as much.", connect.AtLeast(5<<20), connect.AtMost(1<<30))
 	proxyURL  = connect.Optional("s3.proxy.url", "", "An HTTP proxy, such as http://proxy:3128. By default HTTPS_PROXY and HTTP_PROXY apply.", lenient, connect.Check(checkURL))
 	proxyUser = connect.Optional("s3.proxy.user", "", "The user of the proxy.")
 	proxyPass = connect.Optional("s3.proxy.password", connect.Password(""), "The password of that user.")
@@ -84,16 +86,25 @@ var (
 	rotateOnDir = connect.Optional("rotate.file.on.partition.change", true, "Whether they are stored when a time-based partitioner selects another directory. Set it to false if records are far out of order.", lenient)
 	maxOpen     = connect.Optional("partitioner.max.open.files", 100, "They are stored when a partition would have open files in more directories than this. -1: no limit.", lenient, connect.AtLeast(-1))
 
-	format        = connect.Optional("format.class", jsonFormat, "JsonFormat writes a line of JSON for each record. ByteArrayFormat writes bytes and strings unchanged.", formatOf(jsonFormat, bytesFormat))
+	format        = connect.Optional("format.class", jsonFormat, "JsonFormat writes a line of JSON for each record. ByteArrayFormat writes bytes and strings unchanged. ParquetFormat and AvroFormat need records with a schema.", formatOf(jsonFormat, bytesFormat, parquetFormat, avroFormat))
 	decimals      = connect.Optional("json.decimal.format", "BASE64", "How JsonFormat writes decimals: BASE64 or NUMERIC.", lenient, connect.AnyCase("BASE64", "NUMERIC"))
 	extension     = connect.Optional("format.bytearray.extension", ".bin", "The extension of the files of ByteArrayFormat.")
 	separator     = connect.Optional("format.bytearray.separator", "\n", "What ByteArrayFormat writes after each record. By default it is a line feed.", connect.NullDefault())
-	compression   = connect.Optional("s3.compression.type", "none", "The compression of files: none or gzip.", connect.AnyCase("none", "gzip"))
+	compression   = connect.Optional("s3.compression.type", "none", "The compression of JsonFormat and ByteArrayFormat: none or gzip.", connect.AnyCase("none", "gzip"), connect.RefuseIf(gzipOfSchemaFiles))
 	gzipLevel     = connect.Optional("s3.compression.level", -1, "The level of gzip, from 0 to 9. -1: its default.", lenient, connect.AtLeast(-1), connect.AtMost(9))
-	storeKeys     = connect.Optional("store.kafka.keys", false, "Whether the keys are written to a file beside the values.", lenient, needsFormat("store.kafka.keys", "keys.format.class", jsonFormat, bytesFormat))
-	keysFormat    = connect.Optional("keys.format.class", jsonFormat, "The format of that file: JsonFormat or ByteArrayFormat. store.kafka.keys needs it.", connect.NullDefault())
-	storeHeaders  = connect.Optional("store.kafka.headers", false, "Whether the headers are written to a file beside the values.", lenient, needsFormat("store.kafka.headers", "headers.format.class", jsonFormat))
-	headersFormat = connect.Optional("headers.format.class", jsonFormat, "The format of that file: JsonFormat. store.kafka.headers needs it.", connect.NullDefault())
+	storeKeys     = connect.Optional("store.kafka.keys", false, "Whether the keys are written to a file beside the values.", lenient, needsFormat("store.kafka.keys", "keys.format.class", jsonFormat, bytesFormat, parquetFormat, avroFormat))
+	keysFormat    = connect.Optional("keys.format.class", jsonFormat, "The format of that file, as in format.class. store.kafka.keys needs it.", connect.NullDefault())
+	storeHeaders  = connect.Optional("store.kafka.headers", false, "Whether the headers are written to a file beside the values.", lenient, needsFormat("store.kafka.headers", "headers.format.class", jsonFormat, parquetFormat, avroFormat))
+	headersFormat = connect.Optional("headers.format.class", jsonFormat, "The format of that file: JsonFormat, ParquetFormat or AvroFormat. store.kafka.headers needs it.", connect.NullDefault())
+
+	parquetCodec = connect.Optional("parquet.codec", "snappy", "The compression of ParquetFormat: none, snappy, gzip, zstd, lz4 or brotli.",
+		lenient, connect.AnyCase("none", "snappy", "gzip", "zstd", "lz4", "brotli"))
+	avroCodec = connect.Optional("avro.codec", "null", "The compression of AvroFormat: null, deflate, snappy or zstandard.",
+		lenient, connect.AnyCase("null", "deflate", "snappy", "zstandard"))
+	avroMetaData  = connect.Optional("connect.meta.data", true, "Whether the schemas of Avro files have the connect.* properties.", lenient)
+	compatibility = connect.Optional("schema.compatibility", "NONE", "For Parquet and Avro. NONE: each change of schema ends the file. "+
+		"BACKWARD, FORWARD and FULL: a record joins the open file if that has all its fields.",
+		lenient, connect.AnyCase("NONE", "BACKWARD", "FORWARD", "FULL"))
 
 	onNull       = connect.Optional("behavior.on.null.values", "fail", "What happens to a tombstone: fail refuses it, ignore skips it, write stores its key in tombstone.encoded.partition.", connect.AnyCase("fail", "ignore", "write"), connect.RefuseIf(tombstonesWithoutKeys))
 	tombstoneDir = connect.Optional("tombstone.encoded.partition", "tombstone", "The directory of the keys of tombstones.", lenient, connect.NotEmpty())
@@ -103,6 +114,7 @@ var (
 		encryption, kmsKey, customerKey, cannedACL, tagging, extraTags, onTagError, topicsDir, dirDelim, fileDelim, padWidth,
 		partition, partitionFields, duration, pathFormat, locale, zone, extractor, timeField, flushSize, flushBytes, rotate, schedule, rotateOnDir, maxOpen,
 		format, decimals, extension, separator, compression, gzipLevel, storeKeys, keysFormat, storeHeaders, headersFormat, onNull, tombstoneDir, reportNull,
+		parquetCodec, avroCodec, avroMetaData, compatibility,
 
 		connect.Refused("storage.class", "For another store with the protocol of S3, set store.url.", "io.confluent.connect.s3.storage.S3Storage"),
 		connect.Refused("s3.credentials.provider.*", useKeys),
@@ -110,8 +122,9 @@ var (
 		connect.Refused("enable.conditional.writes", "After a crash the sink replaces the files whose offsets were not committed. Remove the key.", "false").
 			When(func(c connect.Config) bool { return schedule.Get(c) > 0 && !storeKeys.Get(c) && !storeHeaders.Get(c) }),
 
-		connect.Ignored("schema.compatibility", "Each record is written with its own schema: the lines of a file need not have the same."),
-		connect.Ignored("avro.codec, parquet.codec, enhanced.avro.schema.support, connect.meta.data, allow.optional.map.keys, schemas.cache.config, schema.cache.size", "They apply to Avro and Parquet files only."),
+		connect.Ignored("enhanced.avro.schema.support", "Files have enumerations as strings and unions as structs, as the converter gives them."),
+		connect.Ignored("allow.optional.map.keys", "The schema of a map's keys may always be optional."),
+		connect.Ignored("schemas.cache.config, schema.cache.size", "A schema is kept as long as records use it."),
 		connect.Ignored("schema.generator.class, hive.*", "The S3 sink has no Hive integration."),
 		connect.Ignored("s3.part.retries, s3.retry.backoff.ms, retry.backoff.ms", "A request that fails with a temporary error is repeated until it succeeds, at most 10 seconds apart."),
 		connect.Ignored("s3.send.digest", "Every upload has Content-MD5."),
@@ -194,7 +207,7 @@ func formatOf(classes ...string) connect.Option {
 		connect.Recommend(func(connect.Config) []string { return classes })(k)
 		connect.Check(func(class string) error {
 			if !slices.Contains(classes, class) {
-				return fmt.Errorf("this sink writes neither Avro nor Parquet; use %s", strings.Join(classes, " or "))
+				return fmt.Errorf("classes of Java cannot be loaded; use %s", strings.Join(classes, " or "))
 			}
 			return nil
 		})(k)
@@ -205,10 +218,17 @@ func formatOf(classes ...string) connect.Option {
 func needsFormat(key, formatKey string, classes ...string) connect.Option {
 	return connect.RefuseIf(func(c connect.Config) error {
 		if strings.EqualFold(text(c, key), "true") && !slices.Contains(classes, text(c, formatKey)) {
-			return fmt.Errorf("%s needs %s set to %s: this sink writes neither Avro nor Parquet", key, formatKey, strings.Join(classes, " or "))
+			return fmt.Errorf("%s needs %s set to %s", key, formatKey, strings.Join(classes, " or "))
 		}
 		return nil
 	})
+}
+
+func gzipOfSchemaFiles(c connect.Config) error {
+	if strings.EqualFold(text(c, "s3.compression.type"), "gzip") && needsSchema(format.Get(c)) {
+		return errors.New("s3.compression.type does not apply to Parquet and Avro; set parquet.codec or avro.codec")
+	}
+	return nil
 }
 
 var errTombstoneKeys = errors.New("behavior.on.null.values=write stores the keys of tombstones, so it needs store.kafka.keys=true")

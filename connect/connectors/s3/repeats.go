@@ -22,7 +22,7 @@ func (s *store) repeats(ctx context.Context, f *file) (bool, error) {
 	defer content.Close()
 	download := &download{Reader: content}
 	var ours, theirs io.Reader = bytes.NewReader(f.body.Bytes()), download
-	if f.zipped { // the same records have other bytes at another level, or from another library
+	if f.layout.zipped { // the same records have other bytes at another level, or from another library
 		if ours, err = gzip.NewReader(ours); err != nil {
 			return false, nil
 		}

@@ -359,6 +359,8 @@ func TestReview(t *testing.T) {
 		"AWS_WEB_IDENTITY_TOKEN_FILE":    {"s3.credentials.provider.sts.role.arn", "arn:aws:iam::1:role/r"},
 		"Java code that does not run":    {providerKey, "com.example.Vault"},
 		"names a role":                   {providerKey, "ContainerCredentialsProvider", "aws.access.key.id", "a"},
+		"set parquet.codec":              {"format.class", parquetFormat, "s3.compression.type", "gzip"},
+		"null, deflate":                  {"format.class", avroFormat, "avro.codec", "bzip2"},
 		"is not key:value":               {"s3.object.tagging.key.value.pairs", "a"},
 	} {
 		found := definition.Review(settings(&s3mock.Bucket{}, props...))
@@ -366,7 +368,7 @@ func TestReview(t *testing.T) {
 			t.Errorf("%v: %v, want %q", props, found, want)
 		}
 	}
-	if _, err := definition.Parse(settings(&s3mock.Bucket{}, "format.class", formats+"parquet.ParquetFormat")); err == nil || !strings.Contains(err.Error(), "use "+formats+"json.JsonFormat") {
+	if _, err := definition.Parse(settings(&s3mock.Bucket{}, "format.class", "com.example.Orc")); err == nil || !strings.Contains(err.Error(), "use "+formats+"json.JsonFormat") {
 		t.Error(err)
 	}
 }

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -24,8 +23,7 @@ type sink struct {
 	reportNull           bool
 	prefix, fileDelim    string // of file names
 	padWidth             int
-	gzip                 bool
-	gzipLevel            int
+	projects             bool // a value may get the schema of the open file
 
 	mu    sync.Mutex // of the worker's calls and the scheduled rotation
 	parts map[connect.TopicPartition]*part
@@ -47,7 +45,7 @@ const longestName = 1024
 func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
 	s := &sink{
 		t: t, parts: map[connect.TopicPartition]*part{}, onNull: onNull.Get(c), tombstoneDir: tombstoneDir.Get(c), reportNull: reportNull.Get(c),
-		fileDelim: fileDelim.Get(c), padWidth: padWidth.Get(c), gzip: compression.Get(c) == "gzip", gzipLevel: gzipLevel.Get(c),
+		fileDelim: fileDelim.Get(c), padWidth: padWidth.Get(c), projects: compatibility.Get(c) != "NONE",
 	}
 	if top := topicsDir.Get(c); top != "" {
 		s.prefix = top + dirDelim.Get(c)
@@ -133,7 +131,7 @@ func (s *sink) take(ctx context.Context, p *part, r *connect.SinkRecord) error {
 		p.next = offset + 1
 		return s.t.Reject(r.Mark, err)
 	}
-	if b := p.batch; b != nil && (b.ended || s.rotation.before(b, s.dir, at, tombstone)) {
+	if b := p.batch; b != nil && (b.ended || s.rotation.before(b, s.dir, at, tombstone) || !s.joins(b.byDir[string(s.dir)], views, r)) {
 		b.ended = true
 		if err := s.upload(ctx, p); err != nil || p.rewound {
 			return err
@@ -155,7 +153,9 @@ func (s *sink) take(ctx context.Context, p *part, r *connect.SinkRecord) error {
 		return fmt.Errorf("tombstone.encoded.partition is %s, which is also a directory of values", s.tombstoneDir)
 	}
 	for i, v := range views {
-		files[i].write(offset, v.entry)
+		if err := files[i].write(offset, v.entry); err != nil {
+			return err
+		}
 		b.size += int64(len(v.entry))
 	}
 	if b.timeDir == "" && !tombstone {
@@ -180,7 +180,7 @@ func (s *sink) skip(m connect.Mark) error {
 // encode puts the entries of a record into the views and its directory into s.dir, and returns its time.
 func (s *sink) encode(r *connect.SinkRecord, views []*view) (at time.Time, err error) {
 	for _, v := range views {
-		if v.entry, err = v.append(v.entry[:0], r); err != nil {
+		if err := v.encode(r); err != nil {
 			return at, err
 		}
 	}
@@ -200,15 +200,15 @@ func (s *sink) openFiles(first connect.Mark, views []*view) (files []*file, err 
 	dir, id := s.prefix+tp.Topic+delim+string(s.dir)+delim, first.TopicID()
 	place := fmt.Sprintf("%s%d%s%0*d", s.fileDelim, tp.Partition, s.fileDelim, s.padWidth, first.Offset())
 	for _, v := range views {
-		f := &file{name: dir + first.Origin() + place + v.ending, topicID: id, first: first.Offset(), zipped: s.gzip}
+		f := &file{name: dir + first.Origin() + place + v.ending, topicID: id, first: first.Offset(), layout: v.layout}
 		if id != "" && first.Origin() == tp.Topic { // the worker knows no earlier topic, but it may have lost its offsets
 			f.spare = dir + tp.Topic + "~" + id + place + v.ending
 		}
 		if len(f.name) > longestName {
 			return nil, fmt.Errorf("the name of the record's file has %d bytes, and S3 allows %d", len(f.name), longestName)
 		}
-		if s.gzip {
-			if f.gzip, err = gzip.NewWriterLevel(&f.body, s.gzipLevel); err != nil {
+		if v.layout.open != nil {
+			if f.writer, err = v.layout.open(&f.body); err != nil {
 				return nil, err
 			}
 		}
@@ -235,6 +235,9 @@ func (s *sink) upload(ctx context.Context, p *part) error {
 		return nil
 	}
 	for ; len(b.files) > 0; b.files = b.files[1:] {
+		if err := b.files[0].close(); err != nil {
+			return err
+		}
 		if err := s.store.finish(ctx, b.files[0]); err != nil {
 			return s.failed(ctx, p, b.files[0], err)
 		}

@@ -233,7 +233,6 @@ func (s *store) finish(ctx context.Context, f *file) error {
 }
 
 func (s *store) complete(ctx context.Context, f *file) error {
-	f.close()
 	if f.upload.id == "" && f.body.Len() <= s.partSize {
 		options, err := s.begin(ctx, f)
 		if err != nil {

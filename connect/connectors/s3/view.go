@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
@@ -10,91 +9,85 @@ import (
 
 // view is what one file has of each record: the value, the key or the headers. Entry n of the files of one directory belongs to the same record.
 type view struct {
-	ending string // of file names
-	append func(dst []byte, r *connect.SinkRecord) ([]byte, error)
-	entry  []byte // of the current record
+	fileFormat
+	of func(r *connect.SinkRecord) (connect.Datum, error)
+
+	layout *layout // of the current record
+	entry  []byte
 }
 
-// encoder appends a value with what ends it in a file.
-type encoder func(dst []byte, d connect.Datum) ([]byte, error)
-
 // newViews returns the view of values, and then the others that the configuration asks for.
-func newViews(c connect.Config) ([]*view, error) {
-	value, ending, err := newEncoder(c, format.Get(c), "value")
+func newViews(c connect.Config) (views []*view, err error) {
+	converter, err := convert.Simple.New(connect.Config{}, connect.ForHeader)
 	if err != nil {
 		return nil, err
 	}
-	views := []*view{{ending: ending, append: func(dst []byte, r *connect.SinkRecord) ([]byte, error) { return value(dst, r.Value) }}}
-	if storeKeys.Get(c) {
-		key, ending, err := newEncoder(c, strings.TrimSpace(keysFormat.Get(c)), "key")
+	headersClass := strings.TrimSpace(headersFormat.Get(c))
+	if !needsSchema(headersClass) {
+		headersClass = jsonFormat
+	}
+	for _, v := range []struct {
+		wanted             bool
+		what, infix, class string
+		of                 func(r *connect.SinkRecord) (connect.Datum, error)
+	}{
+		{true, "value", "", format.Get(c), func(r *connect.SinkRecord) (connect.Datum, error) { return r.Value, nil }},
+		{storeKeys.Get(c), "key", ".keys", keysFormat.Get(c), func(r *connect.SinkRecord) (connect.Datum, error) { return r.Key, nil }},
+		{storeHeaders.Get(c), "header", ".headers", headersClass, (&headerList{converter: converter}).of},
+	} {
+		if !v.wanted {
+			continue
+		}
+		f, err := newFormat(c, strings.TrimSpace(v.class), v.what)
 		if err != nil {
 			return nil, err
 		}
-		views = append(views, &view{ending: ".keys" + ending, append: func(dst []byte, r *connect.SinkRecord) ([]byte, error) { return key(dst, r.Key) }})
-	}
-	if storeHeaders.Get(c) {
-		converter, err := convert.Simple.New(connect.Config{}, connect.ForHeader)
-		if err != nil {
-			return nil, err
-		}
-		views = append(views, &view{ending: ".headers.json", append: (&headerEncoder{converter: converter}).append})
-	}
-	if compression.Get(c) == "gzip" {
-		for _, v := range views {
-			v.ending += ".gz"
-		}
+		f.ending = v.infix + f.ending
+		views = append(views, &view{fileFormat: f, of: v.of})
 	}
 	return views, nil
 }
 
-// newEncoder returns the encoder of a format and the extension of its files. what is "key" or "value".
-func newEncoder(c connect.Config, class, what string) (encoder, string, error) {
-	if class == bytesFormat {
-		end := separator.Get(c)
-		return func(dst []byte, d connect.Datum) ([]byte, error) {
-			if t := d.Type(); t != connect.TypeBytes && t != connect.TypeString && t != connect.TypeNull {
-				return nil, fmt.Errorf("ByteArrayFormat writes bytes and strings, and the %s is of type %s: set %[1]s.converter to ByteArrayConverter", what, t)
-			}
-			return append(append(append(dst, d.Bytes()...), d.Str()...), end...), nil
-		}, extension.Get(c), nil
-	}
-	settings, err := convert.JSON.Config.Parse(map[string]string{"schemas.enable": "false", "decimal.format": "NUMERIC", "replace.null.with.default": "false"})
+// encode makes a record the current one.
+func (v *view) encode(r *connect.SinkRecord) error {
+	d, err := v.of(r)
 	if err != nil {
-		return nil, "", err
+		return err
 	}
-	converter, err := convert.JSON.New(settings, connect.ForValue)
-	numeric := decimals.Get(c) == "NUMERIC"
-	return func(dst []byte, d connect.Datum) ([]byte, error) {
-		if !numeric || d.IsNull() {
-			return append(d.AppendJSON(dst), '\n'), nil
-		}
-		dst, err := converter.Encode(dst, "", nil, d)
-		return append(dst, '\n'), err
-	}, ".json", err
+	if v.layout, err = v.layoutOf(d); err != nil {
+		return err
+	}
+	v.entry, err = v.layout.append(v.entry[:0], d)
+	return err
 }
 
-// headerEncoder writes the values of headers as text.
-type headerEncoder struct {
+var (
+	headerSchema = connect.StructOf("Header",
+		connect.Field{Name: "key", Schema: connect.StringSchema}, connect.Field{Name: "value", Schema: connect.StringSchema.Optional()})
+	headersSchema = connect.StructOf("RecordHeaders", connect.Field{Name: "headers", Schema: connect.ArrayOf(headerSchema)})
+)
+
+// headerList gives the values of headers as text.
+type headerList struct {
 	converter connect.Converter
 	text      []byte
+	items     []connect.Value // reused for each record
 }
 
-// append appends {"headers":[{"key":"k","value":"v"}]}.
-func (e *headerEncoder) append(dst []byte, r *connect.SinkRecord) (_ []byte, err error) {
-	dst = append(dst, `{"headers":[`...)
+// of returns {"headers":[{"key":"k","value":"v"}]}, which is valid until the next call.
+func (l *headerList) of(r *connect.SinkRecord) (d connect.Datum, err error) {
 	for i, h := range r.Headers {
-		if i > 0 {
-			dst = append(dst, ',')
+		if i == len(l.items) {
+			l.items = append(l.items, connect.StructValue(headerSchema))
 		}
-		dst = append(connect.AppendJSONString(append(dst, `{"key":`...), h.Key), `,"value":`...)
-		if h.Value.IsNull() {
-			dst = append(dst, "null}"...)
+		fields := l.items[i].StructFields()
+		if fields[0], fields[1] = connect.StringValue(h.Key), h.Value.Value; h.Value.IsNull() {
 			continue
 		}
-		if e.text, err = e.converter.Encode(e.text[:0], r.Topic, nil, h.Value); err != nil {
-			return nil, err
+		if l.text, err = l.converter.Encode(l.text[:0], r.Topic, nil, h.Value); err != nil {
+			return d, err
 		}
-		dst = append(connect.AppendJSONString(dst, string(e.text)), '}')
+		fields[1] = connect.StringValue(string(l.text))
 	}
-	return append(dst, "]}\n"...), nil
+	return connect.Struct(headersSchema, connect.ArrayValue(l.items[:len(r.Headers)]...)), nil
 }

@@ -32,9 +32,25 @@ func TestSQLPrintsAnswers(t *testing.T) {
 	s.fails(2, "create is not supported", "", "sql", "create table t as select 1")
 	s.fails(2, "can follow new records", "", "sql", "select count(*) from orders", "--follow")
 	s.fails(2, `--budget has "5m"`, "", "sql", "select 1", "--budget", "5m")
-	s.fails(2, "it is table, csv or json", "", "sql", "select 1", "-o", "xml")
+	s.fails(2, "it is table, csv, json or parquet", "", "sql", "select 1", "-o", "xml")
 	s.fails(1, "did you mean orders?", "", "sql", "select * from ordres")
 	s.fails(1, "offset 0 of partition 0 of orders: region > 1: ", "", "sql", "select * from orders where region > 1")
+}
+
+// In conformance/files, DuckDB and pyarrow read the values.
+func TestSQLWritesParquet(t *testing.T) {
+	s := newShell(t)
+	s.cluster.CreateTopic("orders", 1)
+	s.try(sqlOrders+`{"region": 1}`+"\n", "produce", "orders")
+	code, out, said := s.try("", "sql", "select * from orders", "-o", "parquet")
+	if code != 0 || !strings.HasPrefix(out, "PAR1") || !strings.HasSuffix(out, "PAR1") || !strings.Contains(said, `"region", so it is text`) {
+		t.Errorf("exits with %d, and prints %q and %q", code, out, said)
+	}
+	if code, out, _ := s.try("", "sql", "select 1 / (amount - 5) from orders", "-o", "parquet"); code != 1 || out != "" {
+		t.Errorf("a query that fails exits with %d, and prints %q", code, out)
+	}
+	s.fails(2, "one statement and no --follow", "select 1; select 2", "sql", "-o", "parquet")
+	s.fails(2, "one statement and no --follow", "select * from orders", "sql", "-o", "parquet", "--follow")
 }
 
 func TestSQLRunsSeveralStatements(t *testing.T) {

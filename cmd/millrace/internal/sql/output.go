@@ -17,9 +17,10 @@ import (
 // answerWriter prints the answer of a query. An answer that is incomplete says so on stdout in every format, so that a file keeps it.
 type answerWriter struct {
 	rowFormat
-	out   *bufio.Writer
-	notes io.Writer // the cost and the hints: below a table, else on stderr
-	table *tableFormat
+	out     *bufio.Writer
+	notes   io.Writer // the cost and the hints: below a table, else on stderr
+	table   *tableFormat
+	parquet *parquetFormat
 }
 
 // rowFormat appends the lines of an answer.
@@ -39,8 +40,15 @@ func newAnswerWriter(name string, stdout, stderr io.Writer) (*answerWriter, erro
 		w.rowFormat = new(jsonFormat)
 	case "csv":
 		w.rowFormat = csvFormat{}
+	case "parquet":
+		file, err := newParquetFormat(stdout)
+		if err != nil {
+			return nil, err
+		}
+		w.rowFormat, w.parquet = file, file
+		w.out.Reset(file.spool)
 	default:
-		return nil, command.Usagef("--output is %q; it is table, csv or json", name)
+		return nil, command.Usagef("--output is %q; it is table, csv, json or parquet", name)
 	}
 	return w, nil
 }
@@ -70,7 +78,10 @@ func (w *answerWriter) answer(ctx context.Context, q *query.Query, follow bool) 
 		fmt.Fprintf(w.notes, "millrace: the answer is incomplete. %s %s\n", oneLine(why), a.Summary())
 	}
 	w.warn(why)
-	if err := w.out.Flush(); err != nil {
+	if err = w.out.Flush(); err == nil && w.parquet != nil {
+		err = w.parquet.finish(w.notes)
+	}
+	if err != nil {
 		return false, fmt.Errorf("cannot write the answer: %w", err)
 	}
 	return why == "", nil

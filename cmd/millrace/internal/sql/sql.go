@@ -67,10 +67,10 @@ says in its last line, and if it can in its first, that the answer is incomplete
 	o.registry.Flag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.statementFile, "file", "", "a `FILE` with statements; - is stdin")
-	f.StringVarP(&o.output, "output", "o", "table", "the `FORMAT` to print: table, csv, or json, one object in each line")
+	f.StringVarP(&o.output, "output", "o", "table", "the `FORMAT` to print: table, csv, parquet, or json, one object in each line")
 	f.StringSliceVar(&o.budget, "budget", nil, "other `LIMITS` than time=30s,bytes=2GiB,memory=256MiB; none lifts one, or all")
 	f.BoolVarP(&o.follow, "follow", "f", false, "do not stop at the end; print new records as they arrive, without a limit of time or bytes")
-	cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "csv", "json"}, cobra.ShellCompDirectiveNoFileComp))
+	cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "csv", "json", "parquet"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("budget", cobra.FixedCompletions([]string{"time=", "bytes=", "memory=", "none"}, cobra.ShellCompDirectiveNoSpace))
 	return cmd
 }
@@ -109,6 +109,9 @@ func (o *sqlOptions) run(cmd *cobra.Command, text string) error {
 	if err != nil {
 		return err
 	}
+	if out.parquet != nil {
+		defer out.parquet.close()
+	}
 	cfg := query.Config{Follow: o.follow, Patience: 15 * time.Second} // Kafka notices a lost broker after 9 s
 	if cfg.Budget, err = o.limits(); err != nil {
 		return err
@@ -122,6 +125,9 @@ func (o *sqlOptions) run(cmd *cobra.Command, text string) error {
 	}
 	if o.follow && len(statements) > 1 {
 		return command.Usagef("--follow takes one statement, but there are %d", len(statements))
+	}
+	if out.parquet != nil && (o.follow || len(statements) > 1) {
+		return command.Usagef("--output parquet writes one file, so it takes one statement and no --follow")
 	}
 	if cfg.Schemas, err = o.schemas(cmd); err != nil {
 		return err

@@ -1,0 +1,32 @@
+// Package files has DuckDB, pyarrow and fastavro read the Parquet and Avro files that Millrace writes.
+package files
+
+import (
+	_ "embed"
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/conformance/cache"
+	"github.com/millrace-io/millrace/conformance/process"
+)
+
+//go:embed requirements.txt
+var requirements string
+
+// Python returns the path of a Python that has the three readers.
+func Python(t testing.TB) string {
+	t.Helper()
+	const install = `python3 -m venv "$0" && "$0/bin/pip" -q --disable-pip-version-check install --no-deps --no-compile -r /dev/stdin`
+	env, err := cache.Dir("file-readers", []byte(requirements), func(env string) error {
+		if _, said, err := process.RunInput(10*time.Minute, requirements, "sh", "-c", install, env); err != nil {
+			return fmt.Errorf("pip: %w\n%s", err, said)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(env, "bin", "python3")
+}

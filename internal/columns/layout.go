@@ -1,0 +1,189 @@
+// Package columns writes values that have a Connect schema as the columns of a Parquet file.
+//
+// It takes two steps. A [Layout] checks a value and turns it into an entry, so that a bad value never spoils a file. A [Writer]
+// collects entries and writes them as row groups. An entry lives only in memory, and is a sequence of cells:
+//
+//	column   repetition level   definition level   length    value
+//	uvarint  byte               byte               uvarint   as in Parquet's PLAIN, without a length
+//	                                               └─ only at the column's highest definition level
+package columns
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+const (
+	columnsMost = 10_000
+	levelMost   = 200     // a level has one byte
+	cellsMost   = 1 << 22 // of one value: each null in an array of structs has a cell in all their columns
+)
+
+// Layout maps the values of one schema to columns. It is immutable.
+type Layout struct {
+	root   *node
+	leaves []*node
+	schema *parquet.Schema
+}
+
+// node is a part of the schema.
+type node struct {
+	name     string
+	schema   *connect.Schema
+	parts    []*node // the fields of a struct, the item of an array, or the key and the value of a map
+	from, to int     // its columns
+	defined  byte    // the definition level of a value that is not null
+	repeated byte    // the repetition level of the later items of an array or a map
+	scalar           // of a leaf
+}
+
+// NewLayout returns the layout in which each field of a struct is a column. Another value is one column with this name.
+func NewLayout(s *connect.Schema, name string) (*Layout, error) {
+	l := &Layout{root: &node{schema: s}}
+	_, isScalar := scalarOf(s)
+	isRow := !isScalar && s.Type() == connect.TypeStruct
+	if isRow {
+		l.root.schema = s.Required()
+	}
+	top, err := l.add(l.root)
+	if err != nil {
+		return nil, err
+	}
+	if !isRow {
+		top = parquet.Group{name: top}
+	}
+	l.schema = parquet.NewSchema("record", top)
+	return l, nil
+}
+
+// add gives a node its columns. The node comes with the levels of its parent.
+func (l *Layout) add(n *node) (made parquet.Node, err error) {
+	if len(l.leaves) >= columnsMost || n.defined > levelMost {
+		return nil, fmt.Errorf("the schema has more than %d columns, or more than %d levels", columnsMost, levelMost)
+	}
+	if n.schema.IsOptional() {
+		n.defined++
+	}
+	n.from = len(l.leaves)
+	if leaf, is := scalarOf(n.schema); is {
+		n.scalar, made, l.leaves = leaf, leaf.column, append(l.leaves, n)
+	} else if made, err = l.addParts(n); err != nil {
+		return nil, err
+	}
+	if n.to = len(l.leaves); n.schema.IsOptional() {
+		made = parquet.Optional(made)
+	}
+	return made, nil
+}
+
+func (l *Layout) addParts(n *node) (parquet.Node, error) {
+	s, fields, defined := n.schema, n.schema.Fields(), n.defined
+	switch s.Type() {
+	case connect.TypeMap:
+		fields = []connect.Field{{Name: "key", Schema: s.Keys().Required()}}
+		fallthrough
+	case connect.TypeArray:
+		fields = append(fields, connect.Field{Name: "value", Schema: s.Values()})
+		defined++
+		n.repeated++
+	}
+	g := orderedGroup{Group: parquet.Group{}}
+	for _, f := range fields {
+		part := &node{name: f.Name, schema: f.Schema, defined: defined, repeated: n.repeated}
+		made, err := l.add(part)
+		if err != nil {
+			return nil, err
+		}
+		n.parts, g.Group[f.Name], g.fields = append(n.parts, part), made, append(g.fields, parquet.Group{f.Name: made}.Fields()...)
+	}
+	switch s.Type() {
+	case connect.TypeMap:
+		return parquet.Map(g.Group["key"], g.Group["value"]), nil
+	case connect.TypeArray:
+		return parquet.List(g.Group["value"]), nil
+	}
+	return g, nil
+}
+
+// orderedGroup keeps the order of a struct's fields, which parquet.Group sorts by name.
+type orderedGroup struct {
+	parquet.Group
+	fields []parquet.Field
+}
+
+func (g orderedGroup) Fields() []parquet.Field { return g.fields }
+
+// Append appends the entry of a value. An error names the field that does not fit its column.
+func (l *Layout) Append(dst []byte, v connect.Value) ([]byte, error) {
+	e := entry{data: dst}
+	err := e.add(l.root, v, 0)
+	return e.data, err
+}
+
+type entry struct {
+	data  []byte
+	cells int
+}
+
+// levels begins a cell in each column of a node.
+func (e *entry) levels(n *node, repeated, defined byte) error {
+	if e.cells += n.to - n.from; e.cells > cellsMost {
+		return fmt.Errorf("the record has more than %d values and nulls", cellsMost)
+	}
+	for column := n.from; column < n.to; column++ {
+		e.data = append(binary.AppendUvarint(e.data, uint64(column)), repeated, defined)
+	}
+	return nil
+}
+
+func (e *entry) add(n *node, v connect.Value, repeated byte) (err error) {
+	if v.IsNull() {
+		if n.schema.IsOptional() {
+			return e.levels(n, repeated, n.defined-1)
+		}
+		v, _ = n.schema.Default()
+	}
+	switch kind := v.Type(); {
+	case kind != n.schema.Type():
+		return fmt.Errorf("a value of type %s where the schema has %s", kind, n.schema.Type())
+	case n.parts == nil:
+		if err = e.levels(n, repeated, n.defined); err == nil {
+			e.data, err = n.append(e.data, v)
+		}
+		return err
+	case kind == connect.TypeStruct:
+		return e.addParts(n, repeated, v.StructFields()...)
+	case len(v.Items())+len(v.Entries()) == 0:
+		return e.levels(n, repeated, n.defined)
+	}
+	for _, item := range v.Items() {
+		if err := e.add(n.parts[0], item, repeated); err != nil {
+			return err
+		}
+		repeated = n.repeated
+	}
+	for _, pair := range v.Entries() {
+		if err := e.addParts(n, repeated, pair.Key, pair.Value); err != nil {
+			return err
+		}
+		repeated = n.repeated
+	}
+	return nil
+}
+
+func (e *entry) addParts(n *node, repeated byte, values ...connect.Value) error {
+	if len(values) != len(n.parts) {
+		return errors.New("a struct of another schema")
+	}
+	for i, part := range n.parts {
+		if err := e.add(part, values[i], repeated); err != nil {
+			return fmt.Errorf("%s: %w", part.name, err)
+		}
+	}
+	return nil
+}
