@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/access"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/capture"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
@@ -44,6 +45,7 @@ var commands = []func() *cobra.Command{
 	restProxyCommand,
 	connect.Command,
 	connect.LogsCommand,
+	capture.Command,
 	consoleCommand,
 	mirror.Command,
 	link.Command,

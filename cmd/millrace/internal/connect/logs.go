@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -69,7 +67,7 @@ func completeRecipes(_ *cobra.Command, args []string, _ string) (names []string,
 
 // logsAdder is the command logs add.
 type logsAdder struct {
-	workerClient
+	Setup
 	to, name, pipeline, zone string
 	settings                 []string
 	noTemplate               bool
@@ -96,8 +94,7 @@ If the cluster has no template for the data stream, add puts one. Run again with
 	f.StringVar(&a.zone, "timezone", "", "the `ZONE` of times that name none (default that of this machine)")
 	f.StringArrayVar(&a.settings, "set", nil, "a setting of the sink as `KEY=VALUE`, such as connection.api.key=…")
 	f.BoolVar(&a.noTemplate, "no-template", false, "do not ask the cluster for its template, and put none")
-	f.String("url", "", command.BesideWorker.Usage("the `URL` of a worker's REST API"))
-	new(command.PropertyFlags).Flags(cmd, f, "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
+	a.Flags(cmd)
 	return cmd
 }
 
@@ -128,7 +125,7 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	orderNote := plan.KeepOrder()
 	connectors := append(slices.Clone(plan.Sources), plan.Sink)
 	for _, props := range connectors {
-		if err := a.validate(cmd, props); err != nil {
+		if err := a.Validate(cmd, props); err != nil {
 			return err
 		}
 	}
@@ -140,7 +137,7 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	}
 	var names []string
 	for _, props := range connectors {
-		if _, err := a.call(cmd, "PUT", "/connectors/"+url.PathEscape(props["name"])+"/config", props); err != nil {
+		if err := a.Put(cmd, props); err != nil {
 			return err
 		}
 		names = append(names, props["name"])
@@ -177,14 +174,8 @@ func adviceFor(err error) string {
 // merge lays the plan over the connectors that exist, and the flags over both. The files of a source add up.
 func (a *logsAdder) merge(cmd *cobra.Command, plan *logstash.Plan) error {
 	for _, props := range append(slices.Clone(plan.Sources), plan.Sink) {
-		text, err := a.call(cmd, "GET", "/connectors/"+url.PathEscape(props["name"])+"/config", nil)
-		if refused, ok := errors.AsType[*workerError](err); ok && refused.status == http.StatusNotFound {
-			continue
-		} else if err != nil {
-			return err
-		}
-		var stored map[string]string
-		if err := json.Unmarshal(text, &stored); err != nil {
+		stored, err := a.Stored(cmd, props["name"])
+		if err != nil {
 			return err
 		}
 		for key, value := range stored {
@@ -212,26 +203,6 @@ func (a *logsAdder) merge(cmd *cobra.Command, plan *logstash.Plan) error {
 	}
 	maps.Copy(plan.Sink, more)
 	return nil
-}
-
-// validate asks the worker about a configuration, so that no connector is created if one would be refused.
-func (a *logsAdder) validate(cmd *cobra.Command, props map[string]string) error {
-	text, err := a.call(cmd, "PUT", "/connector-plugins/"+url.PathEscape(props["connector.class"])+"/config/validate", props)
-	if err != nil {
-		return err
-	}
-	var answer struct {
-		Configs []struct{ Value struct{ Errors []string } }
-	}
-	if err := json.Unmarshal(text, &answer); err != nil {
-		return err
-	}
-	for _, c := range answer.Configs {
-		for _, message := range c.Value.Errors {
-			err = errors.Join(err, fmt.Errorf("%s: %s", props["name"], message))
-		}
-	}
-	return err
 }
 
 // describeSources says what the sources read. It warns of files that this machine lacks, or that this user cannot read.

@@ -1,0 +1,154 @@
+// Package capture is `millrace capture`.
+package capture
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "capture", GroupID: command.ClientGroup, Short: "Copy tables of PostgreSQL and their changes into topics",
+		Long: `Capture sets up a connector that writes the rows of tables, and then each change, to a topic for each table.
+The records are Debezium's. "millrace connect" manages the connector.`,
+		Example: "  millrace capture add postgres://capture@localhost/shop --tables orders,customers",
+		Args:    cobra.ArbitraryArgs, RunE: command.Parent,
+	}
+	cmd.AddCommand(addCommand())
+	return cmd
+}
+
+// adder is the command capture add.
+type adder struct {
+	connect.Setup
+	name, avro       string
+	tables, settings []string
+	dryRun, noWait   bool
+}
+
+func addCommand() *cobra.Command {
+	var a adder
+	cmd := &cobra.Command{
+		Use: "add URL --tables TABLE,…", Short: "Check a database, and capture tables of it",
+		Long: `Add has the worker check wal_level, the user's rights and the tables' keys. If something is missing, it prints the SQL for it
+and changes nothing. Otherwise it creates the connector, and waits until that has copied the rows that the tables have.
+Run again with the same name, it adds tables.
+
+The URL is postgres://USER:PASSWORD@HOST:PORT/DATABASE as the worker reaches it, and may have sslmode, sslrootcert, sslcert,
+sslkey and sslpassword as parameters. The password may come from PGPASSWORD.`,
+		Example: `  millrace capture add postgres://capture@localhost/shop --tables orders,customers
+  millrace capture add 'postgres://capture@db/shop?sslmode=verify-full' --tables 'sales.*' --avro http://localhost:8081`,
+		Args: command.Arguments(1, 1, "the URL of a database"), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&a.tables, "tables", nil, "the `TABLES`, each as SCHEMA.TABLE, or as TABLE in public; * matches any text")
+	f.StringVar(&a.name, "name", "", "the `NAME` of the connector, with which its topics begin (default that of the database)")
+	f.StringVar(&a.avro, "avro", "", "write Avro with the schema registry at this `URL`, instead of JSON with schemas")
+	f.StringArrayVar(&a.settings, "set", nil, "a setting of the connector as `KEY=VALUE`, such as snapshot.mode=no_data")
+	f.BoolVar(&a.dryRun, "dry-run", false, "check the database, and change nothing")
+	f.BoolVar(&a.noWait, "no-wait", false, "do not wait until the rows are copied")
+	a.Flags(cmd)
+	return cmd
+}
+
+func (a *adder) run(cmd *cobra.Command, address string) error {
+	props, exists, err := a.configuration(cmd, address)
+	if err != nil {
+		return err
+	}
+	if err := a.Validate(cmd, props); err != nil {
+		fmt.Fprintln(cmd.ErrOrStderr(), err) // without the prefix of errors, so that the SQL can be pasted
+		return errors.New("nothing was changed; run the command again when this is settled")
+	}
+	out, name := cmd.OutOrStdout(), props["name"]
+	what := fmt.Sprintf("%s into the topics %s.SCHEMA.TABLE", strings.Join(a.tables, ", "), props["topic.prefix"])
+	if a.dryRun {
+		fmt.Fprintf(out, "The checks passed. Connector %s would capture %s.\n", name, what)
+		return nil
+	}
+	if err := a.Put(cmd, props); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "Connector %s captures %s.\n", name, what)
+	if !exists {
+		fmt.Fprintf(out, "Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.\n",
+			props["slot.name"])
+	}
+	fmt.Fprintf(out, "`millrace connect explain %s` shows its progress.\n", name)
+	if a.noWait || exists { // after an update, the report may still be that of the earlier task
+		return nil
+	}
+	return a.await(cmd, name)
+}
+
+// configuration lays the command line over the connector that exists, or over the settings of a new one.
+func (a *adder) configuration(cmd *cobra.Command, address string) (props map[string]string, exists bool, err error) {
+	login, err := loginOf(address, os.Getenv("PGPASSWORD"))
+	if err != nil {
+		return nil, false, command.Usagef("%w", err)
+	}
+	if len(a.tables) == 0 || slices.Contains(a.tables, "") {
+		return nil, false, command.Usagef("millrace capture add needs --tables, such as orders,customers or 'public.*'")
+	}
+	more, err := command.KeyValues("--set", a.settings)
+	if err != nil {
+		return nil, false, err
+	}
+	name := cmp.Or(a.name, more["name"], identifier(login["database.dbname"]))
+	if props, err = a.Stored(cmd, name); err != nil {
+		return nil, false, err
+	}
+	if exists = props != nil; exists {
+		err = checkExtension(props, login, a.avro)
+	} else {
+		var cluster string
+		cluster, err = a.ClusterID(cmd)
+		props = newConnector(name, cluster, a.avro)
+	}
+	props[tablesKey] = withTables(props[tablesKey], a.tables)
+	maps.Copy(props, login)
+	maps.Copy(props, more)
+	props["name"] = name
+	return props, exists, err
+}
+
+// await shows the progress of the snapshot until the connector reads the log.
+func (a *adder) await(cmd *cobra.Command, name string) error {
+	ctx, progress := cmd.Context(), command.NewProgress(cmd.ErrOrStderr())
+	defer progress.End()
+	for pauses := retry.Between(50*time.Millisecond, 500*time.Millisecond); ; {
+		pauses.Wait(ctx)
+		switch r, err := a.Report(cmd, name); {
+		case ctx.Err() != nil:
+			progress.End()
+			fmt.Fprintln(cmd.ErrOrStderr(), "Stopped waiting; the connector goes on.")
+			return command.ExitCode(command.Interrupted(ctx))
+		case err != nil:
+			return fmt.Errorf("the connector exists, but its progress is unknown: %w", err)
+		case r == nil:
+			fmt.Fprintln(cmd.ErrOrStderr(), "Warning: the worker reports no progress of this connector, so the command does not wait.")
+			return nil
+		case r.State == "failed" || r.State == "paused" || r.State == "stopped":
+			return fmt.Errorf("the state of connector %s is %s\n%s", name, r.State, strings.Join(r.Findings, "\n"))
+		case r.Figures["capture_streaming"] == 1:
+			progress.End()
+			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, "The connector now follows the changes."), "\n"))
+			return nil
+		default:
+			progress.Line(strings.TrimSuffix(slices.Concat(r.Findings, r.Progress, []string{"Starting"})[0], "."))
+		}
+	}
+}

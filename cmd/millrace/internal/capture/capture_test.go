@@ -1,0 +1,123 @@
+package capture
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// fakeWorker has one connector, whose snapshot takes two reports. conformance/documents runs the command with real servers.
+type fakeWorker struct {
+	sync.Mutex
+	stored  map[string]string
+	missing []string
+	state   string
+	reports int
+}
+
+func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	f.Lock()
+	defer f.Unlock()
+	switch r.Method + " " + path.Base(r.URL.Path) {
+	case "PUT validate":
+		missing, _ := json.Marshal(f.missing)
+		fmt.Fprintf(w, `{"configs":[{"value":{"errors":%s}}]}`, missing)
+	case "PUT config":
+		f.stored = nil
+		json.NewDecoder(r.Body).Decode(&f.stored)
+		fallthrough
+	case "GET config":
+		if f.stored == nil {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		json.NewEncoder(w).Encode(f.stored)
+	case "GET status":
+		fmt.Fprintf(w, `{"connector":{"state":"RUNNING"},"tasks":[{"state":%q}]}`, f.state)
+	case "GET explain":
+		f.reports++
+		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{"capture_streaming":%d}}`, f.reports/2)
+	default:
+		fmt.Fprint(w, `{"kafka_cluster_id":"one"}`)
+	}
+}
+
+// add runs the command, and fails unless its output, followed by its error, has a text.
+func (f *fakeWorker) add(t *testing.T, line, want string) {
+	t.Helper()
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("PGPASSWORD", "")
+	server := httptest.NewServer(f)
+	defer server.Close()
+	var out strings.Builder
+	cmd := addCommand()
+	cmd.SilenceUsage, cmd.SilenceErrors = true, true
+	cmd.SetOut(&out)
+	cmd.SetErr(&out)
+	cmd.SetArgs(append(strings.Fields(line), "--url", server.URL))
+	fmt.Fprint(&out, cmd.ExecuteContext(t.Context()))
+	if !strings.Contains(out.String(), want) || strings.Contains(out.String(), "secret") {
+		t.Errorf("%s prints\n%s\nwant %q", line, &out, want)
+	}
+}
+
+const shop = "postgres://ada:secret@localhost/Shop --tables orders"
+
+func TestAddCreatesWaitsAndExtends(t *testing.T) {
+	f := &fakeWorker{}
+	f.add(t, shop+" --set decimal.handling.mode=string", "A finding.\nThe connector now follows the changes.\n<nil>")
+	f.add(t, "postgres://ada@localhost:5432/Shop?sslmode=require --tables sales.*,orders,a$b", "<nil>")
+	f.add(t, "postgres://ada@localhost:5433/Shop --tables t", "exists and captures localhost:5432/Shop")
+	f.add(t, shop+" --avro http://localhost", "does not write Avro")
+	for key, want := range map[string]string{
+		"name": "shop", tablesKey: `public\.orders,sales\..*,public\.a\$b`, "database.password": "secret",
+		"database.sslmode": "require", "decimal.handling.mode": "string", "slot.name": newConnector("shop", "one", "")["slot.name"],
+	} {
+		if f.stored[key] != want {
+			t.Errorf("%s is %q, want %q", key, f.stored[key], want)
+		}
+	}
+	if f.reports != 2 {
+		t.Errorf("%d reports", f.reports)
+	}
+	delete(f.stored, tablesKey)
+	f.add(t, shop, "has no table.include.list")
+	f.stored["connector.class"] = "FileStreamSink"
+	f.add(t, shop, "is of the class FileStreamSink")
+}
+
+func TestAddReportsAFailedTask(t *testing.T) {
+	(&fakeWorker{state: "FAILED"}).add(t, shop, "is failed\nA finding.")
+	(&fakeWorker{state: "FAILED"}).add(t, shop+" --no-wait", "<nil>")
+}
+
+func TestWhatCreatesNothing(t *testing.T) {
+	f := &fakeWorker{}
+	f.add(t, shop+" --dry-run", "would capture orders")
+	f.add(t, "postgres://ada@localhost/shop", "needs --tables")
+	f.add(t, "postgres://ada@localhost/shop?sslcrl=x --tables t", "parameter sslcrl")
+	for _, address := range []string{"mysql://a:secret@localhost/s", "postgres://a:secret/x@localhost/s", "postgres://localhost/s"} {
+		f.add(t, address+" --tables t", errURL.Error())
+	}
+	f.missing = []string{"A right is missing.\nGRANT it;"}
+	if f.add(t, shop, "\nGRANT it;\nnothing was changed"); f.stored != nil {
+		t.Error(f.stored)
+	}
+}
+
+func TestEachConnectorOfEachClusterHasItsOwnSlot(t *testing.T) {
+	seen := map[string]bool{}
+	for _, name := range []string{"a-b", "a_b", strings.Repeat("a", 70), strings.Repeat("a", 71)} {
+		for _, cluster := range []string{"one", "two"} {
+			slot := newConnector(name, cluster, "")["slot.name"]
+			if seen[slot] || len(slot) > 63 || slot != identifier(slot) {
+				t.Error(slot)
+			}
+			seen[slot] = true
+		}
+	}
+}

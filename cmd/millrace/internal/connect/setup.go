@@ -1,0 +1,96 @@
+package connect
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+)
+
+// Setup has the requests of the commands that write configurations for the user: logs add and capture add.
+type Setup struct{ workerClient }
+
+// Flags adds the flags that name the worker.
+func (Setup) Flags(cmd *cobra.Command) {
+	cmd.Flags().String("url", "", command.BesideWorker.Usage("the `URL` of a worker's REST API"))
+	new(command.PropertyFlags).Flags(cmd, cmd.Flags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
+}
+
+// get decodes an answer, and reports whether the worker has the path.
+func (s Setup) get(cmd *cobra.Command, path string, into any) (found bool, err error) {
+	text, err := s.call(cmd, "GET", path, nil)
+	if refused, ok := errors.AsType[*workerError](err); ok && refused.status == http.StatusNotFound {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	return true, json.Unmarshal(text, into)
+}
+
+// ClusterID returns the id of the worker's Kafka cluster.
+func (s Setup) ClusterID(cmd *cobra.Command) (string, error) {
+	var root struct {
+		ID string `json:"kafka_cluster_id"`
+	}
+	_, err := s.get(cmd, "/", &root)
+	return root.ID, err
+}
+
+// Stored returns the configuration of a connector, and nil if there is none.
+func (s Setup) Stored(cmd *cobra.Command, name string) (props map[string]string, err error) {
+	_, err = s.get(cmd, "/connectors/"+url.PathEscape(name)+"/config", &props)
+	return props, err
+}
+
+// Put creates or updates a connector.
+func (s Setup) Put(cmd *cobra.Command, props map[string]string) error {
+	_, err := s.call(cmd, "PUT", "/connectors/"+url.PathEscape(props["name"])+"/config", props)
+	return err
+}
+
+// Report is what a worker says about a connector.
+type Report struct {
+	State              string `json:"-"` // as in connect list; "" before the connector has one
+	Findings, Progress []string
+	Figures            map[string]int64
+}
+
+// Report returns nil if the worker is Apache Kafka's, or lacks the connector.
+func (s Setup) Report(cmd *cobra.Command, name string) (*Report, error) {
+	var status connectStatus
+	path := "/connectors/" + url.PathEscape(name)
+	if _, err := s.get(cmd, path+"/status", &status); err != nil {
+		return nil, err
+	}
+	r := new(Report)
+	if found, err := s.get(cmd, path+"/explain", r); !found || err != nil {
+		return nil, err
+	}
+	r.State, _ = status.summary()
+	return r, nil
+}
+
+// Validate asks the worker about a configuration, so that no connector is created if one would be refused.
+func (s Setup) Validate(cmd *cobra.Command, props map[string]string) error {
+	text, err := s.call(cmd, "PUT", "/connector-plugins/"+url.PathEscape(props["connector.class"])+"/config/validate", props)
+	if err != nil {
+		return err
+	}
+	var answer struct {
+		Configs []struct{ Value struct{ Errors []string } }
+	}
+	if err := json.Unmarshal(text, &answer); err != nil {
+		return err
+	}
+	for _, c := range answer.Configs {
+		for _, message := range c.Value.Errors {
+			err = errors.Join(err, fmt.Errorf("%s: %s", props["name"], message))
+		}
+	}
+	return err
+}
