@@ -1,0 +1,45 @@
+package pgtypes
+
+import (
+	"encoding/hex"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+var (
+	decimalMode = connect.Optional("decimal.handling.mode", "precise",
+		"The form of numeric and money: Kafka's Decimal (precise), a double, or a string.", connect.AnyCase("precise", "double", "string"))
+	timeMode = connect.Optional("time.precision.mode", "adaptive",
+		"The form of date, time and timestamp: in the unit that the column needs (adaptive), Kafka's types in milliseconds (connect), "+
+			"ISO 8601 text (isostring), or in a fixed unit.",
+		connect.AnyCase("adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"))
+	intervalMode = connect.Optional("interval.handling.mode", "numeric",
+		"The form of interval: microseconds (numeric), or ISO 8601 text (string).", connect.AnyCase("numeric", "string"))
+	binaryMode = connect.Optional("binary.handling.mode", "bytes", "The form of bytea: bytes, or text in one of three encodings.",
+		connect.AnyCase("bytes", "base64", "base64-url-safe", "hex"))
+	hstoreMode  = connect.Optional("hstore.handling.mode", "json", "The form of hstore: JSON text, or a map.", connect.AnyCase("json", "map"))
+	moneyDigits = connect.Optional[int16]("money.fraction.digits", 2, "The digits of money after the point.",
+		connect.AtLeast(0), connect.AtMost(18))
+	unknownTypes = connect.Optional("include.unknown.datatypes", false,
+		"Capture a column of an unknown type as the bytes of its text. Otherwise the column is left out, with a warning.")
+	placeholder = connect.Optional("unavailable.value.placeholder", "__debezium_unavailable_value",
+		"Replaces a large value that an update did not change, unless the replica identity is FULL. Bytes may be written as hex:00ff.",
+		connect.Formerly("toasted.value.placeholder"), connect.Check(func(text string) error { _, err := placeholderBytes(text); return err }))
+)
+
+// Config has the keys that New reads.
+var Config = connect.ConfigDef{decimalMode, timeMode, intervalMode, binaryMode, hstoreMode, moneyDigits, unknownTypes, placeholder}
+
+// Session has the run-time parameters under which the server writes the texts that this package reads.
+var Session = map[string]string{
+	"client_encoding": "UTF8", "TimeZone": "UTC", "DateStyle": "ISO", "IntervalStyle": "postgres", "extra_float_digits": "3",
+	"bytea_output": "hex", "lc_monetary": "C", "standard_conforming_strings": "on",
+}
+
+func placeholderBytes(text string) ([]byte, error) {
+	if digits, ok := strings.CutPrefix(text, "hex:"); ok {
+		return hex.DecodeString(digits)
+	}
+	return []byte(text), nil
+}

@@ -1,0 +1,188 @@
+// Package pgtypes maps PostgreSQL's types to Debezium's schemas, and the texts of their values to the values of records.
+package pgtypes
+
+import (
+	"fmt"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// Type is a row of pg_type.
+type Type struct {
+	OID      uint32
+	Name     string // typname
+	Element  *Type  // of an array
+	Base     *Type  // of a domain
+	Modifier int32  // of a domain: typtypmod
+	Enum     bool
+	Labels   []string // of an enumeration, in their order
+}
+
+// firstUserOID is the first OID of a type that is not built in.
+const firstUserOID = 16384
+
+// Attribute is a column of a table.
+type Attribute struct {
+	Name     string
+	Type     *Type
+	Modifier int32 // atttypmod; -1 if there is none
+	NotNull  bool
+	Default  string // the expression as pg_get_expr writes it, or ""
+}
+
+// Mapping holds the modes that the user chose. It is immutable.
+type Mapping struct {
+	decimalMode, timeMode, intervalMode, binaryMode, hstoreMode string
+
+	moneyDigits  int
+	unknownTypes bool
+	placeholder  []byte
+}
+
+// New reads the keys of Config.
+func New(c connect.Config) *Mapping {
+	m := &Mapping{
+		decimalMode: decimalMode.Get(c), timeMode: timeMode.Get(c), intervalMode: intervalMode.Get(c), binaryMode: binaryMode.Get(c),
+		hstoreMode: hstoreMode.Get(c), moneyDigits: int(moneyDigits.Get(c)), unknownTypes: unknownTypes.Get(c),
+	}
+	m.placeholder, _ = placeholderBytes(placeholder.Get(c))
+	return m
+}
+
+type decoder = func(text []byte) (connect.Value, error)
+
+// codec is the form of one type in records. An unknown type has the zero codec.
+type codec struct {
+	schema      *connect.Schema
+	decode      decoder
+	zero        string // the text of Column.Zero
+	unavailable connect.Value
+}
+
+// Column returns the schema and the decoder of a column. The schema is nil if the type is unknown.
+func (m *Mapping) Column(a Attribute) envelope.Column {
+	c := m.codec(a.Type, a.Modifier)
+	if c.schema == nil && m.unknownTypes {
+		c = m.opaque()
+	}
+	column := envelope.Column{Name: a.Name, TypeName: a.Type.Name, Schema: c.schema, Decode: c.decode, Unavailable: c.unavailable}
+	if c.schema == nil {
+		return column
+	}
+	column.Length, column.Scale = size(a.Type, a.Modifier)
+	zero, _ := c.decode([]byte(c.zero))
+	if v := c.defaultOf(a); !v.IsNull() {
+		column.Schema, zero = column.Schema.WithDefault(v), v
+	}
+	if a.NotNull {
+		column.Zero = zero
+	} else {
+		column.Schema = column.Schema.Optional()
+	}
+	return column
+}
+
+// root returns the type below all domains, and its modifier.
+func root(t *Type, modifier int32) (*Type, int32) {
+	for ; t.Base != nil; t = t.Base {
+		if modifier < 0 {
+			modifier = t.Modifier
+		}
+	}
+	return t, modifier
+}
+
+func (m *Mapping) codec(t *Type, modifier int32) codec {
+	switch t, modifier = root(t, modifier); {
+	case t.Enum:
+		return enumeration(t.Labels)
+	case t.Element != nil:
+		return m.array(t.Element, modifier)
+	case t.OID >= firstUserOID:
+		return m.extension(t.Name)
+	}
+	return m.builtin(t.Name, modifier)
+}
+
+func (m *Mapping) builtin(name string, modifier int32) codec {
+	switch name {
+	case "bool":
+		return boolean
+	case "int2":
+		return integer(connect.Int16Schema, connect.Int16Value)
+	case "int4":
+		return integer(connect.Int32Schema, connect.Int32Value)
+	case "int8", "oid":
+		return integer(connect.Int64Schema, connect.Int64Value)
+	case "float4":
+		return float4
+	case "float8":
+		return float8
+	case "numeric":
+		return m.numeric(modifier)
+	case "money":
+		return m.money()
+	case "text", "varchar", "bpchar", "char", "name", "inet", "cidr", "macaddr", "macaddr8",
+		"int4range", "int8range", "numrange", "daterange", "tsrange", "tstzrange":
+		return m.text(connect.StringSchema)
+	case "json", "jsonb":
+		return m.text(jsonSchema)
+	case "xml":
+		return m.text(named(connect.StringSchema, "data.Xml"))
+	case "uuid":
+		return m.text(uuidSchema)
+	case "tsvector":
+		return m.text(named(connect.StringSchema, "data.Tsvector"))
+	case "bytea":
+		return m.bytea()
+	case "bit", "varbit":
+		return bits(modifier)
+	case "date":
+		return m.date()
+	case "time":
+		return m.time(modifier)
+	case "timestamp":
+		return m.timestamp(modifier)
+	case "timetz":
+		return zonedTime
+	case "timestamptz":
+		return zonedTimestamp(modifier)
+	case "interval":
+		return m.interval()
+	case "point":
+		return point
+	}
+	return codec{}
+}
+
+func (m *Mapping) extension(name string) codec {
+	switch name {
+	case "citext", "isbn":
+		return m.text(connect.StringSchema)
+	case "ltree":
+		return m.text(named(connect.StringSchema, "data.Ltree"))
+	case "hstore":
+		return m.hstore()
+	case "geometry":
+		return geometry("Geometry")
+	case "geography":
+		return geometry("Geography")
+	case "vector":
+		return vector("data.DoubleVector", float8)
+	case "halfvec":
+		return vector("data.FloatVector", float4)
+	case "sparsevec":
+		return sparseVector
+	}
+	return codec{}
+}
+
+// named returns one of Debezium's logical types.
+func named(s *connect.Schema, name string) *connect.Schema {
+	return s.Named("io.debezium." + name).WithVersion(1)
+}
+
+func malformed(text []byte, what string) (connect.Value, error) {
+	return connect.Value{}, fmt.Errorf("%.60q is not %s", string(text), what)
+}

@@ -1,0 +1,71 @@
+package envelope
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// change is the content of one record of a table.
+type change struct {
+	op                 string
+	key, before, after connect.Datum
+	otherKey           connect.Header // of an update that changes the key
+}
+
+// Read appends the record of a row of a snapshot.
+func (w *Writer) Read(dst []connect.SourceRecord, row Row, source connect.Value, now time.Time) []connect.SourceRecord {
+	return w.append(dst, change{op: opRead, key: w.key.of(row), after: w.value.of(row)}, source, now)
+}
+
+// Create appends the record of an insertion.
+func (w *Writer) Create(dst []connect.SourceRecord, after Row, source connect.Value, now time.Time) []connect.SourceRecord {
+	return w.append(dst, change{op: opCreate, key: w.key.of(after), after: w.value.of(after)}, source, now)
+}
+
+// Update appends the record of an update; before is nil if the database did not send it.
+// An update of the key becomes a deletion and an insertion, so that compaction removes the old key.
+func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source connect.Value, now time.Time) []connect.SourceRecord {
+	c := change{op: opUpdate, key: w.key.of(after), before: w.value.of(before), after: w.value.of(after)}
+	if old := w.key.of(before); before != nil && !old.Equal(c.key.Value) {
+		deletion := change{op: opDelete, key: old, before: c.before, otherKey: connect.Header{Key: "__debezium.newkey", Value: c.key}}
+		dst = w.append(dst, deletion, source, now)
+		c = change{op: opCreate, key: c.key, after: c.after, otherKey: connect.Header{Key: "__debezium.oldkey", Value: old}}
+	} else if w.frame.skipUnchanged && c.before.Equal(c.after.Value) {
+		return dst
+	}
+	return w.append(dst, c, source, now)
+}
+
+// Delete appends the record of a deletion, and its tombstone.
+func (w *Writer) Delete(dst []connect.SourceRecord, before Row, source connect.Value, now time.Time) []connect.SourceRecord {
+	return w.append(dst, change{op: opDelete, key: w.key.of(before), before: w.value.of(before)}, source, now)
+}
+
+// Truncate appends the record of a truncation, which has no key.
+func (w *Writer) Truncate(dst []connect.SourceRecord, source connect.Value, now time.Time) []connect.SourceRecord {
+	return w.append(dst, change{op: opTruncate}, source, now)
+}
+
+func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Value, now time.Time) []connect.SourceRecord {
+	f := w.frame
+	if slices.Contains(f.skipped, c.op) {
+		return dst
+	}
+	headers := f.headers
+	if c.otherKey.Key != "" {
+		headers = slices.Clip(append([]connect.Header{c.otherKey}, headers...))
+	}
+	var transaction connect.Value
+	if c.op != opRead {
+		transaction = f.open.count(w.id)
+	}
+	value := connect.Struct(w.envelope, c.before.Value, c.after.Value, source, transaction, connect.StringValue(c.op),
+		connect.Int64Value(now.UnixMilli()), connect.Int64Value(now.UnixMicro()), connect.Int64Value(now.UnixNano()))
+	dst = append(dst, record(w.topic, c.key, value, headers))
+	if c.op == opDelete && f.tombstones {
+		dst = append(dst, record(w.topic, c.key, connect.Datum{}, headers))
+	}
+	return dst
+}

@@ -1,0 +1,92 @@
+package envelope
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// TopicPrefix names the captured database in topics, schemas and stored positions.
+var TopicPrefix = connect.Required[string]("topic.prefix", "The first part of the names of all topics. Each connector needs its own.",
+	connect.NotEmpty(), connect.Check(checkTopicPart), connect.RefuseIf(checkMasks))
+
+var (
+	topicDelimiter   = connect.Optional("topic.delimiter", ".", "Joins the parts of a topic's name.", connect.Check(checkTopicPart))
+	transactionTopic = connect.Optional("topic.transaction", "transaction", "The last part of the name of the transaction topic.",
+		connect.Check(checkTopicPart))
+	heartbeatPrefix = connect.Optional("topic.heartbeat.prefix", "__debezium-heartbeat",
+		"The first part of the name of the heartbeat topic.", connect.Check(checkTopicPart), connect.Formerly("heartbeat.topics.prefix"))
+	heartbeatName = connect.Optional("topic.heartbeat.name", "", "The whole name of the heartbeat topic.", connect.Check(checkTopicPart))
+
+	schemaLists  = newLists("schema", "schemas")
+	tableLists   = newLists("table", "tables, as schema.table,")
+	columnLists  = newLists("column", "columns, as schema.table.column,")
+	messageLists = newLists("message.prefix", "prefixes of messages")
+
+	keyColumns = connect.Optional("message.key.columns", "",
+		"The columns of the records' keys, in place of the primary key: schema.table:column,column;schema.table:column.",
+		connect.Check(func(text string) error { _, err := parseKeyRules(text); return err }))
+	typedColumns = connect.Optional("column.propagate.source.type", "",
+		"Regular expressions for columns, as schema.table.column, whose schemas name their type in the database.", checkPatterns)
+	typedTypes = connect.Optional("datatype.propagate.source.type", "",
+		"Regular expressions for types, as schema.table.type, that the schemas of their columns name.", checkPatterns)
+
+	tombstones = connect.Optional("tombstones.on.delete", true, "Write a tombstone after each deletion.")
+	skippedOps = connect.Optional("skipped.operations", []string{opTruncate},
+		"The operations that give no record: c (insert), u (update), d (delete), t (truncate), or none.", connect.Check(checkOperations))
+	skipUnchanged = connect.Optional("skip.messages.without.change", false,
+		"Leave out an update that changes no captured column. The database must send the whole old row.")
+	transactions = connect.Optional("provide.transaction.metadata", false,
+		"Write the begin and the end of each transaction to a topic, and number the changes in it.")
+	contextHeaders = connect.Optional("extended.headers.enabled", true, "Add the headers __debezium.context.* to each record.")
+
+	adjustments = connect.AnyCase("none", "avro", "avro_unicode")
+	schemaNames = connect.Optional("schema.name.adjustment.mode", "none",
+		"What replaces a character that Avro forbids in a schema's name: an underscore (avro), or _uXXXX (avro_unicode).", adjustments)
+	fieldNames  = connect.Optional("field.name.adjustment.mode", "none", "As schema.name.adjustment.mode, for fields.", adjustments)
+	failureMode = connect.Optional("event.converting.failure.handling.mode", "warn",
+		"With fail, a value that cannot be converted stops the task. With warn and skip it is logged and becomes null, "+
+			"unless its column is NOT NULL or in the key.", connect.AnyCase("fail", "warn", "skip"))
+)
+
+// Config has the keys that New reads.
+var Config = connect.ConfigDef{
+	TopicPrefix, topicDelimiter, transactionTopic, heartbeatPrefix, heartbeatName,
+	schemaLists.include, schemaLists.exclude, tableLists.include, tableLists.exclude,
+	columnLists.include, columnLists.exclude, messageLists.include, messageLists.exclude,
+	keyColumns, typedColumns, typedTypes, tombstones, skippedOps, skipUnchanged, transactions, contextHeaders,
+	schemaNames, fieldNames, failureMode,
+	connect.Family("column.truncate.to.*.chars", "Regular expressions for columns of text or bytes that are cut to this length."),
+	connect.Family("column.mask.with.*.chars", "Regular expressions for columns of text that become this many asterisks."),
+	connect.Family("column.mask.hash.*",
+		"column.mask.hash[.v2].ALGORITHM.with.salt.SALT has regular expressions for columns of text that become their hash."),
+	connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
+		"io.debezium.schema.SchemaTopicNamingStrategy"),
+	connect.Refused("transaction.metadata.factory", "Remove the key.", "io.debezium.pipeline.txmetadata.DefaultTransactionMetadataFactory"),
+	connect.Refused("schema.whitelist, table.whitelist, column.whitelist", "Write include.list in place of whitelist."),
+	connect.Refused("schema.blacklist, table.blacklist, column.blacklist", "Write exclude.list in place of blacklist."),
+	connect.Refused("sanitize.field.names", "Set field.name.adjustment.mode=avro instead.", "false"),
+	connect.Refused("database.server.name", "Rename the key to topic.prefix.").
+		When(func(c connect.Config) bool { return !TopicPrefix.IsSet(c) }),
+	connect.Ignored("topic.cache.size", "Each table keeps the name of its topic."),
+}
+
+func checkTopicPart(text string) error {
+	if topicName(text) != text {
+		return errors.New("a topic's name may have only letters, digits, dots, hyphens and underscores")
+	}
+	return nil
+}
+
+func checkOperations(ops []string) error {
+	known := []string{opCreate, opUpdate, opDelete, opTruncate, "none"}
+	for _, op := range ops {
+		if !slices.Contains(known, op) || op == "none" && len(ops) > 1 {
+			return fmt.Errorf("list some of %s, or none alone", strings.Join(known[:4], ", "))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package envelope
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/javaregex"
+)
+
+// patterns match whole names, in any case of letters.
+type patterns []*javaregex.Expression
+
+var checkPatterns = connect.Check(func(text string) error { _, err := parsePatterns(text); return err })
+
+// parsePatterns reads expressions between commas. A comma inside an expression is written \,.
+func parsePatterns(text string) (all patterns, err error) {
+	for part := range strings.SplitSeq(strings.ReplaceAll(text, `\,`, "\x00"), ",") {
+		if part = strings.TrimSpace(part); part == "" {
+			continue
+		}
+		e, err := javaregex.Parse("(?i)" + strings.ReplaceAll(part, "\x00", ","))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, e)
+	}
+	return all, nil
+}
+
+// match returns an error if an expression takes too many steps.
+func (p patterns) match(name string) (bool, error) {
+	for _, e := range p {
+		if ok, err := e.Match(name); ok || err != nil {
+			return ok, err
+		}
+	}
+	return false, nil
+}
+
+// lists are the two keys that make a filter.
+type lists struct{ include, exclude *connect.Key[string] }
+
+func newLists(prefix, what string) (l lists) {
+	doc := "Regular expressions for the " + what + " that are "
+	l.include = connect.Optional(prefix+".include.list", "", doc+"captured.", checkPatterns, connect.NullDefault())
+	l.exclude = connect.Optional(prefix+".exclude.list", "", doc+"left out.", checkPatterns, connect.NullDefault(),
+		connect.RefuseIf(func(c connect.Config) error {
+			if l.include.Get(c) != "" && l.exclude.Get(c) != "" {
+				return fmt.Errorf("set %[1]s.include.list or %[1]s.exclude.list, not both", prefix)
+			}
+			return nil
+		}))
+	return l
+}
+
+// patternsOf returns the expressions of a key that has checkPatterns.
+func patternsOf(key *connect.Key[string], c connect.Config) patterns {
+	p, _ := parsePatterns(key.Get(c))
+	return p
+}
+
+func (l lists) filter(c connect.Config) filter {
+	return filter{patternsOf(l.include, c), patternsOf(l.exclude, c)}
+}
+
+type filter struct{ include, exclude patterns }
+
+// passes returns true with each error, so that a caller without a way to fail loses nothing.
+func (f filter) passes(name string) (bool, error) {
+	if included, err := f.include.match(name); !included && len(f.include) > 0 {
+		return err != nil, err
+	}
+	excluded, err := f.exclude.match(name)
+	return !excluded, err
+}
+
+// keyRule is one entry of message.key.columns.
+type keyRule struct{ tables, columns patterns }
+
+func parseKeyRules(text string) (rules []keyRule, err error) {
+	for entry := range strings.SplitSeq(text, ";") {
+		if strings.TrimSpace(entry) == "" {
+			continue
+		}
+		var r keyRule
+		tables, columns, _ := strings.Cut(entry, ":")
+		if r.tables, err = parsePatterns(tables); err != nil {
+			return nil, err
+		}
+		if r.columns, err = parsePatterns(columns); err != nil {
+			return nil, err
+		}
+		if len(r.tables) == 0 || len(r.columns) == 0 {
+			return nil, fmt.Errorf("write %q as schema.table:column,column", entry)
+		}
+		rules = append(rules, r)
+	}
+	return rules, nil
+}
+
+// keyOf returns the names of the columns of a table's key.
+func (f *Frame) keyOf(t Table) (names []string, err error) {
+	var wanted patterns
+	for _, r := range f.keyRules {
+		if ok, err := r.tables.match(t.id()); err != nil {
+			return nil, err
+		} else if ok {
+			wanted = append(wanted, r.columns...)
+		}
+	}
+	for _, e := range wanted {
+		for _, c := range t.Columns {
+			if ok, err := e.Match(c.Name); err != nil {
+				return nil, err
+			} else if ok && !slices.Contains(names, c.Name) {
+				names = append(names, c.Name)
+			}
+		}
+	}
+	if len(names) > 0 {
+		return names, nil
+	}
+	if len(wanted) > 0 {
+		f.log.Warn("message.key.columns names no column of the table; its primary key applies", "table", t.id())
+	}
+	return t.Key, nil
+}

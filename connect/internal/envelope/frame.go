@@ -1,0 +1,141 @@
+// Package envelope makes Debezium's records from the rows of any database: topics, keys, values and headers.
+//
+//	topic  prefix.schema.table
+//	key    the columns of the primary key
+//	value  {before, after, source, transaction, op, ts_ms, ts_us, ts_ns}
+//
+// The methods that make records append them to dst, and leave their positions to the caller.
+package envelope
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// The values of the field op.
+const (
+	opRead     = "r"
+	opCreate   = "c"
+	opUpdate   = "u"
+	opDelete   = "d"
+	opTruncate = "t"
+	opMessage  = "m"
+)
+
+var (
+	optionalString = connect.StringSchema.Optional()
+	optionalInt64  = connect.Int64Schema.Optional()
+
+	heartbeatKey   = Struct("io.debezium.connector.common.ServerNameKey", Field("serverName", connect.StringSchema))
+	heartbeatValue = Struct("io.debezium.connector.common.Heartbeat", Field("ts_ms", connect.Int64Schema))
+)
+
+// Struct returns version 1 of one of Debezium's named structs.
+func Struct(name string, fields ...connect.Field) *connect.Schema {
+	return connect.StructOf(name, fields...).WithVersion(1)
+}
+
+// Field returns a field of a struct.
+func Field(name string, s *connect.Schema) connect.Field { return connect.Field{Name: name, Schema: s} }
+
+// Frame holds what the records of all tables share. One goroutine at a time may make records with it and its writers.
+type Frame struct {
+	log                              *slog.Logger
+	connector, prefix, delimiter     string
+	heartbeatTopic, transactionTopic string
+	source                           *connect.Schema
+	headers                          []connect.Header // shared by all records
+
+	schemas, tables, columns, messages filter
+	typedColumns, typedTypes           patterns
+	keyRules                           []keyRule
+	masks                              []mask
+	schemaNames, fieldNames            adjustment
+
+	skipped                                         []string
+	tombstones, skipUnchanged, transactions, strict bool
+
+	open    transaction
+	message messageSchemas
+}
+
+// New reads the keys of Config. connector is Debezium's name of the database, such as postgresql. source is the schema of the field source.
+func New(c connect.Config, connector string, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
+	f = &Frame{
+		log: log, connector: connector, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
+		schemas: schemaLists.filter(c), tables: tableLists.filter(c), columns: columnLists.filter(c), messages: messageLists.filter(c),
+		typedColumns: patternsOf(typedColumns, c), typedTypes: patternsOf(typedTypes, c),
+		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
+		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
+		transactions: transactions.Get(c), strict: failureMode.Get(c) == "fail",
+	}
+	f.heartbeatTopic = cmp.Or(heartbeatName.Get(c), f.topic(heartbeatPrefix.Get(c), f.prefix))
+	f.transactionTopic = f.topic(f.prefix, transactionTopic.Get(c))
+	if contextHeaders.Get(c) {
+		f.headers = []connect.Header{
+			{Key: "__debezium.context.connectorLogicalName", Value: connect.String(f.prefix)},
+			{Key: "__debezium.context.taskId", Value: connect.String("0")},
+			{Key: "__debezium.context.connectorName", Value: connect.String(connector)},
+			{Key: "__debezium.context.runId", Value: connect.String(randomUUID())},
+		}
+	}
+	if f.keyRules, err = parseKeyRules(keyColumns.Get(c)); err != nil {
+		return nil, err
+	}
+	if f.masks, err = parseMasks(c); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func randomUUID() string {
+	var id [16]byte
+	rand.Read(id[:])
+	return UUID(id, 4)
+}
+
+// UUID returns the text of a UUID of this version.
+func UUID(id [16]byte, version byte) string {
+	id[6], id[8] = id[6]&0x0F|version<<4, id[8]&0x3F|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+func (f *Frame) topic(parts ...string) string { return topicName(strings.Join(parts, f.delimiter)) }
+
+// Captures reports whether the lists of schemas and tables let a table pass. If an expression is too costly to decide, the table
+// passes, and [Frame.Table] returns the error.
+func (f *Frame) Captures(schema, table string) bool {
+	ok, _ := f.captures(schema, table)
+	return ok
+}
+
+func (f *Frame) captures(schema, table string) (bool, error) {
+	if ok, err := f.schemas.passes(schema); !ok || err != nil {
+		return ok, err
+	}
+	return f.tables.passes(schema + "." + table)
+}
+
+// CapturesColumn is Captures for the lists of columns. A record's key has its columns whatever the lists say.
+func (f *Frame) CapturesColumn(schema, table, column string) bool {
+	ok, _ := f.columns.passes(schema + "." + table + "." + column)
+	return ok
+}
+
+func record(topic string, key, value connect.Datum, headers []connect.Header) connect.SourceRecord {
+	return connect.SourceRecord{Record: connect.Record{Topic: topic, Key: key, Value: value, Headers: headers}}
+}
+
+// Heartbeat appends a record of the heartbeat topic.
+func (f *Frame) Heartbeat(dst []connect.SourceRecord, now time.Time) []connect.SourceRecord {
+	key := connect.Struct(heartbeatKey, connect.StringValue(f.prefix))
+	r := record(f.heartbeatTopic, key, connect.Struct(heartbeatValue, connect.Int64Value(now.UnixMilli())), f.headers)
+	r.Partition = new(int32)
+	return append(dst, r)
+}

@@ -1,0 +1,105 @@
+package envelope
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// Cell is a value as the database sent it.
+type Cell struct {
+	Text      []byte // nil: NULL
+	Unchanged bool   // the database left out a large value that an update did not change
+}
+
+// Row has a value for each column of a Table. Records share its memory, so it must not change.
+type Row []connect.Value
+
+// ErrStale is the class of an error of Column.Decode that a newer description of the table cures. Row always returns such an error.
+var ErrStale = errors.New("the description of the table is out of date")
+
+var errUnavailable = errors.New("the database did not send the unchanged value, and its type has no placeholder")
+
+// Row decodes cells. An unchanged cell takes its value from before, if that has one; before may be nil.
+// A value that cannot be converted is returned as an error or logged, with its table, column and key.
+func (w *Writer) Row(cells []Cell, before Row) (Row, error) {
+	if len(cells) != len(w.columns) {
+		return nil, fmt.Errorf("table %s has %d columns, and a row has %d", w.id, len(w.columns), len(cells))
+	}
+	row := make(Row, len(cells))
+	for i, cell := range cells {
+		var err error
+		switch c := &w.columns[i]; {
+		case !w.used[i]:
+		case cell.Unchanged && before != nil && !before[i].IsNull():
+			row[i] = before[i]
+		case cell.Unchanged && c.Unavailable.IsNull():
+			row[i], err = c.Zero, errUnavailable
+		case cell.Unchanged:
+			row[i] = c.Unavailable
+		case cell.Text != nil:
+			row[i], err = c.Decode(cell.Text)
+		}
+		if err != nil {
+			if err = w.report(cells, i, row[i], err); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return row, nil
+}
+
+// report returns the error of a cell, or logs it if the record may have the substitute.
+func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
+	c, key := &w.columns[at], w.keyText(cells)
+	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Schema.IsOptional() || errors.Is(err, ErrStale) {
+		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
+	}
+	w.frame.log.Warn("a value cannot be converted, and its record lacks it", "table", w.id, "column", c.Name, "key", key, "error", err)
+	return nil
+}
+
+func (w *Writer) keyText(cells []Cell) string {
+	if w.key.schema == nil {
+		return "(none)"
+	}
+	parts := make([]string, len(w.key.fields))
+	for i, f := range w.key.fields {
+		parts[i] = fmt.Sprintf("%s=%.200s", f.Name, cells[f.at].Text)
+	}
+	return "(" + strings.Join(parts, ", ") + ")"
+}
+
+// of returns the struct of a row, and null without a row.
+func (p *projection) of(row Row) connect.Datum {
+	if row == nil || p.schema == nil {
+		return connect.Datum{}
+	}
+	if n := len(p.fields); p.isStartOf(row) {
+		return connect.Struct(p.schema, row[:n:n]...)
+	}
+	values := make([]connect.Value, len(p.fields))
+	for i, f := range p.fields {
+		v := row[f.at]
+		if placeholder := !v.IsNull() && v.Equal(f.Unavailable); f.mask != nil && !placeholder {
+			v = f.mask.apply(f.Column, v)
+		}
+		if v.IsNull() {
+			v = f.Zero
+		}
+		values[i] = v
+	}
+	return connect.Struct(p.schema, values...)
+}
+
+// isStartOf reports whether the fields are the first values of the row as they are. That is usual, and saves a copy.
+func (p *projection) isStartOf(row Row) bool {
+	for i, f := range p.fields {
+		if f.at != i || f.mask != nil || row[i].IsNull() && !f.Zero.IsNull() {
+			return false
+		}
+	}
+	return true
+}

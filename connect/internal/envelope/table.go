@@ -1,0 +1,162 @@
+package envelope
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// Table is one version of a table.
+type Table struct {
+	Schema, Name string
+	Columns      []Column // in the order of the cells of a row
+	Key          []string // the columns of the primary key
+}
+
+func (t Table) id() string { return t.Schema + "." + t.Name }
+
+// Column says how the values of a column appear in records.
+type Column struct {
+	Name   string
+	Schema *connect.Schema // nil: records lack the column
+	// Decode converts a value that is not NULL, and keeps no reference to text. With an error it may return what is left of the value.
+	Decode      func(text []byte) (connect.Value, error)
+	Zero        connect.Value // replaces null where the schema forbids it, as in the old row of a deletion; otherwise null
+	Unavailable connect.Value // replaces a value that the database did not send; null if the type has no placeholder
+
+	TypeName      string // as the database declares it
+	Length, Scale int
+}
+
+// Writer makes the records of one version of a table.
+type Writer struct {
+	frame      *Frame
+	id, topic  string
+	columns    []Column
+	used       []bool // by column: the key or the value has it
+	key, value projection
+	envelope   *connect.Schema
+}
+
+// projection makes a struct from some columns of a row.
+type projection struct {
+	schema *connect.Schema // nil for the key of a table that has none
+	fields []field
+}
+
+type field struct {
+	*Column
+	at     int // in the row
+	schema *connect.Schema
+	mask   *mask
+}
+
+// Table returns the writer of a table.
+func (f *Frame) Table(t Table) (*Writer, error) {
+	w := &Writer{frame: f, id: t.id(), topic: f.topic(f.prefix, t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
+	_, undecided := f.captures(t.Schema, t.Name)
+	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {
+		return nil, fmt.Errorf("table %s: %w", w.id, err)
+	}
+	w.value.schema = w.value.schema.Optional()
+	w.envelope = connect.StructOf(f.schemaNames.schema(w.topic+".Envelope"),
+		Field("before", w.value.schema), Field("after", w.value.schema), Field("source", f.source), Field("transaction", transactionBlock),
+		Field("op", connect.StringSchema), Field("ts_ms", optionalInt64), Field("ts_us", optionalInt64), Field("ts_ns", optionalInt64),
+	).WithVersion(2)
+	return w, nil
+}
+
+// Uses reports whether the key or the value has the column at this place. Row ignores the cells of other columns.
+func (w *Writer) Uses(column int) bool { return w.used[column] }
+
+func (w *Writer) projectKey(t Table) error {
+	names, err := w.frame.keyOf(t)
+	if len(names) == 0 {
+		return err
+	}
+	for _, name := range names {
+		at := slices.IndexFunc(w.columns, func(c Column) bool { return c.Name == name })
+		if at < 0 || w.columns[at].Schema == nil {
+			return fmt.Errorf("the key column %s is generated or of an unknown type: "+
+				"choose other columns with message.key.columns, or set include.unknown.datatypes=true", name)
+		}
+		w.key.fields = append(w.key.fields, field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema})
+	}
+	return w.describe(&w.key, "Key")
+}
+
+func (w *Writer) projectValue() error {
+	for at, c := range w.columns {
+		switch ok, err := w.frame.columns.passes(w.id + "." + c.Name); {
+		case err != nil:
+			return err
+		case ok && c.Schema != nil:
+			f := field{Column: &w.columns[at], at: at, schema: c.Schema}
+			if err := errors.Join(w.addMask(&f), w.addType(&f)); err != nil {
+				return err
+			}
+			w.value.fields = append(w.value.fields, f)
+		case ok && c.TypeName != "":
+			w.frame.log.Warn("leaving out a column of an unknown type; include.unknown.datatypes=true captures it as bytes",
+				"table", w.id, "column", c.Name, "type", c.TypeName)
+		}
+	}
+	return w.describe(&w.value, "Value")
+}
+
+// describe makes the schema of a projection from its fields.
+func (w *Writer) describe(p *projection, suffix string) error {
+	fields, columnOf := make([]connect.Field, len(p.fields)), map[string]string{}
+	for i, f := range p.fields {
+		name := w.frame.fieldNames.field(f.Name)
+		if other, taken := columnOf[name]; taken {
+			return fmt.Errorf("the columns %q and %q both become the field %s: set field.name.adjustment.mode=avro_unicode", other, f.Name, name)
+		}
+		fields[i], columnOf[name], w.used[f.at] = Field(name, f.schema), f.Name, true
+	}
+	p.schema = connect.StructOf(w.frame.schemaNames.schema(w.topic+"."+suffix), fields...)
+	return nil
+}
+
+// addMask gives a field the first mask that names its column.
+func (w *Writer) addMask(f *field) error {
+	for _, m := range w.frame.masks {
+		if ok, err := m.columns.match(w.id + "." + f.Name); err != nil {
+			return err
+		} else if !ok {
+			continue
+		}
+		f.schema = f.schema.WithParams(m.param)
+		if t := f.Schema.Type(); t == connect.TypeString || m.bytes && t == connect.TypeBytes && f.Schema.Name() == "" {
+			f.mask = &m
+		} else {
+			w.frame.log.Warn("a mask does not apply to a column of this type; column.exclude.list leaves the column out",
+				"table", w.id, "column", f.Name, "type", f.TypeName)
+		}
+		if w.inKey(f.at) {
+			w.frame.log.Warn("the keys of records show a masked column; message.key.columns chooses others", "table", w.id, "column", f.Name)
+		}
+		break
+	}
+	return nil
+}
+
+func (w *Writer) inKey(column int) bool {
+	return slices.ContainsFunc(w.key.fields, func(f field) bool { return f.at == column })
+}
+
+// addType adds the column's declaration to a field's schema, if the user asks for it.
+func (w *Writer) addType(f *field) error {
+	byName, errName := w.frame.typedColumns.match(w.id + "." + f.Name)
+	byType, errType := w.frame.typedTypes.match(w.id + "." + f.TypeName)
+	if byName || byType {
+		const prefix = "__debezium.source.column."
+		f.schema = f.schema.WithParam(prefix+"type", strings.ToUpper(f.TypeName)).WithParam(prefix+"length", strconv.Itoa(f.Length)).
+			WithParam(prefix+"scale", strconv.Itoa(f.Scale)).WithParam(prefix+"name", f.Name)
+	}
+	return errors.Join(errName, errType)
+}
