@@ -1,7 +1,6 @@
 package connect
 
 import (
-	_ "embed"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -11,14 +10,10 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
-	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
-
-//go:embed testdata/debezium.pom.xml
-var debeziumPom []byte
 
 // kafkaWithPlugins lays out Kafka's libs/, and a plugin.path with Debezium and with Kafka's file connectors, which libs/ then lacks.
 func kafkaWithPlugins(t *testing.T) (home, plugins string) {
@@ -39,7 +34,7 @@ func kafkaWithPlugins(t *testing.T) (home, plugins string) {
 			link(jar, filepath.Join(home, "libs"))
 		}
 	}
-	jars, _ = filepath.Glob(maven.Jars(t, "debezium-postgres", debeziumPom) + "/*.jar")
+	jars, _ = filepath.Glob(DebeziumJars(t) + "/*.jar")
 	for _, jar := range jars {
 		link(jar, filepath.Join(plugins, "debezium"))
 	}

@@ -4,26 +4,19 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"net/url"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/millrace-io/millrace/conformance/process"
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
-	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestPostgres runs the JDBC connectors against a real PostgreSQL, each case in a database of its own.
@@ -53,73 +46,7 @@ type postgresServer struct {
 	databases atomic.Int32
 }
 
-// startPostgres starts the PostgreSQL that is installed. POSTGRES_URL names a running one instead, which must allow prepared transactions.
-func startPostgres(t *testing.T) *postgresServer {
-	if text := os.Getenv("POSTGRES_URL"); text != "" {
-		u, err := url.Parse(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return &postgresServer{url: *u}
-	}
-	addr := runPostgres(t, "initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
-	return &postgresServer{url: url.URL{Scheme: "postgres", User: url.User("postgres"), Host: addr, Path: "/postgres"}}
-}
-
-// runPostgres fills a data directory with one of PostgreSQL's programs, starts a server on it, and returns its address.
-func runPostgres(t *testing.T, program string, args ...string) string {
-	bins, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	if path, err := exec.LookPath("initdb"); err == nil {
-		if path, err = filepath.EvalSymlinks(path); err == nil { // the other programs are beside it
-			bins = append(bins, path)
-		}
-	}
-	if len(bins) == 0 {
-		t.Skip("PostgreSQL is not installed")
-	}
-	bin := filepath.Dir(bins[len(bins)-1])
-	dir, err := os.MkdirTemp("", "postgres") // the user postgres can't enter t.TempDir
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	if err := os.Chmod(dir, 0o777); err != nil {
-		t.Fatal(err)
-	}
-	command := func(program string, args ...string) *exec.Cmd {
-		line := append([]string{filepath.Join(bin, program), "-D", filepath.Join(dir, "data")}, args...)
-		if os.Getuid() == 0 { // PostgreSQL refuses to run as root
-			line = append([]string{"setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--pdeathsig=keep"}, line...)
-		}
-		cmd := exec.Command(line[0], line[1:]...)
-		cmd.Dir = dir
-		return cmd
-	}
-	if out, err := command(program, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", program, err, out)
-	}
-	addr := process.FreeAddr(t)
-	host, port, _ := net.SplitHostPort(addr)
-	server := process.Start(t, "PostgreSQL", command("postgres", "-h", host, "-p", port, "-k", "", "-F", "-c", "max_prepared_transactions=10", "-c", "log_min_error_statement=panic",
-		"-c", "wal_level=logical"))
-	t.Cleanup(func() {
-		_ = server.Signal(syscall.SIGQUIT) // it ends its children
-		_ = server.Await(t, patience)
-	})
-	eventually(t, "PostgreSQL to start", func() bool {
-		return server.Exited() || exec.Command(filepath.Join(bin, "pg_isready"), "-h", host, "-p", port, "-U", "postgres").Run() == nil
-	})
-	return addr
-}
-
-func eventually(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !f(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			testrun.TimedOut(t, "timed out waiting for %s", what)
-		}
-	}
-}
+func startPostgres(t *testing.T) *postgresServer { return &postgresServer{url: StartPostgres(t)} }
 
 // database is a session in a database that is dropped with the test.
 type database struct {

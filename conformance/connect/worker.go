@@ -2,6 +2,7 @@ package connect
 
 import (
 	"bytes"
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/conformance/maven"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 )
@@ -33,6 +35,43 @@ type worker struct {
 
 // start starts a worker on the topics of a group. java: Apache Kafka's. more are settings, each followed by its value.
 func start(t testing.TB, java bool, bootstrap, group string, more ...string) *worker {
+	t.Helper()
+	var jvm []string
+	if java {
+		jvm = JVM(t)
+	}
+	return StartWorker(t, jvm, bootstrap, group, more...).worker
+}
+
+// JVM returns the options of a small JVM that starts quickly, with Apache Kafka and more on its class path.
+func JVM(t testing.TB, classPath ...string) []string {
+	return []string{"-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+		"-cp", strings.Join(append([]string{oracle.ClassPath(t, "tools")}, classPath...), ":")}
+}
+
+//go:embed testdata/debezium.pom.xml
+var debeziumPom []byte
+
+// DebeziumJars returns the folder of Debezium's connector for PostgreSQL.
+func DebeziumJars(t testing.TB) string { return maven.Jars(t, "debezium-postgres", debeziumPom) }
+
+// Worker is a worker for the tests of other packages.
+type Worker struct{ *worker }
+
+// URL returns the address of the REST API.
+func (w Worker) URL() string { return "http://" + w.addr }
+
+// Call sends a request to the REST API, and returns the status and the decoded JSON.
+func (w Worker) Call(method, path, body string) (int, any) { return w.call(method, path, body) }
+
+// Until polls until f returns true. It ends the test if the worker exits first.
+func (w Worker) Until(what string, f func() bool) { w.await(what, f) }
+
+// States returns the states of a connector and its tasks, such as "RUNNING RUNNING".
+func (w Worker) States(name string) string { return w.states(name) }
+
+// StartWorker starts Apache Kafka's worker in a JVM with these options, or Millrace's if there are none.
+func StartWorker(t testing.TB, jvm []string, bootstrap, group string, more ...string) Worker {
 	t.Helper()
 	addr := process.FreeAddr(t)
 	settings := map[string]string{
@@ -53,11 +92,10 @@ func start(t testing.TB, java bool, bootstrap, group string, more ...string) *wo
 	}
 	w := &worker{t: t, addr: addr, name: "millrace"}
 	cmd := exec.Command(node.Binary(t), "connect", "worker", file)
-	if java {
+	if jvm != nil {
 		text.WriteString("plugin.discovery=service_load\n")
 		w.name = "Apache Kafka"
-		cmd = exec.Command("java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
-			"-cp", oracle.ClassPath(t, "tools"), "org.apache.kafka.connect.cli.ConnectDistributed", file)
+		cmd = exec.Command("java", append(jvm, "org.apache.kafka.connect.cli.ConnectDistributed", file)...)
 	}
 	if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
 		t.Fatal(err)
@@ -67,7 +105,7 @@ func start(t testing.TB, java bool, bootstrap, group string, more ...string) *wo
 		code, _, _ := w.try("GET", "/connectors", "")
 		return code == 200
 	})
-	return w
+	return Worker{w}
 }
 
 func (w *worker) await(what string, f func() bool) {

@@ -1,0 +1,10 @@
+// Package capture tests change capture against a real PostgreSQL, and beside Debezium in Apache Kafka's worker.
+//
+// The scripts in testdata/scripts are compared as JSON with schemas, and with LONG=1 also as plain JSON and as Avro.
+// With -artifacts the records of both connectors are kept. POSTGRES_URL names a running server to use, which needs wal_level=logical,
+// 100 slots and senders, and 300 connections.
+//
+//	go test -run '^$' -bench Changes -benchtime 500000x ./capture
+//
+// measures the changes per CPU second and the memory of both workers.
+package capture
