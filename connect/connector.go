@@ -24,6 +24,12 @@ type Source struct {
 	// InFlightBytes lowers how much of a task's records may wait for Kafka's acknowledgement before the next Poll, for a source that reads
 	// faster than Kafka writes. 0: the task's share of the worker's memory.budget.bytes.
 	InFlightBytes int64
+	// Probe asks the other system whether a new or changed configuration can run, after all other checks have passed. It is not called
+	// when a worker starts with a configuration, because the other system may be down then. May be nil.
+	Probe func(ctx context.Context, c Config) []KeyError
+	// Inspect reports what the connector holds in the other system. The worker calls it about twice a minute, also while the connector
+	// is paused or stopped and while its tasks have failed. May be nil.
+	Inspect func(ctx context.Context, c Config) (Report, error)
 }
 
 // Sink describes a connector that copies data out of Kafka. See [Source] for the fields that both have.

@@ -70,6 +70,13 @@ func (t *SourceContext) RequestCommit() {
 	}
 }
 
+// Transactional reports whether the worker writes records and positions in one transaction. Otherwise Kafka may have records from
+// beyond the stored position.
+func (t *SourceContext) Transactional() bool {
+	h, ok := t.host.(interface{ Transactional() bool })
+	return ok && h.Transactional()
+}
+
 // Commit ends the transaction after the records that Poll has returned and is about to return. For transaction.boundary=connector.
 func (t *SourceContext) Commit() { t.host.Commit() }
 

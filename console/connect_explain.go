@@ -12,6 +12,7 @@ type connectorExplanation struct {
 	Summary  string   `json:"summary"`
 	Findings []string `json:"findings"`
 	Events   []string `json:"events"`
+	Progress []string `json:"progress,omitempty"`
 }
 
 // explainConnector passes on the sentences of the worker. A worker of Apache Kafka has none, so there they are the causes of failures.
@@ -31,7 +32,7 @@ func explainConnector(r *call, w *service) (any, error) {
 		}
 		known := redact.Secrets(config)
 		e.Summary = redact.Text(e.Summary, known...)
-		for _, sentences := range [][]string{e.Findings, e.Events} {
+		for _, sentences := range [][]string{e.Findings, e.Events, e.Progress} {
 			for i := range sentences {
 				sentences[i] = redact.Text(sentences[i], known...)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/s3"
 	"github.com/millrace-io/millrace/connect/connectors/syslog"
 	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/pipeline"
 	"github.com/millrace-io/millrace/connect/transform"
@@ -22,6 +23,7 @@ import (
 // builtin lists the classes that every worker has. Those for files work in the directories that file.connectors.directories names.
 func builtin(directories []string) []any {
 	classes := []any{beats.Source, datagen.Source, elastic.Sink, http.Sink, listener.Source, postgres.Sink, postgres.Source, s3.Sink, syslog.Source}
+	classes = append(classes, capture.Source)
 	if slices.Equal(directories, []string{file.None}) {
 		why := file.Directories.Info().Name + " is " + file.None
 		classes = append(classes, plugin.Off{Class: file.Source.Class, Why: why}, plugin.Off{Class: file.Sink.Class, Why: why},

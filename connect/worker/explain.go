@@ -69,6 +69,7 @@ func (a *api) Explain(connector string) rest.Explanation {
 				find("%s has a record that is %s old and not stored yet.", what, behind.Round(time.Second))
 			}
 			addCounts(counts, &h.stats)
+			out.Add(explanationOf(h.report()))
 		}
 	}
 	for _, sentence := range failedSteps(counts) {

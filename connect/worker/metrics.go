@@ -66,10 +66,9 @@ func (a *api) Metrics(w io.Writer) {
 	a.runsMu.Lock()
 	units := maps.Clone(a.history)
 	a.runsMu.Unlock()
+	writeGauges(w, prefix, units)
 	maps.DeleteFunc(units, func(u herder.Unit, _ *history) bool { return u.Task < 0 })
-	tasks := slices.SortedFunc(maps.Keys(units), func(x, y herder.Unit) int {
-		return cmp.Or(cmp.Compare(x.Connector, y.Connector), cmp.Compare(x.Task, y.Task))
-	})
+	tasks := sortedUnits(units)
 	for _, m := range taskMetrics {
 		family := m.family(prefix+m.name, m.help)
 		for _, u := range tasks {
@@ -103,6 +102,12 @@ func (a *api) Metrics(w io.Writer) {
 	if a.config.Metrics != nil {
 		a.config.Metrics(w)
 	}
+}
+
+func sortedUnits(units map[herder.Unit]*history) []herder.Unit {
+	return slices.SortedFunc(maps.Keys(units), func(x, y herder.Unit) int {
+		return cmp.Or(cmp.Compare(x.Connector, y.Connector), cmp.Compare(x.Task, y.Task))
+	})
 }
 
 func taskLabels(u herder.Unit) []string {

@@ -51,6 +51,8 @@ type history struct {
 	secrets secrets                     // are hidden in errors
 	health  atomic.Pointer[task.Health] // nil while no task runs
 	turn    chan struct{}               // has a token while a run has the unit: one that hung when it had to stop keeps it from all after it
+
+	inspected atomic.Pointer[connect.Report] // of a connector, not of a task
 }
 
 func (w *Worker) start(e herder.Start) {
@@ -387,6 +389,9 @@ func (r *run) connector(class plugin.Connector, c connect.Config) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
+	if class.Source != nil && class.Source.Inspect != nil {
+		watching.Go(func() { r.inspect(ctx, class.Source, c) })
+	}
 	for first := true; ; {
 		r.mu.Lock()
 		target, changed := r.target, r.changed

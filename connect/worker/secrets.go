@@ -192,7 +192,7 @@ func (a *api) secretsOf(connector string) *secrets {
 
 func (d discreet) Explain(connector string) rest.Explanation {
 	out, s := d.api.Explain(connector), d.secretsOf(connector)
-	for _, texts := range [][]string{out.Findings, out.Events} {
+	for _, texts := range [][]string{out.Findings, out.Events, out.Progress, out.Leaves} {
 		for i, text := range texts {
 			texts[i] = redact.With(s.hide, text)
 		}

@@ -298,6 +298,12 @@ func (s *Set) Validate(ctx context.Context, props map[string]string, rules Rules
 			v.Warnings = append(v.Warnings, f.Message)
 		}
 	}
+	if v.errors() == 0 && !rules.Stored && class.Source != nil && class.Source.Probe != nil {
+		c, _ := class.Config().Parse(props)
+		for _, e := range class.Source.Probe(ctx, c) {
+			v.fail(e.Key, e.Err.Error())
+		}
+	}
 	v.ErrorCount = v.errors()
 	return v.Infos, nil
 }

@@ -283,6 +283,29 @@ type Explanation struct {
 	Findings  []string `json:"findings"`
 	Events    []string `json:"events"`
 	Worker    string   `json:"worker_id"` // which told this
+
+	// From the reports of the connector and its tasks: see connect.Report.
+	Progress []string         `json:"progress,omitempty"`
+	Leaves   []string         `json:"leaves,omitempty"`
+	Figures  map[string]int64 `json:"figures,omitempty"` // the gauges, summed over the tasks
+}
+
+// Add takes over what another worker or task says.
+func (e *Explanation) Add(other Explanation) {
+	for _, finding := range other.Findings {
+		if !slices.Contains(e.Findings, finding) {
+			e.Findings = append(e.Findings, finding)
+		}
+	}
+	e.Events = append(e.Events, other.Events...)
+	e.Progress = append(e.Progress, other.Progress...)
+	e.Leaves = append(e.Leaves, other.Leaves...)
+	for name, value := range other.Figures {
+		if e.Figures == nil {
+			e.Figures = map[string]int64{}
+		}
+		e.Figures[name] += value
+	}
 }
 
 func (s *server) explain(r *request) error {
@@ -297,12 +320,7 @@ func (s *server) explain(r *request) error {
 				out.Findings = append(out.Findings, fmt.Sprintf("The worker at %s does not say what happened to its tasks: %v", url, err))
 				continue
 			}
-			for _, finding := range there.Findings {
-				if !slices.Contains(out.Findings, finding) {
-					out.Findings = append(out.Findings, finding)
-				}
-			}
-			out.Events = append(out.Events, there.Events...)
+			out.Add(there)
 		}
 		slices.Sort(out.Events) // each begins with its time
 	}

@@ -75,6 +75,8 @@ type exactHost struct {
 	commit, abort bool
 }
 
+func (*exactHost) Transactional() bool { return true }
+
 func (h *exactHost) Commit() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/connect"
 )
 
 const (
@@ -99,6 +101,8 @@ func (s *Stall) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.D
 type Health struct {
 	// Producer is a hook of the task's producer, which other tasks may share.
 	Producer atomic.Pointer[Stall]
+	// Report is what the task has last said about itself.
+	Report atomic.Pointer[connect.Report]
 
 	own      Stall // reported by the connector
 	call     Stall // of a method of the task

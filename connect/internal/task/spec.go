@@ -111,6 +111,9 @@ func (h *host) Retrying(err error) {
 	}
 }
 
+// Report is behind connect.TaskContext.Report.
+func (h *host) Report(r connect.Report) { h.spec.Health.Report.Store(&r) }
+
 // Skipped is behind connect.TaskContext.Skipped.
 func (h *host) Skipped(records int, why string) { h.spec.Stats.skipped(int64(records), why) }
 

@@ -38,6 +38,7 @@ export default {
       facts(['State', connectorState(c.worst)], ['Type', c.type], c.group && ['Group', link(path('groups', c.group), named(c.group))],
         c.topics?.length > 0 && ['Topics', c.topics.map((t, i) => [i > 0 && ', ', link(path('topics', t), named(t))])],
         ['Class', named(c.class.split('.').at(-1))], ['Worker', named(c.worker || '–')], ['Connect cluster', named(page.params.worker)]),
+      page.data.explanation?.progress && section('Progress', page.data.explanation.progress.map(sentence => h('p', visible(sentence)))),
       c.trace && h('pre', { class: 'value bad', tabindex: 0 }, c.trace),
       page.data.history && Object.values(page.data.history.recent).some(mean => mean !== null) && (c.group ? graphs(page, lagGraph, readGraph, delayGraph) : graphs(page, ...[recordsIn, bytesIn].map(g => ({ ...g, title: `${g.title} ${c.topics[0]}` })))),
       section('Tasks', tasks(page, c)),

@@ -268,10 +268,17 @@ func (c workerClient) delete() *cobra.Command {
 			if err := yes.Ask(cmd, "Delete the connector %s and its configuration?", args[0]); err != nil {
 				return err
 			}
+			var explained struct{ Leaves []string }
+			if out, err := c.call(cmd, "GET", path+"/explain", nil); err == nil { // a worker of Apache Kafka lacks the route
+				_ = json.Unmarshal(out, &explained)
+			}
 			if _, err := c.call(cmd, "DELETE", path, nil); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "Deleted connector %s.\n", args[0])
+			for _, sentence := range explained.Leaves {
+				fmt.Fprintln(cmd.OutOrStdout(), sentence)
+			}
 			return nil
 		},
 	}
@@ -326,15 +333,15 @@ func (c workerClient) explain() *cobra.Command {
 				return err
 			}
 			var e struct {
-				Summary          string
-				Findings, Events []string
+				Summary                    string
+				Findings, Progress, Events []string
 			}
 			if err := json.Unmarshal(out, &e); err != nil {
 				return err
 			}
 			w := cmd.OutOrStdout()
 			fmt.Fprintln(w, e.Summary)
-			for _, f := range e.Findings {
+			for _, f := range append(e.Findings, e.Progress...) {
 				fmt.Fprintln(w, "  "+f)
 			}
 			if len(e.Events) > 0 {

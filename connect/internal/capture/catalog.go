@@ -1,0 +1,177 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// catalog asks one connection about the database.
+type catalog struct {
+	ctx     context.Context // ends with the use of the connection
+	db      *pgx.Conn
+	c       connect.Config
+	builtin map[uint32]*pgtypes.Type
+}
+
+func newCatalog(ctx context.Context, db *pgx.Conn, c connect.Config) *catalog {
+	return &catalog{ctx, db, c, map[uint32]*pgtypes.Type{}}
+}
+
+// Columns that older servers lack are read through to_jsonb.
+const listQuery = `
+WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1)
+SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
+  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid), c.relpersistence = 'p',
+  CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL'
+    ELSE coalesce((SELECT 'USING INDEX "' || replace(relname, '"', '""') || '"' FROM pg_class WHERE oid = r.indexrelid), 'NOTHING') END,
+  coalesce(k.indimmediate, false),
+  coalesce(NOT (k.indkey::int2[])[:k.indnkeyatts - 1] <@ (r.indkey::int2[])[:r.indnkeyatts - 1], false),
+  coalesce(has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), false),
+  pg_has_role(c.relowner, 'USAGE'), row_security_active(c.oid), greatest(c.reltuples, 0)::int8,
+  c.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
+  p.more IS NOT NULL, coalesce(p.more->>'rowfilter', '')
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+  LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
+  LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND c.relreplident = 'i'
+  LEFT JOIN published p ON p.schemaname = n.nspname AND p.tablename = c.relname
+WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
+ORDER BY n.nspname, c.relname`
+
+func (k *catalog) list(frame *envelope.Frame) (listing, error) {
+	rows, _ := k.db.Query(k.ctx, listQuery, publicationName.Get(k.c)) // the rows have the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
+		t := &listed{}
+		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.logged, &t.identity, &t.keyed, &t.keyLost,
+			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition)
+		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
+		return t, err
+	})
+}
+
+const columnsQuery = `
+SELECT attname, atttypid, atttypmod, attnotnull, coalesce(pg_get_expr(adbin, adrelid), ''),
+  coalesce(getdatabaseencoding() = 'UTF8' AND (collname IN ('C', 'POSIX') OR collname = 'default' AND (
+    SELECT datcollate IN ('C', 'POSIX') AND coalesce(to_jsonb(d)->>'datlocprovider', 'c') = 'c'
+    FROM pg_database d WHERE datname = current_database())), false)
+FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum LEFT JOIN pg_collation o ON o.oid = attcollation
+WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum`
+
+const keysQuery = `
+WITH keys AS (SELECT indisprimary, indisreplident, indimmediate, ARRAY(
+    SELECT attname::text FROM unnest(indkey) WITH ORDINALITY k(number, place) JOIN pg_attribute ON attrelid = indrelid AND attnum = number
+    WHERE place <= indnkeyatts ORDER BY place) AS names
+  FROM pg_index WHERE indrelid = $1 AND (indisprimary OR indisreplident))
+SELECT (SELECT names FROM keys WHERE indisprimary), (SELECT names FROM keys WHERE indimmediate ORDER BY indisreplident DESC LIMIT 1)`
+
+// define reads the definition of a table. That of a dropped table is empty.
+func (k *catalog) define(r relation) (d definition, err error) {
+	d.relation = r
+	rows, _ := k.db.Query(k.ctx, columnsQuery, r.oid)
+	d.columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
+		c.Type = &pgtypes.Type{}
+		err = row.Scan(&c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise)
+		return c, err
+	})
+	for i := 0; err == nil && i < len(d.columns); i++ {
+		d.columns[i].Type, err = k.typeOf(d.columns[i].Type.OID)
+	}
+	if err == nil {
+		err = k.db.QueryRow(k.ctx, keysQuery, r.oid).Scan(&d.primary, &d.identity)
+	}
+	if err != nil {
+		return d, fmt.Errorf("reading the columns of %s: %w", r, err)
+	}
+	return d, nil
+}
+
+// column returns a column of the log or of a query, with what the catalog knows if the table still has such a column.
+func (k *catalog) column(now *definition, name string, typeOID uint32, modifier int32) (c column, err error) {
+	if at := now.index(name); at >= 0 && now.columns[at].Type.OID == typeOID && now.columns[at].Modifier == modifier {
+		return now.columns[at], nil
+	}
+	c.Name, c.Modifier = name, modifier
+	c.Type, err = k.typeOf(typeOID)
+	return c, err
+}
+
+// described implements describer. The table may have changed again since the log described it; then the log is right.
+func (k *catalog) described(m *pglogrepl.RelationMessage) (definition, error) {
+	now, err := k.define(relation{m.RelationID, m.Namespace, m.RelationName})
+	if err != nil {
+		return now, err
+	}
+	d := definition{relation: now.relation, primary: now.primary, identity: now.identity, full: m.ReplicaIdentity == 'f'}
+	var flagged []string
+	for _, sent := range m.Columns {
+		c, err := k.column(&now, sent.Name, sent.DataType, sent.TypeModifier)
+		if err != nil {
+			return d, err
+		}
+		if sent.Flags&1 != 0 && !d.full {
+			flagged, c.NotNull = append(flagged, sent.Name), true
+		}
+		d.columns = append(d.columns, c)
+	}
+	if flagged != nil && !slices.Equal(slices.Sorted(slices.Values(flagged)), slices.Sorted(slices.Values(d.identity))) {
+		if d.identity = flagged; m.ReplicaIdentity == 'd' {
+			d.primary = flagged
+		}
+	}
+	for _, key := range []*[]string{&d.primary, &d.identity} {
+		if slices.ContainsFunc(*key, func(name string) bool { return d.index(name) < 0 }) {
+			*key = nil
+		}
+	}
+	return d, nil
+}
+
+// firstUserOID is the first OID of objects that can change.
+const firstUserOID = 16384
+
+// typeOf implements describer. The values of a type that was dropped since are kept as text.
+func (k *catalog) typeOf(oid uint32) (*pgtypes.Type, error) {
+	if t := k.builtin[oid]; t != nil {
+		return t, nil
+	}
+	t := &pgtypes.Type{OID: oid}
+	var element, base uint32
+	err := k.db.QueryRow(k.ctx, `SELECT typname, CASE typcategory WHEN 'A' THEN typelem ELSE 0 END, typbasetype, typtypmod, typtype = 'e',
+		ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid = $1 ORDER BY enumsortorder) FROM pg_type WHERE oid = $1`, oid).
+		Scan(&t.Name, &element, &base, &t.Modifier, &t.Enum, &t.Labels)
+	switch {
+	case errors.Is(err, pgx.ErrNoRows):
+		return &pgtypes.Type{OID: pgtype.TextOID, Name: "text", Modifier: -1}, nil
+	case base != 0:
+		t.Base, err = k.typeOf(base)
+	case element != 0:
+		t.Element, err = k.typeOf(element)
+	}
+	if err == nil && oid < firstUserOID {
+		k.builtin[oid] = t
+	}
+	return t, err
+}
+
+// logEnd is SQL for the end of the log. On a primary, which is "insert" or "flush".
+func logEnd(which string) string {
+	return "(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_" + which + "_lsn() END)"
+}
+
+// writers returns the open transactions that may have changed a table: all, or those among some.
+func (k *catalog) writers(table uint32, among []string) (open []string, err error) {
+	err = k.db.QueryRow(k.ctx, `SELECT ARRAY(SELECT DISTINCT virtualtransaction FROM pg_locks
+		WHERE mode = 'RowExclusiveLock' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+		AND (relation = $1 OR relation IN (SELECT relid FROM pg_partition_tree($1::oid)))
+		AND ($2::text[] IS NULL OR virtualtransaction = ANY($2)))`, table, among).Scan(&open)
+	return open, err
+}

@@ -1,0 +1,143 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
+)
+
+// endpoint returns the settings that all connections share.
+func endpoint(c connect.Config) (*pgx.ConnConfig, error) {
+	var hosts, ports []string
+	for address := range strings.SplitSeq(hostname.Get(c), ",") {
+		host, number, err := net.SplitHostPort(strings.TrimSpace(address))
+		if err != nil {
+			host, number = strings.Trim(address, "[] "), strconv.Itoa(port.Get(c))
+		}
+		if host == "" || strings.Contains(host, "/") { // pgx would open a Unix socket, without TLS
+			return nil, errors.New("database.hostname must be a host name or an IP address, or several with commas")
+		}
+		hosts, ports = append(hosts, host), append(ports, number)
+	}
+	target := "any"
+	if len(hosts) > 1 {
+		target = "primary"
+	}
+	var text strings.Builder
+	escape := strings.NewReplacer(`\`, `\\`, `'`, `\'`)
+	for _, p := range [][2]string{
+		{"host", strings.Join(hosts, ",")}, {"port", strings.Join(ports, ",")}, {"user", user.Get(c)}, {"dbname", database.Get(c)},
+		{"sslmode", sslMode.Get(c)}, {"sslrootcert", sslRoot.Get(c)}, {"sslcert", sslCert.Get(c)}, {"sslkey", sslKey.Get(c)},
+		{"sslpassword", string(sslPassword.Get(c))}, {"target_session_attrs", target}, {"connect_timeout", "10"},
+	} {
+		fmt.Fprintf(&text, "%s='%s' ", p[0], escape.Replace(p[1]))
+	}
+	config, err := pgx.ParseConfig(text.String())
+	if err != nil { // its own text quotes the settings
+		return nil, fmt.Errorf("check database.hostname, and that the database.ssl* files are PEM: %v", errors.Unwrap(err))
+	}
+	config.Password = string(password.Get(c))
+	config.RuntimeParams = map[string]string{
+		"application_name": "millrace-capture", "client_encoding": "UTF8", "jit": "off",
+		"statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
+	}
+	maps.Copy(config.RuntimeParams, pgtypes.Session)
+	return config, nil
+}
+
+// dial opens a connection for queries.
+func dial(ctx context.Context, c connect.Config) (*pgx.Conn, error) {
+	config, err := endpoint(c)
+	if err != nil {
+		return nil, err
+	}
+	config.RuntimeParams["statement_timeout"] = fmt.Sprint(queryTimeout.Get(c).Milliseconds())
+	config.RuntimeParams["lock_timeout"] = fmt.Sprint(max(1, lockTimeout.Get(c).Milliseconds()))
+	return pgx.ConnectConfig(ctx, config)
+}
+
+// dialTask is dial with database.initial.statements. These must not change the format of values, so the format is reset after them.
+func dialTask(ctx context.Context, c connect.Config) (*pgx.Conn, error) {
+	db, err := dial(ctx, c)
+	statements := strings.ReplaceAll(initialStatements.Get(c), ";;", ";")
+	if err != nil || statements == "" {
+		return db, err
+	}
+	for name := range pgtypes.Session {
+		statements += "\n;RESET " + name
+	}
+	if _, err := db.Exec(ctx, statements); err != nil {
+		hangUp(db.PgConn())
+		return nil, fmt.Errorf("database.initial.statements: %w", err)
+	}
+	return db, nil
+}
+
+// dialLog opens a connection for replication commands.
+func dialLog(ctx context.Context, c connect.Config) (*pgconn.PgConn, error) {
+	config, err := endpoint(c)
+	if err != nil {
+		return nil, err
+	}
+	config.RuntimeParams["replication"] = "database"
+	config.RuntimeParams["lock_timeout"] = "0" // a new slot waits for open transactions
+	return pgconn.ConnectConfig(ctx, &config.Config)
+}
+
+func hangUp(conn *pgconn.PgConn) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = conn.Close(ctx) // the socket is closed in any case
+}
+
+// majorVersion returns 15 for PostgreSQL 15.4.
+func majorVersion(conn *pgconn.PgConn) (major int) {
+	_, _ = fmt.Sscanf(conn.ParameterStatus("server_version"), "%d", &major) // 0 is refused as too old
+	return major
+}
+
+// The SQLSTATEs that the connector tells apart.
+const (
+	noPrivilege  = "42501"
+	noColumn     = "42703"
+	noObject     = "42704"
+	noTable      = "42P01"
+	objectInUse  = "55006"
+	lockTimedOut = "55P03"
+)
+
+func sqlState(err error) string {
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return answer.Code
+	}
+	return ""
+}
+
+// temporary reports whether a new connection may heal an error.
+func temporary(err error) bool {
+	if state := sqlState(err); len(state) == 5 {
+		switch state[:2] {
+		case "08", "40", "53", "57": // connection, rollback, resources, shutdown
+			return true
+		}
+		return state == objectInUse || state == lockTimedOut
+	}
+	_, network := errors.AsType[net.Error](err)
+	_, login := errors.AsType[*pgconn.ConnectError](err)
+	return network || login || errors.Is(err, connect.ErrRetriable) || errors.Is(err, pgconn.ErrConnClosed) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+func quote(parts ...string) string { return pgx.Identifier(parts).Sanitize() }

@@ -1,0 +1,84 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/amount"
+)
+
+// retainedLimit is the size at which the log that a slot keeps becomes a finding. The alert of deploy/monitoring has the same.
+const retainedLimit = 5e9
+
+// inspect reports on the slot and the publication. It does not depend on the task, because a slot grows when no task runs.
+func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error) {
+	if !modeOf(c).streams {
+		return r, nil
+	}
+	if !slotDrop.Get(c) {
+		r.Leaves = []string{fmt.Sprintf("The slot %s stays, and keeps the write-ahead log until it is read or dropped. "+
+			"If no connector will go on from it, run in the database %s: SELECT pg_drop_replication_slot('%[1]s');", slotName.Get(c), database.Get(c))}
+	}
+	db, err := dial(ctx, c)
+	if err != nil {
+		return r, err
+	}
+	defer hangUp(db.PgConn())
+	s, err := newCatalog(ctx, db, c).survey()
+	if err == nil && s.slot != nil {
+		s.slot.describe(c, &r)
+	}
+	if err == nil && s.publication != nil {
+		r.Findings = append(r.Findings, s.findings(c)...)
+	}
+	return r, err
+}
+
+func (s *slot) describe(c connect.Config, r *connect.Report) {
+	name := slotName.Get(c)
+	r.Gauges = []connect.Gauge{{Name: "capture_slot_retained_bytes", Help: "Write-ahead log that the slot keeps.", Value: s.retained}}
+	text := fmt.Sprintf("The slot %s keeps %s of the write-ahead log.", name, amount.Bytes(s.retained))
+	if s.headroom != nil {
+		text += fmt.Sprintf(" The server gives it up after %s more.", amount.Bytes(max(0, *s.headroom)))
+		r.Gauges = append(r.Gauges, connect.Gauge{
+			Name: "capture_slot_headroom_bytes", Help: "Log that may be written before the server gives up the slot.", Value: *s.headroom})
+	}
+	switch {
+	case s.lost:
+		r.Findings = append(r.Findings, fmt.Sprintf("The server has given up the slot %s: changes are missing.", name))
+	case s.retained > retainedLimit || s.headroom != nil && *s.headroom < s.retained:
+		r.Findings = append(r.Findings, text)
+	default:
+		r.Progress = append(r.Progress, text)
+	}
+	if slotFailover.Get(c) && !s.failover {
+		r.Findings = append(r.Findings, fmt.Sprintf("The slot %s was created without slot.failover, so no standby has it.", name))
+	}
+}
+
+// findings names what makes changes go missing, or the application's statements fail, while the task runs without an error.
+func (s survey) findings(c connect.Config) (all []string) {
+	p, name := s.publication, publicationName.Get(c)
+	find := func(is bool, format string, args ...any) {
+		if is {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	find(len(s.tables.copyable()) == 0, "No table matches the lists of schemas and tables.")
+	find(signalTable.Get(c) != "" && !slices.ContainsFunc(s.tables, func(t *listed) bool { return t.signals }),
+		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))
+	silent := s.tables.silent()
+	find(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
+		"The connector adds only logged tables with a replica identity, and only with publication.autocreate.mode=filtered.", silent, name)
+	broken := s.tables.unidentified(s.tables.where(func(t *listed) bool { return t.published }))
+	find(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
+		"a primary key or REPLICA IDENTITY FULL.", broken, name)
+	keyless := s.tables.streamed().where(func(t *listed) bool { return t.keyLost })
+	find(len(keyless) > 0, "Deletions from %s lack the primary key, because the replica identity is another index.", keyless)
+	find(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
+	find(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
+		"publish.via.partition.root does not act: the publication %s exists with publish_via_partition_root = %t.", name, p.viaRoot)
+	return all
+}

@@ -1,0 +1,160 @@
+package capture
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// listed is a table of the database.
+type listed struct {
+	relation
+	partitioned                 bool
+	ancestors                   []uint32 // the partitioned tables above it
+	logged                      bool
+	identity                    string // as ALTER TABLE … REPLICA IDENTITY takes it
+	keyed                       bool   // it has a primary key that is not deferrable
+	keyLost                     bool   // its replica identity is an index that lacks columns of the primary key
+	readable, owned, restricted bool   // by the user; restricted: by row-level security
+	estimate                    int64  // of its rows
+
+	member    bool   // the publication names it
+	published bool   // the log has changes under its name
+	condition string // the publication's row filter
+
+	captured bool // by the user's lists
+	signals  bool // it is signal.data.collection
+}
+
+// identified reports whether the server allows UPDATE and DELETE while the table is published.
+func (t *listed) identified() bool {
+	return t.identity != "NOTHING" && (t.identity != "DEFAULT" || t.keyed)
+}
+
+// listing has the tables of a database, in the order of their names.
+type listing []*listed
+
+func (l listing) where(keep func(*listed) bool) (kept listing) {
+	for _, t := range l {
+		if keep(t) {
+			kept = append(kept, t)
+		}
+	}
+	return kept
+}
+
+func (l listing) byOID() map[uint32]*listed {
+	all := make(map[uint32]*listed, len(l))
+	for _, t := range l {
+		all[t.oid] = t
+	}
+	return all
+}
+
+// below reports whether t is a partition of one of some tables.
+func (t *listed) below(tables map[uint32]*listed) bool {
+	return slices.ContainsFunc(t.ancestors, func(oid uint32) bool { return tables[oid] != nil })
+}
+
+// String names the first tables.
+func (l listing) String() string {
+	var names []string
+	for _, t := range l[:min(len(l), 5)] {
+		names = append(names, t.String())
+	}
+	if len(l) > len(names) {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(l)-len(names))
+	}
+	return strings.Join(names, ", ")
+}
+
+// sql returns a line for each table. format takes its quoted name.
+func (l listing) sql(format string, more ...any) string {
+	var lines strings.Builder
+	for _, t := range l {
+		fmt.Fprintf(&lines, "\n"+format+";", append([]any{t.quoted()}, more...)...)
+	}
+	return lines.String()
+}
+
+// copyable returns the captured tables, without partitions whose changes come under the name of an ancestor.
+func (l listing) copyable() listing {
+	published := l.where(func(t *listed) bool { return t.published }).byOID()
+	return l.where(func(t *listed) bool { return t.captured && !t.below(published) })
+}
+
+// matching returns the copyable tables that one of some regular expressions matches. Names may be in double quotes.
+func (l listing) matching(expressions ...string) (found listing, err error) {
+	var all patterns
+	for _, text := range expressions {
+		one, err := parsePatterns(strings.ReplaceAll(text, `"`, ""))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, one...)
+	}
+	for _, t := range l.copyable() {
+		if is, err := all.match(t.String()); err != nil {
+			return nil, err
+		} else if is {
+			found = append(found, t)
+		}
+	}
+	return found, nil
+}
+
+// toCopy returns the tables of a snapshot that no signal has asked for.
+func (l listing) toCopy(c connect.Config) (listing, error) {
+	if expressions := snapshotTables.Get(c); len(expressions) > 0 {
+		return l.matching(expressions...)
+	}
+	return l.copyable(), nil
+}
+
+func (l listing) streamed() listing {
+	return l.where(func(t *listed) bool { return t.captured && t.published })
+}
+
+// silent returns the tables that the user has asked for, themselves or by an ancestor, and whose changes give no records.
+func (l listing) silent() listing {
+	captured, streamed := l.where(func(t *listed) bool { return t.captured }).byOID(), l.streamed().byOID()
+	return l.where(func(t *listed) bool {
+		return t.signals && !t.published || !t.partitioned && (t.captured || t.below(captured)) && streamed[t.oid] == nil && !t.below(streamed)
+	})
+}
+
+// unidentified returns the tables whose updates and deletions fail if some tables are published.
+func (l listing) unidentified(published listing) listing {
+	set := published.byOID()
+	return l.where(func(t *listed) bool {
+		return t.logged && !t.partitioned && !t.identified() && (set[t.oid] != nil || t.below(set))
+	})
+}
+
+// filterOf returns a checksum of the settings that choose tables. It is never 0.
+func filterOf(c connect.Config) uint32 {
+	text := publicationName.Get(c)
+	for _, key := range []string{"schema.include.list", "schema.exclude.list", "table.include.list", "table.exclude.list"} {
+		value, _ := c.Lookup(key)
+		text += "\x00" + value
+	}
+	return crc32.ChecksumIEEE([]byte(text)) | 1
+}
+
+// join notes which tables are streamed now, and returns the new ones that may have rows which the log lacks.
+// A table that was created under a publication of all tables and under the same lists has all its rows in the log.
+func (s *state) join(tables listing, filter uint32, allTables bool) (joined listing) {
+	var now []uint32
+	for _, t := range tables.streamed() {
+		now = append(now, t.oid)
+		if _, known := slices.BinarySearch(s.Tables, t.oid); !known && s.Filter != 0 && (!allTables || s.Filter != filter) {
+			joined = append(joined, t)
+		}
+	}
+	slices.Sort(now)
+	s.Tables, s.Filter = now, filter
+	return joined
+}

@@ -1,0 +1,170 @@
+package capture
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// survey is what the validation and the inspection read from the database.
+type survey struct {
+	slot        *slot
+	publication *publication
+	tables      listing
+
+	superuser, mayCreate, slotFree bool
+}
+
+func (k *catalog) survey() (s survey, err error) {
+	frame, err := quietFrame(k.c)
+	if err != nil {
+		return s, err
+	}
+	if s.publication, err = k.findPublication(); err != nil {
+		return s, err
+	}
+	if s.tables, err = k.list(frame); err != nil || !modeOf(k.c).streams {
+		return s, err
+	}
+	if s.slot, err = k.slot(); err != nil {
+		return s, err
+	}
+	// Hosted services have roles such as rds_superuser in place of the attribute.
+	err = k.db.QueryRow(k.ctx, `SELECT
+		EXISTS (SELECT FROM pg_roles WHERE (rolsuper OR rolname ~ 'superuser$|^azure_pg_admin$') AND pg_has_role(oid, 'MEMBER')),
+		has_database_privilege(current_database(), 'CREATE'),
+		(SELECT count(*) FROM pg_replication_slots) < current_setting('max_replication_slots')::int`).Scan(&s.superuser, &s.mayCreate, &s.slotFree)
+	return s, err
+}
+
+// checkServer refuses a server that cannot do what the settings ask for.
+func (k *catalog) checkServer(m mode) error {
+	switch major := majorVersion(k.db.PgConn()); {
+	case major < 13:
+		return keyError(hostname, "the connector needs PostgreSQL 13 or later, and the server has version %d", major)
+	case major < 17 && slotFailover.Get(k.c):
+		return keyError(slotFailover, "slot.failover needs PostgreSQL 17 or later, and the server has version %d", major)
+	case major < 16 && slotParams.Get(k.c) == "origin=none":
+		return keyError(slotParams, "slot.stream.params needs PostgreSQL 16 or later, and the server has version %d", major)
+	}
+	var level string
+	if err := k.db.QueryRow(k.ctx, "SHOW wal_level").Scan(&level); err != nil || level == "logical" || !m.streams {
+		return err
+	}
+	return keyError(hostname, "wal_level is %s, and must be logical. Run this, and restart the server:\nALTER SYSTEM SET wal_level = logical;", level)
+}
+
+// probe finds all that would keep a task from running, or would harm the database. It changes nothing. SQL that is missing follows an
+// error's sentence, on lines of its own.
+func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
+	note := func(err error) {
+		if own, named := errors.AsType[connect.KeyError](err); named {
+			all = append(all, own)
+		} else if err != nil {
+			all = append(all, keyError(hostname, "%w", err))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 25*time.Second)
+	defer cancel()
+	db, err := dial(ctx, c)
+	if err != nil {
+		note(err)
+		return all
+	}
+	defer hangUp(db.PgConn())
+	k, m := newCatalog(ctx, db, c), modeOf(c)
+	note(k.checkServer(m))
+	if m.streams {
+		note(checkReplication(ctx, c))
+	}
+	s, err := k.survey()
+	if note(err); err != nil {
+		return all
+	}
+	if m.copies && initialStatements.Get(c) == "" { // these may change the role
+		note(s.checkReading(c))
+	}
+	if m.streams {
+		for _, err := range s.checkStreaming(c) {
+			note(err)
+		}
+	}
+	return all
+}
+
+func checkReplication(ctx context.Context, c connect.Config) error {
+	conn, err := dialLog(ctx, c)
+	if sqlState(err) == noPrivilege {
+		return keyError(user, "the user %s may not read the log. Run:\nALTER ROLE %s REPLICATION;", user.Get(c), quote(user.Get(c)))
+	} else if err == nil {
+		hangUp(conn)
+	}
+	return err
+}
+
+func (s survey) checkReading(c connect.Config) error {
+	tables, err := s.tables.toCopy(c)
+	if tables = tables.where(func(t *listed) bool { return !t.readable || t.restricted }); len(tables) == 0 {
+		return err
+	}
+	role, sql := quote(user.Get(c)), ""
+	closed := tables.where(func(t *listed) bool { return !t.readable })
+	for i, t := range closed {
+		if i == 0 || closed[i-1].schema != t.schema {
+			sql += "\nGRANT USAGE ON SCHEMA " + quote(t.schema) + " TO " + role + ";"
+		}
+	}
+	sql += closed.sql("GRANT SELECT ON %s TO %s", role)
+	if slices.ContainsFunc(tables, func(t *listed) bool { return t.restricted }) {
+		sql += "\nALTER ROLE " + role + " BYPASSRLS;"
+	}
+	return keyError(user, "the user %s may not read all rows of %s. Run:%s", user.Get(c), tables, sql)
+}
+
+func (s survey) checkStreaming(c connect.Config) (all []error) {
+	if s.slot == nil && !s.slotFree {
+		all = append(all, keyError(slotName, "the server has no free replication slot; raise max_replication_slots"))
+	}
+	plan, err := planSetup(c, s.publication, s.tables, nil)
+	if err != nil {
+		return append(all, err)
+	}
+	if len(plan.unfit) > 0 {
+		all = append(all, unfitError(plan.unfit, "Leave them out of table.include.list"))
+		for _, t := range plan.unfit { // the rest is planned as if that SQL had run
+			t.identity = "FULL"
+		}
+		plan, _ = planSetup(c, s.publication, s.tables, nil)
+	}
+	allowed := s.publication == nil && s.mayCreate && !plan.allTables || s.publication != nil && s.publication.owned || !plan.publishes
+	foreign := slices.ContainsFunc(plan.touched, func(t *listed) bool { return !t.owned })
+	if (foreign || !allowed) && !s.superuser && initialStatements.Get(c) == "" {
+		all = append(all, keyError(publicationName, "the user %s may not prepare the publication. Run:%s", user.Get(c), plan.sql))
+	}
+	if roots := s.mutePartitioned(c); len(roots) > 0 {
+		sql := ""
+		if s.publication != nil {
+			sql = ", and run:\nALTER PUBLICATION " + quote(publicationName.Get(c)) + " SET (publish_via_partition_root = true);"
+		}
+		all = append(all, keyError(viaRoot, "the changes of %s come under the names of the partitions, and none of these is captured. "+
+			"Add them to table.include.list, or set publish.via.partition.root=true%s", roots, sql))
+	}
+	return all
+}
+
+// mutePartitioned returns the captured tables that have partitions, and of whose changes none would give a record.
+func (s survey) mutePartitioned(c connect.Config) listing {
+	if s.publication == nil && viaRoot.Get(c) || s.publication != nil && s.publication.viaRoot {
+		return nil
+	}
+	return s.tables.where(func(root *listed) bool {
+		if !root.captured || !root.partitioned {
+			return false
+		}
+		parts := s.tables.where(func(t *listed) bool { return slices.Contains(t.ancestors, root.oid) })
+		return len(parts) > 0 && !slices.ContainsFunc(parts, func(t *listed) bool { return t.captured })
+	})
+}

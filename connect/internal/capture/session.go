@@ -1,0 +1,180 @@
+package capture
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// batchBytes of the server's text complete a batch, however few its records.
+const batchBytes = 1 << 20
+
+// session is the time of one pair of connections.
+type session struct {
+	*task
+	*catalog
+	log *pgconn.PgConn // nil if the mode reads no log
+
+	output
+	bytes int // that the records came from
+	most  int // max.batch.size
+
+	publication *publication
+	listing     listing
+	byOID       map[uint32]*listed // the copyable tables
+}
+
+// session connects, and does a run of the snapshot or follows the log. Without an error, the next session begins after the pause.
+func (t *task) session(ctx context.Context) (pause time.Duration, err error) {
+	db, err := dialTask(ctx, t.config)
+	if err != nil {
+		return 0, err
+	}
+	defer hangUp(db.PgConn())
+	s := &session{task: t, catalog: newCatalog(ctx, db, t.config), most: batchRecords.Get(t.config)}
+	t.format.catalog = s.catalog
+	if err := s.checkServer(t.mode); err != nil {
+		return 0, err
+	}
+	if t.mode.streams {
+		if s.log, err = dialLog(ctx, t.config); err != nil {
+			return 0, err
+		}
+		defer hangUp(s.log)
+	}
+	exported, err := s.start()
+	switch {
+	case err != nil:
+		return 0, err
+	case len(s.at.Snapshot) > 0:
+		if err := s.copyTables(exported); err != nil || len(s.at.Snapshot) > 0 {
+			return 0, err
+		}
+		t.host.RequestCommit()
+		return streamDelay.Get(t.config), nil
+	case t.mode.streams:
+		return 0, s.follow()
+	}
+	s.succeeded()
+	s.say("is done: with snapshot.mode=%s it reads no log", snapshotMode.Get(t.config))
+	return math.MaxInt64, nil
+}
+
+// start finds the position at which the session begins, and hands it over. exported is the view of a slot that it has created.
+func (s *session) start() (exported string, err error) {
+	first := s.handed == nil
+	if !first {
+		if s.at, err = parsePosition(s.handed); err != nil {
+			return "", err
+		}
+	}
+	anew := first && s.mode.copies || len(s.at.Snapshot) == 0 && s.mode.copies && (s.at.initial || s.mode.always && !s.started)
+	if s.mode.streams {
+		var gap bool
+		if exported, gap, err = s.attach(first); err != nil {
+			return "", err
+		}
+		anew = anew || gap && s.mode.onGap
+	}
+	if err := s.look(); err != nil {
+		return "", err
+	}
+	switch {
+	case anew:
+		// With a slot that was there before, an earlier task may have written rows and crashed before its first position was stored.
+		if err := s.planSnapshot(exported != "" || first && s.host.Transactional()); err != nil {
+			return "", err
+		}
+	case s.at.initial && !s.mode.copies && !s.mode.onGap: // the user has given up the snapshot
+		s.at.Snapshot, s.at.Runs = nil, runs{}
+	case !s.started && !s.host.Transactional():
+		s.at.Runs.Open = false
+	}
+	if len(s.at.Snapshot) == 0 {
+		s.at.initial, s.at.Runs.Open = false, false
+	}
+	s.host.RequestCommit()
+	err = s.hand()
+	s.started = true
+	return exported, err
+}
+
+// planSnapshot makes a job of each table. exact: the topics have no rows that are older than the snapshot's views.
+func (s *session) planSnapshot(exact bool) error {
+	tables, err := s.listing.toCopy(s.c)
+	s.at.initial, s.at.Snapshot, s.at.Runs = true, nil, runs{Open: exact}
+	for _, t := range tables {
+		s.at.Snapshot = append(s.at.Snapshot, job{Table: t.oid})
+	}
+	s.host.Event("a snapshot begins", "tables", len(tables))
+	return err
+}
+
+// look lists the tables, drops the jobs of those that are no longer captured, and adds a job for each that has joined.
+func (s *session) look() (err error) {
+	if s.listing, err = s.list(s.format.frame); err != nil {
+		return err
+	}
+	s.byOID = s.listing.copyable().byOID()
+	gone := func(j job) bool { return s.byOID[j.Table] == nil }
+	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
+	if !s.mode.streams {
+		return nil
+	}
+	joined := s.at.join(s.listing, filterOf(s.c), s.publication.allTables)
+	if !s.mode.copies {
+		return nil
+	}
+	joined, err = joined.toCopy(s.c)
+	for _, t := range joined {
+		s.host.Event("a table has joined, and will be copied", "table", t.String())
+		if overrideOf(s.c, t.String()) != "" {
+			s.at.Snapshot = enqueue(s.at.Snapshot, job{Table: t.oid})
+		} else {
+			s.at.Incremental = enqueue(s.at.Incremental, job{Table: t.oid})
+		}
+	}
+	return err
+}
+
+// read writes the record of a copied row.
+func (s *session) read(t *table, cells []envelope.Cell, marker string, from provenance) error {
+	if err := t.allowNulls(cells); err != nil {
+		return err
+	}
+	row, err := t.decode(cells)
+	if err != nil {
+		return s.tolerate(err)
+	}
+	s.records = t.writer.Read(s.records, row, s.format.source(t.relation, marker, from), time.Now())
+	return nil
+}
+
+func (s *session) full() bool { return len(s.records) >= s.most || s.bytes >= batchBytes }
+
+// hand waits until Poll has taken the records and the position.
+func (s *session) hand() error {
+	if len(s.records) > 0 {
+		s.succeeded()
+	} else {
+		s.records = append(s.records, connect.SourceRecord{}) // without a topic, it only moves the position
+	}
+	for i := range s.records {
+		s.records[i].From = s.partition
+	}
+	at := s.at.fields()
+	s.records[len(s.records)-1].At = at
+	select {
+	case s.batches <- s.records:
+		s.handed, s.records, s.bytes = at, make([]connect.SourceRecord, 0, len(s.records)), 0
+		return nil
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	}
+}

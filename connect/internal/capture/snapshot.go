@@ -1,0 +1,226 @@
+package capture
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// run is one transaction of a snapshot. It copies the tables of at.Snapshot until it is cut.
+type run struct {
+	*session
+	from provenance
+	// cuttable is true while the end of the run would repeat nothing, and the run has made progress.
+	cuttable atomic.Bool
+	cut      atomic.Bool
+	deadline time.Time
+
+	// The last row is held back, because its marker says whether another follows. Its job is at.Snapshot[0].
+	held    keptRow
+	heldOf  *table // nil: no row is held
+	done    int    // how many jobs at the front are read to their end
+	written bool   // a row of this snapshot was written
+}
+
+// copyTables does one run. exported is the view of a slot that the session has created, or "".
+func (s *session) copyTables(exported string) error {
+	if exported == "" && !s.at.initial {
+		if err := s.awaitWriters(); err != nil {
+			return err
+		}
+	}
+	v, end, err := s.beginReading(exported, "insert")
+	if err != nil {
+		return err
+	}
+	r := &run{session: s, from: provenance{time: time.Now(), xid: v.Xmax, at: s.at.commit}, deadline: time.Now().Add(runLimit.Get(s.c))}
+	r.written = s.at.Snapshot[0].Rows > 0 || len(s.at.Runs.Tables) > 0
+	s.at.Runs.begin(v, end)
+	observer, err := dial(s.ctx, s.c)
+	if err != nil {
+		return err
+	}
+	defer hangUp(observer.PgConn())
+	defer every(s.ctx, min(time.Second, runLimit.Get(s.c)), r.guard(observer))()
+	if err = r.copyAll(); r.cut.Load() && temporary(err) {
+		return nil
+	}
+	return err
+}
+
+// awaitWriters waits for the transactions that are writing to the tables: see follower.settled.
+func (s *session) awaitWriters() error {
+	for _, j := range s.at.Snapshot {
+		open, err := s.writers(j.Table, nil)
+		for ; err == nil && len(open) > 0; open, err = s.writers(j.Table, open) {
+			s.say("waits for %d open transactions before it copies %s", len(open), s.byOID[j.Table])
+			_ = retry.Sleep(s.ctx, 100*time.Millisecond) // the next query fails too
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// guard returns a check that cuts the run if it is overdue, or if DDL waits for its lock: all writers would queue behind that DDL.
+// The check runs in another goroutine, because the run itself may be waiting for the worker.
+func (r *run) guard(observer *pgx.Conn) func(context.Context) {
+	pid, socket := r.db.PgConn().PID(), r.db.PgConn().Conn()
+	return func(ctx context.Context) {
+		var blocks bool
+		err := observer.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_locks
+			WHERE NOT granted AND locktype = 'relation' AND $1 = ANY(pg_blocking_pids(pid)))`, pid).Scan(&blocks)
+		overdue := r.cuttable.Load() && time.Now().After(r.deadline)
+		if ctx.Err() != nil || err == nil && !blocks && !overdue || r.cut.Swap(true) {
+			return
+		}
+		if blocks {
+			r.host.Event("the snapshot yields its lock to a statement that waits for it")
+			_, _ = observer.Exec(ctx, "SELECT pg_cancel_backend($1)", pid) // a busy query does not notice the socket
+		}
+		_ = socket.Close()
+	}
+}
+
+func (r *run) copyAll() error {
+	if _, err := r.db.Exec(r.ctx, "SAVEPOINT unlocked"); err != nil {
+		return err
+	}
+	for r.done < len(r.at.Snapshot) {
+		from := r.byOID[r.at.Snapshot[r.done].Table]
+		err := r.copyTable(from)
+		if err != nil && r.done > 0 && r.heldOf != nil { // the tables before it are complete
+			err = cmp.Or(r.end("last_in_data_collection"), err)
+		}
+		switch {
+		case errors.Is(err, errStale):
+			return nil
+		case sqlState(err) != "" && !temporary(err) && r.at.Snapshot[r.done].Filter != "":
+			r.refuse("The snapshot of %s with the query of a signal is given up: %v", from, err)
+			r.done++
+			return r.end("last_in_data_collection")
+		case err != nil:
+			return fmt.Errorf("copying %s: %w", from, err)
+		}
+		if r.done++; time.Now().After(r.deadline) && r.done < len(r.at.Snapshot) {
+			return r.end("last_in_data_collection")
+		}
+	}
+	r.host.Event("the snapshot is complete")
+	return r.end("last")
+}
+
+// end writes the last row of the run.
+func (r *run) end(marker string) error {
+	if err := r.finish(marker); err != nil {
+		return err
+	}
+	if len(r.at.Snapshot) == 0 {
+		r.at.initial, r.at.Runs.Open = false, false
+	}
+	return r.hand()
+}
+
+// finish writes the held row, which is the last of its table, and removes the jobs that are done.
+func (r *run) finish(marker string) error {
+	if err := r.release(marker); err != nil {
+		return err
+	}
+	r.at.Snapshot, r.done = r.at.Snapshot[r.done:], 0
+	return nil
+}
+
+// prepare returns a table and the query for the rest of its rows.
+func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) {
+	r.cuttable.Store(false)
+	if _, err := r.db.Exec(r.ctx, "ROLLBACK TO unlocked"); err != nil { // frees the lock of the table before
+		return nil, "", err
+	}
+	d, err := r.lock(from)
+	if query = cmp.Or(j.Filter, overrideOf(r.c, from.String())); err == nil && query != "" {
+		d, err = r.overridden(d, query)
+	}
+	if err == nil {
+		t, err = r.format.table(d)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	before := j.Rows
+	if j.resume(t); j.Rows < before {
+		r.warn("the copy of a table begins again, because it has no key to go on from", "table", from.String(), "repeated", before)
+	}
+	if query != "" { // it may omit rows, so all changes are needed
+		return t, query, nil
+	}
+	query = selectRows(t, from, j.After, "")
+	if _, err = r.db.PgConn().Prepare(r.ctx, "", query, nil); sqlState(err) == noColumn {
+		err = errStale
+	}
+	r.at.Runs.enter(t, j.After)
+	return t, query, err
+}
+
+func (r *run) copyTable(from *listed) error {
+	j := &r.at.Snapshot[r.done]
+	t, query, err := r.prepare(from, j)
+	if err != nil {
+		return err
+	}
+	r.report(r.at.Snapshot[r.done:])
+	rows := r.rows(query, j.After)
+	for rows.NextRow() {
+		if err := r.makeRoom(t, j); err != nil {
+			return err // the session closes the connection
+		}
+		r.held.set(rows.Values())
+		r.heldOf = t
+	}
+	_, err = rows.Close()
+	return err
+}
+
+// makeRoom writes the held row, now that a row of t follows it, and hands over a batch that is full.
+func (r *run) makeRoom(t *table, j *job) (err error) {
+	same := r.heldOf == t
+	switch {
+	case !same:
+		err = r.finish("last_in_data_collection")
+	case j.Rows == 0:
+		err = r.release("first_in_data_collection")
+	default:
+		err = r.release("true")
+	}
+	if err != nil || same && !r.full() { // a complete table is handed over at once, so that no cut repeats it
+		return err
+	}
+	if same {
+		j.After = t.keyOf(r.held.cells)
+	}
+	r.report(r.at.Snapshot)
+	r.host.RequestCommit()
+	r.cuttable.Store(same && t.compare != nil)
+	return r.hand()
+}
+
+func (r *run) release(marker string) error {
+	t := r.heldOf
+	if t == nil {
+		return nil
+	}
+	if !r.written && marker != "last" {
+		marker = "first"
+	}
+	r.heldOf, r.written = nil, true
+	r.at.Snapshot[0].Rows++
+	r.bytes += len(r.held.text)
+	return r.read(t, r.held.cells, marker, r.from)
+}
