@@ -1,0 +1,179 @@
+package jdbc
+
+import (
+	"encoding/hex"
+	"math"
+	"math/big"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// encoder turns the sink's values into PostgreSQL's text form, which columns of any type take.
+type encoder struct {
+	zone, dateZone *time.Location
+	julian         bool
+	epochUnits     int64 // per second, of the fields of timestamp.fields.list
+}
+
+// columnType is what the encoder needs to know about a column.
+type columnType struct {
+	array bool
+	json  bool // of an array: its elements
+	time  bool // a date or a timestamp
+}
+
+// sqlType is the type of a new column for a field; "" for a null without a schema, which has no type.
+func sqlType(f field) string {
+	kind := f.value.Type()
+	if s := f.schema; s != nil {
+		kind = s.Type()
+		switch {
+		case s.IsDecimal():
+			return "DECIMAL"
+		case s.Name() == connect.DateSchema.Name():
+			return "DATE"
+		case s.Name() == connect.TimeSchema.Name():
+			return "TIME"
+		case s.Name() == connect.TimestampSchema.Name():
+			return "TIMESTAMP"
+		}
+	}
+	if f.epoch && (kind == connect.TypeInt64 || kind == connect.TypeString) {
+		return "TIMESTAMP"
+	}
+	switch kind {
+	case connect.TypeInt8, connect.TypeInt16:
+		return "SMALLINT"
+	case connect.TypeInt32:
+		return "INT"
+	case connect.TypeInt64:
+		return "BIGINT"
+	case connect.TypeFloat32:
+		return "REAL"
+	case connect.TypeFloat64:
+		return "DOUBLE PRECISION"
+	case connect.TypeBoolean:
+		return "BOOLEAN"
+	case connect.TypeString:
+		return "TEXT"
+	case connect.TypeBytes:
+		return "BYTEA"
+	case connect.TypeArray:
+		if hasScalarItems(f.schema) {
+			return sqlType(field{schema: f.schema.Values()}) + "[]"
+		}
+		return "JSONB"
+	case connect.TypeMap, connect.TypeStruct:
+		return "JSONB"
+	}
+	return ""
+}
+
+func hasScalarItems(array *connect.Schema) bool {
+	return array != nil && array.Values().Type() < connect.TypeArray
+}
+
+// argument returns the text of a field for a column, and nil for null.
+func (e *encoder) argument(f field, column columnType) any {
+	switch {
+	case f.value.IsNull():
+		return nil
+	case f.value.Type() == connect.TypeArray && (column.array || !column.json && hasScalarItems(f.schema)):
+		return e.array(f.schema, f.value, column.json)
+	case f.epoch && column.time && sqlType(field{schema: f.schema, value: f.value}) != "TIMESTAMP":
+		if t, ok := e.epochTime(f.value); ok {
+			return e.timestamp(t)
+		}
+	}
+	return e.text(f.schema, f.value)
+}
+
+func (e *encoder) text(s *connect.Schema, v connect.Value) string {
+	if s != nil {
+		switch {
+		case s.IsDecimal():
+			return connect.DecimalText(v.Unscaled(), s.Scale())
+		case s.Name() == connect.DateSchema.Name():
+			return e.date(v.Int())
+		case s.Name() == connect.TimeSchema.Name():
+			if v.Int() == secondsPerDay*1000 {
+				return "24:00:00"
+			}
+			return time.UnixMilli(v.Int()).UTC().Format("15:04:05.000")
+		case s.Name() == connect.TimestampSchema.Name():
+			return e.timestamp(time.UnixMilli(v.Int()))
+		}
+	}
+	switch v.Type() {
+	case connect.TypeString:
+		return v.Str()
+	case connect.TypeBytes:
+		return `\x` + hex.EncodeToString(v.Bytes())
+	case connect.TypeArray, connect.TypeMap, connect.TypeStruct:
+		return string(v.AppendJSON(nil))
+	}
+	return v.String()
+}
+
+var arrayEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// array writes an array literal. Arrays in it are further dimensions, unless the elements are JSON.
+func (e *encoder) array(s *connect.Schema, v connect.Value, ofJSON bool) string {
+	if s != nil {
+		s = s.Values()
+	}
+	items := make([]string, len(v.Items()))
+	for i, item := range v.Items() {
+		switch {
+		case item.IsNull():
+			items[i] = "NULL"
+		case item.Type() == connect.TypeArray && !ofJSON:
+			items[i] = e.array(s, item, false)
+		case ofJSON && s == nil:
+			items[i] = `"` + arrayEscapes.Replace(string(item.AppendJSON(nil))) + `"`
+		default:
+			items[i] = `"` + arrayEscapes.Replace(e.text(s, item)) + `"`
+		}
+	}
+	return "{" + strings.Join(items, ",") + "}"
+}
+
+func (e *encoder) date(days int64) string {
+	t := time.Unix(days*secondsPerDay, 0)
+	switch days {
+	case lastDay:
+		t = endOfTime
+	case firstDay:
+		t = startOfTime
+	}
+	return formatTime(e.inCalendar(t.In(e.dateZone)), "-01-02")
+}
+
+func (e *encoder) timestamp(t time.Time) string { return formatTimestamp(e.inCalendar(t.In(e.zone))) }
+
+func (e *encoder) inCalendar(t time.Time) time.Time {
+	if e.julian {
+		return toJulian(t)
+	}
+	return t
+}
+
+// epochTime reads a number of microseconds or nanoseconds since 1970, which may be a string. The ends of int64 are infinite, as in the source.
+func (e *encoder) epochTime(v connect.Value) (time.Time, bool) {
+	n, ok := big.NewInt(v.Int()), v.Type() == connect.TypeInt64
+	switch {
+	case ok && v.Int() == math.MaxInt64:
+		return endOfTime, true
+	case ok && v.Int() == math.MinInt64:
+		return startOfTime, true
+	case v.Type() == connect.TypeString && len(v.Str()) <= 24: // PostgreSQL's range, in nanoseconds
+		n, ok = n.SetString(v.Str(), 10)
+	}
+	if !ok {
+		return time.Time{}, false
+	}
+	seconds, rest := n.DivMod(n, big.NewInt(e.epochUnits), new(big.Int))
+	return time.Unix(seconds.Int64(), rest.Int64()*(1e9/e.epochUnits)), true
+}

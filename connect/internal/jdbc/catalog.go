@@ -1,0 +1,159 @@
+package jdbc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// taskTables is the key with the tables of a task; see formatRelations.
+const taskTables = "task.tables"
+
+// tableTypes are JDBC's names for the values of pg_class.relkind.
+var tableTypes = map[string]string{"r": "TABLE", "p": "PARTITIONED TABLE", "v": "VIEW", "m": "MATERIALIZED VIEW", "f": "FOREIGN TABLE"}
+
+// hasType reports whether a value of table.types allows a type. TABLE includes partitioned tables.
+func hasType(allowed []string, kind string) bool {
+	return slices.ContainsFunc(allowed, func(name string) bool {
+		return strings.EqualFold(name, kind) || strings.EqualFold("PARTITIONED "+name, kind)
+	})
+}
+
+// catalogEntry is a table or view of the database.
+type catalogEntry struct {
+	relation
+	kind    string // as in table.types
+	oid     uint32
+	parents []uint32 // the tables that show its rows with all their columns
+	visible bool     // it matches schema.pattern and catalog.pattern
+}
+
+// catalogQuery lists parents for partitions, and for children by inheritance that add no column.
+const catalogQuery = `
+SELECT n.nspname::text, c.relname::text, c.relkind::text, c.oid,
+	ARRAY(SELECT i.inhparent FROM pg_inherits i WHERE i.inhrelid = c.oid AND NOT EXISTS (
+		SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+		AND NOT EXISTS (SELECT FROM pg_attribute p WHERE p.attrelid = i.inhparent AND p.attname = a.attname))),
+	n.nspname LIKE $1 AND current_database() LIKE $2
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND c.relpersistence <> 't' ORDER BY 1, 2`
+
+// findTables lists the tables that a configuration selects.
+func findTables(ctx context.Context, c connect.Config) ([]relation, error) {
+	conn, err := dial(ctx, c, sourceApplication)
+	if err != nil {
+		return nil, connect.Retry(err)
+	}
+	defer hangUp(conn)
+	rows, err := conn.Query(ctx, catalogQuery, cmp.Or(schemaPattern.Get(c), "%"), cmp.Or(catalogPattern.Get(c), "%"))
+	if err != nil {
+		return nil, err
+	}
+	catalog, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (e catalogEntry, err error) {
+		err = row.Scan(&e.Schema, &e.Name, &e.kind, &e.oid, &e.parents, &e.visible)
+		if e.kind = tableTypes[e.kind]; e.Schema == "pg_catalog" || e.Schema == "information_schema" {
+			e.kind = "SYSTEM " + e.kind
+		}
+		return e, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return selectTables(c, conn.Config().Database, catalog)
+}
+
+// selectTables applies the settings to the catalog. It leaves out a partition whose rows come with a selected parent, unless table.whitelist names it.
+func selectTables(c connect.Config, database string, catalog []catalogEntry) (out []relation, err error) {
+	include, err := compilePatterns(includeList.Get(c))
+	if err != nil {
+		return nil, err
+	}
+	exclude, err := compilePatterns(excludeList.Get(c))
+	if err != nil {
+		return nil, err
+	}
+	white, black, types, fold := whitelist.Get(c), blacklist.Get(c), sourceTypes.Get(c), quoting.Get(c) == "never"
+	named := func(list []string, r relation) bool {
+		names := []string{r.Name, r.String(), database + "." + r.String()}
+		return slices.ContainsFunc(list, func(name string) bool {
+			return slices.Contains(names, name) || fold && slices.Contains(names, folded(name))
+		})
+	}
+	selected, parents := map[uint32]bool{}, map[uint32][]uint32{}
+	for _, e := range catalog {
+		parents[e.oid] = e.parents
+		if !e.visible || !hasType(types, e.kind) || len(white) > 0 && !named(white, e.relation) || named(black, e.relation) {
+			continue
+		}
+		included, err := include.matching(database, e.relation)
+		if err != nil {
+			return nil, err
+		}
+		excluded, err := exclude.matching(database, e.relation)
+		if err != nil {
+			return nil, err
+		}
+		selected[e.oid] = (len(include) == 0 || len(included) > 0) && len(excluded) == 0
+	}
+	var covered func(oid uint32) bool
+	covered = func(oid uint32) bool {
+		return slices.ContainsFunc(parents[oid], func(parent uint32) bool { return selected[parent] || covered(parent) })
+	}
+	for _, e := range catalog {
+		if selected[e.oid] && (len(white) > 0 || !covered(e.oid)) {
+			out = append(out, e.relation)
+		}
+	}
+	return out, nil
+}
+
+// plan shares the tables among the tasks. Without tables there is one task, which reports that.
+func plan(ctx context.Context, c connect.Config, most int) ([]connect.Config, error) {
+	if queryOf(c) != "" {
+		return []connect.Config{c}, nil
+	}
+	tables, err := findTables(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	parts := make([][]relation, max(1, min(most, len(tables))))
+	for i, t := range tables {
+		parts[i%len(parts)] = append(parts[i%len(parts)], t)
+	}
+	out := make([]connect.Config, len(parts))
+	for i, part := range parts {
+		out[i] = c.With(taskTables, formatRelations(part))
+	}
+	return out, nil
+}
+
+// watch asks for another plan when tables are created or dropped.
+func watch(ctx context.Context, c connect.Config, replan func()) error {
+	if queryOf(c) != "" {
+		return nil
+	}
+	before, err := findTables(ctx, c)
+	known := err == nil
+	for retry.Sleep(ctx, tableInterval.Get(c)) == nil {
+		now, err := findTables(ctx, c)
+		if errors.Is(err, javaregex.ErrUndecided) {
+			return err
+		}
+		if err != nil {
+			continue // the tasks report a database that is down
+		}
+		if !known || !slices.Equal(before, now) {
+			replan()
+		}
+		before, known = now, true
+	}
+	return nil
+}

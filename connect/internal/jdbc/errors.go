@@ -1,0 +1,77 @@
+package jdbc
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// errorClass says what a task does after an error.
+type errorClass int
+
+const (
+	badRecord errorClass = iota // the sink rejects the record
+	transient                   // the task tries again
+	fatal                       // the task fails: a table, a right or a password is missing
+)
+
+// classedError is an error of the connector itself, with its class.
+type classedError struct {
+	class errorClass
+	error
+}
+
+func (e *classedError) Unwrap() error { return e.error }
+
+func errorf(class errorClass, format string, args ...any) error {
+	return &classedError{class, fmt.Errorf(format, args...)}
+}
+
+// classify goes by the class of the SQLSTATE.
+func classify(err error) errorClass {
+	if own, ok := errors.AsType[*classedError](err); ok {
+		return own.class
+	}
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		return transient // the connection
+	}
+	switch answer.Code[:min(2, len(answer.Code))] {
+	case "22", "23", "27", "44", "54", "P0": // data, constraints, triggers, WITH CHECK OPTION, sizes, PL/pgSQL
+		return badRecord
+	case "08", "40", "53", "55", "57", "58", "0A": // connection, rollback, resources, locks, shutdown, system; a table that changed under a prepared query
+		return transient
+	}
+	switch {
+	case answer.Routine == "exec_stmt_raise", answer.Routine == "ExecWithCheckOptions": // RAISE with a code of the user's choice; row-level security
+		return badRecord
+	case answer.Code == "25006": // read-only: the server is a standby after a failover
+		return transient
+	case answer.Code == "25P03", answer.Code == "25P04": // idle_in_transaction_session_timeout, transaction_timeout
+		return transient
+	}
+	return fatal
+}
+
+func sqlState(err error) string {
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return answer.Code
+	}
+	return ""
+}
+
+// withoutValues drops the message of an error of the database, which may quote values or parts of the query. The class stays.
+func withoutValues(err error) error {
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		return err
+	}
+	text := "the database returned SQLSTATE " + answer.Code
+	for _, part := range [][2]string{{"table", answer.TableName}, {"column", answer.ColumnName}, {"constraint", answer.ConstraintName}} {
+		if part[1] != "" {
+			text += fmt.Sprintf(", %s %q", part[0], part[1])
+		}
+	}
+	return errorf(classify(err), "%s; its message is hidden, and is in the log of the database", text)
+}

@@ -1,0 +1,93 @@
+package jdbc
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// position is a place in the order of a table's rows. Its values are in PostgreSQL's text form, so the database compares them in the columns'
+// own types. The zero value is before all rows.
+type position struct {
+	time  string // "": none
+	id    string
+	place idPlace
+}
+
+// idPlace is where a position is among the rows that have its time.
+type idPlace uint8
+
+const (
+	beforeIDs idPlace = iota
+	atID
+	atNullID // null sorts last
+)
+
+// The fields of a stored offset. The first three are Confluent's.
+const (
+	offsetID     = "incrementing"      // an integer, or the text of any other id
+	offsetMillis = "timestamp"         // since 1970
+	offsetNanos  = "timestamp_nanos"   // of that second
+	offsetLocal  = "timestamp_local"   // the column's text, where the moment does not determine it
+	offsetNullID = "incrementing_null" // true: the row had no id
+)
+
+// offset returns the stored form of a position.
+func (l *layout) offset(p position) (connect.Fields, error) {
+	at := connect.Fields{}
+	switch p.place {
+	case atID:
+		at[offsetID] = p.id
+		if n, err := strconv.ParseInt(p.id, 10, 64); err == nil && l.numericID {
+			at[offsetID] = n
+		}
+	case atNullID:
+		at[offsetNullID] = true
+	}
+	if p.time == "" {
+		return at, nil
+	}
+	t, err := parseTime(p.time, l.zone.Location)
+	if err != nil {
+		return nil, errorf(fatal, "%w", err)
+	}
+	at[offsetMillis], at[offsetNanos] = t.UnixMilli(), int64(t.Nanosecond())
+	if l.localTimes {
+		// A local time that the clocks skip has no moment. One that they repeat has two, and PostgreSQL picks one to compare it with a TIMESTAMPTZ.
+		if wall, _ := parseTime(p.time, time.UTC); l.zonedTimes || wall.Format(time.DateTime) != t.Format(time.DateTime) && !isInfinite(t) {
+			at[offsetLocal] = p.time
+		}
+	}
+	return at, nil
+}
+
+// position reads a stored offset.
+func (l *layout) position(at connect.Fields) (p position) {
+	if ms, ok := at[offsetMillis].(int64); ok && len(l.times) > 0 {
+		t := time.UnixMilli(ms)
+		if nanos, ok := at[offsetNanos].(int64); ok {
+			t = time.Unix(floorDiv(ms, 1000), nanos)
+		}
+		if p.time = at.Text(offsetLocal); p.time == "" {
+			p.time = formatTimestamp(t.In(l.zone.Location))
+		}
+	}
+	if l.id == "" {
+		return p
+	}
+	switch id := at[offsetID].(type) {
+	case int64:
+		if id != 0 || l.numericID { // earlier versions stored 0 for every id that is not an integer
+			p.id, p.place = strconv.FormatInt(id, 10), atID
+		}
+	case float64:
+		p.id, p.place = strconv.FormatFloat(id, 'f', -1, 64), atID
+	case string:
+		p.id, p.place = id, atID
+	}
+	if at[offsetNullID] == true {
+		p.place = atNullID
+	}
+	return p
+}

@@ -1,0 +1,321 @@
+package jdbc
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// sourceApplication is the application_name of the source's sessions. Sources don't wait for each other's queries.
+const sourceApplication = "millrace-jdbc-source"
+
+type source struct {
+	ctx     context.Context // of the task: a query outlives the call of Poll that sent it
+	t       *connect.SourceContext
+	c       connect.Config
+	zone    zone
+	decoder decoder
+	tables  []*table
+	turn    int             // the index of the next table
+	warned  map[string]bool // see warnOnce
+
+	readOnly bool // see endpoint
+
+	conn      *pgx.Conn       // nil: not connected. The fields below belong to the connection.
+	open      *reading        // nil: no query is being read
+	xidsOnly  bool            // the locks of writers can't be seen
+	abandoned map[string]bool // open transactions that have used up transaction.wait.max.ms
+}
+
+// table is a table, a view, or the query.
+type table struct {
+	relation // zero: the query
+	topic    string
+	from     *connect.Partition // nil in bulk mode
+	id       string             // the columns, as configured
+	times    []string
+
+	layout   *layout  // nil before the first poll
+	position position // of the last record that Poll returned with one
+	fence    *fence   // nil: no rows are held back
+	next     time.Time
+	failures int // in a row
+}
+
+func (t *table) isQuery() bool { return t.relation == relation{} }
+
+func (t *table) String() string {
+	if t.isQuery() {
+		return "the query"
+	}
+	return t.quoted()
+}
+
+func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+	s := &source{ctx: ctx, t: t, c: c, warned: map[string]bool{}}
+	config, err := parseAddress(address.Get(c))
+	if err != nil {
+		return nil, err
+	}
+	s.readOnly = config.readOnly
+	if s.zone, err = loadZone(timezone.Get(c)); err != nil {
+		return nil, err
+	}
+	s.decoder = decoder{numeric: numericMapping(c), granularity: granularity.Get(c), zone: s.zone.Location, julian: calendar.Get(c) == "LEGACY"}
+	if err := checkQuery(c); err != nil {
+		return nil, err
+	}
+	relations := []relation{{}}
+	if queryOf(c) == "" {
+		text, _ := c.Lookup(taskTables)
+		if relations, err = parseRelations(text); err != nil {
+			return nil, err
+		}
+	}
+	if len(relations) == 0 {
+		const text = "no table matches the settings yet; check the lists of tables, table.types, schema.pattern and catalog.pattern"
+		t.Log.Warn(text)
+		t.Event(text)
+	}
+	for _, r := range relations {
+		added := &table{relation: r, topic: prefix.Get(c) + r.Name}
+		if added.id, added.times, err = orderOf(c, config.Database, r); err != nil {
+			return nil, err
+		}
+		switch {
+		case mode.Get(c) == "bulk":
+		case added.isQuery():
+			added.from = t.Partition(connect.Fields{"query": "query"})
+		default:
+			added.from = partitionOf(config.Database, r, t.Partition)
+		}
+		s.tables = append(s.tables, added)
+	}
+	return s, nil
+}
+
+// partitionOf returns the partition of a table. Confluent's source names it without the database; if only that name has
+// an offset, the table keeps it. `connect move` gives Java both names with a mark, and Java drops the mark from the one that it uses.
+func partitionOf(database string, r relation, find func(connect.Fields) *connect.Partition) *connect.Partition {
+	own := find(connect.Fields{"protocol": "1", "table": database + "." + r.String()})
+	short := find(connect.Fields{"protocol": "1", "table": r.String()})
+	marked := func(p *connect.Partition) bool { return p.Stored()["millrace.move"] != nil }
+	if short.Stored() != nil && (own.Stored() == nil || marked(own) && !marked(short)) {
+		return short
+	}
+	return own
+}
+
+func (s *source) Close() error { return hangUp(s.conn) }
+
+// Poll continues the query that is being read, or polls the tables that are due until one has rows.
+func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
+	for range s.tables {
+		t := s.tables[s.turn]
+		if s.open == nil && time.Now().Before(t.next) {
+			s.turn = (s.turn + 1) % len(s.tables)
+			continue
+		}
+		if err := s.connect(); err != nil {
+			if classify(err) == transient && dialAttempts.Get(s.c) == 0 {
+				return nil, connect.Retry(err)
+			}
+			return nil, err
+		}
+		out, err := s.poll(t)
+		if err != nil {
+			err = s.failed(t, err)
+		}
+		if s.open == nil {
+			s.turn = (s.turn + 1) % len(s.tables)
+		}
+		if err != nil || len(out) > 0 {
+			return out, err
+		}
+	}
+	return nil, io.EOF
+}
+
+// failed drops the connection, since a query may be half read, and returns the error for the worker.
+func (s *source) failed(t *table, err error) error {
+	_ = hangUp(s.conn)
+	s.conn, s.open = nil, nil
+	if s.ctx.Err() != nil {
+		return s.ctx.Err()
+	}
+	if maskedQuery.Get(s.c) != "" {
+		err = withoutValues(err)
+	}
+	err = fmt.Errorf("reading %s: %w", t, err)
+	t.failures++
+	switch limit := queryAttempts.Get(s.c); {
+	case classify(err) != transient:
+		return err
+	case limit > 0 && t.failures >= limit:
+		return fmt.Errorf("query.retry.attempts=%d is used up: %w", limit, err)
+	}
+	return connect.Retry(err)
+}
+
+func (s *source) connect() error {
+	if s.conn != nil {
+		return nil
+	}
+	conn, err := redial(s.ctx, &s.t.TaskContext, s.c, sourceApplication)
+	if err != nil {
+		return err
+	}
+	// The texts of values depend on the first four.
+	set := "SET datestyle TO 'ISO'; SET bytea_output TO 'hex'; SET extra_float_digits TO 3; SET timezone TO '" + strings.ReplaceAll(s.zone.setting, "'", "''") + "'"
+	if level := isolation.Get(s.c); level != "DEFAULT" {
+		set += "; SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL " + strings.ReplaceAll(level, "_", " ")
+	}
+	if _, err = conn.Exec(s.ctx, set); err == nil {
+		err = conn.QueryRow(s.ctx, "SELECT pg_is_in_recovery()").Scan(&s.xidsOnly)
+	}
+	if err != nil {
+		_ = hangUp(conn)
+		return err
+	}
+	s.conn, s.abandoned = conn, map[string]bool{}
+	for _, t := range s.tables {
+		t.fence = nil // this may be another server
+	}
+	return nil
+}
+
+// poll returns the next records of a table.
+func (s *source) poll(t *table) (out []connect.SourceRecord, err error) {
+	if s.open == nil && t.fence == nil {
+		l, err := s.describe(t)
+		if err != nil {
+			return nil, err
+		}
+		if t.layout == nil && t.from != nil {
+			if out, err = s.resume(t, l); err != nil {
+				return nil, err
+			}
+		}
+		if t.layout = l; len(out) > 0 {
+			return out, nil
+		}
+	}
+	if s.open == nil {
+		if s.open, err = s.begin(t); err != nil {
+			return nil, err
+		}
+	}
+	more := false
+	if s.open != nil {
+		if out, more, err = s.open.take(batchRows.Get(s.c)); err != nil {
+			return out, err
+		}
+	}
+	if !more {
+		if err := s.endQuery(); err != nil {
+			return out, err
+		}
+		s.open, t.failures = nil, 0
+		if t.fence == nil {
+			t.next = time.Now().Add(pollInterval.Get(s.c))
+		}
+	}
+	return out, nil
+}
+
+// resume sets the first position of a table. For timestamp.initial=-1 it returns a record that only stores that position: a restart would take a
+// later "now", and skip the rows in between.
+func (s *source) resume(t *table, l *layout) (_ []connect.SourceRecord, err error) {
+	t.position = l.position(t.from.Stored())
+	if t.position.time != "" || len(l.times) == 0 || !initial.IsSet(s.c) {
+		return nil, nil
+	}
+	if ms := initial.Get(s.c); ms >= 0 {
+		t.position.time = formatTimestamp(time.UnixMilli(ms).In(s.zone.Location))
+		return nil, nil
+	}
+	if t.position.time, err = s.clock(l, 0); err != nil {
+		return nil, err
+	}
+	at, err := l.offset(t.position)
+	return []connect.SourceRecord{{From: t.from, At: at}}, err
+}
+
+// begin sends the query for the new rows of a table. It returns nil if there are none, or if the table's fence holds them back.
+func (s *source) begin(t *table) (_ *reading, err error) {
+	l := t.layout
+	switch {
+	case t.from == nil && t.isQuery():
+		return s.read(t, queryOf(s.c), nil)
+	case t.from == nil:
+		return s.read(t, "SELECT * FROM "+l.from, nil)
+	}
+	if t.fence == nil {
+		waits, until := maxWait.Get(s.c) != 0, ""
+		if len(l.times) > 0 {
+			age := delay.Get(s.c)
+			if waits {
+				age = max(age, startMargin+l.rounding)
+			}
+			if until, err = s.clock(l, age); err != nil {
+				return nil, err
+			}
+		}
+		q := l.selectAfter(t.position).before(until)
+		if !waits {
+			return s.read(t, q.rows(), q.args)
+		}
+		rows, err := s.query(q.newest(), q.args)
+		if err != nil {
+			return nil, err
+		}
+		newest := rows.Read()
+		if newest.Err != nil || len(newest.Rows) == 0 {
+			return nil, newest.Err
+		}
+		if err := s.endQuery(); err != nil { // the rows are read with a later snapshot
+			return nil, err
+		}
+		t.fence = newFence(l.orderColumns(newest.FieldDescriptions).position(newest.Rows[0]), time.Now())
+	}
+	if passed, err := s.passFence(t); !passed {
+		return nil, err
+	}
+	q := l.selectAfter(t.position).through(t.fence.bound)
+	t.fence = nil
+	return s.read(t, q.rows(), q.args)
+}
+
+// clock returns the time on the database's clock, a while ago. For columns with local times it stays before a period that is going to repeat.
+func (s *source) clock(l *layout, ago time.Duration) (string, error) {
+	var now time.Time
+	if err := s.conn.QueryRow(s.ctx, "SELECT now()").Scan(&now); err != nil {
+		return "", err
+	}
+	then := now.Add(-ago).In(s.zone.Location)
+	if l.localTimes {
+		then = s.zone.beforeRepeat(then)
+	}
+	return formatTimestamp(then), nil
+}
+
+// warn writes to the log, and to the events of `millrace connect explain`.
+func (s *source) warn(t *table, text string, args ...any) {
+	args = append([]any{"table", t.String()}, args...)
+	s.t.Log.Warn(text, args...)
+	s.t.Event(text, args...)
+}
+
+// warnOnce is warn for a condition that lasts.
+func (s *source) warnOnce(t *table, text string, args ...any) {
+	if key := fmt.Sprint(t, text, args); !s.warned[key] {
+		s.warned[key] = true
+		s.warn(t, text, args...)
+	}
+}
