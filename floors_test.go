@@ -95,6 +95,7 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
 	{"server/internal/tier/tiertest", "server/internal/tier"}:               true,
+	{"connect/internal/jdbc", "connect/internal/ssl"}:                       true, // addresses of MySQL name Java's key stores
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
@@ -160,6 +161,7 @@ var libraries = map[string][]string{
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,
 	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson"},
+	"github.com/go-sql-driver/mysql":           {"connect/internal/jdbc"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
 	"github.com/jackc/pgx/v5":                  {"connect/internal/jdbc"},
 	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},

@@ -22,6 +22,7 @@ import (
 // builtin lists the classes that every worker has. Those for files work in the directories that file.connectors.directories names.
 func builtin(directories []string) []any {
 	classes := []any{beats.Source, datagen.Source, elastic.Sink, http.Sink, listener.Source, postgres.Sink, postgres.Source, s3.Sink, syslog.Source}
+	classes = slices.Insert(classes, 0, any(postgres.DebeziumSink)) // first, so that the short name JdbcSinkConnector is Confluent's
 	if slices.Equal(directories, []string{file.None}) {
 		why := file.Directories.Info().Name + " is " + file.None
 		classes = append(classes, plugin.Off{Class: file.Source.Class, Why: why}, plugin.Off{Class: file.Sink.Class, Why: why},

@@ -10,3 +10,6 @@ var Source = jdbc.Source
 
 // Sink writes the fields of each record into the columns of a table.
 var Sink = jdbc.Sink
+
+// DebeziumSink applies Debezium's change events to tables. It has the class name and the keys of Debezium's JDBC sink.
+var DebeziumSink = jdbc.DebeziumSink

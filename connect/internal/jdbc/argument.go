@@ -22,10 +22,18 @@ type columnType struct {
 	array bool
 	json  bool // of an array: its elements
 	time  bool // a date or a timestamp
+
+	declared string // the type, as the catalog names it
+	rounds   bool   // the column keeps only scale digits of a number's or a second's fraction
+	scale    int
+	anyCase  bool // its collation takes a and A as equal
 }
 
 // sqlType is the type of a new column for a field; "" for a null without a schema, which has no type.
 func sqlType(f field) string {
+	if f.logical != "" {
+		return f.logical
+	}
 	kind := f.value.Type()
 	if s := f.schema; s != nil {
 		kind = s.Type()

@@ -1,13 +1,10 @@
 package jdbc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/javaregex"
@@ -16,9 +13,6 @@ import (
 
 // taskTables is the key with the tables of a task; see formatRelations.
 const taskTables = "task.tables"
-
-// tableTypes are JDBC's names for the values of pg_class.relkind.
-var tableTypes = map[string]string{"r": "TABLE", "p": "PARTITIONED TABLE", "v": "VIEW", "m": "MATERIALIZED VIEW", "f": "FOREIGN TABLE"}
 
 // hasType reports whether a value of table.types allows a type. TABLE includes partitioned tables.
 func hasType(allowed []string, kind string) bool {
@@ -36,38 +30,17 @@ type catalogEntry struct {
 	visible bool     // it matches schema.pattern and catalog.pattern
 }
 
-// catalogQuery lists parents for partitions, and for children by inheritance that add no column.
-const catalogQuery = `
-SELECT n.nspname::text, c.relname::text, c.relkind::text, c.oid,
-	ARRAY(SELECT i.inhparent FROM pg_inherits i WHERE i.inhrelid = c.oid AND NOT EXISTS (
-		SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-		AND NOT EXISTS (SELECT FROM pg_attribute p WHERE p.attrelid = i.inhparent AND p.attname = a.attname))),
-	n.nspname LIKE $1 AND current_database() LIKE $2
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND c.relpersistence <> 't' ORDER BY 1, 2`
-
 // findTables lists the tables that a configuration selects.
 func findTables(ctx context.Context, c connect.Config) ([]relation, error) {
-	conn, err := dial(ctx, c, sourceApplication)
-	if err != nil {
-		return nil, connect.Retry(err)
-	}
-	defer hangUp(conn)
-	rows, err := conn.Query(ctx, catalogQuery, cmp.Or(schemaPattern.Get(c), "%"), cmp.Or(catalogPattern.Get(c), "%"))
+	d, err := parseAddress(address.Get(c))
 	if err != nil {
 		return nil, err
 	}
-	catalog, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (e catalogEntry, err error) {
-		err = row.Scan(&e.Schema, &e.Name, &e.kind, &e.oid, &e.parents, &e.visible)
-		if e.kind = tableTypes[e.kind]; e.Schema == "pg_catalog" || e.Schema == "information_schema" {
-			e.kind = "SYSTEM " + e.kind
-		}
-		return e, err
-	})
+	catalog, err := d.catalog(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	return selectTables(c, conn.Config().Database, catalog)
+	return selectTables(c, d.database(), catalog)
 }
 
 // selectTables applies the settings to the catalog. It leaves out a partition whose rows come with a selected parent, unless table.whitelist names it.

@@ -46,20 +46,26 @@ func (d *decoder) schema(oid uint32, modifier int32) *connect.Schema {
 	case pgtype.NumericOID:
 		return d.numericSchema(modifier)
 	case pgtype.TimestampOID, pgtype.TimestamptzOID:
-		switch d.granularity {
-		case "connect_logical":
-			return connect.TimestampSchema
-		case "micros_long", "nanos_long":
-			return connect.Int64Schema
-		}
+		return d.timestampSchema()
 	}
 	return connect.StringSchema
 }
 
+func (d *decoder) timestampSchema() *connect.Schema {
+	switch d.granularity {
+	case "connect_logical":
+		return connect.TimestampSchema
+	case "micros_long", "nanos_long":
+		return connect.Int64Schema
+	}
+	return connect.StringSchema
+}
+
+func (d *decoder) floats() bool { return strings.HasPrefix(d.numeric, "best_fit") }
+
 func (d *decoder) numericSchema(modifier int32) *connect.Schema {
-	floats := strings.HasPrefix(d.numeric, "best_fit")
 	if modifier < 4 { // any scale, while a decimal has a fixed one
-		if floats {
+		if d.floats() {
 			return connect.Float64Schema
 		}
 		return connect.StringSchema
@@ -68,11 +74,15 @@ func (d *decoder) numericSchema(modifier int32) *connect.Schema {
 	if scale > 1000 { // negative
 		scale -= 2048
 	}
+	return d.decimalSchema(int(precision), int(scale))
+}
+
+func (d *decoder) decimalSchema(precision, scale int) *connect.Schema {
 	switch {
-	case scale > 0 && floats && (precision <= 18 || d.numeric == "best_fit_eager_double"):
+	case scale > 0 && d.floats() && (precision <= 18 || d.numeric == "best_fit_eager_double"):
 		return connect.Float64Schema
 	case d.numeric == "none" || precision > 18 || scale != 0:
-		return connect.Decimal(int(scale))
+		return connect.Decimal(scale)
 	case precision > 9:
 		return connect.Int64Schema
 	case precision > 4:
@@ -89,14 +99,22 @@ func (d *decoder) value(oid uint32, s *connect.Schema, text string) (connect.Val
 	case pgtype.DateOID:
 		return d.date(text)
 	case pgtype.TimeOID:
-		if text == "24:00:00" {
-			return connect.Int32Value(secondsPerDay * 1000), nil
-		}
-		t, err := time.Parse(time.TimeOnly, text)
-		return connect.Int32Value(int32(t.AddDate(1970, 0, 0).UnixMilli())), err
+		return timeOfDay(text)
 	case pgtype.TimestampOID, pgtype.TimestamptzOID:
 		return d.timestamp(text)
 	}
+	return scalarValue(s, text)
+}
+
+func timeOfDay(text string) (connect.Value, error) {
+	if text == "24:00:00" {
+		return connect.Int32Value(secondsPerDay * 1000), nil
+	}
+	t, err := time.Parse(time.TimeOnly, text)
+	return connect.Int32Value(int32(t.AddDate(1970, 0, 0).UnixMilli())), err
+}
+
+func scalarValue(s *connect.Schema, text string) (connect.Value, error) {
 	switch s.Type() {
 	case connect.TypeString:
 		return connect.StringValue(text), nil

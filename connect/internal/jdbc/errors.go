@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -28,15 +29,49 @@ func errorf(class errorClass, format string, args ...any) error {
 	return &classedError{class, fmt.Errorf(format, args...)}
 }
 
-// classify goes by the class of the SQLSTATE.
 func classify(err error) errorClass {
 	if own, ok := errors.AsType[*classedError](err); ok {
 		return own.class
 	}
-	answer, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok {
-		return transient // the connection
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return postgresClass(answer)
 	}
+	if answer, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return mysqlClass(answer)
+	}
+	return transient // the connection
+}
+
+func mysqlClass(answer *mysql.MySQLError) errorClass {
+	switch answer.Number {
+	case 1265, 1364, 1366, 1369, 1526, 1644, 3819: // truncated, no default, wrong value, CHECK OPTION, no partition, SIGNAL, CHECK
+		return badRecord
+	case 1059, 1118, 1166, 1300, 3157, 3854, 3988: // a long name, a large row, a wrong name, wrong characters, deep JSON
+		return badRecord
+	case 1021, 1040, 1041, 1114, 1203, 1205, 1226, 1412, 1615: // resources, a lock wait, a table that changed
+		return transient
+	case 1180, 1290, 1836, 3024, 3100, 4031: // a failed commit, read-only after a failover, timeouts
+		return transient
+	}
+	switch string(answer.SQLState[:2]) {
+	case "22", "23":
+		return badRecord
+	case "08", "40", "70": // connection, deadlock, KILL
+		return transient
+	}
+	return fatal
+}
+
+// mysqlCode returns the number of an error of MySQL, and 0 for any other.
+func mysqlCode(err error) uint16 {
+	if answer, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return answer.Number
+	}
+	return 0
+}
+
+// postgresClass goes by the class of the SQLSTATE.
+func postgresClass(answer *pgconn.PgError) errorClass {
 	switch answer.Code[:min(2, len(answer.Code))] {
 	case "22", "23", "27", "44", "54", "P0": // data, constraints, triggers, WITH CHECK OPTION, sizes, PL/pgSQL
 		return badRecord
@@ -63,6 +98,9 @@ func sqlState(err error) string {
 
 // withoutValues drops the message of an error of the database, which may quote values or parts of the query. The class stays.
 func withoutValues(err error) error {
+	if code := mysqlCode(err); code != 0 {
+		return errorf(classify(err), "the database returned error %d; its message is hidden", code)
+	}
 	answer, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return err

@@ -1,19 +1,15 @@
 package jdbc
 
 import (
-	"fmt"
+	"errors"
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 )
 
 const (
 	// startMargin is how old a time must be before the source reads it. PostgreSQL takes the time of now() just before it lists the transaction.
 	startMargin = 100 * time.Millisecond
-	// xidMargin is the time that a transaction gets between taking an id or a time and its first write, where only transaction ids can be seen.
-	xidMargin = time.Second
 
 	firstWarning, laterWarnings = 5 * time.Second, time.Minute
 )
@@ -22,8 +18,8 @@ const (
 type transaction struct {
 	ID       string // unique while the server runs
 	Owner    string // for the log
-	Prepared bool
-	Relevant bool // it may have taken an id or a time for a row
+	Heir     bool   // it may continue another entry: a prepared transaction that of a session, or in MySQL a transaction a statement
+	Relevant bool   // it may have taken an id or a time for a row
 }
 
 // fence holds back the rows up to a bound until the transactions that were open when the bound was read have ended. See the package comment.
@@ -50,10 +46,10 @@ func (f *fence) blockers(open []transaction) (out []transaction) {
 			delete(before, t.ID)
 		}
 	}
-	// PREPARE TRANSACTION ends a session's transaction without a commit, and nothing links the two. So any prepared one may continue one that ended.
-	ended := slices.ContainsFunc(slices.Collect(maps.Values(before)), func(t transaction) bool { return !t.Prepared })
+	// An entry can end without a commit, as by PREPARE TRANSACTION, and nothing links it to its heir. So any heir may continue it.
+	ended := slices.ContainsFunc(slices.Collect(maps.Values(before)), func(t transaction) bool { return !t.Heir })
 	for _, t := range open {
-		if t.Prepared && ended {
+		if t.Heir && ended {
 			f.awaited[t.ID] = t
 		}
 		if _, awaited := f.awaited[t.ID]; awaited {
@@ -67,25 +63,16 @@ func (f *fence) blockers(open []transaction) (out []transaction) {
 func (s *source) passFence(t *table) (bool, error) {
 	f, now := t.fence, time.Now()
 	waited, limit := now.Sub(f.began), maxWait.Get(s.c)
-	if s.xidsOnly && waited < xidMargin {
-		t.next = f.began.Add(xidMargin)
-		return false, nil
-	}
-	open, err := s.openTransactions(f)
-	if sqlState(err) == "42501" && !s.xidsOnly {
-		s.xidsOnly = true
-		s.warnOnce(t, "the user may not read pg_locks or pg_stat_activity, so a transaction is awaited only from its first write on", "error", err)
+	all, open, err := s.db.blockers(t)
+	if errors.Is(err, errNotYet) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
 	maps.DeleteFunc(s.abandoned, func(id string, _ bool) bool {
-		return !slices.ContainsFunc(open, func(o transaction) bool { return o.ID == id })
+		return !slices.ContainsFunc(all, func(o transaction) bool { return o.ID == id })
 	})
-	if !s.xidsOnly {
-		open = f.blockers(open)
-	}
 	open = slices.DeleteFunc(open, func(o transaction) bool { return s.abandoned[o.ID] })
 	switch {
 	case len(open) == 0:
@@ -103,58 +90,4 @@ func (s *source) passFence(t *table) (bool, error) {
 	}
 	t.next = now.Add(min(waited/8, 5*time.Second))
 	return false, nil
-}
-
-// sessionsQuery lists the transactions of this database. Every user may read these columns; xact_start would need a role.
-//
-// For ids, a transaction is relevant if it has called nextval or written to a table: both take a RowExclusiveLock. Any sequence and table counts,
-// because nothing records where an application gets its ids. For times ($1), every transaction is relevant, because now() is its start; only
-// sessions that are known not to write are left out. Autovacuum has no user.
-const sessionsQuery = `
-SELECT l.virtualtransaction, format('pid %s, user %s, application %L', l.pid, a.usename, a.application_name), false,
-	EXISTS (SELECT FROM pg_class c WHERE c.oid = ANY (l.written) AND c.relkind IN ('r', 'p', 'v', 'f', 'S') AND c.relpersistence <> 't')
-	OR $1::bool AND coalesce(a.application_name, '') NOT IN ('pg_dump', '` + sourceApplication + `') AND l.pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
-FROM (
-	SELECT pid, virtualtransaction, array_agg(relation) FILTER (WHERE locktype = 'relation' AND mode = 'RowExclusiveLock') AS written
-	FROM pg_locks WHERE pid <> pg_backend_pid() GROUP BY pid, virtualtransaction HAVING bool_or(locktype = 'virtualxid' AND mode = 'ExclusiveLock')
-) l JOIN pg_stat_activity a USING (pid)
-WHERE a.datname = current_database() AND a.usesysid IS NOT NULL ORDER BY l.pid`
-
-const preparedQuery = `SELECT 'xid ' || transaction::text, format('prepared as %L, user %s', gid, owner), true, true FROM pg_prepared_xacts WHERE database = current_database()`
-
-// xidsQuery returns the oldest open transaction id and the next one. A snapshot's xmax follows the newest that has ended, and open ones may be
-// higher; age counts from the next one without using it up.
-const xidsQuery = `SELECT txid_snapshot_xmin(s), txid_snapshot_xmax(s) + age((txid_snapshot_xmax(s) % 4294967296)::text::xid) FROM txid_current_snapshot() s`
-
-// openTransactions lists the open transactions. Where locks can't be seen, it lists only the oldest, and only if the fence waits for it.
-func (s *source) openTransactions(f *fence) ([]transaction, error) {
-	if s.xidsOnly {
-		var oldest, next int64
-		if err := s.conn.QueryRow(s.ctx, xidsQuery).Scan(&oldest, &next); err != nil {
-			return nil, err
-		}
-		if f.nextXID == 0 {
-			f.nextXID = next
-		}
-		if oldest >= f.nextXID {
-			return nil, nil
-		}
-		id := fmt.Sprint("xid ", uint32(oldest))
-		return []transaction{{ID: id, Owner: id}}, nil
-	}
-	// In this order: a transaction is listed as prepared before it leaves its session.
-	sessions, err := s.transactions(sessionsQuery, usesTime(s.c))
-	if err != nil {
-		return nil, err
-	}
-	prepared, err := s.transactions(preparedQuery)
-	return append(sessions, prepared...), err
-}
-
-func (s *source) transactions(sql string, args ...any) ([]transaction, error) {
-	rows, err := s.conn.Query(s.ctx, sql, args...)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[transaction])
 }

@@ -1,14 +1,11 @@
 package jdbc
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/millrace-io/millrace/connect"
 )
 
 // layout is what the source knows about the columns of a table or query. It is read again for each poll, because tables change.
@@ -16,69 +13,87 @@ type layout struct {
 	from    string          // what follows FROM
 	notNull map[string]bool // by column
 	zone    zone
+	db      reader
 
-	id        string // the incrementing column; "": the mode has none
-	numericID bool
-	nanID     bool // its type has NaN and Infinity
+	key         []string // the primary key, for errors
+	constrained bool     // false for views and queries, which have no NOT NULL
+
+	id         string // the incrementing column; "": the mode has none
+	numericID  bool
+	nanID      bool // its type has NaN and Infinity
+	nullsFirst bool // it may be null, and the database sorts null before other values
 
 	times                  []string      // the columns with the time of the last change; none: the mode has none
 	localTimes, zonedTimes bool          // whether one of them is a TIMESTAMP, a TIMESTAMPTZ
 	rounding               time.Duration // the coarsest precision among them
 }
 
+// resultColumn is a column of a query's result.
+type resultColumn struct {
+	name    string
+	schema  *connect.Schema
+	order   orderKind
+	digits  int // of a timestamp's second; negative: all
+	decode  func(text string) (connect.Value, error)
+	whyNull string // the warning for a value that decode makes null
+}
+
+// orderKind says how a column can give the position of a row.
+type orderKind uint8
+
+const (
+	byText orderKind = iota
+	byNumber
+	byFloat // a number that may be NaN or infinite
+	byLocalTime
+	byMoment
+	unordered
+)
+
 // describe reads the layout of a table, and checks that it has the columns that the mode needs.
 func (s *source) describe(t *table) (*layout, error) {
-	l := &layout{from: t.quoted(), zone: s.zone, notNull: map[string]bool{}}
+	l := &layout{db: s.db, from: s.db.quote(t.Schema, t.Name), zone: s.zone, notNull: map[string]bool{}}
 	if t.isQuery() {
 		l.from = "(" + strings.TrimRight(queryOf(s.c), "; \t\r\n") + "\n) AS query" // the line feed ends a comment
 	}
 	if t.isQuery() && mode.Get(s.c) == "bulk" {
 		return l, nil
 	}
-	described, err := s.conn.PgConn().Prepare(s.ctx, "", "SELECT * FROM "+l.from, nil)
+	columns, err := s.db.inspect(t, l)
 	if err != nil {
 		return nil, err
 	}
-	var constrained bool // views and queries have no NOT NULL
-	if !t.isQuery() {
-		var names []string
-		err := s.conn.QueryRow(s.ctx, `SELECT relkind IN ('r', 'p'), ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnotnull)
-			FROM pg_class c WHERE oid = $1::text::regclass`, l.from).Scan(&constrained, &names)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range names {
-			l.notNull[name] = true
-		}
-	}
 	if usesID(s.c) {
-		if err := s.describeID(t, l, described.Fields); err != nil {
+		if err := s.describeID(t, l, columns); err != nil {
 			return nil, err
 		}
 	}
 	if usesTime(s.c) {
-		if err := s.describeTimes(t, l, described.Fields); err != nil {
+		if err := s.describeTimes(t, l, columns); err != nil {
 			return nil, err
 		}
 	}
-	if constrained {
+	if err := s.db.checkOrder(t, l); err != nil {
+		return nil, err
+	}
+	if l.constrained {
 		return l, s.checkNulls(t, l)
 	}
 	return l, nil
 }
 
-func (s *source) findColumn(fields []pgconn.FieldDescription, name string) (pgconn.FieldDescription, error) {
-	for _, spelling := range spellings(name, quoting.Get(s.c) == "never") {
-		if at := slices.IndexFunc(fields, func(f pgconn.FieldDescription) bool { return f.Name == spelling }); at >= 0 {
+func (s *source) findColumn(fields []resultColumn, name string) (resultColumn, error) {
+	for _, spelling := range s.db.spellings(name, fields) {
+		if at := slices.IndexFunc(fields, func(f resultColumn) bool { return f.name == spelling }); at >= 0 {
 			return fields[at], nil
 		}
 	}
-	return pgconn.FieldDescription{}, errorf(fatal, "there is no column %q", name)
+	return resultColumn{}, errorf(fatal, "there is no column %q", name)
 }
 
-func (s *source) describeID(t *table, l *layout, fields []pgconn.FieldDescription) (err error) {
+func (s *source) describeID(t *table, l *layout, fields []resultColumn) (err error) {
 	if t.id == "" {
-		if t.id, err = s.serialColumn(t); err != nil {
+		if t.id, err = s.db.serialColumn(t); err != nil {
 			return err
 		}
 	}
@@ -86,58 +101,36 @@ func (s *source) describeID(t *table, l *layout, fields []pgconn.FieldDescriptio
 	if err != nil {
 		return err
 	}
-	l.id = f.Name
-	switch f.DataTypeOID {
-	case pgtype.NumericOID, pgtype.Float4OID, pgtype.Float8OID:
-		l.numericID, l.nanID = true, true
-	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.OIDOID:
-		l.numericID = true
+	l.id = f.name
+	l.numericID, l.nanID = f.order == byNumber || f.order == byFloat, f.order == byFloat
+	if f.order == unordered {
+		return errorf(fatal, "the column %q cannot be the incrementing one; name an integer, a decimal or a text", l.id)
 	}
-	if t.layout != nil || t.isQuery() || usesTime(s.c) {
-		return nil
-	}
-	var cached bool
-	err = s.conn.QueryRow(s.ctx, `SELECT EXISTS (SELECT FROM pg_sequence q JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = q.seqrelid
-		WHERE q.seqcache > 1 AND d.refobjid = $1::text::regclass AND d.refobjsubid = $2::int)`, l.from, int(f.TableAttributeNumber)).Scan(&cached)
-	if cached {
-		s.warnOnce(t, "the sequence gives each session a block of ids, so rows can be missed; use ALTER SEQUENCE with CACHE 1", "column", l.id)
-	}
-	return err
+	return nil
 }
 
-// serialColumn finds the column that takes its values from a sequence.
-func (s *source) serialColumn(t *table) (name string, err error) {
-	err = s.conn.QueryRow(s.ctx, `SELECT a.attname::text FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-		WHERE a.attrelid = $1::text::regclass AND a.attnum > 0 AND NOT a.attisdropped AND (a.attidentity <> '' OR pg_get_expr(d.adbin, d.adrelid) LIKE 'nextval(%')
-		ORDER BY a.attnum LIMIT 1`, t.quoted()).Scan(&name)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return "", errorf(fatal, "there is no serial or identity column; set incrementing.column.name")
-	}
-	return name, err
-}
-
-func (s *source) describeTimes(t *table, l *layout, fields []pgconn.FieldDescription) error {
+func (s *source) describeTimes(t *table, l *layout, fields []resultColumn) error {
 	for _, name := range t.times {
 		f, err := s.findColumn(fields, name)
 		if err != nil {
 			return err
 		}
-		switch f.DataTypeOID {
-		case pgtype.TimestampOID:
+		switch f.order {
+		case byLocalTime:
 			l.localTimes = true
-		case pgtype.TimestamptzOID:
+		case byMoment:
 			l.zonedTimes = true
 		default:
-			return errorf(fatal, "the column %q is not a TIMESTAMP or TIMESTAMPTZ", name)
+			return errorf(fatal, "the column %q is not a TIMESTAMP or TIMESTAMPTZ, or in MySQL a DATETIME", name)
 		}
-		if f.TypeModifier >= 0 { // the digits of the second
+		if f.digits >= 0 {
 			unit := time.Second
-			for range f.TypeModifier {
+			for range f.digits {
 				unit /= 10
 			}
 			l.rounding = max(l.rounding, unit)
 		}
-		l.times = append(l.times, f.Name)
+		l.times = append(l.times, f.name)
 	}
 	return nil
 }

@@ -48,6 +48,10 @@ func (l *layout) offset(p position) (connect.Fields, error) {
 	if p.time == "" {
 		return at, nil
 	}
+	if isZeroDate(p.time) {
+		at[offsetMillis], at[offsetLocal] = int64(0), p.time
+		return at, nil
+	}
 	t, err := parseTime(p.time, l.zone.Location)
 	if err != nil {
 		return nil, errorf(fatal, "%w", err)

@@ -15,7 +15,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // renamedParameters maps parameters of the JDBC driver, and those of libpq, to the names that pgx has for them.
@@ -44,20 +43,17 @@ var serverTypes = map[string]string{
 // errAddress replaces the errors of the parsers, which quote the password.
 var errAddress = errors.New("expected an address such as jdbc:postgresql://localhost:5432/shop, with valid parameters and readable files")
 
-// endpoint is what connection.url says.
-type endpoint struct {
+// postgresAddress is what connection.url says.
+type postgresAddress struct {
 	*pgx.ConnConfig
+	text          string
 	socketTimeout time.Duration
 	// readOnly is applied to each transaction. A pooler refuses it at the login, and would hand a setting of the session
 	// to other clients.
 	readOnly bool
 }
 
-func parseAddress(text string) (*endpoint, error) {
-	text = strings.TrimPrefix(strings.TrimSpace(text), "jdbc:")
-	if kind, _, _ := strings.Cut(text, ":"); kind != "postgresql" && kind != "postgres" {
-		return nil, fmt.Errorf("only PostgreSQL is supported, not %q; run Java's connector on a worker of Apache Kafka for other databases", kind)
-	}
+func parsePostgres(text string) (*postgresAddress, error) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return nil, errAddress
@@ -66,7 +62,7 @@ func parseAddress(text string) (*endpoint, error) {
 	if err != nil {
 		return nil, errAddress
 	}
-	c := &endpoint{}
+	c := &postgresAddress{text: text}
 	query, err := c.translate(parameters)
 	if err != nil {
 		return nil, err
@@ -88,19 +84,8 @@ func parseAddress(text string) (*endpoint, error) {
 	return c, nil
 }
 
-// flagOf reads a boolean parameter in any case. One without a value is true, as ssl is for the JDBC driver.
-func flagOf(name, value string) (bool, error) {
-	switch strings.ToLower(value) {
-	case "", "true":
-		return true, nil
-	case "false":
-		return false, nil
-	}
-	return false, fmt.Errorf("the parameter %s must be true or false", name)
-}
-
 // translate returns the parameters for pgx, and keeps those that pgx lacks.
-func (c *endpoint) translate(jdbc url.Values) (out url.Values, err error) {
+func (a *postgresAddress) translate(jdbc url.Values) (out url.Values, err error) {
 	out = url.Values{}
 	fallback := func(name, value string) {
 		if !out.Has(name) {
@@ -125,7 +110,7 @@ func (c *endpoint) translate(jdbc url.Values) (out url.Values, err error) {
 				fallback("sslmode", "verify-full")
 			}
 		case name == "readOnly":
-			if c.readOnly, err = flagOf(name, value); err != nil {
+			if a.readOnly, err = flagOf(name, value); err != nil {
 				return nil, err
 			}
 		case name == "sslfactory":
@@ -143,7 +128,7 @@ func (c *endpoint) translate(jdbc url.Values) (out url.Values, err error) {
 			if err != nil {
 				return nil, errors.New("the parameter socketTimeout must be a number of seconds")
 			}
-			c.socketTimeout = time.Duration(seconds) * time.Second
+			a.socketTimeout = time.Duration(seconds) * time.Second
 		case name == "targetServerType":
 			if serverTypes[value] == "" {
 				return nil, errors.New("the parameter targetServerType must be any, primary, secondary or preferSecondary")
@@ -175,8 +160,8 @@ func (c timedConn) Read(b []byte) (int, error) {
 }
 
 // dial connects once. application is the session's application_name, unless the address has one.
-func dial(ctx context.Context, c connect.Config, application string) (*pgx.Conn, error) {
-	config, err := parseAddress(address.Get(c))
+func (a *postgresAddress) dial(ctx context.Context, c connect.Config, application string) (*pgx.Conn, error) {
+	config, err := parsePostgres(a.text) // reads the certificates again, which may have been renewed
 	if err != nil {
 		return nil, err
 	}
@@ -192,29 +177,23 @@ func dial(ctx context.Context, c connect.Config, application string) (*pgx.Conn,
 	return pgx.ConnectConfig(ctx, config.ConnConfig)
 }
 
-// redial is dial with the retries of connection.attempts.
-func redial(ctx context.Context, t *connect.TaskContext, c connect.Config, application string) (*pgx.Conn, error) {
-	for attempt := 1; ; attempt++ {
-		conn, err := dial(ctx, c, application)
-		if err == nil && attempt > 1 {
-			t.Retrying(nil)
-		}
-		if err == nil || classify(err) != transient || attempt >= dialAttempts.Get(c) {
-			return conn, err
-		}
-		t.Retrying(err)
-		if err := retry.Sleep(ctx, dialBackoff.Get(c)); err != nil {
-			return nil, err
-		}
-	}
+func (a *postgresAddress) database() string { return a.Database }
+func (a *postgresAddress) isReadOnly() bool { return a.readOnly }
+
+// postgresSession is what the source's and the sink's sessions share.
+type postgresSession struct {
+	address *postgresAddress
+	conn    *pgx.Conn
 }
 
-// hangUp closes a connection, which may be nil. It also ends a query that is half read.
-func hangUp(conn *pgx.Conn) error {
-	if conn == nil {
+func (p *postgresSession) quote(parts ...string) string { return quoted(parts...) }
+func (p *postgresSession) connected() bool              { return p.conn != nil && !p.conn.IsClosed() }
+
+func (p *postgresSession) hangUp() error {
+	if p.conn == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	return conn.Close(ctx)
+	return p.conn.Close(ctx)
 }

@@ -35,16 +35,16 @@ func TestAddresses(t *testing.T) {
 			return c.TLSConfig.InsecureSkipVerify && len(c.Fallbacks) == 0
 		},
 	} {
-		if c, err := parseAddress("jdbc:postgresql://db:5433/shop?" + parameters); err != nil || c.Host != "db" || c.Port != 5433 ||
+		if c, err := parsePostgres("postgresql://db:5433/shop?" + parameters); err != nil || c.Host != "db" || c.Port != 5433 ||
 			c.Database != "shop" || !holds(c.ConnConfig) {
 			t.Errorf("%s: %+v, %v", parameters, c, err)
 		}
 	}
-	if c, err := parseAddress("jdbc:postgresql://a:1,b:2/?sslmode=disable"); err != nil || len(c.Fallbacks) != 1 || c.Fallbacks[0].Host != "b" || c.Fallbacks[0].Port != 2 {
+	if c, err := parsePostgres("postgresql://a:1,b:2/?sslmode=disable"); err != nil || len(c.Fallbacks) != 1 || c.Fallbacks[0].Host != "b" || c.Fallbacks[0].Port != 2 {
 		t.Errorf("two hosts: %+v, %v", c, err)
 	}
 	for text, want := range map[string]string{
-		"jdbc:mysql://h/d": `only PostgreSQL is supported, not "mysql"`, "jdbc:postgresql://h/d?foo=1": "the parameter foo", "postgres://u:secret@h:x/d": "expected an address",
+		"jdbc:db2://h/d": `are supported, not "db2"`, "jdbc:postgresql://h/d?foo=1": "the parameter foo", "postgres://u:secret@h:x/d": "expected an address",
 		"jdbc:postgresql://h/d?targetServerType=x": "must be any", "jdbc:postgresql://h/d?gssEncMode=require": "sslmode", "jdbc:postgresql://h/d?sslfactory=my.Factory": "Java class",
 		"jdbc:postgresql://h/d?ssl=yes": "true or false", "jdbc:postgresql://h/d?ssl=true;user=u": "expected an address",
 		"jdbc:postgresql://h/d?ssl=true&sslmode=": "no value", "jdbc:postgresql://h/d?gssEncMode=REQUIRE": "sslmode",

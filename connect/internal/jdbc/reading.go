@@ -1,9 +1,9 @@
 package jdbc
 
 import (
+	"fmt"
 	"slices"
-
-	"github.com/jackc/pgx/v5/pgconn"
+	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -12,8 +12,8 @@ import (
 type reading struct {
 	s      *source
 	table  *table
-	rows   *pgconn.ResultReader
-	fields []pgconn.FieldDescription
+	rows   cursor
+	fields []resultColumn
 	schema *connect.Schema
 	order  orderColumns
 
@@ -28,9 +28,9 @@ type orderColumns struct {
 	id    int // -1: none
 }
 
-func (l *layout) orderColumns(fields []pgconn.FieldDescription) orderColumns {
+func (l *layout) orderColumns(fields []resultColumn) orderColumns {
 	index := func(name string) int {
-		return slices.IndexFunc(fields, func(f pgconn.FieldDescription) bool { return f.Name == name })
+		return slices.IndexFunc(fields, func(f resultColumn) bool { return f.name == name })
 	}
 	o := orderColumns{id: index(l.id)}
 	for _, name := range l.times {
@@ -56,47 +56,30 @@ func (o orderColumns) position(row [][]byte) (p position) {
 	return p
 }
 
-// query sends a statement that may have text of the user. With readOnly it runs in a read-only transaction, which endQuery ends.
-func (s *source) query(sql string, args [][]byte) (*pgconn.ResultReader, error) {
-	if s.readOnly {
-		if _, err := s.conn.Exec(s.ctx, "BEGIN READ ONLY"); err != nil {
-			return nil, err
-		}
-	}
-	return s.conn.PgConn().ExecParams(s.ctx, sql, args, nil, nil, nil), nil
-}
-
-func (s *source) endQuery() (err error) {
-	if s.readOnly && s.conn.PgConn().TxStatus() != 'I' {
-		_, err = s.conn.Exec(s.ctx, "COMMIT")
-	}
-	return err
-}
-
 // read sends a query. The rows come in text form, as they are asked for.
 func (s *source) read(t *table, sql string, args [][]byte) (*reading, error) {
 	if text := suffix.Get(s.c); text != "" {
 		sql += " " + text
 	}
-	rows, err := s.query(sql, args)
+	rows, err := s.db.query(t, sql, args)
 	if err != nil {
 		return nil, err
 	}
 	r := &reading{s: s, table: t, rows: rows}
-	if r.fields = r.rows.FieldDescriptions(); len(r.fields) == 0 {
-		_, err := r.rows.Close()
+	if r.fields = rows.columns(); len(r.fields) == 0 {
+		_, err := rows.next()
 		return nil, err
 	}
 	var fields []connect.Field
 	for _, f := range r.fields {
-		schema := s.decoder.schema(f.DataTypeOID, f.TypeModifier)
-		if !t.layout.notNull[f.Name] {
+		schema := f.schema
+		if !t.layout.notNull[f.name] {
 			schema = schema.Optional()
 		}
-		if slices.ContainsFunc(fields, func(have connect.Field) bool { return have.Name == f.Name }) {
-			return nil, errorf(fatal, "two columns have the name %q", f.Name)
+		if slices.ContainsFunc(fields, func(have connect.Field) bool { return have.Name == f.name }) {
+			return nil, errorf(fatal, "two columns have the name %q", f.name)
 		}
-		fields = append(fields, connect.Field{Name: f.Name, Schema: schema})
+		fields = append(fields, connect.Field{Name: f.name, Schema: schema})
 	}
 	r.schema, r.order = connect.StructOf(t.Name, fields...), t.layout.orderColumns(r.fields)
 	return r, nil
@@ -107,13 +90,15 @@ func (r *reading) take(most int) (out []connect.SourceRecord, more bool, err err
 	for len(out) < most {
 		var next *connect.SourceRecord
 		var nextAt position
-		if r.rows.NextRow() {
-			if next, err = r.record(r.rows.Values()); err != nil {
+		row, err := r.rows.next()
+		if err != nil {
+			return out, false, err
+		}
+		if row != nil {
+			if next, err = r.record(row); err != nil {
 				return out, false, err
 			}
-			nextAt = r.order.position(r.rows.Values())
-		} else if _, err := r.rows.Close(); err != nil {
-			return out, false, err
+			nextAt = r.order.position(row)
 		}
 		if r.held != nil {
 			if r.held.From != nil && (next == nil || nextAt != r.heldAt) {
@@ -135,18 +120,31 @@ func (r *reading) record(row [][]byte) (_ *connect.SourceRecord, err error) {
 	schema, values := r.schema, make([]connect.Value, len(row))
 	for i, f := range r.schema.Fields() {
 		if row[i] != nil {
-			if values[i], err = r.s.decoder.value(r.fields[i].DataTypeOID, f.Schema, string(row[i])); err != nil {
-				return nil, errorf(fatal, "the column %q: %w", f.Name, err)
+			if values[i], err = r.fields[i].decode(string(row[i])); err != nil {
+				return nil, errorf(fatal, "the column %q%s: %w", f.Name, r.keyOf(row), err)
 			}
 			if values[i].IsNull() {
-				r.s.warnOnce(r.table, "a NUMERIC is NaN, which a decimal or an integer can't represent; it is sent as null", "column", f.Name)
+				r.s.warnOnce(r.table, r.fields[i].whyNull, "column", f.Name)
 			}
 		}
-		if values[i].IsNull() && !f.Schema.IsOptional() { // NaN, or the column has just lost its NOT NULL
+		if values[i].IsNull() && !f.Schema.IsOptional() { // see whyNull; or the column has just lost its NOT NULL
 			fields := slices.Clone(schema.Fields())
 			fields[i].Schema = f.Schema.Optional()
 			schema = connect.StructOf(schema.Name(), fields...)
 		}
 	}
 	return &connect.SourceRecord{Record: connect.Record{Topic: r.table.topic, Value: connect.Struct(schema, values...)}, From: r.table.from}, nil
+}
+
+// keyOf names a row for an error: by its primary key, or else by the columns of its position, or else by its first column.
+func (r *reading) keyOf(row [][]byte) string {
+	l := r.table.layout
+	var parts []string
+	for i, f := range r.fields {
+		ordering := f.name == l.id || slices.Contains(l.times, f.name) || i == 0 && r.table.from == nil
+		if slices.Contains(l.key, f.name) || len(l.key) == 0 && ordering {
+			parts = append(parts, fmt.Sprintf("%s=%.100q", f.name, row[i]))
+		}
+	}
+	return " of the row with " + strings.Join(parts, ", ")
 }

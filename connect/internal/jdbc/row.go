@@ -16,14 +16,29 @@ type field struct {
 	value  connect.Value
 	key    bool
 	epoch  bool // timestamp.fields.list names it
+
+	logical     string // the SQL type of a logical type of Debezium; the value is then in text form
+	unavailable bool   // the value is a placeholder
 }
 
 // row is the change that a record makes to a table.
 type row struct {
 	table  string
-	remove bool
+	action action
 	fields []field // those of the key first
+
+	rekeyed bool   // the row had another key before
+	skipped string // why a change is ignored; "": the record is no change
 }
+
+type action uint8
+
+const (
+	store action = iota
+	remove
+	removeAll
+	ignore
+)
 
 // rowMapper turns records into rows.
 type rowMapper struct {
@@ -31,14 +46,34 @@ type rowMapper struct {
 	stringColumn         string
 	keys, fields, epochs []string // pk.fields, fields.whitelist, timestamp.fields.list
 	remove, defaults     bool     // delete.enabled, replace.null.with.default
+	unavailable          placeholder
+	events               *eventRules // nil: the records are not read as change events
 }
 
 var kafkaColumns = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
 
-func (w *rowMapper) row(r *connect.SinkRecord) (out row, err error) {
-	out.table = strings.ReplaceAll(w.table, "${topic}", r.Topic)
-	out.remove = r.Value.IsNull()
-	if out.remove && !w.remove {
+func (w *rowMapper) tableOf(topic string) string {
+	if w.events != nil {
+		topic = strings.ReplaceAll(topic, ".", "_")
+	}
+	return strings.ReplaceAll(w.table, "${topic}", topic)
+}
+
+func (w *rowMapper) row(r *connect.SinkRecord) (row, error) {
+	if w.events != nil {
+		return w.eventRow(*r)
+	}
+	return w.flatRow(r, w.tableOf(r.Topic))
+}
+
+// flatRow maps a record whose value has the columns.
+func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err error) {
+	out.table = table
+	out.rekeyed = slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Key == "__debezium.oldkey" })
+	if r.Value.IsNull() {
+		out.action = remove
+	}
+	if out.action == remove && !w.remove {
 		return out, errors.New("the record has no value, and delete.enabled is false")
 	}
 	value, err := w.fieldsOf(r.Value)
@@ -46,39 +81,11 @@ func (w *rowMapper) row(r *connect.SinkRecord) (out row, err error) {
 	if plain {
 		value, err = []field{{name: w.stringColumn, schema: connect.StringSchema.Optional(), value: r.Value.Value}}, nil
 	}
-	if err != nil && !out.remove {
+	if err != nil && out.action == store {
 		return out, fmt.Errorf("the value: %w", err)
 	}
-	switch w.mode {
-	case "kafka":
-		names := w.keys
-		if len(names) == 0 {
-			names = kafkaColumns
-		}
-		tp := r.Mark.TopicPartition()
-		out.fields = []field{
-			{name: names[0], schema: connect.StringSchema, value: connect.StringValue(r.Mark.Origin()), key: true},
-			{name: names[1], schema: connect.Int32Schema, value: connect.Int32Value(tp.Partition), key: true},
-			{name: names[2], schema: connect.Int64Schema, value: connect.Int64Value(r.Mark.Offset()), key: true},
-		}
-	case "record_key":
-		if r.Key.IsNull() {
-			return out, errors.New("the record has no key, and pk.mode is record_key")
-		}
-		key, err := w.fieldsOf(r.Key)
-		if err != nil { // a plain value
-			if len(w.keys) != 1 {
-				return out, errors.New("the key is a single value, so pk.fields must have exactly one name")
-			}
-			key = []field{{name: w.keys[0], schema: r.Key.Schema, value: r.Key.Value}}
-		}
-		if out.fields, err = w.key(key); err != nil {
-			return out, fmt.Errorf("the key: %w", err)
-		}
-	case "record_value":
-		if out.fields, err = w.key(value); err != nil {
-			return out, fmt.Errorf("the value: %w", err)
-		}
+	if out.fields, err = w.primaryKey(r, value); err != nil {
+		return out, err
 	}
 	keys := out.fields
 	for _, f := range value {
@@ -98,6 +105,53 @@ func (w *rowMapper) row(r *connect.SinkRecord) (out row, err error) {
 			return out, fmt.Errorf("a column can't have the name %q", f.name)
 		}
 		out.fields[i].epoch = slices.Contains(w.epochs, f.name)
+		if out.fields[i].unavailable = w.unavailable.is(f.value); out.fields[i].unavailable && f.key {
+			return out, fmt.Errorf("the record lacks the value of the key column %q; %s", f.name, replicaAdvice)
+		}
+	}
+	return out, nil
+}
+
+// primaryKey applies pk.mode.
+func (w *rowMapper) primaryKey(r *connect.SinkRecord, value []field) (out []field, err error) {
+	switch w.mode {
+	case "kafka":
+		names := w.keys
+		if len(names) == 0 {
+			names = kafkaColumns
+		}
+		tp := r.Mark.TopicPartition()
+		out = []field{
+			{name: names[0], schema: connect.StringSchema, value: connect.StringValue(r.Mark.Origin()), key: true},
+			{name: names[1], schema: connect.Int32Schema, value: connect.Int32Value(tp.Partition), key: true},
+			{name: names[2], schema: connect.Int64Schema, value: connect.Int64Value(r.Mark.Offset()), key: true},
+		}
+	case "record_key":
+		if r.Key.IsNull() {
+			return nil, errors.New("the record has no key, and pk.mode is record_key")
+		}
+		key, err := w.fieldsOf(r.Key)
+		if err != nil { // a plain value
+			if len(w.keys) != 1 {
+				return nil, errors.New("the key is a single value, so pk.fields must have exactly one name")
+			}
+			key = []field{{name: w.keys[0], schema: r.Key.Schema, value: r.Key.Value}}
+		}
+		if out, err = w.key(key); err != nil {
+			return nil, fmt.Errorf("the key: %w", err)
+		}
+	case "record_header":
+		var headers []field
+		for _, h := range r.Headers {
+			headers = append(headers, field{name: h.Key, schema: h.Value.Schema, value: h.Value.Value})
+		}
+		if out, err = w.key(headers); err != nil {
+			return nil, fmt.Errorf("the headers: %w", err)
+		}
+	case "record_value":
+		if out, err = w.key(value); err != nil {
+			return nil, fmt.Errorf("the value: %w", err)
+		}
 	}
 	return out, nil
 }
@@ -109,6 +163,9 @@ func (w *rowMapper) key(from []field) (out []field, err error) {
 		for _, c := range from {
 			names = append(names, c.name)
 		}
+	}
+	if len(names) == 0 {
+		return nil, errors.New("it has no field for the primary key")
 	}
 	for _, name := range names {
 		at := slices.IndexFunc(from, func(c field) bool { return c.name == name })

@@ -23,7 +23,11 @@ func statementOf(t *testing.T, text string, r connect.Record, columns map[string
 	if err != nil {
 		return "", nil, err
 	}
-	return s.statement(&target{name: `"t"`, columns: columns, fields: map[string]string{}}, &made)
+	st, err := s.statement(&target{name: `"t"`, columns: columns, fields: map[string]string{}}, &made, s.modeOf(&made))
+	if st == nil {
+		return "", nil, err
+	}
+	return st.sql(), st.args, err
 }
 
 func TestStatements(t *testing.T) {

@@ -1,7 +1,6 @@
 package jdbc
 
 import (
-	"strconv"
 	"strings"
 )
 
@@ -9,17 +8,17 @@ import (
 type selection struct {
 	*layout
 	conditions []string
-	args       [][]byte // in text form; the database takes their types from the columns
+	args       [][]byte // in text form
 }
 
 // selectAfter starts a query for the rows after a position.
 func (l *layout) selectAfter(p position) *selection {
 	q := &selection{layout: l}
-	id, changed := quoted(l.id), l.changed()
+	id, changed := l.db.quote(l.id), l.changed()
 	switch {
 	case len(l.times) == 0:
 		if p.place == atID {
-			q.where(id + " > " + q.arg(p.id))
+			q.where(id + " > " + q.db.idTerm(q, p.id))
 		} else {
 			q.where(id + " IS NOT NULL")
 		}
@@ -28,12 +27,12 @@ func (l *layout) selectAfter(p position) *selection {
 		}
 	case p.time == "":
 	case l.id == "" || p.place == atNullID:
-		q.where(changed + " > " + q.arg(p.time))
+		q.where(changed + " > " + q.db.timeTerm(q, p.time))
 	case p.place == beforeIDs:
-		q.where(changed + " >= " + q.arg(p.time))
+		q.where(changed + " >= " + q.db.timeTerm(q, p.time))
 	default:
-		at := q.arg(p.time)
-		q.where(changed + " >= " + at + " AND (" + changed + " > " + at + " OR " + id + " > " + q.arg(p.id) + " OR " + id + " IS NULL)")
+		at := q.db.timeTerm(q, p.time)
+		q.where(changed + " >= " + at + " AND (" + changed + " > " + at + " OR " + id + " > " + q.db.idTerm(q, p.id) + " OR " + id + " IS NULL)")
 	}
 	return q
 }
@@ -41,22 +40,22 @@ func (l *layout) selectAfter(p position) *selection {
 // before leaves out the rows that were changed at this time or later. "" leaves out none.
 func (q *selection) before(time string) *selection {
 	if time != "" {
-		q.where(q.changed() + " < " + q.arg(time))
+		q.where(q.changed() + " < " + q.db.timeTerm(q, time))
 	}
 	return q
 }
 
 // through leaves out the rows after a position.
 func (q *selection) through(p position) *selection {
-	id, changed := quoted(q.id), q.changed()
+	id, changed := q.db.quote(q.id), q.changed()
 	switch {
 	case len(q.times) == 0:
-		q.where(id + " <= " + q.arg(p.id))
+		q.where(id + " <= " + q.db.idTerm(q, p.id))
 	case p.place == atID:
-		at := q.arg(p.time)
-		q.where(changed + " <= " + at + " AND (" + changed + " < " + at + " OR " + id + " <= " + q.arg(p.id) + ")")
+		at := q.db.timeTerm(q, p.time)
+		q.where(changed + " <= " + at + " AND (" + changed + " < " + at + " OR " + id + " <= " + q.db.idTerm(q, p.id) + ")")
 	default:
-		q.where(changed + " <= " + q.arg(p.time))
+		q.where(changed + " <= " + q.db.timeTerm(q, p.time))
 	}
 	return q
 }
@@ -68,10 +67,10 @@ func (q *selection) rows() string { return q.sql("*", " ASC") }
 func (q *selection) newest() string {
 	var columns []string
 	for _, name := range q.times {
-		columns = append(columns, quoted(name))
+		columns = append(columns, q.db.quote(name))
 	}
 	if q.id != "" {
-		columns = append(columns, quoted(q.id))
+		columns = append(columns, q.db.quote(q.id))
 	}
 	return q.sql(strings.Join(columns, ", "), " DESC") + " LIMIT 1"
 }
@@ -81,27 +80,25 @@ func (q *selection) sql(columns, direction string) string {
 	if len(q.times) > 0 {
 		order = append(order, q.changed()+direction)
 	}
+	if q.nullsFirst {
+		order = append(order, q.db.quote(q.id)+" IS NULL"+direction)
+	}
 	if q.id != "" {
-		order = append(order, quoted(q.id)+direction)
+		order = append(order, q.db.quote(q.id)+direction)
 	}
 	return "SELECT " + columns + " FROM " + q.from + " WHERE " + strings.Join(q.conditions, " AND ") + " ORDER BY " + strings.Join(order, ", ")
 }
 
 func (q *selection) where(condition string) { q.conditions = append(q.conditions, condition) }
 
-func (q *selection) arg(text string) string {
-	q.args = append(q.args, []byte(text))
-	return "$" + strconv.Itoa(len(q.args))
-}
-
 // changed returns the expression for the time of a row's last change.
 func (l *layout) changed() string {
 	if len(l.times) == 1 { // COALESCE would hide the column's index
-		return quoted(l.times[0])
+		return l.db.quote(l.times[0])
 	}
 	names := make([]string, len(l.times))
 	for i, name := range l.times {
-		names[i] = quoted(name)
+		names[i] = l.db.quote(name)
 	}
 	return "COALESCE(" + strings.Join(names, ", ") + ")"
 }

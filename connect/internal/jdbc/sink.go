@@ -1,17 +1,19 @@
 package jdbc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/retry"
 )
+
+const sinkApplication = "millrace-jdbc-sink"
 
 type sink struct {
 	t       *connect.SinkContext
@@ -21,23 +23,42 @@ type sink struct {
 	mode    string // insert.mode
 	fold    bool   // quote.sql.identifiers=never
 
-	conn    *pgx.Conn          // nil: not connected
-	tables  map[string]*target // by the result of table.name.format
-	writers map[uint32]string  // by the oid of a table: the name that maps to it
-	round   int                // counts transactions
+	strict bool              // a number that its column would round is refused
+	terms  *strings.Replacer // puts the keys of the class into errors; nil: those of Confluent
+
+	db     writer
+	tables map[string]*target // by the result of table.name.format
+	warned map[[3]string]bool // see warnOnce
+	round  int                // counts transactions
 }
 
 func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
-	if to, err := parseAddress(address.Get(c)); err == nil && to.readOnly {
+	s, err := newSink(c, t)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
+	d, err := parseAddress(address.Get(c))
+	if err != nil {
+		return nil, err
+	}
+	if d.isReadOnly() {
 		return nil, errors.New("connection.url has readOnly=true, so the sink cannot write; remove the parameter")
 	}
 	z, err := loadZone(timezone.Get(c))
 	if err != nil {
 		return nil, err
 	}
-	s := &sink{t: t, c: c, mode: insertMode.Get(c), fold: quoting.Get(c) == "never", tables: map[string]*target{}, writers: map[uint32]string{}}
+	s := &sink{t: t, c: c, mode: insertMode.Get(c), fold: quoting.Get(c) == "never", tables: map[string]*target{}}
+	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
+	if s.strict || placeholderKey.IsSet(c) {
+		s.mapper.unavailable = newPlaceholder(placeholderKey.Get(c))
+	}
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}
 	if dateZone.Get(c) == "DB_TIMEZONE" {
 		s.encoder.dateZone = z.Location
@@ -48,7 +69,7 @@ func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (conn
 	return s, nil
 }
 
-func (s *sink) Close() error { return hangUp(s.conn) }
+func (s *sink) Close() error { return s.db.hangUp() }
 
 // Put writes records in their order, batch.size in a transaction, and reports each transaction.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
@@ -71,9 +92,16 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 				}
 				rows, marks = rows[:0], marks[:0]
 			}
-			if err := s.t.Reject(records[i].Mark, err); err != nil {
+			if err := s.t.Reject(records[i].Mark, s.explained(&r, err)); err != nil {
 				return err
 			}
+			continue
+		}
+		if r.action == ignore {
+			if r.skipped != "" {
+				s.t.Skipped(1, r.skipped)
+			}
+			s.t.Done(records[i].Mark)
 			continue
 		}
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
@@ -101,9 +129,9 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 		kind := classify(err)
 		switch {
 		case kind == fatal:
-			return err
+			return s.reworded(err)
 		case kind == badRecord && len(rows) == 1:
-			return s.t.Reject(marks[0], err)
+			return s.t.Reject(marks[0], s.explained(&rows[0], err))
 		case kind == badRecord:
 			half := len(rows) / 2
 			if err := s.write(ctx, rows[:half], marks[:half]); err != nil {
@@ -115,7 +143,7 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 		}
 		s.t.Retrying(err)
 		s.t.Event("retrying a transaction", "error", err, "records", len(rows))
-		_ = hangUp(s.conn) // tables may have changed, or another host may be the primary
+		_ = s.db.hangUp() // tables may have changed, or another host may be the primary
 		if err := retry.Sleep(ctx, backoff.Get(s.c)); err != nil {
 			return err
 		}
@@ -123,31 +151,91 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 	return nil
 }
 
-func (s *sink) transaction(ctx context.Context, rows []row) (err error) {
-	if s.conn == nil || s.conn.IsClosed() {
-		if s.conn, err = redial(ctx, &s.t.TaskContext, s.c, "millrace-jdbc-sink"); err != nil {
+func (s *sink) transaction(ctx context.Context, rows []row) error {
+	if !s.db.connected() {
+		if err := redial(ctx, &s.t.TaskContext, s.c, s.db); err != nil {
 			if classify(err) == badRecord { // a wrong setting of the session has the class of wrong data, and so has a login trigger
 				return errorf(fatal, "%w", err)
 			}
 			return err
 		}
 		clear(s.tables)
-		clear(s.writers)
 	}
 	s.round++
-	var batch pgx.Batch
+	all := make([]*statement, 0, len(rows))
 	for i := range rows {
 		table, err := s.prepare(ctx, &rows[i])
 		if err != nil {
 			return err
 		}
-		sql, args, err := s.statement(table, &rows[i])
+		st, err := s.statement(table, &rows[i], s.modeOf(&rows[i]))
 		if err != nil {
 			return err
 		}
-		if sql != "" {
-			batch.Queue(sql, args...)
+		if st != nil {
+			all = append(all, st)
 		}
 	}
-	return pgx.BeginFunc(ctx, s.conn, func(tx pgx.Tx) error { return tx.SendBatch(ctx, &batch).Close() })
+	return s.db.transact(ctx, func() error { return s.sendAll(ctx, all) })
+}
+
+// sendAll sends the statements together, but waits for the result of an upsert that was sent as an update.
+func (s *sink) sendAll(ctx context.Context, all []*statement) error {
+	first := 0
+	for i, st := range all {
+		replaced := s.modeOf(st.row) != s.mode
+		if !replaced && i < len(all)-1 {
+			continue
+		}
+		matched, err := s.db.send(ctx, all[first:i+1])
+		if err == nil && replaced && matched == 0 {
+			err = s.insertIncomplete(ctx, st.table, st.row)
+		}
+		if err != nil {
+			return err
+		}
+		first = i + 1
+	}
+	return nil
+}
+
+// keyOf names a row for errors and warnings.
+func (s *sink) keyOf(r *row) string {
+	if trimErrors.Get(s.c) {
+		return "[hidden]"
+	}
+	var parts []string
+	for _, f := range r.fields {
+		if f.key && !f.value.IsNull() {
+			parts = append(parts, fmt.Sprintf("%s=%.100q", f.name, s.encoder.text(f.schema, f.value)))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), "none")
+}
+
+// explained adds the table and the key to the error of a record.
+func (s *sink) explained(r *row, err error) error {
+	return fmt.Errorf("%w (table: %s, key: %s)", s.reworded(err), r.table, s.keyOf(r))
+}
+
+func (s *sink) reworded(err error) error {
+	if s.terms == nil {
+		return err
+	}
+	return errors.New(s.terms.Replace(err.Error()))
+}
+
+// warn writes to the log, and to the events of `millrace connect explain`.
+func (s *sink) warn(r *row, column, text string) {
+	args := []any{"table", r.table, "column", column, "key", s.keyOf(r)}
+	s.t.Log.Warn(text, args...)
+	s.t.Event(text, args...)
+}
+
+// warnOnce is warn for the first row that a condition of a column affects.
+func (s *sink) warnOnce(r *row, column, text string) {
+	if key := [3]string{r.table, column, text}; !s.warned[key] {
+		s.warned[key] = true
+		s.warn(r, column, text)
+	}
 }

@@ -12,10 +12,10 @@ import (
 // Sink writes the fields of each record into the columns of a table.
 var Sink = connect.Sink{
 	Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: "1.0", Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", "PostgresSinkConnector"},
-	Doc: "The fields of records become the columns of tables in PostgreSQL.", Validate: validateSink, Open: openSink,
+	Doc: "The fields of records become the columns of tables in PostgreSQL, MySQL or MariaDB.", Validate: validateSink, Open: openSink,
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
 		insertMode, batchSize, deleteEnabled, tableName, sinkTypes, keyMode, keyFields, valueFields, stringColumn, nullDefaults,
-		dateZone, epochFields, epochUnit, autoCreate, autoEvolve, retries, backoff, trimErrors,
+		dateZone, epochFields, epochUnit, autoCreate, autoEvolve, retries, backoff, trimErrors, placeholderKey,
 		connect.Ignored("mssql.use.merge.holdlock", "It applies to SQL Server only."),
 		connect.Refused("table.name.normalize", "Rename topics with the RegexRouter transform.", "false"),
 		connect.Refused("topics.to.tables.mapping", "Use table.name.format, or rename topics with the RegexRouter transform."),

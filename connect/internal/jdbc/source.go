@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -25,11 +22,8 @@ type source struct {
 	turn    int             // the index of the next table
 	warned  map[string]bool // see warnOnce
 
-	readOnly bool // see endpoint
-
-	conn      *pgx.Conn       // nil: not connected. The fields below belong to the connection.
+	db        reader          // the fields below belong to its connection
 	open      *reading        // nil: no query is being read
-	xidsOnly  bool            // the locks of writers can't be seen
 	abandoned map[string]bool // open transactions that have used up transaction.wait.max.ms
 }
 
@@ -59,11 +53,11 @@ func (t *table) String() string {
 
 func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
 	s := &source{ctx: ctx, t: t, c: c, warned: map[string]bool{}}
-	config, err := parseAddress(address.Get(c))
+	d, err := parseAddress(address.Get(c))
 	if err != nil {
 		return nil, err
 	}
-	s.readOnly = config.readOnly
+	s.db = d.reader(s)
 	if s.zone, err = loadZone(timezone.Get(c)); err != nil {
 		return nil, err
 	}
@@ -85,7 +79,7 @@ func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext)
 	}
 	for _, r := range relations {
 		added := &table{relation: r, topic: prefix.Get(c) + r.Name}
-		if added.id, added.times, err = orderOf(c, config.Database, r); err != nil {
+		if added.id, added.times, err = orderOf(c, d.database(), r); err != nil {
 			return nil, err
 		}
 		switch {
@@ -93,7 +87,7 @@ func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext)
 		case added.isQuery():
 			added.from = t.Partition(connect.Fields{"query": "query"})
 		default:
-			added.from = partitionOf(config.Database, r, t.Partition)
+			added.from = d.partition(r, t.Partition)
 		}
 		s.tables = append(s.tables, added)
 	}
@@ -112,7 +106,7 @@ func partitionOf(database string, r relation, find func(connect.Fields) *connect
 	return own
 }
 
-func (s *source) Close() error { return hangUp(s.conn) }
+func (s *source) Close() error { return s.db.hangUp() }
 
 // Poll continues the query that is being read, or polls the tables that are due until one has rows.
 func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
@@ -144,8 +138,8 @@ func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
 
 // failed drops the connection, since a query may be half read, and returns the error for the worker.
 func (s *source) failed(t *table, err error) error {
-	_ = hangUp(s.conn)
-	s.conn, s.open = nil, nil
+	_ = s.db.hangUp()
+	s.open = nil
 	if s.ctx.Err() != nil {
 		return s.ctx.Err()
 	}
@@ -164,30 +158,14 @@ func (s *source) failed(t *table, err error) error {
 }
 
 func (s *source) connect() error {
-	if s.conn != nil {
+	if s.open != nil || s.db.connected() {
 		return nil
 	}
-	conn, err := redial(s.ctx, &s.t.TaskContext, s.c, sourceApplication)
-	if err != nil {
-		return err
-	}
-	// The texts of values depend on the first four.
-	set := "SET datestyle TO 'ISO'; SET bytea_output TO 'hex'; SET extra_float_digits TO 3; SET timezone TO '" + strings.ReplaceAll(s.zone.setting, "'", "''") + "'"
-	if level := isolation.Get(s.c); level != "DEFAULT" {
-		set += "; SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL " + strings.ReplaceAll(level, "_", " ")
-	}
-	if _, err = conn.Exec(s.ctx, set); err == nil {
-		err = conn.QueryRow(s.ctx, "SELECT pg_is_in_recovery()").Scan(&s.xidsOnly)
-	}
-	if err != nil {
-		_ = hangUp(conn)
-		return err
-	}
-	s.conn, s.abandoned = conn, map[string]bool{}
+	s.abandoned = map[string]bool{}
 	for _, t := range s.tables {
 		t.fence = nil // this may be another server
 	}
-	return nil
+	return redial(s.ctx, &s.t.TaskContext, s.c, s.db)
 }
 
 // poll returns the next records of a table.
@@ -218,9 +196,6 @@ func (s *source) poll(t *table) (out []connect.SourceRecord, err error) {
 		}
 	}
 	if !more {
-		if err := s.endQuery(); err != nil {
-			return out, err
-		}
 		s.open, t.failures = nil, 0
 		if t.fence == nil {
 			t.next = time.Now().Add(pollInterval.Get(s.c))
@@ -271,18 +246,11 @@ func (s *source) begin(t *table) (_ *reading, err error) {
 		if !waits {
 			return s.read(t, q.rows(), q.args)
 		}
-		rows, err := s.query(q.newest(), q.args)
-		if err != nil {
+		bound, found, err := s.newest(t, q)
+		if err != nil || !found {
 			return nil, err
 		}
-		newest := rows.Read()
-		if newest.Err != nil || len(newest.Rows) == 0 {
-			return nil, newest.Err
-		}
-		if err := s.endQuery(); err != nil { // the rows are read with a later snapshot
-			return nil, err
-		}
-		t.fence = newFence(l.orderColumns(newest.FieldDescriptions).position(newest.Rows[0]), time.Now())
+		t.fence = newFence(bound, time.Now())
 	}
 	if passed, err := s.passFence(t); !passed {
 		return nil, err
@@ -292,10 +260,26 @@ func (s *source) begin(t *table) (_ *reading, err error) {
 	return s.read(t, q.rows(), q.args)
 }
 
+// newest returns the position of the last row of a selection.
+func (s *source) newest(t *table, q *selection) (p position, found bool, err error) {
+	rows, err := s.db.query(t, q.newest(), q.args)
+	if err != nil {
+		return p, false, err
+	}
+	order := t.layout.orderColumns(rows.columns())
+	row, err := rows.next()
+	if row == nil {
+		return p, false, err
+	}
+	p = order.position(row)
+	_, err = rows.next()
+	return p, true, err
+}
+
 // clock returns the time on the database's clock, a while ago. For columns with local times it stays before a period that is going to repeat.
 func (s *source) clock(l *layout, ago time.Duration) (string, error) {
-	var now time.Time
-	if err := s.conn.QueryRow(s.ctx, "SELECT now()").Scan(&now); err != nil {
+	now, err := s.db.now()
+	if err != nil {
 		return "", err
 	}
 	then := now.Add(-ago).In(s.zone.Location)

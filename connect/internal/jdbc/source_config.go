@@ -17,7 +17,7 @@ import (
 // deletions.
 var Source = connect.Source{
 	Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: "1.0", Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "PostgresSourceConnector"},
-	Doc: "The rows of tables in PostgreSQL become records.", Validate: validateSource, Plan: plan, Watch: watch, Open: openSource, ExactlyOnce: usesID,
+	Doc: "The rows of tables in PostgreSQL, MySQL or MariaDB become records.", Validate: validateSource, Plan: plan, Watch: watch, Open: openSource, ExactlyOnce: usesID,
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
 		mode, incrementing, incrementingMapping, timestamps, timestampMapping, initial, delay, maxWait, nonNull,
 		whitelist, blacklist, includeList, excludeList, sourceTypes, schemaPattern, catalogPattern, query, maskedQuery, suffix, prefix,
@@ -32,7 +32,7 @@ var Source = connect.Source{
 
 var (
 	mode                = connect.Required[string]("mode", "Which rows are new: bulk (all rows, each time), incrementing (by a column that grows), timestamp (by a column with the time of the last change), or timestamp+incrementing.", connect.OneOf("bulk", "incrementing", "timestamp", "timestamp+incrementing"))
-	incrementing        = connect.Optional("incrementing.column.name", "", "The column that grows. Empty: the table's serial or identity column.")
+	incrementing        = connect.Optional("incrementing.column.name", "", "The column that grows. Empty: the table's serial, identity or AUTO_INCREMENT column.")
 	incrementingMapping = connect.Optional("incrementing.column.mapping", []string(nil), "The column that grows, for each table: REGEX:COLUMN,REGEX:COLUMN. Each table must match exactly one expression.", checkMapping, connect.Lenient(), excludes("incrementing.column.mapping", "incrementing.column.name", "query", "query.masked"))
 	timestamps          = connect.Optional("timestamp.column.name", []string(nil), "The columns with the time of the last change; the first that is not null counts.")
 	timestampMapping    = connect.Optional("timestamp.columns.mapping", []string(nil), "The columns with the time of the last change, for each table: REGEX:[COLUMN|COLUMN],REGEX:[COLUMN]. Each table must match exactly one expression.", checkMapping, connect.Lenient(), excludes("timestamp.columns.mapping", "timestamp.column.name", "query", "query.masked"))
@@ -47,7 +47,7 @@ var (
 	excludeList    = connect.Optional("table.exclude.list", []string(nil), "Tables that are left out, as regular expressions like those of table.include.list.", checkPatterns, connect.Lenient(), excludes("table.exclude.list", "query", "query.masked"))
 	sourceTypes    = connect.Optional("table.types", []string{"TABLE"}, "What is read: TABLE (includes partitioned tables), PARTITIONED TABLE, VIEW, MATERIALIZED VIEW, FOREIGN TABLE, SYSTEM TABLE, SYSTEM VIEW.", checkTypes("TABLE", "PARTITIONED TABLE", "VIEW", "MATERIALIZED VIEW", "FOREIGN TABLE", "SYSTEM TABLE", "SYSTEM VIEW", "GLOBAL TEMPORARY", "LOCAL TEMPORARY", "ALIAS", "SYNONYM"), connect.Lenient())
 	schemaPattern  = connect.Optional("schema.pattern", "", "The schemas, as a pattern of LIKE. Empty: all.", connect.NullDefault())
-	catalogPattern = connect.Optional("catalog.pattern", "", "A pattern of LIKE. No table is read unless it matches the name of the database. Empty: any.", connect.NullDefault())
+	catalogPattern = connect.Optional("catalog.pattern", "", "A pattern of LIKE. No table is read unless it matches the name of the database. Empty: that of connection.url.", connect.NullDefault())
 	query          = connect.Optional("query", "", "A query to read instead of tables. Its result must have the columns that the mode uses.", connect.RefuseIf(checkQuery))
 	maskedQuery    = connect.Optional("query.masked", connect.Password(""), "The same as query, but its text stays out of logs and errors.", connect.RefuseIf(checkQuery), excludes("query.masked", "query", "table.whitelist", "table.blacklist"))
 	suffix         = connect.Optional("query.suffix", "", "SQL that is appended to each query for rows, such as a LIMIT.")

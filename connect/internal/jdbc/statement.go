@@ -1,60 +1,127 @@
 package jdbc
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/millrace-io/millrace/connect"
 )
 
-// statement returns the SQL for a row and its arguments; "" for an update that has nothing to set.
-func (s *sink) statement(t *target, r *row) (sql string, args []any, err error) {
-	var names, places, keys, sets []string
-	for _, f := range r.fields {
-		column, ok := t.column(f.name, s.fold)
-		if !ok && f.key {
-			return "", nil, errorf(badRecord, "the field %q of the primary key is null", f.name)
+// statement is the SQL for a row. INSERTs that differ only in their tuples can be sent as one.
+type statement struct {
+	table *target
+	row   *row
+
+	head, tuple, tail string
+	args              []any
+	columns           []string // of the arguments
+}
+
+func (st *statement) sql() string { return st.head + st.tuple + st.tail }
+
+// statement returns the SQL for a row in an insert.mode; nil if there is nothing to do.
+func (s *sink) statement(t *target, r *row, mode string) (*statement, error) {
+	st := &statement{table: t, row: r}
+	if r.action == removeAll {
+		if t.kind == "" {
+			return nil, nil
 		}
-		if !ok { // a null without a schema
+		st.head = "DELETE FROM " + t.name // MySQL's TRUNCATE would end the transaction
+		return st, nil
+	}
+	names, terms, keys, err := s.bind(st)
+	if err != nil {
+		return nil, err
+	}
+	if r.action == store && mode != "update" {
+		st.head, st.tuple = "INSERT INTO "+t.name+" ("+strings.Join(names, ", ")+") VALUES ", "("+strings.Join(terms, ", ")+")"
+		if mode == "upsert" {
+			st.tail, err = s.db.onConflict(t, names[:keys], names[keys:])
+		}
+		return st, err
+	}
+	for i, name := range names {
+		terms[i] = name + " = " + terms[i]
+	}
+	st.tail = " WHERE " + strings.Join(terms[:keys], " AND ")
+	switch {
+	case r.action == remove:
+		st.head = "DELETE FROM " + t.name
+	case keys < len(names):
+		st.head = "UPDATE " + t.name + " SET " + strings.Join(terms[keys:], ", ")
+	case mode != s.mode: // only finds out whether the row exists
+		st.head = "UPDATE " + t.name + " SET " + names[0] + " = " + names[0]
+	default:
+		return nil, nil
+	}
+	return st, nil
+}
+
+// bind returns the quoted columns of a statement's row and the SQL of their values. The first of them are the key.
+func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) {
+	names, terms = make([]string, 0, len(st.row.fields)), make([]string, 0, len(st.row.fields))
+	for _, f := range st.row.fields {
+		column, ok := s.db.column(st.table, f.name)
+		if !ok && f.key {
+			return nil, nil, 0, errorf(badRecord, "the field %q of the primary key is null", f.name)
+		}
+		if f.unavailable && s.mode == "insert" {
+			s.warnOnce(st.row, column, incomplete)
+		}
+		if !ok || f.unavailable { // !ok: a null without a schema
 			continue
 		}
-		name, place := quoted(column), "$"+strconv.Itoa(len(args)+1)
+		name := s.db.quote(column)
 		if slices.Contains(names, name) {
-			return "", nil, errorf(badRecord, "two fields map to the column %s", name)
+			return nil, nil, 0, errorf(badRecord, "two fields map to the column %s", name)
 		}
-		if len(f.name) >= maxName {
-			if other := t.fields[column]; other != "" && other != s.normal(f.name) {
-				return "", nil, errorf(badRecord, "the fields %q and %q both map to the column %s, because PostgreSQL keeps %d bytes of a name", other, f.name, name, maxName)
-			}
-			t.fields[column] = s.normal(f.name)
+		term, err := s.db.term(st, f, column)
+		if err != nil {
+			return nil, nil, 0, errorf(badRecord, "the column %s: %w", name, err)
 		}
-		names, places, args = append(names, name), append(places, place), append(args, s.encoder.argument(f, t.columns[column]))
-		switch {
-		case f.key && (r.remove || s.mode == "update"):
-			keys = append(keys, name+" = "+place)
-		case f.key:
-			keys = append(keys, name)
-		case s.mode == "update":
-			sets = append(sets, name+" = "+place)
-		default:
-			sets = append(sets, name+" = EXCLUDED."+name)
+		if names, terms = append(names, name), append(terms, term); f.key {
+			keys++
 		}
 	}
-	switch {
-	case len(names) == 0:
-		return "", nil, errorf(badRecord, "all fields are null, and the table has no column for any of them")
-	case r.remove:
-		return "DELETE FROM " + t.name + " WHERE " + strings.Join(keys, " AND "), args, nil
-	case s.mode == "update" && len(sets) == 0:
-		return "", nil, nil
-	case s.mode == "update":
-		return "UPDATE " + t.name + " SET " + strings.Join(sets, ", ") + " WHERE " + strings.Join(keys, " AND "), args, nil
+	if len(names) == 0 {
+		return nil, nil, 0, errorf(badRecord, "all fields are null, and the table has no column for any of them")
 	}
-	sql = "INSERT INTO " + t.name + " (" + strings.Join(names, ", ") + ") VALUES (" + strings.Join(places, ", ") + ")"
-	switch {
-	case s.mode != "upsert":
-		return sql, args, nil
-	case len(sets) == 0:
-		return sql + " ON CONFLICT (" + strings.Join(keys, ", ") + ") DO NOTHING", args, nil
+	return names, terms, keys, nil
+}
+
+// checkRounding reports a value that has more digits than its column, which both databases round without an error. Times and floats
+// are approximate, so they get a warning unless they are in the key.
+func (s *sink) checkRounding(st *statement, f field, column, text string) error {
+	c := st.table.columns[column]
+	clockLost := c.declared == "date" && strings.Contains(text, ":") && !strings.Contains(text, "00:00:00")
+	if !clockLost && (!c.rounds || fractionDigits(text) <= c.scale) {
+		return nil
 	}
-	return sql + " ON CONFLICT (" + strings.Join(keys, ", ") + ") DO UPDATE SET " + strings.Join(sets, ", "), args, nil
+	float := f.value.Type() == connect.TypeFloat32 || f.value.Type() == connect.TypeFloat64
+	if approximate := c.time || float && c.scale > 0; s.strict && (f.key || !approximate) {
+		return errors.New("the value has more digits than the column keeps; widen the column")
+	}
+	s.warnOnce(st.row, column, "values have more digits than their column keeps, and lose them; widen the column")
+	return nil
+}
+
+// fractionDigits counts the digits after the point that a number or a time needs.
+func fractionDigits(text string) int {
+	exponent := 0
+	if at := strings.IndexAny(text, "eE"); at >= 0 {
+		exponent, _ = strconv.Atoi(text[at+1:])
+	}
+	_, fraction, _ := strings.Cut(text, ".")
+	fraction = fraction[:len(fraction)-len(strings.TrimLeft(fraction, "0123456789"))]
+	return len(strings.TrimRight(fraction, "0")) - exponent
+}
+
+func joinEach(names []string, separator string, f func(string) string) string {
+	parts := make([]string, len(names))
+	for i, name := range names {
+		parts[i] = f(name)
+	}
+	return strings.Join(parts, separator)
 }

@@ -1,0 +1,135 @@
+package jdbc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+// dialect is a kind of database at the address of connection.url.
+type dialect interface {
+	database() string
+	isReadOnly() bool
+	// catalog lists tables and views on a connection of its own.
+	catalog(ctx context.Context, c connect.Config) ([]catalogEntry, error)
+	// partition returns the name under which a table's offset is stored.
+	partition(r relation, find func(connect.Fields) *connect.Partition) *connect.Partition
+	reader(*source) reader
+	writer(*sink) writer
+}
+
+// session is the connection of a task. It can be connected again after hangUp.
+type session interface {
+	dial(ctx context.Context) error
+	connected() bool
+	// hangUp also ends a query that is half read. It does nothing without a connection.
+	hangUp() error
+	quote(parts ...string) string
+}
+
+// reader is the session of a source. While a cursor has rows left, only hangUp may be called.
+type reader interface {
+	session
+	// inspect returns the columns of l.from, and sets l.notNull, l.key and l.constrained.
+	inspect(t *table, l *layout) ([]resultColumn, error)
+	// spellings returns the names that a configured column may have among these, the preferred first.
+	spellings(name string, among []resultColumn) []string
+	// serialColumn finds the column that the database numbers.
+	serialColumn(t *table) (string, error)
+	// checkOrder reports what may make the order of a complete layout unreliable.
+	checkOrder(t *table, l *layout) error
+	// idTerm and timeTerm return the SQL for a value of a position.
+	idTerm(q *selection, text string) string
+	timeTerm(q *selection, text string) string
+	// query sends a statement that may have text of the user.
+	query(t *table, sql string, args [][]byte) (cursor, error)
+	now() (time.Time, error)
+	// blockers returns the open transactions, and those that t.fence waits for. If it cannot tell yet, it sets t.next and
+	// returns errNotYet.
+	blockers(t *table) (open, awaited []transaction, err error)
+}
+
+var errNotYet = errors.New("the open transactions are not known yet")
+
+// cursor is the result of a query.
+type cursor interface {
+	columns() []resultColumn
+	// next returns a row in text form, which is valid until the next call. After the last row it ends the query and returns nil.
+	next() ([][]byte, error)
+}
+
+// writer is the session of a sink.
+type writer interface {
+	session
+	// lookUp finds a table. If there is none, the result has the name to create.
+	lookUp(ctx context.Context, name string) (*target, error)
+	// column finds the column of a field.
+	column(t *target, field string) (string, bool)
+	// newColumn returns the name and the type of a new column. keys is the number of columns in the primary key.
+	newColumn(f field, keys int) (name, sqlType string)
+	// definition returns the statement that creates a table with these columns and constraints, or adds the columns.
+	definition(t *target, parts []string) string
+	// define runs that statement. raced: the error may come from another task that made the same change.
+	define(ctx context.Context, sql string) (raced bool, err error)
+	// term returns the SQL for the value of a field, and adds its arguments to the statement.
+	term(st *statement, f field, column string) (string, error)
+	// onConflict returns the clause that makes an INSERT an upsert. The names are quoted.
+	onConflict(t *target, keys, others []string) (string, error)
+	// transact commits what f sends, unless f fails.
+	transact(ctx context.Context, f func() error) error
+	// send runs statements in order, in few round trips. matched counts the rows that the last one found.
+	send(ctx context.Context, all []*statement) (matched int64, err error)
+}
+
+func parseAddress(text string) (dialect, error) {
+	text = strings.TrimPrefix(strings.TrimSpace(text), "jdbc:")
+	kind, _, _ := strings.Cut(text, ":")
+	switch kind {
+	case "postgresql", "postgres":
+		return parsePostgres(text)
+	case "mysql", "mariadb":
+		return parseMySQL(text)
+	}
+	return nil, fmt.Errorf("only PostgreSQL, MySQL and MariaDB are supported, not %q; "+
+		"run Java's connector on a worker of Apache Kafka for other databases", kind)
+}
+
+// isMySQL reports whether connection.url names MySQL or MariaDB.
+func isMySQL(c connect.Config) bool {
+	d, _ := parseAddress(address.Get(c))
+	_, is := d.(*mysqlAddress)
+	return is
+}
+
+// redial is dial with the retries of connection.attempts.
+func redial(ctx context.Context, t *connect.TaskContext, c connect.Config, db session) error {
+	for attempt := 1; ; attempt++ {
+		err := db.dial(ctx)
+		if err == nil && attempt > 1 {
+			t.Retrying(nil)
+		}
+		if err == nil || classify(err) != transient || attempt >= dialAttempts.Get(c) {
+			return err
+		}
+		t.Retrying(err)
+		if err := retry.Sleep(ctx, dialBackoff.Get(c)); err != nil {
+			return err
+		}
+	}
+}
+
+// flagOf reads a boolean parameter in any case. One without a value is true, as ssl is for the JDBC driver.
+func flagOf(name, value string) (bool, error) {
+	switch strings.ToLower(value) {
+	case "", "true":
+		return true, nil
+	case "false":
+		return false, nil
+	}
+	return false, fmt.Errorf("the parameter %s must be true or false", name)
+}

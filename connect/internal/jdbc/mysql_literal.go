@@ -1,0 +1,123 @@
+package jdbc
+
+import (
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// mysqlTypes has the types of new columns that differ from those of sqlType. A moment gets a DATETIME, since TIMESTAMP ends in 2038.
+var mysqlTypes = map[string]string{
+	"TIME": "TIME(6)", "TIMESTAMP": "DATETIME(6)", "TIMESTAMPTZ": "DATETIME(6)", "TIMETZ": "VARCHAR(32)", "INTERVAL": "VARCHAR(100)",
+	"REAL": "FLOAT", "BYTEA": "LONGBLOB", "JSONB": "JSON", "UUID": "CHAR(36)", "POINT": "VARCHAR(64)", "DECIMAL": "DECIMAL(65,30)",
+	"TEXT": longText, "XML": longText, "VARBIT": longText,
+}
+
+const longText = "LONGTEXT CHARACTER SET utf8mb4"
+
+func (s *mysqlWriter) newColumn(f field, keys int) (name, kind string) {
+	kind = cmp.Or(mysqlTypes[sqlType(f)], sqlType(f))
+	length := min(256, 768/max(keys, 1)) // an index has 3072 bytes, and a character 4
+	switch {
+	case strings.HasSuffix(kind, "[]"):
+		kind = "JSON"
+	case f.schema != nil && f.schema.IsDecimal():
+		kind = fmt.Sprintf("DECIMAL(65,%d)", min(max(f.schema.Scale(), 0), 30))
+	case f.key && kind == longText:
+		kind = fmt.Sprintf("VARCHAR(%d) CHARACTER SET utf8mb4 COLLATE %s", length, s.keyCollation)
+	case f.key && kind == "LONGBLOB":
+		kind = fmt.Sprintf("VARBINARY(%d)", 4*length)
+	}
+	return f.name, kind
+}
+
+// term returns a literal of the column's kind. MySQL compares a text and a number as floats, so that any other literal in a WHERE
+// could match rows of other keys.
+func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err error) {
+	c, kind := st.table.columns[column], sqlType(f)
+	numeric := slices.Contains(mysqlNumbers, c.declared)
+	switch {
+	case f.value.IsNull() && f.key && s.mode != "insert":
+		return "", errors.New("the field of the primary key is null")
+	case f.value.IsNull():
+		return "NULL", nil
+	case kind == "BYTEA" && (!numeric || c.declared == "bit"):
+		return "X'" + hex.EncodeToString(f.value.Bytes()) + "'", nil
+	case kind == "VARBIT" && c.declared == "bit":
+		return "b" + mysqlString(f.value.Str()), nil
+	case kind == "BOOLEAN" && numeric:
+		return f.value.String(), nil
+	case f.key && c.anyCase:
+		s.warnOnce(st.row, column, "the key's collation ignores case, so keys that differ only in case share a row; use a binary collation")
+	}
+	text := s.text(f, c)
+	switch {
+	case numeric && !plainNumber.MatchString(text):
+		return "", errors.New("the value is not a finite number")
+	case c.time:
+		if text, err = s.timeFor(c, f, text); err != nil {
+			return "", err
+		}
+	case c.declared == "float" && kind != "REAL" && !fitsFloat32(text):
+		s.warnOnce(st.row, column, "values have more digits than a FLOAT keeps, and lose them; make the column a DOUBLE")
+	}
+	// A number with an exponent is a float, unless it is in quotes.
+	if err := s.checkRounding(st, f, column, text); err != nil || numeric && (!c.rounds || !strings.ContainsAny(text, "eE")) {
+		return text, err
+	}
+	return mysqlString(text), nil
+}
+
+func (s *mysqlWriter) text(f field, c columnType) string {
+	switch {
+	case f.value.Type() == connect.TypeFloat32 && c.declared == "float" && !c.rounds: // the short text of the largest is out of range
+		return strconv.FormatFloat(f.value.Float(), 'e', -1, 64)
+	case f.value.Type() == connect.TypeArray && hasScalarItems(f.schema) && f.schema.Values().Name() != "":
+		items := slices.Clone(f.value.Items()) // JSON would have decimals as base64, and times as numbers
+		for i, item := range items {
+			if !item.IsNull() {
+				items[i] = connect.StringValue(s.encoder.text(f.schema.Values(), item))
+			}
+		}
+		f.value = connect.ArrayValue(items...)
+	case c.declared == "year" && sqlType(f) == "DATE": // as the source sends it
+		return strings.TrimSuffix(s.encoder.text(f.schema, f.value), "-01-01")
+	}
+	text, _ := s.encoder.argument(f, columnType{json: true, time: c.time}).(string)
+	return text
+}
+
+func fitsFloat32(text string) bool {
+	exact, _ := strconv.ParseFloat(text, 64)
+	shown, _ := strconv.ParseFloat(strconv.FormatFloat(exact, 'e', -1, 32), 64)
+	return shown == exact || float64(float32(exact)) == exact
+}
+
+// timeFor rewrites a time without its offset, which MariaDB does not read. The server judges a text in any other form.
+func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error) {
+	if f.value.Type() != connect.TypeString && plainNumber.MatchString(text) { // the server would read its digits as YYMMDD
+		return "", errors.New("the value is a number without a logical type; use a converter with schemas, or the TimestampConverter transform")
+	}
+	zone := s.local
+	local := !strings.ContainsAny(text[min(len(text), len(time.DateOnly)):], "Z+-")
+	if local && c.declared != "timestamp" {
+		zone = time.UTC // has every local time
+	}
+	t, err := parseTime(strings.Replace(text, "T", " ", 1), zone)
+	switch {
+	case err != nil || strings.Index(text, "-") == 2 || strings.Contains(text, "-02-29") && t.Day() != 29:
+		return text, nil
+	case isInfinite(t) || t.Year() < 1 || t.Year() > 9999:
+		return "", errors.New("MySQL has only the years 1 to 9999; make the column a text")
+	case sqlType(f) == "TEXT":
+		t = t.In(zone)
+	}
+	return s.timeText(t, c.declared == "timestamp"), nil
+}

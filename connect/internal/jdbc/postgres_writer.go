@@ -1,0 +1,208 @@
+package jdbc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+type postgresWriter struct {
+	*sink
+	postgresSession
+	writers map[uint32]string // by the oid of a table: the name that maps to it
+}
+
+func (a *postgresAddress) writer(s *sink) writer {
+	return &postgresWriter{sink: s, postgresSession: postgresSession{address: a}}
+}
+
+func (s *postgresWriter) dial(ctx context.Context) (err error) {
+	s.writers = map[uint32]string{}
+	s.conn, err = s.address.dial(ctx, s.c, sinkApplication)
+	return err
+}
+
+func (s *postgresWriter) lookUp(ctx context.Context, name string) (*target, error) {
+	t, err := s.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	// Other tasks may have the topics whose names collide with this one.
+	if transforms, _ := s.c.Lookup("transforms"); transforms == "" && len(name) >= maxName {
+		topics, _ := s.c.Lookup("topics")
+		for topic := range strings.SplitSeq(topics, ",") {
+			other := s.mapper.tableOf(strings.TrimSpace(topic))
+			if other != name && truncated(other, maxName) == truncated(name, maxName) {
+				if _, err := s.find(ctx, other); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return t, nil
+}
+
+// normal applies quote.sql.identifiers to a name.
+func (s *postgresWriter) normal(name string) string {
+	if s.fold {
+		return folded(name)
+	}
+	return name
+}
+
+const columnsQuery = `
+SELECT c.oid, c.relkind::text, coalesce(a.attname::text, ''), coalesce(t.typoutput = 'array_out'::regproc, false),
+	coalesce(coalesce(e.typoutput, t.typoutput) IN ('json_out'::regproc, 'jsonb_out'::regproc), false), coalesce(t.typcategory = 'D', false),
+	coalesce(format_type(a.atttypid, a.atttypmod), '')
+FROM pg_class c LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+	LEFT JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_type e ON e.oid = t.typelem
+WHERE c.oid = to_regclass($1) AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`
+
+// find finds a table under the spellings of its name. If there is none, the result has the name to create.
+func (s *postgresWriter) find(ctx context.Context, name string) (*target, error) {
+	t := &target{columns: map[string]columnType{}, fields: map[string]string{}}
+	for _, written := range slices.Compact([]string{name, s.normal(name)}) {
+		path := strings.Split(written, ".")
+		schema, table := path[:len(path)-1:len(path)-1], path[len(path)-1]
+		for _, spelling := range spellings(table, false) {
+			t.name = quoted(append(schema, spelling)...)
+			rows, err := s.conn.Query(ctx, columnsQuery, t.name)
+			if err != nil {
+				return nil, err
+			}
+			var oid uint32
+			var kind, column string
+			var c columnType
+			add := func() error { t.columns[column] = c.withPostgresScale(); return nil }
+			if _, err := pgx.ForEachRow(rows, []any{&oid, &kind, &column, &c.array, &c.json, &c.time, &c.declared}, add); err != nil {
+				return nil, err
+			}
+			if t.kind = tableTypes[kind]; t.kind != "" {
+				return t, s.claim(oid, t, table)
+			}
+		}
+		t.name = quoted(append(schema, shortened(table))...)
+	}
+	return t, nil
+}
+
+// claim refuses a second name for a table. That happens when PostgreSQL has truncated the name of a table that exists.
+func (s *postgresWriter) claim(oid uint32, t *target, name string) error {
+	other, claimed := s.writers[oid]
+	if claimed && s.normal(other) != s.normal(name) {
+		longer := name
+		if len(other) > len(name) {
+			longer = other
+		}
+		return errorf(fatal, "%q and %q both map to the table %s, because PostgreSQL keeps %d bytes of a name; create the table %s for %q, or shorten the names with the RegexRouter transform",
+			other, name, t.name, maxName, quoted(shortened(s.normal(longer))), longer)
+	}
+	s.writers[oid] = name
+	return nil
+}
+
+var postgresScale = regexp.MustCompile(`^(?:numeric\(\d+,|timestamp\(|time\()(\d+)\)[^[]*$`)
+
+func (c columnType) withPostgresScale() columnType {
+	if m := postgresScale.FindStringSubmatch(c.declared); m != nil {
+		c.scale, _ = strconv.Atoi(m[1])
+		c.rounds = true
+	} else if c.time {
+		c.scale, c.rounds = 6, true
+	}
+	return c
+}
+
+func (s *postgresWriter) column(t *target, name string) (string, bool) {
+	if _, ok := t.columns[name]; ok {
+		return name, true
+	}
+	for _, spelling := range spellings(name, s.fold) {
+		if _, ok := t.columns[spelling]; ok {
+			return spelling, true
+		}
+	}
+	return "", false
+}
+
+func (s *postgresWriter) newColumn(f field, _ int) (name, kind string) {
+	return shortened(s.normal(f.name)), sqlType(f)
+}
+
+func (s *postgresWriter) definition(t *target, parts []string) string {
+	if t.kind == "" {
+		return "CREATE TABLE IF NOT EXISTS " + t.name + " (" + strings.Join(parts, ", ") + ")"
+	}
+	return "ALTER TABLE " + t.name + " ADD COLUMN IF NOT EXISTS " + strings.Join(parts, ", ADD COLUMN IF NOT EXISTS ")
+}
+
+// define can lose a race, because IF NOT EXISTS does not see a table that another task is creating.
+func (s *postgresWriter) define(ctx context.Context, sql string) (raced bool, err error) {
+	_, err = s.conn.Exec(ctx, sql)
+	return slices.Contains([]string{"23505", "42P07", "42710"}, sqlState(err)), err
+}
+
+func (s *postgresWriter) term(st *statement, f field, column string) (string, error) {
+	t := st.table
+	if len(f.name) >= maxName {
+		if other := t.fields[column]; other != "" && other != s.normal(f.name) {
+			return "", fmt.Errorf("the fields %q and %q both map to the column %s, because PostgreSQL keeps %d bytes of a name",
+				other, f.name, quoted(column), maxName)
+		}
+		t.fields[column] = s.normal(f.name)
+	}
+	arg := s.encoder.argument(f, t.columns[column])
+	st.args, st.columns = append(st.args, arg), append(st.columns, column)
+	text, _ := arg.(string)
+	return "$" + strconv.Itoa(len(st.args)), s.checkRounding(st, f, column, text)
+}
+
+func (s *postgresWriter) onConflict(_ *target, keys, others []string) (string, error) {
+	clause := " ON CONFLICT (" + strings.Join(keys, ", ") + ") DO "
+	if len(others) == 0 {
+		return clause + "NOTHING", nil
+	}
+	return clause + "UPDATE SET " + joinEach(others, ", ", func(name string) string { return name + " = EXCLUDED." + name }), nil
+}
+
+func (s *postgresWriter) transact(ctx context.Context, f func() error) error {
+	return pgx.BeginFunc(ctx, s.conn, func(pgx.Tx) error { return f() })
+}
+
+func (s *postgresWriter) send(ctx context.Context, all []*statement) (matched int64, err error) {
+	var batch pgx.Batch
+	count := func(tag pgconn.CommandTag) error { matched = tag.RowsAffected(); return nil }
+	for _, st := range all {
+		batch.Queue(st.sql(), st.args...).Exec(count)
+	}
+	err = s.conn.SendBatch(ctx, &batch).Close()
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && len(all) == 1 {
+		if columns := refusedColumns(all[0], answer); len(columns) > 0 {
+			err = fmt.Errorf("the column %s: %w", strings.Join(columns, " or "), err)
+		}
+	}
+	return matched, err
+}
+
+var refusedParameter = regexp.MustCompile(`portal parameter \$(\d+)`)
+
+// refusedColumns returns the columns that an error about a value may mean. PostgreSQL names only the parameter or the type.
+func refusedColumns(st *statement, answer *pgconn.PgError) (names []string) {
+	parameter := refusedParameter.FindStringSubmatch(answer.Where)
+	for i, name := range st.columns {
+		declared := st.table.columns[name].declared
+		tooLarge := answer.Code == "22001" && strings.HasSuffix(answer.Message, declared) ||
+			answer.Code == "22003" && strings.HasPrefix(declared, "numeric(")
+		if parameter == nil && tooLarge || parameter != nil && parameter[1] == strconv.Itoa(i+1) {
+			names = append(names, quoted(name))
+		}
+	}
+	return names
+}
