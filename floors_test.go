@@ -56,6 +56,7 @@ var floors = map[string]int{
 	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10,
 	"internal/columns":          11,
 	"connect/internal/skiptest": 11,
+	"connect/internal/jdbc":     11,
 	"connect/internal/lines":    11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
 	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,
 	"connect/convert": 13, "connect/transform": 13, "connect/internal/group": 13, "connect/internal/rest": 13,
@@ -95,6 +96,7 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
 	{"server/internal/tier/tiertest", "server/internal/tier"}:               true,
+	{"connect/internal/jdbc", "connect/internal/ssl"}:                       true, // addresses of MySQL name Java's key stores
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
@@ -161,8 +163,9 @@ var libraries = map[string][]string{
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,
 	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson", "connect/connectors/s3"},
 	"github.com/parquet-go/parquet-go":         {"internal/columns"},
+	"github.com/go-sql-driver/mysql":           {"connect/internal/jdbc"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
-	"github.com/jackc/pgx/v5":                  {"connect/connectors/postgres"},
+	"github.com/jackc/pgx/v5":                  {"connect/internal/jdbc"},
 	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3"},
 	"github.com/spf13/cobra":                   {"cmd/millrace/..."},
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
