@@ -26,10 +26,13 @@ var (
 	program []byte
 )
 
+// Jars downloads OpenSearch unless it is cached, and returns its folder.
+func Jars(t testing.TB) string { return maven.Jars(t, "opensearch", pom) }
+
 // Start starts a node with these settings beside those that it needs, and returns its URL.
 func Start(t testing.TB, more map[string]string) (url string, _ *process.Process) {
 	t.Helper()
-	jars, home, addr := maven.Jars(t, "opensearch", pom), t.TempDir(), process.FreeAddr(t)
+	jars, home, addr := Jars(t), t.TempDir(), process.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)
 	_, transport, _ := net.SplitHostPort(process.FreeAddr(t))
 	settings := map[string]string{
