@@ -38,6 +38,7 @@ func TestPostgres(t *testing.T) {
 		"StoredOffsets": testStoredOffsets, "Tables": testTables, "SourceSettings": testSourceSettings, "SourceErrors": testSourceErrors,
 		"SinkThroughCrashes": testSinkThroughCrashes, "SinkWithoutTable": testSinkWithoutTable, "RefusedRecords": testRefusedRecords,
 		"LongNames": testLongNames, "SinkSettings": testSinkSettings, "TasksCreateOneTable": testTasksCreateOneTable, "Killed": testKilledSource,
+		"LogicalTypes": testPostgresLogicalTypes, "ChangeEvents": func(t *testing.T, db *database) { testChangeEvents(t, db) },
 	}
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {
@@ -189,7 +190,11 @@ func (db *database) expect(query, want string) {
 
 // settings returns a connector's configuration. The text has key=value pairs, separated by semicolons.
 func (db *database) settings(text string) map[string]string {
-	props := map[string]string{"connection.url": db.jdbc()}
+	return pairs("connection.url=" + db.jdbc() + ";" + text)
+}
+
+func pairs(text string) map[string]string {
+	props := map[string]string{}
 	for pair := range strings.SplitSeq(text, ";") {
 		if key, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
 			props[key] = value
@@ -225,11 +230,13 @@ func (l *taskLog) Logf(format string, args ...any) {
 // Log drops the task's events, which repeat its warnings.
 func (l *taskLog) Log(...any) {}
 
-func (s *sourceTask) logged(text string) bool {
-	s.log.mu.Lock()
-	defer s.log.mu.Unlock()
-	return strings.Contains(s.log.text.String(), text)
+func (l *taskLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
+
+func (s *sourceTask) logged(text string) bool { return strings.Contains(s.log.String(), text) }
 
 // source starts a source as a user without special rights.
 func (db *database) source(text string) *sourceTask {

@@ -26,6 +26,7 @@ type columnType struct {
 	declared string // the type, as the catalog names it
 	rounds   bool   // the column keeps only scale digits of a number's or a second's fraction
 	scale    int
+	length   int  // of a VARCHAR in MySQL
 	anyCase  bool // its collation takes a and A as equal
 }
 

@@ -24,6 +24,7 @@ var sharedKeys = connect.ConfigDef{
 	address, user, password, dialAttempts, dialBackoff, dialectName, timezone, calendar, quoting,
 	connect.Refused("jdbc.credentials.provider.class", "Set connection.user and connection.password; a config provider can supply them.", "io.confluent.connect.jdbc.util.DefaultJdbcCredentialsProvider"),
 	connect.Ignored("jdbc.credentials.provider.*", "Only a credentials provider in Java reads these keys."),
+	connect.Refused("connection.username", "Set connection.user."),
 	connect.Refused("connection.*", "Put parameters of the driver into connection.url."),
 	connect.Refused("sql.quote.identifiers", "Set quote.sql.identifiers=never.", "true"),
 }

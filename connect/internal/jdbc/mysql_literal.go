@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -61,6 +62,8 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 	switch {
 	case numeric && !plainNumber.MatchString(text):
 		return "", errors.New("the value is not a finite number")
+	case c.length > 0 && utf8.RuneCountInString(text) > c.length: // even strict mode cuts spaces off
+		return "", fmt.Errorf("the value has more than %d characters; widen the column", c.length)
 	case c.time:
 		if text, err = s.timeFor(c, f, text); err != nil {
 			return "", err

@@ -218,6 +218,8 @@ func (m *mysqlSession) showColumns(ctx context.Context, table string) (all []mys
 		case "date", "time", "datetime", "timestamp":
 			c.time, c.rounds = true, true
 			c.scale, _ = strconv.Atoi(parts[2])
+		case "varchar":
+			c.length, _ = strconv.Atoi(parts[2])
 		case "float", "double":
 			c.rounds = parts[3] != ""
 		default:

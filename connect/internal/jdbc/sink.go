@@ -164,11 +164,7 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 	s.round++
 	all := make([]*statement, 0, len(rows))
 	for i := range rows {
-		table, err := s.prepare(ctx, &rows[i])
-		if err != nil {
-			return err
-		}
-		st, err := s.statement(table, &rows[i], s.modeOf(&rows[i]))
+		st, err := s.plan(ctx, &rows[i])
 		if err != nil {
 			return err
 		}
@@ -177,6 +173,22 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 		}
 	}
 	return s.db.transact(ctx, func() error { return s.sendAll(ctx, all) })
+}
+
+// plan returns the statement of a row. It reads the table again before it refuses a row, since a column may have been widened.
+func (s *sink) plan(ctx context.Context, r *row) (*statement, error) {
+	t, err := s.prepare(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	st, err := s.statement(t, r, s.modeOf(r))
+	if err == nil || t.round == s.round {
+		return st, err
+	}
+	if _, err := s.load(ctx, r.table); err != nil {
+		return nil, err
+	}
+	return s.plan(ctx, r)
 }
 
 // sendAll sends the statements together, but waits for the result of an upsert that was sent as an update.
@@ -188,7 +200,7 @@ func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 			continue
 		}
 		matched, err := s.db.send(ctx, all[first:i+1])
-		if err == nil && replaced && matched == 0 {
+		if err == nil && replaced && matched == 0 && !removedBy(all[i+1:], st.row) {
 			err = s.insertIncomplete(ctx, st.table, st.row)
 		}
 		if err != nil {

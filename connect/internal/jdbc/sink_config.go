@@ -53,7 +53,7 @@ func validateSink(_ context.Context, c connect.Config) (all []connect.KeyError) 
 		refuse(deleteEnabled, "Rows can only be deleted by the key of records: pk.mode must be record_key.")
 	}
 	if insertMode.Get(c) != "insert" && mode == "none" {
-		refuse(keyMode, "Without a primary key only insert.mode=insert is possible.")
+		refuse(keyMode, "Without a primary key only insert.mode=insert is possible; set pk.mode.")
 	}
 	if mode == "kafka" && len(fields) != 0 && len(fields) != 3 {
 		refuse(keyFields, "pk.mode=kafka has three columns: for topic, partition and offset.")

@@ -46,6 +46,9 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 		if now, loadErr := s.load(ctx, r.table); loadErr == nil && len(now.columns) > len(t.columns) {
 			return s.prepare(ctx, r)
 		}
+		if mysqlCode(err) != 0 {
+			return nil, errorf(badRecord, "two fields map to one column: %w", err)
+		}
 		return nil, errorf(fatal, "%s: %w", sql, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", sql, err)

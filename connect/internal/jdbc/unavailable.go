@@ -71,8 +71,17 @@ func (s *sink) modeOf(r *row) string {
 	return s.mode
 }
 
-// insertIncomplete follows such an update if it found no row. That is harmless when records come again after a crash and a later one
-// deletes the row, so it is a warning. After a change of the key the value is lost for certain.
+// removedBy reports whether one of the later statements deletes a row. Records that come again after a crash update such rows.
+func removedBy(later []*statement, r *row) bool {
+	return slices.ContainsFunc(later, func(st *statement) bool {
+		key := st.row.fields // none for removeAll
+		return st.row.action != store && st.row.table == r.table &&
+			slices.EqualFunc(key, r.fields[:min(len(key), len(r.fields))], func(a, b field) bool { return a.value.Equal(b.value) })
+	})
+}
+
+// insertIncomplete follows such an update if it found no row. The row's deletion may be in a later batch, so that is
+// a warning. After a change of the key the value is lost for certain.
 func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 	for _, f := range r.fields {
 		if f.unavailable && r.rekeyed {

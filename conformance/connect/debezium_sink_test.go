@@ -1,0 +1,163 @@
+package connect
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"math/big"
+	"slices"
+	"strings"
+	"testing"
+
+	sdk "github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/connectors/postgres"
+)
+
+// anyDatabase is a database of PostgreSQL or MySQL.
+type anyDatabase interface {
+	exec(sql string)
+	expect(query, want string)
+	settings(text string) map[string]string
+}
+
+func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {
+	return newSinkTask(t, postgres.DebeziumSink, db.settings(
+		"insert.mode=upsert; primary.key.mode=record_key; schema.evolution=basic; errors.tolerance=all;"+more))
+}
+
+// changeEvent returns an event of the table shop.t, whose columns are id, c0, c1 and so on.
+func changeEvent(op string, id int32, columns ...sdk.Datum) []sdk.SinkRecord {
+	fields, values := []sdk.Field{{Name: "id", Schema: sdk.Int32Schema}}, []sdk.Value{sdk.Int32Value(id)}
+	key := sdk.Struct(sdk.StructOf("shop.t.Key", fields...), values...)
+	for i, c := range columns {
+		fields, values = append(fields, sdk.Field{Name: fmt.Sprint("c", i), Schema: c.Schema}), append(values, c.Value)
+	}
+	after := sdk.Struct(sdk.StructOf("shop.t.Value", fields...).Optional(), values...)
+	if op == "d" || op == "t" {
+		after.Value = sdk.Value{}
+	}
+	source := sdk.Struct(sdk.StructOf("", sdk.Field{Name: "table", Schema: sdk.StringSchema}), sdk.StringValue("t"))
+	envelope := sdk.StructOf("shop.t.Envelope", sdk.Field{Name: "after", Schema: after.Schema},
+		sdk.Field{Name: "source", Schema: source.Schema}, sdk.Field{Name: "op", Schema: sdk.StringSchema})
+	all := []sdk.SinkRecord{{Record: sdk.Record{Topic: "shop.t", Key: key, Value: sdk.Struct(envelope, after.Value, source.Value, sdk.StringValue(op))}}}
+	if op == "d" {
+		all = append(all, sdk.SinkRecord{Record: sdk.Record{Topic: "shop.t", Key: key}})
+	}
+	return all
+}
+
+func logical(name string, d sdk.Datum) sdk.Datum {
+	return sdk.Datum{Schema: d.Schema.Named("io.debezium." + name), Value: d.Value}
+}
+
+func testChangeEvents(t *testing.T, db anyDatabase) {
+	const absent = "__debezium_unavailable_value"
+	event := func(op string, id int32, text, large string) []sdk.SinkRecord {
+		return changeEvent(op, id, sdk.Datum{Schema: sdk.StringSchema.Optional(), Value: sdk.StringValue(text)},
+			logical("data.Json", sdk.String(large)), sdk.Bytes([]byte(large)))
+	}
+	const rows = "SELECT id, c0, c1, length(c2) FROM shop_t ORDER BY id"
+	mentions(t, debeziumSink(t, db, "schema.evolution=none").Err(event("r", 1, "a", "1")...).Error(), "schema.evolution is none")
+
+	k := debeziumSink(t, db, "delete.enabled=true; truncate.enabled=true")
+	k.Put(slices.Concat(changeEvent("t", 0), event("r", 9, "z", "9"), changeEvent("t", 0), event("r", 1, "a", "[1]"), event("c", 2, "b", "2"),
+		event("u", 1, "c", absent), event("u", 1, "c", absent), event("u", 1, absent, absent), changeEvent("d", 2))...)
+	db.expect(rows, "(1,c,[1],3)")
+	if len(k.Rejected()) > 0 || k.log.String() != "" {
+		t.Errorf("%v\n%s", k.Rejected(), k.log)
+	}
+	k.Put(event("u", 3, absent, "3")...)
+	mentions(t, k.log.String(), "lacks a large value", "column=c0")
+	k.rejects(event("c", 4, absent, "4"), "REPLICA IDENTITY FULL", "c0", `id="4"`)
+	k.rejects(event("c", 5, "e", "{"), "table: shop_t", "c1", `id="5"`)
+	k.rejects(jsonRows(t, "shop.t", `{"op":"c","after":{"id":6}}`), "schemas.enable=true")
+	debeziumSink(t, db, "").Put(slices.Concat(changeEvent("d", 1), changeEvent("t", 0))...)
+	db.expect(rows, "(1,c,[1],3) (3,,3,1)")
+
+	// After a crash an update comes again for a row that a later record has deleted.
+	before := len(k.Rejected())
+	k.Put(slices.Concat(event("u", 2, "b", absent), changeEvent("d", 2))...)
+	if len(k.Rejected()) > before {
+		t.Error(k.Rejected()[before:])
+	}
+
+	debeziumSink(t, db, "delete.enabled=true; table.name.format=my_${source.table}; field.exclude.list=shop.t:c1,c2,other:c0").
+		Put(slices.Concat(event("c", 1, "a", "1"), event("c", 2, "b", "2"), changeEvent("d", 1))...)
+	db.expect("SELECT * FROM my_t", "(2,b)")
+
+	flat := event("c", 1, "a", "1")[0]
+	flat.Value.Value, _ = flat.Value.Field("after")
+	flat.Value.Schema, flat.Headers = flat.Value.StructSchema(), []sdk.Header{{Key: "h", Value: sdk.Int32(8)}}
+	debeziumSink(t, db, "collection.name.format=flat; primary.key.mode=record_header; field.include.list=c0").Put(flat, flat)
+	db.expect("SELECT * FROM flat", "(8,a)")
+
+	db.exec("CREATE TABLE narrow (id INT PRIMARY KEY, c0 DECIMAL(3,1), c1 VARCHAR(2))")
+	k = debeziumSink(t, db, "collection.name.format=narrow")
+	k.rejects(changeEvent("c", 1, sdk.Datum{Schema: sdk.Decimal(2), Value: sdk.DecimalValue(big.NewInt(125))}), "c0", "more digits")
+	k.rejects(changeEvent("c", 1, sdk.Int32(1), sdk.String("abc")), "c1")
+	k.rejects(changeEvent("c", 1, sdk.Int32(100)), "c0")
+}
+
+// logicalCase is a value, and its text in each database. "" in MySQL: the same; "-": it is refused.
+type logicalCase struct {
+	value           sdk.Datum
+	postgres, mysql string
+}
+
+func logicalCases() []logicalCase {
+	const id = "0190a0b0-0000-7000-8000-000000000001"
+	decimal := sdk.StructOf("io.debezium.data.VariableScaleDecimal",
+		sdk.Field{Name: "scale", Schema: sdk.Int32Schema}, sdk.Field{Name: "value", Schema: sdk.BytesSchema})
+	point := sdk.StructOf("io.debezium.data.geometry.Point",
+		sdk.Field{Name: "x", Schema: sdk.Float64Schema}, sdk.Field{Name: "y", Schema: sdk.Float64Schema})
+	array := func(d sdk.Datum) sdk.Datum {
+		return sdk.Datum{Schema: sdk.ArrayOf(d.Schema), Value: sdk.ArrayValue(d.Value)}
+	}
+	bits := sdk.Datum{Schema: sdk.BytesSchema.WithParam("length", "10"), Value: sdk.BytesValue([]byte{2, 1})}
+	return []logicalCase{
+		{logical("time.Date", sdk.Int32(-1)), "1969-12-31", ""},
+		{logical("time.Date", sdk.Int32(2146033979)), "infinity", "-"},
+		{logical("time.Time", sdk.Int32(86_400_000)), "24:00:00", "24:00:00.000000"},
+		{logical("time.MicroTime", sdk.Int64(3723000004)), "01:02:03.000004", ""},
+		{logical("time.ZonedTime", sdk.String("01:02:03Z")), "01:02:03+00", "01:02:03Z"},
+		{logical("time.MicroDuration", sdk.Int64(-360000000001)), "-100:00:00.000001", ""},
+		{logical("time.Timestamp", sdk.Int64(1711852200000)), "2024-03-31 02:30:00", "2024-03-31 02:30:00.000000"}, // Berlin skips it
+		{logical("time.MicroTimestamp", sdk.Int64(-1)), "1969-12-31 23:59:59.999999", ""},
+		{logical("time.MicroTimestamp", sdk.Int64(math.MaxInt64)), "infinity", "-"},
+		{logical("time.NanoTimestamp", sdk.Int64(1000)), "1970-01-01 00:00:00.000001", ""},
+		{logical("time.IsoTimestamp", sdk.String("2024-01-01T00:00:00.000001Z")), "2024-01-01 00:00:00.000001", ""},
+		{logical("time.ZonedTimestamp", sdk.String("2100-01-01T00:00:00.5Z")), "2100-01-01 00:00:00.5+00", "2100-01-01 01:00:00.500000"},
+		{logical("time.ZonedTimestamp", sdk.String("-0043-03-15T00:00:00Z")), "0044-03-15 00:00:00+00 BC", "-"},
+		{logical("data.Uuid", sdk.String(id)), id, ""},
+		{logical("data.Bits", bits), "0100000010", ""},
+		{sdk.Struct(decimal, sdk.Int32Value(30), sdk.DecimalValue(big.NewInt(-15))), "-0." + strings.Repeat("0", 28) + "15", ""},
+		{sdk.Struct(decimal, sdk.Int32Value(31), sdk.DecimalValue(big.NewInt(1))), "0." + strings.Repeat("0", 30) + "1", "-"},
+		{sdk.Struct(point, sdk.Float64Value(1.5), sdk.Float64Value(2.5)), "(1.5,2.5)", ""},
+		{array(logical("time.Date", sdk.Int32(1))), "{1970-01-02}", `["1970-01-02"]`},
+		{array(sdk.Datum{Schema: sdk.Decimal(1), Value: sdk.DecimalValue(big.NewInt(15))}), "{1.5}", `["1.5"]`},
+		{sdk.Bool(true), "true", "1"},
+	}
+}
+
+func testPostgresLogicalTypes(t *testing.T, db *database) {
+	db.exec("SET timezone TO UTC")
+	for _, c := range logicalCases() {
+		k := debeziumSink(t, db, "use.time.zone=Europe/Berlin; errors.tolerance=none")
+		k.Put(changeEvent("c", 1, c.value)...)
+		k.Crash()
+		db.expect("SELECT c0::text FROM shop_t", db.read("SELECT '"+c.postgres+"'"))
+		db.exec("DROP TABLE shop_t")
+	}
+}
+
+func testMySQLLogicalTypes(t *testing.T, db *mysqlDatabase) {
+	for _, c := range logicalCases() {
+		if k := debeziumSink(t, db, "database.time_zone=Europe/Berlin"); c.mysql == "-" {
+			k.rejects(changeEvent("c", 1, c.value), "table: shop_t", "c0", `id="1"`)
+		} else {
+			k.Put(changeEvent("c", 1, c.value)...)
+			db.expect("SELECT c0 FROM shop_t", "("+cmp.Or(c.mysql, c.postgres)+")")
+		}
+		db.exec("DROP TABLE shop_t")
+	}
+}

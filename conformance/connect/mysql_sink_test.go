@@ -1,0 +1,105 @@
+package connect
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/process"
+	sdk "github.com/millrace-io/millrace/connect"
+)
+
+const upsertByID = "insert.mode=upsert; pk.mode=record_value; pk.fields=id; errors.tolerance=all;"
+
+// The server's own mode would store each of these values in a changed form.
+func testMySQLRefused(t *testing.T, db *mysqlDatabase) {
+	for _, c := range [][2]string{
+		{"VARCHAR(2)", `"abc"`}, {"VARCHAR(2)", `"a  "`}, {"TEXT", `"😀"`}, {"TINYINT", "128"}, {"INT UNSIGNED", "-1"}, {"INT", "1.5"},
+		{"INT", `"1 OR 1"`}, {"DECIMAL(5,2)", `"1.234"`}, {"DECIMAL(5,2)", `"1E-9"`}, {"DECIMAL(5,2)", "1000"}, {"DOUBLE", `"NaN"`},
+		{"ENUM('a')", `"b"`}, {"JSON", `"{"`}, {"DATE", `"2023-02-29"`}, {"DATE", `"infinity"`}, {"DATE", "20101"},
+		{"TIMESTAMP NULL", `"2200-01-01 00:00:00"`}, {"INT NOT NULL DEFAULT 1", "null"},
+	} {
+		t.Log(c)
+		db.exec("DROP TABLE IF EXISTS t; CREATE TABLE t (id INT PRIMARY KEY, cell " + c[0] + ")")
+		db.sink(upsertByID).rejects(jsonRows(t, "t", `{"id":1}`, `{"id":2,"cell":`+c[1]+`}`, `{"id":3}`), "table: t", "cell", `id="2"`)
+		db.expect("SELECT id FROM t", "(1) (3)")
+	}
+	db.exec("CREATE TABLE u (id INT PRIMARY KEY, v LONGTEXT, at DATETIME, day DATE, f FLOAT, d DECIMAL(5,2))")
+	large := func(id, size int) string { return fmt.Sprintf(`{"id":%d,"v":"%s"}`, id, strings.Repeat("x", size)) }
+	k := db.sink(upsertByID)
+	k.Put(jsonRows(t, "u", large(1, 600_000), large(2, 600_000))...)
+	k.rejects(jsonRows(t, "u", large(3, 1<<20)), "max_allowed_packet")
+	k.Put(jsonRows(t, "u", `{"id":4,"at":"2024-01-01 00:00:00.25","day":"2024-01-01 10:00:00","f":16777217,"d":0.125}`)...)
+	mentions(t, k.log.String(), "column=at", "column=day", "column=f", "column=d ")
+	db.expect("SELECT id, length(v) FROM u", "(1,600000) (2,600000) (4,)")
+	db.sink(upsertByID+"trim.sensitive.log=true").rejects(jsonRows(t, "u", `{"id":5,"at":"secret"}`), "message is hidden", "key: [hidden]")
+}
+
+func testMySQLKeys(t *testing.T, db *mysqlDatabase) {
+	k := db.sink(upsertByID + "auto.create=true")
+	k.Put(jsonRows(t, "made", `{"id":"a","v":1}`, `{"id":"A","v":2}`, `{"id":"a ","v":3}`, `{"id":"á","v":4}`, `{"id":"a","v":5}`)...)
+	db.sink(upsertByID + "insert.mode=update").Put(jsonRows(t, "made", `{"id":0,"v":9}`)...) // as numbers, all four keys are 0
+	db.expect("SELECT v FROM made ORDER BY v", "(2) (3) (4) (5)")
+
+	db.exec(`CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, mail CHAR(1) UNIQUE, v INT); CREATE TABLE loose (id INT);
+		CREATE TABLE folding (id CHAR(1) PRIMARY KEY)`)
+	k.rejects(jsonRows(t, "t", `{"id":0,"mail":"a","v":1}`, `{"id":2,"mail":"a","v":2}`), "another key", `id="2"`)
+	k.rejects(jsonRows(t, "t", `{"id":null,"v":3}`), "is null")
+	db.expect("SELECT * FROM t", "(0,a,1)")
+	k.Put(jsonRows(t, "folding", `{"id":"a"}`)...)
+	mentions(t, k.log.String(), "ignores case")
+	mentions(t, k.Err(jsonRows(t, "loose", `{"id":1}`)...).Error(), "no primary key or unique index")
+}
+
+func testMySQLNames(t *testing.T, db *mysqlDatabase) {
+	db.exec("CREATE TABLE orders (Id INT PRIMARY KEY)")
+	mentions(t, db.sink("").Err(jsonRows(t, "Orders", `{"id":1}`)...).Error(), "but there is orders")
+	mentions(t, db.sink("").Err(jsonRows(t, "a.b.c", `{"id":1}`)...).Error(), "table.name.format")
+	k := db.sink("quote.sql.identifiers=never; auto.evolve=true; errors.tolerance=all")
+	k.Put(jsonRows(t, "Orders", "{\"ID\":1,\"a`; ?'\":[1]}")...)
+	k.rejects(jsonRows(t, "Orders", `{"id":2,"ID":3}`), "two fields")
+	k.rejects(jsonRows(t, "Orders", `{"id":2,"new":1,"NEW":2}`), "two fields")
+	k.rejects(jsonRows(t, "Orders", `{"id":2,"`+strings.Repeat("n", 65)+`":1}`), "nnn")
+	db.expect("SELECT * FROM orders", "(1,[1])")
+
+	// A column is widened while the task runs.
+	db.exec("ALTER TABLE orders MODIFY Id DECIMAL(3,1)")
+	k.Put(jsonRows(t, "Orders", `{"id":1.5}`)...)
+	db.expect("SELECT id FROM orders", "(1.0) (1.5)")
+}
+
+// The first host of the address is down, the task crashes, and the server ends its connections.
+func testMySQLSinkThroughCrashes(t *testing.T, db *mysqlDatabase) {
+	k := db.sink("insert.mode=upsert; pk.mode=record_key; pk.fields=id; delete.enabled=true; auto.create=true; auto.evolve=true;" +
+		"connection.url=jdbc:mariadb://$db:plain@" + process.FreeAddr(t) + ",$addr/$db")
+	random, last := rand.New(rand.NewPCG(1, 0)), map[int32]string{}
+	for round := range 30 {
+		batch := make([]sdk.SinkRecord, 100)
+		for i := range batch {
+			id := random.Int32N(200)
+			batch[i].Topic, batch[i].Key = "t", sdk.Int32(id)
+			if delete(last, id); random.IntN(4) > 0 {
+				batch[i].Value, last[id] = sdk.Free(map[string]any{"v": round*100 + i}), fmt.Sprintf("(%d,%d)", id, round*100+i)
+			}
+		}
+		switch random.IntN(3) {
+		case 0:
+			k.Crash()
+		case 1:
+			k.Commit()
+		default:
+			for id := range strings.FieldsSeq(db.read("SELECT id FROM information_schema.processlist WHERE user = '$db'")) {
+				db.read("KILL " + id) // it may have ended
+			}
+		}
+		k.Put(batch...)
+	}
+	var want []string
+	for _, id := range slices.Sorted(maps.Keys(last)) {
+		want = append(want, last[id])
+	}
+	db.expect("SELECT * FROM t ORDER BY id", strings.Join(want, " "))
+}
