@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -102,4 +103,35 @@ func testMySQLSinkThroughCrashes(t *testing.T, db *mysqlDatabase) {
 		want = append(want, last[id])
 	}
 	db.expect("SELECT * FROM t ORDER BY id", strings.Join(want, " "))
+}
+
+// Ten times the records take the same statements, and the tables of a task share its lists of transactions.
+func testMySQLGrowth(t *testing.T, db *mysqlDatabase) {
+	count := func(counter string, f func()) int {
+		read := func() int {
+			n, _ := strconv.Atoi(strings.Trim(db.read("SHOW GLOBAL STATUS LIKE '"+counter+"'"), "(,)"+counter))
+			return n
+		}
+		before := read()
+		f()
+		return read() - before
+	}
+	k := db.sink(upsertByID + "auto.create=true")
+	for _, size := range []int{30, 300} {
+		var rows []string
+		for id := range size {
+			rows = append(rows, fmt.Sprintf(`{"id":%d}`, id))
+		}
+		if n := count("Com_insert", func() { k.Put(jsonRows(t, "t", rows...)...) }); n != 1 {
+			t.Errorf("%d records took %d statements", size, n)
+		}
+	}
+	const views = 100
+	for i := range views {
+		db.exec(fmt.Sprintf("CREATE VIEW v%d AS SELECT id FROM t WHERE id = %[1]d", i))
+	}
+	s := db.source("mode=incrementing; incrementing.column.name=id; table.types=VIEW; poll.interval.ms=3600000")
+	if n := count("Com_begin", func() { s.Poll(views) }); n == 0 || n >= views {
+		t.Errorf("%d views took %d lists of transactions", views, n)
+	}
 }

@@ -28,7 +28,7 @@ func TestMySQL(t *testing.T) {
 		"Types": testMySQLTypes, "Unreadable": testMySQLUnreadable, "Zones": testMySQLZones, "Positions": testMySQLPositions,
 		"Tables": testMySQLTables, "LateRows": testMySQLLateRows, "OldList": testMySQLOldList, "Writers": testMySQLWriters,
 		"Refused": testMySQLRefused, "Keys": testMySQLKeys, "Names": testMySQLNames, "SinkThroughCrashes": testMySQLSinkThroughCrashes,
-		"TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
+		"Growth": testMySQLGrowth, "TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
 		"ChangeEvents": func(t *testing.T, db *mysqlDatabase) { testChangeEvents(t, db) },
 	}
 	for _, product := range []string{"MariaDB", "MySQL"} {

@@ -95,7 +95,7 @@ func whyNoInput(name string) string {
 	case "redis", "rabbitmq", "sqs", "jms", "stomp", "zeromq", "kinesis", "azure_event_hubs", "google_pubsub":
 		return "Millrace has no such source. Let the sender write to the topic with Kafka's protocol, at port 9092."
 	case "jdbc":
-		return "For PostgreSQL, let JdbcSourceConnector write to the topic. Millrace has no drivers for other databases."
+		return "For PostgreSQL and MySQL, let JdbcSourceConnector write to the topic. Millrace has no drivers for other databases."
 	case "pipeline", "logstash":
 		return "Pipelines cannot send to each other. Copy these filters and outputs into the pipeline that sends."
 	case "lumberjack":

@@ -49,14 +49,14 @@ var outcomes = map[string]outcome{
 	"jdbc-source-timestamp.json":    {want: []string{"table.whitelist=[public.members]", "timestamp.column.name=[changed_at]", "validate.non.null=false", "db.timezone=Europe/Lisbon"}},
 	"jdbc-source-query.json": {input: []string{"loans null " + loan}, want: []string{"numeric.mapping=best_fit", "mode=timestamp+incrementing", "key=7 ", `"email":""`},
 		not: []string{"a@example.com"}},
-	"jdbc-source-mysql.properties": {refused: []string{"only PostgreSQL is supported", "worker of Apache Kafka"}},
+	"jdbc-source-mysql.properties": {want: []string{"table.whitelist=[books]", "topic.prefix=mysql-"}},
 	"jdbc-source-views.properties": {want: []string{"table.types=[TABLE VIEW]", `table.include.list=[library\.reports\..*]`, "table.exclude.list=[.*salaries]",
 		"transaction.isolation.mode=READ_COMMITTED", "connection.attempts=5", "poll.interval.ms=1h0m0s"}},
 	"jdbc-sink-upsert.json":    {want: []string{"insert.mode=upsert", "pk.fields=[ID]", "delete.enabled=true", "quote.sql.identifiers=never", "auto.evolve=true"}},
 	"jdbc-sink-blacklist.json": {input: []string{oneLoan}, want: []string{"auto.create=true", `"title":"atlas"`}, not: []string{"a@example.com"}},
 	"jdbc-sink-debezium.json": {
 		want: []string{"table.name.format=loans"}},
-	"jdbc-sink-oracle.json":           {refused: []string{"only PostgreSQL is supported"}},
+	"jdbc-sink-oracle.json":           {refused: []string{"only PostgreSQL, MySQL and MariaDB are supported", "worker of Apache Kafka"}},
 	"jdbc-sink-with-source-keys.json": {warns: []string{"mode", "table.whitelist", "topic.prefix"}, want: []string{"connection.user=reader"}, not: []string{"table.whitelist"}},
 
 	"s3-own-store.json": {input: []string{oneLoan}, want: []string{"PUT /archive/topics/loans/partition=0/loans+0+0000000000.json", `"title":"atlas"`}},

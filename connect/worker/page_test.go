@@ -102,6 +102,9 @@ func classesOf(set *plugin.Set) (all []class) {
 }
 
 func (c class) title() string {
+	if c.name == "io.debezium.connector.jdbc.JdbcSinkConnector" { // its last part is the name of Confluent's
+		return "DebeziumJdbcSinkConnector"
+	}
 	return strings.TrimSuffix(c.name[strings.LastIndexByte(c.name, '.')+1:], "$Value")
 }
 

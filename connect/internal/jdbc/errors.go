@@ -46,7 +46,7 @@ func mysqlClass(answer *mysql.MySQLError) errorClass {
 	switch answer.Number {
 	case 1265, 1364, 1366, 1369, 1526, 1644, 3819: // truncated, no default, wrong value, CHECK OPTION, no partition, SIGNAL, CHECK
 		return badRecord
-	case 1059, 1118, 1166, 1300, 3157, 3854, 3988: // a long name, a large row, a wrong name, wrong characters, deep JSON
+	case 1059, 1118, 1166, 1267, 1300, 3157, 3854, 3988: // a long name, a large row, a wrong name, wrong characters, deep JSON
 		return badRecord
 	case 1021, 1040, 1041, 1114, 1203, 1205, 1226, 1412, 1615: // resources, a lock wait, a table that changed
 		return transient

@@ -56,7 +56,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
-	if s.strict || placeholderKey.IsSet(c) {
+	if s.strict || placeholderKey.IsSet(c) || flattens(c) {
 		s.mapper.unavailable = newPlaceholder(placeholderKey.Get(c))
 	}
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}

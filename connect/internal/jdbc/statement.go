@@ -36,10 +36,8 @@ func (s *sink) statement(t *target, r *row, mode string) (*statement, error) {
 		return nil, err
 	}
 	if r.action == store && mode != "update" {
-		st.head, st.tuple = "INSERT INTO "+t.name+" ("+strings.Join(names, ", ")+") VALUES ", "("+strings.Join(terms, ", ")+")"
-		if mode == "upsert" {
-			st.tail, err = s.db.onConflict(t, names[:keys], names[keys:])
-		}
+		err := s.shapeInsert(t, names, keys)
+		st.head, st.tuple, st.tail = t.insert.head, "("+strings.Join(terms, ", ")+")", t.insert.tail
 		return st, err
 	}
 	for i, name := range names {
@@ -59,6 +57,28 @@ func (s *sink) statement(t *target, r *row, mode string) (*statement, error) {
 	return st, nil
 }
 
+// insertShape is the part of an INSERT that rows with the same columns share.
+type insertShape struct {
+	names      []string
+	keys       int
+	head, tail string
+}
+
+// shapeInsert sets t.insert for these columns.
+func (s *sink) shapeInsert(t *target, names []string, keys int) (err error) {
+	if keys == t.insert.keys && slices.Equal(names, t.insert.names) {
+		return nil
+	}
+	shape := insertShape{names: names, keys: keys, head: "INSERT INTO " + t.name + " (" + strings.Join(names, ", ") + ") VALUES "}
+	if s.mode == "upsert" {
+		if shape.tail, err = s.db.onConflict(t, names[:keys], names[keys:]); err != nil {
+			return err
+		}
+	}
+	t.insert = shape
+	return nil
+}
+
 // bind returns the quoted columns of a statement's row and the SQL of their values. The first of them are the key.
 func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) {
 	names, terms = make([]string, 0, len(st.row.fields)), make([]string, 0, len(st.row.fields))
@@ -72,6 +92,9 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 		}
 		if !ok || f.unavailable { // !ok: a null without a schema
 			continue
+		}
+		if f.value.Type() == connect.TypeString && f.value.Str() == usualPlaceholder {
+			s.warnOnce(st.row, column, "a placeholder of change capture overwrites a value; set unavailable.value.placeholder="+usualPlaceholder)
 		}
 		name := s.db.quote(column)
 		if slices.Contains(names, name) {

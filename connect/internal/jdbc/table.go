@@ -15,6 +15,7 @@ type target struct {
 	fields  map[string]string // by column: the field that was last written to it, for names that PostgreSQL truncates
 	round   int               // of the sink, when the columns were read
 	unique  [][]string        // in MySQL: the quoted columns of each unique index
+	insert  insertShape       // of the last row
 }
 
 // prepare returns the table of a row. It creates the table or adds columns, if the settings allow it.

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,14 +14,21 @@ import (
 )
 
 // PostgreSQL's log leaves out a large value that an update did not change, and Debezium's record has a placeholder for it.
-var placeholderKey = connect.Optional("unavailable.value.placeholder", "__debezium_unavailable_value",
+var placeholderKey = connect.Optional("unavailable.value.placeholder", usualPlaceholder,
 	"What change capture sends for a large value that did not change. Such a field leaves its column as it is. Empty: none. "+
-		"Confluent's class with PostgreSQL looks for it only if the key is set.")
+		"Confluent's class with PostgreSQL looks for it only if the key is set, or beside ExtractNewRecordState.")
 
 const (
-	replicaAdvice = "give the source's table REPLICA IDENTITY FULL, and update the row there"
-	incomplete    = "a new row lacks a large value that its change event does not have; " + replicaAdvice
+	usualPlaceholder = "__debezium_unavailable_value"
+	replicaAdvice    = "give the source's table REPLICA IDENTITY FULL, and update the row there"
+	incomplete       = "a new row lacks a large value that its change event does not have; " + replicaAdvice
 )
+
+// flattens reports whether a transform of the connector takes rows out of change events.
+func flattens(c connect.Config) bool {
+	values := slices.Collect(maps.Values(c.Under("transforms.")))
+	return slices.ContainsFunc(values, func(class string) bool { return strings.Contains(class, "ExtractNewRecordState") })
+}
 
 // placeholder has the forms that the placeholder takes in columns of different types. The zero value matches nothing.
 type placeholder struct {

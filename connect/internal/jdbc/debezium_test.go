@@ -1,0 +1,73 @@
+package jdbc
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+func TestEveryKeyOfDebeziumIsKnown(t *testing.T) {
+	for key := range strings.FieldsSeq(`connection.provider connection.url connection.username connection.password connection.pool.min_size
+		connection.pool.max_size connection.pool.acquire_increment connection.pool.timeout connection.restart.on.errors insert.mode
+		delete.enabled truncate.enabled primary.key.mode primary.key.fields schema.evolution quote.identifiers column.naming.strategy
+		collection.name.format collection.table.format collection.naming.strategy table.name.format table.naming.strategy use.time.zone
+		database.time_zone dialect.postgres.postgis.schema dialect.sqlserver.identity.insert use.reduction.buffer flush.max.retries
+		flush.retry.delay.ms batch.size field.include.list field.exclude.list hibernate.dialect`) {
+		if DebeziumSink.Config.Find(key) == nil {
+			t.Errorf("%s has no entry", key)
+		}
+	}
+}
+
+func TestDebeziumsClassHasItsOwnKeysOnly(t *testing.T) {
+	found := DebeziumSink.Validate(t.Context(), parsed(t, DebeziumSink.Config, "insert.mode=upsert; pk.mode=record_key"))
+	if len(found) != 1 || found[0].Key != "primary.key.mode" || !strings.Contains(found[0].Error(), "set primary.key.mode") {
+		t.Error(found)
+	}
+}
+
+func TestAPlaceholderIsNeverWritten(t *testing.T) {
+	const upsert = "insert.mode=upsert; pk.mode=record_value; pk.fields=id;"
+	sql := func(settings string, v any) string {
+		sql, _, err := statementOf(t, upsert+settings, connect.Record{Value: connect.Free(map[string]any{"id": 1, "large": v})},
+			map[string]columnType{"id": {}, "large": {}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return sql
+	}
+	for _, v := range []any{"ab", []byte("ab"), "YWI=", "6162", `{"ab":"ab"}`, map[string]any{"ab": "ab"}, []any{"ab"}, []any{97, 98},
+		[]any{[]byte("ab")}, []any{"187ef443-6122-31cc-af40-dc2b92f0eba0"}} {
+		if got := sql("unavailable.value.placeholder=hex:6162", v); strings.Contains(got, "large") {
+			t.Errorf("%v: %s", v, got)
+		}
+	}
+	for _, v := range []any{"abc", "", nil, []any{}, []any{"ab", "ab"}, []any{97, 99}} {
+		if got := sql("unavailable.value.placeholder=ab", v); !strings.Contains(got, "large") {
+			t.Errorf("%v: %s", v, got)
+		}
+	}
+	for _, settings := range []string{"connection.url=jdbc:mysql://db/shop", "transforms=u; transforms.u.type=ExtractNewRecordState"} {
+		if got := sql(settings, "__debezium_unavailable_value"); strings.Contains(got, "large") {
+			t.Errorf("%s: %s", settings, got)
+		}
+	}
+}
+
+func FuzzLogicalTypes(f *testing.F) {
+	f.Add("-0043-03-15T00:00:00Z", int64(math.MinInt64))
+	f.Add("-", int64(1))
+	f.Fuzz(func(t *testing.T, text string, n int64) {
+		for name, kind := range logicalTypes {
+			for _, d := range []connect.Datum{connect.String(text), connect.Bytes([]byte(text)), connect.Int64(n), connect.Int32(int32(n))} {
+				f := field{schema: d.Schema.Named(name), value: d.Value}
+				if f.convertLogical(time.UTC) == nil && d.Type() == kind.carrier && f.value.Type() != connect.TypeString {
+					t.Errorf("%v as %s is %v", d.Value, name, f.value)
+				}
+			}
+		}
+	})
+}
