@@ -114,7 +114,7 @@ func testWithoutLocks(_ *testing.T, db *database) {
 func testStandby(t *testing.T, db *database) {
 	db.exec("CREATE TABLE t (id serial, v text)")
 	standby := &database{t: t, url: db.url}
-	standby.url.Host = runPostgres(t, "pg_basebackup", "-d", db.url.String(), "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
+	standby.url = StartStandby(t, db.url)
 	lateByTransactionID(db, standby.session())
 
 	// The sink finds the primary among the hosts.

@@ -24,7 +24,9 @@ import (
 func TestNamesAreInMetrics(t *testing.T) {
 	queries := readDashboard(t).queries()
 	for _, a := range alerts(t) {
-		queries = append(queries, query{a.Alert, a.Expr, a.Annotations.Summary})
+		if !strings.HasPrefix(a.Expr, "kafka_connect_") { // a worker serves these: see conformance/capture
+			queries = append(queries, query{a.Alert, a.Expr, a.Annotations.Summary})
+		}
 	}
 	address := process.FreeAddr(t)
 	n := node.Start(t, map[string]string{"http.listeners": "http://" + address, "offsets.topic.num.partitions": "1",

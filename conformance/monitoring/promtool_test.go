@@ -30,6 +30,9 @@ const (
 	controller = "kafka_controller_kafkacontroller_"
 	replicas   = "kafka_server_replicamanager_"
 	disk       = "millrace_log_directory_"
+
+	ofConnector = nodeA + `,connector="shop"`
+	retained    = "kafka_connect_capture_slot_retained_bytes{" + ofConnector
 )
 
 var incidents = map[string]incident{
@@ -81,6 +84,12 @@ var incidents = map[string]incident{
 		ofGroup, "Locks of share group billing expire in orders"},
 	"MillraceMemoryUsedUp": {[]string{"millrace_memory_used_bytes{" + nodeA + "} 89x29 91x30", "millrace_memory_budget_bytes{" + nodeA + "} 100x60"},
 		nodeA, "Node a has used up its memory budget"},
+	"MillraceCaptureSlotGrows": {[]string{retained + "} 5000000000x29 5000000001x30"},
+		ofConnector, "The slot of connector shop keeps much of the write-ahead log"},
+	"MillraceCaptureSlotNearlyLost": {[]string{
+		retained + "} 40x29 60x30", "kafka_connect_capture_slot_headroom_bytes{" + ofConnector + "} 60x29 40x30",
+	},
+		ofConnector, "The slot of connector shop is nearly lost"},
 	"MillraceCompactionFails": {[]string{"kafka_log_logcleanermanager_uncleanable_partitions_count{" + directory + becomes1},
 		directory, "Directory /data on a has logs that cannot be compacted"},
 	"MillraceCompactionLate": {[]string{"kafka_log_logcleaner_max_compaction_delay_secs{" + nodeA + "} 3600x29 3601x30"},

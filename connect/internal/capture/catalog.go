@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // catalog asks one connection about the database.
@@ -105,7 +107,10 @@ func (k *catalog) column(now *definition, name string, typeOID uint32, modifier 
 }
 
 // described implements describer. The table may have changed again since the log described it; then the log is right.
-func (k *catalog) described(m *pglogrepl.RelationMessage) (definition, error) {
+func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definition, error) {
+	if err := k.awaitVisible(xid); err != nil {
+		return definition{}, err
+	}
 	now, err := k.define(relation{m.RelationID, m.Namespace, m.RelationName})
 	if err != nil {
 		return now, err
@@ -133,6 +138,24 @@ func (k *catalog) described(m *pglogrepl.RelationMessage) (definition, error) {
 		}
 	}
 	return d, nil
+}
+
+// view returns the current view, and then the end of the log: see logEnd.
+func (k *catalog) view(which string) (v view, end lsn, err error) {
+	err = k.db.QueryRow(k.ctx, `SELECT txid_snapshot_xmax(s) % 4294967296, ARRAY(SELECT txid_snapshot_xip(s) % 4294967296), `+
+		logEnd(which)+`::text FROM txid_current_snapshot() s`).Scan(&v.Xmax, &v.Running, &end)
+	return v, end, err
+}
+
+// awaitVisible waits until the catalog has the DDL of a transaction. The server sends a transaction before queries see it.
+func (k *catalog) awaitVisible(xid uint32) error {
+	pauses := retry.Between(time.Millisecond, 100*time.Millisecond)
+	for deadline := time.Now().Add(quietLimit); time.Now().Before(deadline); _ = retry.Sleep(k.ctx, pauses.Next()) {
+		if v, _, err := k.view("flush"); err != nil || v.sees(xid) {
+			return err
+		}
+	}
+	return connect.Retry(fmt.Errorf("transaction %d waits for a synchronous standby; synchronous_standby_names must not match this connector", xid))
 }
 
 // firstUserOID is the first OID of objects that can change.

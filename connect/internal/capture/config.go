@@ -153,22 +153,23 @@ var otherKeys = connect.ConfigDef{
 	connect.Refused("guardrail.collections.max", "Limit the tables with table.include.list.", "0"),
 	connect.Refused("slot.seek.to.known.offset.on.start", "Set offset.mismatch.strategy=trust_offset.", "false"),
 
-	connect.Ignored("max.queue.size, max.queue.size.in.bytes, query.fetch.size, snapshot.fetch.size",
+	connect.Ignored("max.queue.size, max.queue.size.in.bytes, query.fetch.size, snapshot.fetch.size, poll.dispatch.interval.ms, queue.provider.*",
 		"Rows and changes are read as fast as the worker takes them."),
 	connect.Ignored("snapshot.max.threads, snapshot.max.threads.multiplier, legacy.snapshot.max.threads, snapshot.tables.order.by.row.count",
 		"Tables are copied one after the other, in the order of their names."),
 	connect.Ignored("snapshot.isolation.mode", "A snapshot reads in REPEATABLE READ, which makes no writer wait."),
-	connect.Ignored("read.only, incremental.snapshot.watermarking.strategy, incremental.snapshot.allow.schema.changes",
+	connect.Ignored("read.only, incremental.snapshot.watermarking.strategy, incremental.snapshot.allow.schema.changes, signal.emit.failure.*",
 		"An incremental snapshot writes nothing to the database, and follows changes of the columns."),
 	connect.Ignored("schema.refresh.mode, include.schema.changes, include.schema.comments, schema.history.internal, schema.history.internal.*, "+
 		"database.history, database.history.*, snapshot.mode.configuration.based.snapshot.schema, "+
 		"snapshot.mode.configuration.based.snapshot.on.schema.error", "The log describes each table, so there is no history of schemas."),
-	connect.Ignored("database.server.name, database.server.id, database.include.list, database.whitelist",
+	connect.Ignored("database.server.id, database.include.list, database.exclude.list, database.whitelist",
 		"Debezium 3 does not read it for PostgreSQL either: topic.prefix and database.dbname count."),
 	connect.Ignored("database.tcpKeepAlive", "TCP keep-alive is always on."),
 	connect.Ignored("table.ignore.builtin", "The log has no changes of system tables."),
 	connect.Ignored("custom.metric.tags, custom.sanitize.pattern, executor.shutdown.timeout.ms, connection.validation.timeout.ms, "+
-		"lsn.flush.timeout.ms, lsn.flush.timeout.action, statistics.metrics.enabled, internal.*", "It tunes the threads, logs or MBeans of Java."),
+		"lsn.flush.timeout.ms, lsn.flush.timeout.action, statistics.metrics.enabled, memory.management.*, internal.*",
+		"It tunes the threads, memory, logs or MBeans of Java."),
 	connect.Ignored("snapshot.mode.custom.name, snapshot.query.mode.custom.name, snapshot.locking.mode.custom.name, signal.poll.interval.ms, "+
 		"signal.kafka.*, signal.consumer.*, signal.file, notification.sink.topic.name, openlineage.integration.*, guardrail.collections.limit.action",
 		"It belongs to a mode or a channel that is refused."),

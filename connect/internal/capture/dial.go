@@ -132,7 +132,7 @@ func temporary(err error) bool {
 		case "08", "40", "53", "57": // connection, rollback, resources, shutdown
 			return true
 		}
-		return state == objectInUse || state == lockTimedOut
+		return state == objectInUse || state == lockTimedOut || state == "25P04" // transaction_timeout
 	}
 	_, network := errors.AsType[net.Error](err)
 	_, login := errors.AsType[*pgconn.ConnectError](err)

@@ -25,6 +25,7 @@ type follower struct {
 	*session
 	stream *stream
 	duties []duty
+	floor  lsn // where the slot was at the start; some servers would move it back
 
 	heard     time.Time     // when the server last sent something
 	behind    time.Duration // between the last commit and its sending, by the server's clock
@@ -79,10 +80,14 @@ func (f *follower) startReplication() error {
 	}
 	// The server starts at the slot's position if that is later. Only now can no other client move it.
 	found, err := f.slot()
-	if err == nil && (found == nil || found.confirmed > f.at.commit) {
+	if err != nil {
+		return err
+	}
+	if found == nil || found.confirmed > f.at.commit {
 		return connect.Retry(errors.New("the slot has moved"))
 	}
-	return err
+	f.floor = found.confirmed
+	return nil
 }
 
 // turn does what is due, reads a batch, and hands it over.
@@ -217,7 +222,7 @@ func (f *follower) status() error {
 func (f *follower) confirm() error {
 	update := pglogrepl.StandbyStatusUpdate{ReplyRequested: true}
 	if advancesSlot(f.c) {
-		update.WALWritePosition = lsn(f.stored.Load())
+		update.WALWritePosition = max(f.floor, lsn(f.stored.Load()))
 	}
 	return pglogrepl.SendStandbyStatusUpdate(f.ctx, f.log, update)
 }
@@ -227,6 +232,7 @@ func (f *follower) checkSender() error {
 	if time.Since(f.heard) < quietLimit {
 		return nil
 	}
+	defer f.closeAfter(quietLimit).Stop()
 	found, err := f.slot()
 	if err == nil && (found == nil || found.reader != f.log.PID()) {
 		return connect.Retry(errors.New("the server has given up the connection for its log"))
@@ -234,8 +240,15 @@ func (f *follower) checkSender() error {
 	return err
 }
 
+// closeAfter bounds the wait for a server that has vanished: TCP takes a quarter of an hour to notice.
+func (f *follower) closeAfter(limit time.Duration) *time.Timer {
+	socket := f.db.PgConn().Conn()
+	return time.AfterFunc(limit, func() { _ = socket.Close() })
+}
+
 // refresh looks for new tables. One that cannot be published does not stop the others: inspect reports it.
 func (f *follower) refresh() error {
+	defer f.closeAfter(2*quietLimit + lockTimeout.Get(f.c)).Stop()
 	if err := f.publish(true); sqlState(err) == noPrivilege || sqlState(err) == lockTimedOut || sqlState(err) == noTable {
 		f.warn("a new table is not published yet", "error", err)
 	} else if err != nil {

@@ -14,8 +14,8 @@ import (
 
 // describer is what the pure code asks of the catalog.
 type describer interface {
-	// described completes what the log says about a table.
-	described(*pglogrepl.RelationMessage) (definition, error)
+	// described completes what the log says about a table in a transaction.
+	described(m *pglogrepl.RelationMessage, xid uint32) (definition, error)
 	typeOf(oid uint32) (*pgtypes.Type, error)
 }
 

@@ -85,7 +85,7 @@ func (p *position) fields() connect.Fields {
 }
 
 func parsePosition(f connect.Fields) (p position, err error) {
-	for _, name := range []string{"lsn", "lsn_proc", "lsn_commit", "lsn_events_processed", "txId", "ts_usec"} {
+	for _, name := range []string{"lsn", "lsn_proc", "lsn_commit", "lsn_events_processed", "txId"} {
 		if n, whole := f[name].(int64); (f[name] != nil || name == "lsn") && (!whole || n < 0) {
 			return p, fmt.Errorf("the field %s of the offset must be a whole number, and not negative", name)
 		}
@@ -94,7 +94,9 @@ func parsePosition(f connect.Fields) (p position, err error) {
 	if p.xid != 0 && f["lsn_proc"] != nil {
 		p.kind = f.Text("messageType")
 	}
-	if p.partial() && p.kind != kindBegin {
+	if p.kind == "MESSAGE" { // it is the first at its LSN; Debezium keeps the count of the change before
+		p.count = 1
+	} else if p.partial() && p.kind != kindBegin {
 		p.count = max(1, f.Int("lsn_events_processed"))
 	}
 	if f["lsn_commit"] == nil && f["lsn_proc"] == nil { // of Debezium's snapshot, or of a user

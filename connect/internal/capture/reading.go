@@ -8,11 +8,12 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 // errStale says that DDL has changed a table after the view of the transaction was taken. A table that was rewritten looks empty then.
-var errStale = errors.New("the table was altered while it was about to be read")
+var errStale = connect.Retry(errors.New("the table was altered while it was about to be read"))
 
 // beginReading begins a transaction for copying, with a view that a new slot has exported or else with the current one.
 // It returns the view, and then the end of the log: see logEnd.
@@ -23,11 +24,10 @@ func (k *catalog) beginReading(exported, which string) (v view, end lsn, err err
 	}
 	// Row-level security must fail the query, not hide rows. A sort would be repeated in each run.
 	sql += "SET LOCAL statement_timeout = 0; SET LOCAL row_security = off; SET LOCAL enable_sort = off"
-	if _, err = k.db.Exec(k.ctx, sql); err == nil {
-		err = k.db.QueryRow(k.ctx, `SELECT txid_snapshot_xmax(s) % 4294967296, ARRAY(SELECT txid_snapshot_xip(s) % 4294967296), `+
-			logEnd(which)+`::text FROM txid_current_snapshot() s`).Scan(&v.Xmax, &v.Running, &end)
+	if _, err = k.db.Exec(k.ctx, sql); err != nil {
+		return v, 0, err
 	}
-	return v, end, err
+	return k.view(which)
 }
 
 // literal quotes text for a replication command, or text without a backslash for SQL.
@@ -95,8 +95,7 @@ func (j *job) resume(t *table) {
 func selectRows(t *table, from *listed, after []string, filter string) string {
 	var columns, key, parameters []string
 	for i, c := range t.columns {
-		if t.format.ownKeys || slices.Contains(t.key, i) || slices.Contains(t.primary, c.Name) ||
-			t.format.frame.CapturesColumn(t.schema, t.name, c.Name) {
+		if t.writer.Uses(i) || slices.Contains(t.key, i) {
 			columns = append(columns, quote(c.Name))
 		} else {
 			columns = append(columns, "NULL") // the user may lack the right to read it

@@ -62,8 +62,12 @@ func (s *session) attach(first bool) (exported string, missed bool, err error) {
 		return "", false, err
 	}
 	if why := gap(&s.at, found, h, mismatch.Get(s.c)); why != "" && !first {
+		diverged := !h.has(&s.at)
 		if err := s.acceptGap(why, found == nil); err != nil {
 			return "", false, err
+		}
+		if s.started && diverged { // the worker may still report positions of the old log as stored
+			return "", false, errors.New("the server has another log now; the task goes on when it is restarted")
 		}
 		missed = true
 	}

@@ -3,7 +3,6 @@ package capture
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ type run struct {
 	cuttable atomic.Bool
 	cut      atomic.Bool
 	deadline time.Time
+	entered  *table // see enter
 
 	// The last row is held back, because its marker says whether another follows. Its job is at.Snapshot[0].
 	held    keptRow
@@ -101,8 +101,6 @@ func (r *run) copyAll() error {
 			err = cmp.Or(r.end("last_in_data_collection"), err)
 		}
 		switch {
-		case errors.Is(err, errStale):
-			return nil
 		case sqlState(err) != "" && !temporary(err) && r.at.Snapshot[r.done].Filter != "":
 			r.refuse("The snapshot of %s with the query of a signal is given up: %v", from, err)
 			r.done++
@@ -159,13 +157,13 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 		r.warn("the copy of a table begins again, because it has no key to go on from", "table", from.String(), "repeated", before)
 	}
 	if query != "" { // it may omit rows, so all changes are needed
+		r.entered = t
 		return t, query, nil
 	}
 	query = selectRows(t, from, j.After, "")
 	if _, err = r.db.PgConn().Prepare(r.ctx, "", query, nil); sqlState(err) == noColumn {
 		err = errStale
 	}
-	r.at.Runs.enter(t, j.After)
 	return t, query, err
 }
 
@@ -184,8 +182,18 @@ func (r *run) copyTable(from *listed) error {
 		r.held.set(rows.Values())
 		r.heldOf = t
 	}
-	_, err = rows.Close()
+	if _, err = rows.Close(); err == nil {
+		r.enter(t, j)
+	}
 	return err
+}
+
+// enter records, once, that this run answers for the rest of a table. That must not be stored before a row of it is.
+func (r *run) enter(t *table, j *job) {
+	if r.entered != t {
+		r.entered = t
+		r.at.Runs.enter(t, j.After)
+	}
 }
 
 // makeRoom writes the held row, now that a row of t follows it, and hands over a batch that is full.
@@ -203,6 +211,7 @@ func (r *run) makeRoom(t *table, j *job) (err error) {
 		return err
 	}
 	if same {
+		r.enter(t, j)
 		j.After = t.keyOf(r.held.cells)
 	}
 	r.report(r.at.Snapshot)

@@ -92,7 +92,7 @@ func (s *stream) describe(m *pglogrepl.RelationMessage) error {
 	if s.tables[m.RelationID] = nil; !s.frame.Captures(m.Namespace, m.RelationName) {
 		return nil
 	}
-	d, err := s.catalog.described(m)
+	d, err := s.catalog.described(m, s.from.xid)
 	if err == nil {
 		s.tables[m.RelationID], err = s.table(d)
 	}

@@ -115,7 +115,7 @@ func (t *table) keyOf(row []envelope.Cell) []string {
 func (t *table) allowNulls(row []envelope.Cell) error {
 	changed := false
 	for i, cell := range row {
-		if cell.Text == nil && !cell.Unchanged && t.columns[i].NotNull {
+		if cell.Text == nil && !cell.Unchanged && t.columns[i].NotNull && t.writer.Uses(i) {
 			t.columns[i].NotNull, changed = false, true
 		}
 	}

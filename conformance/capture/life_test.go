@@ -1,0 +1,274 @@
+package capture
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/connect"
+	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/conformance/process"
+)
+
+func TestLifeOfAConnector(t *testing.T) {
+	t.Parallel()
+	server, c := connect.StartPostgres(t), startCluster(t)
+	w := c.worker()
+	for name, test := range map[string]func(rig){
+		"cut snapshot": cutSnapshot, "DDL in a snapshot": alterInSnapshot, "signals": snapshotsOnDemand, "joining tables": joiningTables,
+		"slot created again": slotCreatedAgain, "slot of a quiet database": quietSlot, "missing SQL": missingSQL, "partitions": partitionRoot,
+		"catalog ahead of the log": catalogAhead, "narrowed snapshots": narrowedSnapshots, "bad row": badRow,
+		"invalidated slot": invalidatedSlot, "TLS": overTLS, "failover": failover,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}
+			defer r.call("DELETE", "")
+			test(r)
+		})
+	}
+}
+
+func cutSnapshot(r rig) {
+	r.fill("a", "int PRIMARY KEY", 500)
+	r.fill("b", "text PRIMARY KEY", 500)
+	r.fill("c", "float8 PRIMARY KEY", 500)
+	r.exec("ALTER TABLE a ADD pad text DEFAULT repeat('x', 500); ALTER TABLE b ADD pad text DEFAULT repeat('x', 500), REPLICA IDENTITY FULL")
+	stop := r.scribble(1000, "a", "b", "c")
+	r.put("max.batch.size=5", "snapshot.transaction.max.ms=1")
+	r.drain()
+	r.disconnect()
+	r.drain()
+	stop()
+	r.drain()
+	for _, table := range []string{"a", "b", "c"} {
+		r.mirrorsExactly(table)
+	}
+}
+
+// gate makes the snapshot wait in the table a, with its lock, until the test's session unlocks 1.
+var gate = []string{"snapshot.select.statement.overrides=public.a", "snapshot.lock.timeout.ms=600000",
+	"snapshot.select.statement.overrides.public.a=SELECT a.* FROM a, pg_advisory_xact_lock_shared(1)"}
+
+func alterInSnapshot(r rig) {
+	const waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.fill("b", "int PRIMARY KEY", 10)
+	r.exec("SELECT pg_advisory_lock(1)")
+	r.put(gate...)
+	r.until(waiting)
+	r.says(`Task 0 copies public.a: 0 of about 10 rows, then 1 more table`)
+	r.exec("SET lock_timeout = '60s'; ALTER TABLE a ADD note text")
+	r.until(waiting)
+	r.exec("ALTER TABLE b ALTER id TYPE bigint") // b looks empty to the waiting run
+	r.exec("SELECT pg_advisory_unlock(1)")
+	r.drain()
+	r.mirrorsExactly("a")
+	r.mirrorsExactly("b")
+}
+
+func snapshotsOnDemand(r rig) {
+	r.fill("a", "int PRIMARY KEY", 300)
+	r.fill("keyless", "int", 10)
+	r.exec("ALTER TABLE keyless REPLICA IDENTITY FULL; CREATE TABLE signals (id serial PRIMARY KEY, type text, data text)")
+	r.put("snapshot.mode=no_data", "signal.data.collection=public.signals", "table.include.list=public.a,public.keyless",
+		"incremental.snapshot.chunk.size=10")
+	r.drain()
+	ask := func(data string) { r.exec("INSERT INTO signals VALUES (DEFAULT, 'execute-snapshot', '" + data + "')") }
+	for _, table := range []string{"public.a", "public.keyless"} {
+		ask(fmt.Sprintf(`{"data-collections": [%q], "additional-conditions": [{"data-collection": %[1]q, "filter": "nonsense"}]}`, table))
+		r.says("The snapshot of " + table + " with .* is given up")
+	}
+	stop := r.scribble(600, "a")
+	ask(`{"data-collections": ["public.*"]}`)
+	r.says(`copies public.a: [1-9]|incremental snapshot is complete`)
+	r.disconnect()
+	r.drain()
+	stop()
+	r.drain()
+	if sum := r.mirrors("a"); sum.stale > 0 {
+		r.t.Errorf("%d rows came after a newer state", sum.stale)
+	}
+	r.mirrors("keyless")
+}
+
+func joiningTables(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.fill("b", "int PRIMARY KEY", 10)
+	r.put("table.include.list=public.a")
+	r.drain()
+	early := r.session()
+	early.exec("BEGIN; UPDATE b SET v = DEFAULT") // the log will not have this
+	r.put("table.include.list=public.[a-z]", "table.poll.interval.ms=200")
+	r.says("The copy waits for 1 open transaction")
+	early.exec("COMMIT")
+	r.fill("d", "int", 10)
+	r.fill("c", "int PRIMARY KEY", 10)
+	r.says("snapshot is complete[^:]*public.c")
+	r.exec("UPDATE d SET v = 1") // it would fail if d were published
+	r.says("The changes of public.d are not captured")
+	r.drain()
+	r.mirrorsExactly("a")
+	r.mirrors("b")
+	r.mirrors("c")
+}
+
+// recovers expects the failure of a connector that has missed changes, and follows its advice.
+func (r rig) recovers(why string, more ...string) {
+	r.says("has failed.*changes after [0-9A-F/]+ are missing: the slot .*" + why + ".*snapshot.mode=when_needed")
+	r.put(append(more, "snapshot.mode=when_needed")...)
+	r.says("It runs, with 1 of 1")
+	r.drain()
+	r.mirrors("a")
+}
+
+func slotCreatedAgain(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.put()
+	r.drain()
+	r.stop()
+	r.exec("SELECT pg_drop_replication_slot(current_database()); UPDATE a SET v = DEFAULT")
+	r.exec("SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')")
+	r.call("PUT", "/resume")
+	r.recovers("is already at", "slot.drop.on.stop=true")
+	r.stop()
+	r.until("SELECT 1 - count(*) FROM pg_replication_slots WHERE slot_name = current_database()")
+}
+
+func quietSlot(r rig) {
+	r.fill("a", "int PRIMARY KEY", 1)
+	other := newDatabase(r.t, r.url)
+	other.exec("BEGIN; CREATE TABLE busy (n int)")
+	r.put()
+	r.says(fmt.Sprintf(`Creating the slot \w+ waits for .*\[%d\]`, other.conn.PgConn().PID()))
+	other.exec("COMMIT")
+	r.drain()
+	other.exec("BEGIN; INSERT INTO busy SELECT generate_series(1, 10000)")
+	end := r.lsn()
+	other.exec("COMMIT")
+	r.until("SELECT count(*) FROM pg_replication_slots WHERE slot_name = $1 AND confirmed_flush_lsn - '0/0' >= $2", r.name(), end)
+	r.stop()
+	r.says(`The slot \w+ keeps .* of the write-ahead log.*It is stopped`)
+	out, complaint, err := process.Run(patience, node.Binary(r.t), "connect", "delete", r.name(), "--url", r.w.URL())
+	if err != nil || !strings.Contains(out, "SELECT pg_drop_replication_slot('"+r.name()+"');") {
+		r.t.Errorf("delete says %s%s: %v", out, complaint, err)
+	}
+}
+
+// servesAlerts checks that the worker has the metrics that the alerts name.
+func (r rig) servesAlerts() {
+	alerts, err := os.ReadFile("../../deploy/monitoring/alerts.yml")
+	check(r.t, err)
+	answer, err := http.Get(r.w.URL() + "/metrics")
+	check(r.t, err)
+	defer answer.Body.Close()
+	served, err := io.ReadAll(answer.Body)
+	check(r.t, err)
+	for _, name := range regexp.MustCompile(`kafka_connect_\w+`).FindAllString(string(alerts), -1) {
+		if !strings.Contains(string(served), fmt.Sprintf("%s{connector=%q}", name, r.name())) {
+			r.t.Errorf("/metrics lacks %s", name)
+		}
+	}
+}
+
+// The SQL of one validation is all that a user without any rights needs.
+func missingSQL(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.fill("keyless", "int", 10)
+	r.exec(`CREATE SCHEMA "x'%s"; CREATE TABLE "x'%s"."y"";" (id int PRIMARY KEY); ALTER TABLE a ENABLE ROW LEVEL SECURITY;
+		CREATE ROLE ` + r.name() + " LOGIN PASSWORD 'tea'")
+	login := []string{"database.user=" + r.name(), "database.password=tea", "name=" + r.name()}
+	body, _ := json.Marshal(r.props(login...))
+	_, answer := r.w.Call("PUT", "/connector-plugins/PostgresConnector/config/validate", string(body))
+	if r.number("SELECT count(*) FROM pg_publication") > 0 {
+		r.t.Error("the validation has changed the database")
+	}
+	var result struct {
+		Configs []struct{ Value struct{ Errors []string } }
+	}
+	body, _ = json.Marshal(answer)
+	check(r.t, json.Unmarshal(body, &result))
+	for _, key := range result.Configs {
+		for _, text := range key.Value.Errors {
+			_, sql, _ := strings.Cut(text, "\n")
+			r.t.Log(text)
+			r.exec(sql)
+		}
+	}
+	r.put(login...)
+	r.drain()
+	r.exec("UPDATE keyless SET v = DEFAULT")
+	r.drain()
+	r.mirrorsExactly("a")
+	r.mirrorsExactly("keyless")
+}
+
+func partitionRoot(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, v bigserial) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF a FOR VALUES FROM (0) TO (5);
+		CREATE TABLE high PARTITION OF a DEFAULT; INSERT INTO a SELECT generate_series(0, 9)`)
+	if refusal := r.w.try(r.name(), r.props("table.include.list=public.a")); !strings.Contains(refusal, "publish.via.partition.root=true") {
+		r.t.Fatalf("a table whose changes would give no record: %q", refusal)
+	}
+	r.put("table.include.list=public.a", "publish.via.partition.root=true")
+	r.drain()
+	r.exec("UPDATE a SET id = 20, v = DEFAULT WHERE id = 1; DELETE FROM high WHERE id = 7")
+	r.drain()
+	r.mirrorsExactly("a")
+}
+
+// wrote checks that the values in the tables' topics have some texts, and that they are n.
+func (r rig) wrote(n int, texts ...string) {
+	r.t.Helper()
+	all := ""
+	for _, record := range r.c.records(r.name() + ".public.") {
+		all += string(record.Value) + "\n"
+	}
+	for _, text := range texts {
+		if !strings.Contains(all, text) || strings.Count(all, "\n") != n {
+			r.t.Fatalf("want %d records, one with %s:\n%s", n, text, all)
+		}
+	}
+}
+
+func catalogAhead(r rig) {
+	r.exec("CREATE TYPE mood AS ENUM ('sad'); CREATE TYPE size AS ENUM ('big'); CREATE TABLE a (id int PRIMARY KEY, m mood, n int, s size)")
+	r.put("publication.autocreate.mode=all_tables")
+	r.drain()
+	r.stop()
+	r.exec("INSERT INTO a VALUES (1, 'sad', NULL, 'big'); CREATE TABLE b (k int PRIMARY KEY); INSERT INTO b VALUES (2)")
+	r.exec(`ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'; DROP TYPE size CASCADE; UPDATE a SET n = 3; ALTER TABLE a ALTER n SET NOT NULL;
+		ALTER TABLE a RENAME id TO key; DROP TABLE b; CREATE TABLE keyless (n int)`)
+	r.call("PUT", "/resume")
+	r.drain()
+	r.wrote(3, `{"id":1,"m":"sad","n":null,"s":"big"}`, `{"id":1,"m":"blue","n":3}`, `{"k":2}`)
+	r.says("UPDATE and DELETE fail on public.keyless")
+}
+
+func narrowedSnapshots(r rig) {
+	r.fill("a", "int PRIMARY KEY", 3)
+	r.fill("b", "int PRIMARY KEY", 3)
+	r.exec("CREATE PUBLICATION dbz_publication FOR TABLE a (id) WHERE (id = 2)")
+	r.put("snapshot.mode=initial_only", "snapshot.include.collection.list=public.a", "database.initial.statements=SET TimeZone = 'Asia/Tokyo'")
+	r.says("is done")
+	r.stop()
+	r.wrote(1, `"after":{"id":2}`, `"snapshot":"last"`)
+	if r.number("SELECT count(*) FROM pg_replication_slots WHERE database = current_database()") > 0 {
+		r.t.Error("a slot keeps the log for nothing")
+	}
+}
+
+func badRow(r rig) {
+	r.exec("CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2) NOT NULL)")
+	r.put()
+	r.drain()
+	r.exec("INSERT INTO a VALUES (1, 'NaN'), (2, 2)")
+	r.says(`has failed.*table public.a, column n, key \(id=1\)`)
+	r.put("event.processing.failure.handling.mode=skip")
+	r.says("It runs.*skipped 1 record")
+	r.drain()
+	r.wrote(1, `"id":2`)
+}

@@ -1,0 +1,122 @@
+package capture
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// shop has the captured tables a and b, and c. Only a has a key.
+func shop() (tables listing) {
+	for i, name := range []string{"a", "b", "c"} {
+		tables = append(tables, &listed{relation: relation{uint32(i + 1), "s", name}, logged: true, identity: "DEFAULT", keyed: i == 0, captured: i < 2})
+	}
+	return tables
+}
+
+func TestASetupNeverBreaksUpdates(t *testing.T) {
+	const filtered, add = "publication.autocreate.mode=filtered", `ADD TABLE ONLY "s".`
+	for _, c := range []struct{ settings, want, not string }{
+		{"", `ALTER TABLE "s"."c" REPLICA IDENTITY FULL;`, "CREATE"},
+		{filtered, add + `"a"`, add + `"b"`},
+		{filtered + ` replica.identity.autoset.values=s\.b:full`, add + `"b"`, `"c"`},
+		{filtered + " replica.identity.autoset.values=s.a:nothing", "CREATE", add},
+		{filtered + " replica.identity.autoset.values=s.a:full,s.*:default", "more than one item", add},
+		{"publication.autocreate.mode=disabled", "\"b\" REPLICA IDENTITY FULL;\nCREATE PUBLICATION", `"c"`},
+		{`publication.autocreate.mode=no_tables publication.name=a"%s`, `CREATE PUBLICATION "a""%s" WITH`, add},
+	} {
+		plan, err := planSetup(configOf(strings.Fields(c.settings)...), nil, shop(), nil)
+		if got := fmt.Sprint(plan.sql, err); !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
+			t.Errorf("%s: %s", c.settings, got)
+		}
+	}
+}
+
+func TestOnlyOwnTablesLeaveAPublication(t *testing.T) {
+	tables := shop()
+	for _, table := range tables {
+		table.member, table.captured = true, false
+	}
+	plan := must(planSetup(configOf("publication.autocreate.mode=filtered"), &publication{owned: true}, tables, []uint32{2}))
+	if plan.sql != "\n"+`ALTER PUBLICATION "dbz_publication" DROP TABLE ONLY "s"."b";` {
+		t.Error(plan.sql)
+	}
+}
+
+func TestWhichTablesJoin(t *testing.T) {
+	tables := shop()
+	tables[0].published, tables[1].published = true, true
+	for _, c := range []struct {
+		filter    uint32
+		allTables bool
+		want      string
+	}{{0, false, ""}, {5, true, ""}, {3, true, "s.b"}, {5, false, "s.b"}} {
+		s := state{Tables: []uint32{1}, Filter: c.filter}
+		if got := s.join(tables, 5, c.allTables).String(); got != c.want || s.join(tables, 5, c.allTables) != nil {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+// signals follow each other. want is part of the error, or of the state.
+var signals = []struct{ kind, data, want string }{
+	{"execute-snapshot", `{"data-collections":["s.c"]}`, "match no captured table"},
+	{"execute-snapshot", `{"data-collections":["s.a"],"surrogate-key":"v"}`, "surrogate-key"},
+	{"execute-snapshot", `{"data-collections":["s.a"],"type":"fast"}`, "incremental or blocking"},
+	{"dance", "", "its type"},
+	{"execute-snapshot", `{"data-collections":["S.*"],"additional-conditions":[{"data-collection":"s.b","filter":"v"}]}`,
+		`"incremental":[{"table":1},{"table":2,"filter":"v"}]}`},
+	{"execute-snapshot", `{"data-collections":["s.a"]}`, `"filter":"v"}]}`},
+	{"pause-snapshot", "", `"paused":true`},
+	{"stop-snapshot", `{"data-collections":["\"s\".\"b\""]}`, `"incremental":[{"table":1}],"paused"`},
+	{"resume-snapshot", "", `[{"table":1}]}`},
+	{"stop-snapshot", "", `{"timeline":0}`},
+	{"execute-snapshot", `{"data-collections":["s.b"],"type":"BLOCKING"}`, `"snapshot":[{"table":2}]`},
+}
+
+func TestSignals(t *testing.T) {
+	var p position
+	for _, c := range signals {
+		err := p.obey(signal{"id", c.kind, c.data}, shop())
+		if got := fmt.Sprint(p.fields().Text("millrace"), err); !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: %s", c.kind, c.data, got)
+		}
+	}
+}
+
+func FuzzSignal(f *testing.F) {
+	for _, c := range signals {
+		f.Add(c.kind, c.data)
+	}
+	f.Fuzz(func(t *testing.T, kind, data string) {
+		var s state
+		err := s.obey(signal{"id", kind, data}, shop())
+		for _, j := range append(s.Snapshot, s.Incremental...) {
+			if err != nil || j.Table > 2 {
+				t.Fatalf("table %d is copied: %v", j.Table, err)
+			}
+		}
+	})
+}
+
+func TestKeysThatCannotActAreRefused(t *testing.T) {
+	for _, pair := range []string{"converters=isbn", "database.ssl=true", "driver.sslmode=require", "snapshot.mode=custom", "slot.name=a-b",
+		"signal.enabled.channels=source,kafka", "plugin.name=wal2json", "slot.stream.params=add-tables=a", "replica.identity.autoset.values=a"} {
+		key, _, _ := strings.Cut(pair, "=")
+		_, err := Source.Config.Parse(propsOf(pair))
+		if found := Source.Config.Review(propsOf(pair)); !strings.Contains(fmt.Sprint(err), key) && (len(found) != 1 || !found[0].Refused) {
+			t.Errorf("%s passes", pair)
+		}
+	}
+}
+
+func TestSettingsOfAConnectionStayText(t *testing.T) {
+	const name = `a' sslmode='disable \`
+	e := must(endpoint(configOf("database.dbname="+name, "database.sslmode=require", "database.hostname=127.0.0.1:7, ::1")))
+	if e.Database != name || e.Port != 7 || e.TLSConfig == nil || len(e.Fallbacks) != 1 || e.Fallbacks[0].TLSConfig == nil {
+		t.Errorf("%+v", e.Config)
+	}
+	if _, err := endpoint(configOf("database.hostname=" + t.TempDir())); err == nil {
+		t.Error("a directory passes as a host")
+	}
+}
