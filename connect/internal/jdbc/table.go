@@ -15,6 +15,7 @@ type target struct {
 	fields  map[string]string // by column: the field that was last written to it, for names that PostgreSQL truncates
 	round   int               // of the sink, when the columns were read
 	unique  [][]string        // in MySQL: the quoted columns of each unique index
+	insert  insertShape       // of the last row
 }
 
 // prepare returns the table of a row. It creates the table or adds columns, if the settings allow it.
@@ -45,6 +46,9 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 	if raced, err := s.db.define(ctx, sql); raced {
 		if now, loadErr := s.load(ctx, r.table); loadErr == nil && len(now.columns) > len(t.columns) {
 			return s.prepare(ctx, r)
+		}
+		if mysqlCode(err) != 0 {
+			return nil, errorf(badRecord, "two fields map to one column: %w", err)
 		}
 		return nil, errorf(fatal, "%s: %w", sql, err)
 	} else if err != nil {
