@@ -66,11 +66,9 @@ var Config = connect.ConfigDef{
 	connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
 		"io.debezium.schema.SchemaTopicNamingStrategy"),
 	connect.Refused("transaction.metadata.factory", "Remove the key.", "io.debezium.pipeline.txmetadata.DefaultTransactionMetadataFactory"),
-	connect.Refused("schema.whitelist, table.whitelist, column.whitelist", "Write include.list in place of whitelist."),
-	connect.Refused("schema.blacklist, table.blacklist, column.blacklist", "Write exclude.list in place of blacklist."),
+	schemaLists.whitelist, schemaLists.blacklist, tableLists.whitelist, tableLists.blacklist, columnLists.whitelist, columnLists.blacklist,
 	connect.Refused("sanitize.field.names", "Set field.name.adjustment.mode=avro instead.", "false"),
-	connect.Refused("database.server.name", "Rename the key to topic.prefix.").
-		When(func(c connect.Config) bool { return !TopicPrefix.IsSet(c) }),
+	renamed("database.server.name", TopicPrefix),
 	connect.Ignored("topic.cache.size", "Each table keeps the name of its topic."),
 }
 

@@ -39,8 +39,17 @@ func (p patterns) match(name string) (bool, error) {
 	return false, nil
 }
 
-// lists are the two keys that make a filter.
-type lists struct{ include, exclude *connect.Key[string] }
+// lists are the keys that make a filter.
+type lists struct {
+	include, exclude *connect.Key[string]
+	// Debezium ignores these older names since version 2, and then captures what they were meant to keep out.
+	whitelist, blacklist *connect.Rule
+}
+
+// renamed refuses the older name of a key, unless the key is set too.
+func renamed(old string, key *connect.Key[string]) *connect.Rule {
+	return connect.Refused(old, "Rename the key to "+key.Info().Name+".").When(func(c connect.Config) bool { return !key.IsSet(c) })
+}
 
 func newLists(prefix, what string) (l lists) {
 	doc := "Regular expressions for the " + what + " that are "
@@ -52,6 +61,7 @@ func newLists(prefix, what string) (l lists) {
 			}
 			return nil
 		}))
+	l.whitelist, l.blacklist = renamed(prefix+".whitelist", l.include), renamed(prefix+".blacklist", l.exclude)
 	return l
 }
 

@@ -22,11 +22,13 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-// mask hides or shortens the values of some columns.
+// mask hides or shortens the values of some columns. Unlike Debezium's, it neither cuts nor hashes Column.Unavailable, which a sink
+// would then take for a value.
 type mask struct {
 	columns patterns
 	param   connect.Param // marks the schemas of the columns
-	bytes   bool          // it applies to bytes as well as to text
+	cuts    bool          // it shortens bytes and text to length
+	length  int
 	apply   func(c *Column, v connect.Value) connect.Value
 }
 
@@ -80,8 +82,13 @@ func parseMask(key string) (mask, error) {
 	}
 	n, _ := strconv.Atoi(parts[2])
 	if parts[1] == "truncate.to" {
-		cut := func(_ *Column, v connect.Value) connect.Value { return truncate(v, n) }
-		return mask{param: connect.Param{Key: "truncateLength", Value: strconv.Itoa(n)}, bytes: true, apply: cut}, nil
+		cut := func(c *Column, v connect.Value) connect.Value {
+			if v.Equal(c.Unavailable) {
+				return v
+			}
+			return truncate(v, n)
+		}
+		return mask{param: connect.Param{Key: "truncateLength", Value: strconv.Itoa(n)}, cuts: true, length: n, apply: cut}, nil
 	}
 	if n > asterisksMax {
 		return mask{}, fmt.Errorf("a mask has at most %d characters", asterisksMax)
@@ -109,7 +116,7 @@ func hashMask(algorithm, salt string, serialized bool) (mask, error) {
 		return mask{}, fmt.Errorf("choose one of the algorithms %s", strings.Join(slices.Sorted(maps.Keys(hashes)), ", "))
 	}
 	return mask{param: masked, apply: func(c *Column, v connect.Value) connect.Value {
-		if v.IsNull() {
+		if v.IsNull() || v.Equal(c.Unavailable) {
 			return v
 		}
 		h := newHash()

@@ -54,7 +54,7 @@ func (w *Writer) Row(cells []Cell, before Row) (Row, error) {
 // report returns the error of a cell, or logs it if the record may have the substitute.
 func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
 	c, key := &w.columns[at], w.keyText(cells)
-	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Schema.IsOptional() || errors.Is(err, ErrStale) {
+	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
 	}
 	w.frame.log.Warn("a value cannot be converted, and its record lacks it", "table", w.id, "column", c.Name, "key", key, "error", err)
@@ -83,11 +83,11 @@ func (p *projection) of(row Row) connect.Datum {
 	values := make([]connect.Value, len(p.fields))
 	for i, f := range p.fields {
 		v := row[f.at]
-		if placeholder := !v.IsNull() && v.Equal(f.Unavailable); f.mask != nil && !placeholder {
-			v = f.mask.apply(f.Column, v)
-		}
 		if v.IsNull() {
 			v = f.Zero
+		}
+		if f.mask != nil {
+			v = f.mask.apply(f.Column, v)
 		}
 		values[i] = v
 	}

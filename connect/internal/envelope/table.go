@@ -127,11 +127,11 @@ func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
 		if ok, err := m.columns.match(w.id + "." + f.Name); err != nil {
 			return err
-		} else if !ok {
+		} else if !ok || m.cuts && f.Length <= m.length {
 			continue
 		}
 		f.schema = f.schema.WithParams(m.param)
-		if t := f.Schema.Type(); t == connect.TypeString || m.bytes && t == connect.TypeBytes && f.Schema.Name() == "" {
+		if t := f.Schema.Type(); t == connect.TypeString || m.cuts && t == connect.TypeBytes && f.Schema.Name() == "" {
 			f.mask = &m
 		} else {
 			w.frame.log.Warn("a mask does not apply to a column of this type; column.exclude.list leaves the column out",

@@ -2,8 +2,10 @@ package pgtypes
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/md5"
 	"errors"
+	"slices"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
@@ -12,7 +14,13 @@ import (
 // dimensionsMax is PostgreSQL's limit for an array.
 const dimensionsMax = 6
 
-var errDimensions = errors.New("the array has several dimensions, and its schema has one")
+var (
+	errDimensions = errors.New("the array has several dimensions, and its schema has one")
+	errNullItem   = errors.New("the array has NULL items, which its schema forbids")
+
+	// delimiters has the types whose items are not separated by commas.
+	delimiters = map[string]string{"box": ";", "geometry": ":", "geography": ":"}
+)
 
 // array reads {1,NULL,"a b"}, which may follow its bounds: [0:2]=. An item that cannot be converted becomes null, with an error.
 func (m *Mapping) array(element *Type, modifier int32) codec {
@@ -20,21 +28,26 @@ func (m *Mapping) array(element *Type, modifier int32) codec {
 	if item.schema == nil {
 		return codec{}
 	}
-	delimiter := ","
-	if t, _ := root(element, modifier); t.Name == "geometry" || t.Name == "geography" {
-		delimiter = ":"
+	base, _ := root(element, modifier)
+	delimiter, schema := cmp.Or(delimiters[base.Name], ","), item.schema.Optional()
+	if element.Enum {
+		schema = item.schema // as in Debezium
 	}
 	decode := func(text []byte) (connect.Value, error) {
 		r := arrayReader{scanner: scanner{rest: text}, decode: item.decode, delimiter: delimiter}
 		if r.skip("[") {
 			_, r.rest, _ = bytes.Cut(text, []byte("="))
 		}
-		if items := r.items(1); r.done() {
-			return connect.ArrayValue(items...), r.err
+		items := r.items(1)
+		if !r.done() {
+			return malformed(text, "an array")
 		}
-		return malformed(text, "an array")
+		if !schema.IsOptional() && slices.ContainsFunc(items, connect.Value.IsNull) {
+			items, r.err = slices.DeleteFunc(items, connect.Value.IsNull), cmp.Or(r.err, errNullItem)
+		}
+		return connect.ArrayValue(items...), r.err
 	}
-	return codec{schema: connect.ArrayOf(item.schema.Optional()), zero: "{}", decode: decode, unavailable: m.unavailableArray(item)}
+	return codec{schema: connect.ArrayOf(schema), zero: "{}", decode: decode, unavailable: m.unavailableArray(item)}
 }
 
 type arrayReader struct {
@@ -67,11 +80,11 @@ func (m *Mapping) unavailableArray(item codec) connect.Value {
 	switch {
 	case item.schema == uuidSchema:
 		items = append(items, connect.StringValue(envelope.UUID(md5.Sum(m.placeholder), 3)))
-	case item.schema == connect.Int32Schema:
+	case item.schema.Type() == connect.TypeInt32:
 		for _, b := range m.placeholder {
 			items = append(items, connect.Int32Value(int32(int8(b))))
 		}
-	case item.schema == connect.Int64Schema:
+	case item.schema.Type() == connect.TypeInt64:
 		for _, b := range m.placeholder {
 			items = append(items, connect.Int64Value(int64(int8(b))))
 		}
@@ -86,14 +99,14 @@ func (m *Mapping) unavailableArray(item codec) connect.Value {
 // hstore reads "a"=>"1", "b"=>NULL.
 func (m *Mapping) hstore() codec {
 	schema, value := connect.MapOf(connect.StringSchema, connect.StringSchema.Optional()), connect.MapValue
-	text := connect.StringValue(string(m.placeholder))
-	unavailable := value(connect.Entry{Key: text, Value: text})
 	if m.hstoreMode == "json" {
-		schema, unavailable = jsonSchema, text
+		schema = jsonSchema
 		value = func(entries ...connect.Entry) connect.Value {
 			return connect.StringValue(string(connect.MapValue(entries...).AppendJSON(nil)))
 		}
 	}
+	name := connect.StringValue(string(m.placeholder))
+	unavailable := value(connect.Entry{Key: name, Value: name})
 	return codec{schema: schema, unavailable: unavailable, decode: func(text []byte) (connect.Value, error) {
 		var entries []connect.Entry
 		s := scanner{rest: text}
@@ -126,8 +139,8 @@ func vector(name string, item codec) codec {
 
 var (
 	sparseIndex  = integer(connect.Int16Schema, connect.Int16Value)
-	sparseSchema = envelope.Struct("io.debezium.data.SparseVector", envelope.Field("dimensions", connect.Int16Schema),
-		envelope.Field("vector", connect.MapOf(connect.Int16Schema, connect.Float64Schema))).WithDoc("Sparse vector")
+	sparseSchema = envelope.Struct("io.debezium.data.SparseDoubleVector", envelope.Field("dimensions", connect.Int16Schema),
+		envelope.Field("vector", connect.MapOf(connect.Int16Schema, connect.Float64Schema))).WithDoc("Sparse double vector")
 )
 
 // sparseVector reads pgvector's {1:2.5,3:1}/5.

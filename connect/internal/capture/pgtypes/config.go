@@ -34,7 +34,7 @@ var Config = connect.ConfigDef{decimalMode, timeMode, intervalMode, binaryMode, 
 // Session has the run-time parameters under which the server writes the texts that this package reads.
 var Session = map[string]string{
 	"client_encoding": "UTF8", "TimeZone": "UTC", "DateStyle": "ISO", "IntervalStyle": "postgres", "extra_float_digits": "3",
-	"bytea_output": "hex", "lc_monetary": "C", "standard_conforming_strings": "on",
+	"bytea_output": "hex", "standard_conforming_strings": "on",
 }
 
 func placeholderBytes(text string) ([]byte, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
@@ -21,6 +22,15 @@ var fixedSizes = map[string][2]int{
 // timeLengths has the lengths of times without their fractions.
 var timeLengths = map[string]int{"time": 8, "timetz": 14, "timestamp": 22, "timestamptz": 28}
 
+var serials = map[string]string{"int2": "smallserial", "int4": "serial", "int8": "bigserial"}
+
+func (a Attribute) typeName() string {
+	if name, ok := serials[a.Type.Name]; ok && strings.HasPrefix(a.Default, "nextval(") {
+		return name
+	}
+	return a.Type.Name
+}
+
 // size returns the length and the scale of a column.
 func size(t *Type, modifier int32) (length, scale int) {
 	t, modifier = root(t, modifier)
@@ -34,6 +44,8 @@ func size(t *Type, modifier int32) (length, scale int) {
 		return timeLengths[t.Name] + digits + min(digits, 1), digits
 	case t.Name == "interval":
 		return 49, digits
+	case t.Name == "numeric" && modifier < 0:
+		return 131089, 0
 	case t.Name == "numeric":
 		return numericSize(modifier)
 	case modifier >= varlenaHeader && (t.Name == "varchar" || t.Name == "bpchar"):
@@ -61,20 +73,23 @@ var (
 	constant = regexp.MustCompile(`^\(*(?:'((?:[^']|'')*)'|(-?[\d.]+|true|false))(?:\)*::[\w ."]+(?:\([\d,]+\)[\w ]*)?)*\)*$`)
 	call     = regexp.MustCompile(`(?s)^\(?[\w.]+\(.*\)|^CURRENT_(TIMESTAMP|DATE|TIME)$|^LOCALTIME(STAMP)?$`)
 
+	// typesWithDefaults are those whose defaults Debezium puts into schemas, besides enumerations.
+	typesWithDefaults = strings.Fields(`bool int2 int4 int8 float4 float8 numeric bit varbit text varchar bpchar json jsonb xml uuid
+		date time timestamp timestamptz interval`)
+
 	// callResults has the defaults of calls that differ from the zero of their type.
 	callResults = map[string]string{"uuid": "00000000-0000-0000-0000-000000000000", "json": "{}", "jsonb": "{}"}
 )
 
 // defaultOf returns the default of a column's schema, or null. As in Debezium, a call such as nextval() or now() gives the type's zero.
 func (c codec) defaultOf(a Attribute) connect.Value {
-	if t := c.schema.Type(); t == connect.TypeArray || t == connect.TypeMap || t == connect.TypeStruct {
+	if !a.Type.Enum && !slices.Contains(typesWithDefaults, a.Type.Name) || c.schema == variableDecimal {
 		return connect.Value{}
 	}
-	t, _ := root(a.Type, a.Modifier)
-	text := cmp.Or(callResults[t.Name], c.zero)
+	text := cmp.Or(callResults[a.Type.Name], c.zero)
 	if parts := constant.FindStringSubmatch(a.Default); parts != nil {
 		text = strings.ReplaceAll(parts[1], "''", "'") + parts[2]
-	} else if !call.MatchString(a.Default) {
+	} else if a.Type.Enum || !call.MatchString(a.Default) {
 		return connect.Value{}
 	}
 	v, _ := c.decode([]byte(text))

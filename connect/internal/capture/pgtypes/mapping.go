@@ -56,22 +56,23 @@ type decoder = func(text []byte) (connect.Value, error)
 type codec struct {
 	schema      *connect.Schema
 	decode      decoder
-	zero        string // the text of Column.Zero
+	zero        string        // the text of Column.Zero
+	zeroValue   connect.Value // Column.Zero, where Debezium has one that no text decodes to
 	unavailable connect.Value
 }
 
 // Column returns the schema and the decoder of a column. The schema is nil if the type is unknown.
 func (m *Mapping) Column(a Attribute) envelope.Column {
 	c := m.codec(a.Type, a.Modifier)
-	if c.schema == nil && m.unknownTypes {
-		c = m.opaque()
-	}
-	column := envelope.Column{Name: a.Name, TypeName: a.Type.Name, Schema: c.schema, Decode: c.decode, Unavailable: c.unavailable}
+	column := envelope.Column{Name: a.Name, TypeName: a.typeName(), Schema: c.schema, Decode: c.decode, Unavailable: c.unavailable}
 	if c.schema == nil {
 		return column
 	}
 	column.Length, column.Scale = size(a.Type, a.Modifier)
-	zero, _ := c.decode([]byte(c.zero))
+	zero := c.zeroValue
+	if zero.IsNull() {
+		zero, _ = c.decode([]byte(c.zero))
+	}
 	if v := c.defaultOf(a); !v.IsNull() {
 		column.Schema, zero = column.Schema.WithDefault(v), v
 	}
@@ -93,16 +94,21 @@ func root(t *Type, modifier int32) (*Type, int32) {
 	return t, modifier
 }
 
-func (m *Mapping) codec(t *Type, modifier int32) codec {
+func (m *Mapping) codec(t *Type, modifier int32) (c codec) {
 	switch t, modifier = root(t, modifier); {
 	case t.Enum:
-		return enumeration(t.Labels)
+		c = enumeration(t.Labels)
 	case t.Element != nil:
-		return m.array(t.Element, modifier)
+		c = m.array(t.Element, modifier)
 	case t.OID >= firstUserOID:
-		return m.extension(t.Name)
+		c = m.extension(t.Name)
+	default:
+		c = m.builtin(t.Name, modifier)
 	}
-	return m.builtin(t.Name, modifier)
+	if c.schema == nil && m.unknownTypes {
+		return m.opaque()
+	}
+	return c
 }
 
 func (m *Mapping) builtin(name string, modifier int32) codec {
@@ -150,10 +156,8 @@ func (m *Mapping) builtin(name string, modifier int32) codec {
 		return zonedTimestamp(modifier)
 	case "interval":
 		return m.interval()
-	case "point":
-		return point
 	}
-	return codec{}
+	return shapes[name]
 }
 
 func (m *Mapping) extension(name string) codec {
@@ -165,9 +169,9 @@ func (m *Mapping) extension(name string) codec {
 	case "hstore":
 		return m.hstore()
 	case "geometry":
-		return geometry("Geometry")
+		return postGIS(geometrySchema)
 	case "geography":
-		return geometry("Geography")
+		return postGIS(geographySchema)
 	case "vector":
 		return vector("data.DoubleVector", float8)
 	case "halfvec":

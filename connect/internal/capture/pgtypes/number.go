@@ -122,20 +122,29 @@ func notDecimal(text []byte) (connect.Value, error) {
 	return malformed(text, "a value of Kafka's Decimal; decimal.handling.mode=string keeps it")
 }
 
-// money reads -$1,234.56. The digits count the currency's smallest unit, so money.fraction.digits places the point.
 func (m *Mapping) money() codec {
 	c := decimal(connect.Decimal(m.moneyDigits))
 	if m.decimalMode != "precise" {
 		c = m.numeric(-1)
 	}
-	number, symbols := c.decode, strings.NewReplacer("$", "", ",", "", ".", "")
-	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(m.moneyDigits)), nil)
-	c.decode = func(text []byte) (connect.Value, error) {
-		n, ok := new(big.Int).SetString(symbols.Replace(string(text)), 10)
-		if !ok {
-			return malformed(text, "an amount of money")
-		}
-		return number([]byte(new(big.Rat).SetFrac(n, unit).FloatString(m.moneyDigits)))
-	}
+	number := c.decode
+	c.zero = strconv.FormatFloat(0, 'f', m.moneyDigits, 64)
+	c.decode = func(text []byte) (connect.Value, error) { return number(m.amount(text)) }
 	return c
+}
+
+// amount returns the number in a text of any lc_monetary, such as -$1,234.56 or (1.234,56 €).
+// A last group of three digits is a fraction only if money.fraction.digits says so.
+func (m *Mapping) amount(text []byte) (number []byte) {
+	if bytes.ContainsAny(text, "-−(") {
+		number = append(number, '-')
+	}
+	groups := bytes.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' })
+	for i, group := range groups {
+		if i > 0 && i == len(groups)-1 && (len(group) != 3 || m.moneyDigits == 3) {
+			number = append(number, '.')
+		}
+		number = append(number, group...)
+	}
+	return number
 }

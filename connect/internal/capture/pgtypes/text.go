@@ -62,6 +62,9 @@ func (m *Mapping) binary(b []byte) connect.Datum {
 // opaque is the codec of include.unknown.datatypes.
 func (m *Mapping) opaque() codec {
 	unavailable := m.binary(m.placeholder)
+	if unavailable.Type() == connect.TypeString {
+		unavailable = connect.String(string(m.placeholder))
+	}
 	return codec{schema: unavailable.Schema, unavailable: unavailable.Value, decode: func(text []byte) (connect.Value, error) {
 		return m.Binary(text).Value, nil
 	}}

@@ -49,7 +49,8 @@ func (s *scanner) instant() time.Time {
 	return time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC).Add(clock)
 }
 
-// instants is the codec of a date or a timestamp. first and last stand for -infinity and infinity. value returns null out of its range.
+// instants is the codec of a date or a timestamp. first and last are Debezium's values for -infinity and infinity.
+// value returns null for an instant out of its range.
 func instants(schema *connect.Schema, first, last connect.Value, value func(time.Time) connect.Value) codec {
 	return codec{schema: schema, zero: "1970-01-01", decode: func(text []byte) (connect.Value, error) {
 		switch string(text) {
@@ -66,9 +67,8 @@ func instants(schema *connect.Schema, first, last connect.Value, value func(time
 	}}
 }
 
-func instantTexts(name, layout string) codec {
-	first, last := connect.StringValue("-infinity"), connect.StringValue("infinity")
-	return instants(named(connect.StringSchema, name), first, last, func(t time.Time) connect.Value {
+func instantTexts(name, layout, first, last string) codec {
+	return instants(named(connect.StringSchema, name), connect.StringValue(first), connect.StringValue(last), func(t time.Time) connect.Value {
 		if t.Year() > 9999 {
 			return connect.StringValue("+" + t.Format(layout))
 		}
@@ -80,11 +80,11 @@ func (m *Mapping) date() codec {
 	schema := named(connect.Int32Schema, "time.Date")
 	switch m.timeMode {
 	case "isostring":
-		return instantTexts("time.IsoDate", "2006-01-02Z")
+		return instantTexts("time.IsoDate", "2006-01-02Z", "-5877611-06-22Z", "+5877611-06-21Z")
 	case "connect":
 		schema = connect.DateSchema
 	}
-	return instants(schema, connect.Int32Value(-2147472692), connect.Int32Value(2146033979), func(t time.Time) connect.Value {
+	return instants(schema, connect.Int32Value(-2147472691), connect.Int32Value(2146033979), func(t time.Time) connect.Value {
 		return connect.Int32Value(int32(t.Unix() / secondsPerDay))
 	})
 }
@@ -93,7 +93,7 @@ func (m *Mapping) timestamp(modifier int32) codec {
 	schema, perSecond := named(connect.Int64Schema, "time.MicroTimestamp"), int64(1e6)
 	switch {
 	case m.timeMode == "isostring":
-		return instantTexts("time.IsoTimestamp", "2006-01-02T15:04:05.999999Z")
+		return instantTexts("time.IsoTimestamp", "2006-01-02T15:04:05.999999Z", "-292275055-05-16T23:00:00Z", "+292278994-08-16T23:00:00Z")
 	case m.timeMode == "connect":
 		schema, perSecond = connect.TimestampSchema, 1e3
 	case m.timeMode == "nanoseconds":
@@ -101,7 +101,11 @@ func (m *Mapping) timestamp(modifier int32) codec {
 	case m.timeMode != "microseconds" && fractionDigits(modifier) <= 3:
 		schema, perSecond = named(connect.Int64Schema, "time.Timestamp"), 1e3
 	}
-	return instants(schema, connect.Int64Value(math.MinInt64), connect.Int64Value(math.MaxInt64), func(t time.Time) connect.Value {
+	var first, last int64 = math.MinInt64, math.MaxInt64
+	if perSecond == 1e3 {
+		first, last = -9223372036832400000, 9223372036825200000
+	}
+	return instants(schema, connect.Int64Value(first), connect.Int64Value(last), func(t time.Time) connect.Value {
 		if max(t.Unix(), -t.Unix()) >= math.MaxInt64/perSecond {
 			return connect.Value{}
 		}
@@ -114,12 +118,17 @@ func zonedTimestamp(modifier int32) codec {
 	if digits := fractionDigits(modifier); digits > 0 {
 		layout += ".000000"[:1+digits]
 	}
-	return instantTexts("time.ZonedTimestamp", layout+"Z")
+	c := instantTexts("time.ZonedTimestamp", layout+"Z", "-infinity", "infinity")
+	c.zeroValue = connect.StringValue("1970-01-01T00:00:00Z")
+	return c
 }
 
 // clocks is the codec of a time of day.
 func clocks(schema *connect.Schema, value func(time.Duration) connect.Value) codec {
 	return codec{schema: schema, zero: "00:00:00", decode: func(text []byte) (connect.Value, error) {
+		if schema.Type() == connect.TypeString && (string(text) == "24:00:00" || string(text) == "24:00:00+00") {
+			return connect.StringValue("24:00:00Z"), nil
+		}
 		s := scanner{rest: text}
 		if d := s.zonedClock(); s.done() {
 			return value(d), nil
@@ -131,6 +140,7 @@ func clocks(schema *connect.Schema, value func(time.Duration) connect.Value) cod
 func clockText(d time.Duration) connect.Value {
 	return connect.StringValue(time.Time{}.Add(d).Format("15:04:05.999999Z"))
 }
+
 func clockMillis(d time.Duration) connect.Value { return connect.Int32Value(int32(d.Milliseconds())) }
 func clockMicros(d time.Duration) connect.Value { return connect.Int64Value(d.Microseconds()) }
 func clockNanos(d time.Duration) connect.Value  { return connect.Int64Value(d.Nanoseconds()) }
