@@ -27,6 +27,9 @@ func (w *Writer) Create(dst []connect.SourceRecord, after Row, source connect.Va
 // Update appends the record of an update; before is nil if the database did not send it.
 // An update of the key becomes a deletion and an insertion, so that compaction removes the old key.
 func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source connect.Value, now time.Time) []connect.SourceRecord {
+	if slices.Contains(w.frame.skipped, opUpdate) {
+		return dst
+	}
 	c := change{op: opUpdate, key: w.key.of(after), before: w.value.of(before), after: w.value.of(after)}
 	if old := w.key.of(before); before != nil && !old.Equal(c.key.Value) {
 		deletion := change{op: opDelete, key: old, before: c.before, otherKey: connect.Header{Key: "__debezium.newkey", Value: c.key}}

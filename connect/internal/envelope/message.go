@@ -13,7 +13,8 @@ func (f *Frame) messageSchemas(content *connect.Schema) messageSchemas {
 		name, prefix := "io.debezium.connector."+f.connector+".Message", Field("prefix", optionalString)
 		block := Struct(name, prefix, Field("content", content.Optional()))
 		f.message = messageSchemas{content, Struct(name+"Key", prefix), block, Struct(name+"Value",
-			Field("op", connect.StringSchema), Field("ts_ms", optionalInt64), Field("source", f.source), Field("message", block))}
+			Field("op", connect.StringSchema), Field("ts_ms", optionalInt64), Field("source", f.source),
+			Field("transaction", transactionBlock), Field("message", block))}
 	}
 	return f.message
 }
@@ -26,8 +27,7 @@ func (f *Frame) Message(
 		return dst
 	}
 	s, name := f.messageSchemas(content.Schema), connect.StringValue(prefix)
-	f.open.count(prefix)
-	value := connect.Struct(s.value, connect.StringValue(opMessage), connect.Int64Value(now.UnixMilli()), source,
+	value := connect.Struct(s.value, connect.StringValue(opMessage), connect.Int64Value(now.UnixMilli()), source, f.open.count(prefix),
 		connect.StructValue(s.block, name, content.Value))
-	return append(dst, record(f.prefix+".message", connect.Struct(s.key, name), value, f.headers))
+	return append(dst, record(f.prefix+".message", connect.Struct(s.key, name), value, nil))
 }

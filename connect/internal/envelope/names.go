@@ -28,12 +28,13 @@ func topicName(name string) string {
 type adjustment string
 
 // schema adjusts a name whose parts are joined by dots.
-func (a adjustment) schema(name string) string { return a.adjust(name, true) }
+func (a adjustment) schema(name string) string { return AdjustName(string(a), name, true) }
 
-func (a adjustment) field(name string) string { return a.adjust(name, false) }
+func (a adjustment) field(name string) string { return AdjustName(string(a), name, false) }
 
-func (a adjustment) adjust(name string, dots bool) string {
-	if a == "none" {
+// AdjustName replaces the characters that Avro forbids. mode is none, avro or avro_unicode. With dots, the name may have several parts.
+func AdjustName(mode, name string, dots bool) string {
+	if mode == "none" {
 		return name
 	}
 	var out strings.Builder
@@ -41,7 +42,7 @@ func (a adjustment) adjust(name string, dots bool) string {
 		switch {
 		case isLetter(c), i > 0 && (isDigit(c) || dots && c == '.'):
 			out.WriteByte(byte(c))
-		case a == "avro_unicode":
+		case mode == "avro_unicode":
 			fmt.Fprintf(&out, "_u%04x", c)
 		case isDigit(c):
 			fmt.Fprintf(&out, "_%c", c)

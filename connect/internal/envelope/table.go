@@ -84,7 +84,11 @@ func (w *Writer) projectKey(t Table) error {
 			return fmt.Errorf("the key column %s is generated or of an unknown type: "+
 				"choose other columns with message.key.columns, or set include.unknown.datatypes=true", name)
 		}
-		w.key.fields = append(w.key.fields, field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema})
+		f := field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema}
+		if !w.frame.CapturesColumn(t.Schema, t.Name, name) {
+			f.schema = f.schema.Optional() // as in Debezium
+		}
+		w.key.fields = append(w.key.fields, f)
 	}
 	return w.describe(&w.key, "Key")
 }
