@@ -36,10 +36,10 @@ func TestLifeOfAConnector(t *testing.T) {
 func cutSnapshot(r rig) {
 	r.fill("a", "int PRIMARY KEY", 500)
 	r.fill("b", "text PRIMARY KEY", 500)
-	r.fill("c", "float8 PRIMARY KEY", 500)
+	r.fill("c", "oid PRIMARY KEY", 500)
 	r.exec("ALTER TABLE a ADD pad text DEFAULT repeat('x', 500); ALTER TABLE b ADD pad text DEFAULT repeat('x', 500), REPLICA IDENTITY FULL")
 	stop := r.scribble(1000, "a", "b", "c")
-	r.put("max.batch.size=5", "snapshot.transaction.max.ms=1")
+	r.put("max.batch.size=20", "snapshot.transaction.max.ms=1")
 	r.drain()
 	r.disconnect()
 	r.drain()
@@ -108,7 +108,7 @@ func joiningTables(r rig) {
 	early.exec("COMMIT")
 	r.fill("d", "int", 10)
 	r.fill("c", "int PRIMARY KEY", 10)
-	r.says("snapshot is complete[^:]*public.c")
+	r.says("snapshot is complete .table: public.c")
 	r.exec("UPDATE d SET v = 1") // it would fail if d were published
 	r.says("The changes of public.d are not captured")
 	r.drain()

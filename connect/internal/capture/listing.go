@@ -63,7 +63,7 @@ func (t *listed) below(tables map[uint32]*listed) bool {
 func (l listing) String() string {
 	var names []string
 	for _, t := range l[:min(len(l), 5)] {
-		names = append(names, t.String())
+		names = append(names, strings.ReplaceAll(t.String(), "\n", " ")) // the next line of a refusal is SQL
 	}
 	if len(l) > len(names) {
 		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(l)-len(names))

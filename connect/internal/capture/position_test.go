@@ -18,7 +18,7 @@ var offsets = map[string]*position{
 	`{"lsn":9,"txId":7,"snapshot":"INITIAL","snapshot_completed":false}`: {commit: 9, xid: 7, last: 9, initial: true},
 	`{"lsn":9,"txId":7,"snapshot":true,"last_snapshot_record":true}`:     {commit: 9, xid: 7, last: 9},
 	`{"lsn":9,"lsn_proc":9,"txId":7,"messageType":"MESSAGE","lsn_events_processed":3}`: {
-xid: 7, kind: "MESSAGE", last: 9, count: 1},
+		xid: 7, kind: "MESSAGE", last: 9, count: 1},
 	`{"lsn":"0/9"}`: nil,
 	`{"txId":7}`:    nil,
 	`{"lsn":9,"millrace":"{\"runs\":{\"tables\":{\"1\":{\"parts\":[{}]}}}}"}`: nil,

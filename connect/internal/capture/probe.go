@@ -137,7 +137,9 @@ func (s survey) checkStreaming(c connect.Config) (all []error) {
 		for _, t := range plan.unfit { // the rest is planned as if that SQL had run
 			t.identity = "FULL"
 		}
+		first := plan.unfit.sql(identityFull)
 		plan, _ = planSetup(c, s.publication, s.tables, nil)
+		plan.sql = first + plan.sql // it must be safe to run without the SQL of the other error
 	}
 	allowed := s.publication == nil && s.mayCreate && !plan.allTables || s.publication != nil && s.publication.owned || !plan.publishes
 	foreign := slices.ContainsFunc(plan.touched, func(t *listed) bool { return !t.owned })

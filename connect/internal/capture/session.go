@@ -88,7 +88,7 @@ func (s *session) start() (exported string, err error) {
 	switch {
 	case anew:
 		// With a slot that was there before, an earlier task may have written rows and crashed before its first position was stored.
-		if err := s.planSnapshot(exported != "" || first && s.host.Transactional()); err != nil {
+		if err := s.planSnapshot(first && (exported != "" || s.host.Transactional())); err != nil {
 			return "", err
 		}
 	case s.at.initial && !s.mode.copies && !s.mode.onGap: // the user has given up the snapshot

@@ -31,11 +31,12 @@ type run struct {
 
 // copyTables does one run. exported is the view of a slot that the session has created, or "".
 func (s *session) copyTables(exported string) error {
-	if exported == "" && !s.at.initial {
+	if exported == "" && !s.midSnapshot {
 		if err := s.awaitWriters(); err != nil {
 			return err
 		}
 	}
+	s.midSnapshot = true
 	v, end, err := s.beginReading(exported, "insert")
 	if err != nil {
 		return err
@@ -122,7 +123,7 @@ func (r *run) end(marker string) error {
 		return err
 	}
 	if len(r.at.Snapshot) == 0 {
-		r.at.initial, r.at.Runs.Open = false, false
+		r.at.initial, r.at.Runs.Open, r.midSnapshot = false, false, false
 	}
 	return r.hand()
 }

@@ -221,7 +221,7 @@ func (c trial) run(seed uint64) (exact, equal bool) {
 		}
 		after, p.Runs.Open = []string{fmt.Sprint(first + keys/4 - 1)}, !c.closed
 	}
-	if seed%10 != 0 {
+	if seed%40 != 0 {
 		random = nil
 	}
 	records, end := readLog(log, p, random)

@@ -22,11 +22,12 @@ type task struct {
 	stored    atomic.Uint64 // lsn_commit of the last position that the worker has stored
 
 	// Only the goroutine of the sessions uses these.
-	format   *format
-	handed   connect.Fields // the position of the last batch that Poll took; at first the stored one
-	started  bool           // a session has handed over a position
-	failures int            // of sessions, in a row
-	refusal  string         // a finding about the last request for a snapshot, or ""
+	format      *format
+	handed      connect.Fields // the position of the last batch that Poll took; at first the stored one
+	started     bool           // a session has handed over a position
+	midSnapshot bool           // a session has begun a run of the current snapshot
+	failures    int            // of sessions, in a row
+	refusal     string         // a finding about the last request for a snapshot, or ""
 }
 
 func open(_ context.Context, c connect.Config, host *connect.SourceContext) (connect.SourceTask, error) {

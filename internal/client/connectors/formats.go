@@ -14,7 +14,7 @@ import (
 type format func(from offsets, config map[string]string, toJava bool) (offsets, error)
 
 // formats has the sources whose offsets are known on both sides.
-var formats = map[string]format{"FileStreamSource": fileOffsets, "JdbcSource": jdbcOffsets}
+var formats = map[string]format{"FileStreamSource": fileOffsets, "JdbcSource": jdbcOffsets, "Postgres": captureOffsets}
 
 // shortClass returns the part of a class name that all its aliases have.
 func shortClass(class string) string {
@@ -42,6 +42,21 @@ func fileOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
 	for _, e := range from {
 		if _, is := e.Offset.integer("position"); !is || e.partition().text("filename") == "" {
 			return nil, differs(e, "it is not a position in a file")
+		}
+	}
+	return from, nil
+}
+
+// captureOffsets keeps the position in PostgreSQL's log. Each side has its own fields for a snapshot that is under way.
+func captureOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
+	for _, e := range from {
+		if _, is := e.Offset.integer("lsn"); !is || e.partition().text("server") == "" {
+			return nil, differs(e, "it is not a position in the write-ahead log")
+		}
+		var own struct{ Snapshot, Incremental, Runs json.RawMessage }
+		_ = json.Unmarshal([]byte(e.Offset.text("millrace")), &own) // Java's offsets lack the field
+		if own.Snapshot != nil || own.Incremental != nil || own.Runs != nil || e.Offset["incremental_snapshot_collections"] != nil {
+			return nil, differs(e, "a snapshot is under way, which the other side cannot continue; let it finish")
 		}
 	}
 	return from, nil

@@ -1,0 +1,47 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func TestReportsReachExplainAndMetrics(t *testing.T) {
+	t.Parallel()
+	source := connect.Source{Class: "test.ReportingSource", Version: "1",
+		Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+			t.Report(connect.Report{Progress: []string{"It copies."}, Gauges: []connect.Gauge{{Name: "rows", Value: 3}}})
+			return shaky{}, nil
+		},
+		Inspect: func(context.Context, connect.Config) (connect.Report, error) {
+			return connect.Report{Leaves: []string{"It stays."}, Gauges: []connect.Gauge{{Name: "kept", Value: 7}}}, errors.New("no answer")
+		},
+		Probe: func(_ context.Context, c connect.Config) []connect.KeyError {
+			if c.Name() == "unfit" {
+				return []connect.KeyError{{Key: "name", Err: errors.New("the other side is not ready")}}
+			}
+			return nil
+		},
+	}
+	n := start(t, kafkatest.Start(t), map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets")}, source)
+	says := func(path, want string) {
+		t.Helper()
+		await(t, path+" with "+want, func() bool {
+			_, text := n.call("GET", path, "")
+			return regexp.MustCompile(want).MatchString(text)
+		})
+	}
+	if status, text := n.call("PUT", "/connectors/unfit/config", `{"connector.class": "test.ReportingSource"}`); status != 400 {
+		t.Errorf("%d %s", status, text)
+	}
+	n.put("a", map[string]string{"connector.class": source.Class})
+	says("/connectors/a/explain", `unknown: no answer.*"progress":\["It copies."\],"leaves":\["It stays."\],"figures":{"kept":7,"rows":3}`)
+	says("/metrics", `(?s)kafka_connect_kept{connector="a"} 7.*kafka_connect_rows{connector="a",task="0"} 3`)
+	n.call("PUT", "/connectors/a/stop", "")
+	says("/connectors/a/explain", `It is stopped.*"figures":{"kept":7}`)
+}
