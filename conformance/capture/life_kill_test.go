@@ -2,6 +2,8 @@ package capture
 
 import (
 	"fmt"
+	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,14 +13,17 @@ import (
 )
 
 // The worker is killed under four writers, first in the snapshot and then in the log. A trigger writes each change to a second table
-// too, so the loss of a change shows although a later one has replaced it.
+// too, so the loss of a change shows although a later one has replaced it. KILLS sets their number for each kind of worker.
 func TestKillsLoseNoChange(t *testing.T) {
 	t.Parallel()
 	server := connect.StartPostgres(t)
-	kills, rows := 2, 10_000
-	if testrun.Long() {
-		kills, rows = 50, 200_000
+	kills := 2
+	if n, err := strconv.Atoi(os.Getenv("KILLS")); err == nil {
+		kills = n
+	} else if testrun.Long() {
+		kills = 50
 	}
+	rows := 2000 * kills
 	for _, support := range []string{"enabled", "disabled"} {
 		t.Run("exactly once "+support, func(t *testing.T) {
 			t.Parallel()
@@ -33,7 +38,7 @@ func TestKillsLoseNoChange(t *testing.T) {
 			r.exec(`CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO journal DEFAULT VALUES; RETURN NULL; END';
 				CREATE TRIGGER note AFTER INSERT OR UPDATE OR DELETE ON a FOR EACH ROW EXECUTE FUNCTION note()`)
 			stop := r.scribble(2*rows, "a")
-			r.put("max.batch.size=100", "snapshot.transaction.max.ms=5")
+			r.put("max.batch.size=20", "snapshot.transaction.max.ms=20")
 			inSnapshot := 0
 			for kill := range kills {
 				if kill == (kills+4)/5 {

@@ -77,6 +77,16 @@ func (db *database) installCertificate() string {
 	return filepath.Join(dir, "server.crt")
 }
 
+// shutDown stops the rig's server. A server does not end before the readers of its log have confirmed all of it.
+func (r rig) shutDown() {
+	var file string
+	var pid int
+	check(r.t, r.conn.QueryRow(r.t.Context(), `SELECT current_setting('data_directory') || '/postmaster.pid',
+		split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int`).Scan(&file, &pid))
+	check(r.t, syscall.Kill(pid, syscall.SIGINT))
+	r.w.Until("the end of the server", func() bool { _, err := os.Stat(file); return err != nil })
+}
+
 // From PostgreSQL 17 on the standby has the slot, and nothing is lost or repeated. Before, the task says that changes are missing.
 func failover(r rig) {
 	r.database = newDatabase(r.t, connect.StartPostgres(r.t))
@@ -97,9 +107,10 @@ func failover(r rig) {
 		r.exec("UPDATE a SET v = DEFAULT; CHECKPOINT")
 		return !synchronizes || standby.number("SELECT count(*) FROM pg_replication_slots WHERE NOT temporary") > 0
 	})
+	r.shutDown()
+	r.says("has been retrying")
 	standby.exec("SELECT pg_promote()")
 	standby.exec("UPDATE a SET v = DEFAULT")
-	r.disconnect()
 	if r.database = standby; !synchronizes {
 		r.recovers("does not exist", settings...)
 		return

@@ -16,6 +16,9 @@ import (
 )
 
 func TestLifeOfAConnector(t *testing.T) {
+	if os.Getenv("POSTGRES_URL") != "" {
+		t.Skip("the test changes the settings of its servers, and stops one")
+	}
 	t.Parallel()
 	server, c := connect.StartPostgres(t), startCluster(t)
 	w := c.worker()
@@ -23,7 +26,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"cut snapshot": cutSnapshot, "DDL in a snapshot": alterInSnapshot, "signals": snapshotsOnDemand, "joining tables": joiningTables,
 		"slot created again": slotCreatedAgain, "slot of a quiet database": quietSlot, "missing SQL": missingSQL, "partitions": partitionRoot,
 		"catalog ahead of the log": catalogAhead, "narrowed snapshots": narrowedSnapshots, "bad row": badRow,
-		"invalidated slot": invalidatedSlot, "TLS": overTLS, "failover": failover,
+		"invalidated slot": invalidatedSlot, "TLS": overTLS, "failover": failover, "dropped publication": droppedPublication,
+		"snapshot at each start": snapshotAlways,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}
@@ -137,6 +141,33 @@ func slotCreatedAgain(r rig) {
 	r.recovers("is already at", "slot.drop.on.stop=true")
 	r.stop()
 	r.until("SELECT 1 - count(*) FROM pg_replication_slots WHERE slot_name = current_database()")
+}
+
+func droppedPublication(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.put()
+	r.drain()
+	r.stop()
+	r.exec("DROP PUBLICATION dbz_publication")
+	r.exec("UPDATE a SET v = DEFAULT")
+	r.exec("CREATE PUBLICATION dbz_publication FOR TABLE a")
+	r.call("PUT", "/resume")
+	r.says("has failed.*from a time without the publication")
+}
+
+func snapshotAlways(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.fill("beats", "int", 0)
+	r.put("snapshot.mode=always", "table.include.list=public.a", "heartbeat.interval.ms=50", "heartbeat.action.query=INSERT INTO beats VALUES (1)")
+	r.until("SELECT count(*) FROM beats")
+	r.drain()
+	r.stop()
+	r.exec("DELETE FROM a WHERE id = 0")
+	r.call("PUT", "/resume")
+	r.drain()
+	if sum := r.mirrors("a"); sum.ops["r"] != 19 || len(r.c.records("__debezium-heartbeat."+r.name())) == 0 {
+		r.t.Errorf("want 19 rows and heartbeats: %+v", sum)
+	}
 }
 
 func quietSlot(r rig) {

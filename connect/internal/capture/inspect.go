@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/amount"
@@ -29,6 +30,9 @@ func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error
 	s, err := newCatalog(ctx, db, c).survey()
 	if err == nil && s.slot != nil {
 		s.slot.describe(c, &r)
+	}
+	if err == nil {
+		r.Findings = append(r.Findings, s.tables.findings(c)...)
 	}
 	if err == nil && s.publication != nil {
 		r.Findings = append(r.Findings, s.findings(c)...)
@@ -58,27 +62,41 @@ func (s *slot) describe(c connect.Config, r *connect.Report) {
 	}
 }
 
-// findings names what makes changes go missing, or the application's statements fail, while the task runs without an error.
-func (s survey) findings(c connect.Config) (all []string) {
-	p, name := s.publication, publicationName.Get(c)
-	find := func(is bool, format string, args ...any) {
-		if is {
-			all = append(all, fmt.Sprintf(format, args...))
-		}
+type findings []string
+
+func (f *findings) add(is bool, format string, args ...any) {
+	if is {
+		*f = append(*f, fmt.Sprintf(format, args...))
 	}
-	find(len(s.tables.copyable()) == 0, "No table matches the lists of schemas and tables.")
-	find(signalTable.Get(c) != "" && !slices.ContainsFunc(s.tables, func(t *listed) bool { return t.signals }),
+}
+
+// findings names the settings that match no table.
+func (l listing) findings(c connect.Config) (all findings) {
+	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
+	list, _ := c.Lookup("table.include.list")
+	for expression := range strings.SplitSeq(list, ",") {
+		found, err := l.matching(strings.TrimSpace(expression))
+		all.add(len(found) == 0 && err == nil && expression != "" && !strings.Contains(list, `\,`),
+			"%s of table.include.list matches no captured table; names are SCHEMA.TABLE.", strings.TrimSpace(expression))
+	}
+	all.add(signalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))
+	return all
+}
+
+// findings names what makes changes go missing, or the application's statements fail, while the task runs without an error.
+func (s survey) findings(c connect.Config) (all findings) {
+	p, name := s.publication, publicationName.Get(c)
 	silent := s.tables.silent()
-	find(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
+	all.add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
 		"The connector adds only logged tables with a replica identity, and only with publication.autocreate.mode=filtered.", silent, name)
 	broken := s.tables.unidentified(s.tables.where(func(t *listed) bool { return t.published }))
-	find(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
+	all.add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
 		"a primary key or REPLICA IDENTITY FULL.", broken, name)
 	keyless := s.tables.streamed().where(func(t *listed) bool { return t.keyLost })
-	find(len(keyless) > 0, "Deletions from %s lack the primary key, because the replica identity is another index.", keyless)
-	find(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
-	find(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
+	all.add(len(keyless) > 0, "Deletions from %s lack the primary key, because the replica identity is another index.", keyless)
+	all.add(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
+	all.add(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
 		"publish.via.partition.root does not act: the publication %s exists with publish_via_partition_root = %t.", name, p.viaRoot)
 	return all
 }

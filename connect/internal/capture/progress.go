@@ -19,6 +19,12 @@ func (t *task) say(format string, args ...any) {
 // report reports the progress of a snapshot during which the log waits.
 func (s *session) report(jobs []job) { s.host.Report(s.progress(jobs, 0)) }
 
+func (s *session) reportDone() {
+	r := s.progress(nil, 0)
+	r.Progress = []string{s.sentence("is done: with snapshot.mode=%s it reads no log", snapshotMode.Get(s.c))}
+	s.host.Report(r)
+}
+
 func (f *follower) reportStream(behind time.Duration) {
 	r := f.progress(f.at.Incremental, 1)
 	switch {

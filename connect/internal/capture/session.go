@@ -62,7 +62,7 @@ func (t *task) session(ctx context.Context) (pause time.Duration, err error) {
 		return 0, s.follow()
 	}
 	s.succeeded()
-	s.say("is done: with snapshot.mode=%s it reads no log", snapshotMode.Get(t.config))
+	s.reportDone()
 	return math.MaxInt64, nil
 }
 

@@ -58,6 +58,12 @@ func TestWhichTablesJoin(t *testing.T) {
 	}
 }
 
+func TestAMistypedTableIsAFinding(t *testing.T) {
+	if got := shop().findings(configOf("table.include.list=s.a, s.bb")); len(got) != 1 || !strings.HasPrefix(got[0], "s.bb of") {
+		t.Error(got)
+	}
+}
+
 // signals follow each other. want is part of the error, or of the state.
 var signals = []struct{ kind, data, want string }{
 	{"execute-snapshot", `{"data-collections":["s.c"]}`, "match no captured table"},

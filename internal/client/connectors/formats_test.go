@@ -42,6 +42,7 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 			table("shop.public.t", unused) + "," + table("public.t", unused)},
 		{"JdbcSource", fromProvider, ours, query, query},
 		{"FileStreamSource", "", javas, file, file},
+		{"PostgresConnector", "", ours, `{"partition":{"server":"s"},"offset":{"lsn":1}}`, `{"partition":{"server":"s"},"offset":{"lsn":1}}`},
 
 		{jdbc, fromProvider, ours, table("public.t", early), "needs the name of the database"},
 		{jdbc, shop, ours, table("public.t", early) + "," + table("shop.public.t", late), "unclear which offset"},
@@ -51,6 +52,7 @@ func TestOffsetsBetweenJavaAndMillrace(t *testing.T) {
 		{jdbc, shop, javas, table("shop.public.t", `{"incrementing":"0190-abc"}`), "only the integers"},
 		{jdbc, shop, javas, table("shop.public.t", `{"timestamp":1,"timestamp_local":"2024-03-31 02:30:00"}`), "only the integers"},
 		{"FileStreamSource", "", ours, `{"partition":{"filename":null},"offset":{"position":3}}`, "not a position in a file"},
+		{"PostgresConnector", "", javas, `{"partition":{"server":"s"},"offset":{"lsn":1,"millrace":"{\"incremental\":[{}]}"}}`, "let it finish"},
 		{"DatagenConnector", "", ours, "", "not known to have the same format"},
 	} {
 		m := Move{From: &Worker{}, To: &Worker{Commit: "millrace"}, Changes: map[string]string{"connection.url": test.url}}
