@@ -4,7 +4,7 @@
 // With -artifacts the records of both connectors are kept. POSTGRES_URL names a running server to use, which needs wal_level=logical,
 // 100 slots and senders, and 300 connections.
 //
-//	go test -run '^$' -bench Changes -benchtime 500000x ./capture
+//	go test -run '^$' -bench Changes -benchtime 1x ./capture
 //
 // measures the changes per CPU second and the memory of both workers.
 package capture

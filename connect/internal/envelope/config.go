@@ -41,7 +41,7 @@ var (
 		"Leave out an update that changes no captured column. The database must send the whole old row.")
 	transactions = connect.Optional("provide.transaction.metadata", false,
 		"Write the begin and the end of each transaction to a topic, and number the changes in it.")
-	contextHeaders = connect.Optional("extended.headers.enabled", true, "Add the headers __debezium.context.* to each record.")
+	contextHeaders = connect.Optional("extended.headers.enabled", true, "Add the headers __debezium.context.* to the records of tables.")
 
 	adjustments = connect.AnyCase("none", "avro", "avro_unicode")
 	schemaNames = connect.Optional("schema.name.adjustment.mode", "none",

@@ -216,6 +216,7 @@ func TestCaptures(t *testing.T) {
 			t.Errorf("%s: want %t", name, want)
 		}
 	}
+	expect(t, "ranks", fmt.Sprint(f.Rank("x", "orders"), f.Rank("x", "t")), "0 2")
 }
 
 func TestTransaction(t *testing.T) {

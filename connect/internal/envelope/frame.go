@@ -12,10 +12,12 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
 // The values of the field op.
@@ -50,7 +52,7 @@ type Frame struct {
 	connector, prefix, delimiter     string
 	heartbeatTopic, transactionTopic string
 	source                           *connect.Schema
-	headers                          []connect.Header // shared by all records
+	headers                          []connect.Header // shared by the records of all tables
 
 	schemas, tables, columns, messages filter
 	typedColumns, typedTypes           patterns
@@ -122,6 +124,11 @@ func (f *Frame) captures(schema, table string) (bool, error) {
 	return f.tables.passes(schema + "." + table)
 }
 
+// Rank returns the place of the first entry of table.include.list that matches a table, or -1. A snapshot copies tables in this order.
+func (f *Frame) Rank(schema, table string) int {
+	return slices.IndexFunc(f.tables.include, func(e *javaregex.Expression) bool { ok, _ := e.Match(schema + "." + table); return ok })
+}
+
 // CapturesColumn is Captures for the lists of columns. A record's key has its columns whatever the lists say.
 func (f *Frame) CapturesColumn(schema, table, column string) bool {
 	ok, _ := f.columns.passes(schema + "." + table + "." + column)
@@ -135,7 +142,7 @@ func record(topic string, key, value connect.Datum, headers []connect.Header) co
 // Heartbeat appends a record of the heartbeat topic.
 func (f *Frame) Heartbeat(dst []connect.SourceRecord, now time.Time) []connect.SourceRecord {
 	key := connect.Struct(heartbeatKey, connect.StringValue(f.prefix))
-	r := record(f.heartbeatTopic, key, connect.Struct(heartbeatValue, connect.Int64Value(now.UnixMilli())), f.headers)
+	r := record(f.heartbeatTopic, key, connect.Struct(heartbeatValue, connect.Int64Value(now.UnixMilli())), nil)
 	r.Partition = new(int32)
 	return append(dst, r)
 }

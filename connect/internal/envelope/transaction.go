@@ -73,5 +73,5 @@ func (f *Frame) End(dst []connect.SourceRecord, id string, at time.Time) []conne
 func (f *Frame) boundary(status, id string, total, tables connect.Value, at time.Time) connect.SourceRecord {
 	name := connect.StringValue(id)
 	value := connect.Struct(transactionValue, connect.StringValue(status), name, total, tables, connect.Int64Value(at.UnixMilli()))
-	return record(f.transactionTopic, connect.Struct(transactionKey, name), value, f.headers)
+	return record(f.transactionTopic, connect.Struct(transactionKey, name), value, nil)
 }

@@ -28,8 +28,8 @@ var (
 
 	pointSchema = shapeSchema("Point", "Geometry (POINT)", double("x"), double("y"),
 		envelope.Field("wkb", connect.BytesSchema.Optional()), sridField)
-	circleSchema    = shapeSchema("Circle", "Geometry (CIRCLE)", envelope.Field("center", pointSchema), double("radius"))
-	lineSchema      = shapeSchema("Line", "Geometry (LINE)", double("a"), double("b"), double("c"))
+	circleSchema    = shapeSchema("Circle", "Geometry (CIRCLE)", envelope.Field("center", pointSchema), double("radius")).Optional()
+	lineSchema      = shapeSchema("Line", "Geometry (LINE)", double("a"), double("b"), double("c")).Optional()
 	geographySchema = shapeSchema("Geography", "Geography", wkbField, sridField)
 	geometrySchema  = shapeSchema("Geometry", "Geometry", wkbField, sridField,
 		envelope.Field("extensions", connect.MapOf(connect.StringSchema, connect.StringSchema).Optional())).WithVersion(2).Optional()

@@ -1,0 +1,72 @@
+package capture
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/conformance/connect"
+)
+
+// warmChanges is how many changes a worker captures before it is measured, so that the JVM has compiled its code.
+const warmChanges = 1_000_000
+
+// BenchmarkChanges captures insertions, 100 to a transaction, as JSON without schemas. It reports the CPU time and the peak memory of
+// the worker alone. The JVM has all its compilers, and the heap and collector of Kafka's connect-distributed.sh.
+func BenchmarkChanges(b *testing.B) {
+	b.Run("millrace", func(b *testing.B) { benchmarkChanges(b, nil) })
+	b.Run("debezium", func(b *testing.B) {
+		benchmarkChanges(b, append(debezium(b), "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC", "-Xms256m", "-Xmx2g"))
+	})
+}
+
+func benchmarkChanges(b *testing.B, jvm []string) {
+	db, c := newDatabase(b, connect.StartPostgres(b)), startCluster(b)
+	db.exec(`CREATE TABLE orders (id bigserial PRIMARY KEY, customer int, region text, amount numeric(10,2), at timestamptz, note text)`)
+	w := c.workerIn(jvm)
+	w.create("orders", db.settings())
+	w.await("orders", "the stream", func() bool { return db.streams(db.name()) })
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addr))
+	check(b, err)
+	defer client.Close()
+
+	topic, total := db.name()+".public.orders", int64(0)
+	capture := func(changes int64) {
+		db.exec(fmt.Sprintf(`DO $$ BEGIN FOR i IN 1..%d LOOP
+			INSERT INTO orders (customer, region, amount, at, note)
+				SELECT i + n, 'eu', n * 1.25, clock_timestamp(), md5((i * 100 + n)::text) FROM generate_series(1, 100) n;
+			COMMIT; END LOOP; END $$`, changes/100))
+		total += changes
+		w.await("orders", "the records", func() bool {
+			ends, _ := kadm.NewClient(client).ListEndOffsets(b.Context(), topic)
+			return ends[topic][0].Offset >= total
+		})
+	}
+	capture(warmChanges)
+	before := w.cpuSeconds()
+	for b.Loop() {
+		capture(500_000)
+	}
+	b.ReportMetric(float64(total-warmChanges)/(w.cpuSeconds()-before), "changes/CPU-s")
+	b.ReportMetric(w.procNumber("status", "VmHWM:", 0)*1024/1e6, "MB")
+}
+
+// cpuSeconds adds utime and stime, which count hundredths.
+func (w *worker) cpuSeconds() float64 {
+	return (w.procNumber("stat", ")", 11) + w.procNumber("stat", ")", 12)) / 100
+}
+
+// procNumber returns a field that follows a text in one of Linux's files about the worker's process.
+func (w *worker) procNumber(file, after string, field int) float64 {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", w.Pid(), file))
+	check(w.t, err)
+	_, rest, _ := strings.Cut(string(text), after)
+	n, err := strconv.ParseFloat(strings.Fields(rest)[field], 64)
+	check(w.t, err)
+	return n
+}

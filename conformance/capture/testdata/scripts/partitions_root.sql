@@ -1,0 +1,11 @@
+-- set publish.via.partition.root=true
+-- set publication.autocreate.mode=filtered
+-- set table.include.list=public.t,public.marks
+CREATE TABLE t (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
+CREATE TABLE low PARTITION OF t FOR VALUES FROM (0) TO (10);
+CREATE TABLE high PARTITION OF t FOR VALUES FROM (10) TO (20);
+INSERT INTO t VALUES (1, 'a'), (11, 'b');
+-- wait
+INSERT INTO t VALUES (2, 'c');
+UPDATE t SET id = 12 WHERE id = 1;
+DELETE FROM t WHERE id = 11;
