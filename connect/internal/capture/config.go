@@ -156,7 +156,7 @@ var otherKeys = connect.ConfigDef{
 	connect.Ignored("max.queue.size, max.queue.size.in.bytes, query.fetch.size, snapshot.fetch.size, poll.dispatch.interval.ms, queue.provider.*",
 		"Rows and changes are read as fast as the worker takes them."),
 	connect.Ignored("snapshot.max.threads, snapshot.max.threads.multiplier, legacy.snapshot.max.threads, snapshot.tables.order.by.row.count",
-		"Tables are copied one after the other, in the order of their names."),
+		"Tables are copied one after the other, in the order of table.include.list."),
 	connect.Ignored("snapshot.isolation.mode", "A snapshot reads in REPEATABLE READ, which makes no writer wait."),
 	connect.Ignored("read.only, incremental.snapshot.watermarking.strategy, incremental.snapshot.allow.schema.changes, signal.emit.failure.*",
 		"An incremental snapshot writes nothing to the database, and follows changes of the columns."),

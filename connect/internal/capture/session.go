@@ -108,6 +108,11 @@ func (s *session) start() (exported string, err error) {
 // planSnapshot makes a job of each table. exact: the topics have no rows that are older than the snapshot's views.
 func (s *session) planSnapshot(exact bool) error {
 	tables, err := s.listing.toCopy(s.c)
+	rank := map[*listed]int{} // users order table.include.list by their foreign keys
+	for _, t := range tables {
+		rank[t] = s.format.frame.Rank(t.schema, t.name)
+	}
+	slices.SortStableFunc(tables, func(a, b *listed) int { return rank[a] - rank[b] })
 	s.at.initial, s.at.Snapshot, s.at.Runs = true, nil, runs{Open: exact}
 	for _, t := range tables {
 		s.at.Snapshot = append(s.at.Snapshot, job{Table: t.oid})

@@ -69,7 +69,8 @@ func (s *stream) step(m pglogrepl.Message, at lsn, now time.Time) error {
 		if m.Transactional {
 			return s.change("MESSAGE", at, func() error { s.message(m, s.from, now); return nil })
 		}
-		s.message(m, provenance{time: now, commit: s.from.commit, at: at}, now)
+		s.from.commit = at // it counts as a transaction of its own
+		s.message(m, provenance{time: now, commit: at, at: at}, now)
 		s.reached(m.LSN)
 	}
 	return nil
