@@ -150,6 +150,26 @@ spec:
             description: >-
               Clients wait for memory (`millrace_memory_waits_total` counts them): raise `memory.budget.bytes` or `--memory`, or find the
               clients that use it (`/metrics` has bytes by listener).
+    - name: millrace-capture
+      rules:
+        - alert: MillraceCaptureSlotGrows
+          expr: kafka_connect_capture_slot_retained_bytes > 5e9
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: The slot of connector {{ $labels.connector }} keeps much of the write-ahead log
+            description: >-
+              The database's disk fills because the connector is stopped, has failed or is behind, or a transaction stays open.
+              `millrace connect explain NAME` shows the connector's state.
+        - alert: MillraceCaptureSlotNearlyLost
+          expr: kafka_connect_capture_slot_headroom_bytes < kafka_connect_capture_slot_retained_bytes
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: The slot of connector {{ $labels.connector }} is nearly lost
+            description: >-
+              The slot has used half of `max_slot_wal_keep_size`. At that limit the database gives it up, and changes are lost: get the
+              connector running, or raise the limit.
     - name: millrace-compaction
       rules:
         - alert: MillraceCompactionFails
