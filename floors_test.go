@@ -56,9 +56,8 @@ var floors = map[string]int{
 	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10,
 	"internal/columns":          11,
 	"connect/internal/skiptest": 11,
-	"connect/internal/envelope": 11, "connect/internal/capture/pgtypes": 11,
-	"connect/internal/jdbc":  11,
-	"connect/internal/lines": 11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
+	"connect/internal/jdbc":     11,
+	"connect/internal/lines":    11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
 	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,
 	"connect/convert": 13, "connect/transform": 13, "connect/internal/group": 13, "connect/internal/rest": 13,
 	"registry": 13, "streams/...": 13, "streams/examples/...": 14, "restproxy": 13, "console": 13, "console/...": 13,
@@ -85,15 +84,14 @@ const nouns = 18
 // gates may import each other: api implements listener.Handler, so it names listener's types.
 // The same holds of the node, whose offline work is a part of it.
 var sameFloor = map[[2]string]bool{
-	{"server/internal/api", "server/internal/listener"}:               true,
-	{"server", "server/offline"}:                                      true,
-	{"config", "internal/javaregex"}:                                  true, // for allowlist.pattern
-	{"config", "internal/smallfile"}:                                  true,
-	{"internal/jaas", "internal/smallfile"}:                           true,
-	{"connect/internal/capture/pgtypes", "connect/internal/envelope"}: true,
-	{"internal/javaregex", "internal/work"}:                           true,
-	{"internal/work", "internal/amount"}:                              true,
-	{"kafkatest", "server"}:                                           true,
+	{"server/internal/api", "server/internal/listener"}: true,
+	{"server", "server/offline"}:                        true,
+	{"config", "internal/javaregex"}:                    true, // for allowlist.pattern
+	{"config", "internal/smallfile"}:                    true,
+	{"internal/jaas", "internal/smallfile"}:             true,
+	{"internal/javaregex", "internal/work"}:             true,
+	{"internal/work", "internal/amount"}:                true,
+	{"kafkatest", "server"}:                             true,
 	// s3 implements tier.Store, and tiertest tests those that do, so they name its types.
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
