@@ -82,21 +82,3 @@ func adjustmentKey(name, doc string) *connect.Key[string] {
 	return connect.Optional(name, "none", doc+" none keeps them; avro puts _ for a character that Avro forbids, and avro_unicode _uXXXX.",
 		connect.AnyCase("none", "avro", "avro_unicode"))
 }
-
-func adjustName(mode, name string, dots bool) string {
-	if mode == "none" {
-		return name
-	}
-	var b strings.Builder
-	for i, r := range name {
-		switch {
-		case r|0x20 >= 'a' && r|0x20 <= 'z', i > 0 && (r >= '0' && r <= '9' || dots && r == '.'):
-			b.WriteRune(r)
-		case mode == "avro":
-			b.WriteByte('_')
-		default:
-			fmt.Fprintf(&b, "_u%04x", r)
-		}
-	}
-	return b.String()
-}

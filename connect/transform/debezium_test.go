@@ -173,6 +173,15 @@ func TestWhatPassesUnchangedOrIsLeftOutIsCounted(t *testing.T) {
 	}
 }
 
+func TestItemsWithDifferentMembersAreRequired(t *testing.T) {
+	for items, optional := range map[string]bool{`{"x":1},{"x":2}`: true, `{"x":1},{"y":2}`: false, `{"x":1},{},null`: true} {
+		d, err := (&expander{adjust: "none"}).expand("payload", `{"a":[`+items+`]}`)
+		if err != nil || member(d, "a").Schema.Values().IsOptional() != optional {
+			t.Errorf("%s: %v, %v", items, d.Schema, err)
+		}
+	}
+}
+
 func TestTheExpansionOfAPayloadIsBounded(t *testing.T) {
 	text := `{"` + strings.Repeat("a", 1<<20) + `":` + strings.Repeat(`{"a":`, 900) + "1" + strings.Repeat("}", 901)
 	if _, err := (&expander{adjust: "none"}).expand("payload", text); !strings.Contains(fmt.Sprint(err), "costs too much") {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/weight"
 )
 
@@ -139,7 +140,7 @@ func (l *logicalRouter) newRoute(from origin) (to route, err error) {
 		return to, err
 	}
 	named := func(s *connect.Schema, suffix string) *connect.Schema {
-		return s.Named(adjustName(l.adjust, topic+suffix, true))
+		return s.Named(envelope.AdjustName(l.adjust, topic+suffix, true))
 	}
 	if from.key != nil {
 		fields := slices.Clone(from.key.Fields())

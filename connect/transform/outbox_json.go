@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/weight"
 	"github.com/millrace-io/millrace/internal/footprint"
 	"github.com/millrace-io/millrace/internal/work"
@@ -44,6 +45,8 @@ type shape struct {
 	items   *shape       // nil: all arrays were empty
 	names   []string     // of members, in the order of their first appearance
 	members map[string]*shape
+	count   int  // of the values
+	nulls   bool // whether one was null
 
 	schema *connect.Schema
 	place  int // among the fields of its struct
@@ -79,6 +82,7 @@ func (e *expander) ignores(v connect.Value) bool {
 
 // observe adds a value to a shape, and reports whether it has the type of the earlier ones.
 func (x *expansion) observe(s *shape, v connect.Value) bool {
+	s.count, s.nulls = s.count+1, s.nulls || v.IsNull()
 	kind := v.Type()
 	if kind == connect.TypeInt64 && int64(int32(v.Int())) == v.Int() {
 		kind = connect.TypeInt32
@@ -113,6 +117,16 @@ func (s *shape) member(name string) *shape {
 	return s.members[name]
 }
 
+// varies reports whether some objects lack a member that others have.
+func (s *shape) varies() bool {
+	for _, m := range s.members {
+		if m.count < s.count || m.varies() {
+			return true
+		}
+	}
+	return false
+}
+
 // describe sets the schemas of a shape and its parts, and reports whether all have one. A struct is named by its path.
 func (x *expansion) describe(s *shape, path string) bool {
 	switch {
@@ -124,6 +138,9 @@ func (x *expansion) describe(s *shape, path string) bool {
 			path = ""
 		}
 		if x.describe(s.items, path) {
+			if s.items.varies() && !s.items.nulls { // as in Debezium
+				s.items.schema = s.items.schema.Required()
+			}
 			s.schema = connect.ArrayOf(s.items.schema).Optional()
 		}
 	case s.kind == connect.TypeArray:
@@ -141,7 +158,7 @@ func (x *expansion) describe(s *shape, path string) bool {
 func (x *expansion) describeStruct(s *shape, path string) *connect.Schema {
 	fields := make([]connect.Field, len(s.names))
 	for i, name := range s.names {
-		m, adjusted := s.members[name], adjustName(x.adjust, name, false)
+		m, adjusted := s.members[name], envelope.AdjustName(x.adjust, name, false)
 		if !x.describe(m, strings.TrimPrefix(path+"."+adjusted, ".")) {
 			return nil
 		}

@@ -112,6 +112,25 @@ func TestTheMemoryOfASmallFileWithManyColumns(t *testing.T) {
 	}
 }
 
+func TestALongFileKeepsAboutOneRowGroup(t *testing.T) {
+	live := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	const groupBytes = 4 << 20
+	before, w := live(), writerOf(t, connect.StringSchema, io.Discard, groupBytes)
+	for i := range 100_000 {
+		w.add(t, connect.StringValue(fmt.Sprintf("%0100d", i)))
+	}
+	if kept := live() - before; kept > 2*groupBytes {
+		t.Errorf("%d bytes", kept)
+	}
+	w.Close()
+}
+
 func FuzzInstants(f *testing.F) {
 	f.Add("infinity", int64(-80e15))
 	f.Add("-", int64(300e15))

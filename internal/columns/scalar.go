@@ -125,9 +125,10 @@ func appendBytes(dst []byte, v connect.Value) ([]byte, error) {
 	return append(binary.AppendUvarint(dst, uint64(len(v.Bytes()))), v.Bytes()...), nil
 }
 
-// text replaces invalid UTF-8, for which readers refuse the whole file.
+// text replaces invalid UTF-8, for which readers refuse the whole file. The column has no dictionary, because the library's
+// takes three times the memory of a row group of distinct values.
 func text(of func(connect.Value) string) scalar {
-	return scalar{parquet.Encoded(parquet.String(), &parquet.RLEDictionary), func(dst []byte, v connect.Value) ([]byte, error) {
+	return scalar{parquet.Encoded(parquet.String(), &parquet.Plain), func(dst []byte, v connect.Value) ([]byte, error) {
 		s := of(v)
 		if !utf8.ValidString(s) {
 			s = strings.ToValidUTF8(s, "\uFFFD")

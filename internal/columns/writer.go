@@ -56,7 +56,7 @@ func (w *Writer) open() {
 	options := []parquet.WriterOption{
 		w.Layout.schema, parquet.Compression(w.Codec.codec), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.PageBufferSize(page), parquet.ColumnPageBuffers(parquet.NewChunkBufferPool(4 << 10)),
-		parquet.WriteBufferSize(0), parquet.DictionaryMaxBytes(1 << 20),
+		parquet.WriteBufferSize(0),
 	}
 	// The footer would keep two whole values of each row group, which can be most of a file.
 	for i, path := range w.Layout.schema.Columns() {

@@ -48,7 +48,7 @@ COLUMNS = {  # the schema, DuckDB's type, and the cases
     "f64": (of("double"), "DOUBLE", same(0.1, -1e300)),
     "word": (of("string"), "VARCHAR", same("", "é😀")),
     "never": (of("string"), "VARCHAR", []),
-    "long": (of("string"), "VARCHAR", same(*(f"{i:08}" * 500 for i in range(2000)))),  # outgrows dictionary, row group and part
+    "long": (of("string"), "VARCHAR", same(*(f"{i:08}" * 500 for i in range(2000)))),  # outgrows row group and part
     "blob": (of("bytes"), "BLOB", [case("AP8=", b"\0\xff"), case("", b"")]),
     "price": (decimals(10, 2), "DECIMAL(10,2)", [case(unscaled(n), Decimal(n) / 100) for n in (0, -1, 128, 1 - 10**10)]),
     "d38": (decimals(38, 0), "DECIMAL(38,0)", [case(unscaled(n), Decimal(n)) for n in (-5, 10**38 - 1, 1 - 10**38)]),

@@ -69,9 +69,8 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.Validate(cmd, props); err != nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), err) // without the prefix of errors, so that the SQL can be pasted
-		return errors.New("nothing was changed; run the command again when this is settled")
+	if err := a.check(cmd, props); err != nil {
+		return err
 	}
 	out, name := cmd.OutOrStdout(), props["name"]
 	what := fmt.Sprintf("%s into the topics %s.SCHEMA.TABLE", strings.Join(a.tables, ", "), props["topic.prefix"])
@@ -83,15 +82,33 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 		return err
 	}
 	fmt.Fprintf(out, "Connector %s captures %s.\n", name, what)
-	if !exists {
+	follows := !strings.EqualFold(props["snapshot.mode"], "initial_only")
+	if !exists && follows {
 		fmt.Fprintf(out, "Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.\n",
 			props["slot.name"])
 	}
 	fmt.Fprintf(out, "`millrace connect explain %s` shows its progress.\n", name)
-	if a.noWait || exists { // after an update, the report may still be that of the earlier task
+	if a.noWait || !follows || exists { // after an update, the report may still be that of the earlier task
 		return nil
 	}
 	return a.await(cmd, name)
+}
+
+// check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
+func (a *adder) check(cmd *cobra.Command, props map[string]string) error {
+	faults, err := a.Validate(cmd, props)
+	if err != nil || faults == nil {
+		return err
+	}
+	// A table that is published before it has a replica identity refuses UPDATE and DELETE, so the publication comes last.
+	for _, publishes := range []bool{false, true} {
+		for _, fault := range faults {
+			if strings.Contains(fault, " PUBLICATION ") == publishes {
+				fmt.Fprintln(cmd.ErrOrStderr(), fault)
+			}
+		}
+	}
+	return errors.New("nothing was changed; run the command again when this is settled")
 }
 
 // configuration lays the command line over the connector that exists, or over the settings of a new one.
@@ -148,7 +165,13 @@ func (a *adder) await(cmd *cobra.Command, name string) error {
 			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, "The connector now follows the changes."), "\n"))
 			return nil
 		default:
-			progress.Line(strings.TrimSuffix(slices.Concat(r.Findings, r.Progress, []string{"Starting"})[0], "."))
+			progress.Line(progressOf(r))
 		}
 	}
+}
+
+// progressOf returns a finding, or else the sentence of the task, which follows that of the slot.
+func progressOf(r *connect.Report) string {
+	sentences := slices.Concat([]string{"Starting"}, r.Progress, r.Findings)
+	return strings.TrimSuffix(sentences[len(sentences)-1], ".")
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
 )
 
 // fakeWorker has one connector, whose snapshot takes two reports. conformance/documents runs the command with real servers.
@@ -93,6 +95,13 @@ func TestAddCreatesWaitsAndExtends(t *testing.T) {
 func TestAddReportsAFailedTask(t *testing.T) {
 	(&fakeWorker{state: "FAILED"}).add(t, shop, "is failed\nA finding.")
 	(&fakeWorker{state: "FAILED"}).add(t, shop+" --no-wait", "<nil>")
+	(&fakeWorker{state: "FAILED"}).add(t, shop+" --set snapshot.mode=initial_only", "<nil>")
+}
+
+func TestTheProgressIsThatOfTheTask(t *testing.T) {
+	if got := progressOf(&connect.Report{Progress: []string{"The slot keeps 1 B.", "Task 0 copies a."}}); got != "Task 0 copies a" {
+		t.Error(got)
+	}
 }
 
 func TestWhatCreatesNothing(t *testing.T) {
@@ -103,8 +112,8 @@ func TestWhatCreatesNothing(t *testing.T) {
 	for _, address := range []string{"mysql://a:secret@localhost/s", "postgres://a:secret/x@localhost/s", "postgres://localhost/s"} {
 		f.add(t, address+" --tables t", errURL.Error())
 	}
-	f.missing = []string{"A right is missing.\nGRANT it;"}
-	if f.add(t, shop, "\nGRANT it;\nnothing was changed"); f.stored != nil {
+	f.missing = []string{"CREATE PUBLICATION p;", "A right is missing.\nGRANT it;"}
+	if f.add(t, shop, "\nGRANT it;\nshop: CREATE PUBLICATION p;\nnothing was changed"); f.stored != nil {
 		t.Error(f.stored)
 	}
 }

@@ -125,8 +125,10 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 	orderNote := plan.KeepOrder()
 	connectors := append(slices.Clone(plan.Sources), plan.Sink)
 	for _, props := range connectors {
-		if err := a.Validate(cmd, props); err != nil {
+		if faults, err := a.Validate(cmd, props); err != nil {
 			return err
+		} else if faults != nil {
+			return errors.New(strings.Join(faults, "\n"))
 		}
 	}
 	var sentences []string

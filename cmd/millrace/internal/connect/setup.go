@@ -3,7 +3,6 @@ package connect
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 
@@ -76,21 +75,22 @@ func (s Setup) Report(cmd *cobra.Command, name string) (*Report, error) {
 }
 
 // Validate asks the worker about a configuration, so that no connector is created if one would be refused.
-func (s Setup) Validate(cmd *cobra.Command, props map[string]string) error {
+// It returns what the worker has against it.
+func (s Setup) Validate(cmd *cobra.Command, props map[string]string) (faults []string, err error) {
 	text, err := s.call(cmd, "PUT", "/connector-plugins/"+url.PathEscape(props["connector.class"])+"/config/validate", props)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var answer struct {
 		Configs []struct{ Value struct{ Errors []string } }
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return err
+		return nil, err
 	}
 	for _, c := range answer.Configs {
 		for _, message := range c.Value.Errors {
-			err = errors.Join(err, fmt.Errorf("%s: %s", props["name"], message))
+			faults = append(faults, props["name"]+": "+message)
 		}
 	}
-	return err
+	return faults, nil
 }
