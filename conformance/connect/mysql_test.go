@@ -64,7 +64,8 @@ func mysqld(t *testing.T) string {
 
 func startMySQL(t *testing.T, product string) *mysqlServer {
 	s := &mysqlServer{product: product, addr: process.FreeAddr(t), data: filepath.Join(t.TempDir(), "data")}
-	args := []string{"--no-defaults", "--datadir=" + s.data, "--innodb-flush-log-at-trx-commit=0", "--skip-log-bin"}
+	args := []string{"--no-defaults", "--datadir=" + s.data, "--tmpdir=" + t.TempDir(),
+		"--innodb-flush-log-at-trx-commit=0", "--skip-log-bin"}
 	if os.Getuid() == 0 {
 		args = append(args, "--user=root")
 	}

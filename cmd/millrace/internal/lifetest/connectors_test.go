@@ -28,8 +28,6 @@ import (
 
 // withoutRow says why a connector has no row.
 var withoutRow = map[string]string{
-	"JdbcSink":         "it needs PostgreSQL, which has no mock; conformance/ runs it",
-	"JdbcSource":       "it needs PostgreSQL, which has no mock; conformance/ runs it",
 	"Postgres":         "it needs PostgreSQL, which has no mock; conformance/capture runs it",
 	"Datagen":          "it makes up its records at its own pace, so the ledger cannot number them",
 	"MirrorHeartbeat":  "it writes only the time, so the ledger cannot number its records",
