@@ -84,7 +84,11 @@ func (w *Writer) projectKey(t Table) error {
 			return fmt.Errorf("the key column %s is generated or of an unknown type: "+
 				"choose other columns with message.key.columns, or set include.unknown.datatypes=true", name)
 		}
-		w.key.fields = append(w.key.fields, field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema})
+		f := field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema}
+		if !w.frame.CapturesColumn(t.Schema, t.Name, name) {
+			f.schema = f.schema.Optional() // as in Debezium
+		}
+		w.key.fields = append(w.key.fields, f)
 	}
 	return w.describe(&w.key, "Key")
 }
@@ -127,11 +131,11 @@ func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
 		if ok, err := m.columns.match(w.id + "." + f.Name); err != nil {
 			return err
-		} else if !ok {
+		} else if !ok || m.cuts && f.Length <= m.length {
 			continue
 		}
 		f.schema = f.schema.WithParams(m.param)
-		if t := f.Schema.Type(); t == connect.TypeString || m.bytes && t == connect.TypeBytes && f.Schema.Name() == "" {
+		if t := f.Schema.Type(); t == connect.TypeString || m.cuts && t == connect.TypeBytes && f.Schema.Name() == "" {
 			f.mask = &m
 		} else {
 			w.frame.log.Warn("a mask does not apply to a column of this type; column.exclude.list leaves the column out",
