@@ -108,6 +108,9 @@ func TestTransformsAgree(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var tests []transformed
 	for _, class := range transform.Transforms {
+		if strings.HasPrefix(class.Class, "io.debezium.") { // conformance/capture compares these
+			continue
+		}
 		name, _, _ := strings.Cut(class.Class[strings.LastIndexByte(class.Class, '.')+1:], "$")
 		if len(settings[name]) == 0 {
 			t.Errorf("%s is not tried", class.Class)

@@ -236,7 +236,14 @@ func (e *UnknownError) Error() string {
 var substitutes = map[string]string{
 	"io.debezium.transforms.UnwrapFromEnvelope":        "Use its successor, io.debezium.transforms.ExtractNewRecordState.",
 	"io.confluent.connect.transforms.TombstoneHandler": "Use org.apache.kafka.connect.transforms.Filter with the predicate org.apache.kafka.connect.transforms.predicates.RecordIsTombstone.",
+
+	"io.confluent.connect.transforms.Filter$Value": useFilter,
+	"io.debezium.transforms.Filter":                useFilter,
+	"io.debezium.converters.BinaryDataConverter": "Use org.apache.kafka.connect.converters.ByteArrayConverter, " +
+		"without heartbeats and transaction metadata.",
 }
+
+const useFilter = "Use org.apache.kafka.connect.transforms.Filter with a predicate, or in change capture a publication with WHERE."
 
 func find[T any](kind, name string, all []T, of func(*T) (class string, aliases []string)) (*T, error) {
 	var have []string

@@ -88,10 +88,10 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 			props["slot.name"])
 	}
 	fmt.Fprintf(out, "`millrace connect explain %s` shows its progress.\n", name)
-	if a.noWait || !follows || exists { // after an update, the report may still be that of the earlier task
+	if a.noWait || exists { // after an update, the report may still be that of the earlier task
 		return nil
 	}
-	return a.await(cmd, name)
+	return a.await(cmd, name, follows)
 }
 
 // check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
@@ -142,8 +142,8 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 	return props, exists, err
 }
 
-// await shows the progress of the snapshot until the connector reads the log.
-func (a *adder) await(cmd *cobra.Command, name string) error {
+// await shows the progress of the snapshot until it has been read. follows says whether the log comes next.
+func (a *adder) await(cmd *cobra.Command, name string, follows bool) error {
 	ctx, progress := cmd.Context(), command.NewProgress(cmd.ErrOrStderr())
 	defer progress.End()
 	for pauses := retry.Between(50*time.Millisecond, 500*time.Millisecond); ; {
@@ -160,9 +160,9 @@ func (a *adder) await(cmd *cobra.Command, name string) error {
 			return nil
 		case r.State == "failed" || r.State == "paused" || r.State == "stopped":
 			return fmt.Errorf("the state of connector %s is %s\n%s", name, r.State, strings.Join(r.Findings, "\n"))
-		case r.Figures["capture_streaming"] == 1:
+		case outcomeOf(r, follows) != "":
 			progress.End()
-			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, "The connector now follows the changes."), "\n"))
+			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, outcomeOf(r, follows)), "\n"))
 			return nil
 		default:
 			progress.Line(progressOf(r))
@@ -170,8 +170,24 @@ func (a *adder) await(cmd *cobra.Command, name string) error {
 	}
 }
 
-// progressOf returns a finding, or else the sentence of the task, which follows that of the slot.
+// outcomeOf returns "" until the snapshot is read. It also waits for the worker's look at the slot, which finds mistyped tables.
+func outcomeOf(r *connect.Report, follows bool) string {
+	remaining, begun := r.Figures["capture_snapshot_tables_remaining"]
+	_, inspected := r.Figures["capture_slot_retained_bytes"]
+	switch {
+	case r.Figures["capture_streaming"] == 1 && (inspected || len(r.Findings) > 0):
+		return "The connector now follows the changes."
+	case !follows && begun && remaining == 0:
+		return "The connector has read all rows."
+	}
+	return ""
+}
+
+// progressOf returns why the task retries, or else its sentence, which follows that of the slot.
 func progressOf(r *connect.Report) string {
-	sentences := slices.Concat([]string{"Starting"}, r.Progress, r.Findings)
+	sentences := slices.Concat([]string{"Starting"}, r.Findings, r.Progress)
+	if r.State == "retrying" {
+		sentences = append(sentences, strings.Join(r.Findings, " "))
+	}
 	return strings.TrimSuffix(sentences[len(sentences)-1], ".")
 }

@@ -42,7 +42,8 @@ func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"connector":{"state":"RUNNING"},"tasks":[{"state":%q}]}`, f.state)
 	case "GET explain":
 		f.reports++
-		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{"capture_streaming":%d}}`, f.reports/2)
+		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{"capture_snapshot_tables_remaining":0,"capture_streaming":%d}}`,
+			f.reports/2)
 	default:
 		fmt.Fprint(w, `{"kafka_cluster_id":"one"}`)
 	}
@@ -70,6 +71,7 @@ func (f *fakeWorker) add(t *testing.T, line, want string) {
 const shop = "postgres://ada:secret@localhost/Shop --tables orders"
 
 func TestAddCreatesWaitsAndExtends(t *testing.T) {
+	new(fakeWorker).add(t, shop+" --set snapshot.mode=initial_only", "has read all rows")
 	f := &fakeWorker{}
 	f.add(t, shop+" --set decimal.handling.mode=string", "A finding.\nThe connector now follows the changes.\n<nil>")
 	f.add(t, "postgres://ada@localhost:5432/Shop?sslmode=require --tables sales.*,orders,a$b", "<nil>")
@@ -95,7 +97,6 @@ func TestAddCreatesWaitsAndExtends(t *testing.T) {
 func TestAddReportsAFailedTask(t *testing.T) {
 	(&fakeWorker{state: "FAILED"}).add(t, shop, "is failed\nA finding.")
 	(&fakeWorker{state: "FAILED"}).add(t, shop+" --no-wait", "<nil>")
-	(&fakeWorker{state: "FAILED"}).add(t, shop+" --set snapshot.mode=initial_only", "<nil>")
 }
 
 func TestTheProgressIsThatOfTheTask(t *testing.T) {
