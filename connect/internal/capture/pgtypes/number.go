@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"math/big"
 	"strconv"
 	"strings"
@@ -45,6 +46,9 @@ func float[T float32 | float64](s *connect.Schema, bits int, value func(T) conne
 		f, err := strconv.ParseFloat(string(text), bits)
 		if err != nil {
 			return malformed(text, "a "+s.Type().String())
+		}
+		if math.IsNaN(f) {
+			f = math.Float64frombits(0x7FF8 << 48) // Java's bits, which Avro shows
 		}
 		return value(T(f)), nil
 	}}
