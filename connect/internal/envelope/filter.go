@@ -9,13 +9,13 @@ import (
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
-// patterns match whole names, in any case of letters.
-type patterns []*javaregex.Expression
+// Patterns match whole names, in any case of letters.
+type Patterns []*javaregex.Expression
 
-var checkPatterns = connect.Check(func(text string) error { _, err := parsePatterns(text); return err })
+var checkPatterns = connect.Check(func(text string) error { _, err := ParsePatterns(text); return err })
 
-// parsePatterns reads expressions between commas. A comma inside an expression is written \,.
-func parsePatterns(text string) (all patterns, err error) {
+// ParsePatterns reads expressions between commas. A comma inside an expression is written \,.
+func ParsePatterns(text string) (all Patterns, err error) {
 	for part := range strings.SplitSeq(strings.ReplaceAll(text, `\,`, "\x00"), ",") {
 		if part = strings.TrimSpace(part); part == "" {
 			continue
@@ -29,8 +29,8 @@ func parsePatterns(text string) (all patterns, err error) {
 	return all, nil
 }
 
-// match returns an error if an expression takes too many steps.
-func (p patterns) match(name string) (bool, error) {
+// Match reports whether any expression matches. It returns an error if an expression takes too many steps.
+func (p Patterns) Match(name string) (bool, error) {
 	for _, e := range p {
 		if ok, err := e.Match(name); ok || err != nil {
 			return ok, err
@@ -66,8 +66,8 @@ func newLists(prefix, what string) (l lists) {
 }
 
 // patternsOf returns the expressions of a key that has checkPatterns.
-func patternsOf(key *connect.Key[string], c connect.Config) patterns {
-	p, _ := parsePatterns(key.Get(c))
+func patternsOf(key *connect.Key[string], c connect.Config) Patterns {
+	p, _ := ParsePatterns(key.Get(c))
 	return p
 }
 
@@ -75,19 +75,19 @@ func (l lists) filter(c connect.Config) filter {
 	return filter{patternsOf(l.include, c), patternsOf(l.exclude, c)}
 }
 
-type filter struct{ include, exclude patterns }
+type filter struct{ include, exclude Patterns }
 
 // passes returns true with each error, so that a caller without a way to fail loses nothing.
 func (f filter) passes(name string) (bool, error) {
-	if included, err := f.include.match(name); !included && len(f.include) > 0 {
+	if included, err := f.include.Match(name); !included && len(f.include) > 0 {
 		return err != nil, err
 	}
-	excluded, err := f.exclude.match(name)
+	excluded, err := f.exclude.Match(name)
 	return !excluded, err
 }
 
 // keyRule is one entry of message.key.columns.
-type keyRule struct{ tables, columns patterns }
+type keyRule struct{ tables, columns Patterns }
 
 func parseKeyRules(text string) (rules []keyRule, err error) {
 	for entry := range strings.SplitSeq(text, ";") {
@@ -96,10 +96,10 @@ func parseKeyRules(text string) (rules []keyRule, err error) {
 		}
 		var r keyRule
 		tables, columns, _ := strings.Cut(entry, ":")
-		if r.tables, err = parsePatterns(tables); err != nil {
+		if r.tables, err = ParsePatterns(tables); err != nil {
 			return nil, err
 		}
-		if r.columns, err = parsePatterns(columns); err != nil {
+		if r.columns, err = ParsePatterns(columns); err != nil {
 			return nil, err
 		}
 		if len(r.tables) == 0 || len(r.columns) == 0 {
@@ -112,9 +112,9 @@ func parseKeyRules(text string) (rules []keyRule, err error) {
 
 // keyOf returns the names of the columns of a table's key.
 func (f *Frame) keyOf(t Table) (names []string, err error) {
-	var wanted patterns
+	var wanted Patterns
 	for _, r := range f.keyRules {
-		if ok, err := r.tables.match(t.id()); err != nil {
+		if ok, err := r.tables.Match(t.id()); err != nil {
 			return nil, err
 		} else if ok {
 			wanted = append(wanted, r.columns...)

@@ -55,7 +55,7 @@ type Frame struct {
 	headers                          []connect.Header // shared by the records of all tables
 
 	schemas, tables, columns, messages filter
-	typedColumns, typedTypes           patterns
+	typedColumns, typedTypes           Patterns
 	keyRules                           []keyRule
 	masks                              []mask
 	schemaNames, fieldNames            adjustment

@@ -25,7 +25,7 @@ import (
 // mask hides or shortens the values of some columns. Unlike Debezium's, it neither cuts nor hashes Column.Unavailable, which a sink
 // would then take for a value.
 type mask struct {
-	columns patterns
+	columns Patterns
 	param   connect.Param // marks the schemas of the columns
 	cuts    bool          // it shortens bytes and text to length
 	length  int
@@ -61,7 +61,7 @@ func parseMasks(c connect.Config) (masks []mask, err error) {
 		}
 		m, err := parseMask(key)
 		if err == nil {
-			m.columns, err = parsePatterns(props[key])
+			m.columns, err = ParsePatterns(props[key])
 		}
 		if err != nil {
 			withoutSalt, _, _ := strings.Cut(key, ".salt.")

@@ -129,7 +129,7 @@ func (w *Writer) describe(p *projection, suffix string) error {
 // addMask gives a field the first mask that names its column.
 func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
-		if ok, err := m.columns.match(w.id + "." + f.Name); err != nil {
+		if ok, err := m.columns.Match(w.id + "." + f.Name); err != nil {
 			return err
 		} else if !ok || m.cuts && f.Length <= m.length {
 			continue
@@ -155,8 +155,8 @@ func (w *Writer) inKey(column int) bool {
 
 // addType adds the column's declaration to a field's schema, if the user asks for it.
 func (w *Writer) addType(f *field) error {
-	byName, errName := w.frame.typedColumns.match(w.id + "." + f.Name)
-	byType, errType := w.frame.typedTypes.match(w.id + "." + f.TypeName)
+	byName, errName := w.frame.typedColumns.Match(w.id + "." + f.Name)
+	byType, errType := w.frame.typedTypes.Match(w.id + "." + f.TypeName)
 	if byName || byType {
 		const prefix = "__debezium.source.column."
 		f.schema = f.schema.WithParam(prefix+"type", strings.ToUpper(f.TypeName)).WithParam(prefix+"length", strconv.Itoa(f.Length)).
