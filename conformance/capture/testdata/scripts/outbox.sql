@@ -6,7 +6,7 @@
 -- set transforms.o.type=io.debezium.transforms.outbox.EventRouter
 -- set transforms.o.route.topic.replacement=PREFIX.${routedByValue}
 -- set transforms.o.table.expand.json.payload=true
--- set transforms.o.table.fields.additional.placement=type:header:kind,type:envelope
+-- set transforms.o.table.fields.additional.placement=type:header:kind
 CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, type text, payload jsonb);
 -- wait
 INSERT INTO events VALUES
