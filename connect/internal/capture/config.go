@@ -12,7 +12,6 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
-	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
 // version is the release of Debezium whose records the connector writes.
@@ -106,9 +105,9 @@ var (
 	snapshotStream = connect.Optional("snapshot.mode.configuration.based.start.stream", false, "Whether that mode reads the log.")
 	snapshotOnGap  = connect.Optional("snapshot.mode.configuration.based.snapshot.on.data.error", false,
 		"Whether that mode copies the tables after the slot was lost.")
-	snapshotTables = connect.Optional("snapshot.include.collection.list", []string(nil),
+	snapshotTables = connect.Optional("snapshot.include.collection.list", "",
 		"The captured tables that are copied, as regular expressions for SCHEMA.TABLE. Empty: all.",
-		connect.Check(func(items []string) error { _, err := parsePatterns(items...); return err }))
+		connect.Check(func(text string) error { _, err := envelope.ParsePatterns(text); return err }))
 	overrides = connect.Optional("snapshot.select.statement.overrides", []string(nil),
 		"The tables, as SCHEMA.TABLE, that are copied with a query of their own.")
 	snapshotDelay = connect.Optional("snapshot.delay.ms", time.Duration(0), "The pause before the first snapshot.", connect.AtLeast(0))
@@ -224,29 +223,6 @@ func overrideOf(c connect.Config, table string) string {
 		}
 	}
 	return ""
-}
-
-// patterns match whole names in any case of letters.
-type patterns []*javaregex.Expression
-
-func parsePatterns(texts ...string) (all patterns, err error) {
-	for _, text := range texts {
-		e, err := javaregex.Parse("(?i)" + text)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, e)
-	}
-	return all, nil
-}
-
-func (p patterns) match(name string) (bool, error) {
-	for _, e := range p {
-		if is, err := e.Match(name); is || err != nil {
-			return is, err
-		}
-	}
-	return false, nil
 }
 
 func keyError(key connect.Setting, format string, args ...any) connect.KeyError {

@@ -63,7 +63,7 @@ type provenance struct {
 	originAt   lsn
 }
 
-// source returns the field source of a record. marker is its field snapshot.
+// source returns the field source of a record. marker is its field snapshot, and "" for a change.
 func (f *format) source(r relation, marker string, p provenance) connect.Value {
 	text, number := connect.StringValue, connect.Int64Value
 	optional := func(n int64) connect.Value {
@@ -72,15 +72,17 @@ func (f *format) source(r relation, marker string, p provenance) connect.Value {
 		}
 		return number(n)
 	}
-	var origin connect.Value
-	if p.origin != "" {
-		origin = text(p.origin)
+	nonEmpty := func(s string) connect.Value {
+		if s == "" {
+			return connect.Value{}
+		}
+		return text(s)
 	}
 	sequence := appendLSN(append(make([]byte, 0, 48), '['), p.commit)
 	sequence = append(appendLSN(append(sequence, ','), p.at), ']')
-	return connect.StructValue(f.schema, text(version), text("postgresql"), text(f.prefix), number(p.time.UnixMilli()), text(marker),
+	return connect.StructValue(f.schema, text(version), text("postgresql"), text(f.prefix), number(p.time.UnixMilli()), nonEmpty(marker),
 		text(f.database), text(string(sequence)), number(p.time.UnixMicro()), number(p.time.UnixNano()), text(r.schema), text(r.name),
-		optional(int64(p.xid)), optional(int64(p.at)), connect.Value{}, origin, optional(int64(p.originAt)))
+		optional(int64(p.xid)), optional(int64(p.at)), connect.Value{}, nonEmpty(p.origin), optional(int64(p.originAt)))
 }
 
 func appendLSN(dst []byte, at lsn) []byte {

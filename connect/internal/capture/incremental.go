@@ -57,7 +57,7 @@ func (f *follower) copyChunk() error {
 		return nil
 	}
 	c, j := w.chunk, &f.at.Incremental[0]
-	from := provenance{time: time.Now(), commit: f.stream.from.commit}
+	from := provenance{time: time.Now(), commit: f.at.LastCommit}
 	for _, row := range c.rows {
 		if row == nil {
 			continue

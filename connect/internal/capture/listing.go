@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 // listed is a table of the database.
@@ -86,18 +87,14 @@ func (l listing) copyable() listing {
 	return l.where(func(t *listed) bool { return t.captured && !t.below(published) })
 }
 
-// matching returns the copyable tables that one of some regular expressions matches. Names may be in double quotes.
-func (l listing) matching(expressions ...string) (found listing, err error) {
-	var all patterns
-	for _, text := range expressions {
-		one, err := parsePatterns(strings.ReplaceAll(text, `"`, ""))
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, one...)
+// matching returns the copyable tables that a list of regular expressions matches. Names may be in double quotes.
+func (l listing) matching(expressions string) (found listing, err error) {
+	all, err := envelope.ParsePatterns(strings.ReplaceAll(expressions, `"`, ""))
+	if err != nil {
+		return nil, err
 	}
 	for _, t := range l.copyable() {
-		if is, err := all.match(t.String()); err != nil {
+		if is, err := all.Match(t.String()); err != nil {
 			return nil, err
 		} else if is {
 			found = append(found, t)
@@ -108,8 +105,8 @@ func (l listing) matching(expressions ...string) (found listing, err error) {
 
 // toCopy returns the tables of a snapshot that no signal has asked for.
 func (l listing) toCopy(c connect.Config) (listing, error) {
-	if expressions := snapshotTables.Get(c); len(expressions) > 0 {
-		return l.matching(expressions...)
+	if expressions := snapshotTables.Get(c); strings.TrimSpace(expressions) != "" {
+		return l.matching(expressions)
 	}
 	return l.copyable(), nil
 }

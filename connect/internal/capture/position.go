@@ -38,6 +38,8 @@ type position struct {
 type state struct {
 	// Timeline is 0 in a position that Debezium or a user has written.
 	Timeline int32 `json:"timeline"`
+	// LastCommit is the end of the last transaction that was received, for source.sequence. Keepalives do not move it.
+	LastCommit lsn `json:"last_commit,omitempty"`
 	// Tables are those whose changes were captured at the last look, sorted, and Filter is a checksum of the lists that chose them.
 	Tables []uint32 `json:"tables,omitempty"`
 	Filter uint32   `json:"filter,omitempty"`
@@ -103,10 +105,10 @@ func parsePosition(f connect.Fields) (p position, err error) {
 		p.commit = p.last
 	}
 	p.initial = (f["snapshot"] == true || f["snapshot"] == "INITIAL") && f["snapshot_completed"] != true && f["last_snapshot_record"] != true
-	if f["millrace"] != nil {
-		if err := json.Unmarshal([]byte(f.Text("millrace")), &p.state); err != nil || !p.Runs.valid() {
-			return p, errors.New("the field millrace of the offset is not as the connector wrote it")
-		}
+	if f["millrace"] == nil {
+		p.LastCommit = lsn(f.Int("lsn_commit"))
+	} else if err := json.Unmarshal([]byte(f.Text("millrace")), &p.state); err != nil || !p.Runs.valid() {
+		return p, errors.New("the field millrace of the offset is not as the connector wrote it")
 	}
 	return p, nil
 }

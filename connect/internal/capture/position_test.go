@@ -13,7 +13,7 @@ import (
 // offsets are as Debezium and users write them. nil: refused.
 var offsets = map[string]*position{
 	`{"lsn":9,"lsn_proc":9,"lsn_commit":5,"txId":7,"messageType":"INSERT","lsn_events_processed":3}`: {
-		commit: 5, xid: 7, kind: "INSERT", last: 9, count: 3},
+		commit: 5, xid: 7, kind: "INSERT", last: 9, count: 3, state: state{LastCommit: 5}},
 	`{"lsn":9,"lsn_proc":9,"txId":7,"messageType":"UPDATE"}`:             {xid: 7, kind: "UPDATE", last: 9, count: 1},
 	`{"lsn":9,"txId":7,"snapshot":"INITIAL","snapshot_completed":false}`: {commit: 9, xid: 7, last: 9, initial: true},
 	`{"lsn":9,"txId":7,"snapshot":true,"last_snapshot_record":true}`:     {commit: 9, xid: 7, last: 9},

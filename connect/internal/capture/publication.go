@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 // publication is a row of pg_publication.
@@ -31,7 +32,7 @@ func (k *catalog) findPublication() (*publication, error) {
 
 // identityRule is an item of replica.identity.autoset.values.
 type identityRule struct {
-	tables   patterns
+	tables   envelope.Patterns
 	identity string // see listed
 }
 
@@ -46,7 +47,7 @@ func parseIdentities(items []string) (rules []identityRule, err error) {
 		case colon <= 0 || index != "" || !slices.Contains([]string{"DEFAULT", "FULL", "NOTHING"}, rule.identity):
 			return nil, errors.New("expected REGEX:DEFAULT, REGEX:FULL, REGEX:NOTHING or REGEX:INDEX NAME")
 		}
-		if rule.tables, err = parsePatterns(item[:colon]); err != nil {
+		if rule.tables, err = envelope.ParsePatterns(item[:colon]); err != nil {
 			return nil, err
 		}
 		rules = append(rules, rule)
@@ -111,7 +112,7 @@ func (s *setup) setIdentities(c connect.Config, tables listing) error {
 	for _, t := range tables.where(func(t *listed) bool { return t.captured }) {
 		wanted := ""
 		for _, rule := range rules {
-			switch is, err := rule.tables.match(t.String()); {
+			switch is, err := rule.tables.Match(t.String()); {
 			case err != nil:
 				return err
 			case is && wanted != "":

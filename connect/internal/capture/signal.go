@@ -92,7 +92,7 @@ func (r request) jobs(tables listing) (jobs []job, err error) {
 			filters[t.oid] = condition.Filter
 		}
 	}
-	named, err := tables.matching(r.Tables...)
+	named, err := tables.matching(strings.Join(r.Tables, ","))
 	for _, t := range named {
 		jobs = append(jobs, job{Table: t.oid, Filter: filters[t.oid]})
 	}

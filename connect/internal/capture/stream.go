@@ -37,11 +37,7 @@ type stream struct {
 }
 
 func newStream(f *format, out *output, signalTable string) *stream {
-	s := &stream{format: f, output: out, signalTable: signalTable, tables: map[uint32]*table{}}
-	if out.at.xid != 0 {
-		s.from.commit = out.at.commit
-	}
-	return s
+	return &stream{format: f, output: out, signalTable: signalTable, tables: map[uint32]*table{}}
 }
 
 // step takes the message at one place of the log. After a badRow the stream may go on.
@@ -69,7 +65,7 @@ func (s *stream) step(m pglogrepl.Message, at lsn, now time.Time) error {
 		if m.Transactional {
 			return s.change("MESSAGE", at, func() error { s.message(m, s.from, now); return nil })
 		}
-		s.from.commit = at // it counts as a transaction of its own
+		s.at.LastCommit = at // it counts as a transaction of its own
 		s.message(m, provenance{time: now, commit: at, at: at}, now)
 		s.reached(m.LSN)
 	}
@@ -103,7 +99,7 @@ func (s *stream) describe(m *pglogrepl.RelationMessage) error {
 func (s *stream) transactionID(at lsn) string { return fmt.Sprintf("%d:%d", s.from.xid, uint64(at)) }
 
 func (s *stream) begin(m *pglogrepl.BeginMessage, at lsn) {
-	s.inside, s.from = true, provenance{time: m.CommitTime, xid: m.Xid, commit: s.from.commit}
+	s.inside, s.from = true, provenance{time: m.CommitTime, xid: m.Xid, commit: s.at.LastCommit}
 	// Transactions interleave in the log, so the LSN of the position says nothing about any other transaction.
 	s.repeating, s.met = s.at.partial() && s.at.xid == m.Xid, 0
 	records := s.records
@@ -120,7 +116,7 @@ func (s *stream) commit(end lsn) {
 	if s.frame.Transactions() {
 		s.records = s.frame.End(s.records, s.transactionID(end), s.from.time)
 	}
-	s.inside, s.repeating, s.at.kind, s.from.commit = false, false, kindCommit, end
+	s.inside, s.repeating, s.at.kind, s.at.LastCommit = false, false, kindCommit, end
 	s.reached(end)
 }
 
@@ -216,7 +212,7 @@ func (s *stream) single(t *table, cells []envelope.Cell, write operation, now ti
 	}
 	row, err := t.decode(cells)
 	if err == nil {
-		s.records = write(t.writer, s.records, row, s.source(t.relation, "false", s.from), now)
+		s.records = write(t.writer, s.records, row, s.source(t.relation, "", s.from), now)
 	}
 	return err
 }
@@ -243,7 +239,7 @@ func (s *stream) update(m *pglogrepl.UpdateMessage, now time.Time) error {
 	}
 	row, err := t.decode(after)
 	if err == nil {
-		s.records = t.writer.Update(s.records, old, row, s.source(t.relation, "false", s.from), now)
+		s.records = t.writer.Update(s.records, old, row, s.source(t.relation, "", s.from), now)
 	}
 	return err
 }
@@ -255,10 +251,10 @@ func (s *stream) truncate(oid uint32, now time.Time) {
 	}
 	delete(s.at.Runs.Tables, oid) // a consumer also drops the rows of later runs, so it needs all later changes
 	s.window.changed(t, s.from.xid, nil, nil)
-	s.records = t.writer.Truncate(s.records, s.source(t.relation, "false", s.from), now)
+	s.records = t.writer.Truncate(s.records, s.source(t.relation, "", s.from), now)
 }
 
 func (s *stream) message(m *pglogrepl.LogicalDecodingMessage, from provenance, now time.Time) {
 	content := s.types.Binary(append([]byte{}, m.Content...)) // Content points into the connection's buffer
-	s.records = s.frame.Message(s.records, m.Prefix, content, s.source(relation{}, "false", from), now)
+	s.records = s.frame.Message(s.records, m.Prefix, content, s.source(relation{}, "", from), now)
 }
