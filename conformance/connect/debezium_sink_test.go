@@ -39,7 +39,8 @@ func changeEvent(op string, id int32, columns ...sdk.Datum) []sdk.SinkRecord {
 	source := sdk.Struct(sdk.StructOf("", sdk.Field{Name: "table", Schema: sdk.StringSchema}), sdk.StringValue("t"))
 	envelope := sdk.StructOf("shop.t.Envelope", sdk.Field{Name: "after", Schema: after.Schema},
 		sdk.Field{Name: "source", Schema: source.Schema}, sdk.Field{Name: "op", Schema: sdk.StringSchema})
-	all := []sdk.SinkRecord{{Record: sdk.Record{Topic: "shop.t", Key: key, Value: sdk.Struct(envelope, after.Value, source.Value, sdk.StringValue(op))}}}
+	value := sdk.Struct(envelope, after.Value, source.Value, sdk.StringValue(op))
+	all := []sdk.SinkRecord{{Record: sdk.Record{Topic: "shop.t", Key: key, Value: value}}}
 	if op == "d" {
 		all = append(all, sdk.SinkRecord{Record: sdk.Record{Topic: "shop.t", Key: key}})
 	}

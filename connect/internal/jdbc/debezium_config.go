@@ -14,11 +14,13 @@ import (
 // DebeziumSink is Sink with the keys of Debezium's JDBC sink. It reads change events and Debezium's logical types.
 var DebeziumSink = connect.Sink{
 	Class: "io.debezium.connector.jdbc.JdbcSinkConnector", Version: "1.0", Aliases: []string{"DebeziumJdbcSinkConnector"},
-	Doc: "Debezium's change events are applied to tables in PostgreSQL, MySQL or MariaDB.", Validate: validateDebezium, Open: openDebezium,
+	Doc:      "Debezium's change events are applied to tables in PostgreSQL, MySQL or MariaDB.",
+	Validate: validateDebezium, Open: openDebezium,
 	Config: connect.ConfigDef{
 		address, username, password, insertMode, primaryMode, primaryFields, applyDeletes, applyTruncates, collection, evolution,
 		includeFields, excludeFields, quoteNames, useZone, flushSize, flushRetries, flushDelay, placeholderKey, trimErrors,
-		connect.Refused("collection.naming.strategy, table.naming.strategy", "Set collection.name.format, or use the RegexRouter transform.",
+		connect.Refused("collection.naming.strategy, table.naming.strategy",
+			"Set collection.name.format, or use the RegexRouter transform.",
 			"io.debezium.sink.naming.DefaultCollectionNamingStrategy", "io.debezium.connector.jdbc.naming.DefaultTableNamingStrategy"),
 		connect.Refused("column.naming.strategy", "Rename fields with the ReplaceField transform.",
 			"io.debezium.connector.jdbc.naming.DefaultColumnNamingStrategy"),
@@ -43,13 +45,15 @@ var (
 	primaryFields = connect.Optional("primary.key.fields", []string(nil), "The columns of the primary key. Empty: all that the mode has.")
 	applyDeletes  = connect.Optional("delete.enabled", false,
 		"Whether deletions and tombstones delete rows. Needs primary.key.mode=record_key. Otherwise they are counted as skipped.")
-	applyTruncates = connect.Optional("truncate.enabled", false, "Whether a truncation deletes all rows. Otherwise it is counted as skipped.")
-	collection     = connect.Optional("collection.name.format", "${topic}",
+	applyTruncates = connect.Optional("truncate.enabled", false,
+		"Whether a truncation deletes all rows. Otherwise it is counted as skipped.")
+	collection = connect.Optional("collection.name.format", "${topic}",
 		"The table. ${topic} is the topic with _ for each dot, and ${source.FIELD} is a field of the event's source.",
 		connect.NotEmpty(), connect.Formerly("table.name.format"))
 	evolution = connect.Optional("schema.evolution", "none", "basic creates missing tables and columns; none does not.",
 		connect.AnyCase("none", "basic"))
-	includeFields = connect.Optional("field.include.list", []string(nil), "The fields that are written, as FIELD or TOPIC:FIELD. Empty: all.",
+	includeFields = connect.Optional("field.include.list", []string(nil),
+		"The fields that are written, as FIELD or TOPIC:FIELD. Empty: all.",
 		excludes("field.include.list", "field.exclude.list"))
 	excludeFields = connect.Optional("field.exclude.list", []string(nil), "Fields that are left out, as FIELD or TOPIC:FIELD.")
 	quoteNames    = connect.Optional("quote.identifiers", false,
@@ -74,7 +78,8 @@ func inConfluentsKeys(c connect.Config) connect.Config {
 		"auto.create", evolves, "auto.evolve", evolves, "db.timezone", useZone.Get(c), "replace.null.with.default", "false",
 		"batch.size", strconv.Itoa(flushSize.Get(c)), "max.retries", strconv.Itoa(flushRetries.Get(c)),
 		"retry.backoff.ms", fmt.Sprint(flushDelay.Get(c).Milliseconds()), "unavailable.value.placeholder", placeholderKey.Get(c))
-	for _, key := range strings.Fields("connection.url connection.password insert.mode delete.enabled trim.sensitive.log topics transforms") {
+	const same = "connection.url connection.password insert.mode delete.enabled trim.sensitive.log topics transforms"
+	for key := range strings.FieldsSeq(same) {
 		if text, set := c.Lookup(key); set {
 			out = out.With(key, text)
 		}

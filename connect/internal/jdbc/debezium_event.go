@@ -109,7 +109,9 @@ func (e *eventRules) convert(r *row, topic string) error {
 		of, _, qualified := strings.Cut(entry, ":")
 		return !qualified || of == topic
 	})
-	r.fields = slices.DeleteFunc(r.fields, func(f field) bool { return !f.key && (listed(e.exclude, f) || limited && !listed(e.include, f)) })
+	r.fields = slices.DeleteFunc(r.fields, func(f field) bool {
+		return !f.key && (listed(e.exclude, f) || limited && !listed(e.include, f))
+	})
 	for i := range r.fields {
 		if err := r.fields[i].convertLogical(e.zone); err != nil {
 			return fmt.Errorf("the column %q: %w", r.fields[i].name, err)

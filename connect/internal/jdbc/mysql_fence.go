@@ -78,7 +78,8 @@ func (s *mysqlReader) blockers(t *table) (open, awaited []transaction, err error
 	return append(open, a.transactions...), t.fence.blockers(append(earlier, a.transactions...)), nil
 }
 
-// listActivity renews the activity, unless InnoDB's list is old. Then it pauses longer, at random, so that tasks leave each other a gap.
+// listActivity renews the activity, unless InnoDB's list is old. Then it pauses longer, at random, so that tasks
+// leave each other a gap.
 func (s *mysqlReader) listActivity() error {
 	now := mysqlActivity{at: time.Now()}
 	statements, err := s.all(s.ctx, statementsQuery)

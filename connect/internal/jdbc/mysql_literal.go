@@ -106,7 +106,8 @@ func fitsFloat32(text string) bool {
 // timeFor rewrites a time without its offset, which MariaDB does not read. The server judges a text in any other form.
 func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error) {
 	if f.value.Type() != connect.TypeString && plainNumber.MatchString(text) { // the server would read its digits as YYMMDD
-		return "", errors.New("the value is a number without a logical type; use a converter with schemas, or the TimestampConverter transform")
+		return "", errors.New("the value is a number without a logical type; " +
+			"use a converter with schemas, or the TimestampConverter transform")
 	}
 	zone := s.local
 	local := !strings.ContainsAny(text[min(len(text), len(time.DateOnly)):], "Z+-")

@@ -126,10 +126,12 @@ func (s *mysqlReader) serialColumn(t *table) (string, error) {
 func (s *mysqlReader) checkOrder(t *table, l *layout) error {
 	l.nullsFirst = l.id != "" && len(l.times) > 0 && !l.notNull[l.id]
 	if l.localTimes && l.zonedTimes && s.local != time.UTC {
-		return errorf(fatal, "the timestamp columns are a DATETIME and a TIMESTAMP, which have one order only in UTC; name columns of one type")
+		return errorf(fatal, "the timestamp columns are a DATETIME and a TIMESTAMP, which have one order only in UTC; "+
+			"name columns of one type")
 	}
 	if l.localTimes && s.serverOffset != s.offset {
-		s.warnOnce(t, "the server's time zone is not db.timezone; if the DATETIME columns have the server's time, set db.timezone to that zone",
+		s.warnOnce(t, "the server's time zone is not db.timezone; "+
+			"if the DATETIME columns have the server's time, set db.timezone to that zone",
 			"server's offset", time.Duration(s.serverOffset)*time.Second)
 	}
 	if s.replica && t.from != nil {

@@ -96,14 +96,16 @@ func (m *mysqlSession) loginAt(ctx context.Context, config *mysql.Config, settin
 			return fmt.Errorf("sessionVariables: %w", err)
 		}
 	}
-	facts, err := m.one(ctx, `SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW()), @@max_allowed_packet, @@lower_case_table_names, @@read_only`)
+	facts, err := m.one(ctx, `SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW()),
+		@@max_allowed_packet, @@lower_case_table_names, @@read_only`)
 	if err != nil {
 		return err
 	}
 	m.serverOffset, _ = strconv.Atoi(facts[0])
 	m.maxPacket, _ = strconv.Atoi(facts[1])
 	m.anyCase, m.replica = facts[2] != "0", facts[3] != "0" && facts[3] != "OFF"
-	return m.exec(ctx, "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = 18446744073709551615, time_zone = '"+m.offsetText()+"', "+settings)
+	return m.exec(ctx, "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = "+largestInteger+
+		", time_zone = '"+m.offsetText()+"', "+settings)
 }
 
 func (m *mysqlSession) currentOffset() int {

@@ -49,7 +49,8 @@ func (s *mysqlWriter) lookUp(ctx context.Context, name string) (*target, error) 
 		return nil, errorf(fatal, "%q is neither DATABASE.TABLE nor a table in the database of connection.url, of at most 64 characters; "+
 			"set table.name.format, or rename topics with the RegexRouter transform", name)
 	}
-	similar, err := s.all(ctx, mysqlTables+" AND table_schema = "+mysqlString(database)+" AND LOWER(table_name) = LOWER("+mysqlString(table)+")")
+	similar, err := s.all(ctx, mysqlTables+" AND table_schema = "+mysqlString(database)+
+		" AND LOWER(table_name) = LOWER("+mysqlString(table)+")")
 	if err != nil {
 		return nil, err
 	}

@@ -94,7 +94,8 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 			continue
 		}
 		if f.value.Type() == connect.TypeString && f.value.Str() == usualPlaceholder {
-			s.warnOnce(st.row, column, "a placeholder of change capture overwrites a value; set unavailable.value.placeholder="+usualPlaceholder)
+			s.warnOnce(st.row, column,
+				"a placeholder of change capture overwrites a value; set unavailable.value.placeholder="+usualPlaceholder)
 		}
 		name := s.db.quote(column)
 		if slices.Contains(names, name) {
