@@ -69,9 +69,8 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.Validate(cmd, props); err != nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), err) // without the prefix of errors, so that the SQL can be pasted
-		return errors.New("nothing was changed; run the command again when this is settled")
+	if err := a.check(cmd, props); err != nil {
+		return err
 	}
 	out, name := cmd.OutOrStdout(), props["name"]
 	what := fmt.Sprintf("%s into the topics %s.SCHEMA.TABLE", strings.Join(a.tables, ", "), props["topic.prefix"])
@@ -83,7 +82,8 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 		return err
 	}
 	fmt.Fprintf(out, "Connector %s captures %s.\n", name, what)
-	if !exists {
+	follows := !strings.EqualFold(props["snapshot.mode"], "initial_only")
+	if !exists && follows {
 		fmt.Fprintf(out, "Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.\n",
 			props["slot.name"])
 	}
@@ -91,7 +91,24 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	if a.noWait || exists { // after an update, the report may still be that of the earlier task
 		return nil
 	}
-	return a.await(cmd, name)
+	return a.await(cmd, name, follows)
+}
+
+// check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
+func (a *adder) check(cmd *cobra.Command, props map[string]string) error {
+	faults, err := a.Validate(cmd, props)
+	if err != nil || faults == nil {
+		return err
+	}
+	// A table that is published before it has a replica identity refuses UPDATE and DELETE, so the publication comes last.
+	for _, publishes := range []bool{false, true} {
+		for _, fault := range faults {
+			if strings.Contains(fault, " PUBLICATION ") == publishes {
+				fmt.Fprintln(cmd.ErrOrStderr(), fault)
+			}
+		}
+	}
+	return errors.New("nothing was changed; run the command again when this is settled")
 }
 
 // configuration lays the command line over the connector that exists, or over the settings of a new one.
@@ -125,8 +142,8 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 	return props, exists, err
 }
 
-// await shows the progress of the snapshot until the connector reads the log.
-func (a *adder) await(cmd *cobra.Command, name string) error {
+// await shows the progress of the snapshot until it has been read. follows says whether the log comes next.
+func (a *adder) await(cmd *cobra.Command, name string, follows bool) error {
 	ctx, progress := cmd.Context(), command.NewProgress(cmd.ErrOrStderr())
 	defer progress.End()
 	for pauses := retry.Between(50*time.Millisecond, 500*time.Millisecond); ; {
@@ -143,12 +160,34 @@ func (a *adder) await(cmd *cobra.Command, name string) error {
 			return nil
 		case r.State == "failed" || r.State == "paused" || r.State == "stopped":
 			return fmt.Errorf("the state of connector %s is %s\n%s", name, r.State, strings.Join(r.Findings, "\n"))
-		case r.Figures["capture_streaming"] == 1:
+		case outcomeOf(r, follows) != "":
 			progress.End()
-			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, "The connector now follows the changes."), "\n"))
+			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, outcomeOf(r, follows)), "\n"))
 			return nil
 		default:
-			progress.Line(strings.TrimSuffix(slices.Concat(r.Findings, r.Progress, []string{"Starting"})[0], "."))
+			progress.Line(progressOf(r))
 		}
 	}
+}
+
+// outcomeOf returns "" until the snapshot is read. It also waits for the worker's look at the slot, which finds mistyped tables.
+func outcomeOf(r *connect.Report, follows bool) string {
+	remaining, begun := r.Figures["capture_snapshot_tables_remaining"]
+	_, inspected := r.Figures["capture_slot_retained_bytes"]
+	switch {
+	case r.Figures["capture_streaming"] == 1 && (inspected || len(r.Findings) > 0):
+		return "The connector now follows the changes."
+	case !follows && begun && remaining == 0:
+		return "The connector has read all rows."
+	}
+	return ""
+}
+
+// progressOf returns why the task retries, or else its sentence, which follows that of the slot.
+func progressOf(r *connect.Report) string {
+	sentences := slices.Concat([]string{"Starting"}, r.Findings, r.Progress)
+	if r.State == "retrying" {
+		sentences = append(sentences, strings.Join(r.Findings, " "))
+	}
+	return strings.TrimSuffix(sentences[len(sentences)-1], ".")
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
 )
 
 // fakeWorker has one connector, whose snapshot takes two reports. conformance/documents runs the command with real servers.
@@ -40,7 +42,8 @@ func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"connector":{"state":"RUNNING"},"tasks":[{"state":%q}]}`, f.state)
 	case "GET explain":
 		f.reports++
-		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{"capture_streaming":%d}}`, f.reports/2)
+		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{"capture_snapshot_tables_remaining":0,"capture_streaming":%d}}`,
+			f.reports/2)
 	default:
 		fmt.Fprint(w, `{"kafka_cluster_id":"one"}`)
 	}
@@ -68,6 +71,7 @@ func (f *fakeWorker) add(t *testing.T, line, want string) {
 const shop = "postgres://ada:secret@localhost/Shop --tables orders"
 
 func TestAddCreatesWaitsAndExtends(t *testing.T) {
+	new(fakeWorker).add(t, shop+" --set snapshot.mode=initial_only", "has read all rows")
 	f := &fakeWorker{}
 	f.add(t, shop+" --set decimal.handling.mode=string", "A finding.\nThe connector now follows the changes.\n<nil>")
 	f.add(t, "postgres://ada@localhost:5432/Shop?sslmode=require --tables sales.*,orders,a$b", "<nil>")
@@ -95,6 +99,12 @@ func TestAddReportsAFailedTask(t *testing.T) {
 	(&fakeWorker{state: "FAILED"}).add(t, shop+" --no-wait", "<nil>")
 }
 
+func TestTheProgressIsThatOfTheTask(t *testing.T) {
+	if got := progressOf(&connect.Report{Progress: []string{"The slot keeps 1 B.", "Task 0 copies a."}}); got != "Task 0 copies a" {
+		t.Error(got)
+	}
+}
+
 func TestWhatCreatesNothing(t *testing.T) {
 	f := &fakeWorker{}
 	f.add(t, shop+" --dry-run", "would capture orders")
@@ -103,8 +113,8 @@ func TestWhatCreatesNothing(t *testing.T) {
 	for _, address := range []string{"mysql://a:secret@localhost/s", "postgres://a:secret/x@localhost/s", "postgres://localhost/s"} {
 		f.add(t, address+" --tables t", errURL.Error())
 	}
-	f.missing = []string{"A right is missing.\nGRANT it;"}
-	if f.add(t, shop, "\nGRANT it;\nnothing was changed"); f.stored != nil {
+	f.missing = []string{"CREATE PUBLICATION p;", "A right is missing.\nGRANT it;"}
+	if f.add(t, shop, "\nGRANT it;\nshop: CREATE PUBLICATION p;\nnothing was changed"); f.stored != nil {
 		t.Error(f.stored)
 	}
 }
