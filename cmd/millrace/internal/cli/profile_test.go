@@ -23,6 +23,8 @@ var withoutProfile = []string{"console", "up", "server", "container", "registry"
 
 // withProfile has arguments for each of the other commands. The names are those of nothing, should a command ask another cluster after all.
 var withProfile = map[string]string{
+	"capture add": "postgres://ada@127.0.0.1/shop --tables orders",
+
 	"acl allow":   "none-such write topic:none-such",
 	"acl deny":    "none-such write topic:none-such",
 	"acl explain": "none-such write topic:none-such",
