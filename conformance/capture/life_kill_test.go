@@ -38,7 +38,7 @@ func TestKillsLoseNoChange(t *testing.T) {
 			r.exec(`CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO journal DEFAULT VALUES; RETURN NULL; END';
 				CREATE TRIGGER note AFTER INSERT OR UPDATE OR DELETE ON a FOR EACH ROW EXECUTE FUNCTION note()`)
 			stop := r.scribble(2*rows, "a")
-			r.put("max.batch.size=100", "snapshot.transaction.max.ms=20")
+			r.put("max.batch.size=100", fmt.Sprint("snapshot.transaction.max.ms=", 50*kills))
 			inSnapshot := 0
 			for kill := range kills {
 				if kill == (kills+4)/5 {

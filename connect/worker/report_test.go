@@ -13,7 +13,7 @@ import (
 
 func TestReportsReachExplainAndMetrics(t *testing.T) {
 	t.Parallel()
-	source := connect.Source{Class: "test.ReportingSource", Version: "1",
+	source := connect.Source{Class: "io.debezium.TestConnector", Version: "1",
 		Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
 			t.Report(connect.Report{Progress: []string{"It copies."}, Gauges: []connect.Gauge{{Name: "rows", Value: 3}}})
 			return shaky{}, nil
@@ -36,12 +36,13 @@ func TestReportsReachExplainAndMetrics(t *testing.T) {
 			return regexp.MustCompile(want).MatchString(text)
 		})
 	}
-	if status, text := n.call("PUT", "/connectors/unfit/config", `{"connector.class": "test.ReportingSource"}`); status != 400 {
+	if status, text := n.call("PUT", "/connectors/unfit/config", `{"connector.class": "io.debezium.TestConnector"}`); status != 400 {
 		t.Errorf("%d %s", status, text)
 	}
 	n.put("a", map[string]string{"connector.class": source.Class})
 	says("/connectors/a/explain", `unknown: no answer.*"progress":\["It copies."\],"leaves":\["It stays."\],"figures":{"kept":7,"rows":3}`)
 	says("/metrics", `(?s)kafka_connect_kept{connector="a"} 7.*kafka_connect_rows{connector="a",task="0"} 3`)
+	says("/connectors/a/tasks", `"task.class":"io.debezium.TestConnectorTask"`) // for a worker of Apache Kafka that takes over
 	n.call("PUT", "/connectors/a/stop", "")
 	says("/connectors/a/explain", `It is stopped.*"figures":{"kept":7}`)
 }

@@ -475,6 +475,9 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 	for i, p := range planned {
 		tasks[i] = p.Map()
 		if name, found := strings.CutSuffix(class, "Connector"); found { // where a worker of Apache Kafka takes over, it looks for it
+			if strings.HasPrefix(class, "io.debezium.") { // PostgresConnectorTask
+				name = class
+			}
 			tasks[i]["task.class"] = name + "Task"
 		}
 		for key, value := range r.props { // store the references, never the values of config providers
