@@ -14,7 +14,7 @@ import (
 )
 
 // warmChanges is how many changes a worker captures before it is measured, so that the JVM has compiled its code.
-const warmChanges = 1_000_000
+const warmChanges = 400_000
 
 // BenchmarkChanges captures insertions, 100 to a transaction, as JSON without schemas. It reports the CPU time and the peak memory of
 // the worker alone. The JVM has all its compilers, and the heap and collector of Kafka's connect-distributed.sh.
@@ -50,7 +50,7 @@ func benchmarkChanges(b *testing.B, jvm []string) {
 	capture(warmChanges)
 	before := w.cpuSeconds()
 	for b.Loop() {
-		capture(500_000)
+		capture(300_000)
 	}
 	b.ReportMetric(float64(total-warmChanges)/(w.cpuSeconds()-before), "changes/CPU-s")
 	b.ReportMetric(w.procNumber("status", "VmHWM:", 0)*1024/1e6, "MB")

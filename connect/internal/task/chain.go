@@ -2,6 +2,8 @@ package task
 
 import (
 	"context"
+	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -33,32 +35,36 @@ func (s *Spec) transform(ctx context.Context, r *connect.Record) (keep bool, err
 	return true, nil
 }
 
+// scratch is where a converter writes, so that its result takes one allocation of the right size.
+type scratch [16 << 10]byte
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
 // encode turns a record into its bytes.
-func (s *Spec) encode(ctx context.Context, r *connect.Record, out *kgo.Record) error {
-	var headers []connect.RawHeader
-	for _, h := range r.Headers {
-		var value []byte
-		err := s.attempt(ctx, stageHeader, class(s.Header), func() (err error) {
-			value, err = s.Header.Encode([]byte{}, r.Topic, nil, h.Value)
+func (s *Spec) encode(ctx context.Context, r *connect.Record, out *kgo.Record) (err error) {
+	buffer := scratches.Get().(*scratch)
+	defer scratches.Put(buffer)
+	convert := func(stage string, c connect.Converter, headers *[]connect.RawHeader, d connect.Datum) (b []byte, err error) {
+		err = s.attempt(ctx, stage, class(c), func() (err error) {
+			b, err = c.Encode(buffer[:0], r.Topic, headers, d)
 			return err
 		})
-		if err != nil {
+		if len(b) <= len(buffer) {
+			b = slices.Clone(b)
+		}
+		return b, err
+	}
+	headers := make([]connect.RawHeader, len(r.Headers))
+	for i, h := range r.Headers {
+		headers[i].Key = h.Key
+		if headers[i].Value, err = convert(stageHeader, s.Header, nil, h.Value); err != nil {
 			return err
 		}
-		headers = append(headers, connect.RawHeader{Key: h.Key, Value: value})
 	}
-	err := s.attempt(ctx, stageKey, class(s.Key), func() (err error) {
-		out.Key, err = s.Key.Encode([]byte{}, r.Topic, &headers, r.Key)
-		return err
-	})
-	if err != nil {
+	if out.Key, err = convert(stageKey, s.Key, &headers, r.Key); err != nil {
 		return err
 	}
-	err = s.attempt(ctx, stageValue, class(s.Value), func() (err error) {
-		out.Value, err = s.Value.Encode(make([]byte, 0, 128), r.Topic, &headers, r.Value)
-		return err
-	})
-	if err != nil {
+	if out.Value, err = convert(stageValue, s.Value, &headers, r.Value); err != nil {
 		return err
 	}
 	out.Topic, out.Timestamp, out.Partition = r.Topic, r.Time, -1
