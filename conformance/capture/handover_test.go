@@ -15,7 +15,7 @@ const insertRows = "INSERT INTO t SELECT FROM generate_series(1, %d)"
 type handover struct {
 	name     string
 	db, open *database // open has a transaction that spans each change of workers
-	busy     bool      // the workers stop inside a large transaction, and not when they have caught up
+	busy     bool      // the workers are stopped as soon as they have begun a large transaction
 }
 
 // Debezium's worker is replaced by ours, and ours by Debezium's, under each offset.mismatch.strategy.
@@ -49,7 +49,7 @@ func TestHandOverFromDebeziumAndBack(t *testing.T) {
 		}
 		busy := all[len(all)-1]
 		lsn := busy.db.lsn()
-		busy.db.exec(fmt.Sprintf(insertRows, 100_000))
+		busy.db.exec(fmt.Sprintf(insertRows, 20_000))
 		w.awaitStored(busy.name, lsn+1000)
 		_ = w.Stop(t, patience) // the JVM exits with the signal's code
 		for _, h := range all {

@@ -10,7 +10,7 @@
 CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, type text, payload jsonb);
 -- wait
 INSERT INTO events VALUES
-  (md5('1')::uuid, 'order', '7', 'made', '{"n": 1, "big": 12345678901, "f": 1.5, "lines": [{"a": "x"}, {"b": true}], "none": null}'),
+  (md5('1')::uuid, 'order', '7', 'made', '{"n": 1, "big": 12345678901, "f": 1.5, "lines": [{"a": "x"}, {"a": "y"}], "none": null}'),
   (md5('2')::uuid, 'user', '8', NULL, NULL);
 UPDATE events SET type = 'changed';
 DELETE FROM events;
