@@ -55,9 +55,12 @@ var floors = map[string]int{
 	"internal/client": 10, "internal/client/...": 10, "internal/client/streamsgroups": 11, "internal/client/service": 11, "internal/client/moves": 11, "internal/client/groups": 12, "internal/client/links": 12, "connect": 10, "registry/format": 10, "streams/state": 10, "streams/codec": 10,
 	"connect/connecttest": 11, "connect/internal/track": 11, "connect/internal/ssl": 11, "registry/format/...": 11, "streams/internal/...": 11,
 	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10,
+	"internal/columns":          11,
 	"connect/internal/skiptest": 11,
+	"connect/internal/jdbc":     11,
 	"connect/internal/lines":    11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
 	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,
+	"connect/internal/envelope": 11, "connect/internal/capture/pgtypes": 12, "connect/internal/capture": 13,
 	"connect/convert": 13, "connect/transform": 13, "connect/internal/group": 13, "connect/internal/rest": 13,
 	"registry": 13, "streams/...": 13, "streams/examples/...": 14, "restproxy": 13, "console": 13, "console/...": 13,
 	"connect/worker":       14,
@@ -97,6 +100,7 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
 	{"server/internal/tier/tiertest", "server/internal/tier"}:               true,
+	{"connect/internal/jdbc", "connect/internal/ssl"}:                       true, // addresses of MySQL name Java's key stores
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
@@ -163,10 +167,13 @@ var libraries = map[string][]string{
 	"github.com/twmb/franz-go":                 franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,
-	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson"},
+	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson", "connect/connectors/s3"},
+	"github.com/parquet-go/parquet-go":         {"internal/columns"},
+	"github.com/go-sql-driver/mysql":           {"connect/internal/jdbc"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
-	"github.com/jackc/pgx/v5":                  {"connect/connectors/postgres"},
 	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3", "internal/backup/store"},
+	"github.com/jackc/pgx/v5":                  {"connect/internal/jdbc", "connect/internal/capture"},
+	"github.com/jackc/pglogrepl":               {"connect/internal/capture"},
 	"github.com/spf13/cobra":                   {"cmd/millrace/..."},
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
 	"github.com/spf13/pflag":                   {"cmd/millrace/..."},

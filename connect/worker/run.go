@@ -52,6 +52,8 @@ type history struct {
 	secrets secrets                     // are hidden in errors
 	health  atomic.Pointer[task.Health] // nil while no task runs
 	turn    chan struct{}               // has a token while a run has the unit: one that hung when it had to stop keeps it from all after it
+
+	inspected atomic.Pointer[connect.Report] // of a connector, not of a task
 }
 
 func (w *Worker) start(e herder.Start) {
@@ -407,6 +409,9 @@ func (r *run) connector(class plugin.Connector, c connect.Config) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
+	if class.Source != nil && class.Source.Inspect != nil {
+		watching.Go(func() { r.inspect(ctx, class.Source, c) })
+	}
 	for first := true; ; {
 		r.mu.Lock()
 		target, changed := r.target, r.changed
@@ -490,6 +495,9 @@ func (r *run) plan(ctx context.Context, class string, c, common connect.Config, 
 	for i, p := range planned {
 		tasks[i] = p.Map()
 		if name, found := strings.CutSuffix(class, "Connector"); found { // where a worker of Apache Kafka takes over, it looks for it
+			if strings.HasPrefix(class, "io.debezium.") { // PostgresConnectorTask
+				name = class
+			}
 			tasks[i]["task.class"] = name + "Task"
 		}
 		for key, value := range r.props { // store the references, never the values of config providers

@@ -234,9 +234,16 @@ func (e *UnknownError) Error() string {
 
 // substitutes says what to use for widespread classes that no worker has.
 var substitutes = map[string]string{
-	"io.debezium.transforms.ExtractNewRecordState":     "Use org.apache.kafka.connect.transforms.ExtractField$Value with field=after: it leaves the new row, and null for a deleted one.",
+	"io.debezium.transforms.UnwrapFromEnvelope":        "Use its successor, io.debezium.transforms.ExtractNewRecordState.",
 	"io.confluent.connect.transforms.TombstoneHandler": "Use org.apache.kafka.connect.transforms.Filter with the predicate org.apache.kafka.connect.transforms.predicates.RecordIsTombstone.",
+
+	"io.confluent.connect.transforms.Filter$Value": useFilter,
+	"io.debezium.transforms.Filter":                useFilter,
+	"io.debezium.converters.BinaryDataConverter": "Use org.apache.kafka.connect.converters.ByteArrayConverter, " +
+		"without heartbeats and transaction metadata.",
 }
+
+const useFilter = "Use org.apache.kafka.connect.transforms.Filter with a predicate, or in change capture a publication with WHERE."
 
 func find[T any](kind, name string, all []T, of func(*T) (class string, aliases []string)) (*T, error) {
 	var have []string

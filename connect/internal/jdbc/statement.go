@@ -1,0 +1,151 @@
+package jdbc
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// statement is the SQL for a row. INSERTs that differ only in their tuples can be sent as one.
+type statement struct {
+	table *target
+	row   *row
+
+	head, tuple, tail string
+	args              []any
+	columns           []string // of the arguments
+}
+
+func (st *statement) sql() string { return st.head + st.tuple + st.tail }
+
+// statement returns the SQL for a row in an insert.mode; nil if there is nothing to do.
+func (s *sink) statement(t *target, r *row, mode string) (*statement, error) {
+	st := &statement{table: t, row: r}
+	if r.action == removeAll {
+		if t.kind == "" {
+			return nil, nil
+		}
+		st.head = "DELETE FROM " + t.name // MySQL's TRUNCATE would end the transaction
+		return st, nil
+	}
+	names, terms, keys, err := s.bind(st)
+	if err != nil {
+		return nil, err
+	}
+	if r.action == store && mode != "update" {
+		err := s.shapeInsert(t, names, keys)
+		st.head, st.tuple, st.tail = t.insert.head, "("+strings.Join(terms, ", ")+")", t.insert.tail
+		return st, err
+	}
+	for i, name := range names {
+		terms[i] = name + " = " + terms[i]
+	}
+	st.tail = " WHERE " + strings.Join(terms[:keys], " AND ")
+	switch {
+	case r.action == remove:
+		st.head = "DELETE FROM " + t.name
+	case keys < len(names):
+		st.head = "UPDATE " + t.name + " SET " + strings.Join(terms[keys:], ", ")
+	case mode != s.mode: // only finds out whether the row exists
+		st.head = "UPDATE " + t.name + " SET " + names[0] + " = " + names[0]
+	default:
+		return nil, nil
+	}
+	return st, nil
+}
+
+// insertShape is the part of an INSERT that rows with the same columns share.
+type insertShape struct {
+	names      []string
+	keys       int
+	head, tail string
+}
+
+// shapeInsert sets t.insert for these columns.
+func (s *sink) shapeInsert(t *target, names []string, keys int) (err error) {
+	if keys == t.insert.keys && slices.Equal(names, t.insert.names) {
+		return nil
+	}
+	shape := insertShape{names: names, keys: keys, head: "INSERT INTO " + t.name + " (" + strings.Join(names, ", ") + ") VALUES "}
+	if s.mode == "upsert" {
+		if shape.tail, err = s.db.onConflict(t, names[:keys], names[keys:]); err != nil {
+			return err
+		}
+	}
+	t.insert = shape
+	return nil
+}
+
+// bind returns the quoted columns of a statement's row and the SQL of their values. The first of them are the key.
+func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) {
+	names, terms = make([]string, 0, len(st.row.fields)), make([]string, 0, len(st.row.fields))
+	for _, f := range st.row.fields {
+		column, ok := s.db.column(st.table, f.name)
+		if !ok && f.key {
+			return nil, nil, 0, errorf(badRecord, "the field %q of the primary key is null", f.name)
+		}
+		if f.unavailable && s.mode == "insert" {
+			s.warnOnce(st.row, column, incomplete)
+		}
+		if !ok || f.unavailable { // !ok: a null without a schema
+			continue
+		}
+		if f.value.Type() == connect.TypeString && f.value.Str() == usualPlaceholder {
+			s.warnOnce(st.row, column,
+				"a placeholder of change capture overwrites a value; set unavailable.value.placeholder="+usualPlaceholder)
+		}
+		name := s.db.quote(column)
+		if slices.Contains(names, name) {
+			return nil, nil, 0, errorf(badRecord, "two fields map to the column %s", name)
+		}
+		term, err := s.db.term(st, f, column)
+		if err != nil {
+			return nil, nil, 0, errorf(badRecord, "the column %s: %w", name, err)
+		}
+		if names, terms = append(names, name), append(terms, term); f.key {
+			keys++
+		}
+	}
+	if len(names) == 0 {
+		return nil, nil, 0, errorf(badRecord, "all fields are null, and the table has no column for any of them")
+	}
+	return names, terms, keys, nil
+}
+
+// checkRounding reports a value that has more digits than its column, which both databases round without an error. Times and floats
+// are approximate, so they get a warning unless they are in the key.
+func (s *sink) checkRounding(st *statement, f field, column, text string) error {
+	c := st.table.columns[column]
+	clockLost := c.declared == "date" && strings.Contains(text, ":") && !strings.Contains(text, "00:00:00")
+	if !clockLost && (!c.rounds || fractionDigits(text) <= c.scale) {
+		return nil
+	}
+	float := f.value.Type() == connect.TypeFloat32 || f.value.Type() == connect.TypeFloat64
+	if approximate := c.time || float && c.scale > 0; s.strict && (f.key || !approximate) {
+		return errors.New("the value has more digits than the column keeps; widen the column")
+	}
+	s.warnOnce(st.row, column, "values have more digits than their column keeps, and lose them; widen the column")
+	return nil
+}
+
+// fractionDigits counts the digits after the point that a number or a time needs.
+func fractionDigits(text string) int {
+	exponent := 0
+	if at := strings.IndexAny(text, "eE"); at >= 0 {
+		exponent, _ = strconv.Atoi(text[at+1:])
+	}
+	_, fraction, _ := strings.Cut(text, ".")
+	fraction = fraction[:len(fraction)-len(strings.TrimLeft(fraction, "0123456789"))]
+	return len(strings.TrimRight(fraction, "0")) - exponent
+}
+
+func joinEach(names []string, separator string, f func(string) string) string {
+	parts := make([]string, len(names))
+	for i, name := range names {
+		parts[i] = f(name)
+	}
+	return strings.Join(parts, separator)
+}

@@ -1,0 +1,109 @@
+package jdbc
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// target is a table or view that the sink writes to.
+type target struct {
+	name    string // quoted
+	kind    string // as in table.types; "": it does not exist
+	columns map[string]columnType
+	fields  map[string]string // by column: the field that was last written to it, for names that PostgreSQL truncates
+	round   int               // of the sink, when the columns were read
+	unique  [][]string        // in MySQL: the quoted columns of each unique index
+	insert  insertShape       // of the last row
+}
+
+// prepare returns the table of a row. It creates the table or adds columns, if the settings allow it.
+func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
+	missing := func() (out []field) {
+		for _, f := range r.fields {
+			if _, ok := s.db.column(t, f.name); !ok {
+				out = append(out, f)
+			}
+		}
+		return out
+	}
+	// Another task may have created the table or the column.
+	if t = s.tables[r.table]; t == nil || t.round != s.round && (t.kind == "" || missing() != nil) {
+		if t, err = s.load(ctx, r.table); err != nil {
+			return nil, err
+		}
+	}
+	// A null without a schema has no type: its column comes with the first value.
+	added := slices.DeleteFunc(missing(), func(f field) bool { return sqlType(f) == "" })
+	if len(added) == 0 {
+		return t, nil
+	}
+	sql, err := s.definition(t, r.table, added)
+	if err != nil {
+		return nil, err
+	}
+	if raced, err := s.db.define(ctx, sql); raced {
+		if now, loadErr := s.load(ctx, r.table); loadErr == nil && len(now.columns) > len(t.columns) {
+			return s.prepare(ctx, r)
+		}
+		if mysqlCode(err) != 0 {
+			return nil, errorf(badRecord, "two fields map to one column: %w", err)
+		}
+		return nil, errorf(fatal, "%s: %w", sql, err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", sql, err)
+	}
+	s.t.Event("changed a table", "sql", sql)
+	return s.load(ctx, r.table)
+}
+
+// definition returns the statement that creates a table with these fields, or adds them.
+func (s *sink) definition(t *target, name string, added []field) (string, error) {
+	var changes, keys []string
+	keyCount := len(slices.DeleteFunc(slices.Clone(added), func(f field) bool { return !f.key }))
+	for _, f := range added {
+		column, kind := s.db.newColumn(f, keyCount)
+		column = s.db.quote(column)
+		if slices.ContainsFunc(changes, func(change string) bool { return strings.HasPrefix(change, column+" ") }) {
+			return "", errorf(badRecord, "two fields map to the column %s", column)
+		}
+		change := column + " " + kind
+		if f.schema != nil && t.kind == "" && (f.key || !f.schema.IsOptional()) {
+			change += " NOT NULL"
+		}
+		if f.key {
+			keys = append(keys, column)
+		}
+		changes = append(changes, change)
+	}
+	switch {
+	case t.kind == "" && !autoCreate.Get(s.c):
+		return "", errorf(fatal, "there is no table %s, and auto.create is false", name)
+	case t.kind == "":
+		if len(keys) > 0 {
+			changes = append(changes, "PRIMARY KEY("+strings.Join(keys, ",")+")")
+		}
+	case t.kind == "VIEW":
+		return "", errorf(fatal, "the view %s lacks columns, and the sink does not change views: %s", name, strings.Join(changes, ", "))
+	case !autoEvolve.Get(s.c):
+		return "", errorf(fatal, "the table %s lacks columns, and auto.evolve is false: %s", name, strings.Join(changes, ", "))
+	}
+	return s.db.definition(t, changes), nil
+}
+
+// load reads a table from the catalog, and checks that the sink may write to it.
+func (s *sink) load(ctx context.Context, name string) (*target, error) {
+	t, err := s.db.lookUp(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if types := sinkTypes.Get(s.c); t.kind != "" && len(types) > 0 && !hasType(types, t.kind) {
+		return nil, errorf(fatal, "%s is a %s, which table.types does not allow", name, t.kind)
+	}
+	if known := s.tables[name]; known != nil {
+		t.fields = known.fields
+	}
+	s.tables[name], t.round = t, s.round
+	return t, nil
+}
