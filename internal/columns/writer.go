@@ -31,7 +31,7 @@ type Writer struct {
 
 	pending []byte // the entries of the open row group
 	// file has buffers for each column. It is made with the first row group, so that many small open files stay cheap.
-	file *parquet.Writer
+	file *parquet.GenericWriter[any]
 }
 
 // Write adds one entry of the layout.
@@ -67,7 +67,7 @@ func (w *Writer) open() {
 	for key, value := range w.Metadata {
 		options = append(options, parquet.KeyValueMetadata(key, value))
 	}
-	w.file = parquet.NewWriter(w.Out, options...)
+	w.file = parquet.NewGenericWriter[any](w.Out, options...)
 }
 
 func (w *Writer) writeGroup() error {
