@@ -49,6 +49,10 @@ type StepOptions struct {
 	Kept   uint64
 	Log    *slog.Logger
 	Broken Broken
+	// Observer says that the node is no controller, and does not vote even if the log names it.
+	Observer bool
+	// Joined says that the node got its metadata from others.
+	Joined bool
 }
 
 // Broken are rules that are broken on purpose, for the simulator to find it.
@@ -210,7 +214,8 @@ type Found struct {
 	Entries  []Entry
 	End      int64 // of the log
 
-	content *snapshotContent
+	content  *snapshotContent
+	election *wire.LeaderChangeMessage // the last one in the log, or nil
 }
 
 // NewStep makes a voter of what its store found.
