@@ -144,7 +144,7 @@ func (s *Set) Connectors() []Connector {
 }
 
 // Missing returns a class that a connector names and the set lacks, or "". A class that rejects one of the connector's values is lacking
-// too, such as the JDBC source with a URL of MySQL, and so is one that refuses a setting; the connector then runs, without the setting.
+// too, such as the JDBC source with a URL of Oracle, and so is one that refuses a setting; the connector then runs, without the setting.
 // props must have the values of config providers in place of their references.
 func (s *Set) Missing(props map[string]string) (missing string, runs bool) {
 	// check judges the class that a key names, with the settings under a prefix.

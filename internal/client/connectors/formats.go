@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -65,9 +66,12 @@ func captureOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) 
 // jdbcFields are those of an offset of Java's JDBC sources.
 var jdbcFields = []string{"timestamp", "timestamp_nanos", "incrementing"}
 
+var mysqlURL = regexp.MustCompile(`^\s*(jdbc:)?(mysql|mariadb):`)
+
 // jdbcOffsets renames the tables. Millrace's source calls one DATABASE.SCHEMA.TABLE. Confluent's leaves the database out, and Aiven's
 // may have it; the REST API does not show which. So Java gets both names, with the mark in their offsets. Java's next offset replaces
 // the one that it uses, without the mark. The other stays behind, and is ahead of the true one after a user has set that back.
+// All three call a table of MySQL DATABASE.TABLE, so that name stays.
 func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offsets, err error) {
 	own, unused, database := map[string][]fields{}, map[string][]fields{}, databaseOf(config["connection.url"])
 	preferred := map[string][]fields{}
@@ -112,11 +116,13 @@ func jdbcOffsets(from offsets, config map[string]string, toJava bool) (out offse
 			return nil, fmt.Errorf("it is unclear which offset of %s counts; remove the one under the name that Java does not use, "+
 				"and store the other without %s", table, markKey)
 		}
-		if database == "" {
-			return nil, fmt.Errorf("the offset of %s in Millrace needs the name of the database, and connection.url does not show it", table)
-		}
 		names, offset := []string{database + "." + table}, maps.Clone(all[0])
-		if toJava {
+		switch {
+		case mysqlURL.MatchString(config["connection.url"]):
+			names = []string{table}
+		case database == "":
+			return nil, fmt.Errorf("the offset of %s in Millrace needs the name of the database, and connection.url does not show it", table)
+		case toJava:
 			names, offset[markKey] = append(names, table), json.RawMessage("true")
 		}
 		for _, name := range names {
