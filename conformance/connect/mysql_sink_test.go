@@ -66,6 +66,9 @@ func testMySQLNames(t *testing.T, db *mysqlDatabase) {
 	k.rejects(jsonRows(t, "Orders", `{"id":2,"`+strings.Repeat("n", 65)+`":1}`), "nnn")
 	db.expect("SELECT * FROM orders", "(1,[1])")
 
+	// Names have no characters of four bytes, and MySQL puts a question mark there.
+	db.sink(upsertByID+"auto.create=true; auto.evolve=true").rejects(jsonRows(t, "faces", `{"id":1,"😀":2}`), "table: faces")
+
 	// A column is widened while the task runs.
 	db.exec("ALTER TABLE orders MODIFY Id DECIMAL(3,1)")
 	k.Put(jsonRows(t, "Orders", `{"id":1.5}`)...)

@@ -233,3 +233,17 @@ func testMySQLWriters(t *testing.T, db *mysqlDatabase) {
 		}
 	}
 }
+
+// The statement of a scheduled event has its time, and InnoDB does not know of it yet.
+func testMySQLScheduler(t *testing.T, db *mysqlDatabase) {
+	db.exec(`CREATE TABLE t (v INT, at TIMESTAMP(3) NOT NULL DEFAULT NOW(3)); DO GET_LOCK('$db', 0); SET GLOBAL event_scheduler = ON;
+		CREATE EVENT e ON SCHEDULE AT NOW() DO INSERT INTO t (v) VALUES (GET_LOCK('$db', 100))`)
+	eventually(t, "the event", func() bool {
+		return db.read("SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'") != ""
+	})
+	db.exec("DO SLEEP(0.01); INSERT INTO t (v) VALUES (2)")
+	s := db.source("mode=timestamp; timestamp.column.name=at")
+	s.holdsBack()
+	db.exec("DO RELEASE_LOCK('$db')")
+	s.expect("1 2")
+}

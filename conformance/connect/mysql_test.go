@@ -30,6 +30,7 @@ func TestMySQL(t *testing.T) {
 		"Refused": testMySQLRefused, "Keys": testMySQLKeys, "Names": testMySQLNames, "SinkThroughCrashes": testMySQLSinkThroughCrashes,
 		"Growth": testMySQLGrowth, "TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
 		"ChangeEvents": func(t *testing.T, db *mysqlDatabase) { testChangeEvents(t, db) },
+		"Scheduler":    testMySQLScheduler, "Unavailable": func(t *testing.T, db *mysqlDatabase) { testUnavailableValues(t, db) },
 	}
 	for _, product := range []string{"MariaDB", "MySQL"} {
 		t.Run(product, func(t *testing.T) {

@@ -173,3 +173,13 @@ func testTasksCreateOneTable(t *testing.T, db *database) {
 	}
 	db.expect("SELECT v FROM t", "(1)")
 }
+
+// The trigger stands for another task, which creates the table with fewer columns after this task has found none.
+func testTableOfAnotherTask(t *testing.T, db *database) {
+	db.exec(`CREATE SEQUENCE calls;
+		CREATE FUNCTION other() RETURNS event_trigger LANGUAGE plpgsql AS
+			$$ BEGIN IF nextval('calls') = 1 THEN CREATE TABLE t (id INT PRIMARY KEY); END IF; END $$;
+		CREATE EVENT TRIGGER other ON ddl_command_start EXECUTE FUNCTION other()`)
+	newSinkTask(t, postgres.Sink, db.settings(upsertByID+"auto.create=true; auto.evolve=true")).Put(jsonRows(t, "t", `{"id":1,"v":2}`)...)
+	db.expect("SELECT * FROM t", "(1,2)")
+}

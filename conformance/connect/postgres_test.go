@@ -32,6 +32,7 @@ func TestPostgres(t *testing.T) {
 		"SinkThroughCrashes": testSinkThroughCrashes, "SinkWithoutTable": testSinkWithoutTable, "RefusedRecords": testRefusedRecords,
 		"LongNames": testLongNames, "SinkSettings": testSinkSettings, "TasksCreateOneTable": testTasksCreateOneTable, "Killed": testKilledSource,
 		"LogicalTypes": testPostgresLogicalTypes, "ChangeEvents": func(t *testing.T, db *database) { testChangeEvents(t, db) },
+		"TableOfAnotherTask": testTableOfAnotherTask, "Unavailable": func(t *testing.T, db *database) { testUnavailableValues(t, db) },
 	}
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {

@@ -50,8 +50,8 @@ func TestAPlaceholderIsNeverWritten(t *testing.T) {
 			t.Errorf("%v: %s", v, got)
 		}
 	}
-	for _, settings := range []string{"connection.url=jdbc:mysql://db/shop", "transforms=u; transforms.u.type=ExtractNewRecordState"} {
-		if got := sql(settings, "__debezium_unavailable_value"); strings.Contains(got, "large") {
+	for settings, written := range map[string]bool{"": false, "unavailable.value.placeholder=": true} {
+		if got := sql(settings, "__debezium_unavailable_value"); strings.Contains(got, "large") != written {
 			t.Errorf("%s: %s", settings, got)
 		}
 	}

@@ -33,8 +33,9 @@ const (
 	listPause = 110 * time.Millisecond
 
 	// A trigger's statement hides the one that fired it. A SELECT in a trigger has INTO.
+	// A scheduled event shows its statement under another command.
 	statementsQuery = `SELECT id, user, time FROM information_schema.processlist
-		WHERE id <> CONNECTION_ID() AND command IN ('Query', 'Execute', 'Bulk_execute') AND user <> 'system user'
+		WHERE id <> CONNECTION_ID() AND (command IN ('Query', 'Execute', 'Bulk_execute') OR info IS NOT NULL) AND user <> 'system user'
 		AND (info IS NULL OR UPPER(info) NOT LIKE 'SELECT%' OR UPPER(info) LIKE '%INTO%')`
 	innodbQuery = `SELECT /* %d */ trx_id, trx_started, trx_mysql_thread_id, IF(trx_mysql_thread_id = CONNECTION_ID(), trx_query, '')
 		FROM information_schema.innodb_trx WHERE trx_rows_modified > 0 OR trx_lock_structs > 0 OR trx_mysql_thread_id = CONNECTION_ID()`

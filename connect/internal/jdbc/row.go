@@ -28,6 +28,7 @@ type row struct {
 	fields []field // those of the key first
 
 	rekeyed bool   // the row had another key before
+	refusal error  // of a deletion, if the row exists; see keyChange
 	skipped string // why a change is ignored; "": the record is no change
 }
 
@@ -69,7 +70,7 @@ func (w *rowMapper) row(r *connect.SinkRecord) (row, error) {
 // flatRow maps a record whose value has the columns.
 func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err error) {
 	out.table = table
-	out.rekeyed = slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Key == "__debezium.oldkey" })
+	out.rekeyed = !header(r, oldKeyHeader).IsNull()
 	if r.Value.IsNull() {
 		out.action = remove
 	}

@@ -56,9 +56,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
-	if s.strict || placeholderKey.IsSet(c) || flattens(c) {
-		s.mapper.unavailable = newPlaceholder(placeholderKey.Get(c))
-	}
+	s.mapper.unavailable = newPlaceholder(placeholderKey.Get(c))
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}
 	if dateZone.Get(c) == "DB_TIMEZONE" {
 		s.encoder.dateZone = z.Location
@@ -73,15 +71,16 @@ func (s *sink) Close() error { return s.db.hangUp() }
 
 // Put writes records in their order, batch.size in a transaction, and reports each transaction.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
+	refusals := s.incompleteChanges(records)
 	for batch := range slices.Chunk(records, batchSize.Get(s.c)) {
-		if err := s.put(ctx, batch); err != nil {
+		if err := s.put(ctx, batch, refusals); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
+func (s *sink) put(ctx context.Context, records []connect.SinkRecord, refusals map[keyChange]error) error {
 	rows, marks := make([]row, 0, len(records)), make([]connect.Mark, 0, len(records))
 	for i := range records {
 		r, err := s.mapper.row(&records[i])
@@ -103,6 +102,9 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 			}
 			s.t.Done(records[i].Mark)
 			continue
+		}
+		if to := header(&records[i], newKeyHeader); r.action == remove && !to.IsNull() {
+			r.refusal = refusals[keyChange{r.table, s.mapper.keyText(records[i].Key), s.mapper.keyText(to)}]
 		}
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
@@ -191,15 +193,19 @@ func (s *sink) plan(ctx context.Context, r *row) (*statement, error) {
 	return s.plan(ctx, r)
 }
 
-// sendAll sends the statements together, but waits for the result of an upsert that was sent as an update.
+// sendAll sends the statements together, but waits for the result of an upsert that was sent as an update,
+// and for that of a deletion that must find no row.
 func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 	first := 0
 	for i, st := range all {
 		replaced := s.modeOf(st.row) != s.mode
-		if !replaced && i < len(all)-1 {
+		if !replaced && st.row.refusal == nil && i < len(all)-1 {
 			continue
 		}
 		matched, err := s.db.send(ctx, all[first:i+1])
+		if err == nil && matched > 0 {
+			err = st.row.refusal
+		}
 		if err == nil && replaced && matched == 0 && !removedBy(all[i+1:], st.row) {
 			err = s.insertIncomplete(ctx, st.table, st.row)
 		}

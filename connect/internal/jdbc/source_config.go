@@ -25,7 +25,8 @@ var Source = connect.Source{
 		connect.Ignored("max.buffer.size, poll.linger.ms", "The source has no buffer of its own: it reads batch.max.rows rows when the worker asks for records."),
 		connect.Ignored("table.monitoring.startup.polling.limit.ms", "The connector lists the tables before it starts tasks."),
 		connect.Refused("incrementing.initial", "Set the offset with PATCH /connectors/NAME/offsets.", "-1"),
-		connect.Refused("timestamp.initial.ms", "Set timestamp.initial.", "0"),
+		connect.Refused("timestamp.initial.ms",
+			"Remove it, and set timestamp.initial to its value if that is positive. Do not copy -1: there it means now, and skips older rows.", "0"),
 		connect.Refused("table.names.qualify", "The source always names a table with its schema.", "true"),
 	}),
 }

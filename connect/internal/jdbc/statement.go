@@ -93,10 +93,6 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 		if !ok || f.unavailable { // !ok: a null without a schema
 			continue
 		}
-		if f.value.Type() == connect.TypeString && f.value.Str() == usualPlaceholder {
-			s.warnOnce(st.row, column,
-				"a placeholder of change capture overwrites a value; set unavailable.value.placeholder="+usualPlaceholder)
-		}
 		name := s.db.quote(column)
 		if slices.Contains(names, name) {
 			return nil, nil, 0, errorf(badRecord, "two fields map to the column %s", name)

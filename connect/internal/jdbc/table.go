@@ -35,7 +35,8 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 		}
 	}
 	// A null without a schema has no type: its column comes with the first value.
-	added := slices.DeleteFunc(missing(), func(f field) bool { return sqlType(f) == "" })
+	needed := func() []field { return slices.DeleteFunc(missing(), func(f field) bool { return sqlType(f) == "" }) }
+	added := needed()
 	if len(added) == 0 {
 		return t, nil
 	}
@@ -43,19 +44,25 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if raced, err := s.db.define(ctx, sql); raced {
-		if now, loadErr := s.load(ctx, r.table); loadErr == nil && len(now.columns) > len(t.columns) {
-			return s.prepare(ctx, r)
-		}
-		if mysqlCode(err) != 0 {
-			return nil, errorf(badRecord, "two fields map to one column: %w", err)
-		}
-		return nil, errorf(fatal, "%s: %w", sql, err)
-	} else if err != nil {
-		return nil, fmt.Errorf("%s: %w", sql, err)
+	raced, failure := s.db.define(ctx, sql)
+	if failure == nil {
+		s.t.Event("changed a table", "sql", sql)
+	} else if !raced {
+		return nil, fmt.Errorf("%s: %w", sql, failure)
 	}
-	s.t.Event("changed a table", "sql", sql)
-	return s.load(ctx, r.table)
+	// IF NOT EXISTS also succeeds if another task has just created the table with other columns.
+	kind := t.kind
+	switch t, err = s.load(ctx, r.table); {
+	case err != nil:
+		return nil, err
+	case t.kind != kind || len(needed()) < len(added):
+		return s.prepare(ctx, r)
+	case failure == nil:
+		return nil, errorf(badRecord, "the database has not created a column with the name %q", added[0].name)
+	case mysqlCode(failure) != 0:
+		return nil, errorf(badRecord, "two fields map to one column: %w", failure)
+	}
+	return nil, errorf(fatal, "%s: %w", sql, failure)
 }
 
 // definition returns the statement that creates a table with these fields, or adds them.

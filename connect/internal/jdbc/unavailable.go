@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,21 +13,13 @@ import (
 )
 
 // PostgreSQL's log leaves out a large value that an update did not change, and Debezium's record has a placeholder for it.
-var placeholderKey = connect.Optional("unavailable.value.placeholder", usualPlaceholder,
-	"What change capture sends for a large value that did not change. Such a field leaves its column as it is. Empty: none. "+
-		"Confluent's class with PostgreSQL looks for it only if the key is set, or beside ExtractNewRecordState.")
+var placeholderKey = connect.Optional("unavailable.value.placeholder", "__debezium_unavailable_value",
+	"What change capture sends for a large value that did not change. Such a field leaves its column as it is. Empty: none.")
 
 const (
-	usualPlaceholder = "__debezium_unavailable_value"
-	replicaAdvice    = "give the source's table REPLICA IDENTITY FULL, and update the row there"
-	incomplete       = "a new row lacks a large value that its change event does not have; " + replicaAdvice
+	replicaAdvice = "give the source's table REPLICA IDENTITY FULL, and update the row there"
+	incomplete    = "a new row lacks a large value that its change event does not have; " + replicaAdvice
 )
-
-// flattens reports whether a transform of the connector takes rows out of change events.
-func flattens(c connect.Config) bool {
-	values := slices.Collect(maps.Values(c.Under("transforms.")))
-	return slices.ContainsFunc(values, func(class string) bool { return strings.Contains(class, "ExtractNewRecordState") })
-}
 
 // placeholder has the forms that the placeholder takes in columns of different types. The zero value matches nothing.
 type placeholder struct {
@@ -93,8 +84,8 @@ func removedBy(later []*statement, r *row) bool {
 func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 	for _, f := range r.fields {
 		if f.unavailable && r.rekeyed {
-			return errorf(badRecord, "the key of the row has changed, and the record lacks the value of the column %q; %s",
-				f.name, replicaAdvice)
+			return errorf(badRecord, "the key of the row has changed, and the record lacks the value of the column %q; "+
+				"copy the row from the source's table, and give that table REPLICA IDENTITY FULL", f.name)
 		}
 		if f.unavailable {
 			s.warn(r, f.name, incomplete)
