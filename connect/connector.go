@@ -11,6 +11,7 @@ type Source struct {
 	// Validate finds what the checks of single keys cannot. It is called when these found nothing. May be nil.
 	Validate func(ctx context.Context, c Config) []KeyError
 	// Plan returns the configuration of each task, at most max. Nil: one task with the connector's configuration.
+	// It must change nothing: the worker also calls it to preview a configuration.
 	Plan func(ctx context.Context, c Config, max int) ([]Config, error)
 	// Watch runs beside the tasks until ctx ends, and calls replan when Plan has a new answer. May be nil.
 	Watch func(ctx context.Context, c Config, replan func()) error
