@@ -31,7 +31,8 @@ func (w *writer) bestCut(ctx context.Context) (best *cut, why error) {
 		}
 		pause := 25 * time.Millisecond // an election may be under way
 		e, err := w.attempt(ctx, hold, deadline)
-		if why, doubted = err, false; err == nil {
+		why, doubted = err, false
+		if err == nil {
 			if best, why = w.judge.decide(e); why == nil {
 				break
 			}
@@ -74,6 +75,7 @@ func (w *writer) attempt(ctx context.Context, hold bool, deadline time.Time) (*e
 		return nil, err
 	}
 	for i, p := range w.partitions {
+		e.spans[i].role = p.topic.role // the copying may have recognized it
 		// A new leader may have an earlier start than the one at which the copy began.
 		e.spans[i].start, e.spans[i].stable = min(max(starts[i], p.current.First), e.spans[i].end()), stable[i]
 	}
@@ -123,7 +125,8 @@ func (w *writer) window(ctx context.Context, e *evidence, hold bool) error {
 	e.firstList = w.source.committing(ctx, w.view)
 	// Rule 2c. A broker that knows the hold applies offsets before it completes a commit.
 	e.groups, err = w.source.groups(ctx, w.view, w.groups, w.holdOutcome == backupproto.Unsupported)
-	if e.offsets = err; errors.Is(err, errUnstable) {
+	e.offsets = err
+	if errors.Is(err, errUnstable) {
 		e.groups, err = w.source.groups(ctx, w.view, w.groups, false)
 	}
 	if err != nil { // without its offsets, a group might skip records
@@ -158,8 +161,9 @@ func (w *writer) copyUpTo(ctx context.Context, spans []span, deadline time.Time)
 		}
 	}()
 	for i, c := range copies {
+		c.span = &spans[i]
 		// Rule 1 needs every batch from A on to arrive during the attempt.
-		if c.span = &spans[i]; c.Next > c.span.a || c.span.a > c.span.b {
+		if c.Next > c.span.a || c.span.a > c.span.b {
 			c.checked = noLeader
 			return fmt.Errorf("the high watermark of %s went back", c.span.name)
 		}

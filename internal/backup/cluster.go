@@ -92,7 +92,8 @@ func (c *cluster) views(ctx context.Context, of *view) (all []*view, failure err
 		if err == nil {
 			v, err = c.viewOf(response)
 		}
-		if failure = cmp.Or(failure, err); err == nil {
+		failure = cmp.Or(failure, err)
+		if err == nil {
 			all = append(all, v)
 		}
 	})

@@ -61,7 +61,8 @@ func (c *cluster) probe(ctx context.Context, v *view, transactionalIDs []string)
 			return needing(shard.Err, right, shown(shard.Req.(*kmsg.DescribeTransactionsRequest).TransactionalIDs[0]))
 		}
 		for _, t := range shard.Resp.(*kmsg.DescribeTransactionsResponse).TransactionStates {
-			if answers++; t.ErrorCode != 0 && t.ErrorCode != kerr.TransactionalIDNotFound.Code {
+			answers++
+			if t.ErrorCode != 0 && t.ErrorCode != kerr.TransactionalIDNotFound.Code {
 				return refusal(t.ErrorCode, right, shown(t.TransactionalID))
 			}
 		}
@@ -122,7 +123,8 @@ func (c *cluster) groups(ctx context.Context, v *view, known []format.Group, sta
 	}
 	request := func(int32) kmsg.Request { return kmsg.NewPtrListGroupsRequest() }
 	askEach(ctx, c, v.brokers, request, func(_ int32, response *kmsg.ListGroupsResponse, err error) {
-		if failure = cmp.Or(failure, err); err == nil {
+		failure = cmp.Or(failure, err)
+		if err == nil {
 			failure = cmp.Or(failure, faults.Code(response.ErrorCode, nil))
 			for _, g := range response.Groups {
 				share[g.Group] = strings.EqualFold(g.GroupType, "share")
@@ -185,7 +187,8 @@ func (c *cluster) committedOffsets(ctx context.Context, v *view, names []string,
 					continue
 				}
 				for _, p := range t.Partitions {
-					if code = cmp.Or(code, p.ErrorCode); p.ErrorCode == 0 && p.Offset >= 0 {
+					code = cmp.Or(code, p.ErrorCode)
+					if p.ErrorCode == 0 && p.Offset >= 0 {
 						g.Offsets = append(g.Offsets, format.Offset{Topic: t.Topic, Partition: p.Partition, Offset: p.Offset,
 							LeaderEpoch: p.LeaderEpoch, Metadata: *cmp.Or(p.Metadata, new(""))})
 					}
@@ -217,7 +220,8 @@ func (c *cluster) shareOffsets(ctx context.Context, v *view, names []string) (al
 					continue
 				}
 				for _, p := range t.Partitions {
-					if code = cmp.Or(code, p.ErrorCode); p.ErrorCode == 0 && p.StartOffset >= 0 {
+					code = cmp.Or(code, p.ErrorCode)
+					if p.ErrorCode == 0 && p.StartOffset >= 0 {
 						g.Offsets = append(g.Offsets,
 							format.Offset{Topic: t.Topic, Partition: p.Partition, Offset: p.StartOffset, LeaderEpoch: p.LeaderEpoch})
 					}

@@ -51,7 +51,8 @@ func (c *cluster) offsets(ctx context.Context, of []*partition, which offsetKind
 	r, all := route(of), slices.Repeat([]int64{-1}, len(of))
 	request := func(broker int32) kmsg.Request { return listOffsetsRequest(of, r.topics[broker], which) }
 	askEach(ctx, c, r.leaders, request, func(_ int32, response *kmsg.ListOffsetsResponse, err error) {
-		if failure = cmp.Or(failure, err); err != nil {
+		failure = cmp.Or(failure, err)
+		if err != nil {
 			return
 		}
 		for _, t := range response.Topics {
@@ -143,7 +144,8 @@ func fetchRequest(copies []*logCopy, topics [][]int, bytes int32) *kmsg.FetchReq
 			c, p := copies[i], &t.Partitions[n]
 			p.Default()
 			p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes = c.of.index, c.of.leader.epoch, min(bytes, partitionFetchBytes)
-			if p.FetchOffset, p.LastFetchedEpoch = c.Next, c.Epoch; c.behind() {
+			p.FetchOffset, p.LastFetchedEpoch = c.Next, c.Epoch
+			if c.behind() {
 				request.MinBytes, request.MaxWaitMillis = 1, fetchWaitMs
 			}
 		}

@@ -72,7 +72,8 @@ func (w *writer) follow(ctx context.Context, until time.Time) {
 		interval := max(min(w.Every/20, time.Second), time.Duration(len(w.partitions))*100*time.Microsecond)
 		sweep := w.now().Sub(swept) >= interval
 		if sweep {
-			if swept = w.now(); slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.problem() != nil }) {
+			swept = w.now()
+			if slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.problem() != nil }) {
 				_ = w.refresh(ctx) // the next attempt reports an error that lasts
 			}
 		}
@@ -160,20 +161,23 @@ func (w *writer) round(ctx context.Context, copies []*logCopy) (progress bool) {
 		if c.ended() {
 			continue
 		}
-		if c.err = f.err; f.err == nil && f.answered {
+		c.err = f.err
+		if f.err == nil && f.answered {
 			c.err = w.take(c, f, began, now)
 		}
-		if progress = progress || c.Next > next; c.Next > next || f.first {
+		progress = progress || c.Next > next
+		if c.Next > next || f.first {
 			c.served = w.rounds
 		}
 		if w.packer.full() {
-			w.fatal = cmp.Or(w.fatal, w.packer.seal(ctx, w.number))
+			w.fatal = cmp.Or(w.fatal, w.packer.seal(w.storing, w.number))
 		}
 	}
 	if slices.ContainsFunc(copies, (*logCopy).ended) {
 		w.beginCopies(ctx)
 	}
-	if w.Metrics.copied.Add(w.copied - before); w.Rate > 0 {
+	w.Metrics.copied.Add(w.copied - before)
+	if w.Rate > 0 {
 		_ = w.sleep(ctx, time.Duration(float64(w.copied-before)/float64(w.Rate)*float64(time.Second))-w.now().Sub(began))
 	}
 	return progress
@@ -232,6 +236,7 @@ func (w *writer) takeBatch(c *logCopy, h *record.Header, batch []byte, now time.
 	if h.Transactional() && !t.linked {
 		w.anyTransactions, w.newTransactions = true, w.newTransactions || c.CaughtUp && !h.Control()
 	}
+	w.recognize(c.of, h, batch)
 	piece := format.Piece{Next: h.NextOffset(), Epoch: h.LeaderEpoch, MaxTimestamp: h.MaxTimestamp, Transactional: h.Transactional()}
 	w.extend(c, piece, batch, now)
 	return nil

@@ -157,8 +157,10 @@ func (c *cut) openSince(earlier *cut) kafka.TopicPartition {
 func (c *cut) loosened(earlier *cut) *cut {
 	joined := &cut{format.Loose, c.time, slices.Clone(c.spans), earlier.groups}
 	for i, was := range earlier.spans {
-		if joined.spans[i].start = was.start; was.role == positions {
-			joined.spans[i] = was
+		s := &joined.spans[i]
+		s.start = was.start
+		if s.role == positions {
+			s.a, s.b = was.a, was.b
 		}
 	}
 	return joined

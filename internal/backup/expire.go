@@ -79,7 +79,8 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 		if strings.HasPrefix(object.Key, format.PointsFolder) && !object.DeleteMarker {
 			result.Points++
 		}
-		if result.Objects, result.Bytes = result.Objects+1, result.Bytes+object.Size; o.Progress != nil {
+		result.Objects, result.Bytes = result.Objects+1, result.Bytes+object.Size
+		if o.Progress != nil {
 			o.Progress(result.Objects, len(obsolete))
 		}
 		return nil

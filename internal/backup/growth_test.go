@@ -176,3 +176,34 @@ func TestASourceWithoutTheTransactionTopicIsExactOnlyWithoutTransactions(t *test
 		}
 	}
 }
+
+// mute is a source that answers no request for offsets of groups.
+type mute struct{ steady }
+
+func (*mute) groups(ctx context.Context, _ *view, _ []format.Group, _ bool) ([]format.Group, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestAStopEndsInTimeWhenTheSourceOrTheStoreHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory()
+		stopped := func(s source) (time.Duration, error) {
+			w, at := must(newWriter(Options{Store: m})), time.Now().Add(time.Second)
+			w.source = s
+			ctx, cancel := context.WithDeadline(t.Context(), at)
+			defer cancel()
+			err := w.run(ctx)
+			return time.Since(at), err
+		}
+		same(t, must(stopped(&mute{steady{partitions: 1, end: 3}})), lastCutPatience)
+		p := must(must(format.Open(t.Context(), m)).Point(t.Context(), 1))
+		same(t, p.Reasons, []string{errStopped.Error()})
+		same(t, p.Topics[0].Partitions[0].End, 3)
+
+		m.fail = func(_, key string) error { return map[string]error{format.PointKey(2): errors.New("timeout")}[key] }
+		took, err := stopped(&steady{partitions: 1, end: 4})
+		same(t, took, stopPatience)
+		says(t, err, "did not take the last point")
+	})
+}

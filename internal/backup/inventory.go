@@ -71,7 +71,8 @@ func (n needs) after(point int64) int64 {
 // needed returns the needs of the points that the last expiry has kept.
 func (inv *inventory) needed(ctx context.Context) (n needs, err error) {
 	n.oldest, err = inv.firstReadable(ctx, inv.kept.From)
-	if n.oldest.Needs = min(n.oldest.Needs, inv.kept.From); err != nil || inv.kept.Exact == 0 {
+	n.oldest.Needs = min(n.oldest.Needs, inv.kept.From)
+	if err != nil || inv.kept.Exact == 0 {
 		return n, err
 	}
 	if n.exact, err = inv.Header(ctx, inv.kept.Exact); format.IsLoss(err) {

@@ -34,13 +34,13 @@ type Options struct {
 	Store  store.Store
 
 	Topics, Exclude []string
-	Positions       []string // the topics in which connectors store how far they have read
+	Positions       []string // the topics in which connectors store how far they have read, beside those that their keys identify
 	Schemas         []string // the topics of schema registries
 	RenewNow        []string // the topics to copy anew
 
 	Every time.Duration // between points
-	Keep  time.Duration // how long a point stays restorable
-	Renew time.Duration // a partition that needs an older piece is copied anew
+	Keep  time.Duration // how long a point stays restorable; 0: as in the last point, or the default
+	Renew time.Duration // a partition that needs an older piece is copied anew; 0 as for Keep
 	Rate  int64         // bytes per second; 0 for no limit
 	Once  bool          // end after one exact point
 
@@ -56,6 +56,7 @@ type Progress struct {
 	Bytes             int64 // copied by this run
 	Lag               int64 // offsets that are not copied yet
 	Reasons, Warnings []string
+	Positions         []string // the topics that are treated as positions of connectors
 }
 
 // patterns are the compiled lists of Options.
@@ -67,16 +68,16 @@ func (p patterns) selects(topic string) bool {
 
 var errShortKeep = errors.New("--keep must be at least a day")
 
-// complete checks the options, and fills in the defaults.
+// complete checks the options, and fills in the defaults that do not depend on the store.
 func (o *Options) complete() (p patterns, err error) {
-	o.Every, o.Keep, o.Renew = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.Keep, DefaultKeep), cmp.Or(o.Renew, DefaultRenew)
+	o.Every = cmp.Or(o.Every, DefaultEvery)
 	o.Log, o.Metrics = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), cmp.Or(o.Metrics, new(Metrics))
 	switch {
 	case o.Every < 0 || o.Rate < 0:
 		return p, errors.New("--every and --rate cannot be negative")
-	case o.Keep < MinKeep:
+	case o.Keep != 0 && o.Keep < MinKeep:
 		return p, errShortKeep
-	case o.Renew < MinRenew:
+	case o.Renew != 0 && o.Renew < MinRenew:
 		return p, errors.New("--renew must be at least an hour")
 	}
 	parse := func(flag string, list []string, otherwise string) linkproto.Patterns {

@@ -99,7 +99,8 @@ func (k *packer) seal(ctx context.Context, point int64) error {
 func (k *packer) await(n int) error {
 	for ; len(k.uploads) > n; k.uploads = k.uploads[1:] {
 		u := k.uploads[0]
-		if u.done.Wait(); u.err != nil {
+		u.done.Wait()
+		if u.err != nil {
 			return u.err
 		}
 		k.stored = append(k.stored, u.pack)

@@ -17,14 +17,18 @@ import (
 
 // point writes the best point that the source gives now, and sets w.why. An error ends the backup.
 func (w *writer) point(ctx context.Context) error {
-	w.describeCluster(ctx)
-	var c *cut
-	if c, w.why = w.bestCut(ctx); c == nil {
+	if ctx.Err() == nil { // a stop must cause no warnings
+		w.describeCluster(ctx)
+	}
+	c, why := w.bestCut(ctx)
+	if c == nil {
+		why = cmp.Or(context.Cause(ctx), why)
 		w.refreshGroups(ctx)
 		c = w.partialCut()
 	}
 	w.describeTopics(ctx, w.topicNames())
-	return w.write(ctx, c, w.why)
+	w.why = why
+	return w.write(ctx, c, why)
 }
 
 // refreshGroups reads the offsets for a partial point. If that fails, the point has the last known ones.
@@ -41,8 +45,9 @@ func (w *writer) refreshGroups(ctx context.Context) {
 }
 
 // write stores the packs, the settings and then the point of a cut. why says why it is not exact.
+// ctx bounds only the requests to the source.
 func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
-	if err := cmp.Or(w.fatal, ctx.Err()); err != nil {
+	if err := cmp.Or(w.fatal, w.storing.Err()); err != nil {
 		return err
 	}
 	defer func() { w.fatal = err }() // a later point would not list the packs of this one
@@ -52,10 +57,10 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 	if why != nil {
 		p.Reasons = []string{why.Error()}
 	}
-	if p.Packs, err = w.packer.flush(ctx, p.Number); err != nil {
+	if p.Packs, err = w.packer.flush(w.storing, p.Number); err != nil {
 		return err
 	}
-	if err := w.writeSettings(ctx, p); err != nil {
+	if err := w.writeSettings(w.storing, p); err != nil {
 		return err
 	}
 	w.addTopics(p, c)
@@ -64,10 +69,10 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := w.checkPrevious(ctx); err != nil {
+	if err := w.checkPrevious(w.storing); err != nil {
 		return err
 	}
-	if w.previous, err = w.put(ctx, format.PointKey(p.Number), encoded); err != nil {
+	if w.previous, err = w.put(w.storing, format.PointKey(p.Number), encoded); err != nil {
 		return err
 	}
 	w.number, w.tallies = w.number+1, p.Tallies
@@ -95,7 +100,8 @@ func (w *writer) addTopics(p *format.Point, c *cut) {
 		s := &c.spans[i]
 		part := format.Partition{Cut: format.Cut{Copy: s.copy, Start: s.start, End: s.end(), A: s.a}, LeaderEpoch: of.leader.epoch}
 		for held := range of.copies {
-			if held.trim(w.judge.floor(c, i)); len(held.Marks) > 0 {
+			held.trim(w.judge.floor(c, i))
+			if len(held.Marks) > 0 {
 				p.Needs = min(p.Needs, held.Marks[0].Point)
 			}
 			part.Copies, part.LeaderEpoch = append(part.Copies, held.Copy), max(part.LeaderEpoch, held.Epoch)

@@ -44,6 +44,9 @@ func (w *writer) report(p *format.Point) {
 	now := Progress{Header: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Bytes: w.copied,
 		Reasons: p.Reasons, Warnings: p.Warnings}
 	for _, part := range w.partitions {
+		if part.index == 0 && part.topic.role == positions {
+			now.Positions = append(now.Positions, part.topic.name)
+		}
 		for c := range part.copies {
 			now.Lag += max(0, part.high-c.Next)
 		}
@@ -63,7 +66,8 @@ func (w *writer) report(p *format.Point) {
 			w.Log.Warn(warning)
 		}
 	}
-	if w.last = now; w.OnPoint != nil {
+	w.last = now
+	if w.OnPoint != nil {
 		w.OnPoint(now)
 	}
 }

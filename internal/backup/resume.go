@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,7 @@ func (w *writer) open(ctx context.Context) error {
 	}
 	inv, err := takeInventory(ctx, w.Store)
 	if errors.Is(err, format.ErrNoBackup) {
-		w.identity = format.NewIdentity(v.clusterID)
-		_, err = w.put(ctx, format.IdentityKey, w.identity.Encode())
+		err = w.create(ctx, v.clusterID)
 	} else if err == nil {
 		w.identity = inv.Identity
 		if err = w.sameCluster(v); err == nil {
@@ -30,10 +30,26 @@ func (w *writer) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.Keep, w.Renew = cmp.Or(w.Keep, DefaultKeep), cmp.Or(w.Renew, DefaultRenew)
 	if len(w.RenewNow) > 0 && !slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.renewNow }) {
 		return errors.New("--renew-now matches no topic of the backup")
 	}
 	return w.checkConditionalPut(ctx)
+}
+
+// create begins a backup. Packs in the store are from a writer whose backup has disappeared while it ran.
+func (w *writer) create(ctx context.Context, clusterID string) error {
+	packs, err := format.Originals(ctx, w.Store, format.PacksFolder)
+	if err != nil {
+		return err
+	}
+	if len(packs) > 0 {
+		return fmt.Errorf("%s has packs, but no points and no %s; if the backup is on a disk, mount it; "+
+			"to begin a new backup, name an empty location", w.Store, format.IdentityKey)
+	}
+	w.identity = format.NewIdentity(clusterID)
+	_, err = w.put(ctx, format.IdentityKey, w.identity.Encode())
+	return err
 }
 
 // checkConditionalPut warns about a store that ignores If-None-Match. One request may rightly succeed, behind a delete marker.
@@ -57,6 +73,7 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	w.number, w.previous = listed.Number+1, listed.Ref
 	w.last.Header, w.lastCopy, w.missed, w.deleted = p.Header, p.LastCopy, p.Missed, p.Deleted
 	w.tallies = slices.DeleteFunc(p.Tallies, func(t format.Tally) bool { return t.First <= lost })
+	w.Keep, w.Renew = cmp.Or(w.Keep, p.Keep), cmp.Or(w.Renew, p.Renew) // a default would expire points that the user wants
 	w.keptFrom.Store(inv.kept.From)
 	w.Metrics.missed.Store(p.Missed)
 	if lost > 0 {

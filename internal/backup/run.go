@@ -21,6 +21,8 @@ const (
 	upkeepInterval = time.Hour
 	// oncePatience is how long a run with Once tries for an exact point while it has nothing to catch up with.
 	oncePatience = 2 * time.Minute
+	// After a stop, the last point is partial if its cut takes longer than lastCutPatience, and is given up after stopPatience.
+	lastCutPatience, stopPatience = 5 * time.Second, 20 * time.Second
 )
 
 // writer is a running backup. One goroutine owns it; uploads and upkeep use only Options and keptFrom.
@@ -53,6 +55,7 @@ type writer struct {
 	why                    error // the last point is not exact
 
 	// The store.
+	storing       context.Context // of packs and points; it outlasts a stop
 	identity      format.Identity
 	number        int64 // of the next point
 	last          Progress
@@ -67,12 +70,12 @@ type writer struct {
 func newWriter(o Options) (*writer, error) {
 	patterns, err := o.complete()
 	w := &writer{Options: o, patterns: patterns, now: time.Now, sleep: retry.Sleep, view: &view{}, topics: map[string]*topic{}, number: 1}
-	w.packer = packer{put: w.put, runID: rand.Text()[:8]}
+	w.packer, w.storing = packer{put: w.put, runID: rand.Text()[:8]}, context.Background()
 	return w, err
 }
 
-// Run copies a cluster until ctx ends, and then returns nil. It continues from the last point in the store, and expires old points.
-// With Once it returns nil only after an exact point.
+// Run copies a cluster until ctx ends, and then writes a last point. It continues from the last point in the store, and expires
+// old points. With Once it returns nil only after an exact point.
 func Run(ctx context.Context, o Options) error {
 	w, err := newWriter(o)
 	if err != nil {
@@ -84,35 +87,58 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer source.client.Close()
 	w.source = source
-	if err = w.run(ctx); ctx.Err() != nil && !o.Once {
-		return nil
-	}
-	return err
+	return w.run(ctx)
+}
+
+var errStopped = errors.New("the backup was stopped")
+
+// outlasting returns a child of parent that ends some time after stop. The caller must end parent.
+func outlasting(parent, stop context.Context, by time.Duration, owner *sync.WaitGroup) context.Context {
+	ctx, cancel := context.WithCancelCause(parent)
+	owner.Go(func() {
+		defer cancel(errStopped)
+		<-stop.Done()
+		_ = retry.Sleep(parent, by)
+	})
+	return ctx
 }
 
 func (w *writer) run(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+	alive, end := context.WithCancelCause(context.WithoutCancel(ctx))
+	ctx, stop := context.WithCancel(ctx)
+	fail := func(err error) { end(err); stop() }
 	var background sync.WaitGroup
 	defer func() {
-		cancel(nil)
+		fail(nil)
 		w.packer.close()
 		background.Wait()
 	}()
-	if err := w.open(ctx); err != nil {
+	w.storing = outlasting(alive, ctx, stopPatience, &background)
+	switch err := w.open(ctx); {
+	case ctx.Err() != nil && !w.Once:
+		return nil
+	case err != nil:
 		return err
-	}
-	if w.Once {
+	case w.Once:
 		return w.once(ctx)
 	}
+	cutting := outlasting(alive, ctx, lastCutPatience, &background)
 	for first := true; ; first = false {
-		due := w.now().Add(w.Every)
-		if err := w.point(ctx); ctx.Err() != nil {
-			return context.Cause(ctx)
-		} else if err != nil {
+		due, last := w.now().Add(w.Every), ctx.Err() != nil
+		switch err := w.point(cutting); {
+		case alive.Err() != nil:
+			return context.Cause(alive)
+		case err != nil && w.storing.Err() != nil:
+			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, stopPatience)
+		case err != nil || last || cutting.Err() != nil:
 			return err
 		}
 		if first {
-			background.Go(func() { cancel(w.upkeepHourly(ctx)) })
+			background.Go(func() {
+				if err := w.upkeepHourly(ctx); err != nil {
+					fail(err)
+				}
+			})
 		}
 		w.follow(ctx, due)
 	}
@@ -129,6 +155,8 @@ func (w *writer) once(ctx context.Context) error {
 		switch stuck := w.now().Sub(busy) > oncePatience; {
 		case w.why == nil && !renewing:
 			return w.upkeep(ctx)
+		case ctx.Err() != nil:
+			return ctx.Err()
 		case (renewing || errors.Is(w.why, errBehind)) && w.copied > copied:
 			busy, copied = w.now(), w.copied
 		case stuck && w.why == nil:
@@ -140,13 +168,13 @@ func (w *writer) once(ctx context.Context) error {
 	}
 }
 
-func (w *writer) upkeepHourly(ctx context.Context) (err error) {
-	for err == nil {
-		if err = w.upkeep(ctx); err == nil {
-			err = retry.Sleep(ctx, upkeepInterval)
+// upkeepHourly returns nil when ctx ends.
+func (w *writer) upkeepHourly(ctx context.Context) error {
+	for {
+		if err := w.upkeep(ctx); err != nil || retry.Sleep(ctx, upkeepInterval) != nil {
+			return err
 		}
 	}
-	return err
 }
 
 // upkeep expires old points. It fails only if objects that new points need have disappeared.

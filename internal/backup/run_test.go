@@ -162,7 +162,10 @@ func TestRecordsThatWereDeletedBeforeTheirCopyAreCounted(t *testing.T) {
 	must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{"orders": {0: {Topic: "orders", At: 3}}}))
 	same(t, s.values(s.once(), 0), []string{"d"})
 	same(t, s.values(first, 0), []string{"a"})
-	same(t, must(backup.ReadStatus(s.ctx, s.store)).Missed, 2)
+	status := must(backup.ReadStatus(s.ctx, s.store))
+	same(t, status.Missed, 2)
+	same(t, must(status.MissedSince(s.ctx, s.store, first.Time.Add(-time.Hour))), 2)
+	same(t, must(status.MissedSince(s.ctx, s.store, status.Newest.Time)), 0)
 
 	const purged = "app-repartition"
 	s.CreateTopic(purged, 1)

@@ -63,6 +63,26 @@ func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
 	return s, s.readLock(ctx, from)
 }
 
+// MissedSince returns how many of the missed offsets the backup has noticed after a time.
+func (s *Status) MissedSince(ctx context.Context, from store.Store, since time.Time) (int64, error) {
+	if s.Missed == 0 {
+		return 0, nil
+	}
+	b, err := format.Open(ctx, from)
+	if err != nil {
+		return 0, err
+	}
+	h, _, err := b.Last(ctx, since)
+	if err != nil {
+		return 0, err
+	}
+	before, err := b.Point(ctx, max(h.Number, s.Oldest.Number))
+	if err != nil {
+		return 0, err
+	}
+	return max(0, s.Missed-before.Missed), nil
+}
+
 // readPoints finds the range of the backup, and checks the newest point of each kind against the listings.
 func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
 	for _, number := range slices.Compact([]int64{0, s.Newest.LastExact, s.Newest.LastLoose, s.Newest.Number})[1:] {

@@ -58,6 +58,7 @@ type partition struct {
 	current  *logCopy // nil until the log start is known
 	renewal  *logCopy // replaces current when it has caught up
 	renewNow bool
+	keySeen  bool  // by recognize
 	startErr error // why there is no copy
 }
 
@@ -173,7 +174,8 @@ func (w *writer) sameCluster(v *view) error {
 func (w *writer) retireTopics(ctx context.Context, v *view) error {
 	var gone []string
 	for name, t := range w.topics {
-		if t.hidden = false; v.topics[name].id != t.id {
+		t.hidden = false
+		if v.topics[name].id != t.id {
 			gone = append(gone, name)
 		}
 	}
@@ -233,6 +235,9 @@ func (w *writer) describeTopics(ctx context.Context, names []string) {
 	}
 	all := w.source.topicSettings(ctx, names)
 	v, err := w.source.view(ctx)
+	if ctx.Err() != nil { // the last point has the settings of the one before
+		return
+	}
 	for name, d := range all {
 		t := w.topics[name]
 		if err == nil && v.topics[name].id != t.id {
@@ -264,7 +269,8 @@ func (w *writer) describeCluster(ctx context.Context) {
 	names := slices.Concat(w.deniedNames(aclTopic), w.patterns.topics.Names(), []string{probePrefix})
 	names = slices.DeleteFunc(names, func(name string) bool { return !w.patterns.selects(name) })
 	hidden, err := w.source.hidden(ctx, append(names, kafka.TransactionStateTopic, kafka.ConsumerOffsetsTopic))
-	if w.blind = cmp.Or(w.blind, err); len(hidden) == 0 {
+	w.blind = cmp.Or(w.blind, err)
+	if len(hidden) == 0 {
 		return
 	}
 	lacks := fmt.Errorf("%w: DESCRIBE on the topics %s", errDenied, strings.Replace(kafka.SomeOf(hidden), probePrefix, "*", 1))

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // written returns a trial with some points, whose writer was never killed.
@@ -209,4 +211,78 @@ func TestTheWriterStops(t *testing.T) {
 		}
 		same(t, must(r.store.List(t.Context(), format.PointsFolder)), points)
 	}
+}
+
+func TestARunWithoutKeepExpiresNothingThatTheBackupKeeps(t *testing.T) {
+	m := newMemory()
+	source := &steady{partitions: 1}
+	w, point := source.start(t, m)
+	w.Keep, w.Renew = 90*day, 2*day
+	for range 30 {
+		m.now = m.now.Add(day)
+		point()
+		w.follow(t.Context(), m.now)
+	}
+	w, _ = source.start(t, m)
+	succeeds(t, w.once(t.Context()))
+	s := must(ReadStatus(t.Context(), m))
+	same(t, s.Oldest.Number, 1)
+	same(t, []time.Duration{s.Keep, s.Renew}, []time.Duration{90 * day, 2 * day})
+}
+
+func TestVerifyFindsThatTheNewestPointsAreLost(t *testing.T) {
+	m := newMemory()
+	_, point := (&steady{partitions: 1}).start(t, m)
+	for range 3 {
+		point()
+	}
+	delete(m.objects, format.PointKey(3)) // a kill leaves the same
+	same(t, must(Verify(t.Context(), m, VerifyOptions{})).Faults, nil)
+	delete(m.objects, format.PointKey(2))
+	says(t, must(Verify(t.Context(), m, VerifyOptions{})).Faults, "lacks the points 2 to 2")
+	delete(m.objects, format.PointKey(1))
+	_, err := Verify(t.Context(), m, VerifyOptions{})
+	says(t, err, "has no point")
+}
+
+func TestARestartAfterAnUnmountBeginsNoNewBackup(t *testing.T) {
+	r := written(t, 2, time.Second)
+	clear(r.store.objects)
+	r.run(30)
+	says(t, r.writer.point(t.Context()), "has disappeared")
+	w := must(newWriter(r.options))
+	w.source = r.modelSource
+	says(t, w.open(t.Context()), "mount it")
+}
+
+// recreated is a source whose topic has a new id.
+type recreated struct{ *steady }
+
+func (s recreated) view(context.Context) (*view, error) {
+	return &view{topics: map[string]topicView{"t": {kafka.TopicID{2}, 1, make([]leader, s.partitions)}}}, nil
+}
+
+func TestADeletedTopicOutlivesItsExactPoints(t *testing.T) {
+	m, source, ctx := newMemory(), &steady{partitions: 1}, t.Context()
+	w, point := source.start(t, m)
+	days := func(n int) {
+		for range n {
+			m.now = m.now.Add(day)
+			w.follow(ctx, m.now)
+			point()
+			succeeds(t, w.upkeep(ctx))
+		}
+	}
+	w.Renew = day
+	days(20)
+	source.lists = errCommitting
+	days(5)
+	lastExact := w.last.LastExact
+	w.source, source.lists = recreated{source}, nil
+	days(7)
+	s, b := must(ReadStatus(ctx, m)), must(format.Open(ctx, m))
+	same(t, s.Oldest.Number > lastExact, true)
+	p := must(b.Point(ctx, s.Deleted[0].Point))
+	must(b.Settings(ctx, p))
+	same(t, len(batchesOf(must(b.Index(ctx, p, p.Topics, nil)), p.Topics[0].Partitions[0].Cut)), 25)
 }

@@ -92,6 +92,9 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	} else if err != nil {
 		return nil, err
 	}
+	if len(inv.Points) == 0 {
+		return nil, fmt.Errorf("%s has no point, so nothing can be restored", s)
+	}
 	needed, err := inv.needed(ctx)
 	if err != nil {
 		return nil, err
@@ -105,7 +108,8 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 		if first := needed.after(previous); first < l.Number {
 			v.lostPoint = v.found(l.Number-1, fmt.Errorf("%s lacks the points %d to %d", s, first, l.Number-1))
 		}
-		if done, previous = done+1, l.Number; o.Progress != nil {
+		done, previous = done+1, l.Number
+		if o.Progress != nil {
 			o.Progress(done, len(points))
 		}
 		return v.check(ctx, l, p, err)
@@ -113,7 +117,27 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	if err != nil {
 		return nil, err
 	}
+	if err := v.checkEnd(ctx); err != nil {
+		return nil, err
+	}
 	return v.finish(ctx)
+}
+
+// checkEnd finds lost points after the last listed one. The writer stores a pack only when the point before is durable.
+func (v *verifier) checkEnd(ctx context.Context) error {
+	last := v.Points[len(v.Points)-1].Number
+	written := last
+	for _, o := range v.packs {
+		written = max(written, format.NumberOf(o.Key)-1)
+	}
+	if written == last {
+		return nil
+	}
+	found, err := format.Originals(ctx, v.Store, format.PointKey(written)) // it may be newer than the listing of the points
+	if err == nil && len(found) == 0 {
+		v.found(written, fmt.Errorf("%s lacks the points %d to %d", v.Store, last+1, written))
+	}
+	return err
 }
 
 // finish drops the findings that an expiry during the verification explains.
@@ -124,7 +148,8 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 	}
 	needed, err := v.needed(ctx)
 	for _, f := range v.findings {
-		if f.Topics = slices.Sorted(maps.Keys(f.topics)); v.kept == before || needed.has(f.point) {
+		f.Topics = slices.Sorted(maps.Keys(f.topics))
+		if v.kept == before || needed.has(f.point) {
 			v.result.Faults = append(v.result.Faults, f.Fault)
 		}
 	}
@@ -235,7 +260,8 @@ func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 	}
 	check := func(ctx context.Context, c *packCheck) (int, error) { return v.checkPack(ctx, c, windows) }
 	return format.Ahead(ctx, checks, uploadsMax, check, func(c *packCheck, bytes int, err error) error {
-		if v.result.BytesRead += int64(bytes); c.read {
+		v.result.BytesRead += int64(bytes)
+		if c.read {
 			v.result.PacksRead++
 		}
 		var f *finding
@@ -244,7 +270,8 @@ func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 		}
 		for i, piece := range c.Pieces {
 			covered := v.reach(piece.Copy, piece.First)
-			if covered.next = max(covered.next, piece.Next); c.bad[i] {
+			covered.next = max(covered.next, piece.Next)
+			if c.bad[i] {
 				covered.holes = append(covered.holes, hole{piece.First, piece.Next, f})
 			}
 		}

@@ -3,6 +3,8 @@ package store
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -35,6 +37,23 @@ func TestPutSyncsNewFoldersThenTheContentThenTheName(t *testing.T) {
 func TestAKeyCannotLeaveTheDirectory(t *testing.T) {
 	d := &directory{root: filepath.Join(t.TempDir(), "root")}
 	if _, err := d.Get(t.Context(), Ref{Key: "../other"}, 0, 1); !errors.Is(err, ErrDenied) {
+		t.Error(err)
+	}
+}
+
+func TestAnExpiredTokenIsATemporaryError(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "<Error><Code>ExpiredToken</Code><Message>expired</Message></Error>", http.StatusBadRequest)
+	}))
+	defer server.Close()
+	s, err := Open("s3://acme?endpoint=" + server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if _, err := s.Put(t.Context(), "key", nil); errors.Is(err, ErrDenied) || !strings.Contains(fmt.Sprint(err), "expired") {
 		t.Error(err)
 	}
 }

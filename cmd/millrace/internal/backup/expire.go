@@ -36,7 +36,8 @@ newest one that is not partial. So a backup that has stopped loses nothing.`,
 		line, w := command.NewProgress(cmd.ErrOrStderr()), cmd.OutOrStdout()
 		o.Progress = counting(line, "deleting")
 		e, err := backup.Expire(cmd.Context(), s, o)
-		if line.End(); err != nil {
+		line.End()
+		if err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "%s %s: %s, %s.\n", map[bool]string{true: "Would expire", false: "Expired"}[o.Plan],

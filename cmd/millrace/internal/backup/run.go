@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,13 +23,13 @@ func runCommand() *cobra.Command {
 	var (
 		c             command.Connection
 		rate, address string
-		o             = backup.Options{Every: backup.DefaultEvery, Keep: backup.DefaultKeep, Renew: backup.DefaultRenew}
+		o             = backup.Options{Every: backup.DefaultEvery}
 	)
 	cmd := &cobra.Command{
 		Use:   "run [LOCATION]",
 		Short: "Copy a cluster into a backup, until it is stopped",
-		Long: `Run reads the cluster as a client, and writes nothing there. It continues from its last point after a stop or a kill. It
-deletes what is older than --keep, if the store allows that.
+		Long: `Run reads the cluster as a client, and writes nothing there. It writes a last point when it is stopped, and continues from
+its last point after a stop or a kill. It deletes what is older than --keep, if the store allows that.
 
 ` + locationHelp,
 		Example: `  millrace backup run s3://acme/prod -b kafka-1:9092 --keep 7d
@@ -40,13 +41,14 @@ deletes what is older than --keep, if the store allows that.
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Topics, "topics", nil, "the `TOPICS` to copy, as names or regular expressions (default: all)")
 	f.StringSliceVar(&o.Exclude, "exclude", nil, "`TOPICS` to leave out")
-	f.StringSliceVar(&o.Positions, "positions", nil, "the `TOPICS` in which connectors store positions (default "+
-		backup.DefaultPositions+")")
+	f.StringSliceVar(&o.Positions, "positions", nil,
+		"`TOPICS` with positions of connectors, beside those that have the keys of Connect (default "+backup.DefaultPositions+")")
 	f.StringSliceVar(&o.Schemas, "schemas", nil, "the `TOPICS` of schema registries (default _schemas)")
 	f.StringSliceVar(&o.RenewNow, "renew-now", nil, "`TOPICS` to copy anew, after damage to the backup")
 	f.Var(span{&o.Every}, "every", "the time between two points")
-	f.Var(span{&o.Keep}, "keep", "how long a point is kept; at least 1d")
-	f.Var(span{&o.Renew}, "renew", "the age at which records that the cluster still has are copied anew")
+	f.Var(span{&o.Keep}, "keep", "how long a point is kept; at least 1d (default: as in the last run, at first 7d)")
+	f.Var(span{&o.Renew}, "renew",
+		"the age at which records that the cluster still has are copied anew (default: as in the last run, at first 14d)")
 	f.StringVar(&rate, "rate", "", "the most `BYTES` to read in a second, such as 50MiB (default: no limit)")
 	f.BoolVar(&o.Once, "once", false, "end after one exact point")
 	f.StringVar(&address, "metrics", "", "serve /metrics at `HOST:PORT`")
@@ -54,7 +56,7 @@ deletes what is older than --keep, if the store allows that.
 		if o.Rate, err = parseRate(rate); err != nil {
 			return err
 		}
-		if o.Keep < backup.MinKeep {
+		if o.Keep != 0 && o.Keep < backup.MinKeep {
 			return command.Usagef("--keep is at least %s", span{new(backup.MinKeep)})
 		}
 		return withStore(&c.PropertyFlags, cmp.Or(args...), func(s store.Store) error {
@@ -81,8 +83,16 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options) error {
 	cl.Close()
 	fmt.Fprintf(cmd.OutOrStdout(), "Backing up %s to %s.\n", c.Address, o.Store)
 	quiet := false
+	var positions []string
 	o.OnPoint = func(p backup.Progress) {
-		if !quiet || p.Kind == format.Partial {
+		if p.Number == 1 {
+			fmt.Fprintln(cmd.OutOrStdout(), "This is a new backup: the location had no points.")
+		}
+		if len(p.Positions) > 0 && !slices.Equal(p.Positions, positions) {
+			positions = p.Positions
+			fmt.Fprintf(cmd.OutOrStdout(), "Topics with positions of connectors: %s.\n", strings.Join(positions, ", "))
+		}
+		if !quiet || p.Kind == format.Partial || cmd.Context().Err() != nil {
 			printPoint(cmd.OutOrStdout(), p)
 		}
 		quiet = p.Kind != format.Partial && !o.Once

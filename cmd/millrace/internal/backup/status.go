@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,8 @@ func statusCommand() *cobra.Command {
 		Use:   "status [LOCATION]",
 		Short: "Show which times can be restored",
 		Long: `Status reads the backup, and needs no cluster. It exits with 1 if no point can be restored, if the newest is older than
---max-age, or if it finds that an object is lost.`,
+--max-age, or if it finds that an object is lost. It also does if the backup has missed records within --max-age, or without that
+flag within the time that points are kept.`,
 		Example: `  millrace backup status s3://acme/prod
   millrace backup status --max-age 1m`,
 	}
@@ -47,12 +49,19 @@ func statusCommand() *cobra.Command {
 			printStatus(cmd.OutOrStdout(), s, newest)
 		}
 		switch {
+		case err != nil:
+			return err
 		case len(s.Faults) > 0:
 			return errors.New("the backup has lost objects; `millrace backup verify` names the topics and times")
 		case newest.Number == 0:
 			return fmt.Errorf("the backup has no %s point", kind)
 		case maxAge > 0 && time.Since(newest.Time) > maxAge:
 			return fmt.Errorf("the newest %s point is older than %s", kind, span{&maxAge})
+		}
+		period := cmp.Or(maxAge, s.Keep)
+		missed, err := s.MissedSince(cmd.Context(), at, time.Now().Add(-period))
+		if missed > 0 {
+			return fmt.Errorf("the backup has missed %s within %s", command.Plural(missed, "record"), span{&period})
 		}
 		return err
 	})

@@ -32,7 +32,8 @@ them. It names the topics and times that a fault affects, and then exits with 1.
 		}
 		line := command.NewProgress(cmd.ErrOrStderr())
 		v, err := backup.Verify(cmd.Context(), s, backup.VerifyOptions{ReadData: percent / 100, Progress: counting(line, "checking")})
-		if line.End(); err != nil {
+		line.End()
+		if err != nil {
 			return err
 		}
 		for _, fault := range v.Faults {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func TestBackupFromRunToUndelete(t *testing.T) {
@@ -26,7 +28,7 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	s.cluster.CreateTopic("orders", 1)
 	s.run("a\nb\n", "produce", "orders")
 	offline(1, "there is no backup", "backup status")
-	s.says(`exact: 1 topic, 0 groups`, "backup run --once --keep 2d"+from)
+	s.says(`(?s)new backup.*exact: 1 topic, 0 groups`, "backup run --once --keep 2d"+from)
 	offline(0, `(?s)Restorable .* exact\n.*Kept +2d`, "backup status --max-age 1h")
 	offline(1, "older than 1ns", "backup status --max-age 1ns")
 	offline(0, `"topics":1,.*"faults":\[\]`, "backup status --output json")
@@ -45,11 +47,20 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 
 	s.says("Deleted", "topic delete orders")
 	s.says("0 topics", "backup run --once "+dir)
-	offline(0, "Deleted +orders", "backup status")
+	offline(0, `Kept +2d\nDeleted +orders`, "backup status")
 	if code, out, errs := s.try("", "topic", "undelete", "orders", "--from", dir); code != 0 { // a slow one shows its progress
 		t.Fatal(out, errs)
 	}
 	s.says("^a\nb\n$", "consume orders")
+
+	s.says("positions of connectors: orders", "backup run --once --positions orders "+dir)
+	s.run("c\n", "produce", "orders")
+	purged := kadm.Offsets{"orders": {0: {Topic: "orders", At: -1}}}
+	if _, err := kadm.NewClient(s.cluster.Client()).DeleteRecords(t.Context(), purged); err != nil {
+		t.Fatal(err)
+	}
+	s.says("exact", "backup run --once "+dir)
+	offline(1, "has missed .* within 2d", "backup status")
 	if err := os.RemoveAll(filepath.Join(dir, "packs")); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,101 @@
+package backup_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/backup"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func (s *site) recreate(partitions int32, settings ...string) {
+	must(s.admin.DeleteTopic(s.ctx, "orders"))
+	s.CreateTopic("orders", partitions, settings...)
+}
+
+func TestATieredTopicIsCopiedFromItsStart(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, kafkatest.Property("remote.log.storage.system.enable", "true"), kafkatest.Property("rsm.config.storage.root", t.TempDir()),
+		kafkatest.Property("remote.log.manager.task.interval.ms", "20"), kafkatest.Property("log.retention.check.interval.ms", "20"),
+		kafkatest.Property("log.initial.task.delay.ms", "0"))
+	s.recreate(3, "remote.storage.enable", "true", "internal.segment.bytes", "1000", "local.retention.bytes", "1")
+	var want []string
+	for i := range 12 {
+		want = append(want, fmt.Sprintf("%0200d", i))
+	}
+	for p := range int32(3) {
+		s.produce("orders", p, want...)
+	}
+	testrun.Await(t, time.Minute, "the deletion of local segments", func() bool {
+		starts := must(s.admin.ListLocalLogStartOffsets(s.ctx, "orders"))["orders"]
+		return min(starts[0].Offset, starts[1].Offset, starts[2].Offset) >= 6
+	})
+	p := s.once()
+	for i := range 3 {
+		same(t, s.values(p, i), want)
+	}
+}
+
+func TestAKeyThatWasDeletedAndCompactedDuringAPauseDoesNotReturn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, kafkatest.Property("log.cleaner.backoff.ms", "20"))
+	s.recreate(1, "cleanup.policy", "compact", "internal.segment.bytes", "200", "min.cleanable.dirty.ratio", "0", "delete.retention.ms", "1")
+	put := func(key string, value []byte) {
+		succeeds(t, s.client.ProduceSync(s.ctx, &kgo.Record{Topic: "orders", Key: []byte(key), Value: value}).FirstErr())
+	}
+	put("a", []byte("deleted"))
+	put("b", []byte("kept"))
+	before := s.once()
+	put("a", nil)
+	withoutFiller := func(of *site) []string {
+		return slices.DeleteFunc(of.values(of.once(), 0), func(v string) bool { return v == "filler" })
+	}
+	testrun.Await(t, time.Minute, "the removal of the tombstone", func() bool {
+		put("c", []byte("filler"))
+		fresh := *s
+		fresh.store = backup.NewMemory()
+		fresh.options.Store = fresh.store
+		return len(withoutFiller(&fresh)) == 1
+	})
+	same(t, withoutFiller(s), []string{"kept"})
+	same(t, s.values(before, 0), []string{"deleted", "kept"})
+	same(t, must(backup.Verify(s.ctx, s.store, backup.VerifyOptions{ReadData: 1})).Faults, nil)
+}
+
+func TestPointsAreExactWhileABrokerIsDownAndTopicsAreCreated(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, kafkatest.Brokers(3))
+	s.produce("orders", 0, "a")
+	s.commit("billing", 1)
+	w := backup.NewStepper(t, s.options)
+	must(w.Point(s.ctx))
+	s.StopNode(int(must(s.admin.ListTopics(s.ctx))["orders"].Partitions[0].Leader))
+	created := 0
+	testrun.Await(t, time.Minute, "an exact point", func() bool {
+		created++
+		_, err := s.admin.CreateTopic(s.ctx, 1, 2, nil, fmt.Sprint("new-", created))
+		return err == nil && must(w.Point(s.ctx)).Kind == format.Exact
+	})
+	same(t, s.values(s.last(), 0), []string{"a"})
+}
+
+func TestAStopWritesALastPoint(t *testing.T) {
+	s := newSite(t)
+	ctx, stop := context.WithCancel(s.ctx)
+	defer stop()
+	s.options.Once, s.options.Every, s.options.OnPoint = false, time.Hour, func(p backup.Progress) {
+		if p.Number == 1 {
+			s.produce("orders", 0, "before the stop")
+			stop()
+		}
+	}
+	succeeds(t, backup.Run(ctx, s.options))
+	same(t, s.values(s.last(), 0), []string{"before the stop"})
+}
