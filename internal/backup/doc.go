@@ -20,7 +20,7 @@
 //	3b  No coordinator has moved since.                                       split transactions
 //	4a  Offsets are read before B.                                            lost output
 //	4b  Log starts are read before offsets. Kafka Streams purges its input.   unread records are missing
-//	5a  Topics that store positions end at A.                                 a connector skips records
+//	5a  Topics that store positions end at A (positions.go).                  a connector skips records
 //	5b  Schemas end after B.                                                  a record without its schema
 //	6a  Topic ids, partitions and leader epochs have not changed.             split transactions
 //	6b  Every broker confirms that. A deposed leader reports an old end.      split transactions

@@ -71,7 +71,8 @@ func TestAKeyThatWasDeletedAndCompactedDuringAPauseDoesNotReturn(t *testing.T) {
 
 func TestPointsAreExactWhileABrokerIsDownAndTopicsAreCreated(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, kafkatest.Brokers(3))
+	s := newSite(t, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "3"),
+		kafkatest.Property("offsets.topic.replication.factor", "3"))
 	s.produce("orders", 0, "a")
 	s.commit("billing", 1)
 	w := backup.NewStepper(t, s.options)
