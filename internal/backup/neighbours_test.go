@@ -22,9 +22,9 @@ func (s *site) recreate(partitions int32, settings ...string) {
 
 func TestATieredTopicIsCopiedFromItsStart(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, kafkatest.Property("remote.log.storage.system.enable", "true"), kafkatest.Property("rsm.config.storage.root", t.TempDir()),
+	s := newSite(t, kafkatest.Property("remote.log.storage.system.enable", "true"),
 		kafkatest.Property("remote.log.manager.task.interval.ms", "20"), kafkatest.Property("log.retention.check.interval.ms", "20"),
-		kafkatest.Property("log.initial.task.delay.ms", "0"))
+		kafkatest.Property("log.initial.task.delay.ms", "0"), kafkatest.Property("rsm.config.storage.root", t.TempDir()))
 	s.recreate(3, "remote.storage.enable", "true", "internal.segment.bytes", "1000", "local.retention.bytes", "1")
 	var want []string
 	for i := range 12 {
@@ -46,7 +46,8 @@ func TestATieredTopicIsCopiedFromItsStart(t *testing.T) {
 func TestAKeyThatWasDeletedAndCompactedDuringAPauseDoesNotReturn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, kafkatest.Property("log.cleaner.backoff.ms", "20"))
-	s.recreate(1, "cleanup.policy", "compact", "internal.segment.bytes", "200", "min.cleanable.dirty.ratio", "0", "delete.retention.ms", "1")
+	s.recreate(1, "cleanup.policy", "compact", "internal.segment.bytes", "200", "min.cleanable.dirty.ratio", "0",
+		"delete.retention.ms", "1")
 	put := func(key string, value []byte) {
 		succeeds(t, s.client.ProduceSync(s.ctx, &kgo.Record{Topic: "orders", Key: []byte(key), Value: value}).FirstErr())
 	}

@@ -59,7 +59,9 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	if _, err := kadm.NewClient(s.cluster.Client()).DeleteRecords(t.Context(), purged); err != nil {
 		t.Fatal(err)
 	}
-	s.says("exact", "backup run --once "+dir)
+	if code, out, errs := s.try("", "backup", "run", "--once", dir); code != 0 || !strings.Contains(errs, "missed=") {
+		t.Fatal(out, errs)
+	}
 	offline(1, "has missed .* within 2d", "backup status")
 	if err := os.RemoveAll(filepath.Join(dir, "packs")); err != nil {
 		t.Fatal(err)
