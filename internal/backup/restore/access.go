@@ -75,7 +75,8 @@ func (r *Restore) checkUsers(ctx context.Context, _ *cluster) error {
 			r.users, added = append(r.users, u), append(added, u.Name)
 		}
 	}
-	if r.Plan.Users = len(slices.Compact(added)); len(kept) > 0 {
+	r.Plan.Users = len(slices.Compact(added))
+	if len(kept) > 0 {
 		r.Plan.note("these users exist, and keep their passwords: %s", kafka.SomeOf(slices.Compact(kept)))
 	}
 	if len(keyless) > 0 {

@@ -68,9 +68,7 @@ func (r *Restore) choosePoint(ctx context.Context) error {
 		if r.link, err = links.Open(ctx, r.o.Client, name); err != nil {
 			return err
 		}
-		if r.point, err = r.o.Backup.Point(ctx, number); format.IsLoss(err) {
-			err = fmt.Errorf("%w; %s", err, giveUp(name))
-		}
+		r.point, err = r.o.Backup.Point(ctx, number)
 		return err
 	}
 	if r.o.Undelete {
@@ -89,10 +87,10 @@ func (r *Restore) choosePoint(ctx context.Context) error {
 // giveUp says how to remove an unfinished restore.
 func giveUp(link string) string {
 	return fmt.Sprintf("to give the restore up, delete the topics that `millrace link status %s` lists as copies, "+
-		"and run `millrace link delete %[1]s`", link)
+		"and run `millrace link delete %[1]s`. Topics that it has promoted stay, but may lack their settings and ACLs", link)
 }
 
-// Choose returns the last point of a kind at or before a time, with notes about what it lacks and about newer points.
+// Choose returns the last point of a kind at or before a time, with notes about newer points.
 func Choose(ctx context.Context, b *format.Backup, at time.Time, accept format.Kind) (_ *format.Point, notes []string, _ error) {
 	c, err := b.Choose(ctx, at, accept)
 	for _, h := range c.Newer {
@@ -107,10 +105,15 @@ func Choose(ctx context.Context, b *format.Backup, at time.Time, accept format.K
 	for _, err := range c.Unreadable {
 		notes = append(notes, fmt.Sprintf("a point that may be newer cannot be read: %v", err))
 	}
-	for _, reason := range c.Point.Reasons {
-		notes = append(notes, fmt.Sprintf("the point is %s: %s", c.Point.Kind, reason))
+	return c.Point, notes, nil
+}
+
+// Lacks returns notes about what a point lacks.
+func Lacks(p *format.Point) (notes []string) {
+	for _, reason := range p.Reasons {
+		notes = append(notes, fmt.Sprintf("the point is %s: %s", p.Kind, reason))
 	}
-	return c.Point, append(notes, c.Point.Warnings...), nil
+	return append(notes, p.Warnings...)
 }
 
 // lastOfDeleted returns the point with all that was copied of the last deleted topic of a name.
@@ -161,7 +164,8 @@ func (r *Restore) openView(ctx context.Context) error {
 			return fmt.Errorf("--exclude: %w", err)
 		}
 		matches := func(t format.Topic) bool { return parsed.Match(t.Name) }
-		if chosen = slices.DeleteFunc(chosen, matches); !slices.ContainsFunc(r.point.Topics, matches) {
+		chosen = slices.DeleteFunc(chosen, matches)
+		if !slices.ContainsFunc(r.point.Topics, matches) {
 			r.Plan.note("--exclude %s matches no topic", pattern)
 		}
 	}
@@ -174,13 +178,14 @@ func (r *Restore) openView(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.view.ClusterID = r.idOf("").String(); !r.o.has(Groups) {
+	r.view.ClusterID = r.idOf("").String()
+	if !r.o.has(Groups) {
 		r.view.Groups = nil
 	}
 	for _, shown := range r.view.Topics {
 		t := &topic{Topic: shown}
 		t.Name = cmp.Or(r.o.As, t.Name)
-		t.ID, t.Configs = r.idOf(t.Name), portable(t.Configs)
+		t.ID, t.Configs, t.promoted = r.idOf(t.Name), portable(t.Configs), r.hasLeft(t.Name)
 		for _, p := range t.Partitions {
 			t.bytes += r.view.Index.Bytes(p.Copy)
 		}

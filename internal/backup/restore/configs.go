@@ -27,6 +27,7 @@ import (
 const (
 	keyCleanup    = "cleanup.policy"
 	keyRetention  = "retention.ms"
+	keySize       = "retention.bytes"
 	keyTombstones = "delete.retention.ms"
 	keyMinInSync  = "min.insync.replicas"
 
@@ -76,7 +77,7 @@ const tombstonesKept = 30 * 24 * time.Hour
 func (t *topic) final(growth time.Duration) []configs.Change {
 	set, unset := maps.Clone(t.Configs), []string(nil)
 	if ms, limited := t.retention(); limited {
-		set[keyRetention] = strconv.FormatInt(ms+min(growth.Milliseconds(), math.MaxInt64-ms), 10)
+		set[keyRetention] = grown(ms, growth.Milliseconds())
 	}
 	if was := t.Value(keyTombstones); t.has("compact") && was != "" {
 		set[keyTombstones] = was
@@ -107,6 +108,31 @@ func (r *Restore) noteRetention() {
 		r.Plan.note("retention.ms grows by the age of the point, now %s, in %s", strings.TrimSuffix(r.growth().String(), "0s"), count)
 	}
 }
+
+// makeRoom raises retention.bytes of compacted topics. A backup also has the records that compaction had removed. With them a log may
+// exceed the limit and lose its first segments, which have the keys that seldom change.
+func (r *Restore) makeRoom(context.Context) error {
+	var raised []string
+	for _, t := range r.topics {
+		limit, err := config.ParseInt64(t.Value(keySize))
+		if err != nil || limit < 0 || t.bytes == 0 || !t.has("compact") || !t.has("delete") {
+			continue
+		}
+		var largest int64
+		for _, p := range t.Partitions {
+			largest = max(largest, r.view.Index.Bytes(p.Copy))
+		}
+		t.Configs[keySize] = grown(limit, largest)
+		raised = append(raised, t.Name)
+	}
+	if len(raised) > 0 {
+		r.Plan.note("retention.bytes grows by the restored size in %s; set it back after compaction", kafka.SomeOf(raised))
+	}
+	return nil
+}
+
+// grown returns a higher limit, without an overflow.
+func grown(limit, by int64) string { return strconv.FormatInt(limit+min(by, math.MaxInt64-limit), 10) }
 
 // sift returns the settings that the cluster refuses, with its reasons. try validates some settings together.
 func sift(settings map[string]string, try func(map[string]string) error) (refused map[string]error, _ error) {
@@ -168,7 +194,7 @@ func (r *Restore) checkTopicSettings(ctx context.Context, c *cluster) (err error
 }
 
 // vital are the settings without which a topic would lose records.
-var vital = []string{keyCleanup, keyRetention, "retention.bytes"}
+var vital = []string{keyCleanup, keyRetention, keySize}
 
 // tryTopic validates the creation of a topic with some settings of t. It takes another name, since an earlier run may have created t.
 func (r *Restore) tryTopic(ctx context.Context, c *cluster, t *topic, some map[string]string) error {
@@ -187,10 +213,22 @@ func (r *Restore) tryTopic(ctx context.Context, c *cluster, t *topic, some map[s
 	return checkMinInSync(some, c.replicas(t))
 }
 
+// configureTopics keeps what was set since an earlier run promoted a topic: a shorter retention would delete records.
 func (r *Restore) configureTopics(ctx context.Context) error {
+	present, err := configs.Query{Kind: configs.Topic}.Describe(ctx, r.o.Client, r.names(func(t *topic) bool { return t.promoted })...)
+	if err != nil {
+		return err
+	}
 	changes, growth := map[string][]configs.Change{}, r.growth()
 	for _, t := range r.topics {
-		changes[t.Name] = t.final(growth)
+		if err := present[t.Name].Err; err != nil {
+			return fmt.Errorf("%s: %w", t.Name, err)
+		}
+		served, changed := t.served(), map[string]bool{}
+		for _, e := range present[t.Name].Entries {
+			changed[e.Name] = e.Source == kmsg.ConfigSourceDynamicTopicConfig && e.Value != nil && *e.Value != served.Value(e.Name)
+		}
+		changes[t.Name] = slices.DeleteFunc(t.final(growth), func(c configs.Change) bool { return changed[c.Name] })
 	}
 	return r.alter(ctx, configs.Topic, changes)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -105,7 +106,8 @@ func (c *copied) add(t *topic, here links.Topic, index *format.Index) {
 	}
 	for i, p := range t.Partitions {
 		end := here.Partitions[i].End
-		if c.complete = c.complete && end != nil && *end == p.End; end != nil && *end > p.Start {
+		c.complete = c.complete && end != nil && *end == p.End
+		if end != nil && *end > p.Start {
 			c.offsets += *end - p.Start
 			c.bytes += int64(float64(index.Bytes(p.Copy)) * float64(*end-p.Start) / float64(max(p.End-p.Start, 1)))
 		}
@@ -135,10 +137,14 @@ func (r *Restore) promote(ctx context.Context) error {
 }
 
 // setShareOffsets sets the start offsets of share groups. A group that was started too early is set back:
-// it may have begun at the end.
+// it may have begun at the end. Topics that an earlier run has promoted have their offsets, and may be in use.
 func (r *Restore) setShareOffsets(ctx context.Context) error {
+	promoted := func(o format.Offset) bool { return r.hasLeft(o.Topic) }
 	for _, saved := range r.view.Groups {
 		if !saved.Share {
+			continue
+		}
+		if saved.Offsets = slices.DeleteFunc(slices.Clone(saved.Offsets), promoted); len(saved.Offsets) == 0 {
 			continue
 		}
 		if err := faults.Settled(ctx, func() error { return r.setShareGroup(ctx, saved) }); err != nil {

@@ -62,7 +62,8 @@ func (p *Plan) Err() error {
 
 // cluster is what the target has.
 type cluster struct {
-	brokers []string // HOST:PORT
+	address string // of a broker
+	brokers int    // also those that are down, since they get replicas; countBrokers sets it
 	topics  map[string]kafka.TopicID
 	factor  int // default.replication.factor; checkTopicSettings sets it
 }
@@ -74,21 +75,21 @@ func (r *Restore) metadata(ctx context.Context) (*cluster, error) {
 	}
 	c := &cluster{topics: map[string]kafka.TopicID{}}
 	for _, b := range response.Brokers {
-		c.brokers = append(c.brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+		c.address = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
 	for _, t := range response.Topics {
 		if t.Topic != nil && !t.IsInternal {
 			c.topics[*t.Topic] = t.TopicID
 		}
 	}
-	if len(c.brokers) == 0 {
+	if c.address == "" {
 		return nil, faults.Explain(kerr.BrokerNotAvailable)
 	}
 	return c, nil
 }
 
 // replicas returns how many replicas a link gives the copy of a topic.
-func (c *cluster) replicas(t *topic) int { return max(min(t.Replicas, len(c.brokers)), c.factor, 1) }
+func (c *cluster) replicas(t *topic) int { return max(min(t.Replicas, c.brokers), c.factor, 1) }
 
 // check fills in the plan. Run has no other checks.
 func (r *Restore) check(ctx context.Context) error {
@@ -98,9 +99,10 @@ func (r *Restore) check(ctx context.Context) error {
 	}
 	p := &r.Plan
 	p.Point, p.Time, p.Kind = r.point.Number, r.point.Time, r.point.Kind
-	p.Topics, p.Groups, p.Brokers = r.names(func(*topic) bool { return true }), len(r.view.Groups), len(c.brokers)
-	for _, check := range []func(context.Context, *cluster) error{r.checkPacks, r.checkNames, r.checkGroups, r.checkTopicSettings,
-		r.checkDisk, r.checkDefaults, r.checkGroupSettings, r.checkQuotas, r.checkUsers, r.checkACLs} {
+	p.Notes = append(p.Notes, Lacks(r.point)...)
+	p.Topics, p.Groups = r.names(func(*topic) bool { return true }), len(r.view.Groups)
+	for _, check := range []func(context.Context, *cluster) error{r.countBrokers, r.checkPacks, r.checkNames, r.checkGroups,
+		r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkGroupSettings, r.checkQuotas, r.checkUsers, r.checkACLs} {
 		if err := check(ctx, c); err != nil {
 			return faults.Explain(err)
 		}
@@ -128,8 +130,34 @@ func (r *Restore) names(match func(*topic) bool) []string {
 // pending returns the topics that are not promoted.
 func (r *Restore) pending() []string { return r.names(func(t *topic) bool { return !t.promoted }) }
 
+// hasLeft reports whether a topic of an earlier run was promoted or deleted.
+func (r *Restore) hasLeft(topic string) bool {
+	return r.link != nil && r.link.Settings[kafka.LinkLeft+topic] != ""
+}
+
+func (r *Restore) countBrokers(ctx context.Context, c *cluster) error {
+	nodes, err := moves.Nodes(ctx, r.o.Client)
+	for _, n := range nodes {
+		if !n.Broker {
+			continue
+		}
+		c.brokers++
+		if n.Fenced {
+			r.Plan.note("broker %d is down; its replicas get their records when it is back", n.ID)
+		}
+	}
+	r.Plan.Brokers = c.brokers
+	if err == nil && c.brokers == 0 {
+		return kerr.BrokerNotAvailable
+	}
+	return err
+}
+
 // checkPacks finds missing packs before anything is copied. Damage inside a pack shows when it is read.
 func (r *Restore) checkPacks(ctx context.Context, _ *cluster) error {
+	if len(r.pending()) == 0 {
+		return nil
+	}
 	listed, err := r.o.Backup.Store.List(ctx, format.PacksFolder)
 	if err != nil {
 		return err
@@ -162,7 +190,6 @@ func (r *Restore) checkNames(ctx context.Context, c *cluster) error {
 	}
 	var taken, deleted []string
 	for _, t := range r.topics {
-		t.promoted = r.link != nil && r.link.Settings[kafka.LinkLeft+t.Name] != ""
 		if other, exists := others[kafka.CollisionName(t.Name)]; exists {
 			taken = append(taken, other)
 		} else if t.promoted && c.topics[t.Name].IsZero() {
@@ -228,8 +255,10 @@ func (r *Restore) checkDisk(ctx context.Context, c *cluster) error {
 func (r *Restore) judgeDisk(c *cluster, dirs []moves.Dir) {
 	var lasting int64
 	for _, t := range r.topics {
-		share := t.bytes * int64(c.replicas(t)) / int64(len(c.brokers))
-		if r.Plan.Bytes, r.Plan.Disk = r.Plan.Bytes+t.bytes, r.Plan.Disk+share; !t.has("compact") && !t.promoted {
+		share := t.bytes * int64(c.replicas(t)) / int64(c.brokers)
+		r.Plan.Bytes += t.bytes
+		r.Plan.Disk += share
+		if !t.has("compact") && !t.promoted {
 			lasting += share
 		}
 	}

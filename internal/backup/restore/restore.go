@@ -111,13 +111,17 @@ type topic struct {
 
 // Prepare chooses the point and checks the backup and the cluster. It changes nothing. The caller closes the result.
 func Prepare(ctx context.Context, o Options) (*Restore, error) {
-	if o.Patience = cmp.Or(o.Patience, DefaultPatience); o.Progress == nil {
+	o.Patience = cmp.Or(o.Patience, DefaultPatience)
+	if o.Progress == nil {
 		o.Progress = func(Progress) {}
 	}
 	r := &Restore{o: o, Plan: Plan{Notes: []string{}, Obstacles: []string{}}}
-	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.openView, r.check, r.openSource} {
+	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.openView, r.makeRoom, r.check, r.openSource} {
 		if err := step(ctx); err != nil {
 			r.Close()
+			if r.Plan.Continues && format.IsLoss(err) {
+				err = fmt.Errorf("%w; %s", err, giveUp(r.Plan.Link))
+			}
 			return nil, err
 		}
 	}
@@ -143,9 +147,9 @@ func (r *Restore) Run(ctx context.Context) error {
 		{"setting the cluster's defaults", r.setDefaults}, // first, since a new copy compares its settings with them
 		{"creating the link", r.createLink},
 		{StepCopy, r.awaitCopies},
+		{"restoring share groups", r.setShareOffsets},
 		{"promoting the topics", r.promote},
 		{"configuring the topics", r.configureTopics},
-		{"restoring share groups", r.setShareOffsets},
 		{"configuring the groups", r.configureGroups},
 		{"restoring quotas", r.setQuotas},
 		{"restoring users", r.addUsers},

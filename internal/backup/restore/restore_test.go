@@ -46,7 +46,8 @@ func TestOffsetsStayAndOpenTransactionsAreAborted(t *testing.T) {
 	p := old.producer(kgo.TransactionalID("app"))
 	for _, word := range []string{"b", "aborted", "open"} {
 		check(p.BeginTransaction())
-		if old.write(p, "orders", word); word != "open" {
+		old.write(p, "orders", word)
+		if word != "open" {
 			check(p.EndTransaction(old.ctx, word == "b"))
 		}
 	}
@@ -103,13 +104,15 @@ func TestUndelete(t *testing.T) {
 		s.write(s.client, "invoices", "a b")
 		s.commit("billing", "invoices", 1)
 		s.commit("billing", "other", 0)
+		check(access.SetPassword(s.ctx, s.admin, "app", "secret", kadm.ScramSha256)) // so that the points have a warning
 		b := s.backUp(dir)
 		s.refuses(b, q, "no deleted topic")
-		if must(s.admin.DeleteTopic(s.ctx, "invoices")); noticed {
+		must(s.admin.DeleteTopic(s.ctx, "invoices"))
+		if noticed {
 			b = s.backUp(dir)
 		}
 		s.commit("billing", "other", 7)
-		s.restore(b, q)
+		says(t, s.restore(b, q).Notes, "passwords are not in the backup")
 		s.has("invoices", "0:a 1:b")
 		says(t, s.setting(configs.Topic, "invoices", "max.message.bytes"), "^5000$")
 		if got, other := s.committed("billing", "invoices"), s.committed("billing", "other"); got != 1 || other != 7 {
@@ -162,7 +165,8 @@ func TestAWholeClusterReturnsThroughAKillBeforeEachStep(t *testing.T) {
 		if done = err == nil; !done && ctx.Err() == nil {
 			t.Fatal(err)
 		}
-		switch kill(); steps[len(steps)-1] {
+		kill()
+		switch steps[len(steps)-1] {
 		case "promoting the topics":
 			says(t, fresh.producer().ProduceSync(fresh.ctx, &kgo.Record{Topic: "orders"}).FirstErr(), "POLICY|INVALID")
 			fresh.refuses(b, restore.Request{AtText: "-1h"}, "another restore is unfinished")
@@ -173,7 +177,7 @@ func TestAWholeClusterReturnsThroughAKillBeforeEachStep(t *testing.T) {
 			says(t, fresh.setting(configs.Topic, "table", "delete.retention.ms"), "^2592000000$")
 		}
 	}
-	says(t, steps, "defaults.*copying.*promoting.*share groups.*quotas.*users.*ACLs")
+	says(t, steps, "defaults.*copying.*share groups.*promoting.*quotas.*users.*ACLs")
 	again, is := newest(fresh.backUp(t.TempDir()))
 	if ms := must(strconv.Atoi(is.Topics["orders"].Configs["retention.ms"])); ms <= 3600000 || ms > 2*3600000 {
 		t.Errorf("retention.ms is %d, want an hour and the age of the point", ms)
@@ -223,7 +227,8 @@ func TestAnOutageOfTheStoreAndACrashInTheMiddleOfTheCopy(t *testing.T) {
 	_, err = fresh.try(fresh.ctx, restore.Options{Backup: b, Patience: time.Millisecond})
 	says(t, err, "no record has arrived")
 	fresh.Crash(1)
-	if b.Store = whole; !fresh.restore(b, restore.Request{}).Continues {
+	b.Store = whole
+	if !fresh.restore(b, restore.Request{}).Continues {
 		t.Error("the restore began anew")
 	}
 	fresh.has("early", "0:a 1:b")

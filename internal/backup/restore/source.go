@@ -80,7 +80,7 @@ func (r *Restore) listen(ctx context.Context) (_ net.Listener, advertised string
 		if err != nil {
 			return nil, "", err
 		}
-		route, err := new(net.Dialer).DialContext(ctx, "udp", c.brokers[0]) // sends nothing
+		route, err := new(net.Dialer).DialContext(ctx, "udp", c.address) // sends nothing
 		if err != nil {
 			return nil, "", fmt.Errorf("the address of this machine is unknown, so give --listen: %w", err)
 		}

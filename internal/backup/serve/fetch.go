@@ -139,11 +139,12 @@ func (f *fetch) take(c *cursor, e *extent, l format.Located) error {
 			}
 			return nil
 		}
-		hidden, err := f.hides(c.log, b)
+		hidden, err := f.hides(c.log, l, b)
 		if err != nil {
 			return err
 		}
-		if f.size, c.room, c.offset = f.size+b.Length, c.room-b.Length, b.NextOffset(); !hidden {
+		f.size, c.room, c.offset = f.size+b.Length, c.room-b.Length, b.NextOffset()
+		if !hidden {
 			c.add(b.bytes)
 		}
 	}
@@ -163,14 +164,14 @@ func (c *cursor) add(batch []byte) {
 	c.parts = append(c.parts, batch)
 }
 
-func (f *fetch) hides(p *partition, b batch) (bool, error) {
+func (f *fetch) hides(p *partition, l format.Located, b batch) (bool, error) {
 	switch {
 	case f.link || b.Magic < 2:
 		return false, nil
 	case b.bytes.Control():
 		return b.bytes.IsOpened(), nil
 	case f.committed && b.bytes.Transactional():
-		committed, err := f.commits(p, b.ProducerID, b.BaseOffset)
+		committed, err := f.commits(p, l, b)
 		return !committed, err
 	}
 	return false, nil

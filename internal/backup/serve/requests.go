@@ -155,7 +155,8 @@ func (s *Server) offsetFetch(request *wire.OffsetFetchRequest) wire.Message {
 			CommittedOffset: o.Offset, CommittedLeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata})
 	}
 	for _, o := range s.groups[request.GroupID] {
-		if committed[kafka.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o; request.Topics == nil {
+		committed[kafka.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o
+		if request.Topics == nil {
 			add(o)
 		}
 	}

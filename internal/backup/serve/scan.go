@@ -12,16 +12,21 @@ import (
 type batch struct {
 	record.Header
 	bytes record.Batch
+	rest  []byte // of its piece
 }
 
 // batches returns those of a piece that end after an offset and belong to the point.
 func (s *Server) batches(p *partition, e *extent, l format.Located, offset int64) iter.Seq2[batch, error] {
+	data, err := s.packs.piece(e, l)
+	if err != nil {
+		return func(yield func(batch, error) bool) { yield(batch{}, err) }
+	}
+	return s.split(p, l, data, offset)
+}
+
+// split is batches for checked bytes of a piece.
+func (s *Server) split(p *partition, l format.Located, data []byte, offset int64) iter.Seq2[batch, error] {
 	return func(yield func(batch, error) bool) {
-		data, err := s.packs.piece(e, l)
-		if err != nil {
-			yield(batch{}, err)
-			return
-		}
 		for len(data) > 0 {
 			h, rest, err := record.Split(data)
 			if err == nil && h.BaseOffset < p.End && h.NextOffset() > p.End && h.Count > 0 {
@@ -31,7 +36,7 @@ func (s *Server) batches(p *partition, e *extent, l format.Located, offset int64
 				yield(batch{}, s.view.Loss([]int{l.Pack}, fmt.Errorf("%w: %w", format.ErrDamaged, err)))
 				return
 			}
-			if h.NextOffset() > p.End || h.NextOffset() > offset && !yield(batch{h, data[:h.Length]}, nil) {
+			if h.NextOffset() > p.End || h.NextOffset() > offset && !yield(batch{h, data[:h.Length], rest}, nil) {
 				return
 			}
 			data = rest
@@ -86,16 +91,29 @@ type outcome struct {
 // outcomesMax bounds the transactions that a partition remembers.
 const outcomesMax = 256
 
-// commits reports whether the next marker of a producer after an offset is a commit. A backup has no index of aborted transactions,
-// so it looks ahead.
-func (s *Server) commits(p *partition, producer, offset int64) (bool, error) {
+// after returns the batches that follow one: the rest of its piece, which is checked already, and later pieces with transactions.
+func (s *Server) after(p *partition, l format.Located, first batch) iter.Seq2[batch, error] {
+	return func(yield func(batch, error) bool) {
+		for b, err := range s.split(p, l, first.rest, first.NextOffset()) {
+			if !yield(b, err) {
+				return
+			}
+		}
+		s.scan(p, l.Next, func(piece format.Piece) bool { return piece.Transactional })(yield)
+	}
+}
+
+// commits reports whether the next marker of a batch's producer is a commit. A backup has no index of aborted transactions, so it
+// looks ahead.
+func (s *Server) commits(p *partition, l format.Located, of batch) (bool, error) {
+	producer, offset := of.ProducerID, of.BaseOffset
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if known := p.outcomes[producer]; known.from <= offset && offset < known.to {
 		return known.committed, nil
 	}
 	found := outcome{from: offset, to: p.End}
-	for b, err := range s.scan(p, offset, func(piece format.Piece) bool { return piece.Transactional }) {
+	for b, err := range s.after(p, l, of) {
 		if err != nil {
 			return false, err
 		}

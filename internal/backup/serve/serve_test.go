@@ -275,3 +275,14 @@ func FuzzRequests(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkSmallTransactions(b *testing.B) {
+	w := newWorld(b, 1)
+	w.pack(strings.Repeat("1:a 1:commit ", 7000))
+	s, request := w.serve(), fetchOf(1<<20, map[int32]int64{0: 0})
+	request.IsolationLevel = int8(kafka.ReadCommitted)
+	b.SetBytes(w.point.Packs[0].Size)
+	for b.Loop() {
+		s.fetch(request, false)
+	}
+}

@@ -59,7 +59,8 @@ func NewView(ctx context.Context, b *format.Backup, p *format.Point, chosen []fo
 func Select(p *format.Point, names []string) (chosen []format.Topic, _ error) {
 	known := make([]string, len(p.Topics))
 	for i, t := range p.Topics {
-		if known[i] = t.Name; len(names) == 0 || slices.Contains(names, t.Name) {
+		known[i] = t.Name
+		if len(names) == 0 || slices.Contains(names, t.Name) {
 			chosen = append(chosen, t)
 		}
 	}

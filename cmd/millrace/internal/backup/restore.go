@@ -99,7 +99,8 @@ func (r *restoring) read(names []string) (err error) {
 			return command.Usagef("%s is not a topic; --from names the backup", name)
 		}
 	}
-	if r.Topics = names; r.As != "" && len(names) != 1 {
+	r.Topics = names
+	if r.As != "" && len(names) != 1 {
 		return command.Usagef("--as needs exactly one topic")
 	}
 	if r.Advertise != "" && r.Listen == "" {
@@ -131,7 +132,8 @@ func (r *restoring) into(cmd *cobra.Command, cl *command.Cluster, _ []string) er
 	line, w := command.NewProgress(cmd.ErrOrStderr()), cmd.OutOrStdout()
 	r.Client, r.Progress = cl.Client, showProgress(line)
 	prepared, err := restore.Prepare(cmd.Context(), r.Options)
-	if line.End(); err != nil {
+	line.End()
+	if err != nil {
 		return err
 	}
 	defer prepared.Close()
@@ -185,7 +187,8 @@ func showProgress(line *command.ProgressLine) func(restore.Progress) {
 			counting(line, p.Step)(int(p.Done), int(p.Total))
 			return
 		case p.Total > 0:
-			if text += fmt.Sprintf(": %s of %s", command.Size(p.Done), command.Size(p.Total)); first == 0 {
+			text += fmt.Sprintf(": %s of %s", command.Size(p.Done), command.Size(p.Total))
+			if first == 0 {
 				began, first = time.Now(), p.Done
 			} else if p.Done > first {
 				text += command.About(time.Duration(float64(time.Since(began)) * float64(p.Total-p.Done) / float64(p.Done-first)))

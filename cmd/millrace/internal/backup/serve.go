@@ -75,7 +75,7 @@ func openView(cmd *cobra.Command, s store.Store, when moment, names []string) (*
 	if err != nil {
 		return nil, nil, err
 	}
-	printEach(cmd.OutOrStdout(), "note:", notes)
+	printEach(cmd.OutOrStdout(), "note:", append(notes, restore.Lacks(point)...))
 	chosen, err := serve.Select(point, names)
 	if err != nil {
 		return nil, nil, err

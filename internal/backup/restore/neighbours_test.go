@@ -1,0 +1,132 @@
+package restore_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func TestLogsThatStartInsideABatchOnATargetWithOtherDefaults(t *testing.T) {
+	t.Parallel()
+	old := start(t, kafkatest.Property("log.retention.ms", "-1"))
+	fresh := start(t, kafkatest.Property("log.retention.ms", "1"), kafkatest.Property("log.retention.bytes", "1"),
+		kafkatest.Property("log.cleanup.policy", "compact"), kafkatest.Property("message.max.bytes", "70"))
+	for _, topic := range []string{"__committed", "_aborted", "open"} {
+		old.CreateTopic(topic, 1)
+		p := old.producer(kgo.TransactionalID(topic), kgo.ManualFlushing())
+		check(p.BeginTransaction())
+		for _, word := range []string{"a", "b", "c"} {
+			p.Produce(old.ctx, &kgo.Record{Topic: topic, Value: []byte(word)}, nil)
+		}
+		check(p.Flush(old.ctx))
+		if topic != "open" {
+			check(p.EndTransaction(old.ctx, topic == "__committed"))
+		}
+		must(old.admin.DeleteRecords(old.ctx, kadm.Offsets{topic: {0: {At: 1}}}))
+	}
+	fresh.restore(old.backUp(t.TempDir()), restore.Request{})
+	fresh.has("__committed", "1:b 2:c")
+	fresh.has("_aborted", "")
+	fresh.has("open", "")
+	for key, want := range map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"} {
+		says(t, fresh.setting(configs.Topic, "open", key), "^"+want+"$")
+	}
+}
+
+func TestARestoredTopicIsWrittenAndRestoredAgain(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	s.CreateTopic("orders", 1)
+	for _, word := range []string{"open", "kept"} {
+		p := s.producer(kgo.TransactionalID("app"))
+		check(p.BeginTransaction())
+		s.write(p, "orders", word)
+		if word == "kept" {
+			check(p.EndTransaction(s.ctx, kgo.TryCommit))
+		}
+		b := s.backUp(t.TempDir())
+		s = start(t)
+		s.restore(b, restore.Request{})
+	}
+	s.has("orders", "3:kept")
+}
+
+func TestABrokerIsDown(t *testing.T) {
+	t.Parallel()
+	s := start(t, kafkatest.Brokers(3))
+	must(s.admin.CreateTopic(s.ctx, 3, 3, map[string]*string{"min.insync.replicas": new("2")}, "orders"))
+	s.write(s.client, "orders", "a b")
+	b := s.backUp(t.TempDir())
+	s.StopNode(3)
+	plan := s.restore(b, restore.Request{Topics: []string{"orders"}, As: "again"})
+	replicas := must(kadm.NewClient(s.producer()).ListTopics(s.ctx))["again"].Partitions.NumReplicas()
+	if replicas != 3 || strings.Contains(strings.Join(plan.Notes, " "), "fewer replicas") {
+		t.Errorf("the topic has %d replicas, and the plan says %q", replicas, plan.Notes)
+	}
+	s.has("again", "0:a 1:b")
+}
+
+// killedBefore stops the restore of a whole cluster before a step.
+func (s *site) killedBefore(step string, b *format.Backup) {
+	ctx, kill := context.WithCancel(s.ctx)
+	defer kill()
+	_, err := s.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+		if p.Step == step {
+			kill()
+		}
+	}})
+	says(s.t, err, step+": context canceled")
+}
+
+func TestARunAfterThePromotionKeepsNewOffsetsAndTopicSettings(t *testing.T) {
+	t.Parallel()
+	fresh, dir := start(t, secured...), t.TempDir()
+	b := furnished(t).backUp(dir)
+	fresh.killedBefore("deleting the link", b)
+	must(groups.Commit(fresh.ctx, fresh.admin, &groups.Group{Name: "jobs", Type: groups.Share}, offsets.Map{{Topic: "orders"}: 3}))
+	fresh.set(configs.Topic, "orders", "retention.ms", "999999999")
+	fresh.restore(b, restore.Request{})
+	says(t, fresh.setting(configs.Topic, "orders", "retention.ms"), "^999999999$")
+	now, _ := newest(fresh.backUp(t.TempDir()))
+	says(t, now.Groups, `jobs true \[{orders 0 3 `)
+}
+
+func TestAContinuedRestoreWhoseObjectsHaveExpired(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := start(t), start(t), t.TempDir()
+	old.CreateTopic("orders", 1)
+	old.write(old.client, "orders", "a")
+	b := old.backUp(dir)
+	fresh.killedBefore("configuring the topics", b)
+	check(os.Remove(must(filepath.Glob(dir + "/packs/*"))[0]))
+	check(os.Rename(dir+"/settings", dir+"/away"))
+	fresh.refuses(b, restore.Request{}, "to give the restore up")
+	check(os.Rename(dir+"/away", dir+"/settings"))
+	fresh.restore(b, restore.Request{})
+	fresh.has("orders", "0:a")
+}
+
+func TestTheHistoryOfACompactedTopicFitsItsSizeLimit(t *testing.T) {
+	t.Parallel()
+	old, fresh := start(t, kafkatest.Property("log.initial.task.delay.ms", "3600000")), start(t)
+	for topic, policy := range map[string]string{"table": "compact,delete", "events": "delete"} {
+		old.CreateTopic(topic, 1, "cleanup.policy", policy, "retention.bytes", "10000")
+		old.write(old.client, topic, "rare"+strings.Repeat(" "+strings.Repeat("x", 5000), 4))
+	}
+	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "retention.bytes grows by the restored size in table;")
+	says(t, fresh.setting(configs.Topic, "table", "retention.bytes"), `^30\d{3}$`)
+	says(t, fresh.setting(configs.Topic, "events", "retention.bytes"), "^10000$")
+}
