@@ -39,8 +39,10 @@ type Config struct {
 	Nodes *Service // the HTTP ports of Millrace nodes, with commas between; they say why a group has rebalanced. Nil for none
 	// Flows measures the flows of a mirror. Nil: the console finds the flows into the cluster by their heartbeats.
 	Flows func(context.Context) ([]Flow, error)
+	// Backup is the location of the cluster's backup: a directory or s3://BUCKET/PREFIX; "" for none. The console only reads it.
+	Backup string
 
-	// Clusters replaces Name, Kafka, Registry, Connect, Nodes and Flows in a console of several clusters.
+	// Clusters replaces Name, Kafka, Registry, Connect, Nodes, Flows and Backup in a console of several clusters.
 	Clusters []Cluster
 
 	// Login is set where a handler in front of the console authenticates browsers. Without it the console refuses requests whose Host is
@@ -67,12 +69,13 @@ type Cluster struct {
 	Nodes    *Service
 	Flows    func(context.Context) ([]Flow, error)
 	ReadOnly bool
+	Backup   string
 }
 
 // Of returns the configuration of a console of that cluster alone.
 func (cfg Config) Of(k Cluster) Config {
 	cfg.Name, cfg.Kafka, cfg.Registry, cfg.Connect, cfg.Nodes, cfg.Flows = k.Name, k.Kafka, k.Registry, k.Connect, k.Nodes, k.Flows
-	cfg.ReadOnly, cfg.Clusters = cfg.ReadOnly || k.ReadOnly, nil
+	cfg.Backup, cfg.ReadOnly, cfg.Clusters = k.Backup, cfg.ReadOnly || k.ReadOnly, nil
 	return cfg
 }
 
@@ -80,7 +83,8 @@ func (cfg Config) Of(k Cluster) Config {
 func (cfg Config) clusterIDs() (ids []string, err error) {
 	for _, k := range cfg.Clusters {
 		switch {
-		case cfg.Name != "" || cfg.Kafka != nil || cfg.Registry != nil || cfg.Connect != nil || cfg.Nodes != nil || cfg.Flows != nil:
+		case cfg.Name != "" || cfg.Kafka != nil || cfg.Registry != nil || cfg.Connect != nil || cfg.Nodes != nil || cfg.Flows != nil,
+			cfg.Backup != "":
 			return nil, errors.New("a console has Clusters, or the fields of one cluster")
 		case !isSegment(k.ID) || strings.Contains(k.ID, "."):
 			return nil, fmt.Errorf("the id of a cluster is %q; it has letters, digits, '-' and '_'", k.ID)
@@ -130,6 +134,8 @@ type Console struct {
 	retention cached[map[string]retention]
 	groups    cached[[]*group]
 	quorum    cached[quorum]
+	backup    cached[backupStatus]
+	backedUp  cached[backedUpTopics]
 	watch     watch
 
 	asks    *background // of what browsers share

@@ -25,7 +25,7 @@ func streams(pattern string, n need, do http.HandlerFunc) route {
 
 // apiRoutes returns every route of the API of a cluster.
 func (c *Console) apiRoutes() []route {
-	return slices.Concat(c.clusterRoutes(), c.topicRoutes(), c.configRoutes(), c.recordRoutes(), c.tailRoutes(), c.writeRoutes(),
+	return slices.Concat(c.clusterRoutes(), c.topicRoutes(), c.configRoutes(), c.recordRoutes(), c.tailRoutes(), c.writeRoutes(), c.backupRoutes(),
 		c.groupRoutes(), c.accessRoutes(), c.moveRoutes(), c.linkRoutes(), c.registryRoutes(), c.connectRoutes(), c.sessionRoutes())
 }
 

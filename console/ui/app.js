@@ -8,6 +8,7 @@ import { link, nothing } from './parts.js'
 import { loadSession } from './session.js'
 import { drawSide, restoreTheme } from './side.js'
 import access from './pages/access.js'
+import backup from './pages/backup.js'
 import broker from './pages/broker.js'
 import brokers from './pages/brokers.js'
 import connector from './pages/connector.js'
@@ -46,6 +47,7 @@ const pages = Object.entries({
   '/flows': flows,
   '/flows/:flow': flow,
   '/links': links,
+  '/backup': backup,
   '/schemas': schemas,
   '/schemas/:subject': schema,
   '/connectors': connectors,

@@ -18,6 +18,7 @@ const strokes = {
   sql: 'M2 3h12v10H2ZM4.5 6l2 2-2 2M8.5 10h3',
   flows: 'M1.5 5.5h4v5h-4ZM10.5 5.5h4v5h-4ZM5.5 8h5M8.5 6.3 10.3 8 8.5 9.7',
   links: 'M7 5H4.5a3 3 0 0 0 0 6H7M9 5h2.5a3 3 0 0 1 0 6H9M5.5 8h5',
+  backup: 'M2 3h12v3H2ZM3 6v7h10V6M6.5 8.5h3',
   menu: 'M3 8h.1M8 8h.1M13 8h.1',
   alarm: 'M8 1.8 14.5 13.5h-13ZM8 6v3.5M8 11.5v.1',
   tick: 'M3 8.5 6.5 12 13 4.5',

@@ -18,6 +18,7 @@ const places = [
   ['/connectors', 'connectors', 'Connectors', 'connectors', 'view'],
   ['/flows', 'flows', 'Mirror', 'cluster', 'view'],
   ['/links', 'links', 'Links', 'cluster', 'view'],
+  ['/backup', 'backup', 'Backup'],
   ['/access', 'access', 'Access', 'cluster', 'view'],
   ['/brokers', 'brokers', 'Brokers'],
   ['/reassignments', 'reassignments', 'Reassignments', 'cluster', 'view'],

@@ -6,6 +6,7 @@ import { h } from '../dom.js'
 import { bytes, count, plural, rate } from '../format.js'
 import { changer, facts, heading, link, menu, named, say, state, tabs } from '../parts.js'
 import { may } from '../session.js'
+import { afterDeletion } from './backup.js'
 import { retention } from './topics.js'
 
 export const loadTopic = ({ params }) => signal => get(path('topics', params.topic), signal)
@@ -62,9 +63,13 @@ async function empty(page, t) {
 }
 
 async function drop(page, t) {
+  let backup = h('p', { class: 'muted' }, 'Only a backup can undo this. Looking for one…'), asking
   const done = await dialog({
     title: ['Delete topic ', named(t.name)],
-    fields: () => h('p', 'This deletes ', held(t), ', the settings of the topic and its committed offsets. It cannot be undone.'),
+    fields: (_, redraw) => {
+      asking ??= afterDeletion(t.name, page.signal).then(answer => { backup = answer }).then(redraw)
+      return [h('p', 'This deletes ', held(t), ', the settings of the topic and its committed offsets.'), backup]
+    },
     button: 'Delete topic', danger: true, type: t.name,
     act: () => remove(path('topics', t.name)),
   })

@@ -87,7 +87,7 @@ func (o *consoleFlags) file(cmd *cobra.Command) (*consoleFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := dial.Properties{"listeners": "http://" + o.listen}
+	p := dial.Properties{"listeners": "http://" + o.listen, command.BackupKey: read.Properties[command.BackupKey]}
 	for key, value := range client {
 		if !command.IsBeside(key) {
 			p["kafka."+key] = value

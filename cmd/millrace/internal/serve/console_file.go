@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/mirror"
 	"github.com/millrace-io/millrace/config"
@@ -81,7 +82,7 @@ func keysByCluster(p dial.Properties, ids []string) (map[string]dial.Properties,
 		rest, ofCluster := strings.CutPrefix(key, "cluster.")
 		id, own, named := strings.Cut(rest, ".")
 		_, _, isClient := cutService(key)
-		switch ofOnly := isClient || key == "cluster.name" || key == "mirror.file"; {
+		switch ofOnly := isClient || key == "cluster.name" || key == "mirror.file" || key == command.BackupKey; {
 		case slices.Contains(consoleKeys.names(front.Keys...), key), isProviderConnection(key):
 		case ofOnly && len(ids) > 0:
 			return nil, fmt.Errorf("%s does not go with the key clusters; write cluster.%s.%s", key, ids[0], rest)
@@ -95,7 +96,7 @@ func keysByCluster(p dial.Properties, ids []string) (map[string]dial.Properties,
 			}
 			clusters[id][own] = p[key]
 		default:
-			return nil, unknownConsoleKey(key, "", append([]string{"cluster.name", "mirror.file"}, consoleKeys.names(front.Keys...)...))
+			return nil, unknownConsoleKey(key, "", append([]string{"cluster.name", "mirror.file", command.BackupKey}, consoleKeys.names(front.Keys...)...))
 		}
 	}
 	return clusters, nil
@@ -153,7 +154,7 @@ func (f *consoleFile) readCluster(id string, p dial.Properties) (k console.Clust
 			return k, fmt.Errorf("mirror.file: %w", err)
 		}
 	}
-	k.ID, k.Name = id, strings.TrimSpace(p["name"])
+	k.ID, k.Name, k.Backup = id, strings.TrimSpace(p["name"]), strings.TrimSpace(p[command.BackupKey])
 	k.ReadOnly, err = readOnlyOf(p)
 	return k, err
 }

@@ -94,6 +94,7 @@ var clusterKeys = keys{
 	{Name: "connect.NAME.*", Doc: "the same of a worker of each Connect cluster; `connect.*` for the only one"},
 	{Name: "node.*", Doc: "the same of the HTTP ports of Millrace nodes, with commas between, for the events of groups"},
 	{Name: "mirror.file", Doc: "the file of a mirror"},
+	{Name: "backup.url", Doc: "the location of its backup, which the console reads"},
 }
 
 type keys []config.Key
