@@ -168,6 +168,7 @@ func Root() *cobra.Command {
 	}
 	addKafka(root)
 	wrapHelp(root)
+	command.DefaultToBackupOfUp(root)
 	return root
 }
 

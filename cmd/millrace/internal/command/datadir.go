@@ -37,6 +37,15 @@ func DataDir(flag string) (string, error) {
 	return filepath.Join(home, "millrace"), nil
 }
 
+// defaultDataDirs returns the directories of one node and of several.
+func defaultDataDirs() []string {
+	single, err := DataDir("")
+	if err != nil {
+		return nil
+	}
+	return []string{single, single + ClusterSuffix}
+}
+
 // secureHint says how to reach a node of `up --secure`, for a client without TLS whose connection to this machine was closed.
 // It returns "" for the address of another machine.
 func secureHint(servers []string) string {
@@ -59,12 +68,10 @@ func WithoutTLS(service, answer string) error {
 // secureAdvice names the client's file of `up --secure`.
 func secureAdvice() string {
 	var flags []string
-	if single, err := DataDir(""); err == nil {
-		for _, dir := range []string{single, single + ClusterSuffix} {
-			_, missing := os.Stat(filepath.Join(dir, ClientFile))
-			if _, secure := os.Stat(filepath.Join(dir, InsecureFile)); missing == nil && secure != nil {
-				flags = append(flags, "--command-config "+Quoted(filepath.Join(dir, ClientFile)))
-			}
+	for _, dir := range defaultDataDirs() {
+		_, missing := os.Stat(filepath.Join(dir, ClientFile))
+		if _, secure := os.Stat(filepath.Join(dir, InsecureFile)); missing == nil && secure != nil {
+			flags = append(flags, "--command-config "+Quoted(filepath.Join(dir, ClientFile)))
 		}
 	}
 	if flags == nil {

@@ -59,7 +59,8 @@ type doors struct {
 	brokers   []string                // where the nodes take clients, whether they run or not
 	observers []string                // the URLs of their HTTP ports
 	by        *safe
-	java      *javaWorker // nil without --plugins
+	java      *javaWorker  // nil without --plugins
+	backup    *localBackup // nil without one
 	memory    *front.Memory
 	unshare   func()   // restores the pools of the process; nil before serve
 	files     []string // where connectors may open files; see file.connectors.directories
@@ -84,6 +85,10 @@ func listenDoors(cmd *cobra.Command, warn io.Writer, log command.Logger, o upOpt
 			all.of[g.flag] = d
 		}
 	}
+	if all.backup, err = o.backup.open(cmd, log, dir); err != nil {
+		all.Close()
+		return nil, err
+	}
 	return all, nil
 }
 
@@ -107,6 +112,10 @@ func (all *doors) serve(nodes func() []*server.Server, memory *front.Memory) {
 	if d := all.of["connect"]; d != nil {
 		go d.wakeConnect(all.inside(), all.log)
 	}
+	if err := all.backup.remember(all.dir, nodes()[0].ClusterID()); err != nil {
+		all.log.Error("the next start will not remember --backup", "err", err)
+	}
+	all.backup.start(all.inside())
 }
 
 // print lists where the guests answer.
@@ -115,6 +124,9 @@ func (all *doors) print(w io.Writer) {
 		if d := all.of[g.flag]; d != nil {
 			fmt.Fprintf(w, "  %-14s %s\n", g.label, d.URL())
 		}
+	}
+	if all.backup != nil {
+		fmt.Fprintf(w, "  %-14s %s\n", "Backup", all.backup.options.Store)
 	}
 	if all.java != nil {
 		fmt.Fprintf(w, "  %-14s %s, starting; its log is %s\n", "Java's worker", all.java.URL(), all.java.output)
@@ -128,6 +140,8 @@ func (all *doors) Close() {
 		all.of[g.flag].Close(all.log)
 		delete(all.of, g.flag)
 	}
+	all.backup.Close() // last, so that it copies what the others have written
+	all.backup = nil
 	if all.unshare != nil {
 		all.unshare()
 		all.unshare = nil

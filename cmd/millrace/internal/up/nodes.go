@@ -56,20 +56,14 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	if err := o.safe(cmd, &notes, dir, guests); err != nil {
 		return err
 	}
+	o.backsUp = guests.backup != nil
 	configs, err := nodeConfigs(o, dir, guests.by)
 	if err != nil {
 		return err
 	}
-	cluster := ""
-	for _, cfg := range configs { // a node that is new joins the others
-		for _, d := range offline.Inspect(cfg.FormatOptions()) {
-			if cluster == "" {
-				cluster = d.ClusterID
-			}
-		}
-	}
-	if cluster == "" {
-		cluster = kafka.NewUUID().String()
+	cluster := cmp.Or(storedClusterID(configs...), kafka.NewUUID().String()) // a node that is new joins the others
+	if err := guests.backup.check(cmd.Context(), cluster); err != nil {
+		return err
 	}
 	budget := configs[0].MemoryBudget * int64(len(configs))
 	defer node.LimitMemory(budget)()
@@ -133,6 +127,16 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	controlled.Wait()
 	guests.Close()
 	return cmp.Or(failure, local.stopAll(ctx))
+}
+
+// storedClusterID returns the id in the directories of the nodes, or "" if all are new.
+func storedClusterID(configs ...*server.Config) (id string) {
+	for _, cfg := range configs {
+		for _, d := range offline.Inspect(cfg.FormatOptions()) {
+			id = cmp.Or(id, d.ClusterID)
+		}
+	}
+	return id
 }
 
 // clusterDir returns where `up --nodes` keeps its data.
@@ -266,6 +270,7 @@ func greetCluster(cmd *cobra.Command, o upOptions, nodes []*server.Server, guest
 	fmt.Fprintf(w, "  echo hello | %s produce greetings%s\n", self, bootstrap)
 	fmt.Fprintf(w, "  %s cluster status%s\n", self, bootstrap)
 	fmt.Fprintf(w, "  %s up start-node 2%s\n\n", self, where)
+	guests.backup.greet(w, dir, bootstrap)
 	by.greet(w, self)
 	fmt.Fprintf(w, "Ctrl-C stops them.\n")
 }

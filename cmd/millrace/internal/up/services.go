@@ -38,6 +38,9 @@ func consoleGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		if all.java != nil {
 			cfg.Connect = append(cfg.Connect, console.Service{Name: javaName, URL: all.java.URL()})
 		}
+		if all.backup != nil {
+			cfg.Backup = all.backup.location
+		}
 		if all.observers != nil {
 			cfg.Nodes = &console.Service{URL: strings.Join(all.observers, ",")}
 			if all.by != nil {

@@ -32,6 +32,8 @@ type upOptions struct {
 	nodes                                   int
 	secure                                  bool
 	java                                    javaOptions
+	backup                                  backupOptions
+	backsUp                                 bool // by the flag or by the data directory
 }
 
 func Command() *cobra.Command {
@@ -50,12 +52,16 @@ choice: later starts are secure without the flag, until --secure=false turns tha
 With --nodes 3 it runs a cluster that replicates its data. "millrace up stop-node 2" in another terminal stops one node, and
 "millrace up start-node 2" starts it again.
 
+With --backup it copies the cluster into a directory or a bucket, so that "millrace topic undelete" brings a deleted topic back.
+The data directory remembers the location, until --backup off.
+
 With --plugins and --kafka-home it also starts a worker of Apache Kafka for Java's connectors, such as Debezium.
 
 A node with settings of its own is started with "millrace server FILE.properties".`,
 		Example: `  millrace up
   millrace up --listen 127.0.0.1:19092 --data-dir /tmp/scratch
   millrace up --nodes 3
+  millrace up --backup /mnt/backup
   millrace up --plugins ./plugins --kafka-home /opt/kafka
   millrace up --secure --listen 0.0.0.0:9092`,
 		Args: command.Arguments(0, 0, "no argument"),
@@ -75,6 +81,7 @@ A node with settings of its own is started with "millrace server FILE.properties
 	}
 	f.StringSliceVar(&o.files, "connect-files", nil, "the `DIRECTORIES` in which connectors may read and write files; \"none\" turns file connectors off (default: every file that the process may open)")
 	o.java.flags(cmd)
+	o.backup.flags(cmd)
 	f.StringVar(&o.memory, "memory", "", "memory for the process, such as 512MiB or 2GiB; half of it is for requests and responses (default for these: a quarter of the machine's, at most 1 GiB)")
 	f.StringVar(&o.logLevel, "log-level", "warn", "what is logged on stderr: debug, info, warn or error")
 	return cmd
@@ -97,16 +104,17 @@ func up(cmd *cobra.Command, o upOptions) error {
 	}
 	var notes bytes.Buffer // printed when the node is up: if it does not start, only the reason matters
 	o.skipBusyHTTP(cmd, &notes)
-	properties, err := upProperties(o, dir)
-	if err != nil {
-		return err
-	}
 	log := command.NewLogger(cmd.ErrOrStderr(), level)
 	guests, err := listenDoors(cmd, &notes, log, o, dir)
 	if err != nil {
 		return err
 	}
 	defer guests.Close() // in case the node does not start
+	o.backsUp = guests.backup != nil
+	properties, err := upProperties(o, dir)
+	if err != nil {
+		return err
+	}
 	if err := o.safe(cmd, &notes, dir, guests); err != nil {
 		return err
 	}
@@ -119,6 +127,9 @@ func up(cmd *cobra.Command, o upOptions) error {
 		return err
 	}
 	cfg.Inert = nil // the user wrote none of the keys
+	if err := guests.backup.check(cmd.Context(), storedClusterID(cfg)); err != nil {
+		return err
+	}
 	options := []server.Option{server.AutoFormat(), server.SpareDescriptors(guests.spareDescriptors())}
 	err = node.Run(cmd, cfg, log, options, func(s *server.Server) (leave func()) {
 		o.started(cmd, &notes, dir)
@@ -236,6 +247,12 @@ func upProperties(o upOptions, dir string) (config.Properties, error) {
 		if err != nil {
 			return p, err
 		}
+		if o.backsUp {
+			if n < backupMemoryLeast {
+				return p, command.Usagef("--memory is %s; with a backup it is at least %dMiB", o.memory, backupMemoryLeast>>20)
+			}
+			n -= backupMemory / int64(o.nodes)
+		}
 		p.Set("memory.budget.bytes", strconv.FormatInt(node.BudgetOf(n), 10))
 	}
 	return p, nil
@@ -270,6 +287,7 @@ func greet(w io.Writer, s *server.Server, guests *doors, dir string) {
 	fmt.Fprintf(w, "  %s topic create greetings%s\n", self, bootstrap)
 	fmt.Fprintf(w, "  echo hello | %s produce greetings%s\n", self, bootstrap)
 	fmt.Fprintf(w, "  %s consume greetings --follow%s\n\n", self, bootstrap)
+	guests.backup.greet(w, dir, bootstrap)
 	by.greet(w, self)
 	fmt.Fprintf(w, "Ctrl-C stops it.\n")
 }

@@ -1,0 +1,209 @@
+//go:build unix
+
+package up
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
+	"github.com/millrace-io/millrace/internal/backup"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+const (
+	// backupMemory is the backup's part of --memory: the open pack, those that wait for the store, and one round of fetches.
+	backupMemory = 256 << 20
+	// backupMemoryLeast is the smallest --memory that leaves a node enough beside that.
+	backupMemoryLeast = backupMemory + 128<<20
+
+	backupCheckTimeout = time.Minute      // for the first look at a new location
+	backupRestartDelay = 30 * time.Second // after a failure
+	lastPointTimeout   = 8 * time.Second  // Docker kills a container 10 seconds after the signal
+)
+
+// backupOptions are the flags for the backup.
+type backupOptions struct{ location, keep, metrics string }
+
+func (o *backupOptions) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.location, "backup", "",
+		"back up to a `LOCATION`, a directory or s3://BUCKET/PREFIX; \"off\" ends that (default: as the data directory was used before)")
+	f.StringVar(&o.keep, "backup-keep", "", "the `TIME` for which a point of the backup is kept (default: as before, or 7d)")
+	f.StringVar(&o.metrics, "backup-metrics", "", "serve the backup's /metrics at `HOST:PORT`")
+}
+
+// localBackup is `backup run` inside the process of `up`. A nil one is no backup.
+type localBackup struct {
+	options     backup.Options
+	location    string // valid in any working directory
+	isNew       bool   // the data directory does not remember the location yet
+	stopMetrics func()
+	cancel      context.CancelFunc // nil before start
+	running     sync.WaitGroup
+}
+
+// open returns the backup that the flags or the data directory name. It does not access the store.
+func (o backupOptions) open(cmd *cobra.Command, log command.Logger, dir string) (*localBackup, error) {
+	before, err := command.ReadBackupNote(dir)
+	location := cmp.Or(o.location, before.Location, "off")
+	switch {
+	case o.location == "" && cmd.Flags().Changed("backup"):
+		return nil, command.Usagef("--backup is empty; it is a directory, s3://BUCKET/PREFIX or off")
+	case o.location == "" && err != nil:
+		return nil, fmt.Errorf("%w; --backup LOCATION or --backup off replaces the file", err)
+	case location == "off" && o.keep+o.metrics != "":
+		return nil, command.Usagef("--backup-keep and --backup-metrics need --backup LOCATION")
+	case location == "off":
+		return nil, nil
+	}
+	b := &localBackup{options: backup.Options{Log: log.With("service", "backup"), Metrics: new(backup.Metrics)}}
+	if o.keep != "" {
+		if b.options.Keep, err = sizing.Span(o.keep); err != nil || b.options.Keep < backup.MinKeep {
+			return nil, command.Usagef("--backup-keep is %q; it is a day or more, such as 36h or 30d", o.keep)
+		}
+	}
+	if b.options.Store, b.location, err = openStore(location, dir); err != nil {
+		return nil, fmt.Errorf("--backup: %w; --backup off starts without a backup", err)
+	}
+	b.isNew = b.location != before.Location
+	write := func(w io.Writer) { metrics.Write(w, b.options.Metrics.Families()...) }
+	if b.stopMetrics, err = command.ServeMetrics(cmd, "backup", o.metrics, log, write); err != nil {
+		return nil, fmt.Errorf("--backup-metrics: %w", cmp.Or(errors.Unwrap(err), err))
+	}
+	return b, nil
+}
+
+// openStore also returns the location, with an absolute path for a directory.
+func openStore(location, dataDir string) (store.Store, string, error) {
+	s, err := store.Open(location)
+	if err != nil || !filepath.IsAbs(s.String()) {
+		return s, location, err
+	}
+	if strings.HasPrefix(s.String()+"/", dataDir+"/") {
+		return nil, "", fmt.Errorf("%s is inside the data directory, and would be lost with it", s)
+	}
+	return s, s.String(), nil
+}
+
+// check refuses a new location that cannot be read, or that belongs to another cluster. It skips a remembered location, because an
+// outage of the store must not keep the nodes down.
+func (b *localBackup) check(ctx context.Context, clusterID string) error {
+	if b == nil || !b.isNew {
+		return nil
+	}
+	if filepath.IsAbs(b.location) {
+		if err := os.MkdirAll(b.location, 0o700); err != nil {
+			return fmt.Errorf("--backup: %w", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupCheckTimeout)
+	defer cancel()
+	switch found, err := format.Open(ctx, b.options.Store); {
+	case errors.Is(err, format.ErrNoBackup):
+	case err != nil:
+		return fmt.Errorf("--backup: %w", err)
+	case found.ClusterID != clusterID:
+		return fmt.Errorf("%s has the backup of another cluster, %s; give --backup a new location. To bring that cluster back, "+
+			"add --registry off --connect off, and then run `millrace backup restore --from %s`",
+			b.options.Store, found.ClusterID, command.Quoted(b.location))
+	}
+	return nil
+}
+
+// remember stores the location for later starts and for `topic undelete`. Without a backup it forgets the location.
+func (b *localBackup) remember(dir, clusterID string) error {
+	if b == nil {
+		return command.RemoveBackupNote(dir)
+	}
+	if !b.isNew {
+		return nil
+	}
+	note := command.BackupNote{Location: b.location, ClusterID: clusterID}
+	return (&safe{dir: dir}).write(command.BackupFile, 0o600, note.Encode())
+}
+
+// start copies the cluster until Close.
+func (b *localBackup) start(client []kgo.Opt) {
+	if b == nil {
+		return
+	}
+	var ctx context.Context
+	ctx, b.cancel = context.WithCancel(context.Background())
+	b.options.Client = client
+	b.running.Go(func() {
+		for ctx.Err() == nil {
+			if err := b.run(ctx); errors.Is(err, store.ErrExists) { // a restart would only end the other writer
+				b.options.Log.Error("the backup has stopped", "err", err)
+				return
+			} else if ctx.Err() == nil {
+				b.options.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
+				_ = retry.Sleep(ctx, backupRestartDelay)
+			}
+		}
+		b.writeLastPoint()
+	})
+}
+
+// run continues with the times that the backup has: the defaults would expire points that the user wants to keep.
+func (b *localBackup) run(ctx context.Context) error {
+	if o := &b.options; o.Renew == 0 {
+		if s, err := backup.ReadStatus(ctx, o.Store); err == nil {
+			o.Keep, o.Renew = cmp.Or(o.Keep, s.Keep), s.Renew
+		} else if !errors.Is(err, format.ErrNoBackup) {
+			return err
+		}
+	}
+	return backup.Run(ctx, b.options)
+}
+
+// writeLastPoint copies what has arrived since the point before.
+func (b *localBackup) writeLastPoint() {
+	ctx, cancel := context.WithTimeout(context.Background(), lastPointTimeout)
+	defer cancel()
+	b.options.Once = true
+	if err := b.run(ctx); err != nil {
+		b.options.Log.Warn("the backup may lack the newest records until the next start", "err", err)
+	}
+}
+
+// Close ends the backup. The nodes must still run.
+func (b *localBackup) Close() {
+	if b == nil {
+		return
+	}
+	if b.cancel != nil {
+		b.cancel()
+	}
+	b.running.Wait()
+	b.stopMetrics()
+	b.options.Store.Close()
+}
+
+// greet prints the commands for the backup. flags are those with which a command reaches the cluster.
+func (b *localBackup) greet(w io.Writer, dir, flags string) {
+	if b == nil {
+		return
+	}
+	if !command.IsDefaultDataDir(dir) {
+		flags += " --from " + command.Quoted(b.location)
+	}
+	fmt.Fprintf(w, "The backup writes a point every %v. Later starts continue it, until --backup off.\n\n", backup.DefaultEvery)
+	fmt.Fprintf(w, "  %s backup status %s\n", command.Invocation(), command.Quoted(b.location))
+	fmt.Fprintf(w, "  %s topic undelete TOPIC%s\n\n", command.Invocation(), flags)
+}
