@@ -258,3 +258,46 @@ func TestChartPassesLint(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+func TestOnlyTheBackupGetsItsSecrets(t *testing.T) {
+	objects, err := helmTemplate(t, chartForHelm(t), `
+tls: {enabled: true, guestsSecret: shared}
+brokers: {enabled: true}
+backup: {enabled: true, url: "s3://b/p?region=r", flags: [--keep=30d], keySecret: own-key, tlsSecret: own-tls, restoreSecret: own-admin}
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const backup = "Deployment/millrace-backup"
+	for id, m := range objects {
+		if id != backup && strings.Contains(m.json("spec"), "own-") {
+			t.Errorf("%s has a Secret of the backup", id)
+		}
+	}
+	for place, want := range map[string]string{
+		"containers/0/args":                     `["backup","run","--metrics=:9646","--keep=30d"]`,
+		"containers/0/env/0/value":              `"s3://b/p?region=r"`, // the manual's patch names this place
+		"containers/0/envFrom/0/secretRef/name": `"own-key"`,
+		"volumes/backup-tls/secret/secretName":  `"own-tls"`,
+		"volumes/restore-tls/secret/secretName": `"own-admin"`,
+	} {
+		if got := objects[backup].json("spec/template/spec/" + place); got != want {
+			t.Errorf("the backup has %s at %s; want %s", got, place, want)
+		}
+	}
+}
+
+func TestChartRefusesABackupThatCannotWork(t *testing.T) {
+	chart := chartForHelm(t)
+	for set, want := range map[string]string{
+		"backup.url=":                        "needs backup.url",
+		"backup.url=/backup":                 "backup.volumeMounts",
+		"backup.replicas=2":                  "0 or 1",
+		"backup.serviceAccountName=millrace": "account of the nodes",
+	} {
+		_, err := helmTemplate(t, chart, `backup: {enabled: true, url: "s3://b/p"}`, "--set="+set)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want an error with %q", set, err, want)
+		}
+	}
+}

@@ -93,7 +93,7 @@ func (v *chartValue) replace(field any) (action, preset any) {
 		return chartAction{asText, fmt.Sprintf(`include "millrace.properties" (list $ %q %s %s)`, v.name, value, quoteText(field))}, none
 	case v.kind == "list" && field == nil:
 		return chartAction{asOptional, value}, []any{}
-	case v.kind == "list":
+	case v.kind == "list" || v.kind == "flags":
 		items, _ := field.([]any)
 		return append(items, chartAction{asItems, value}), []any{}
 	case v.kind == "string" && field == nil:

@@ -44,9 +44,10 @@ func renderVariants(source fs.FS, values []*chartValue) ([]variant, error) {
 	if err != nil {
 		return nil, err
 	}
+	lacks := func(dir string) bool { return !tree.IsDir("/" + manifestsDir + "/" + dir) } // as older manifests do
 	var switches []string
 	for _, v := range values {
-		if v.kind != "switch" || !tree.IsDir("/"+manifestsDir+"/"+v.place) {
+		if v.kind != "switch" || lacks(v.place) {
 			continue
 		}
 		if v.objects == nil {
@@ -62,6 +63,7 @@ func renderVariants(source fs.FS, values []*chartValue) ([]variant, error) {
 			on[name] = i>>bit&1 == 1
 		}
 		resources, components := directoriesOf(on)
+		resources = slices.DeleteFunc(resources, lacks)
 		objects, err := kustomize(tree, resources, components)
 		if err != nil {
 			return nil, err
@@ -75,11 +77,11 @@ func renderVariants(source fs.FS, values []*chartValue) ([]variant, error) {
 func directoriesOf(on map[string]bool) (resources, components []string) {
 	switch {
 	case !on["tls.enabled"]:
-		resources = []string{"nodes", "registry", "connect", "console", "rest-proxy", "mirror"}
+		resources = []string{"nodes", "registry", "connect", "console", "rest-proxy", "mirror", "backup"}
 	case !on["tls.logins"]:
-		resources = []string{"secure", "secure-guests", "mirror"}
+		resources = []string{"secure", "secure-guests", "mirror", "secure-backup"}
 	default:
-		resources = []string{"secure", "secure-http", "mirror"}
+		resources = []string{"secure", "secure-http", "mirror", "secure-backup"}
 	}
 	for _, component := range []string{"brokers", "outside", "monitoring"} {
 		if on[component+".enabled"] {

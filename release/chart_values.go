@@ -34,6 +34,7 @@ var chartSchemas = map[string]string{
 	"object":   `{"type": "object"}`,
 	"settings": `{"type": "object"}`,                                             // changes lines of a properties file
 	"list":     `{"type": "array", "items": {"type": "object"}}`,                 // is appended
+	"flags":    `{"type": "array", "items": {"type": "string"}}`,                 // is appended
 	"map":      `{"type": "object", "additionalProperties": {"type": "string"}}`, // is merged
 	"resources": `{"type": "object", "additionalProperties": false,
 		"properties": {"requests": {"type": "object"}, "limits": {"type": "object"}}}`,
@@ -44,7 +45,7 @@ const portSchema = `{"type": "integer", "minimum": 1, "maximum": 65535}`
 // chartParts replace PART in values.tsv: in the name of a value, and in that of an object.
 var chartParts = [][2]string{
 	{"nodes", "millrace(-broker)?"}, {"registry", "millrace-registry"}, {"connect", "millrace-connect"}, {"console", "millrace-console"},
-	{"restProxy", "millrace-rest-proxy"}, {"mirror", "millrace-mirror"},
+	{"restProxy", "millrace-rest-proxy"}, {"mirror", "millrace-mirror"}, {"backup", "millrace-backup"},
 }
 
 func readChartValues() (values []*chartValue, err error) {

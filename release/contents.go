@@ -24,7 +24,7 @@ const (
 
 // services run beside a node. Each has a unit, millrace-NAME.service, and settings, NAME.properties.
 // packaging/functions.sh lists them too.
-var services = []string{"console", "registry", "connect", "rest-proxy"}
+var services = []string{"console", "registry", "connect", "rest-proxy", "backup"}
 
 // contents returns what a tarball and a package have in common.
 func (r *release) contents(ctx context.Context, b *binary) ([]entry, error) {

@@ -116,7 +116,7 @@ func (f packageFormat) describe(r *release, arch, stage string, entries []entry)
 		Name: "millrace", Version: r.version, Arch: arch, MTime: r.time,
 		Section: "net", Priority: "optional", Maintainer: "Millrace <" + homepage + ">", Homepage: homepage, License: spdxLicense,
 		Description: summary + "\nA partitioned, replicated commit log in one static binary, with its tools,\n" +
-			"and optional services: a web console, a schema registry, Kafka Connect and a REST proxy.",
+			"and optional services: a web console, a schema registry, Kafka Connect, a REST proxy and a backup.",
 		DisableGlobbing: true,
 	}
 	info.Depends, info.Recommends = f.depends, []string{"ca-certificates"}

@@ -85,7 +85,8 @@ func wantProgram(t *testing.T, file unpacked, arch string) {
 func checkTarballs(t *testing.T, dist string) {
 	want := strings.Fields(`bin/millrace share/bash-completion/completions/millrace share/doc/millrace/CHANGELOG.md share/doc/millrace/LICENSE
 		share/doc/millrace/THIRD-PARTY-LICENSES share/fish/vendor_completions.d/millrace.fish share/man/man1/millrace.1.gz
-		share/millrace/connect.properties share/millrace/console.properties share/millrace/millrace-connect.service
+		share/millrace/backup.properties share/millrace/connect.properties share/millrace/console.properties
+		share/millrace/millrace-backup.service share/millrace/millrace-connect.service
 		share/millrace/millrace-console.service share/millrace/millrace-registry.service share/millrace/millrace-rest-proxy.service
 		share/millrace/millrace.service share/millrace/registry.properties share/millrace/rest-proxy.properties
 		share/millrace/server.properties share/zsh/site-functions/_millrace`)

@@ -22,7 +22,7 @@ const metricsHead = "# Metrics\n\n" +
 	"A node serves these metrics for Prometheus at `/metrics` on its [HTTP port](../operate/operations.md#what-to-watch); that " +
 	"page also says which ones to alert on. Names that begin\n" +
 	"with `kafka_` follow the usual exporters of Apache Kafka, so existing dashboards find them. The standard `go_*` and `process_*` metrics are there as well.\n" +
-	"[Connect](../connect/connect.md) and the [mirror](../move/mirroring.md) serve their own.\n\n" +
+	"[Connect](../connect/connect.md), the [backup](backup-metrics.md) and the [mirror](../move/mirroring.md) serve their own.\n\n" +
 	"- Metrics with the label `partition` need `metrics.partitions=true`, except `millrace_log_uncleanable` and the lag of groups up to 10,000 committed offsets.\n" +
 	"  Without it, those of share partitions are sums by group and topic.\n" +
 	"- The labels `consumergroup` and `group` have the same value. The dashboards of kafka_exporter use the first.\n" +

@@ -20,6 +20,7 @@ const (
 	dashboardFile = "../../deploy/monitoring/dashboard.json"
 	ruleFile      = "../../deploy/kubernetes/monitoring/rules.yaml"
 	pageFile      = "../../docs/operate/operations.md"
+	backupPage    = "../../docs/operate/backup-service.md"
 )
 
 func read(t *testing.T, file string) []byte {
@@ -115,7 +116,7 @@ var link = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\.md[^)]*\)`)
 
 func TestThePageHasTheAlerts(t *testing.T) {
 	var rows []string
-	for line := range strings.Lines(string(read(t, pageFile))) {
+	for line := range strings.Lines(string(read(t, pageFile)) + string(read(t, backupPage))) {
 		if strings.HasPrefix(line, "| `Millrace") {
 			rows = append(rows, link.ReplaceAllString(strings.TrimSpace(line), "$1"))
 		}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/backup"
+	exposition "github.com/millrace-io/millrace/internal/metrics"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -101,22 +103,23 @@ func scrape(t *testing.T, address string) metrics {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil {
+	var text strings.Builder
+	exposition.Write(&text, new(backup.Metrics).Families()...) // a backup serves these
+	if _, err := io.Copy(&text, answer.Body); err != nil {
 		t.Fatal(err)
 	}
 	served := metrics{"up": ""} // Prometheus adds it
-	for _, match := range series.FindAllStringSubmatch(string(text), -1) {
+	for _, match := range series.FindAllStringSubmatch(text.String(), -1) {
 		served[match[1]] += "," + match[2]
 	}
 	return served
 }
 
 var (
-	grouping = regexp.MustCompile(`\b(?:by|on) \(([^)]*)\)`)
+	grouping = regexp.MustCompile(`\b(?:by|on|ignoring) \(([^)]*)\)`)
 	matcher  = regexp.MustCompile(`(\w+)=~?"[^"]*"`)
 	shown    = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
-	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and|unless)\b`)
+	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and|unless|offset)\b`)
 	name     = regexp.MustCompile(`\b[a-z]\w*`)
 )
 

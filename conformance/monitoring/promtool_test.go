@@ -30,6 +30,7 @@ const (
 	controller = "kafka_controller_kafkacontroller_"
 	replicas   = "kafka_server_replicamanager_"
 	disk       = "millrace_log_directory_"
+	lastPoint  = "millrace_backup_last_point_timestamp_seconds{"
 )
 
 var incidents = map[string]incident{
@@ -85,6 +86,15 @@ var incidents = map[string]incident{
 		directory, "Directory /data on a has logs that cannot be compacted"},
 	"MillraceCompactionLate": {[]string{"kafka_log_logcleaner_max_compaction_delay_secs{" + nodeA + "} 3600x29 3601x30"},
 		nodeA, "Node a compacts late"},
+	"MillraceBackupOld": {[]string{ // one backup dies; the pod of another is replaced
+		lastPoint + nodeA + `,kind="loose"} 0+60x24 stale`,
+		lastPoint + nodeB + `,kind="loose",pod="1"} 0+60x9 stale`, lastPoint + nodeB + `,kind="loose",pod="2"} _x10 0 660+60x50`,
+	}, nodeA, "Backup a is old"},
+	"MillraceBackupNotExact": {[]string{lastPoint + nodeA + `,kind="loose"} 0+60x60`, lastPoint + nodeA + `,kind="exact"} 0+60x24 1440x35`},
+		nodeA, "Backup a writes no exact points"},
+	"MillraceBackupMissedRecords": {[]string{"millrace_backup_missed_offsets_total{" + nodeA + "} 7x19 0 7x8 9x30"}, // with a restart
+		nodeA, "Backup a has missed records"},
+	"MillraceBackupWarns": {[]string{"millrace_backup_warnings{" + nodeA + becomes1}, nodeA, "Backup a has warnings"},
 }
 
 type object = map[string]any

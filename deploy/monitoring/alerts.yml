@@ -1,4 +1,4 @@
-# Alerts for Prometheus: name this file under rule_files. docs/operate/operations.md has the same as tables.
+# Alerts for Prometheus: name this file under rule_files. docs/operate/operations.md and backup-service.md have the same as tables.
 # A cluster is the nodes of one job and namespace.
 groups:
   - name: millrace-cluster
@@ -164,3 +164,39 @@ groups:
           description: >-
             Records stay longer than `max.compaction.lag.ms` says: there is too little memory or too few threads, or a transaction is
             open.
+  - name: millrace-backup
+    rules:
+      - alert: MillraceBackupOld
+        expr: time() - max by (job, namespace, instance) (max_over_time(millrace_backup_last_point_timestamp_seconds{kind="loose"}[1w])) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Backup {{ $labels.instance }} is old
+          description: >-
+            The newest exact or loose point is older than five minutes: the backup has stopped, is behind, or cannot reach its
+            store. Its log and `millrace backup status` say which.
+      - alert: MillraceBackupNotExact
+        expr: millrace_backup_last_point_timestamp_seconds{kind="loose"} - ignoring (kind) millrace_backup_last_point_timestamp_seconds{kind="exact"} > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Backup {{ $labels.instance }} writes no exact points
+          description: >-
+            The recent points are loose, so a restore goes further back or repeats transactions. `millrace backup status` says
+            why.
+      # The count outlives the process, and is 0 while that starts: increase() would fire after each restart.
+      - alert: MillraceBackupMissedRecords
+        expr: max by (job, namespace, instance) (millrace_backup_missed_offsets_total) > max by (job, namespace, instance) (max_over_time(millrace_backup_missed_offsets_total[1w] offset 15m))
+        labels: {severity: warning}
+        annotations:
+          summary: Backup {{ $labels.instance }} has missed records
+          description: >-
+            The cluster deleted records before the backup copied them. Raise their retention, or `--rate`.
+      - alert: MillraceBackupWarns
+        expr: millrace_backup_warnings > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Backup {{ $labels.instance }} has warnings
+          description: >-
+            The points lack something, such as a topic or the keys of users. `millrace backup status` names it.

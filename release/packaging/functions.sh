@@ -4,7 +4,7 @@ set -e
 
 settings=/etc/millrace/server.properties
 data=/var/lib/millrace
-services="console registry connect rest-proxy"
+services="console registry connect rest-proxy backup"
 
 systemd_runs() { [ -d /run/systemd/system ]; }
 
@@ -78,7 +78,7 @@ removed() {
 }
 
 purged() {
-	rm -f $settings /etc/millrace/environment
+	rm -f $settings /etc/millrace/environment /etc/millrace/backup.environment
 	for name in $services; do rm -f /etc/millrace/$name.properties; done
 	if [ -d /etc/millrace ]; then rmdir /etc/millrace 2>/dev/null || true; fi
 }

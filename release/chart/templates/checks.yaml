@@ -6,6 +6,18 @@
 {{- if and .Values.restProxy.enabled $tls.enabled (not $tls.logins) }}
   {{- fail "restProxy.enabled with tls.enabled needs tls.logins: without a login, all pods would have the rights of the proxy" }}
 {{- end }}
+{{- if (.Values.backup).enabled }}
+  {{- $backup := .Values.backup }}
+  {{- if not $backup.url }}
+    {{- fail "backup.enabled needs backup.url, such as s3://BUCKET/PREFIX" }}
+  {{- else if not (or (hasPrefix "s3://" $backup.url) $backup.volumeMounts) }}
+    {{- fail "backup.url is s3://BUCKET/PREFIX, or a directory of backup.volumeMounts" }}
+  {{- else if gt (int $backup.replicas) 1 }}
+    {{- fail "backup.replicas is 0 or 1: one process writes a backup" }}
+  {{- else if eq (toString $backup.serviceAccountName) "millrace" }}
+    {{- fail "backup.serviceAccountName is the account of the nodes, which could then delete the backup; give it another" }}
+  {{- end }}
+{{- end }}
 {{- if (.Values.outside).enabled }}
   {{- $pods := add 3 (ternary .Values.brokers.replicas 0 (not (not .Values.brokers.enabled))) }}
   {{- $ports := required (include "millrace.missing" "outside.ports") .Values.outside.ports }}

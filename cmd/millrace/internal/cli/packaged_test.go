@@ -18,7 +18,7 @@ func TestPackagedServicesStart(t *testing.T) {
 	node.Await(t, "Ctrl-C stops it.", ended)
 	defer stopNode()
 	units, _ := filepath.Glob(examples + "/millrace-*.service")
-	if len(units) != 4 {
+	if len(units) != 5 {
 		t.Fatalf("the units are %v", units)
 	}
 	for _, file := range units {
@@ -30,12 +30,17 @@ func TestPackagedServicesStart(t *testing.T) {
 		}
 		text := strings.ReplaceAll(string(example), "127.0.0.1:9092", after(node, "Kafka clients  "))
 		text = regexp.MustCompile(`\nlisteners=http://127.0.0.1:\d+`).ReplaceAllString(text, "\nlisteners=http://127.0.0.1:0")
+		text = strings.ReplaceAll(text, "/var/lib/millrace-backup", t.TempDir())
 		settings := filepath.Join(t.TempDir(), command[2])
 		if err := os.WriteFile(settings, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, ended, stop := start(t, append(strings.Fields(command[1]), settings)...)
-		out.Await(t, "The ", ended)
+		args, started := strings.NewReplacer(":9646", ":0", "$BACKUP_FLAGS", "").Replace(command[1]), "The "
+		if strings.HasPrefix(args, "backup") {
+			started = "Point "
+		}
+		out, ended, stop := start(t, append(strings.Fields(args), settings)...)
+		out.Await(t, started, ended)
 		if err := stop(); err != nil || !strings.Contains(out.String(), "127.0.0.1:") || strings.Contains(out.String(), "no effect") {
 			t.Errorf("%s: %v\n%s", file, err, out)
 		}
