@@ -41,7 +41,7 @@ function problems(b) {
 }
 
 const totals = b => numbers(
-  ['Newest point', `${age(b, b.newest)} old`, `at ${clock(b.asOf, true)}`, isOld(b, b.newest) && 'bad'],
+  ['Newest point', `${age(b, b.newest)} old`, `checked at ${clock(b.asOf, true)}`, isOld(b, b.newest) && 'bad'],
   ['Kind', b.newest.kind, promises[b.newest.kind], b.newest.kind === 'partial' && 'bad'],
   b.details && ['Size', bytes(b.details.bytes), 'of all points'])
 

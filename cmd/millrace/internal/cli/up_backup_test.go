@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const bareUp = "up --listen 127.0.0.1:0 --http off --registry off --connect off --console off --rest-proxy off "
@@ -33,6 +34,8 @@ func whileUp(t *testing.T, flags string, do func(out *commandtest.Output, to str
 	defer func() {
 		if err := stop(); err != nil || t.Failed() {
 			t.Errorf("%v\n%s", err, out)
+		} else if strings.Contains(out.String(), "deadline exceeded") {
+			testrun.TimedOut(t, "the last point took too long:\n%s", out)
 		}
 	}()
 	to := " -b " + after(out, "Kafka clients  ")

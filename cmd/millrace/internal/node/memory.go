@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -29,7 +30,19 @@ func LimitMemory(budget int64) (lift func()) {
 }
 
 // keepMemory does so while it serves.
-func keepMemory(budget, live int64) { setMemoryLimit(memoryGoal(budget, live)) }
+func keepMemory(budget, live int64) {
+	beside := reserved.Load()
+	setMemoryLimit(memoryGoal(budget, live-beside) + beside)
+}
+
+// reserved belongs to the process, as the garbage collector's limit does.
+var reserved atomic.Int64
+
+// ReserveMemory raises the limit for buffers that no budget of a node counts, until release is called.
+func ReserveMemory(bytes int64) (release func()) {
+	reserved.Add(bytes)
+	return func() { reserved.Add(-bytes) }
+}
 
 // setMemoryLimit sets a limit for the garbage collector, unless one was set from outside (GOMEMLIMIT).
 func setMemoryLimit(limit int64) {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -27,7 +28,9 @@ import (
 )
 
 const (
-	// backupMemory is the backup's part of --memory: the open pack, those that wait for the store, and one round of fetches.
+	// backupBuffers holds the open pack, those that wait for the store, and one round of fetches.
+	backupBuffers = 160 << 20
+	// backupMemory is the backup's part of --memory: its buffers, its state and its garbage.
 	backupMemory = 256 << 20
 	// backupMemoryLeast is the smallest --memory that leaves a node enough beside that.
 	backupMemoryLeast = backupMemory + 128<<20
@@ -146,7 +149,9 @@ func (b *localBackup) start(client []kgo.Opt) {
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	b.options.Client = client
+	release := node.ReserveMemory(backupBuffers)
 	b.running.Go(func() {
+		defer release()
 		for ctx.Err() == nil {
 			if err := b.run(ctx); errors.Is(err, store.ErrExists) { // a restart would only end the other writer
 				b.options.Log.Error("the backup has stopped", "err", err)
