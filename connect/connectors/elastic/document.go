@@ -22,7 +22,7 @@ const (
 const dayMs = 24 * 60 * 60 * 1000
 
 // writer turns values into JSON as an index expects it: decimals are numbers, times are milliseconds since 1970.
-type writer struct{ compactMaps bool }
+type writer struct{ compactMaps, replaceNull bool }
 
 // document returns the JSON object of a record. A string with a JSON object is taken unchanged; any other value that is not an object, such
 // as a line of a log, becomes the field "message", beside "@timestamp".
@@ -80,7 +80,7 @@ func appendTime(dst []byte, t time.Time) []byte {
 
 func (w writer) append(dst []byte, s *connect.Schema, v connect.Value) ([]byte, error) {
 	if v.IsNull() {
-		if s != nil {
+		if s != nil && (w.replaceNull || !s.IsOptional()) {
 			if def, has := s.Default(); has && !def.IsNull() {
 				return w.append(dst, s, def)
 			}

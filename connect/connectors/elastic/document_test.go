@@ -1,0 +1,23 @@
+package elastic
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+)
+
+func TestANullInAFieldWithADefault(t *testing.T) {
+	region := connect.StringSchema.WithDefault(connect.StringValue("eu"))
+	row := connect.StructOf("", connect.Field{Name: "from", Schema: region}, connect.Field{Name: "to", Schema: region.Optional()})
+	for want, settings := range map[string][]string{
+		`{"from":"eu","to":"eu"}`: nil,
+		`{"from":"eu","to":null}`: {"replace.null.with.default", "false"},
+	} {
+		f := elasticmock.New(t, 1)
+		s := newSink(t, f, settings...)
+		s.Put(record("orders", "1", connect.Struct(row)))
+		s.Flush()
+		same(t, f.Texts("orders"), map[string]string{"1": want})
+	}
+}
