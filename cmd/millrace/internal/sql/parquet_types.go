@@ -34,17 +34,31 @@ const localLayout = "2006-01-02T15:04:05.999999"
 type columnType struct {
 	name         string
 	seen         class
-	whole, scale int // the most digits before and after the point
+	whole, scale int  // the most digits before and after the point
+	rounds       bool // a double would change one of the exact numbers
 }
 
 // converter reads the text of a value that its column has observed, so it cannot fail.
 type converter func(text string) connect.Value
 
 func (c *columnType) observe(kind plan.Kind, text string) {
-	if c.seen |= classOf(kind, text); kind == plan.Int || kind == plan.Decimal {
+	c.seen |= classOf(kind, text)
+	if kind == plan.Int || kind == plan.Decimal {
 		whole, fraction, _ := strings.Cut(strings.TrimLeft(text, "-0"), ".")
 		c.whole, c.scale = max(c.whole, len(whole)), max(c.scale, len(fraction))
+		c.rounds = c.rounds || !fitsDouble(whole, strings.TrimRight(fraction, "0"))
 	}
+}
+
+// fitsDouble reports whether the double nearest to a number prints with the number's digits.
+func fitsDouble(whole, fraction string) bool {
+	const exactDigits = 15
+	if len(whole)+len(fraction) <= exactDigits {
+		return true
+	}
+	text := whole + "." + fraction
+	f, _ := strconv.ParseFloat(text, 64)
+	return len(whole) <= exactDigits && strings.TrimPrefix(strconv.FormatFloat(f, 'f', -1, 64), "0") == text
 }
 
 func classOf(kind plan.Kind, text string) class {
@@ -93,8 +107,7 @@ func (c columnType) settle() (*connect.Schema, converter) {
 			return connect.Decimal(c.scale), c.decimal
 		}
 	case floats, floats | integers, floats | decimals, floats | decimals | integers:
-		const exactDigits = 15 // of a double
-		if c.whole <= exactDigits {
+		if !c.rounds {
 			return connect.Float64Schema, func(text string) connect.Value {
 				f, _ := strconv.ParseFloat(text, 64)
 				return connect.Float64Value(f)
