@@ -87,6 +87,22 @@ func TestWhatADeletionAndItsTombstoneBecome(t *testing.T) {
 	}
 }
 
+func TestDeletionsAreLeftOutOnlyOnRequest(t *testing.T) {
+	for _, test := range []struct {
+		props   map[string]string
+		refused bool
+	}{
+		{map[string]string{"drop.tombstones": "True"}, true},
+		{map[string]string{"drop.tombstones": "false"}, false},
+		{map[string]string{"drop.tombstones": "true", "delete.handling.mode": "drop"}, false},
+		{map[string]string{"drop.tombstones": "true", "delete.tombstone.handling.mode": "tombstone"}, false},
+	} {
+		if found := extractNewRecordState.Config.Review(test.props); (len(found) > 0 && found[0].Refused) != test.refused {
+			t.Errorf("%v: %v", test.props, found)
+		}
+	}
+}
+
 func TestExtractNewRecordState(t *testing.T) {
 	const drop = "drop.fields.header.name=h"
 	for _, test := range []struct{ op, settings, want string }{

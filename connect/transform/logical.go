@@ -83,8 +83,11 @@ func (l *logicalRouter) Apply(r *connect.Record) (bool, error) {
 		r.Key.Schema = nil
 	} else if err := isStruct(&r.Key, "Updating schema"); err != nil {
 		return false, err
-	} else if r.Key = refill(to.key, r.Key.Value); l.unique {
-		r.Key.StructFields()[len(from.key.Fields())] = connect.StringValue(to.table)
+	} else {
+		r.Key = refill(to.key, r.Key.Value)
+		if l.unique {
+			r.Key.StructFields()[len(from.key.Fields())] = connect.StringValue(to.table)
+		}
 	}
 	if to.event != nil {
 		r.Value = refill(to.event, r.Value.Value)

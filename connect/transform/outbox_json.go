@@ -87,8 +87,11 @@ func (x *expansion) observe(s *shape, v connect.Value) bool {
 	if kind == connect.TypeInt64 && int64(int32(v.Int())) == v.Int() {
 		kind = connect.TypeInt32
 	}
-	if v.IsNull() || s.kind != connect.TypeNull && s.kind != kind {
-		return v.IsNull()
+	if v.IsNull() {
+		return true
+	}
+	if s.kind != connect.TypeNull && s.kind != kind {
+		return false
 	}
 	s.kind = kind
 	for _, item := range v.Items() {

@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,9 +17,10 @@ var (
 	unwrapDeletes = connect.Optional("delete.handling.mode", "drop",
 		"As in Debezium 2, if this or drop.tombstones is set and delete.tombstone.handling.mode is not: "+
 			"a deletion is left out (drop), has no value (none), or is the old row (rewrite).", connect.AnyCase("drop", "none", "rewrite"))
-	unwrapTombstones = connect.Optional("drop.tombstones", true, "With delete.handling.mode: whether tombstones are left out.")
-	unwrapRoute      = connect.Optional("route.by.field", "", "A column whose text, unless it is empty, becomes the topic.")
-	unwrapFields     = connect.Optional[[]string]("add.fields", nil,
+	unwrapTombstones = connect.Optional("drop.tombstones", true, "With delete.handling.mode: whether tombstones are left out.",
+		connect.RefuseIf(unclearDeletions))
+	unwrapRoute  = connect.Optional("route.by.field", "", "A column whose text, unless it is empty, becomes the topic.")
+	unwrapFields = connect.Optional[[]string]("add.fields", nil,
 		"Fields of the event that the row gets, each as FIELD, STRUCT.FIELD or FIELD:NAME: op,table,source.ts_ms.",
 		connect.Check(checkEventFields))
 	unwrapHeaders = connect.Optional[[]string]("add.headers", nil, "Fields of the event that become headers, as in add.fields.",
@@ -39,6 +41,15 @@ var (
 		},
 	}
 )
+
+func unclearDeletions(c connect.Config) error {
+	drops, _ := c.Lookup("drop.tombstones")
+	if !strings.EqualFold(strings.TrimSpace(drops), "true") || unwrapMode.IsSet(c) || unwrapDeletes.IsSet(c) {
+		return nil
+	}
+	return errors.New("with drop.tombstones=true alone, Debezium 2 leaves out all deletions and Debezium 3.7 makes them tombstones; " +
+		"set delete.tombstone.handling.mode to tombstone to keep deletions, or to drop")
+}
 
 // eventField is an entry of add.fields or add.headers.
 type eventField struct{ parent, name, as string }
