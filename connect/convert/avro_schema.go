@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ type avroWriter struct {
 	dst   []byte
 	plain int                        // structs without a name
 	names map[*connect.Schema]string // records that were written
+	uses  map[string]int             // of the names of records, in files
 	avroStyle
 }
 
@@ -50,7 +52,7 @@ func (a avroStyle) recordName(name string) string {
 }
 
 func avroText(s *connect.Schema, style avroStyle) string {
-	w := &avroWriter{names: map[*connect.Schema]string{}, avroStyle: style}
+	w := &avroWriter{names: map[*connect.Schema]string{}, uses: map[string]int{}, avroStyle: style}
 	w.schema(s)
 	return string(w.dst)
 }
@@ -107,12 +109,8 @@ func (w *avroWriter) base(s *connect.Schema) {
 			break
 		}
 		w.add(`{"type":"array","items":{"type":"record","name":`)
-		if s.Name() == "" {
-			w.add(`"MapEntry","namespace":"` + avroSpace + `","fields":[`)
-		} else {
-			w.fullName(s.Name())
-			w.add(`,"fields":[`)
-		}
+		w.fullName(cmp.Or(s.Name(), avroSpace+".MapEntry"))
+		w.add(`,"fields":[`)
 		w.field("key", s.Keys())
 		w.add(",")
 		w.field("value", s.Values())
@@ -135,8 +133,7 @@ func (w *avroWriter) base(s *connect.Schema) {
 				name += strconv.Itoa(w.plain)
 			}
 		}
-		w.names[bare] = w.recordName(name)
-		w.fullName(name)
+		w.names[bare] = w.fullName(name)
 		if doc := s.Param(avroSpace + ".record.doc"); doc != "" {
 			w.text("doc", doc)
 		}
@@ -154,6 +151,9 @@ func (w *avroWriter) base(s *connect.Schema) {
 			precision := s.Param("connect.decimal.precision")
 			if precision == "" {
 				precision = "64"
+			}
+			if digits, _ := strconv.Atoi(precision); w.file && digits < s.Scale() { // PostgreSQL allows that, and Avro does not
+				precision = strconv.Itoa(s.Scale())
 			}
 			w.add(`,"scale":` + strconv.Itoa(s.Scale()) + `,"precision":` + precision)
 		}
@@ -215,13 +215,22 @@ func avroLogical(s *connect.Schema) string {
 	return map[string]string{connect.DateSchema.Name(): "date", connect.TimeSchema.Name(): "time-millis", connect.TimestampSchema.Name(): "timestamp-millis"}[s.Name()]
 }
 
-func (w *avroWriter) fullName(name string) {
+// fullName writes the name of a new record, and returns it. Avro defines a name only once, so a file numbers those that repeat.
+func (w *avroWriter) fullName(name string) string {
 	name = w.recordName(name)
+	if w.file {
+		for base := name; w.uses[name] > 0; {
+			w.uses[base]++
+			name = base + strconv.Itoa(w.uses[base])
+		}
+		w.uses[name] = 1
+	}
 	dot := strings.LastIndexByte(name, '.')
 	w.quote(name[dot+1:])
 	if dot > 0 {
 		w.text("namespace", name[:dot])
 	}
+	return name
 }
 
 func (w *avroWriter) field(name string, s *connect.Schema) {

@@ -75,7 +75,8 @@ func (l *Layout) add(n *node) (made parquet.Node, err error) {
 	} else if made, err = l.addParts(n); err != nil {
 		return nil, err
 	}
-	if n.to = len(l.leaves); n.schema.IsOptional() {
+	n.to = len(l.leaves)
+	if n.schema.IsOptional() {
 		made = parquet.Optional(made)
 	}
 	return made, nil

@@ -98,7 +98,8 @@ func (l *Layout) spread(values [][]parquet.Value, entries []byte) []byte {
 			break
 		}
 		var v parquet.Value
-		if entries = entries[n+2:]; defined == leaf.defined {
+		entries = entries[n+2:]
+		if defined == leaf.defined {
 			size, n := binary.Uvarint(entries)
 			v, entries = leaf.column.Type().Kind().Value(entries[n:][:size]), entries[n:][size:]
 		}

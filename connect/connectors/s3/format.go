@@ -43,7 +43,8 @@ func newFormat(c connect.Config, class, what string) (fileFormat, error) {
 	}
 	encode, ending, err := newEncoder(c, class, what)
 	l := &layout{append: encode, zipped: compression.Get(c) == "gzip"}
-	if level := gzipLevel.Get(c); l.zipped {
+	if l.zipped {
+		level := gzipLevel.Get(c)
 		ending += ".gz"
 		l.open = func(body io.Writer) (io.WriteCloser, error) { return gzip.NewWriterLevel(body, level) }
 	}

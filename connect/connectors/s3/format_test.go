@@ -78,6 +78,25 @@ func TestAChangeOfSchema(t *testing.T) {
 	})
 }
 
+func TestSchemasThatAvroCannotTakeAsTheyAre(t *testing.T) {
+	one := connect.Int64Value(1)
+	pairs := connect.Datum{Schema: connect.MapOf(connect.Int64Schema, connect.Int64Schema), Value: connect.MapValue()}
+	small := connect.Datum{Schema: connect.Decimal(5).WithParam("connect.decimal.precision", "3"), Value: connect.BytesValue([]byte{1})}
+	for want, d := range map[string][2]connect.Datum{
+		"[a:[id:1] b:[id:1 note:<nil>]]": {connect.Struct(oldOrder, one), connect.Struct(newOrder, one)},
+		"[a:[] b:[]]":                    {pairs, pairs},
+		"[a:1/100000 b:1/100000]":        {small, small},
+	} {
+		f := s3mock.New(t)
+		k := connecttest.NewSink(t, Sink, settings(f, "format.class", avroFormat, "flush.size", "1"))
+		s := connect.StructOf("Row", connect.Field{Name: "a", Schema: d[0].Schema}, connect.Field{Name: "b", Schema: d[1].Schema})
+		k.Put(connect.SinkRecord{Record: connect.Record{Topic: "a", Value: connect.Struct(s, d[0].Value, d[1].Value)}})
+		if got := rowsOf(t, f); !strings.Contains(got, want) {
+			t.Errorf("%s, want %s; refused: %v", got, want, k.Rejected())
+		}
+	}
+}
+
 func TestAProjectionLosesNothing(t *testing.T) {
 	one := connect.Int64Value(1)
 	for _, test := range []struct {

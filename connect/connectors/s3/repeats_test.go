@@ -12,6 +12,35 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )
 
+// sinkOfTopic returns the sink for records whose topic has this id; 0 is none.
+func sinkOfTopic(id byte) connect.Sink {
+	class := Sink
+	class.Open = func(ctx context.Context, config connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+		task, err := open(ctx, config, t)
+		if err != nil {
+			return nil, err
+		}
+		return identified{task.(*sink), [16]byte{id}}, nil
+	}
+	return class
+}
+
+// Avro's sync markers are random and Parquet has a footer, so the topic's id must decide without a look at the content.
+func TestAReplayReplacesAFileWithASchema(t *testing.T) {
+	eachSchemaFormat(t, func(t *testing.T, class, ending string) {
+		f := s3mock.New(t)
+		var records []connect.SinkRecord
+		for id := range 2 {
+			records = append(records, order(oldOrder, id))
+			props := settings(f, "format.class", class, "flush.size", fmt.Sprint(len(records)))
+			connecttest.NewSink(t, sinkOfTopic(1), props).Put(records...)
+		}
+		if got := rowsOf(t, f); got != "a+0+0000000000"+ending+" [id:0] [id:1]\n" {
+			t.Error(got)
+		}
+	})
+}
+
 func TestAFileWithoutAnIDIsReplacedOnlyByItsOwnRecords(t *testing.T) {
 	long := strings.Repeat("x", 5<<20+1)
 	zipped := []string{"s3.compression.type", "gzip"}
@@ -44,16 +73,8 @@ func TestAFileWithoutAnIDIsReplacedOnlyByItsOwnRecords(t *testing.T) {
 				return status, "Refused"
 			}
 			write := func(id byte, values []string) (names []string, content string) {
-				class := Sink
-				class.Open = func(ctx context.Context, config connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
-					task, err := open(ctx, config, t)
-					if err != nil {
-						return nil, err
-					}
-					return identified{task.(*sink), [16]byte{id}}, nil
-				}
 				props := settings(f, append([]string{"flush.size", fmt.Sprint(len(values)), "s3.part.size", "5242880"}, c.settings...)...)
-				connecttest.NewSink(t, class, props).Put(connecttest.Records("t", values...)...)
+				connecttest.NewSink(t, sinkOfTopic(id), props).Put(connecttest.Records("t", values...)...)
 				return f.List()
 			}
 			oldNames, oldContent := write(0, c.old)

@@ -81,7 +81,8 @@ func (l *headerList) of(r *connect.SinkRecord) (d connect.Datum, err error) {
 			l.items = append(l.items, connect.StructValue(headerSchema))
 		}
 		fields := l.items[i].StructFields()
-		if fields[0], fields[1] = connect.StringValue(h.Key), h.Value.Value; h.Value.IsNull() {
+		fields[0], fields[1] = connect.StringValue(h.Key), connect.Value{}
+		if h.Value.IsNull() {
 			continue
 		}
 		if l.text, err = l.converter.Encode(l.text[:0], r.Topic, nil, h.Value); err != nil {
