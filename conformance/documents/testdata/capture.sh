@@ -23,13 +23,18 @@ start_databases() {
 		start_postgres && createdb shop
 }
 
-# write_and_kill kills Millrace while two clients insert, update, delete, change keys and roll back.
+# write_and_kill kills Millrace while two clients insert, update, delete, change keys and roll back. Some items are NULL
+# despite their default, and some are too large for their row.
 write_and_kill() {
 	cat > writes.sql <<-'SQL'
 		\set id random(1, 2000) * 2 + :client_id
 		\set n random(-99999, 99999)
 		BEGIN;
 		INSERT INTO orders VALUES (:id, nullif('item' || :n % 5, 'item0'), :n / 100.0) ON CONFLICT (id) DO UPDATE SET amount = excluded.amount;
+		\if :n % 7 = 0
+		UPDATE orders SET item = (SELECT string_agg(md5(i::text), '') FROM generate_series(1, 200) i) WHERE id = :id;
+		UPDATE orders SET amount = amount + 1 WHERE id = :id;
+		\endif
 		DELETE FROM orders WHERE id = :id + 2;
 		UPDATE orders SET id = :id + 2 WHERE id = :id + 4;
 		\if :n % 10 = 0
@@ -61,7 +66,7 @@ await_copies() {
 			"${1/s3:\/\/events/.}" && sort lake.csv > lake.rows
 		diff -u0 --from-file table.rows mysql.rows search.rows lake.rows > differences
 	do
-		[ $SECONDS -lt $deadline ] || { head -20 differences; millrace connect list; return 1; }
+		[ $SECONDS -lt $deadline ] || { head -20 differences | cut -c-100; millrace connect list; return 1; }
 		sleep 1
 	done
 }

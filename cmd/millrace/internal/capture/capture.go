@@ -44,7 +44,10 @@ func addCommand() *cobra.Command {
 		Use: "add URL --tables TABLE,…", Short: "Check a database, and capture tables of it",
 		Long: `Add has the worker check wal_level, the user's rights and the tables' keys. If something is missing, it prints the SQL for it
 and changes nothing. Otherwise it creates the connector, and waits until that has copied the rows that the tables have.
-Run again with the same name, it adds tables.
+Run again with the same name, it adds tables and does not wait.
+
+Give a table with values of more than about 2 kB REPLICA IDENTITY FULL. Otherwise an update that leaves such a value unchanged
+has a placeholder for it.
 
 The URL is postgres://USER:PASSWORD@HOST:PORT/DATABASE as the worker reaches it, and may have sslmode, sslrootcert, sslcert,
 sslkey and sslpassword as parameters. The password may come from PGPASSWORD.`,
