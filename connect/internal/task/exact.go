@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,8 +57,8 @@ func (s *Source) RunExact(ctx context.Context, control *Control, x *Exact) error
 	}
 	if ctx.Err() != nil {
 		err = nil
-	} else if err == nil {
-		err = r.failure()
+	} else {
+		err = cmp.Or(r.failure(), err) // the failure of a goroutine cancels the writes
 	}
 	r.cancel(nil)
 	if c, ok := r.task.(io.Closer); ok {

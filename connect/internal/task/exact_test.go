@@ -99,3 +99,29 @@ func TestAStopDuringARetrySkipsAndRepeatsNoRecord(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A goroutine that fails cancels the work on the last batch. The task's error is the goroutine's, and not that cancellation.
+func TestASourceFailsWithTheErrorOfItsGoroutine(t *testing.T) {
+	cause := errors.New("a bad row")
+	for _, exact := range []bool{false, true} {
+		writing := make(chan struct{})
+		s := &task.Source{Spec: spec(), Offsets: positions{}, Class: connect.Source{
+			Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+				t.Go("reading", func(context.Context) error { <-writing; return cause })
+				return &words{from: t.Partition(connect.Fields{"file": "a"})}, nil
+			},
+		}}
+		s.Topic = func(ctx context.Context, _ string) error {
+			close(writing)
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		run := s.Run
+		if exact {
+			run = func(ctx context.Context, c *task.Control) error { return s.RunExact(ctx, c, &task.Exact{}) }
+		}
+		if err := run(t.Context(), task.NewControl(false)); !errors.Is(err, cause) {
+			t.Errorf("exactly once %t: %v", exact, err)
+		}
+	}
+}

@@ -143,9 +143,7 @@ func (r *source) end(ctx context.Context, err error) error {
 	}
 	r.armed = true // no timer is set any more
 	r.mu.Unlock()
-	if err == nil {
-		err = r.failure()
-	}
+	err = cmp.Or(r.failure(), err)
 	r.cancel(nil)
 	if c, ok := r.task.(io.Closer); ok {
 		if closeErr := guard(c.Close); closeErr != nil {
