@@ -2,6 +2,7 @@ package capture
 
 import (
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"net/http/httptest"
 	"os"
@@ -115,6 +116,49 @@ func failover(r rig) {
 		r.recovers("does not exist", settings...)
 		return
 	}
+	r.drain()
+	r.mirrorsExactly("a")
+}
+
+// A restored server has the slot and the timeline, and its log has grown beyond the stored position before the connector looks.
+func restore(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.put()
+	r.drain()
+	restored := (&database{t: r.t, url: connect.StartBackup(r.t, r.url)}).session()
+	restored.exec("SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')") // pg_basebackup omits slots
+	restored.exec("UPDATE a SET v = DEFAULT")
+	r.exec("CREATE TABLE noise AS SELECT generate_series(1, 10000)")
+	r.drain()
+	r.stop()
+	for restored.lsn() <= r.lsn() {
+		restored.exec("SELECT pg_logical_emit_message(false, 'noise', ''), pg_switch_wal()")
+	}
+	r.database = restored
+	defer r.call("DELETE", "")
+	r.put()
+	r.call("PUT", "/resume")
+	r.recovers("as after a restore")
+}
+
+// After a crash a slot is behind the position in the same log. The server seems restarted when the offset has another time of its start.
+func restartBehind(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.put("lsn.flush.mode=manual")
+	r.drain()
+	r.exec("UPDATE a SET v = DEFAULT")
+	r.drain()
+	r.exec("CREATE VIEW noise AS SELECT")
+	r.w.awaitStored(r.name(), r.number("SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint"))
+	r.stop()
+	r.exec("UPDATE a SET v = DEFAULT")
+	_, offsets := r.w.Call("GET", "/connectors/"+r.name()+"/offsets", "")
+	stored, _ := json.Marshal(offsets)
+	edited := strings.Replace(string(stored), `started\":`, `started\":1`, 1)
+	if code, answer := r.w.Call("PATCH", "/connectors/"+r.name()+"/offsets", edited); code != 200 || edited == string(stored) {
+		r.t.Fatalf("%s: %v", edited, answer)
+	}
+	r.call("PUT", "/resume")
 	r.drain()
 	r.mirrorsExactly("a")
 }

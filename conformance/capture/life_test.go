@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
@@ -27,7 +30,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"slot created again": slotCreatedAgain, "slot of a quiet database": quietSlot, "missing SQL": missingSQL, "partitions": partitionRoot,
 		"catalog ahead of the log": catalogAhead, "narrowed snapshots": narrowedSnapshots, "bad row": badRow,
 		"invalidated slot": invalidatedSlot, "TLS": overTLS, "failover": failover, "dropped publication": droppedPublication,
-		"snapshot at each start": snapshotAlways,
+		"snapshot at each start": snapshotAlways, "restore": restore, "blocked worker": blockedWorker, "incomplete records": incompleteRecords,
+		"topic created again": topicCreatedAgain, "restart with a slot behind": restartBehind, "many tables": manyTables,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}
@@ -302,4 +306,67 @@ func badRow(r rig) {
 	r.says("It runs.*skipped 1 record")
 	r.drain()
 	r.wrote(1, `"id":2`)
+}
+
+func incompleteRecords(r rig) {
+	r.exec(`CREATE TYPE pair AS (x int); CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2), p pair, pin int);
+		INSERT INTO a VALUES (1, 'NaN'), (2, 'NaN')`)
+	r.put("column.mask.hash.v2.SHA-256.with.salt.pepper=public.a.pin")
+	r.drain()
+	if text := r.call("GET", "/explain") + r.call("GET", "/status"); strings.Contains(text, "pepper") {
+		r.t.Errorf("the salt shows: %s", text)
+	}
+	r.says(`a mask does not apply.*column: pin.*a value cannot be converted.*id=2.*leaving out a column.*type: pair`)
+}
+
+// The server ends a connection that is silent. A filter drops the last record of each batch, which has the position.
+func blockedWorker(r rig) {
+	r.fill("a", "int PRIMARY KEY", 100)
+	r.put("max.batch.size=10", "transforms=f", "transforms.f.type=org.apache.kafka.connect.transforms.Filter", "transforms.f.predicate=p",
+		"predicates=p", "predicates.p.type=org.apache.kafka.connect.transforms.predicates.RecordIsTombstone")
+	r.drain()
+	r.call("PUT", "/pause")
+	r.w.Until("the pause", func() bool { return !strings.Contains(r.w.States(r.name()), "RUNNING") })
+	r.exec("DELETE FROM a WHERE id > 20")
+	reset := r.alterSystem("wal_sender_timeout", "500ms")
+	r.until("SELECT count(*) FROM pg_replication_slots WHERE slot_name = $1 AND NOT active", r.name())
+	reset()
+	r.says(`capture_seconds_behind:[1-9]`)
+	r.call("PUT", "/resume")
+	r.drain()
+	r.mirrorsExactly("a")
+}
+
+func topicCreatedAgain(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.put()
+	r.drain()
+	client, err := kgo.NewClient(kgo.SeedBrokers(r.c.Addr))
+	check(r.t, err)
+	defer client.Close()
+	admin, topic := kadm.NewClient(client), r.name()+".public.a"
+	_, err = admin.DeleteTopic(r.t.Context(), topic)
+	check(r.t, err)
+	_, err = admin.CreateTopic(r.t.Context(), 1, 1, nil, topic)
+	check(r.t, err)
+	r.exec("UPDATE a SET v = DEFAULT")
+	r.drain()
+	r.mirrors("a")
+}
+
+// Small tables share their batches, also under writes.
+func manyTables(r rig) {
+	var tables []string
+	for i := range 12 {
+		tables = append(tables, fmt.Sprint("t", i))
+		r.fill(tables[i], "int PRIMARY KEY", i%4*7)
+	}
+	stop := r.scribble(40, tables...)
+	r.put("max.batch.size=16")
+	r.drain()
+	stop()
+	r.drain()
+	for _, table := range tables {
+		r.mirrorsExactly(table)
+	}
 }

@@ -71,7 +71,8 @@ func (w *window) changed(t *table, xid uint32, old, current []envelope.Cell) {
 	if !held {
 		return
 	}
-	if delete(c.byKey, key); current == nil {
+	delete(c.byKey, key)
+	if current == nil {
 		c.rows[at] = nil
 		return
 	}

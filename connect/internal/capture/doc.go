@@ -6,8 +6,8 @@
 // that a session leaves to the next, so a lost connection, the end of a run and a restart of the worker take the same path.
 //
 //	decide, without I/O   position.go  runs.go  stream.go  chunk.go  signal.go  listing.go  gap.go
-//	talk to the server    session.go  catalog.go  publication.go  slot.go  snapshot.go  follow.go  incremental.go
-//	talk to the user      config.go  probe.go  inspect.go
+//	talk to the server    session.go  catalog.go  publication.go  slot.go  trail.go  snapshot.go  follow.go  incremental.go
+//	talk to the user      config.go  probe.go  inspect.go  progress.go  warnings.go
 //
 // The server is told only positions that the worker has stored. So a slot that is ahead of the stored position proves that changes are
 // missing.

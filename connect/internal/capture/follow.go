@@ -44,6 +44,7 @@ type duty struct {
 // follow reads the log until a blocking snapshot is due.
 func (s *session) follow() error {
 	f := &follower{session: s, stream: newStream(s.format, &s.output, signalTable.Get(s.c)), heard: time.Now()}
+	s.waiting = func(waited time.Duration) { f.reportStream(f.behind + waited) }
 	f.duties = []duty{
 		{interval: min(time.Second, statusInterval.Get(s.c)), do: f.status},
 		{interval: statusInterval.Get(s.c), do: func() error { s.host.RequestCommit(); return nil }},
@@ -67,12 +68,9 @@ func (s *session) follow() error {
 }
 
 func (f *follower) startReplication() error {
-	options := []string{"proto_version '1'", "publication_names " + literal(quote(publicationName.Get(f.c)))}
-	if majorVersion(f.log) >= 14 {
-		options = append(options, "messages 'true'")
-	}
-	if slotParams.Get(f.c) == "origin=none" {
-		options = append(options, "origin 'none'")
+	var options []string
+	for _, option := range pluginOptions(f.c, majorVersion(f.log)) {
+		options = append(options, option[0]+" "+literal(option[1]))
 	}
 	err := pglogrepl.StartReplication(f.ctx, f.log, quote(slotName.Get(f.c)), f.at.commit, pglogrepl.StartReplicationOptions{PluginArgs: options})
 	if err != nil {
@@ -178,7 +176,8 @@ func (f *follower) keepalive(body []byte) error {
 	if k.ServerWALEnd >= f.at.commit && !f.stream.inside {
 		f.caughtUp++
 	}
-	if f.stream.reached(k.ServerWALEnd); k.ReplyRequested { // a server that shuts down waits until all is confirmed
+	f.stream.reached(k.ServerWALEnd)
+	if k.ReplyRequested { // a server that shuts down waits until all is confirmed
 		f.host.RequestCommit()
 	}
 	return nil

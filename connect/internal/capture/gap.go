@@ -12,11 +12,15 @@ type history struct {
 	timeline int32
 	end      lsn
 	// switches is the history file of the timeline, if a position is of another one. A line is "TIMELINE\tITS END\tREASON".
-	switches string
+	switches  string
+	rewritten bool // see trail
 }
 
 // has reports whether the server's log is the one that was read up to a position. After a failover or a restore it may not be.
 func (h history) has(p *position) bool {
+	if h.rewritten {
+		return false
+	}
 	for line := range strings.Lines(h.switches) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == fmt.Sprint(p.Timeline) {
 			end, err := pglogrepl.ParseLSN(f[1])

@@ -128,7 +128,8 @@ func (f *follower) readChunk(j *job, from *listed, c *chunk) error {
 	if c.table, err = f.format.table(d); err != nil {
 		return err
 	}
-	if j.resume(c.table); c.table.key == nil {
+	j.resume(c.table)
+	if c.table.key == nil {
 		f.block(j, from)
 		return nil
 	}

@@ -47,6 +47,14 @@ func (l listing) where(keep func(*listed) bool) (kept listing) {
 	return kept
 }
 
+func (l listing) clone() listing {
+	all := make(listing, len(l))
+	for i, t := range l {
+		all[i] = new(*t)
+	}
+	return all
+}
+
 func (l listing) byOID() map[uint32]*listed {
 	all := make(map[uint32]*listed, len(l))
 	for _, t := range l {

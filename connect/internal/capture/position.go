@@ -38,6 +38,7 @@ type position struct {
 type state struct {
 	// Timeline is 0 in a position that Debezium or a user has written.
 	Timeline int32 `json:"timeline"`
+	Trail    trail `json:"trail,omitzero"`
 	// LastCommit is the end of the last transaction that was received, for source.sequence. Keepalives do not move it.
 	LastCommit lsn `json:"last_commit,omitempty"`
 	// Tables are those whose changes were captured at the last look, sorted, and Filter is a checksum of the lists that chose them.
@@ -68,6 +69,13 @@ const (
 
 // partial reports whether the transaction xid is written only in part.
 func (p *position) partial() bool { return p.kind != "" && p.kind != kindCommit }
+
+// skipTo moves the position forward over log that the connector has not read.
+func (p *position) skipTo(at lsn) {
+	if at > p.commit {
+		p.commit, p.Trail.From, p.Trail.End = at, at, 0
+	}
+}
 
 func (p *position) fields() connect.Fields {
 	own, _ := json.Marshal(p.state) // numbers and strings

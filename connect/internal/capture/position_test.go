@@ -96,3 +96,37 @@ func TestTimesSortAsOnTheServer(t *testing.T) {
 		}
 	}
 }
+
+func TestAPositionWithManyTablesFitsARecord(t *testing.T) {
+	const first, tables = 1_000_000, 30_000
+	numbered := func(oid uint32) *table {
+		return &table{definition: definition{relation: relation{oid: oid}}, order: "id:23 "}
+	}
+	p := position{state: state{Runs: runs{Open: true}}}
+	fits := func() {
+		if size := len(p.fields().JSON()); size > 900_000 {
+			t.Errorf("%d bytes with %d tables to copy", size, len(p.Snapshot))
+		}
+	}
+	for i := range uint32(tables) {
+		p.Tables, p.Snapshot = append(p.Tables, first+i), append(p.Snapshot, job{Table: first + i})
+	}
+	fits()
+	for i, oid := range p.Tables {
+		if i%10_000 == 0 {
+			p.Runs.begin(view{Xmax: uint32(i + 10)}, 1)
+		}
+		p.Runs.enter(numbered(oid), nil)
+	}
+	p.Snapshot = nil
+	fits()
+	r := must(parsePosition(p.fields())).Runs
+	r.enter(numbered(first), nil) // its oldest view holds
+	if !r.has(numbered(first), nil, 9) || r.has(numbered(first), nil, 10) || !r.has(numbered(first+10_000), nil, 10) || r.has(numbered(1), nil, 9) {
+		t.Error("a table is not judged by the view of its run")
+	}
+	r.forget(first)
+	if r.has(numbered(first), nil, 9) {
+		t.Error("the changes of a truncated table are left out")
+	}
+}

@@ -81,7 +81,8 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 		note(checkReplication(ctx, c))
 	}
 	s, err := k.survey()
-	if note(err); err != nil {
+	if err != nil {
+		note(err)
 		return all
 	}
 	if m.copies && initialStatements.Get(c) == "" { // these may change the role
@@ -134,8 +135,9 @@ func (s survey) checkStreaming(c connect.Config) (all []error) {
 	}
 	if len(plan.unfit) > 0 {
 		all = append(all, unfitError(plan.unfit, "Leave them out of table.include.list"))
+		tables := s.tables.byOID()
 		for _, t := range plan.unfit { // the rest is planned as if that SQL had run
-			t.identity = "FULL"
+			tables[t.oid].identity = "FULL"
 		}
 		first := plan.unfit.sql(identityFull)
 		plan, _ = planSetup(c, s.publication, s.tables, nil)

@@ -56,8 +56,9 @@ func (s *session) progress(jobs []job, streaming int64) (r connect.Report) {
 		}
 		r.Progress = []string{s.sentence("copies %s: %s", t, text)}
 	}
+	r.Findings = s.warnings.findings()
 	if s.refusal != "" {
-		r.Findings = []string{s.refusal}
+		r.Findings = append(r.Findings, s.refusal)
 	}
 	r.Gauges = []connect.Gauge{
 		{Name: "capture_streaming", Help: "1 while a task reads the log, 0 while the log waits for a snapshot.", Value: streaming},

@@ -68,6 +68,7 @@ type setup struct {
 // planSetup compares the database with the settings. former are the tables that the connector has captured so far. It removes only those
 // from a publication, which another connector may share.
 func planSetup(c connect.Config, p *publication, tables listing, former []uint32) (s setup, err error) {
+	tables = tables.clone()
 	if err := s.setIdentities(c, tables); err != nil {
 		return s, err
 	}
@@ -81,7 +82,7 @@ func planSetup(c connect.Config, p *publication, tables listing, former []uint32
 	case p != nil:
 	case mode == "disabled":
 		return s, keyError(publicationName, "the publication %s does not exist, and publication.autocreate.mode is disabled. Run:%s%s%s",
-			name, tables.unidentified(wanted).sql(identityFull), create(""), wanted.sql(add, name))
+			name, s.sql+tables.unidentified(wanted).sql(identityFull), create(""), wanted.sql(add, name))
 	case mode == "all_tables":
 		if unfit := tables.unidentified(tables); len(unfit) > 0 {
 			return s, unfitError(unfit, "Set publication.autocreate.mode=filtered if they are not captured")

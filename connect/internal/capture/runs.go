@@ -30,6 +30,8 @@ func (v view) sees(xid uint32) bool { return int32(xid-v.Xmax) < 0 && !slices.Co
 type runs struct {
 	Views  []view            `json:"views,omitempty"`
 	Tables map[uint32]ranges `json:"tables,omitempty"`
+	// Whole has, by run and sorted, the tables that one view answers for. They are not in Tables, which takes six times the space.
+	Whole map[int][]uint32 `json:"whole,omitempty"`
 	// End lies after the commit of each transaction that a view sees.
 	End lsn `json:"end,omitempty"`
 	// Open is false once Kafka may have rows that no range accounts for. Later runs are not recorded then.
@@ -48,6 +50,11 @@ type part struct {
 }
 
 func (r *runs) valid() bool {
+	for run := range r.Whole {
+		if run < 0 || run >= len(r.Views) {
+			return false
+		}
+	}
 	for _, table := range r.Tables {
 		if len(table.Parts) == 0 || slices.ContainsFunc(table.Parts, func(p part) bool { return p.Run < 0 || p.Run >= len(r.Views) }) {
 			return false
@@ -65,7 +72,7 @@ func (r *runs) begin(v view, end lsn) {
 
 // enter notes that the current run reads a table: its keys after a given one, or all of them if that is nil.
 func (r *runs) enter(t *table, after []string) {
-	if !r.Open {
+	if _, whole := r.wholeRun(t.oid); whole || !r.Open {
 		return
 	}
 	if r.Tables == nil {
@@ -74,6 +81,7 @@ func (r *runs) enter(t *table, after []string) {
 	own, again := r.Tables[t.oid]
 	switch {
 	case !again:
+		r.compact()
 		own = ranges{t.order, []part{{Run: len(r.Views) - 1}}}
 	case after != nil && t.compare != nil && own.Order == t.order:
 		own.Parts[len(own.Parts)-1].Last = after
@@ -84,11 +92,44 @@ func (r *runs) enter(t *table, after []string) {
 	r.Tables[t.oid] = own
 }
 
+// compact moves the tables of one part to Whole.
+func (r *runs) compact() {
+	if r.Whole == nil {
+		r.Whole = map[int][]uint32{}
+	}
+	for oid, own := range r.Tables {
+		if len(own.Parts) == 1 {
+			run := own.Parts[0].Run
+			at, _ := slices.BinarySearch(r.Whole[run], oid)
+			r.Whole[run] = slices.Insert(r.Whole[run], at, oid)
+			delete(r.Tables, oid)
+		}
+	}
+}
+
+func (r *runs) wholeRun(oid uint32) (run int, found bool) {
+	for run, tables := range r.Whole {
+		if _, found := slices.BinarySearch(tables, oid); found {
+			return run, true
+		}
+	}
+	return 0, false
+}
+
+// forget makes the stream write all further changes of a table.
+func (r *runs) forget(oid uint32) {
+	delete(r.Tables, oid)
+	if run, whole := r.wholeRun(oid); whole {
+		r.Whole[run] = slices.DeleteFunc(r.Whole[run], func(other uint32) bool { return other == oid })
+	}
+}
+
 // has reports whether the snapshot has the change that a transaction made to a row, or to all rows if row is nil.
 func (r *runs) has(t *table, row []envelope.Cell, xid uint32) bool {
 	own, copied := r.Tables[t.oid]
 	if !copied {
-		return false
+		run, whole := r.wholeRun(t.oid)
+		return whole && r.Views[run].sees(xid)
 	}
 	at := 0
 	if len(own.Parts) > 1 && row != nil && t.compare != nil && own.Order == t.order {

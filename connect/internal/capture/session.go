@@ -24,6 +24,8 @@ type session struct {
 	output
 	bytes int // that the records came from
 	most  int // max.batch.size
+	// waiting, if set, keeps the report up to date while the worker takes no batch.
+	waiting func(waited time.Duration)
 
 	publication *publication
 	listing     listing
@@ -175,11 +177,17 @@ func (s *session) hand() error {
 	}
 	at := s.at.fields()
 	s.records[len(s.records)-1].At = at
-	select {
-	case s.batches <- s.records:
-		s.handed, s.records, s.bytes = at, make([]connect.SourceRecord, 0, len(s.records)), 0
-		return nil
-	case <-s.ctx.Done():
-		return s.ctx.Err()
+	for began := time.Now(); ; {
+		select {
+		case <-time.After(time.Second):
+			if s.waiting != nil {
+				s.waiting(time.Since(began))
+			}
+		case s.batches <- s.records:
+			s.handed, s.records, s.bytes = at, make([]connect.SourceRecord, 0, len(s.records)), 0
+			return nil
+		case <-s.ctx.Done():
+			return s.ctx.Err()
+		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // shop has the captured tables a and b, and c. Only a has a key.
@@ -125,4 +127,32 @@ func TestSettingsOfAConnectionStayText(t *testing.T) {
 	if _, err := endpoint(configOf("database.hostname=" + t.TempDir())); err == nil {
 		t.Error("a directory passes as a host")
 	}
+}
+
+// Each refusal's SQL must be safe to run by itself.
+func TestPrintedSQLSetsIdentitiesBeforeItPublishes(t *testing.T) {
+	for _, mode := range []string{"disabled", "filtered"} {
+		s := survey{tables: shop(), slotFree: true}
+		s.tables[2].captured = true
+		refusals := s.checkStreaming(configOf("publication.autocreate.mode="+mode, "replica.identity.autoset.values=s.b:full"))
+		last := refusals[len(refusals)-1].Error()
+		for _, name := range []string{`"s"."b"`, `"s"."c"`} {
+			if before, _, adds := strings.Cut(last, "ADD TABLE ONLY "+name); !adds || !strings.Contains(before, name+" REPLICA IDENTITY FULL") {
+				t.Errorf("%s, %s: %s", mode, name, last)
+			}
+		}
+	}
+}
+
+func TestCheckingAListOfTablesIsLinear(t *testing.T) {
+	testrun.Linear(t, "table.include.list", 100, func(n int) func() {
+		var tables listing
+		var names []string
+		for i := range n {
+			tables = append(tables, &listed{relation: relation{uint32(i), "s", fmt.Sprint("t", i)}, captured: true, published: true})
+			names = append(names, fmt.Sprint(`s\.t`, i))
+		}
+		c := configOf("table.include.list=" + strings.Join(names, ","))
+		return func() { tables.findings(c) }
+	})
 }

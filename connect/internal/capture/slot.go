@@ -57,7 +57,7 @@ func (s *session) attach(first bool) (exported string, missed bool, err error) {
 	if found != nil && found.reader != 0 {
 		return "", false, fmt.Errorf("process %d of the server is using the slot %s: %w", found.reader, slotName.Get(s.c), errSlotInUse)
 	}
-	h, err := s.history()
+	h, err := s.history(found)
 	if err != nil {
 		return "", false, err
 	}
@@ -83,7 +83,7 @@ func (s *session) attach(first bool) (exported string, missed bool, err error) {
 	if s.at.commit != 0 && found.confirmed > s.at.commit {
 		s.warn("the slot is ahead of the stored offset; reading on from the slot", "offset", s.at.commit, "slot", found.confirmed)
 	}
-	s.at.commit = max(s.at.commit, found.confirmed)
+	s.at.skipTo(found.confirmed)
 	return "", missed, nil
 }
 
@@ -99,13 +99,16 @@ func (s *session) acceptGap(why string, dropped bool) error {
 	return nil
 }
 
-func (s *session) history() (history, error) {
+func (s *session) history(found *slot) (history, error) {
 	system, err := pglogrepl.IdentifySystem(s.ctx, s.log)
 	h := history{timeline: system.Timeline, end: system.XLogPos}
 	if err == nil && s.at.Timeline != 0 && s.at.Timeline < h.timeline {
 		var file pglogrepl.TimelineHistoryResult
 		file, err = pglogrepl.TimelineHistory(s.ctx, s.log, h.timeline)
 		h.switches = string(file.Content)
+	}
+	if err == nil && h.has(&s.at) {
+		h.rewritten, err = s.rewritten(found)
 	}
 	return h, err
 }
@@ -134,7 +137,8 @@ func (s *session) createSlot(replace bool) (exported string, err error) {
 		return "", fmt.Errorf("creating the slot %s: %w", name, err)
 	}
 	s.host.Event("the slot is created", "slot", name, "at", made.ConsistentPoint)
-	s.at.commit, err = pglogrepl.ParseLSN(made.ConsistentPoint)
+	start, err := pglogrepl.ParseLSN(made.ConsistentPoint)
+	s.at.skipTo(start)
 	return made.SnapshotName, err
 }
 

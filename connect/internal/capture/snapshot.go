@@ -21,6 +21,7 @@ type run struct {
 	cut      atomic.Bool
 	deadline time.Time
 	entered  *table // see enter
+	split    bool   // the last batch ended inside a table
 
 	// The last row is held back, because its marker says whether another follows. Its job is at.Snapshot[0].
 	held    keptRow
@@ -109,7 +110,8 @@ func (r *run) copyAll() error {
 		case err != nil:
 			return fmt.Errorf("copying %s: %w", from, err)
 		}
-		if r.done++; time.Now().After(r.deadline) && r.done < len(r.at.Snapshot) {
+		r.done++
+		if time.Now().After(r.deadline) && r.done < len(r.at.Snapshot) {
 			return r.end("last_in_data_collection")
 		}
 	}
@@ -154,7 +156,8 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 		return nil, "", err
 	}
 	before := j.Rows
-	if j.resume(t); j.Rows < before {
+	j.resume(t)
+	if j.Rows < before {
 		r.warn("the copy of a table begins again, because it has no key to go on from", "table", from.String(), "repeated", before)
 	}
 	if query != "" { // it may omit rows, so all changes are needed
@@ -208,9 +211,11 @@ func (r *run) makeRoom(t *table, j *job) (err error) {
 	default:
 		err = r.release("true")
 	}
-	if err != nil || same && !r.full() { // a complete table is handed over at once, so that no cut repeats it
+	// The end of a split table is handed over at once, so that no cut repeats its start. Small tables share a batch and its position.
+	if due := r.full() || r.split && !same; err != nil || !due {
 		return err
 	}
+	r.split = same
 	if same {
 		r.enter(t, j)
 		j.After = t.keyOf(r.held.cells)

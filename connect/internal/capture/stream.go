@@ -77,7 +77,8 @@ func (s *stream) reached(at lsn) {
 	if s.inside || at <= s.at.commit {
 		return
 	}
-	if s.at.commit = at; at >= s.at.Runs.End {
+	s.at.commit = at
+	if at >= s.at.Runs.End {
 		s.at.Runs = runs{}
 	}
 }
@@ -86,7 +87,8 @@ func (s *stream) describe(m *pglogrepl.RelationMessage) error {
 	if m.Namespace+"."+m.RelationName == s.signalTable {
 		s.signalOID = m.RelationID
 	}
-	if s.tables[m.RelationID] = nil; !s.frame.Captures(m.Namespace, m.RelationName) {
+	s.tables[m.RelationID] = nil
+	if !s.frame.Captures(m.Namespace, m.RelationName) {
 		return nil
 	}
 	d, err := s.catalog.described(m, s.from.xid)
@@ -117,6 +119,7 @@ func (s *stream) commit(end lsn) {
 		s.records = s.frame.End(s.records, s.transactionID(end), s.from.time)
 	}
 	s.inside, s.repeating, s.at.kind, s.at.LastCommit = false, false, kindCommit, end
+	s.at.Trail.End, s.at.Trail.Micros = end, s.from.time.UnixMicro()
 	s.reached(end)
 }
 
@@ -127,7 +130,8 @@ func (s *stream) change(kind string, at lsn, write func() error) error {
 		s.met++
 	}
 	s.repeating = s.repeating && s.at.count > 0 && at <= s.at.last && s.met <= s.at.count
-	if s.from.at = at; s.frame.Transactions() {
+	s.from.at = at
+	if s.frame.Transactions() {
 		s.frame.Identify(s.transactionID(at))
 	}
 	if s.repeating {
@@ -249,7 +253,7 @@ func (s *stream) truncate(oid uint32, now time.Time) {
 	if t == nil || s.at.Runs.has(t, nil, s.from.xid) {
 		return
 	}
-	delete(s.at.Runs.Tables, oid) // a consumer also drops the rows of later runs, so it needs all later changes
+	s.at.Runs.forget(oid) // a consumer also drops the rows of later runs, so it needs all later changes
 	s.window.changed(t, s.from.xid, nil, nil)
 	s.records = t.writer.Truncate(s.records, s.source(t.relation, "", s.from), now)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,7 @@ type task struct {
 
 	// Only the goroutine of the sessions uses these.
 	format      *format
+	warnings    warnings
 	handed      connect.Fields // the position of the last batch that Poll took; at first the stored one
 	started     bool           // a session has handed over a position
 	midSnapshot bool           // a session has begun a run of the current snapshot
@@ -31,11 +33,12 @@ type task struct {
 }
 
 func open(_ context.Context, c connect.Config, host *connect.SourceContext) (connect.SourceTask, error) {
-	f, err := newFormat(c, host.Log)
+	w := warnings{host.Log.Handler(), map[string]slog.Record{}}
+	f, err := newFormat(c, slog.New(w))
 	if err != nil {
 		return nil, err
 	}
-	t := &task{host: host, config: c, mode: modeOf(c), format: f, batches: make(chan []connect.SourceRecord)}
+	t := &task{host: host, config: c, mode: modeOf(c), format: f, warnings: w, batches: make(chan []connect.SourceRecord)}
 	t.partition = host.Partition(connect.Fields{"server": f.prefix})
 	t.handed = t.partition.Stored()
 	if t.handed["incremental_snapshot_collections"] != nil {
@@ -79,7 +82,8 @@ func (t *task) run(ctx context.Context) error {
 			lastFree = time.Now()
 		}
 		if err != nil && ctx.Err() == nil {
-			if t.failures++; t.failures == 1 {
+			t.failures++
+			if t.failures == 1 {
 				pauses.Reset()
 			}
 			if t.givesUp(err, time.Since(lastFree)) {

@@ -1,0 +1,37 @@
+package capture
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// The rows of a COPY share their places in the log. A bad row makes our task stop among them.
+func TestHandBackToDebeziumInsideACopy(t *testing.T) {
+	if !testrun.Long() {
+		t.Skip("it starts Java's worker; LONG=1 runs it")
+	}
+	c := startCluster(t)
+	r := rig{newDatabase(t, connect.StartPostgres(t)), c, c.worker("exactly.once.source.support", "enabled")}
+	r.exec("CREATE TABLE a (id serial PRIMARY KEY, v bigserial, n numeric(5,2) NOT NULL)")
+	r.put("max.batch.size=10")
+	r.drain()
+	good := strings.Repeat("1\n", 255)
+	_, err := r.conn.PgConn().CopyFrom(t.Context(), strings.NewReader(good+"NaN\n"+good), "COPY a (n) FROM STDIN")
+	check(t, err)
+	r.says("has failed.*column n")
+	r.stop()
+	r.put("decimal.handling.mode=string")
+	if offset := r.call("GET", "/offsets"); !strings.Contains(offset, "messageType:INSERT") {
+		t.Fatalf("the offset is outside the transaction: %s", offset)
+	}
+	check(t, r.w.Stop(t, patience))
+	r.w = c.workerIn(debezium(t))
+	r.call("PUT", "/resume")
+	end := r.lsn()
+	r.exec("INSERT INTO a (n) VALUES (2)")
+	r.w.awaitStored(r.name(), end)
+	r.mirrors("a")
+}
