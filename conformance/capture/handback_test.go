@@ -14,7 +14,7 @@ func TestHandBackToDebeziumInsideACopy(t *testing.T) {
 		t.Skip("it starts Java's worker; LONG=1 runs it")
 	}
 	c := startCluster(t)
-	r := rig{newDatabase(t, connect.StartPostgres(t)), c, c.worker("exactly.once.source.support", "enabled")}
+	r := rig{newDatabase(t, connect.StartPostgres(t)), c, c.worker()}
 	r.exec("CREATE TABLE a (id serial PRIMARY KEY, v bigserial, n numeric(5,2) NOT NULL)")
 	r.put("max.batch.size=10")
 	r.drain()
@@ -24,14 +24,17 @@ func TestHandBackToDebeziumInsideACopy(t *testing.T) {
 	r.says("has failed.*column n")
 	r.stop()
 	r.put("decimal.handling.mode=string")
-	if offset := r.call("GET", "/offsets"); !strings.Contains(offset, "messageType:INSERT") {
+	offset := r.call("GET", "/offsets")
+	if !strings.Contains(offset, "messageType:INSERT") {
 		t.Fatalf("the offset is outside the transaction: %s", offset)
 	}
 	check(t, r.w.Stop(t, patience))
 	r.w = c.workerIn(debezium(t))
 	r.call("PUT", "/resume")
-	end := r.lsn()
-	r.exec("INSERT INTO a (n) VALUES (2)")
-	r.w.awaitStored(r.name(), end)
-	r.mirrors("a")
+	r.exec("INSERT INTO a (n) VALUES (777)")
+	r.w.await(r.name(), "the last row", func() bool {
+		records := c.records(r.name() + ".public.a")
+		return strings.Contains(string(records[len(records)-1].Value), `"777.00"`)
+	})
+	r.mirrorsExactly("a")
 }
