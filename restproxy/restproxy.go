@@ -27,7 +27,7 @@ import (
 type Config struct {
 	Kafka    []kgo.Opt  // reaches the cluster
 	Producer []kgo.Opt  // of the client that writes, on top of Kafka
-	Consumer []kgo.Opt  // of each consumer instance, on top of Kafka
+	Consumer []kgo.Opt  // of each consumer instance, on top of Kafka; of the options for commits, only AutoCommitInterval is valid
 	Registry *sr.Client // the schema registry; nil for none
 	ID       string     // is a part of the names that consumer instances get
 	URLs     []string   // how clients reach the proxy, one for each scheme; none: as the client came

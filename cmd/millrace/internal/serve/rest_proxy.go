@@ -165,7 +165,7 @@ func (f *restProxyFile) clients(bootstrap string, of map[string]dial.Properties)
 		case "consumer":
 			all["enable.auto.commit"] = "true" // clients say for each instance
 			if f.Consumer, err = all.Consumer(); err == nil {
-				group, groupErr := all.Group("rest") // each instance has its own
+				group, groupErr := all.Member("rest") // each instance has its own, and commits without kgo
 				f.Consumer, err = append(f.Consumer, group...), groupErr
 			}
 		}

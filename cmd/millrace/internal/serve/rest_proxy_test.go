@@ -1,0 +1,52 @@
+//go:build unix
+
+package serve
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/restproxy"
+)
+
+func TestTheConsumersOfAProxyWithAFileRead(t *testing.T) {
+	for _, protocol := range []string{"classic", "consumer"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kafkatest.Start(t, kafkatest.InMemory())
+			c.CreateTopic("t", 1)
+			if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			var f restProxyFile
+			if err := f.read(map[string]string{"bootstrap.servers": "127.0.0.1:1", "listeners": "http://127.0.0.1:0",
+				"consumer.group.protocol": protocol, "consumer.enable.auto.commit": "false"}); err != nil {
+				t.Fatal(err)
+			}
+			p, err := restproxy.New(restproxy.Config{Kafka: c.KafkaOpts(), Consumer: f.Consumer})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			send := func(method, path, body string) string {
+				r, w := httptest.NewRequest(method, "http://127.0.0.1/consumers/"+path, strings.NewReader(body)), httptest.NewRecorder()
+				r.Header.Set("Content-Type", "application/vnd.kafka.v2+json")
+				p.Handler().ServeHTTP(w, r)
+				return w.Body.String()
+			}
+			for way, body := range map[string]string{
+				"subscription": `{"topics":["t"]}`, "assignments": `{"partitions":[{"topic":"t","partition":0}]}`,
+			} {
+				send("POST", way, `{"name":"a","auto.offset.reset":"earliest","consumer.request.timeout.ms":20000}`)
+				answer := send("POST", way+"/instances/a/"+way, body)
+				if got := send("GET", way+"/instances/a/records", ""); !strings.Contains(got, `"offset":0`) {
+					t.Errorf("%s with the %s protocol returned %q, and then %s", way, protocol, answer, got)
+				}
+			}
+		})
+	}
+}
