@@ -47,7 +47,7 @@ func (i *instance) commitInterval() time.Duration {
 // committable reports whether a position is the instance's own. Before the first request for records, one that only repeats the
 // group's offset is not. The caller holds i.work.
 func (i *instance) committable(p *position) bool {
-	return p.owned && !p.gained && p.At != live.NoOffset && (i.polled || p.At.Offset != p.stored)
+	return !p.gained && p.At != live.NoOffset && (i.polled || p.At.Offset != p.stored)
 }
 
 // mark makes the positions due for the automatic commit, as the client has come back after their records. The caller holds i.work.
@@ -67,22 +67,45 @@ func (i *instance) commitDue(ctx context.Context) {
 	defer func() { <-i.committing }()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	offsets := make(map[spot]commit)
-	for s, p := range i.snapshot(func(p *position) bool { return p.due != live.NoOffset }) {
-		offsets[s] = commit{at: p.due, id: p.id}
+	as, offsets := i.committer(), make(map[spot]commit)
+	i.mu.Lock()
+	for s, p := range i.positions {
+		if p.heldBy(as) && p.due != live.NoOffset {
+			offsets[s] = commit{at: p.due, id: p.id}
+		}
 	}
-	if err := i.store(ctx, offsets, true); err != nil && !errors.Is(err, context.Canceled) {
+	i.mu.Unlock()
+	if err := i.store(ctx, as, offsets, true); err != nil && !errors.Is(err, context.Canceled) {
 		i.proxy.cfg.Log.Info("a consumer instance could not commit", "group", i.group, "instance", i.name, "err", err)
 	}
 }
 
 // commitPositions commits where the instance is. The caller holds i.work.
 func (i *instance) commitPositions(ctx context.Context) error {
-	offsets := make(map[spot]commit)
-	for s, p := range i.snapshot(i.committable) {
-		offsets[s] = commit{at: p.At, id: p.id}
+	if len(i.snapshot(func(p *position) bool { return p.revoked != groups.Committer{} && p.failure != nil })) > 0 {
+		i.place(ctx) // the positions keep the error
 	}
-	return i.commit(ctx, offsets)
+	return i.commit(ctx, func(as groups.Committer) error {
+		offsets, undecided := i.held(as)
+		return cmp.Or(i.store(ctx, as, offsets, false), undecided)
+	})
+}
+
+// held returns the positions that a member may commit, and an error if a rebalance has yet to return others that are not stored.
+// The caller holds i.work.
+func (i *instance) held(as groups.Committer) (offsets map[spot]commit, undecided error) {
+	offsets = make(map[spot]commit)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for s, p := range i.positions {
+		switch {
+		case p.heldBy(as) && i.committable(p):
+			offsets[s] = commit{at: p.At, id: p.id}
+		case p.revoked != groups.Committer{} && p.At.Offset != p.stored:
+			undecided = cmp.Or(p.failure, error(kerr.RebalanceInProgress))
+		}
+	}
+	return offsets, undecided
 }
 
 // commitNamed commits offsets that the client has named. The caller holds i.work.
@@ -96,7 +119,8 @@ func (i *instance) commitNamed(ctx context.Context, offsets map[spot]commit) err
 		offsets[s] = c
 	}
 	i.mu.Unlock()
-	if err := i.commit(ctx, offsets); err != nil || i.polled {
+	err := i.commit(ctx, func(as groups.Committer) error { return i.store(ctx, as, offsets, false) })
+	if err != nil || i.polled {
 		return err
 	}
 	// Java's consumer looks for the group's offsets at its first poll, so it would begin at these.
@@ -111,10 +135,10 @@ func (i *instance) commitNamed(ctx context.Context, offsets map[spot]commit) err
 }
 
 // commit commits for a request. A member waits a while for a rebalance to end. The caller holds i.work.
-func (i *instance) commit(ctx context.Context, offsets map[spot]commit) error {
+func (i *instance) commit(ctx context.Context, attempt func(groups.Committer) error) error {
 	for deadline := time.Now().Add(2 * askTimeout); ; {
 		i.committing <- struct{}{}
-		err := i.store(ctx, offsets, false)
+		err := attempt(i.committer())
 		<-i.committing
 		if i.joined == nil || !rebalancing(err) || time.Now().After(deadline) || retry.Sleep(ctx, 100*time.Millisecond) != nil {
 			return err
@@ -129,7 +153,7 @@ func rebalancing(err error) bool {
 
 // store sends offsets to the coordinator. It refuses those of topics that are missing or were replaced: brokers before Kafka 4.2 take
 // an offset by the topic's name, and the group would skip records of the new topic. The caller holds i.committing.
-func (i *instance) store(ctx context.Context, offsets map[spot]commit, automatic bool) error {
+func (i *instance) store(ctx context.Context, as groups.Committer, offsets map[spot]commit, automatic bool) error {
 	topics, err := live.Describe(ctx, i.proxy.client, topicsOf(offsets)...)
 	if err != nil {
 		return err
@@ -150,14 +174,14 @@ func (i *instance) store(ctx context.Context, offsets map[spot]commit, automatic
 	if len(valid) == 0 {
 		return refused
 	}
-	as := i.committer()
 	return cmp.Or(faults.Settled(ctx, func() error {
 		stored, err := as.Commit(ctx, i.proxy.client, valid, ids)
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		for _, tp := range stored {
 			if p, at := i.positions[spot(tp)], offsets[spot(tp)].at; p != nil {
-				if p.stored = at.Offset; !automatic || p.due == at {
+				p.stored = at.Offset
+				if !automatic || p.due == at {
 					p.due = live.NoOffset
 				}
 			}

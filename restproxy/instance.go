@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/front"
 )
@@ -138,7 +139,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	}
 	lost := slices.DeleteFunc(i.partitions(), func(s spot) bool { return wanted[s] })
 	i.mu.Lock()
-	i.lose(lost)
+	i.lose(lost, groups.Committer{})
 	i.gain(partitions)
 	maps.DeleteFunc(i.met, func(topic string, _ live.Topic) bool { return !topics[topic] })
 	i.mu.Unlock()
@@ -204,7 +205,8 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 	if i.reader == nil {
 		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
-	if i.mark(); !time.Now().Before(i.commitAt) {
+	i.mark()
+	if !time.Now().Before(i.commitAt) {
 		i.commitDue(ctx)
 		i.commitAt = time.Now().Add(i.commitInterval())
 	}

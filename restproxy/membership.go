@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/work"
 )
@@ -66,9 +67,10 @@ func (i *instance) subscribe(topics []string, pattern string) (err error) {
 func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 	ctx, stop := context.WithCancel(context.Background())
 	lost := func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+		as := i.committer()
 		i.mu.Lock()
 		defer i.mu.Unlock()
-		i.lose(spotsOf(partitions))
+		i.lose(spotsOf(partitions), as)
 	}
 	options = append(options, kgo.ConsumerGroup(i.group),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the instance commits
@@ -131,9 +133,9 @@ func (i *instance) groupError() (err error) {
 
 // quit commits what is due, and leaves the group. The caller holds i.work.
 func (i *instance) quit() {
+	i.commitDue(context.Background())
 	m := i.joined
 	if m == nil {
-		i.commitDue(context.Background())
 		return
 	}
 	m.stop()
@@ -144,7 +146,7 @@ func (i *instance) quit() {
 	defer i.mu.Unlock()
 	i.joined = nil
 	for _, p := range i.positions {
-		p.stored = -1 // as in Java, another subscription begins at the group's offsets
+		p.stored, p.revoked = -1, groups.Committer{} // as in Java, another subscription begins at the group's offsets
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -42,7 +44,11 @@ type position struct {
 	stored  int64             // the group's offset, as the instance last read or wrote it; -1: none
 	due     kgo.EpochOffset   // for the next automatic commit, or live.NoOffset
 	stopped *client.Oversized // the next batch, if the reader does not unpack it
+	revoked groups.Committer  // the member and generation that a rebalance took the partition from; zero again after place
 }
+
+// heldBy reports whether a member may commit the position. A revoked partition has no other owner before the next generation.
+func (p *position) heldBy(as groups.Committer) bool { return !p.gained && (p.owned || p.revoked == as) }
 
 // differ reports whether two ids are known, and belong to two topics.
 func differ(a, b kadm.TopicID) bool { return a != b && a != kadm.TopicID{} && b != kadm.TopicID{} }
@@ -54,18 +60,18 @@ func (i *instance) gain(partitions []spot) {
 			i.positions[s] = &position{Known: live.Known{At: live.NoOffset}, stored: -1, due: live.NoOffset}
 		}
 		if p := i.positions[s]; !p.owned {
-			p.owned, p.gained, p.open, p.failure = true, true, true, nil
+			p.owned, p.gained, p.open, p.failure, p.due = true, true, true, nil, live.NoOffset
 		}
 	}
 	maps.DeleteFunc(i.positions, func(_ spot, p *position) bool { return !p.owned })
 	i.interrupt()
 }
 
-// lose stops reading and committing partitions. The caller holds i.mu.
-func (i *instance) lose(partitions []spot) {
+// lose stops reading partitions. The caller holds i.mu.
+func (i *instance) lose(partitions []spot, as groups.Committer) {
 	for _, s := range partitions {
-		if p := i.positions[s]; p != nil {
-			p.owned, p.due = false, live.NoOffset
+		if p := i.positions[s]; p != nil && p.owned {
+			p.owned, p.revoked = false, as
 			i.refetch(s.Topic)
 		}
 	}
@@ -134,10 +140,10 @@ func (i *instance) place(ctx context.Context) error {
 func (i *instance) decide(ctx context.Context, open map[spot]position) error {
 	// The ids come first. If a topic is replaced meanwhile, its offsets then have the old id, and the first fetch opens them again.
 	topics, err := i.meet(ctx, topicsOf(open))
-	var committed kadm.OffsetResponses
-	if err == nil && slices.ContainsFunc(slices.Collect(maps.Values(open)), func(p position) bool { return p.gained }) {
-		committed, err = i.proxy.committed(kadm.RequireStable(ctx), i.group)
+	if err != nil {
+		return err
 	}
+	committed, err := i.inherited(ctx, open, topics)
 	if err != nil {
 		return err
 	}
@@ -166,7 +172,8 @@ func (i *instance) decide(ctx context.Context, open map[spot]position) error {
 			i.warn(*to.Deleted)
 		}
 		if to.At != p.At {
-			if p.Reached, p.due = true, live.NoOffset; i.auto && i.reset == kgo.NewOffset().AtEnd() {
+			p.Reached, p.due = true, live.NoOffset
+			if i.auto && i.reset == kgo.NewOffset().AtEnd() {
 				p.due = to.At // or the next owner would skip to a later end
 			}
 		}
@@ -176,15 +183,33 @@ func (i *instance) decide(ctx context.Context, open map[spot]position) error {
 	return nil
 }
 
+// inherited returns the group's offsets in the gained partitions.
+func (i *instance) inherited(ctx context.Context, open map[spot]position,
+	topics map[string]live.Topic) (committed kadm.OffsetResponses, err error) {
+	gained, ids := kadm.TopicsSet{}, live.IDs{}
+	for s, p := range open {
+		if now := topics[s.Topic]; p.gained && now.Err == nil {
+			gained.Add(s.Topic, s.Partition)
+			ids[s.Topic] = now.ID
+		}
+	}
+	err = faults.Settled(ctx, func() (err error) {
+		committed, err = groups.StableOffsets(ctx, i.proxy.client, i.group, gained, ids)
+		return err
+	})
+	return committed, err
+}
+
 // learn takes the topic's id and the group's offset. That offset counts in a gained partition if another consumer has committed it.
 func (p *position) learn(id kadm.TopicID, committed kadm.Offset, isNew bool) {
-	if p.New = isNew; differ(p.id, id) {
+	p.New = isNew
+	if differ(p.id, id) {
 		p.Known, p.stored, p.due = live.Known{At: live.NoOffset, New: true}, -1, live.NoOffset
 	}
 	if p.gained && committed.At >= 0 && (committed.At != p.stored || p.At == live.NoOffset) {
 		p.Known, p.stored = live.Known{At: kgo.EpochOffset{Epoch: committed.LeaderEpoch, Offset: committed.At}}, committed.At
 	}
-	p.id, p.gained = id, false
+	p.id, p.gained, p.revoked = id, false, groups.Committer{}
 }
 
 // meet describes topics, and notes those that the instance finds for the first time.
@@ -241,7 +266,8 @@ func (i *instance) moves() (from, forget live.Offsets) {
 		if !i.moved[s.Topic] {
 			continue
 		}
-		if p.stopped, p.proven = nil, false; p.owned && !p.open {
+		p.stopped, p.proven = nil, false
+		if p.owned && !p.open {
 			from[s.Topic][s.Partition] = kgo.NewOffset().At(p.At.Offset).WithEpoch(p.At.Epoch)
 		}
 	}

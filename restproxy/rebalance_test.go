@@ -1,0 +1,60 @@
+package restproxy_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// slowBalancer keeps a group between its join and its assignment.
+type slowBalancer struct{ kgo.GroupBalancer }
+
+func (b slowBalancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
+	time.Sleep(10 * time.Second)
+	return b.GroupBalancer.MemberBalancer(members)
+}
+
+func TestACommitDuringARebalanceStoresThePositions(t *testing.T) {
+	slowJoin := kgo.OnPartitionsRevoked(func(context.Context, *kgo.Client, map[string][]int32) { time.Sleep(10 * time.Second) })
+	for name, c := range map[string]struct {
+		leader       kgo.Opt
+		auto         bool
+		method, path string
+	}{
+		"before the join": {slowJoin, false, "POST", "/offsets"},
+		"after the join":  {kgo.Balancers(slowBalancer{kgo.RangeBalancer()}), false, "POST", "/offsets"},
+		"the last commit": {slowJoin, true, "DELETE", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &ledger{reset: "earliest", member: true, auto: c.auto}
+				l.start(t)
+				leader := l.cluster.Client(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("other"), kgo.DisableAutoCommit(),
+					kgo.Balancers(kgo.RangeBalancer()), c.leader)
+				time.Sleep(15 * time.Second)
+				l.write()
+				l.begin()
+				time.Sleep(20 * time.Second)
+				l.do("GET", ledgerInstance+"/records", "")
+				l.do("POST", "", `{"name":"b"}`)
+				l.do("POST", "/instances/b/subscription", `{"topics":["other"]}`)
+				time.Sleep(5 * time.Second)
+				if answer, err := l.send("GET", ledgerInstance+"/assignments", ""); len(answer) > len(firstPartition) {
+					t.Fatalf("the group does not rebalance: %s, %v", answer, err)
+				}
+				l.do(c.method, ledgerInstance+c.path, "")
+				stored, err := l.admin.FetchOffsets(t.Context(), "g")
+				l.must(err)
+				if stored["t"][0].At != 1 || stored["t"][1].At != 1 {
+					t.Errorf("the group has %v, want offset 1 in both partitions", stored["t"])
+				}
+				time.Sleep(30 * time.Second)
+				leader.Close()
+			})
+		})
+	}
+}
