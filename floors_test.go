@@ -101,6 +101,7 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
 	{"server/internal/tier/tiertest", "server/internal/tier"}:               true,
 	{"connect/internal/jdbc", "connect/internal/ssl"}:                       true, // addresses of MySQL name Java's key stores
+	{"connect/internal/jdbc", "connect/convert"}:                            true, // it compares keys with their copies in headers
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write

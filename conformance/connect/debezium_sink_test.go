@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,12 @@ type anyDatabase interface {
 	exec(sql string)
 	expect(query, want string)
 	settings(text string) map[string]string
+}
+
+// commonCases run with each database.
+var commonCases = map[string]func(*testing.T, anyDatabase){
+	"ChangeEvents": testChangeEvents, "Unavailable": testUnavailableValues, "KeysInHeaders": testKeysInHeaders,
+	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {
@@ -97,6 +104,58 @@ func testChangeEvents(t *testing.T, db anyDatabase) {
 	k.rejects(changeEvent("c", 1, sdk.Datum{Schema: sdk.Decimal(2), Value: sdk.DecimalValue(big.NewInt(125))}), "c0", "more digits")
 	k.rejects(changeEvent("c", 1, sdk.Int32(1), sdk.String("abc")), "c1")
 	k.rejects(changeEvent("c", 1, sdk.Int32(100)), "c0")
+}
+
+// A record without all columns of a row does not decide the shape of a new table.
+func testFirstRecord(t *testing.T, db anyDatabase) {
+	k := newSinkTask(t, postgres.Sink, db.settings(upsertByID+"pk.fields=a,b; auto.create=true; auto.evolve=true"))
+	k.rejects(jsonRows(t, "pairs", `{"a":1,"b":null}`, `{"a":1,"b":1}`, `{"a":1,"b":2}`), "is null")
+	db.expect("SELECT a, b FROM pairs ORDER BY b", "(1,1) (1,2)")
+
+	all := jsonRows(t, "t", "null", `{"v":2}`)
+	all[0].Key, all[1].Key = sdk.Int32(1), sdk.Int32(1)
+	const deleting = upsertByID + "pk.mode=record_key; delete.enabled=true;"
+	mentions(t, newSinkTask(t, postgres.Sink, db.settings(deleting)).Err(all[0]).Error(), "no table t")
+	newSinkTask(t, postgres.Sink, db.settings(deleting+"auto.create=true")).Put(all...)
+	db.expect("SELECT * FROM t", "(1,2)")
+}
+
+// Truncations, changes of keys and updates without their large values come again after crashes.
+func testReplayedEvents(t *testing.T, db anyDatabase) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT)")
+	k := debeziumSink(t, db, "delete.enabled=true; truncate.enabled=true; batch.size=4")
+	k.Strict = true
+	random, values := rand.New(rand.NewPCG(1, 0)), make([]string, 6) // by id; "": no row
+	for step := range 200 {
+		switch id, to, dice := random.Int32N(6), random.Int32N(6), random.IntN(20); {
+		case dice == 0:
+			k.Put(changeEvent("t", 0)...)
+			clear(values)
+		case values[id] == "":
+			values[id] = fmt.Sprint("v", step)
+			k.Put(changeEvent("c", id, sdk.String(values[id]))...)
+		case dice < 6:
+			k.Put(changeEvent("d", id)...)
+			values[id] = ""
+		case dice < 12 && values[to] == "":
+			k.Put(keyChange(id, to, values[id])...)
+			values[id], values[to] = "", values[id]
+		default:
+			k.Put(changeEvent("u", id, sdk.String("__debezium_unavailable_value"))...)
+		}
+		if step%20 < 19 {
+			continue
+		}
+		k.Crash()
+		k.Flush()
+		var want []string
+		for id, v := range values {
+			if v != "" {
+				want = append(want, fmt.Sprintf("(%d,%s)", id, v))
+			}
+		}
+		db.expect("SELECT * FROM shop_t ORDER BY id", strings.Join(want, " "))
+	}
 }
 
 // logicalCase is a value, and its text in each database. "" in MySQL: the same; "-": it is refused.

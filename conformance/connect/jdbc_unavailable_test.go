@@ -1,11 +1,13 @@
 package connect
 
 import (
+	"math/big"
 	"slices"
 	"testing"
 
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connectors/postgres"
+	"github.com/millrace-io/millrace/connect/convert"
 )
 
 // keyChange returns the deletion, the tombstone and the new row. Headers have no schemas, as from the default converter.
@@ -42,4 +44,42 @@ func testUnavailableValues(t *testing.T, db anyDatabase) {
 	db.exec("UPDATE shop_t SET id = 2 WHERE id = 1") // as the error advises
 	intolerant().Put(changes...)
 	db.expect(rows, "(2,large) (6,b)")
+
+	// The second change takes the key of a row that has stayed, and must not inherit its large value.
+	k = debeziumSink(t, db, "delete.enabled=true")
+	if k.Put(slices.Concat(keyChange(6, 7, absent), keyChange(2, 6, absent))...); len(k.Rejected()) != 6 {
+		t.Errorf("%d records are rejected; want the six of two changes", len(k.Rejected()))
+	}
+	k = debeziumSink(t, db, "delete.enabled=false")
+	k.Put(slices.Concat(changeEvent("d", 6), keyChange(2, 6, absent))...)
+	mentions(t, k.log.String(), "may be that of another row", "column=c0")
+}
+
+// The default converter of headers changes these keys.
+func testKeysInHeaders(t *testing.T, db anyDatabase) {
+	converter, _ := convert.Simple.New(sdk.Config{}, sdk.ForHeader)
+	decimal := func(n int64) sdk.Datum {
+		return sdk.Datum{Schema: sdk.Decimal(2), Value: sdk.DecimalValue(big.NewInt(n))}
+	}
+	moment := func(ms int64) sdk.Datum { return sdk.Datum{Schema: sdk.TimestampSchema, Value: sdk.Int64Value(ms)} }
+	key := func(id sdk.Datum) sdk.Datum {
+		return sdk.Struct(sdk.StructOf("", sdk.Field{Name: "id", Schema: id.Schema}), id.Value)
+	}
+	for _, ids := range [][2]sdk.Datum{
+		{decimal(100), decimal(250)}, {sdk.Bytes([]byte{1}), sdk.Bytes([]byte{2})}, {moment(1e12), moment(2e12)},
+		{sdk.String("2024-01-01"), sdk.String("2024-01-01T01:02:03.004Z")}, {sdk.String("007"), sdk.String(`{"a":1}`)},
+	} {
+		all := slices.Concat(changeEvent("c", 1, sdk.String("large")), keyChange(1, 2, "__debezium_unavailable_value"))
+		for i, own := range []int{0, 0, 0, 1} {
+			all[i].Key = key(ids[own])
+			for h := range all[i].Headers {
+				text, _ := converter.Encode(nil, "", nil, key(ids[1-own]))
+				all[i].Headers[h].Value, _ = converter.Decode("", nil, text)
+			}
+		}
+		t.Logf("%q", ids[0].Text())
+		debeziumSink(t, db, "delete.enabled=true").Put(all...)
+		db.expect("SELECT c0 FROM shop_t", "(large)")
+		db.exec("DROP TABLE shop_t")
+	}
 }

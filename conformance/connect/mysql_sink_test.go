@@ -138,3 +138,16 @@ func testMySQLGrowth(t *testing.T, db *mysqlDatabase) {
 		t.Errorf("%d views took %d lists of transactions", views, n)
 	}
 }
+
+// The engine does not roll back the part of a batch before a refused record.
+func testMyISAM(t *testing.T, db *mysqlDatabase) {
+	db.exec(`CREATE TABLE t (v TINYINT) ENGINE=MyISAM; CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT) ENGINE=MyISAM;
+		INSERT INTO shop_t VALUES (1, 'large')`)
+	k := db.sink("errors.tolerance=all")
+	k.rejects(jsonRows(t, "t", `{"v":1}`, `{"v":2}`, `{"v":3}`, `{"v":128}`), "table: t")
+	db.expect("SELECT v FROM t", "(1) (2) (3)")
+	mentions(t, k.log.String(), "no transactions")
+
+	debeziumSink(t, db, "delete.enabled=true").Put(keyChange(1, 2, "__debezium_unavailable_value")...)
+	db.expect("SELECT * FROM shop_t", "(1,large)")
+}

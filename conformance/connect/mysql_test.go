@@ -29,8 +29,10 @@ func TestMySQL(t *testing.T) {
 		"Tables": testMySQLTables, "LateRows": testMySQLLateRows, "OldList": testMySQLOldList, "Writers": testMySQLWriters,
 		"Refused": testMySQLRefused, "Keys": testMySQLKeys, "Names": testMySQLNames, "SinkThroughCrashes": testMySQLSinkThroughCrashes,
 		"Growth": testMySQLGrowth, "TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
-		"ChangeEvents": func(t *testing.T, db *mysqlDatabase) { testChangeEvents(t, db) },
-		"Scheduler":    testMySQLScheduler, "Unavailable": func(t *testing.T, db *mysqlDatabase) { testUnavailableValues(t, db) },
+		"Scheduler": testMySQLScheduler, "MyISAM": testMyISAM,
+	}
+	for name, test := range commonCases {
+		cases[name] = func(t *testing.T, db *mysqlDatabase) { test(t, db) }
 	}
 	for _, product := range []string{"MariaDB", "MySQL"} {
 		t.Run(product, func(t *testing.T) {

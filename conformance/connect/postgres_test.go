@@ -31,8 +31,10 @@ func TestPostgres(t *testing.T) {
 		"StoredOffsets": testStoredOffsets, "Tables": testTables, "SourceSettings": testSourceSettings, "SourceErrors": testSourceErrors,
 		"SinkThroughCrashes": testSinkThroughCrashes, "SinkWithoutTable": testSinkWithoutTable, "RefusedRecords": testRefusedRecords,
 		"LongNames": testLongNames, "SinkSettings": testSinkSettings, "TasksCreateOneTable": testTasksCreateOneTable, "Killed": testKilledSource,
-		"LogicalTypes": testPostgresLogicalTypes, "ChangeEvents": func(t *testing.T, db *database) { testChangeEvents(t, db) },
-		"TableOfAnotherTask": testTableOfAnotherTask, "Unavailable": func(t *testing.T, db *database) { testUnavailableValues(t, db) },
+		"LogicalTypes": testPostgresLogicalTypes, "TableOfAnotherTask": testTableOfAnotherTask,
+	}
+	for name, test := range commonCases {
+		cases[name] = func(t *testing.T, db *database) { test(t, db) }
 	}
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {

@@ -51,7 +51,8 @@ func (w *rowMapper) eventRow(r connect.SinkRecord) (out row, err error) {
 		r.Value = connect.Datum{}
 	case "c", "r", "u":
 		after, _ := r.Value.Field("after")
-		if r.Value = (connect.Datum{Value: after}); after.Type() != connect.TypeStruct {
+		r.Value = connect.Datum{Value: after}
+		if after.Type() != connect.TypeStruct {
 			return out, errors.New("the change event has no row in its field after")
 		}
 	default:

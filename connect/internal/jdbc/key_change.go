@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/convert"
 )
 
 // Change capture sends a change of a row's key as three records. Each has the other key in a header:
@@ -28,34 +29,62 @@ func header(r *connect.SinkRecord, name string) connect.Datum {
 	return connect.Datum{}
 }
 
-// keyText returns the values of a key. It leaves out types, names and order, which converters of headers and transforms change.
-func (w *rowMapper) keyText(key connect.Datum) string {
-	fields, err := w.fieldsOf(key)
-	if err != nil { // a plain value
+var headerConverter, _ = convert.Simple.New(connect.Config{}, connect.ForHeader) // it has no settings to refuse
+
+// keyText returns the same text for a key and for its copy in a header. The default converter of headers changes decimals, bytes and
+// times, so both go through it. The text leaves out names and order, which transforms change.
+func keyText(key connect.Datum) string {
+	if key.Type() == connect.TypeMap {
+		key.Schema = nil // the converter has guessed it
+	}
+	text, _ := headerConverter.Encode(nil, "", nil, key) // it writes any value
+	key, err := headerConverter.Decode("", nil, text)
+	if err != nil {
+		return string(text)
+	}
+	if key.Type() != connect.TypeMap {
 		return key.Value.String()
 	}
-	values := make([]string, len(fields))
-	for i, f := range fields {
-		values[i] = f.value.String()
+	var values []string
+	for _, e := range key.Entries() {
+		values = append(values, keyText(connect.Datum{Value: e.Value}))
 	}
 	slices.Sort(values)
 	return strings.Join(values, "\x00")
 }
 
-// incompleteChanges finds the changes of keys whose new rows lack a value, and returns the errors for deleting their old rows.
-func (s *sink) incompleteChanges(records []connect.SinkRecord) map[keyChange]error {
-	refusals := map[keyChange]error{}
+// keyChangeOf returns the change that a record is a part of; the zero value if there is none.
+func keyChangeOf(record *connect.SinkRecord, table string) keyChange {
+	if to := header(record, newKeyHeader); !to.IsNull() {
+		return keyChange{table, keyText(record.Key), keyText(to)}
+	}
+	if from := header(record, oldKeyHeader); !from.IsNull() {
+		return keyChange{table, keyText(from), keyText(record.Key)}
+	}
+	return keyChange{}
+}
+
+// incompleteChange is a change of a key whose new row lacks a value. The rows of its records share it.
+type incompleteChange struct {
+	refusal   error
+	oldExists bool // then the new row is refused too: a row that has the new key is another row
+}
+
+// incompleteChanges finds such changes among the records of a poll.
+func (s *sink) incompleteChanges(records []connect.SinkRecord) map[keyChange]*incompleteChange {
+	changes := map[keyChange]*incompleteChange{}
 	for i := range records {
-		old := header(&records[i], oldKeyHeader)
-		if old.IsNull() || s.mode != "upsert" {
+		if s.mode != "upsert" || header(&records[i], oldKeyHeader).IsNull() {
 			continue
 		}
 		r, err := s.mapper.row(&records[i])
-		if at := slices.IndexFunc(r.fields, func(f field) bool { return f.unavailable }); err == nil && at >= 0 {
-			refusals[keyChange{r.table, s.mapper.keyText(old), s.mapper.keyText(records[i].Key)}] = errorf(badRecord,
-				"the row is not deleted: its key has changed to %s, and the new row's record lacks the value of the column %q; "+
-					"change the key in this table too, and give the source's table REPLICA IDENTITY FULL", s.keyOf(&r), r.fields[at].name)
+		at := slices.IndexFunc(r.fields, func(f field) bool { return f.unavailable })
+		if err != nil || at < 0 {
+			continue
 		}
+		changes[keyChangeOf(&records[i], r.table)] = &incompleteChange{refusal: errorf(badRecord,
+			"the old row stays: its key has changed to %s, and the new row's record lacks the value of the column %q; "+
+				"change the key in this table too, and give the source's table REPLICA IDENTITY FULL", s.keyOf(&r), r.fields[at].name)}
 	}
-	return refusals
+	return changes
 }

@@ -72,7 +72,8 @@ func (s *mysqlReader) blockers(t *table) (open, awaited []transaction, err error
 	}
 	var earlier []transaction
 	for _, st := range a.statements {
-		if open = append(open, st.transaction); st.earliest.Before(since) {
+		open = append(open, st.transaction)
+		if st.earliest.Before(since) {
 			earlier = append(earlier, st.transaction)
 		}
 	}

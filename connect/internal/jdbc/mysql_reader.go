@@ -94,7 +94,8 @@ func (s *mysqlReader) inspect(t *table, l *layout) (_ []resultColumn, err error)
 		l.constrained = true // MySQL knows it of views too
 	}
 	for _, c := range s.declared[t] {
-		if l.notNull[c.name] = c.notNull; c.primary {
+		l.notNull[c.name] = c.notNull
+		if c.primary {
 			l.key = append(l.key, c.name)
 		}
 	}

@@ -70,6 +70,12 @@ func (s *mysqlWriter) lookUp(ctx context.Context, name string) (*target, error) 
 		return nil, errorf(fatal, "%q and %q both map to the table %s; rename one with the RegexRouter transform", other, table, t.name)
 	}
 	s.writers[t.name] = table
+	engines, err := s.all(ctx, "SELECT 1 FROM information_schema.tables JOIN information_schema.engines USING (engine)"+
+		" WHERE transactions = 'NO' AND table_schema = "+mysqlString(similar[at][0])+" AND table_name = "+mysqlString(similar[at][1]))
+	if err != nil {
+		return nil, err
+	}
+	t.noRollback = len(engines) > 0
 	return t, s.describe(ctx, t)
 }
 
@@ -144,7 +150,8 @@ func (s *mysqlWriter) transact(ctx context.Context, f func() error) error {
 func (s *mysqlWriter) send(ctx context.Context, all []*statement) (matched int64, err error) {
 	const outOfRange, framing = 1690, 16
 	for len(all) > 0 {
-		if all = s.pack(all, min(1<<20, s.maxPacket-framing)); len(s.packet) > s.maxPacket-framing {
+		all = s.pack(all, min(1<<20, s.maxPacket-framing))
+		if len(s.packet) > s.maxPacket-framing {
 			return 0, errorf(badRecord, "the row takes %d bytes; raise the server's max_allowed_packet of %d", len(s.packet), s.maxPacket)
 		}
 		result, err := s.conn.ExecContext(ctx, string(s.packet), nil)

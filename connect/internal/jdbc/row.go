@@ -27,9 +27,9 @@ type row struct {
 	action action
 	fields []field // those of the key first
 
-	rekeyed bool   // the row had another key before
-	refusal error  // of a deletion, if the row exists; see keyChange
-	skipped string // why a change is ignored; "": the record is no change
+	rekeyed bool              // the row had another key before
+	change  *incompleteChange // nil: the record is not part of one
+	skipped string            // why a change is ignored; "": the record is no change
 }
 
 type action uint8
@@ -106,7 +106,8 @@ func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err e
 			return out, fmt.Errorf("a column can't have the name %q", f.name)
 		}
 		out.fields[i].epoch = slices.Contains(w.epochs, f.name)
-		if out.fields[i].unavailable = w.unavailable.is(f.value); out.fields[i].unavailable && f.key {
+		out.fields[i].unavailable = w.unavailable.is(f.value)
+		if out.fields[i].unavailable && f.key {
 			return out, fmt.Errorf("the record lacks the value of the key column %q; %s", f.name, replicaAdvice)
 		}
 	}

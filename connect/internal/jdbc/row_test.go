@@ -23,7 +23,7 @@ func statementOf(t *testing.T, text string, r connect.Record, columns map[string
 	if err != nil {
 		return "", nil, err
 	}
-	st, err := s.statement(&target{name: `"t"`, columns: columns, fields: map[string]string{}}, &made, s.modeOf(&made))
+	st, err := s.statement(&target{name: `"t"`, kind: "TABLE", columns: columns, fields: map[string]string{}}, &made, s.modeOf(&made))
 	if st == nil {
 		return "", nil, err
 	}

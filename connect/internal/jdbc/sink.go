@@ -71,16 +71,16 @@ func (s *sink) Close() error { return s.db.hangUp() }
 
 // Put writes records in their order, batch.size in a transaction, and reports each transaction.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
-	refusals := s.incompleteChanges(records)
+	changes := s.incompleteChanges(records)
 	for batch := range slices.Chunk(records, batchSize.Get(s.c)) {
-		if err := s.put(ctx, batch, refusals); err != nil {
+		if err := s.put(ctx, batch, changes); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *sink) put(ctx context.Context, records []connect.SinkRecord, refusals map[keyChange]error) error {
+func (s *sink) put(ctx context.Context, records []connect.SinkRecord, changes map[keyChange]*incompleteChange) error {
 	rows, marks := make([]row, 0, len(records)), make([]connect.Mark, 0, len(records))
 	for i := range records {
 		r, err := s.mapper.row(&records[i])
@@ -103,8 +103,8 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord, refusals m
 			s.t.Done(records[i].Mark)
 			continue
 		}
-		if to := header(&records[i], newKeyHeader); r.action == remove && !to.IsNull() {
-			r.refusal = refusals[keyChange{r.table, s.mapper.keyText(records[i].Key), s.mapper.keyText(to)}]
+		if len(changes) > 0 {
+			r.change = changes[keyChangeOf(&records[i], r.table)]
 		}
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
@@ -153,6 +153,8 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 	return nil
 }
 
+const oneByOne = "the table's engine has no transactions, so the sink writes records one by one; use InnoDB"
+
 func (s *sink) transaction(ctx context.Context, rows []row) error {
 	if !s.db.connected() {
 		if err := redial(ctx, &s.t.TaskContext, s.c, s.db); err != nil {
@@ -170,9 +172,14 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 		if err != nil {
 			return err
 		}
-		if st != nil {
-			all = append(all, st)
+		if st == nil {
+			continue
 		}
+		if st.table.noRollback && len(rows) > 1 { // write splits the batch before a part of it is stored
+			s.warnOnce(st.row, "", oneByOne)
+			return errorf(badRecord, oneByOne)
+		}
+		all = append(all, st)
 	}
 	return s.db.transact(ctx, func() error { return s.sendAll(ctx, all) })
 }
@@ -198,16 +205,23 @@ func (s *sink) plan(ctx context.Context, r *row) (*statement, error) {
 func (s *sink) sendAll(ctx context.Context, all []*statement) error {
 	first := 0
 	for i, st := range all {
-		replaced := s.modeOf(st.row) != s.mode
-		if !replaced && st.row.refusal == nil && i < len(all)-1 {
+		r := st.row
+		if r.change != nil && r.change.oldExists {
+			return r.change.refusal
+		}
+		replaced := s.modeOf(r) != s.mode
+		if !replaced && r.change == nil && i < len(all)-1 {
 			continue
 		}
 		matched, err := s.db.send(ctx, all[first:i+1])
-		if err == nil && matched > 0 {
-			err = st.row.refusal
-		}
-		if err == nil && replaced && matched == 0 && !removedBy(all[i+1:], st.row) {
-			err = s.insertIncomplete(ctx, st.table, st.row)
+		switch {
+		case err != nil:
+		case r.action == remove && r.change != nil && matched > 0:
+			r.change.oldExists, err = true, r.change.refusal
+		case replaced && matched > 0 && r.rekeyed:
+			s.warnUnavailable(r, inherited)
+		case replaced && matched == 0 && !removedBy(all[i+1:], r):
+			err = s.insertIncomplete(ctx, st.table, r)
 		}
 		if err != nil {
 			return err

@@ -24,10 +24,10 @@ func (st *statement) sql() string { return st.head + st.tuple + st.tail }
 // statement returns the SQL for a row in an insert.mode; nil if there is nothing to do.
 func (s *sink) statement(t *target, r *row, mode string) (*statement, error) {
 	st := &statement{table: t, row: r}
+	if r.action != store && t.kind == "" {
+		return nil, nil
+	}
 	if r.action == removeAll {
-		if t.kind == "" {
-			return nil, nil
-		}
 		st.head = "DELETE FROM " + t.name // MySQL's TRUNCATE would end the transaction
 		return st, nil
 	}
@@ -45,11 +45,11 @@ func (s *sink) statement(t *target, r *row, mode string) (*statement, error) {
 	}
 	st.tail = " WHERE " + strings.Join(terms[:keys], " AND ")
 	switch {
-	case r.action == remove:
+	case r.action == remove && r.change == nil:
 		st.head = "DELETE FROM " + t.name
 	case keys < len(names):
 		st.head = "UPDATE " + t.name + " SET " + strings.Join(terms[keys:], ", ")
-	case mode != s.mode: // only finds out whether the row exists
+	case r.action == remove, mode != s.mode: // only finds out whether the row exists
 		st.head = "UPDATE " + t.name + " SET " + names[0] + " = " + names[0]
 	default:
 		return nil, nil
@@ -101,7 +101,8 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 		if err != nil {
 			return nil, nil, 0, errorf(badRecord, "the column %s: %w", name, err)
 		}
-		if names, terms = append(names, name), append(terms, term); f.key {
+		names, terms = append(names, name), append(terms, term)
+		if f.key {
 			keys++
 		}
 	}

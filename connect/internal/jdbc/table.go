@@ -16,6 +16,8 @@ type target struct {
 	round   int               // of the sink, when the columns were read
 	unique  [][]string        // in MySQL: the quoted columns of each unique index
 	insert  insertShape       // of the last row
+
+	noRollback bool // its engine has no transactions, like MyISAM
 }
 
 // prepare returns the table of a row. It creates the table or adds columns, if the settings allow it.
@@ -43,6 +45,10 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 	sql, err := s.definition(t, r.table, added)
 	if err != nil {
 		return nil, err
+	}
+	// A deletion lacks the other columns of a new table. A key without a type would be left out of the primary key; bind refuses it.
+	if r.action == remove && t.kind == "" || slices.ContainsFunc(missing(), func(f field) bool { return f.key && sqlType(f) == "" }) {
+		return t, nil
 	}
 	raced, failure := s.db.define(ctx, sql)
 	if failure == nil {

@@ -19,6 +19,7 @@ var placeholderKey = connect.Optional("unavailable.value.placeholder", "__debezi
 const (
 	replicaAdvice = "give the source's table REPLICA IDENTITY FULL, and update the row there"
 	incomplete    = "a new row lacks a large value that its change event does not have; " + replicaAdvice
+	inherited     = "a key has changed to one that the table has, and the large value there may be that of another row; " + replicaAdvice
 )
 
 // placeholder has the forms that the placeholder takes in columns of different types. The zero value matches nothing.
@@ -87,13 +88,20 @@ func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 			return errorf(badRecord, "the key of the row has changed, and the record lacks the value of the column %q; "+
 				"copy the row from the source's table, and give that table REPLICA IDENTITY FULL", f.name)
 		}
-		if f.unavailable {
-			s.warn(r, f.name, incomplete)
-		}
 	}
+	s.warnUnavailable(r, incomplete)
 	st, err := s.statement(t, r, "upsert")
 	if err == nil {
 		_, err = s.db.send(ctx, []*statement{st})
 	}
 	return err
+}
+
+// warnUnavailable warns about each column whose value a row lacks.
+func (s *sink) warnUnavailable(r *row, text string) {
+	for _, f := range r.fields {
+		if f.unavailable {
+			s.warn(r, f.name, text)
+		}
+	}
 }
