@@ -203,7 +203,7 @@ func TestAStopEndsInTimeWhenTheSourceOrTheStoreHangs(t *testing.T) {
 
 		m.fail = func(_, key string) error { return map[string]error{format.PointKey(2): errors.New("timeout")}[key] }
 		took, err := stopped(&steady{partitions: 1, end: 4})
-		same(t, took, stopPatience)
+		same(t, took, defaultStopPatience)
 		says(t, err, "did not take the last point")
 	})
 }

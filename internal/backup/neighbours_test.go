@@ -101,3 +101,14 @@ func TestAStopWritesALastPoint(t *testing.T) {
 	succeeds(t, backup.Run(ctx, s.options))
 	same(t, s.values(s.last(), 0), []string{"before the stop"})
 }
+
+func TestAStopDuringTheStartWritesALastPoint(t *testing.T) {
+	s := newSite(t)
+	s.once()
+	s.produce("orders", 0, "before the start")
+	ctx, stop := context.WithCancel(s.ctx)
+	stop()
+	s.options.Once = false
+	succeeds(t, backup.Run(ctx, s.options))
+	same(t, s.values(s.last(), 0), []string{"before the start"})
+}

@@ -44,6 +44,8 @@ type Options struct {
 	Rate  int64         // bytes per second; 0 for no limit
 	Once  bool          // end after one exact point
 
+	StopPatience time.Duration // how long the last point may take after a stop; 0: 20 seconds
+
 	Log     *slog.Logger
 	Metrics *Metrics
 	OnPoint func(Progress) // called when a point is durable; the backup waits for it
@@ -70,7 +72,7 @@ var errShortKeep = errors.New("--keep must be at least a day")
 
 // complete checks the options, and fills in the defaults that do not depend on the store.
 func (o *Options) complete() (p patterns, err error) {
-	o.Every = cmp.Or(o.Every, DefaultEvery)
+	o.Every, o.StopPatience = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.StopPatience, defaultStopPatience)
 	o.Log, o.Metrics = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), cmp.Or(o.Metrics, new(Metrics))
 	switch {
 	case o.Every < 0 || o.Rate < 0:

@@ -21,8 +21,8 @@ const (
 	upkeepInterval = time.Hour
 	// oncePatience is how long a run with Once tries for an exact point while it has nothing to catch up with.
 	oncePatience = 2 * time.Minute
-	// After a stop, the last point is partial if its cut takes longer than lastCutPatience, and is given up after stopPatience.
-	lastCutPatience, stopPatience = 5 * time.Second, 20 * time.Second
+	// After a stop, the last point is partial if its cut takes longer than lastCutPatience.
+	lastCutPatience, defaultStopPatience = 5 * time.Second, 20 * time.Second
 )
 
 // writer is a running backup. One goroutine owns it; uploads and upkeep use only Options and keptFrom.
@@ -113,23 +113,26 @@ func (w *writer) run(ctx context.Context) error {
 		w.packer.close()
 		background.Wait()
 	}()
-	w.storing = outlasting(alive, ctx, stopPatience, &background)
-	switch err := w.open(ctx); {
-	case ctx.Err() != nil && !w.Once:
+	w.storing = outlasting(alive, ctx, w.StopPatience, &background)
+	cutting := ctx
+	if !w.Once { // a stop during the start gets a last point too
+		cutting = outlasting(alive, ctx, lastCutPatience, &background)
+	}
+	switch err := w.open(cutting); {
+	case cutting.Err() != nil && !w.Once:
 		return nil
 	case err != nil:
 		return err
 	case w.Once:
 		return w.once(ctx)
 	}
-	cutting := outlasting(alive, ctx, lastCutPatience, &background)
 	for first := true; ; first = false {
 		due, last := w.now().Add(w.Every), ctx.Err() != nil
 		switch err := w.point(cutting); {
 		case alive.Err() != nil:
 			return context.Cause(alive)
 		case err != nil && w.storing.Err() != nil:
-			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, stopPatience)
+			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, w.StopPatience)
 		case err != nil || last || cutting.Err() != nil:
 			return err
 		}

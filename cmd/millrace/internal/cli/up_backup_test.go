@@ -34,7 +34,7 @@ func whileUp(t *testing.T, flags string, do func(out *commandtest.Output, to str
 	defer func() {
 		if err := stop(); err != nil || t.Failed() {
 			t.Errorf("%v\n%s", err, out)
-		} else if strings.Contains(out.String(), "deadline exceeded") {
+		} else if strings.Contains(out.String(), "may lack the newest records") {
 			testrun.TimedOut(t, "the last point took too long:\n%s", out)
 		}
 	}()
@@ -69,6 +69,10 @@ func TestUpBacksUpAndUndeletes(t *testing.T) {
 		wantOutput(t, 0, "hello", "consume orders"+to)
 	})
 	wantOutput(t, 0, "30d", "backup status "+location)
+	if err := os.RemoveAll(location); err != nil { // as a disk that is not mounted
+		t.Fatal(err)
+	}
+	whileUp(t, "", func(out *commandtest.Output, _ string) { out.Await(t, "this is a new backup", nil) })
 	whileUp(t, "--backup off", func(_ *commandtest.Output, to string) {
 		wantOutput(t, 2, "no backup is named", "topic undelete orders"+to)
 	})

@@ -40,6 +40,8 @@ const (
 	lastPointTimeout   = 8 * time.Second  // Docker kills a container 10 seconds after the signal
 )
 
+var errNoLastPoint = errors.New("the last point is partial or missing")
+
 // backupOptions are the flags for the backup.
 type backupOptions struct{ location, keep, metrics string }
 
@@ -148,42 +150,38 @@ func (b *localBackup) start(client []kgo.Opt) {
 	}
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
-	b.options.Client = client
+	b.options.Client, b.options.StopPatience = client, lastPointTimeout
 	release := node.ReserveMemory(backupBuffers)
 	b.running.Go(func() {
 		defer release()
-		for ctx.Err() == nil {
-			if err := b.run(ctx); errors.Is(err, store.ErrExists) { // a restart would only end the other writer
-				b.options.Log.Error("the backup has stopped", "err", err)
-				return
-			} else if ctx.Err() == nil {
-				b.options.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
-				_ = retry.Sleep(ctx, backupRestartDelay)
-			}
-		}
-		b.writeLastPoint()
+		b.run(ctx)
 	})
 }
 
-// run continues with the times that the backup has: the defaults would expire points that the user wants to keep.
-func (b *localBackup) run(ctx context.Context) error {
-	if o := &b.options; o.Renew == 0 {
-		if s, err := backup.ReadStatus(ctx, o.Store); err == nil {
-			o.Keep, o.Renew = cmp.Or(o.Keep, s.Keep), s.Renew
-		} else if !errors.Is(err, format.ErrNoBackup) {
-			return err
+// run starts the backup again after a failure. It also does at a stop, for the last point.
+func (b *localBackup) run(ctx context.Context) {
+	o, hadPoints, complete := b.options, !b.isNew, false
+	o.OnPoint = func(p backup.Progress) {
+		if p.Number == 1 && hadPoints {
+			o.Log.Warn("this is a new backup: the location had no points; if it is on a disk, check that the disk is mounted",
+				"location", o.Store.String())
 		}
+		hadPoints, complete = true, ctx.Err() != nil && p.Kind != format.Partial
 	}
-	return backup.Run(ctx, b.options)
-}
-
-// writeLastPoint copies what has arrived since the point before.
-func (b *localBackup) writeLastPoint() {
-	ctx, cancel := context.WithTimeout(context.Background(), lastPointTimeout)
-	defer cancel()
-	b.options.Once = true
-	if err := b.run(ctx); err != nil {
-		b.options.Log.Warn("the backup may lack the newest records until the next start", "err", err)
+	for {
+		switch err := backup.Run(ctx, o); {
+		case err == nil && complete:
+			return
+		case ctx.Err() != nil:
+			o.Log.Warn("the backup may lack the newest records until the next start", "err", cmp.Or(err, errNoLastPoint))
+			return
+		case errors.Is(err, store.ErrExists): // a restart would only end the other writer
+			o.Log.Error("the backup has stopped", "err", err)
+			return
+		default:
+			o.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
+			_ = retry.Sleep(ctx, backupRestartDelay)
+		}
 	}
 }
 
