@@ -2,9 +2,13 @@ package restore_test
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -129,4 +134,89 @@ func TestTheHistoryOfACompactedTopicFitsItsSizeLimit(t *testing.T) {
 	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "retention.bytes grows by the restored size in table;")
 	says(t, fresh.setting(configs.Topic, "table", "retention.bytes"), `^30\d{3}$`)
 	says(t, fresh.setting(configs.Topic, "events", "retention.bytes"), "^10000$")
+}
+
+func TestASourceThatLostAllTopicsNeedsATime(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := start(t), start(t), t.TempDir()
+	for _, topic := range []string{"orders", "scratch", "_schemas"} {
+		old.CreateTopic(topic, 1)
+	}
+	old.write(old.client, "orders", "a")
+	old.backUp(dir)
+	must(old.admin.DeleteTopic(old.ctx, "scratch"))
+	says(t, start(t).restore(old.backUp(dir), restore.Request{}).Notes, "stay in the backup: scratch;")
+
+	must(old.admin.DeleteTopics(old.ctx, "orders", "_schemas"))
+	old.CreateTopic("_schemas", 1) // as the registry of a cluster on empty disks does
+	b := old.backUp(dir)
+	fresh.refuses(b, restore.Request{Topics: []string{"_schemas"}}, "lost all its topics")
+	_, err := fresh.try(fresh.ctx, restore.Options{Backup: b})
+	times := regexp.MustCompile(`give --at (\S+) \(2 topics\); .* --at (\S+)$`).FindStringSubmatch(fmt.Sprint(err))
+	if times == nil {
+		t.Fatalf("the restore ended with %v", err)
+	}
+	fresh.restore(b, restore.Request{At: must(time.Parse(time.RFC3339, times[1]))})
+	fresh.has("orders", "0:a")
+	says(t, start(t).restore(b, restore.Request{At: must(time.Parse(time.RFC3339, times[2]))}).Topics, `^\[_schemas]$`)
+}
+
+func TestARestoreFromABucketThatFailsForAWhile(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "me")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	s, bucket := start(t), s3mock.New(t)
+	for _, topic := range []string{"invoices", "orders"} { // the second does not begin its pack
+		s.CreateTopic(topic, 1)
+		s.write(s.client, topic, topic+" b")
+	}
+	s.commit("billing", "orders", 1)
+	b, reads := s.backUp("s3://events/prod?region=us-east-1&endpoint="+bucket.URL), 0
+	bucket.Lock()
+	bucket.Fail = func(r *http.Request) (int, string) {
+		if strings.Contains(r.URL.Path, format.PacksFolder) {
+			if reads++; reads <= 4 { // all tries of one request
+				return http.StatusServiceUnavailable, "SlowDown"
+			}
+		}
+		return 0, ""
+	}
+	bucket.Unlock()
+	fresh := start(t)
+	fresh.restore(b, restore.Request{Topics: []string{"orders"}})
+	fresh.has("orders", "0:orders 1:b")
+	says(t, fresh.committed("billing", "orders"), "^1$")
+}
+
+func TestTheLeaderIsKilledDuringARestore(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{restore.StepCopy, "promoting the topics", "configuring the topics"} {
+		t.Run(step, func(t *testing.T) {
+			t.Parallel()
+			old, dir := start(t), t.TempDir()
+			fresh := start(t, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "3"),
+				kafkatest.Property("offsets.topic.replication.factor", "3"))
+			old.CreateTopic("orders", 1)
+			old.CreateTopic("late", 1)
+			old.write(old.client, "orders", "a b c")
+			old.commit("billing", "orders", 3)
+			first, _ := newest(old.backUp(dir))
+			old.write(old.client, "late", "d")
+			b, killed := old.backUp(dir), new(atomic.Bool)
+			if step == restore.StepCopy {
+				b.Store = flaky{b.Store, func(pack string) bool { return killed.Load() || format.NumberOf(pack) <= first.Number }}
+			}
+			_, err := fresh.try(fresh.ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+				if !killed.Load() && p.Step == step && (p.Done > 0 || step != restore.StepCopy) {
+					fresh.KillNode(int(must(fresh.admin.ListTopics(fresh.ctx, "orders"))["orders"].Partitions[0].Leader))
+					killed.Store(true)
+				}
+			}})
+			if err != nil || !killed.Load() {
+				t.Fatalf("the restore ended with %v; killed: %t", err, killed.Load())
+			}
+			fresh.has("late", "0:d")
+			fresh.has("orders", "0:a 1:b 2:c")
+			says(t, fresh.committed("billing", "orders"), "^3$")
+		})
+	}
 }

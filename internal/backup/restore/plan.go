@@ -102,7 +102,8 @@ func (r *Restore) check(ctx context.Context) error {
 	p.Notes = append(p.Notes, Lacks(r.point)...)
 	p.Topics, p.Groups = r.names(func(*topic) bool { return true }), len(r.view.Groups)
 	for _, check := range []func(context.Context, *cluster) error{r.countBrokers, r.checkPacks, r.checkNames, r.checkGroups,
-		r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkGroupSettings, r.checkQuotas, r.checkUsers, r.checkACLs} {
+		r.checkDeleted, r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkGroupSettings, r.checkQuotas,
+		r.checkUsers, r.checkACLs} {
 		if err := check(ctx, c); err != nil {
 			return faults.Explain(err)
 		}

@@ -1,4 +1,4 @@
-// Package s3mock is an object store for tests of the S3 sink.
+// Package s3mock is an object store for tests of the S3 sink and of the backup.
 package s3mock
 
 import (
@@ -7,10 +7,12 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"html"
 	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -21,7 +23,7 @@ import (
 
 const topicIDHeader = "X-Amz-Meta-Millrace-Topic-Id"
 
-// Bucket answers the few requests of S3 that the sink makes. Its name is "events", and its access key is "me".
+// Bucket answers the few requests of S3 that the sink and the backup make. Its name is "events", and its access key is "me".
 type Bucket struct {
 	URL string
 
@@ -92,9 +94,11 @@ func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 		w.Header().Set(topicIDHeader, f.topicIDs[name])
 	case r.Method == http.MethodGet && exists:
-		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
-		w.Header().Set("Content-Length", strconv.Itoa(len(f.Files[name])))
-		io.WriteString(w, f.Files[name])
+		http.ServeContent(w, r, "", time.Now(), strings.NewReader(f.Files[name]))
+	case query.Has("list-type"):
+		f.writeListing(w, query.Get("prefix"))
+	case r.Method == http.MethodPut && exists && r.Header.Get("If-None-Match") == "*":
+		refuse(http.StatusPreconditionFailed, "PreconditionFailed")
 	case r.Method == http.MethodGet && len(query) == 0:
 		refuse(http.StatusNotFound, "NoSuchKey")
 	case query.Has("tagging"):
@@ -127,6 +131,18 @@ func (f *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		refuse(http.StatusNotImplemented, "NotImplemented")
 	}
+}
+
+// writeListing answers ListObjectsV2 with one page.
+func (f *Bucket) writeListing(w io.Writer, prefix string) {
+	io.WriteString(w, "<ListBucketResult>")
+	for _, name := range slices.Sorted(maps.Keys(f.Files)) {
+		if strings.HasPrefix(name, prefix) {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
+				html.EscapeString(name), len(f.Files[name]), time.Now().UTC().Format(time.RFC3339))
+		}
+	}
+	io.WriteString(w, "</ListBucketResult>")
 }
 
 // Has fails the test unless the bucket has exactly these files, by their names after topics/t/.
