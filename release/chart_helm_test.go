@@ -279,6 +279,7 @@ backup: {enabled: true, url: "s3://b/p?region=r", flags: [--keep=30d], keySecret
 		"containers/0/env/0/value":              `"s3://b/p?region=r"`, // the manual's patch names this place
 		"containers/0/envFrom/0/secretRef/name": `"own-key"`,
 		"volumes/backup-tls/secret/secretName":  `"own-tls"`,
+		"volumes/index/emptyDir":                `{}`,
 		"volumes/restore-tls/secret/secretName": `"own-admin"`,
 	} {
 		if got := objects[backup].json("spec/template/spec/" + place); got != want {

@@ -42,6 +42,8 @@ spec:
             - name: MILLRACE_BACKUP
             - name: XDG_CONFIG_HOME
               value: /etc
+            - name: TMPDIR
+              value: /var/cache/millrace
             - name: NAMESPACE
               valueFrom:
                 fieldRef:
@@ -88,7 +90,12 @@ spec:
           volumeMounts:
             - name: config
               mountPath: /etc/millrace/profiles
+            - name: index
+              mountPath: /var/cache/millrace
       volumes:
         - name: config
           configMap:
             name: millrace-backup
+        # A restore keeps a large index here. In memory it could exceed the limit.
+        - name: index
+          emptyDir: {}
