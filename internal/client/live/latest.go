@@ -12,10 +12,16 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// ReadsCommitted reports whether a consumer has isolation.level=read_committed.
+func ReadsCommitted(consumer *kgo.Client) bool {
+	level, _ := consumer.OptValue(kgo.FetchIsolationLevel).(int8)
+	return level != 0
+}
+
 // Ends lists where a consumer with auto.offset.reset=latest begins in topics.
 func Ends(ctx context.Context, consumer *kgo.Client, topics ...string) (kadm.ListedOffsets, error) {
 	admin := kadm.NewClient(consumer)
-	if level, _ := consumer.OptValue(kgo.FetchIsolationLevel).(int8); level != 0 { // an open transaction is still to come
+	if ReadsCommitted(consumer) { // an open transaction is still to come
 		return admin.ListCommittedOffsets(ctx, topics...)
 	}
 	return admin.ListEndOffsets(ctx, topics...)

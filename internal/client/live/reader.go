@@ -144,7 +144,30 @@ func (r *Reader) Client() *kgo.Client { return r.client.Load() }
 func (r *Reader) Close() {
 	r.stop()
 	<-r.stopped
-	r.Client().CloseAllowingRebalance()
+	closeClient(r.Client())
+}
+
+// closeClient closes a consumer, and releases its static id in a group of KIP-848. The last heartbeat of kgo 1.22 lacks that id, so
+// coordinators refuse it, and then refuse the next client until the session has ended.
+func closeClient(c *kgo.Client) {
+	defer c.CloseAllowingRebalance()
+	id, _ := c.OptValue(kgo.InstanceID).(string)
+	if id == "" || c.OptValue(kgo.ServerSideBalancer) != true {
+		return
+	}
+	const leftForNow = -2
+	leave := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	leave.Group, _ = c.OptValue(kgo.ConsumerGroup).(string)
+	leave.MemberID, _ = c.GroupMetadata()
+	leave.InstanceID, leave.MemberEpoch = &id, leftForNow
+	if leave.MemberID == "" {
+		return
+	}
+	c.AllowRebalance()
+	c.LeaveGroup() // with the last commit
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	leave.RequestWith(ctx, c) // after a failure, the session's end releases the id
 }
 
 // inlet returns the state of a topic. The mutex is held.

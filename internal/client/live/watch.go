@@ -176,7 +176,7 @@ func (r *Reader) beginReplaced() error {
 		}
 	}
 	client.SetOffsets(stale)
-	client.CloseAllowingRebalance()
+	closeClient(client)
 	r.mu.Lock()
 	if r.rejoin {
 		r.rejoin, r.rejoined = false, time.Now()
