@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
@@ -174,8 +175,12 @@ func (i *instance) store(ctx context.Context, as groups.Committer, offsets map[s
 	if len(valid) == 0 {
 		return refused
 	}
+	var observe groups.CommitObserver
+	if automatic {
+		observe = i.reportCommit
+	}
 	return cmp.Or(faults.Settled(ctx, func() error {
-		stored, err := as.Commit(ctx, i.proxy.client, valid, ids)
+		stored, err := as.Commit(ctx, i.proxy.client, valid, ids, observe)
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		for _, tp := range stored {
@@ -188,6 +193,16 @@ func (i *instance) store(ctx context.Context, as groups.Committer, offsets map[s
 		}
 		return err
 	}), refused)
+}
+
+// reportCommit passes a member's automatic commit to kgo.AutoCommitCallback.
+func (i *instance) reportCommit(request *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, err error) {
+	i.mu.Lock()
+	m := i.joined
+	i.mu.Unlock()
+	if m != nil && m.onCommit != nil {
+		m.onCommit(m.reader.Client(), request, response, err)
+	}
 }
 
 // committer returns the instance as the coordinator knows it now.

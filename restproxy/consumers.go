@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -79,12 +80,15 @@ func (p *Proxy) createConsumer(c *call) (any, error) {
 	}{i.name, p.link(c.Request, "consumers", i.group, "instances", i.name)}, nil
 }
 
+// resets are the values of auto.offset.reset.
+var resets = map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(), "none": kgo.NoResetOffset()}
+
 // configure takes what a client says about its instance.
 func (i *instance) configure(r consumerRequest) error {
 	invalid := func(key, value, what string) error {
 		return errConsumerConfig.with("Invalid consumer configuration: Invalid value %s for configuration %s: %s", value, key, what)
 	}
-	i.format, i.auto, i.reset = binary, true, kgo.NewOffset().AtEnd()
+	i.format, i.auto, i.reset = binary, !i.proxy.cfg.DisableAutoCommit, resets[i.proxy.cfg.OffsetReset]
 	i.wait, i.least = i.proxy.cfg.Limits.Wait, i.proxy.cfg.Limits.Least
 	if r.Format != nil {
 		if i.format = format(strings.ToUpper(*r.Format)); i.format == text || !slices.Contains(formats, i.format) {
@@ -99,15 +103,12 @@ func (i *instance) configure(r consumerRequest) error {
 			i.name = *name
 		}
 	}
-	switch reset := r.Reset; {
-	case reset == nil:
-	case *reset == "earliest":
-		i.reset = kgo.NewOffset().AtStart()
-	case *reset == "latest":
-	case *reset == "none":
-		i.reset = kgo.NoResetOffset()
-	default:
-		return invalid("auto.offset.reset", *reset, "it is earliest, latest or none")
+	if r.Reset != nil {
+		reset, known := resets[*r.Reset]
+		if !known {
+			return invalid("auto.offset.reset", *r.Reset, "it is earliest, latest or none")
+		}
+		i.reset = reset
 	}
 	if r.Commit != "" {
 		auto, err := strconv.ParseBool(strings.ToLower(string(r.Commit)))
@@ -378,13 +379,13 @@ func seekTo(c *call, i *instance, place offsets.Kind) (any, error) {
 	return nothing{}, i.seek(c.ctx, to)
 }
 
-// find adds the offsets of a position to a map.
+// find adds the offsets of a position to a map. The caller holds i.work.
 func (i *instance) find(ctx context.Context, to map[spot]int64, at offsets.Position, of ...spot) error {
 	partitions := make([]kafka.TopicPartition, len(of))
 	for n, s := range of {
 		partitions[n] = kafka.TopicPartition(s)
 	}
-	leaders := offsets.Leaders{Client: i.proxy.client}
+	leaders := offsets.Leaders{Client: i.proxy.client, Committed: i.reader != nil && live.ReadsCommitted(i.reader.Client())}
 	spans, err := leaders.Spans(ctx, partitions)
 	if failed, ok := errors.AsType[*offsets.Error](err); ok && errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return illegalState("No current assignment for partition %s-%d", failed.Topic, failed.Partition)

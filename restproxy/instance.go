@@ -64,6 +64,7 @@ type instance struct {
 	reader   *live.Reader // nil without a subscription or an assignment; constant during a membership
 	removed  bool         // no request may make a client again
 	polled   bool         // the client has asked this reader for records
+	staticID string       // group.instance.id of the last membership
 	placeAt  time.Time    // when steer may place partitions again
 	verifyAt time.Time    // when steer checks the ids of idle topics again
 	commitAt time.Time    // when a request for records makes the next automatic commit
@@ -97,12 +98,21 @@ func (i *instance) newReader(passive bool, options ...kgo.Opt) (*live.Reader, er
 	all = append(all, kgo.FetchMaxWait(500*time.Millisecond), kgo.Balancers(kgo.RangeBalancer()))
 	all = append(all, i.proxy.cfg.Consumer...)
 	all = append(all, kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost/2), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	if !passive {
+		all = slices.DeleteFunc(all, needsGroup)
+	}
 	reader, err := live.NewReader(live.ReaderConfig{Passive: passive, Stay: !passive, Markers: true,
 		Open: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(all, options, more)...) }})
 	if err != nil {
 		return nil, errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
 	return reader, nil
+}
+
+// needsGroup reports whether kgo refuses an option of groups for a client without one. It takes others, such as AutoCommitInterval.
+func needsGroup(option kgo.Opt) bool {
+	_, ofGroups := option.(kgo.GroupOpt)
+	return ofGroups && kgo.ValidateOpts(option) != nil
 }
 
 // openReader opens the reader unless there is one. The caller holds i.work.

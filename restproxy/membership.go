@@ -1,13 +1,18 @@
 package restproxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"regexp"
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -22,11 +27,25 @@ var patterns = work.NewPatterns()
 type membership struct {
 	topics  []string
 	pattern string
-	release func() // returns the memory of the pattern
+	matcher *regexp.Regexp // of the pattern; nil without one
+	release func()         // returns the memory of the pattern
 	reader  *live.Reader
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	failure error // for the next request without records; guarded by instance.mu
+
+	onCommit commitCallback
+}
+
+// commitCallback is the argument of kgo.AutoCommitCallback.
+type commitCallback = func(*kgo.Client, *kmsg.OffsetCommitRequest, *kmsg.OffsetCommitResponse, error)
+
+// foreign reports whether a partition is outside the subscription.
+func (m *membership) foreign(s spot) bool {
+	if m.matcher != nil {
+		return !m.matcher.MatchString(s.Topic)
+	}
+	return !slices.Contains(m.topics, s.Topic)
 }
 
 // subscribe joins the group for topics, or for those that a pattern matches. As in Java, repeating a subscription changes nothing.
@@ -44,7 +63,7 @@ func (i *instance) subscribe(topics []string, pattern string) (err error) {
 	m, options := &membership{topics: topics, pattern: pattern, release: func() {}}, []kgo.Opt{kgo.ConsumeTopics(topics...)}
 	if pattern != "" {
 		pattern = "^(?:" + pattern + ")$" // Java matches whole names
-		if _, m.release, err = patterns.Compile(pattern); errors.Is(err, work.ErrBusy) {
+		if m.matcher, m.release, err = patterns.Compile(pattern); errors.Is(err, work.ErrBusy) {
 			return errBusy.with("topic_pattern: %v", err)
 		} else if err != nil {
 			return errUnprocessable.with("topic_pattern: %v", err)
@@ -53,7 +72,7 @@ func (i *instance) subscribe(topics []string, pattern string) (err error) {
 	}
 	i.mark()
 	i.quit()
-	if err = i.openReader(); err == nil {
+	if err = cmp.Or(i.evict(context.Background(), i.staticID), i.openReader()); err == nil {
 		err = i.join(m, options)
 	}
 	if err != nil {
@@ -75,8 +94,13 @@ func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 	options = append(options, kgo.ConsumerGroup(i.group),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the instance commits
 		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, partitions map[string][]int32) {
+			gained := spotsOf(partitions)
+			if slices.ContainsFunc(gained, m.foreign) { // an earlier instance with this static id had another subscription
+				gained = slices.DeleteFunc(gained, m.foreign)
+				i.fail(m, i.evict(ctx, staticID(c)))
+			}
 			i.mu.Lock()
-			i.gain(spotsOf(partitions))
+			i.gain(gained)
 			i.mu.Unlock()
 			limited, cancel := context.WithTimeout(ctx, askTimeout)
 			defer cancel()
@@ -94,9 +118,32 @@ func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 		stop()
 		return err
 	}
-	i.joined, m.stop = m, stop
+	i.joined, i.staticID, m.stop = m, staticID(m.reader.Client()), stop
+	m.onCommit, _ = m.reader.Client().OptValue(kgo.AutoCommitCallback).(commitCallback)
 	m.running.Go(func() { i.attend(ctx, m) })
 	return nil
+}
+
+// staticID returns group.instance.id, or "".
+func staticID(c *kgo.Client) string {
+	id, _ := c.OptValue(kgo.InstanceID).(string)
+	return id
+}
+
+// evict removes a static member from the group, unless id is empty. The coordinator takes a static member's new client for a restart,
+// and returns its old partitions whatever it subscribes to.
+func (i *instance) evict(ctx context.Context, id string) error {
+	if id == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	left, err := i.proxy.admin.LeaveGroup(ctx, kadm.LeaveGroup(i.group).InstanceIDs(id).Reason("the subscription changed"))
+	err = cmp.Or(err, left.Error())
+	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.GroupIDNotFound) {
+		return nil
+	}
+	return err
 }
 
 // attend collects the errors of the group and makes the automatic commits, until ctx ends.
@@ -110,14 +157,19 @@ func (i *instance) attend(ctx context.Context, m *membership) {
 					i.warn(n)
 				}
 			}
-			if err := fetchError(polled.Errors); err != nil {
-				i.mu.Lock()
-				m.failure = err
-				i.interrupt()
-				i.mu.Unlock()
-			}
+			i.fail(m, fetchError(polled.Errors))
 		}
 		cancel()
+	}
+}
+
+// fail keeps an error of the membership for the next request. It ignores nil.
+func (i *instance) fail(m *membership, err error) {
+	if err != nil {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		m.failure = err
+		i.interrupt()
 	}
 }
 

@@ -2,6 +2,7 @@ package restproxy_test
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,6 +55,50 @@ func TestACommitDuringARebalanceStoresThePositions(t *testing.T) {
 				}
 				time.Sleep(30 * time.Second)
 				leader.Close()
+			})
+		})
+	}
+}
+
+// Members come and go while all of them read and commit.
+func TestCommitsInIncrementalRebalancesCostNoRecord(t *testing.T) {
+	for name, protocol := range map[string]kgo.Opt{
+		"cooperative": kgo.Balancers(kgo.CooperativeStickyBalancer()), "consumer protocol": kgo.ServerSideBalancer(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := &ledger{consumer: []kgo.Opt{protocol}}
+				l.start(t)
+				var members []string
+				seen := map[int]bool{}
+				for _, name := range []string{"a", "b", "c", "", ""} {
+					if name == "" {
+						l.do("DELETE", members[0], "")
+						members = members[1:]
+					} else {
+						l.do("POST", "", `{"name":"`+name+`","format":"json","auto.offset.reset":"earliest","auto.commit.enable":false}`)
+						l.do("POST", "/instances/"+name+"/subscription", `{"topics":["t"]}`)
+						members = append(members, "/instances/"+name)
+					}
+					for range 12 {
+						l.write()
+						for _, m := range members {
+							answer, err := l.send("GET", m+"/records?timeout=200", "")
+							l.must(err)
+							var records []struct{ Value int }
+							l.must(json.Unmarshal(answer, &records))
+							for _, r := range records {
+								seen[r.Value] = true
+							}
+							time.Sleep(700 * time.Millisecond)
+							l.do("POST", m+"/offsets", "")
+						}
+					}
+				}
+				stored, err := l.admin.FetchOffsets(t.Context(), "g")
+				if l.must(err); len(seen) != l.written || stored["t"][0].At+stored["t"][1].At != int64(l.written) {
+					t.Errorf("read %d of %d records, and committed %v", len(seen), l.written, stored["t"])
+				}
 			})
 		})
 	}

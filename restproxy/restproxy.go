@@ -8,6 +8,7 @@ package restproxy
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -27,12 +28,16 @@ import (
 type Config struct {
 	Kafka    []kgo.Opt  // reaches the cluster
 	Producer []kgo.Opt  // of the client that writes, on top of Kafka
-	Consumer []kgo.Opt  // of each consumer instance, on top of Kafka; of the options for commits, only AutoCommitInterval is valid
+	Consumer []kgo.Opt  // of each consumer instance, on top of Kafka
 	Registry *sr.Client // the schema registry; nil for none
 	ID       string     // is a part of the names that consumer instances get
 	URLs     []string   // how clients reach the proxy, one for each scheme; none: as the client came
 	Limits   Limits
 	Log      *slog.Logger
+
+	// These apply to the consumer instances whose clients do not choose.
+	OffsetReset       string // auto.offset.reset: earliest, latest (the default) or none
+	DisableAutoCommit bool
 }
 
 // Limits bound what clients can ask for. Zero stands for the default.
@@ -95,6 +100,10 @@ type Proxy struct {
 // New makes a proxy.
 func New(cfg Config) (*Proxy, error) {
 	cfg.Limits.fill()
+	cfg.OffsetReset = cmp.Or(cfg.OffsetReset, "latest")
+	if _, known := resets[cfg.OffsetReset]; !known {
+		return nil, fmt.Errorf("auto.offset.reset is %q; it must be earliest, latest or none", cfg.OffsetReset)
+	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}

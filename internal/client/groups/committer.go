@@ -17,9 +17,13 @@ type Committer struct {
 	Generation      int32
 }
 
+// CommitObserver gets a commit with its response, or with the reason why there is none.
+type CommitObserver func(*kmsg.OffsetCommitRequest, *kmsg.OffsetCommitResponse, error)
+
 // Commit commits offsets in the topics with these ids. It returns the partitions that the coordinator took, and the first error.
-func (c Committer) Commit(ctx context.Context, cluster kmsg.Requestor, all kadm.Offsets,
-	ids map[string]kadm.TopicID) (stored []kafka.TopicPartition, err error) {
+// observe gets the exchange, with the names of the topics; it may be nil.
+func (c Committer) Commit(ctx context.Context, cluster kmsg.Requestor, all kadm.Offsets, ids map[string]kadm.TopicID,
+	observe CommitObserver) (stored []kafka.TopicPartition, err error) {
 	request := kmsg.NewPtrOffsetCommitRequest()
 	request.Group, request.MemberID, request.Generation = c.Group, c.MemberID, c.Generation
 	names := make(map[kadm.TopicID]string) // newer brokers answer with ids
@@ -33,13 +37,18 @@ func (c Committer) Commit(ctx context.Context, cluster kmsg.Requestor, all kadm.
 		t.Partitions = append(t.Partitions, p)
 	}
 	response, err := request.RequestWith(ctx, cluster)
+	if observe != nil {
+		defer observe(request, response, err)
+	}
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range response.Topics {
+	for n := range response.Topics {
+		t := &response.Topics[n]
+		t.Topic = cmp.Or(t.Topic, names[t.TopicID])
 		for _, p := range t.Partitions {
 			if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); p.ErrorCode == 0 {
-				stored = append(stored, kafka.TopicPartition{Topic: cmp.Or(t.Topic, names[t.TopicID]), Partition: p.Partition})
+				stored = append(stored, kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition})
 			}
 		}
 	}

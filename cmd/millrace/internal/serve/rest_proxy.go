@@ -3,6 +3,7 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -163,17 +164,38 @@ func (f *restProxyFile) clients(bootstrap string, of map[string]dial.Properties)
 		case "producer":
 			f.Producer, err = all.Writer()
 		case "consumer":
-			all["enable.auto.commit"] = "true" // clients say for each instance
-			if f.Consumer, err = all.Consumer(); err == nil {
-				group, groupErr := all.Member("rest") // each instance has its own, and commits without kgo
-				f.Consumer, err = append(f.Consumer, group...), groupErr
-			}
+			err = f.consumer(all)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", kind, err)
 		}
 	}
 	return nil
+}
+
+// consumer reads the keys of the consumer instances.
+func (f *restProxyFile) consumer(p dial.Properties) error {
+	for _, key := range []string{"fetch.max.bytes", "max.partition.fetch.bytes", "max.poll.records"} { // an instance has its own bounds
+		if p[key] != "" {
+			f.inert = append(f.inert, "consumer."+key)
+		}
+	}
+	f.OffsetReset = strings.ToLower(strings.TrimSpace(p["auto.offset.reset"]))
+	if strings.HasPrefix(f.OffsetReset, "by_duration:") {
+		f.OffsetReset, f.inert = "", append(f.inert, "consumer.auto.offset.reset")
+	}
+	auto, err := config.ParseBool(cmp.Or(strings.TrimSpace(p["enable.auto.commit"]), "true"))
+	if err != nil {
+		return fmt.Errorf("enable.auto.commit: %w", err)
+	}
+	f.DisableAutoCommit = !auto
+	delete(p, "enable.auto.commit") // an instance commits without kgo
+	if f.Consumer, err = p.Consumer(); err != nil {
+		return err
+	}
+	member, err := p.Member("rest") // each instance has its own group
+	f.Consumer = append(f.Consumer, member...)
+	return err
 }
 
 // registry reads how the schema registry is reached. An empty URL stands for none.

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/restproxy"
 )
 
-func TestTheConsumersOfAProxyWithAFileRead(t *testing.T) {
+func TestTheConsumersOfAProxyWithAFileFollowItsSettings(t *testing.T) {
 	for _, protocol := range []string{"classic", "consumer"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := kafkatest.Start(t, kafkatest.InMemory())
@@ -24,10 +24,15 @@ func TestTheConsumersOfAProxyWithAFileRead(t *testing.T) {
 			}
 			var f restProxyFile
 			if err := f.read(map[string]string{"bootstrap.servers": "127.0.0.1:1", "listeners": "http://127.0.0.1:0",
-				"consumer.group.protocol": protocol, "consumer.enable.auto.commit": "false"}); err != nil {
+				"consumer.group.protocol": protocol, "consumer.enable.auto.commit": "false",
+				"consumer.auto.offset.reset": "earliest", "consumer.max.poll.records": "1"}); err != nil {
 				t.Fatal(err)
 			}
-			p, err := restproxy.New(restproxy.Config{Kafka: c.KafkaOpts(), Consumer: f.Consumer})
+			if got := strings.Join(f.inert, " "); got != "consumer.max.poll.records" {
+				t.Errorf("the warning names %q", got)
+			}
+			f.Kafka = c.KafkaOpts()
+			p, err := restproxy.New(f.Config)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -41,10 +46,13 @@ func TestTheConsumersOfAProxyWithAFileRead(t *testing.T) {
 			for way, body := range map[string]string{
 				"subscription": `{"topics":["t"]}`, "assignments": `{"partitions":[{"topic":"t","partition":0}]}`,
 			} {
-				send("POST", way, `{"name":"a","auto.offset.reset":"earliest","consumer.request.timeout.ms":20000}`)
-				answer := send("POST", way+"/instances/a/"+way, body)
-				if got := send("GET", way+"/instances/a/records", ""); !strings.Contains(got, `"offset":0`) {
-					t.Errorf("%s with the %s protocol returned %q, and then %s", way, protocol, answer, got)
+				for range 2 { // the first instance commits nothing
+					send("POST", way, `{"name":"a","consumer.request.timeout.ms":20000}`)
+					answer := send("POST", way+"/instances/a/"+way, body)
+					if got := send("GET", way+"/instances/a/records", ""); !strings.Contains(got, `"offset":0`) {
+						t.Errorf("%s with the %s protocol returned %q, and then %s", way, protocol, answer, got)
+					}
+					send("DELETE", way+"/instances/a", "")
 				}
 			}
 		})
