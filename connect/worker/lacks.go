@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/group"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
@@ -84,6 +85,10 @@ func (w *Worker) missing(props map[string]string) (class string, runs bool) {
 	c, _ := w.plugins.Connector(props["connector.class"])
 	if topic := strings.TrimSpace(props[key]); c.Source != nil && topic != "" && topic != keyOffsetTopic.Get(w.settings) {
 		return props["connector.class"] + " for this " + key, true
+	}
+	// Debezium's default is decoderbufs. A slot that it has created with that cannot be read here.
+	if c.Source != nil && c.Class() == capture.Source.Class && !strings.EqualFold(strings.TrimSpace(props["plugin.name"]), "pgoutput") {
+		return props["connector.class"] + " for a slot of decoderbufs (plugin.name is not pgoutput)", true
 	}
 	return "", false
 }

@@ -99,6 +99,19 @@ func TestASourceStaysWithTheWorkerThatHasItsTopicOfOffsets(t *testing.T) {
 	}
 }
 
+func TestASlotOfDecoderbufsIsLeftToDebezium(t *testing.T) {
+	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
+	class.Class = "io.debezium.connector.postgresql.PostgresConnector"
+	n := start(t, c, shared(), class, log.of)
+	n.put("fit", map[string]string{"connector.class": class.Class, "limit": "1", "plugin.name": "pgoutput"})
+	n.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1"})
+	lacks := func(name string) bool { return log.has(name + ` class="` + class.Class + " for a slot of decoderbufs") }
+	await(t, "the only worker to name the connector, and to run it", func() bool { return lacks("count") && n.runsAll("count") })
+	if lacks("fit") {
+		t.Error("the worker declines a slot of pgoutput")
+	}
+}
+
 // withEnv returns the settings of a worker that has the config provider env.
 func withEnv(more ...string) map[string]string {
 	return shared(append(more, "config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider")...)

@@ -63,7 +63,7 @@ func (m *Member) sayLacks() (all, partly []string) {
 	lacks := m.Lacks()
 	for _, l := range lacks {
 		if !slices.Contains(m.lacks, l.Connector) {
-			m.Log.Warn("this worker lacks a class of a stored connector, which runs only on a worker that has it; see docs/connect/java.md",
+			m.Log.Warn("this worker lacks a class of a stored connector, and leaves it to any worker that has it; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		}
 	}
