@@ -141,7 +141,7 @@ func restore(r rig) {
 	r.recovers("as after a restore")
 }
 
-// After a crash a slot is behind the position in the same log. The server seems restarted when the offset has another time of its start.
+// After a crash a slot is behind the position in the same log.
 func restartBehind(r rig) {
 	r.fill("a", "int PRIMARY KEY", 10)
 	r.put("lsn.flush.mode=manual")
@@ -150,6 +150,26 @@ func restartBehind(r rig) {
 	r.drain()
 	r.exec("CREATE VIEW noise AS SELECT")
 	r.w.awaitStored(r.name(), r.number("SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint"))
+	r.survivesRestart()
+}
+
+// The slot may also fall back to a time before the publication that the connector now reads.
+func restartRepublished(r rig) {
+	r.fill("a", "int PRIMARY KEY", 10)
+	r.put("lsn.flush.mode=manual")
+	r.drain()
+	r.exec("UPDATE a SET v = DEFAULT")
+	r.exec("CREATE PUBLICATION later FOR TABLE a")
+	r.drain()
+	r.stop()
+	r.put("lsn.flush.mode=manual", "publication.name=later")
+	r.call("PUT", "/resume")
+	r.drain()
+	r.survivesRestart()
+}
+
+// survivesRestart makes the server seem restarted: the offset gets another time of its start.
+func (r rig) survivesRestart() {
 	r.stop()
 	r.exec("UPDATE a SET v = DEFAULT")
 	_, offsets := r.w.Call("GET", "/connectors/"+r.name()+"/offsets", "")

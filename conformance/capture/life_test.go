@@ -32,6 +32,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"invalidated slot": invalidatedSlot, "TLS": overTLS, "failover": failover, "dropped publication": droppedPublication,
 		"snapshot at each start": snapshotAlways, "restore": restore, "blocked worker": blockedWorker, "incomplete records": incompleteRecords,
 		"topic created again": topicCreatedAgain, "restart with a slot behind": restartBehind, "many tables": manyTables,
+		"rows without the log": rowsWithoutTheLog, "mistyped table": mistypedTable, "restart with a new publication": restartRepublished,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}
@@ -253,6 +254,44 @@ func partitionRoot(r rig) {
 	r.exec("UPDATE a SET id = 20, v = DEFAULT WHERE id = 1; DELETE FROM high WHERE id = 7")
 	r.drain()
 	r.mirrorsExactly("a")
+}
+
+// A partition that is attached and a table that is renamed into the list are copied, once. Those that are created in place are not.
+func rowsWithoutTheLog(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, v bigint) PARTITION BY RANGE (id); CREATE TABLE rest (LIKE a); INSERT INTO rest VALUES (500, 1)`)
+	r.exec("ALTER TABLE a ATTACH PARTITION rest DEFAULT")
+	r.put("table.include.list=public.[abc]", "publish.via.partition.root=true", "publication.autocreate.mode=all_tables",
+		"table.poll.interval.ms=200")
+	r.drain()
+	r.exec("CREATE TABLE high PARTITION OF a FOR VALUES FROM (100) TO (200); INSERT INTO a VALUES (100, 1)")
+	for _, table := range []string{"c", "low", "staged"} {
+		r.fill(table, "int PRIMARY KEY", 10)
+	}
+	r.exec("ALTER TABLE a ATTACH PARTITION low FOR VALUES FROM (0) TO (100); ALTER TABLE staged RENAME TO b")
+	r.says("snapshot is complete .table: public.b")
+	r.disconnect()
+	r.drain()
+	for _, table := range []string{"a", "b", "c"} {
+		r.mirrorsExactly(table)
+	}
+}
+
+func mistypedTable(r rig) {
+	r.fill("a", "int PRIMARY KEY", 1)
+	add := func(flags ...string) (string, error) {
+		_, complaint, err := node.Run(r.t, "", append([]string{"capture", "add", r.url.String(), "--url", r.w.URL()}, flags...)...)
+		return complaint, err
+	}
+	for _, flag := range []string{"--dry-run", "--no-wait"} {
+		if complaint, err := add("--tables=a,typo", flag); err == nil || !strings.Contains(complaint, `matches public\.typo`) {
+			r.t.Errorf("%s: %v: %s", flag, err, complaint)
+		}
+	}
+	for _, flags := range [][]string{{"--tables=A,public.*"}, {"--tables=later", "--set=table.required.list="}} {
+		if complaint, err := add(append(flags, "--dry-run")...); err != nil {
+			r.t.Errorf("%s: %v: %s", flags, err, complaint)
+		}
+	}
 }
 
 // wrote checks that the values in the tables' topics have some texts, and that they are n.

@@ -29,7 +29,7 @@ func newCatalog(ctx context.Context, db *pgx.Conn, c connect.Config) *catalog {
 	return &catalog{ctx, db, c, map[uint32]*pgtypes.Type{}}
 }
 
-// Columns that older servers lack are read through to_jsonb.
+// Columns that older servers lack are read through to_jsonb. The row of a system column keeps the xmin of CREATE TABLE.
 const listQuery = `
 WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1)
 SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
@@ -41,8 +41,11 @@ SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
   coalesce(has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), false),
   pg_has_role(c.relowner, 'USAGE'), row_security_active(c.oid), greatest(c.reltuples, 0)::int8,
   c.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
-  p.more IS NOT NULL, coalesce(p.more->>'rowfilter', '')
+  p.more IS NOT NULL, coalesce(p.more->>'rowfilter', ''),
+  $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND y.xmin <> created.xmin),
+  EXISTS (SELECT FROM pg_inherits i WHERE i.inhrelid = c.oid AND i.xmin <> created.xmin)
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+  LEFT JOIN pg_attribute created ON created.attrelid = c.oid AND created.attname = 'cmin'
   LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
   LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND c.relreplident = 'i'
   LEFT JOIN published p ON p.schemaname = n.nspname AND p.tablename = c.relname
@@ -50,11 +53,11 @@ WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN (
 ORDER BY n.nspname, c.relname`
 
 func (k *catalog) list(frame *envelope.Frame) (listing, error) {
-	rows, _ := k.db.Query(k.ctx, listQuery, publicationName.Get(k.c)) // the rows have the error
+	rows, _ := k.db.Query(k.ctx, listQuery, publicationName.Get(k.c), hasLists(k.c)) // the rows have the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
 		t := &listed{}
 		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.logged, &t.identity, &t.keyed, &t.keyLost,
-			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition)
+			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition, &t.renamed, &t.attached)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
 		return t, err
 	})

@@ -26,8 +26,8 @@ var Source = connect.Source{
 		plugin, slotName, slotDrop, slotFailover, slotParams, slotRetries, slotDelay, mismatch, flushMode, flushSource, statusInterval,
 		publicationName, publicationMode, viaRoot, identities,
 		snapshotMode, snapshotData, snapshotStream, snapshotOnGap, snapshotTables, overrides, snapshotDelay, streamDelay, lockTimeout,
-		runLimit, signalTable, chunkRows, tableInterval, heartbeatInterval, heartbeatQuery, onFailure, maxRetries, retryWait,
-		batchRecords, pollInterval,
+		runLimit, signalTable, chunkRows, tableInterval, requiredTables, heartbeatInterval, heartbeatQuery, onFailure,
+		maxRetries, retryWait, batchRecords, pollInterval,
 	}, otherKeys, envelope.Config, pgtypes.Config),
 	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
 	ExactlyOnce:   func(connect.Config) bool { return true },
@@ -93,6 +93,9 @@ var (
 		connect.Check(func(items []string) error { _, err := parseIdentities(items); return err }))
 	tableInterval = connect.Optional("table.poll.interval.ms", 30*time.Second,
 		"How often the task looks for new tables. Debezium lacks this key.", connect.AtLeast(1))
+	requiredTables = connect.Optional("table.required.list", "",
+		"Regular expressions that must each match a captured table when the connector is created or changed. Debezium lacks this key.",
+		envelope.CheckPatterns)
 )
 
 // Snapshots.
@@ -107,7 +110,7 @@ var (
 		"Whether that mode copies the tables after the slot was lost.")
 	snapshotTables = connect.Optional("snapshot.include.collection.list", "",
 		"The captured tables that are copied, as regular expressions for SCHEMA.TABLE. Empty: all.",
-		connect.Check(func(text string) error { _, err := envelope.ParsePatterns(text); return err }))
+		envelope.CheckPatterns)
 	overrides = connect.Optional("snapshot.select.statement.overrides", []string(nil),
 		"The tables, as SCHEMA.TABLE, that are copied with a query of their own.")
 	snapshotDelay = connect.Optional("snapshot.delay.ms", time.Duration(0), "The pause before the first snapshot.", connect.AtLeast(0))

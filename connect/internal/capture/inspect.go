@@ -71,23 +71,34 @@ func (f *findings) add(is bool, format string, args ...any) {
 	}
 }
 
-// findings names the settings that match no table.
-func (l listing) findings(c connect.Config) (all findings) {
+// listItem is an expression of a list: see envelope.ParsePatterns.
+var listItem = regexp.MustCompile(`(\\,|[^,])+`)
+
+// unmatched returns the expressions of a list that match no copyable table.
+func (l listing) unmatched(list string) (all []string) {
 	copyable, names := l.copyable(), map[string]bool{}
 	for _, t := range copyable {
 		escaped := regexp.QuoteMeta(t.String())
 		names[escaped], names[strings.ReplaceAll(escaped, `\.`, ".")] = true, true
 	}
-	all.add(len(copyable) == 0, "No table matches the lists of schemas and tables.")
-	list, _ := c.Lookup("table.include.list")
-	for expression := range strings.SplitSeq(list, ",") {
+	for _, expression := range listItem.FindAllString(list, -1) {
 		expression = strings.TrimSpace(expression)
-		if names[expression] { // a long list has plain names, and matching each with all tables would take its square
+		if expression == "" || names[expression] { // a long list has plain names, and matching each with all tables would take its square
 			continue
 		}
-		found, err := copyable.matching(expression)
-		all.add(len(found) == 0 && err == nil && expression != "" && !strings.Contains(list, `\,`),
-			"%s of table.include.list matches no captured table; names are SCHEMA.TABLE.", expression)
+		if found, err := copyable.matching(expression); len(found) == 0 && err == nil {
+			all = append(all, expression)
+		}
+	}
+	return all
+}
+
+// findings names the settings that match no table.
+func (l listing) findings(c connect.Config) (all findings) {
+	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
+	list, _ := c.Lookup("table.include.list")
+	for _, expression := range l.unmatched(list) {
+		all = append(all, expression+" of table.include.list matches no captured table; names are SCHEMA.TABLE.")
 	}
 	all.add(signalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))

@@ -22,6 +22,9 @@ type listed struct {
 	readable, owned, restricted bool   // by the user; restricted: by row-level security
 	estimate                    int64  // of its rows
 
+	renamed  bool // the lists may have left it out at first: a later transaction has changed its name, schema or owner
+	attached bool // a later transaction made it a partition
+
 	member    bool   // the publication names it
 	published bool   // the log has changes under its name
 	condition string // the publication's row filter
@@ -123,6 +126,12 @@ func (l listing) streamed() listing {
 	return l.where(func(t *listed) bool { return t.captured && t.published })
 }
 
+// tracked returns the streamed tables, and the partitions that were attached to them.
+func (l listing) tracked() listing {
+	streamed := l.streamed().byOID()
+	return l.where(func(t *listed) bool { return streamed[t.oid] != nil || t.attached && t.below(streamed) })
+}
+
 // silent returns the tables that the user has asked for, themselves or by an ancestor, and whose changes give no records.
 func (l listing) silent() listing {
 	captured, streamed := l.where(func(t *listed) bool { return t.captured }).byOID(), l.streamed().byOID()
@@ -139,23 +148,30 @@ func (l listing) unidentified(published listing) listing {
 	})
 }
 
+var listKeys = []string{"schema.include.list", "schema.exclude.list", "table.include.list", "table.exclude.list"}
+
+func hasLists(c connect.Config) bool {
+	return slices.ContainsFunc(listKeys, func(key string) bool { value, _ := c.Lookup(key); return value != "" })
+}
+
 // filterOf returns a checksum of the settings that choose tables. It is never 0.
 func filterOf(c connect.Config) uint32 {
 	text := publicationName.Get(c)
-	for _, key := range []string{"schema.include.list", "schema.exclude.list", "table.include.list", "table.exclude.list"} {
+	for _, key := range listKeys {
 		value, _ := c.Lookup(key)
 		text += "\x00" + value
 	}
 	return crc32.ChecksumIEEE([]byte(text)) | 1
 }
 
-// join notes which tables are streamed now, and returns the new ones that may have rows which the log lacks.
-// A table that was created under a publication of all tables and under the same lists has all its rows in the log.
+// join notes which tables are tracked now, and returns the new ones that may have rows which the log lacks.
+// A table that was created under a publication of all tables and under the same lists and name has all its rows in the log.
 func (s *state) join(tables listing, filter uint32, allTables bool) (joined listing) {
 	var now []uint32
-	for _, t := range tables.streamed() {
+	for _, t := range tables.tracked() {
 		now = append(now, t.oid)
-		if _, known := slices.BinarySearch(s.Tables, t.oid); !known && s.Filter != 0 && (!allTables || s.Filter != filter) {
+		complete := allTables && s.Filter == filter && t.published && !t.renamed
+		if _, known := slices.BinarySearch(s.Tables, t.oid); !known && s.Filter != 0 && !complete {
 			joined = append(joined, t)
 		}
 	}

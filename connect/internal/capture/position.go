@@ -54,7 +54,7 @@ type state struct {
 // job is the rest of the copy of one table.
 type job struct {
 	Table uint32 `json:"table"`
-	// Filter is from a signal: a condition in an incremental snapshot, and otherwise a whole query.
+	// Filter is from a signal or a partition: a condition in an incremental snapshot, and otherwise a whole query.
 	Filter string   `json:"filter,omitempty"`
 	Order  string   `json:"order,omitempty"` // see table.order
 	After  []string `json:"after,omitempty"` // the key of the last row that is written

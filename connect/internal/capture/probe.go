@@ -85,6 +85,9 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 		note(err)
 		return all
 	}
+	for _, expression := range s.tables.unmatched(requiredTables.Get(c)) {
+		note(keyError(requiredTables, "no table to capture matches %s in the database %s", expression, database.Get(c)))
+	}
 	if m.copies && initialStatements.Get(c) == "" { // these may change the role
 		note(s.checkReading(c))
 	}

@@ -135,19 +135,39 @@ func (s *session) look() (err error) {
 		return nil
 	}
 	joined := s.at.join(s.listing, filterOf(s.c), s.publication.allTables)
-	if !s.mode.copies {
+	if !s.mode.copies || len(joined) == 0 {
 		return nil
 	}
-	joined, err = joined.toCopy(s.c)
-	for _, t := range joined {
-		s.host.Event("a table has joined, and will be copied", "table", t.String())
-		if overrideOf(s.c, t.String()) != "" {
-			s.at.Snapshot = enqueue(s.at.Snapshot, job{Table: t.oid})
-		} else {
-			s.at.Incremental = enqueue(s.at.Incremental, job{Table: t.oid})
-		}
+	return s.planCopies(joined)
+}
+
+// planCopies adds the jobs of tables that have joined. An attached partition is copied as a part of its streamed ancestor.
+func (s *session) planCopies(joined listing) error {
+	tables, err := s.listing.streamed().toCopy(s.c)
+	if err != nil {
+		return err
 	}
-	return err
+	wanted, all := tables.byOID(), joined.byOID()
+	for _, t := range joined {
+		line := append([]uint32{t.oid}, t.ancestors...)
+		at := slices.IndexFunc(line, func(oid uint32) bool { return wanted[oid] != nil })
+		if at < 0 || t.below(all) {
+			continue
+		}
+		j := job{Table: line[at]}
+		s.host.Event("a table has joined, and will be copied", "table", t.String())
+		if overrideOf(s.c, wanted[j.Table].String()) != "" {
+			s.at.Snapshot = enqueue(s.at.Snapshot, j)
+			continue
+		}
+		if j.Table != t.oid {
+			if err := s.db.QueryRow(s.ctx, "SELECT coalesce(pg_get_partition_constraintdef($1), '')", t.oid).Scan(&j.Filter); err != nil {
+				return err
+			}
+		}
+		s.at.Incremental = enqueue(s.at.Incremental, j)
+	}
+	return nil
 }
 
 // read writes the record of a copied row.

@@ -60,6 +60,9 @@ func (s *session) rewritten(found *slot) (bool, error) {
 	s.say("compares the log of the restarted server with its position")
 	last, err := s.lastCommit(options)
 	switch {
+	case sqlState(err) == noObject && found.confirmed < t.From: // that part was read with an earlier publication.name
+		s.warn("the log of the restarted server is not compared, because the slot is older than the publication")
+		return false, nil
 	case sqlState(err) == noObject:
 		return false, s.lostPublication()
 	case err != nil:

@@ -30,9 +30,9 @@ var (
 		"The columns of the records' keys, in place of the primary key: schema.table:column,column;schema.table:column.",
 		connect.Check(func(text string) error { _, err := parseKeyRules(text); return err }))
 	typedColumns = connect.Optional("column.propagate.source.type", "",
-		"Regular expressions for columns, as schema.table.column, whose schemas name their type in the database.", checkPatterns)
+		"Regular expressions for columns, as schema.table.column, whose schemas name their type in the database.", CheckPatterns)
 	typedTypes = connect.Optional("datatype.propagate.source.type", "",
-		"Regular expressions for types, as schema.table.type, that the schemas of their columns name.", checkPatterns)
+		"Regular expressions for types, as schema.table.type, that the schemas of their columns name.", CheckPatterns)
 
 	tombstones = connect.Optional("tombstones.on.delete", true, "Write a tombstone after each deletion.")
 	skippedOps = connect.Optional("skipped.operations", []string{opTruncate},

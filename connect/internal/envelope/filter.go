@@ -12,7 +12,8 @@ import (
 // Patterns match whole names, in any case of letters.
 type Patterns []*javaregex.Expression
 
-var checkPatterns = connect.Check(func(text string) error { _, err := ParsePatterns(text); return err })
+// CheckPatterns is the option of a key whose value is for ParsePatterns.
+var CheckPatterns = connect.Check(func(text string) error { _, err := ParsePatterns(text); return err })
 
 // ParsePatterns reads expressions between commas. A comma inside an expression is written \,.
 func ParsePatterns(text string) (all Patterns, err error) {
@@ -53,8 +54,8 @@ func renamed(old string, key *connect.Key[string]) *connect.Rule {
 
 func newLists(prefix, what string) (l lists) {
 	doc := "Regular expressions for the " + what + " that are "
-	l.include = connect.Optional(prefix+".include.list", "", doc+"captured.", checkPatterns, connect.NullDefault())
-	l.exclude = connect.Optional(prefix+".exclude.list", "", doc+"left out.", checkPatterns, connect.NullDefault(),
+	l.include = connect.Optional(prefix+".include.list", "", doc+"captured.", CheckPatterns, connect.NullDefault())
+	l.exclude = connect.Optional(prefix+".exclude.list", "", doc+"left out.", CheckPatterns, connect.NullDefault(),
 		connect.RefuseIf(func(c connect.Config) error {
 			if l.include.Get(c) != "" && l.exclude.Get(c) != "" {
 				return fmt.Errorf("set %[1]s.include.list or %[1]s.exclude.list, not both", prefix)
@@ -65,7 +66,7 @@ func newLists(prefix, what string) (l lists) {
 	return l
 }
 
-// patternsOf returns the expressions of a key that has checkPatterns.
+// patternsOf returns the expressions of a key that has CheckPatterns.
 func patternsOf(key *connect.Key[string], c connect.Config) Patterns {
 	p, _ := ParsePatterns(key.Get(c))
 	return p

@@ -99,7 +99,9 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 
 // check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
 func (a *adder) check(cmd *cobra.Command, props map[string]string) error {
-	faults, err := a.Validate(cmd, props)
+	checked := map[string]string{"table.required.list": withTables("", a.tables)} // not stored: a table may be dropped later
+	maps.Copy(checked, props)
+	faults, err := a.Validate(cmd, checked)
 	if err != nil || faults == nil {
 		return err
 	}
@@ -173,7 +175,7 @@ func (a *adder) await(cmd *cobra.Command, name string, follows bool) error {
 	}
 }
 
-// outcomeOf returns "" until the snapshot is read. It also waits for the worker's look at the slot, which finds mistyped tables.
+// outcomeOf returns "" until the snapshot is read. It also waits for the worker's findings about the slot and the tables.
 func outcomeOf(r *connect.Report, follows bool) string {
 	remaining, begun := r.Figures["capture_snapshot_tables_remaining"]
 	_, inspected := r.Figures["capture_slot_retained_bytes"]
