@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/twmb/avro"
@@ -39,6 +40,9 @@ func avroFormat(t *testing.T, registryURL string) format {
 		var decoded any
 		_, err = schema.Decode(b[5:], &decoded)
 		check(t, err)
+		if record, optional := strings.CutPrefix(registered.Schema, `["null",`); optional { // a difference that the manual names
+			return fmt.Sprintf("%q %s", b[6:], strings.TrimSuffix(record, "]"))
+		}
 		fields, _ := decoded.(map[string]any)
 		return fmt.Sprintf("%q %s", withoutOwnFields(b[5:], fields), registered.Schema)
 	}}
