@@ -268,7 +268,7 @@ func rowsWithoutTheLog(r rig) {
 		r.fill(table, "int PRIMARY KEY", 10)
 	}
 	r.exec("ALTER TABLE a ATTACH PARTITION low FOR VALUES FROM (0) TO (100); ALTER TABLE staged RENAME TO b")
-	r.says("snapshot is complete .table: public.b")
+	r.says(`incremental snapshot is complete \([^)]*\), 2 times`)
 	r.disconnect()
 	r.drain()
 	for _, table := range []string{"a", "b", "c"} {
