@@ -120,7 +120,7 @@ func edges(t *testing.T, logins bool) []edge {
 	figures, mirrorLog := run("mirror run --metrics 127.0.0.1:0", "Metrics are at ", "clusters=a,b\n"+under("a.")+under("b.")+
 		"a->b.enabled=true\na->b.topics=none\nemit.heartbeats.enabled=false\ndedicated.mode.enable.internal.rest=true\nlisteners=http://"+internal)
 	return append(all,
-		edge{name: "the figures of a mirror", source: cli + "mirror/mirror.go", url: strings.TrimSuffix(figures, "/metrics"), read: "/metrics", log: mirrorLog},
+		edge{name: "the figures of a mirror", source: cli + "command/metrics.go", url: strings.TrimSuffix(figures, "/metrics"), read: "/metrics", log: mirrorLog},
 		edge{name: "the workers of a mirror", source: mirrorWorkers, url: "http://" + internal, change: "/connectors/x/tasks", log: mirrorLog})
 }
 

@@ -61,7 +61,8 @@ var withProfile = map[string]string{
 	"link alter":      "none-such --topics x", "link back": "none-such --all --yes", "link create": "none-such --from 127.0.0.1:1",
 	"link delete": "none-such", "link pause": "none-such", "link promote": "none-such --all", "link restart": "none-such x",
 	"link resume": "none-such", "link status": "", "link verify": "none-such",
-	"logs add":        "nginx none.log --to http://127.0.0.1:1 --no-template",
+	"logs add":      "nginx none.log --to http://127.0.0.1:1 --no-template",
+	"backup expire": "", "backup restore": "", "backup run": "", "backup serve": "", "backup status": "", "backup verify": "",
 	"cluster balance": "", "cluster drain": "99", "cluster roll": "--dry-run true {id}",
 	"produce":         "none-such",
 	"quota list":      "",
@@ -82,6 +83,7 @@ var withProfile = map[string]string{
 	"topic delete":    "none-such",
 	"topic describe":  "none-such",
 	"topic list":      "",
+	"topic undelete":  "none-such",
 	"txn abort":       "none-such/0 1",
 	"txn describe":    "none-such",
 	"txn list":        "",
@@ -108,6 +110,8 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", home)
 	t.Setenv("HOME", home)
+	t.Setenv("AWS_ACCESS_KEY_ID", "me")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	write(filepath.Join(command.ProfileDir(), "cluster.properties"), "bootstrap.servers=127.0.0.1:1\n")
 
 	// run returns nil when the command has connected to where the profile says.
@@ -118,7 +122,8 @@ func TestEveryCommandFollowsTheProfile(t *testing.T) {
 		}
 		defer listener.Close()
 		at := listener.Addr().String()
-		write(filepath.Join(command.ProfileDir(), "whole.properties"), "bootstrap.servers="+at+"\nschema.registry.url=http://"+at+"\nconnect.url=http://"+at+"\nnode.url=http://"+at+"\n")
+		write(filepath.Join(command.ProfileDir(), "whole.properties"), "bootstrap.servers="+at+"\nschema.registry.url=http://"+at+"\nconnect.url=http://"+at+"\nnode.url=http://"+at+
+			"\nbackup.url=s3://backups?region=here&endpoint=http://"+at+"\n")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		came := make(chan bool, 1)
