@@ -64,7 +64,6 @@ type instance struct {
 	reader   *live.Reader // nil without a subscription or an assignment; constant during a membership
 	removed  bool         // no request may make a client again
 	polled   bool         // the client has asked this reader for records
-	staticID string       // group.instance.id of the last membership
 	placeAt  time.Time    // when steer may place partitions again
 	verifyAt time.Time    // when steer checks the ids of idle topics again
 	commitAt time.Time    // when a request for records makes the next automatic commit
@@ -109,10 +108,10 @@ func (i *instance) newReader(passive bool, options ...kgo.Opt) (*live.Reader, er
 	return reader, nil
 }
 
-// needsGroup reports whether kgo refuses an option of groups for a client without one. It takes others, such as AutoCommitInterval.
+// needsGroup reports whether kgo refuses an option only for a client without a group. It takes others, such as AutoCommitInterval.
 func needsGroup(option kgo.Opt) bool {
 	_, ofGroups := option.(kgo.GroupOpt)
-	return ofGroups && kgo.ValidateOpts(option) != nil
+	return ofGroups && kgo.ValidateOpts(option) != nil && kgo.ValidateOpts(option, kgo.ConsumerGroup("any")) == nil
 }
 
 // openReader opens the reader unless there is one. The caller holds i.work.

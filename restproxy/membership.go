@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/work"
@@ -48,6 +49,15 @@ func (m *membership) foreign(s spot) bool {
 	return !slices.Contains(m.topics, s.Topic)
 }
 
+// resolve returns the topics of the subscription, in order.
+func (m *membership) resolve(ctx context.Context, admin *kadm.Client) ([]string, error) {
+	if m.matcher == nil {
+		return m.topics, nil
+	}
+	all, err := admin.ListTopics(ctx)
+	return slices.DeleteFunc(all.Names(), func(name string) bool { return !m.matcher.MatchString(name) }), err
+}
+
 // subscribe joins the group for topics, or for those that a pattern matches. As in Java, repeating a subscription changes nothing.
 func (i *instance) subscribe(topics []string, pattern string) (err error) {
 	i.work.Lock()
@@ -72,7 +82,7 @@ func (i *instance) subscribe(topics []string, pattern string) (err error) {
 	}
 	i.mark()
 	i.quit()
-	if err = cmp.Or(i.evict(context.Background(), i.staticID), i.openReader()); err == nil {
+	if err = i.openReader(); err == nil {
 		err = i.join(m, options)
 	}
 	if err != nil {
@@ -84,6 +94,9 @@ func (i *instance) subscribe(topics []string, pattern string) (err error) {
 
 // join starts a membership. The caller holds i.work.
 func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
+	if err := i.evictChanged(m); err != nil {
+		return err
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	lost := func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 		as := i.committer()
@@ -118,7 +131,7 @@ func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 		stop()
 		return err
 	}
-	i.joined, i.staticID, m.stop = m, staticID(m.reader.Client()), stop
+	i.joined, m.stop = m, stop
 	m.onCommit, _ = m.reader.Client().OptValue(kgo.AutoCommitCallback).(commitCallback)
 	m.running.Go(func() { i.attend(ctx, m) })
 	return nil
@@ -128,6 +141,37 @@ func (i *instance) join(m *membership, options []kgo.Opt) (err error) {
 func staticID(c *kgo.Client) string {
 	id, _ := c.OptValue(kgo.InstanceID).(string)
 	return id
+}
+
+// evictChanged evicts the member of a classic group that has the instance's static id and other topics than m. It asks the coordinator,
+// because that member may be of an earlier instance or process. The caller holds i.work.
+func (i *instance) evictChanged(m *membership) error {
+	id := staticID(i.reader.Client())
+	if id == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	defer cancel()
+	var described kadm.DescribedGroups
+	err := faults.Settled(ctx, func() (err error) {
+		described, err = i.proxy.admin.DescribeGroups(ctx, i.group)
+		return cmp.Or(err, described.Error())
+	})
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return err
+	}
+	for _, old := range described[i.group].Members {
+		joined, known := old.Join.AsConsumer()
+		if !known || old.InstanceID == nil || *old.InstanceID != id {
+			continue
+		}
+		topics, err := m.resolve(ctx, i.proxy.admin)
+		if err != nil || slices.Equal(topics, slices.Sorted(slices.Values(joined.Topics))) {
+			return err
+		}
+		return i.evict(ctx, id)
+	}
+	return nil
 }
 
 // evict removes a static member from the group, unless id is empty. The coordinator takes a static member's new client for a restart,

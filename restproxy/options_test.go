@@ -1,6 +1,7 @@
 package restproxy_test
 
 import (
+	"context"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -84,4 +85,52 @@ func TestAStaticMemberChangesItsSubscription(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAStaticMemberThatReturnsRebalancesOnlyForOtherTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{reset: "earliest", member: true, consumer: []kgo.Opt{kgo.InstanceID("one")}}
+		l.start(t)
+		var rebalanced atomic.Bool
+		l.cluster.Client(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("other"), kgo.Balancers(kgo.RangeBalancer()),
+			kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { rebalanced.Store(true) }))
+		time.Sleep(time.Second) // that client is the leader
+		l.cluster.CreateTopic("next", 1)
+		l.cluster.CreateTopic("last", 1)
+		l.begin()
+		time.Sleep(20 * time.Second)
+		for _, c := range []struct {
+			subscription string
+			partitions   int
+			rebalances   bool
+		}{
+			{`{"topics":["t"]}`, 2, false},
+			{`{"topics":["t","next"]}`, 3, true},
+			{`{"topic_pattern":".*t"}`, 4, true},
+			{`{"topic_pattern":".*t"}`, 4, false},
+		} {
+			rebalanced.Store(false)
+			l.do("DELETE", ledgerInstance, "")
+			l.do("POST", "", `{"name":"a"}`)
+			l.do("POST", ledgerInstance+"/subscription", c.subscription)
+			time.Sleep(20 * time.Second)
+			answer, err := l.send("GET", ledgerInstance+"/assignments", "")
+			l.must(err)
+			if strings.Count(string(answer), `"topic"`) != c.partitions || rebalanced.Load() != c.rebalances {
+				t.Errorf("%+v: the instance has %s; the group rebalanced: %t", c, answer, rebalanced.Load())
+			}
+		}
+	})
+}
+
+func TestAnInvalidCommitIntervalIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &ledger{consumer: []kgo.Opt{kgo.AutoCommitInterval(50 * time.Millisecond)}}
+		l.start(t)
+		l.do("POST", "", `{"name":"a"}`)
+		_, err := l.send("POST", ledgerInstance+"/subscription", `{"topics":["t"]}`)
+		if err == nil || !strings.Contains(err.Error(), "autocommit interval") {
+			t.Errorf("the subscription returned %v", err)
+		}
+	})
 }
