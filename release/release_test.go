@@ -123,7 +123,12 @@ func checkDeb(t *testing.T, dist string) {
 	for _, name := range services {
 		unit := files["usr/lib/systemd/system/millrace-"+name+".service"].data
 		wantText(t, "the unit of "+name, unit, "\nExecStart=/usr/bin/millrace "+name, " /etc/millrace/"+name+".properties\n")
-		wantText(t, "the settings of "+name, files["usr/share/millrace/"+name+".properties"].data, "\nlisteners=http://127.0.0.1:")
+		settings := files["usr/share/millrace/"+name+".properties"].data
+		if name == "backup" { // its only port is that of its metrics
+			wantText(t, "the unit and settings of backup", unit+settings, " --metrics=127.0.0.1:", "\nbackup.url=/var/lib/")
+			continue
+		}
+		wantText(t, "the settings of "+name, settings, "\nlisteners=http://127.0.0.1:")
 	}
 	wantText(t, "the install script", control["postinst"].data, `services="`+strings.Join(services, " ")+`"`)
 	wantText(t, "the completions", files["usr/share/zsh/vendor-completions/_millrace"].data, "for zsh")

@@ -19,7 +19,8 @@ import (
 // a room or in inert_keys.tsv and not by both, and what is declared beside them is ours.
 func TestEveryKeyOfKafkaIsDeclared(t *testing.T) {
 	ours := []string{"http.listeners", "proxy.protocol.listeners", "metrics.partitions", "memory.budget.bytes", "log.durability", "log.sync.stall.timeout.ms", "log.reserve.bytes", "log.scrub.bytes.per.second", "log.scrub.interval.ms", "audit.topic", "authorizer.learning",
-		"balance.mode", "balance.broker", "balance.bytes.per.second", "link.allowed.paths", "link.allowed.aws.credentials"}
+		"balance.mode", "balance.broker", "balance.bytes.per.second", "link.allowed.paths", "link.allowed.aws.credentials",
+		"backup.principals", "backup.hold.max.ms"}
 	for _, k := range schemaKeys() {
 		ours = append(ours, k.Name)
 	}
