@@ -19,7 +19,7 @@ import (
 )
 
 // Where a command finds the backup if its command line names none.
-const locationVariable, locationKey = "MILLRACE_BACKUP", command.BackupKey
+const locationVariable, locationKey = command.BackupVariable, command.BackupKey
 
 const locationHelp = "LOCATION is a directory or s3://BUCKET/PREFIX. The default is $" + locationVariable + ", or " + locationKey +
 	" of the profile."

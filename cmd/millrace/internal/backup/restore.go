@@ -78,6 +78,7 @@ groups. Records that the backup had not fetched before the deletion are missing.
 }
 
 func (r *restoring) flags(cmd *cobra.Command) {
+	cmd.PreRunE = command.FindBackupOfUp
 	r.c.Flags(cmd)
 	r.out.Flag(cmd, "text")
 	r.yes.Flag(cmd)

@@ -170,7 +170,6 @@ func Root() *cobra.Command {
 	}
 	addKafka(root)
 	wrapHelp(root)
-	command.DefaultToBackupOfUp(root)
 	return root
 }
 

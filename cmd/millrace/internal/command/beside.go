@@ -29,8 +29,8 @@ var (
 	BesideNode     = Beside{"HTTP port", "node", "http", DefaultHTTP, false}
 )
 
-// BackupKey is the property that says where the backup of a cluster is.
-const BackupKey = "backup.url"
+// The property and the environment variable that say where the backup of a cluster is.
+const BackupKey, BackupVariable = "backup.url", "MILLRACE_BACKUP"
 
 // IsBeside reports whether a key belongs to an API beside the cluster, or to the serializers that use the schema registry. service.Open and
 // serde.Dial check these keys.

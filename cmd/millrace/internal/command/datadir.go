@@ -125,20 +125,12 @@ func RemoveBackupNote(dir string) error {
 // IsDefaultDataDir reports whether other commands find the files of `up` in a directory.
 func IsDefaultDataDir(dir string) bool { return slices.Contains(defaultDataDirs(), dir) }
 
-// DefaultToBackupOfUp lets the commands that restore find the backup of `up`, if the user names no other.
-func DefaultToBackupOfUp(root *cobra.Command) {
-	for _, path := range [][]string{{"topic", "undelete"}, {"backup", "restore"}} {
-		if cmd, rest, err := root.Find(path); err == nil && len(rest) == 0 {
-			cmd.PreRunE = findBackupOfUp
-		}
-	}
-}
-
-// findBackupOfUp sets --from if a default data directory has a note about the very cluster that the command reaches.
-func findBackupOfUp(cmd *cobra.Command, _ []string) error {
+// FindBackupOfUp sets --from if the user names no backup, and a default data directory has a note about the very cluster
+// that the command reaches.
+func FindBackupOfUp(cmd *cobra.Command, _ []string) error {
 	c := Connection{PropertyFlags: *propertyFlagsOf(cmd), bootstrap: FlagText(cmd, "bootstrap-server")}
 	read, err := c.Read()
-	if err != nil || cmd.Flags().Changed("from") || os.Getenv("MILLRACE_BACKUP") != "" || read.Properties[BackupKey] != "" {
+	if err != nil || cmd.Flags().Changed("from") || os.Getenv(BackupVariable) != "" || read.Properties[BackupKey] != "" {
 		return err
 	}
 	locations := map[string]string{}
