@@ -42,8 +42,7 @@ func (a *mysqlAddress) catalog(ctx context.Context, c connect.Config) (all []cat
 	return all, err
 }
 
-// partition names a table DATABASE.TABLE, as Confluent's source does, unless an earlier release's `connect move` has stored
-// its offset under a longer name.
+// partition names a table DATABASE.TABLE, as Confluent's source does, unless its offset is stored under a longer name.
 func (a *mysqlAddress) partition(r relation, find func(connect.Fields) *connect.Partition) *connect.Partition {
 	if p := partitionOf(a.database(), r, find); p.Stored() != nil {
 		return p
