@@ -18,6 +18,7 @@ func TestS2IsNotSnappy(t *testing.T) {
 		text = fmt.Appendf(text, "order %d: ada ordered tea; bob ordered %d loaves; ", i*i, 7*i)
 	}
 	var d Decompressor
+	//lint:ignore SA1019 the test needs the extensions of S2
 	for name, block := range map[string][]byte{"s2": s2.Encode(nil, text), "snappy": s2.EncodeSnappy(nil, text)} {
 		framed := append(append(bytes.Clone(xerialMagic), 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, byte(len(block)>>8), byte(len(block))), block...)
 		for _, payload := range [][]byte{block, framed} {
@@ -32,6 +33,7 @@ func TestS2IsNotSnappy(t *testing.T) {
 // FuzzIsSnappy compares what is read with what a strict decoder reads.
 func FuzzIsSnappy(f *testing.F) {
 	text := []byte(strings.Repeat("ada ordered tea; ", 20) + strings.Repeat("bob ordered bread; ", 20))
+	//lint:ignore SA1019 the test needs the extensions of S2
 	f.Add(s2.Encode(nil, text))
 	f.Add(s2.EncodeSnappy(nil, text))
 	f.Add(s2.EncodeSnappy(nil, bytes.Repeat([]byte("x"), 100000)))
