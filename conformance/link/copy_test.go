@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -20,18 +21,23 @@ import (
 
 // TestCopyOfApacheKafka copies transactional load while nodes of both sides are killed. Then the source is lost, and a Java consumer
 // goes on here from an offset and a leader epoch that were committed there.
+//
+// After a kill, Apache Kafka sometimes completes a transaction while a partition still has it open. It then hangs, or ends with the
+// producer's next marker. So the copy must equal what a consumer reads at the source, even where that differs from the ledger.
 func TestCopyOfApacheKafka(t *testing.T) {
 	const topic, partitions = "orders", 6
 	source, target := startKafka(t, nil), startMillrace(t, nil)
 	source.create(topic, partitions, nil)
 	target.link("create", "eu", "--from", source.bootstrap(), "--topics", topic, "--groups", ".*")
 	written := newLedger()
-	stop := load{written, topic, partitions, 250 * time.Millisecond}.start(source, "load")
+	producers := load{written, topic, partitions, 250 * time.Millisecond}
+	stop := producers.start(source, "load")
 	written.awaitMore(t, 50)
 
 	there, here := watchArrivals(source, topic), watchArrivals(target, topic)
 	disturbed := killInTurns(t, written, source, target)
 	stop(time.Minute)
+	producers.abortEverywhere(source)
 	source.awaitStable(topic)
 	target.awaitCopies("eu", source, topic)
 	reportLag(t, there(), here(), disturbed)
@@ -47,8 +53,14 @@ func TestCopyOfApacheKafka(t *testing.T) {
 		}
 	}
 	t.Logf("%d batches of %d leader epochs have the same offsets, epochs and CRCs; %s", batches, len(epochs), target.link("verify", "eu"))
-	all := target.readAll(topic)
-	written.judge(t, "the copy", all)
+	all, original := target.readAll(topic), source.readAll(topic)
+	if !maps.Equal(all, original) {
+		t.Errorf("the copy has %d committed records and the source %d, and they differ; wrong here: %v",
+			len(all), len(original), written.wrong(all))
+	}
+	if wrong := written.wrong(original); len(wrong) > 0 {
+		t.Logf("Apache Kafka itself has these records wrong: %v", wrong)
+	}
 	if len(epochs) < 2 {
 		t.Errorf("the source has elected no leader: its batches have the epochs %v", epochs)
 	}

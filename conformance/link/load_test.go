@@ -57,16 +57,20 @@ func (l *ledger) awaitMore(t testing.TB, n int) {
 	})
 }
 
-// judge fails unless each acknowledged record was read once, no aborted one was read, and none twice.
-func (l *ledger) judge(t testing.TB, reader string, read map[string]int) {
-	t.Helper()
-	var wrong []string
+// wrong names the acknowledged records that were not read, the aborted ones that were, and those that were read twice.
+func (l *ledger) wrong(read map[string]int) (wrong []string) {
 	for key, o := range l.outcomes {
 		if n := read[key]; n > 1 || n == 0 && o == acknowledged || n > 0 && o == aborted {
 			wrong = append(wrong, fmt.Sprintf("%s (%s) %d times", key, []string{"unknown", "acknowledged", "aborted"}[o], n))
 		}
 	}
-	if len(wrong) > 0 {
+	return wrong
+}
+
+// judge fails if any record is wrong.
+func (l *ledger) judge(t testing.TB, reader string, read map[string]int) {
+	t.Helper()
+	if wrong := l.wrong(read); len(wrong) > 0 {
 		t.Errorf("%s has %d of %d records wrong: %s", reader, len(wrong), len(l.outcomes), strings.Join(wrong[:min(len(wrong), 10)], ", "))
 	}
 }
@@ -120,6 +124,24 @@ func (l load) start(c *cluster, name string) (stop func(grace time.Duration)) {
 	}
 	c.t.Cleanup(func() { stop(0) })
 	return stop
+}
+
+// abortEverywhere writes an aborted transaction of each stopped producer to all partitions. Its markers end a transaction that hangs.
+func (l load) abortEverywhere(c *cluster) {
+	for i := range codecs {
+		eventually(c.t, "abort a transaction", func() error {
+			client := c.open(kgo.TransactionalID(fmt.Sprint("load-", i)))
+			defer client.Close()
+			var records []*kgo.Record
+			for turn := 0; turn < l.partitions; turn += 2 {
+				records = append(records, l.records(fmt.Sprintf("last/%d/%d", i, turn), turn)...)
+			}
+			if !l.write(c.context(), client, true, false, records) {
+				return fmt.Errorf("producer %d has failed", i)
+			}
+			return nil
+		})
+	}
 }
 
 func closed(c chan struct{}) bool {
