@@ -40,15 +40,18 @@ type site struct {
 	options backup.Options
 }
 
-var producing = []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
-	kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(16 << 20)}
+// producing returns new options for each client, because kgo writes to the list of codecs.
+func producing() []kgo.Opt {
+	return []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(16 << 20)}
+}
 
 var authorizer = []kafkatest.Option{kafkatest.Property("allow.everyone.if.no.acl.found", "true"),
 	kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")}
 
 func newSite(t testing.TB, options ...kafkatest.Option) *site {
 	s := &site{Cluster: kafkatest.Start(t, options...), t: t, ctx: t.Context(), store: backup.NewMemory()}
-	s.client = s.Client(producing...)
+	s.client = s.Client(producing()...)
 	s.admin, s.options = kadm.NewClient(s.client), backup.Options{Client: s.KafkaOpts(), Store: s.store, Once: true}
 	s.CreateTopic("orders", 3, "max.message.bytes", "20000000")
 	return s
@@ -183,7 +186,7 @@ func TestAnUncleanElectionBeginsANewCopy(t *testing.T) {
 		map[string]*string{"unclean.leader.election.enable": new("true"), "min.insync.replicas": new("1")}, "orders"))
 	brokers := must(s.admin.ListBrokers(s.ctx)).NodeIDs()
 	produce := func(values ...string) {
-		s.client = s.Client(append(slices.Clip(producing), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(50*time.Millisecond))...)
+		s.client = s.Client(append(producing(), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(50*time.Millisecond))...)
 		s.produce("orders", 0, values...)
 	}
 	produce("a")
@@ -233,7 +236,7 @@ func TestExactPointsHaveWholeTransactionsUnderLoad(t *testing.T) {
 	defer producers.Wait()
 	defer stop()
 	for id := range 4 {
-		client := s.Client(append(slices.Clip(producing), kgo.TransactionalID(fmt.Sprint("app-", id)))...)
+		client := s.Client(append(producing(), kgo.TransactionalID(fmt.Sprint("app-", id)))...)
 		transact := func(n int) error {
 			err := client.BeginTransaction()
 			var records []*kgo.Record
