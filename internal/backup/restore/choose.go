@@ -130,7 +130,10 @@ func (r *Restore) lastOfDeleted(ctx context.Context, name string) (*format.Point
 		return nil, err
 	}
 	// The backup may have stopped, or may not have noticed the deletion yet.
-	gone := func(t format.Topic) bool { return t.Name == name && t.ID != existing.topics[name] }
+	gone := func(t format.Topic) bool {
+		noticed := func(d format.Deleted) bool { return d.ID == t.ID && d.Point == c.Point.Number }
+		return t.Name == name && t.ID != existing.topics[name] && !slices.ContainsFunc(c.Point.Deleted, noticed)
+	}
 	var points []int64
 	var times []string
 	for _, d := range c.Point.Deleted {

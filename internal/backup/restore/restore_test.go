@@ -321,3 +321,22 @@ func TestAnOffsetThatAClientCommitsDuringTheRestoreIsNamed(t *testing.T) {
 	}}))
 	says(t, plan.Notes, "the group billing: an offset that a client has committed")
 }
+
+// The point that records a deletion still has the topic.
+func TestUndeleteRightAfterThePointOfTheDeletion(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	s.backUp(dir)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	b := s.backUp(dir)
+	newest := must(b.Point(s.ctx, b.Points[len(b.Points)-1].Number))
+	b.Points = b.Points[:newest.Deleted[0].Point]
+	for _, note := range s.restore(b, restore.Request{Topics: []string{"invoices"}, Undelete: true}).Notes {
+		if strings.Contains(note, "not noticed") || strings.Contains(note, "earlier topics") {
+			t.Errorf("a wrong note: %s", note)
+		}
+	}
+	s.has("invoices", "0:a")
+}
