@@ -174,7 +174,7 @@ func testTasksCreateOneTable(t *testing.T, db *database) {
 	db.expect("SELECT v FROM t", "(1)")
 }
 
-// The trigger stands for another task, which creates the table with fewer columns after this task has found none.
+// The trigger imitates another task, which creates the table with fewer columns after this task has found none.
 func testTableOfAnotherTask(t *testing.T, db *database) {
 	db.exec(`CREATE SEQUENCE calls;
 		CREATE FUNCTION other() RETURNS event_trigger LANGUAGE plpgsql AS

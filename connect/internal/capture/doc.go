@@ -9,6 +9,6 @@
 //	talk to the server    session.go  catalog.go  publication.go  slot.go  trail.go  snapshot.go  follow.go  incremental.go
 //	talk to the user      config.go  probe.go  inspect.go  progress.go  warnings.go
 //
-// The server is told only positions that the worker has stored. So a slot that is ahead of the stored position proves that changes are
+// The task confirms only positions that the worker has stored. So a slot that is ahead of the stored position proves that changes are
 // missing.
 package capture
