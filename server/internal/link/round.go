@@ -146,7 +146,8 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 	}
 	s := &step{link: r.name, image: image, source: v, keys: r.m.o.TopicKeys, defaults: r.m.o.Defaults(image)}
 	plan := s.topics()
-	if config.IsTrue(settings[kafka.LinkPaused]) {
+	// A pause that began during the survey acts, too: the survey may hold what the source changed after it.
+	if config.IsTrue(settings[kafka.LinkPaused]) || config.IsTrue(r.m.o.Image().Link(r.name)[kafka.LinkPaused]) {
 		plan.changes = nil
 	}
 	changed, err = r.changeTopics(ctx, plan)
