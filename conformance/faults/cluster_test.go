@@ -246,21 +246,36 @@ func TestRandomFaults(t *testing.T) {
 	})
 	w.check(t, c)
 	x.check(t, c, w)
+	// A full ISR is no proof that a follower has caught up, and a late marker may still be appended. A stop would freeze both.
+	for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		err := c.compareReplicas()
+		if err == nil {
+			break
+		}
+		if time.Since(begun) > time.Minute {
+			t.Fatal(err)
+		}
+	}
 	for id := 1; id <= nodes; id++ {
 		if err := c.proc[id].Stop(t, time.Minute); err != nil {
 			t.Errorf("node %d: %v", id, err)
 		}
 	}
+}
+
+// compareReplicas returns an error unless each partition has the same bytes on all nodes.
+func (c *cluster) compareReplicas() error {
 	for _, name := range []string{topic, copied} {
 		for p := range partitions {
 			first := c.log(1, name, p)
 			for id := 2; id <= nodes; id++ {
 				if other := c.log(id, name, p); !bytes.Equal(first, other) {
-					t.Errorf("partition %d of %s has %d bytes on node 1 and %d others on node %d", p, name, len(first), len(other), id)
+					return fmt.Errorf("partition %d of %s has %d bytes on node 1 and %d others on node %d", p, name, len(first), len(other), id)
 				}
 			}
 		}
 	}
+	return nil
 }
 
 // log returns what the segments of a partition hold on a node, one behind the other.

@@ -167,7 +167,7 @@ func (d *Disk) serve(from *net.UnixConn) error {
 			if err := d.meet(&c); err != nil {
 				return err
 			}
-		case syscall.EINTR, syscall.ENOENT: // ENOENT: whose call it was has ended
+		case syscall.ENOENT: // the caller has ended
 		default:
 			return fmt.Errorf("receive a call: %w", errno)
 		}
@@ -177,7 +177,8 @@ func (d *Disk) serve(from *net.UnixConn) error {
 // meet decides what becomes of a call.
 func (d *Disk) meet(c *call) error {
 	path, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", c.pid, int32(c.data.args[0])))
-	if err != nil && !errors.Is(err, os.ErrNotExist) { // a descriptor that is not there is the kernel's to refuse
+	// The kernel refuses a descriptor that is not there. For a thread that was just killed, /proc also answers EACCES or ESRCH.
+	if err != nil && !errors.Is(err, os.ErrNotExist) && d.waits(c.id) {
 		return err
 	}
 	d.mu.Lock()
@@ -194,6 +195,11 @@ func (d *Disk) meet(c *call) error {
 		return nil
 	}
 	return d.answer(c.id, 0)
+}
+
+// waits reports whether a call still waits for its answer.
+func (d *Disk) waits(id uint64) bool {
+	return ioctl(d.listener, unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&id)) == ok
 }
 
 func below(path, dir string) bool {
@@ -213,6 +219,9 @@ func (d *Disk) answer(id uint64, errno syscall.Errno) error {
 }
 
 func ioctl(fd int, request uintptr, arg unsafe.Pointer) syscall.Errno {
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), request, uintptr(arg))
-	return errno
+	for {
+		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), request, uintptr(arg)); errno != syscall.EINTR {
+			return errno
+		}
+	}
 }

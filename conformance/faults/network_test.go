@@ -3,9 +3,12 @@ package faults_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,13 +35,20 @@ func inNetwork(t *testing.T) bool {
 	cmd := exec.Command(os.Args[0], append(os.Args[1:], "-test.run=^"+t.Name()+"$", "-test.v")...)
 	cmd.Env = append(os.Environ(), inNamespace+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	var output strings.Builder
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
 	if err := cmd.Run(); errors.Is(err, fs.ErrPermission) {
 		t.Skipf("a network namespace needs root: %v", err)
 	} else if err != nil {
-		t.Fatalf("in a network namespace: %v", err)
+		t.Fatalf("in a network namespace: %v\n%s", err, messages(output.String()))
 	}
 	return false
+}
+
+// messages returns the first line of each message of a test. In its whole output, the logs of the nodes bury them.
+func messages(output string) string {
+	lines := regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*`).FindAllString(output, -1)
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "last output of") }), "\n")
 }
 
 func address(node int) string { return fmt.Sprintf("10.77.0.%d", node) }
