@@ -54,7 +54,7 @@ var floors = map[string]int{
 	// Guests, from the SDKs that users import up to the programs that run them.
 	"internal/client": 10, "internal/client/...": 10, "internal/client/streamsgroups": 11, "internal/client/service": 11, "internal/client/moves": 11, "internal/client/groups": 12, "internal/client/links": 12, "connect": 10, "registry/format": 10, "streams/state": 10, "streams/codec": 10,
 	"connect/connecttest": 11, "connect/internal/track": 11, "connect/internal/ssl": 11, "registry/format/...": 11, "streams/internal/...": 11,
-	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10,
+	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10, "connect/internal/unavailable": 11,
 	"internal/columns":          11,
 	"connect/internal/skiptest": 11,
 	"connect/internal/jdbc":     11,
@@ -101,6 +101,7 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
 	{"server/internal/tier/tiertest", "server/internal/tier"}:               true,
 	{"connect/internal/jdbc", "connect/internal/ssl"}:                       true, // addresses of MySQL name Java's key stores
+	{"connect/internal/jdbc", "connect/internal/unavailable"}:               true, // several sinks know the placeholder
 	{"connect/internal/jdbc", "connect/convert"}:                            true, // it compares keys with their copies in headers
 	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
 	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter

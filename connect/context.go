@@ -115,6 +115,17 @@ func (t *SinkContext) Replaced(tp TopicPartition) bool {
 	return ok && h.Replaced(tp)
 }
 
+// PartitionCount asks the cluster how many partitions a topic has, those of other tasks included. It is for use in Put.
+// The result is 0 if the host cannot tell.
+func (t *SinkContext) PartitionCount(ctx context.Context, topic string) (int, error) {
+	if h, ok := t.host.(interface {
+		PartitionCount(context.Context, string) (int, error)
+	}); ok {
+		return h.PartitionCount(ctx, topic)
+	}
+	return 0, nil
+}
+
 // Rewind moves the task to this offset, forward or back.
 func (t *SinkContext) Rewind(tp TopicPartition, offset int64) { t.host.Rewind(tp, offset) }
 

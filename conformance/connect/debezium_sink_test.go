@@ -24,7 +24,8 @@ type anyDatabase interface {
 // commonCases run with each database.
 var commonCases = map[string]func(*testing.T, anyDatabase){
 	"ChangeEvents": testChangeEvents, "Unavailable": testUnavailableValues, "KeysInHeaders": testKeysInHeaders,
-	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents,
+	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents, "Truncation": testTruncation,
+	"SplitKeyChange": testSplitKeyChange,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {
@@ -109,7 +110,7 @@ func testChangeEvents(t *testing.T, db anyDatabase) {
 // A record without all columns of a row does not decide the shape of a new table.
 func testFirstRecord(t *testing.T, db anyDatabase) {
 	k := newSinkTask(t, postgres.Sink, db.settings(upsertByID+"pk.fields=a,b; auto.create=true; auto.evolve=true"))
-	k.rejects(jsonRows(t, "pairs", `{"a":1,"b":null}`, `{"a":1,"b":1}`, `{"a":1,"b":2}`), "is null")
+	k.rejects(jsonRows(t, "pairs", `{"a":1,"b":null}`, `{"a":1,"b":1}`, `{"a":1,"b":2}`), `"b" of the primary key is null`)
 	db.expect("SELECT a, b FROM pairs ORDER BY b", "(1,1) (1,2)")
 
 	all := jsonRows(t, "t", "null", `{"v":2}`)
@@ -158,6 +159,25 @@ func testReplayedEvents(t *testing.T, db anyDatabase) {
 	}
 }
 
+// The row in the other partition may be newer than the truncation.
+func testTruncation(t *testing.T, db anyDatabase) {
+	k, row := debeziumSink(t, db, "truncate.enabled=true"), changeEvent("c", 1)[0]
+	row.Partition = new(int32(1))
+	k.Put(row)
+	k.rejects(changeEvent("t", 0), "2 partitions", "table: shop_t")
+	db.expect("SELECT * FROM shop_t", "(1)")
+}
+
+func testPostgresRounding(t *testing.T, db *database) {
+	db.exec("CREATE DOMAIN price AS NUMERIC(5,1); CREATE TABLE shop_t (id INT PRIMARY KEY, c0 price, c1 REAL, c2 REAL)")
+	k := debeziumSink(t, db, "")
+	k.rejects(changeEvent("c", 1, sdk.String("1.25")), "c0", "more digits")
+	k.Put(changeEvent("c", 1, sdk.String("1.2"), sdk.Int32(16777217), sdk.String("NaN"))...)
+	if !strings.Contains(k.log.String(), "column=c1") || strings.Contains(k.log.String(), "column=c2") {
+		t.Errorf("want a warning about c1 only: %s", k.log)
+	}
+}
+
 // logicalCase is a value, and its text in each database. "" in MySQL: the same; "-": it is refused.
 type logicalCase struct {
 	value           sdk.Datum
@@ -188,6 +208,15 @@ func logicalCases() []logicalCase {
 		{logical("time.IsoTimestamp", sdk.String("2024-01-01T00:00:00.000001Z")), "2024-01-01 00:00:00.000001", ""},
 		{logical("time.ZonedTimestamp", sdk.String("2100-01-01T00:00:00.5Z")), "2100-01-01 00:00:00.5+00", "2100-01-01 01:00:00.500000"},
 		{logical("time.ZonedTimestamp", sdk.String("-0043-03-15T00:00:00Z")), "0044-03-15 00:00:00+00 BC", "-"},
+		{sdk.Datum{Schema: sdk.TimestampSchema, Value: sdk.Int64Value(1)}, "1970-01-01 00:00:00.001", "1970-01-01 00:00:00.001000"},
+		{array(sdk.Datum{Schema: sdk.DateSchema, Value: sdk.Int32Value(1)}), "{1970-01-02}", `["1970-01-02"]`},
+		{sdk.Datum{Schema: sdk.DateSchema, Value: sdk.Int32Value(2146033979)}, "infinity", "-"},
+		{logical("time.IsoDate", sdk.String("-0043-03-15Z")), "0044-03-15 BC", "-"},
+		{logical("time.IsoDate", sdk.String("0000-03-15Z")), "0001-03-15 BC", "-"},
+		{logical("time.IsoDate", sdk.String("+5877611-06-21Z")), "infinity", "-"},
+		{logical("time.IsoTime", sdk.String("00:02:03.000004Z")), "00:02:03.000004", ""},
+		{logical("time.IsoTimestamp", sdk.String("+10000-01-01T00:00:00Z")), "10000-01-01 00:00:00", "-"},
+		{logical("time.IsoTimestamp", sdk.String("-292275055-05-16T23:00:00Z")), "-infinity", "-"},
 		{logical("data.Uuid", sdk.String(id)), id, ""},
 		{logical("data.Bits", bits), "0100000010", ""},
 		{sdk.Struct(decimal, sdk.Int32Value(30), sdk.DecimalValue(big.NewInt(-15))), "-0." + strings.Repeat("0", 28) + "15", ""},
@@ -202,7 +231,8 @@ func logicalCases() []logicalCase {
 func testPostgresLogicalTypes(t *testing.T, db *database) {
 	db.exec("SET timezone TO UTC")
 	for _, c := range logicalCases() {
-		k := debeziumSink(t, db, "use.time.zone=Europe/Berlin; errors.tolerance=none")
+		k := debeziumSink(t, db, "use.time.zone=Europe/Berlin")
+		k.Strict = true
 		k.Put(changeEvent("c", 1, c.value)...)
 		k.Crash()
 		db.expect("SELECT c0::text FROM shop_t", db.read("SELECT '"+c.postgres+"'"))

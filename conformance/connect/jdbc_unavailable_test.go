@@ -83,3 +83,30 @@ func testKeysInHeaders(t *testing.T, db anyDatabase) {
 		db.exec("DROP TABLE shop_t")
 	}
 }
+
+// The halves of a change come in two polls, or in reverse order from two partitions. The task stops, and its advice gets it going.
+func testSplitKeyChange(t *testing.T, db anyDatabase) {
+	const absent = "__debezium_unavailable_value"
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT); INSERT INTO shop_t VALUES (1, 'large')")
+	k := debeziumSink(t, db, "delete.enabled=true")
+	k.Strict = true
+	follow := func(advice, sql string) {
+		t.Helper()
+		mentions(t, k.Err().Error(), advice)
+		db.exec(sql)
+		k.Commit()
+		k.Crash()
+	}
+	change := keyChange(1, 2, absent)
+	k.Put(change[:2]...)
+	k.Append(change[2])
+	follow("copy the row", "INSERT INTO shop_t VALUES (2, 'large')")
+	k.Flush()
+
+	change = keyChange(2, 3, absent)
+	k.Append(change[2], change[0], change[1])
+	follow("copy the row", "INSERT INTO shop_t VALUES (3, 'large')")
+	follow("delete the old row", "DELETE FROM shop_t WHERE id = 2")
+	k.Flush()
+	db.expect("SELECT * FROM shop_t", "(3,large)")
+}

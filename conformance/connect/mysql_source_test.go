@@ -54,7 +54,9 @@ func testMySQLTypes(t *testing.T, db *mysqlDatabase) {
 }
 
 func testMySQLUnreadable(t *testing.T, db *mysqlDatabase) {
+	db.exec("SET sql_mode = ALLOW_INVALID_DATES")
 	for _, c := range [][3]string{
+		{"DATE", "'2023-02-29'", "not a date"},
 		{"BIGINT UNSIGNED", "9223372036854775808", "DECIMAL(20)"}, {"TIME", "'-01:00:00'", "CHAR"}, {"TIME", "'838:00:00'", "CHAR"},
 		{"DATETIME", "'2020-00-05'", "zeroDate"}, {"TIMESTAMP", "0", "zeroDate"}, {"YEAR", "0", "zeroDate"}, {"DATE", "0", "zeroDate"},
 	} {
@@ -91,6 +93,7 @@ func testMySQLZones(t *testing.T, db *mysqlDatabase) {
 	k.Put(jsonRows(t, "t", `{"v":"2024-07-01 02:00:00","wall":"2024-07-01T00:00:00Z"}`)...)
 	db.expect("SELECT * FROM twin", "(2024-07-01 00:00:00,2024-07-01 02:00:00)")
 	mentions(t, db.source(berlin+"wall,v").Err().Error(), "name columns of one type")
+	mentions(t, db.source("table.whitelist=t; mode=incrementing; incrementing.column.name=v").Err().Error(), "mode=timestamp")
 }
 
 // A new task reads each row, so each position is stored and compared.
@@ -160,9 +163,7 @@ func testMySQLLateRows(t *testing.T, db *mysqlDatabase) {
 	db.exec("DELETE FROM t; DO GET_LOCK('gate', 0)")
 	var waiting sync.WaitGroup
 	waiting.Go(func() { slow.exec("BEGIN; INSERT INTO t (v) VALUES (GET_LOCK('gate', 100))") })
-	eventually(t, "the statement", func() bool {
-		return db.read("SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'") != ""
-	})
+	db.awaitUserLock()
 	db.exec("DO SLEEP(0.01); INSERT INTO t (v) VALUES (2)")
 	s = db.source("mode=timestamp; timestamp.column.name=at")
 	s.holdsBack()
@@ -238,12 +239,49 @@ func testMySQLWriters(t *testing.T, db *mysqlDatabase) {
 func testMySQLScheduler(t *testing.T, db *mysqlDatabase) {
 	db.exec(`CREATE TABLE t (v INT, at TIMESTAMP(3) NOT NULL DEFAULT NOW(3)); DO GET_LOCK('$db', 0); SET GLOBAL event_scheduler = ON;
 		CREATE EVENT e ON SCHEDULE AT NOW() DO INSERT INTO t (v) VALUES (GET_LOCK('$db', 100))`)
-	eventually(t, "the event", func() bool {
-		return db.read("SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'") != ""
-	})
+	db.awaitUserLock()
 	db.exec("DO SLEEP(0.01); INSERT INTO t (v) VALUES (2)")
 	s := db.source("mode=timestamp; timestamp.column.name=at")
 	s.holdsBack()
 	db.exec("DO RELEASE_LOCK('$db')")
 	s.expect("1 2")
+}
+
+// On this server COMMIT begins another transaction, whose snapshot would hide all later rows.
+func testMySQLChainedCommits(t *testing.T, db *mysqlDatabase) {
+	db.exec("CREATE TABLE t (v SERIAL); SET GLOBAL completion_type = 'CHAIN'")
+	defer db.exec("SET GLOBAL completion_type = DEFAULT")
+	s := db.source("mode=incrementing")
+	for _, want := range []string{"1", "2"} {
+		db.exec("INSERT INTO t VALUES ()")
+		s.expect(want)
+	}
+}
+
+// A writer is inside a stored function or a procedure. The statement has its time, and InnoDB does not know of it yet.
+func testMySQLRoutines(t *testing.T, db *mysqlDatabase) {
+	db.exec(`CREATE TABLE t (v INT, at TIMESTAMP(3) NOT NULL DEFAULT NOW(3));
+		CREATE FUNCTION gate() RETURNS INT BEGIN IF GET_LOCK('$db', 100) THEN RETURN RELEASE_LOCK('$db'); END IF; END;
+		CREATE FUNCTION put() RETURNS INT BEGIN INSERT INTO t (v) VALUES (gate()); RETURN 1; END;
+		CREATE PROCEDURE store() INSERT INTO t (v) VALUES (gate())`)
+	slow, s := db.session(), db.source("mode=timestamp; timestamp.column.name=at")
+	for _, sql := range []string{"CALL store()", "SELECT put()"} {
+		t.Log(sql)
+		db.exec("DO GET_LOCK('$db', 0)")
+		var waiting sync.WaitGroup
+		waiting.Go(func() { slow.exec(sql) })
+		db.awaitUserLock()
+		db.exec("DO SLEEP(0.01); INSERT INTO t (v) VALUES (2)")
+		s.holdsBack()
+		db.exec("DO RELEASE_LOCK('$db')")
+		waiting.Wait()
+		s.expect("1 2")
+	}
+}
+
+func (db *mysqlDatabase) awaitUserLock() {
+	db.t.Helper()
+	eventually(db.t, "a statement in GET_LOCK", func() bool {
+		return db.read("SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'") == "(1)"
+	})
 }

@@ -29,7 +29,7 @@ func TestMySQL(t *testing.T) {
 		"Tables": testMySQLTables, "LateRows": testMySQLLateRows, "OldList": testMySQLOldList, "Writers": testMySQLWriters,
 		"Refused": testMySQLRefused, "Keys": testMySQLKeys, "Names": testMySQLNames, "SinkThroughCrashes": testMySQLSinkThroughCrashes,
 		"Growth": testMySQLGrowth, "TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
-		"Scheduler": testMySQLScheduler, "MyISAM": testMyISAM,
+		"Scheduler": testMySQLScheduler, "MyISAM": testMyISAM, "ChainedCommits": testMySQLChainedCommits, "Routines": testMySQLRoutines,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *mysqlDatabase) { test(t, db) }

@@ -31,7 +31,7 @@ func TestPostgres(t *testing.T) {
 		"StoredOffsets": testStoredOffsets, "Tables": testTables, "SourceSettings": testSourceSettings, "SourceErrors": testSourceErrors,
 		"SinkThroughCrashes": testSinkThroughCrashes, "SinkWithoutTable": testSinkWithoutTable, "RefusedRecords": testRefusedRecords,
 		"LongNames": testLongNames, "SinkSettings": testSinkSettings, "TasksCreateOneTable": testTasksCreateOneTable, "Killed": testKilledSource,
-		"LogicalTypes": testPostgresLogicalTypes, "TableOfAnotherTask": testTableOfAnotherTask,
+		"LogicalTypes": testPostgresLogicalTypes, "TableOfAnotherTask": testTableOfAnotherTask, "Rounding": testPostgresRounding,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

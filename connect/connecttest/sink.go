@@ -1,6 +1,7 @@
 package connecttest
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"testing"
@@ -319,6 +320,16 @@ func (h sinkHost) Reject(m connect.Mark, err error) error {
 	}
 	h.s.finish(m, err)
 	return nil
+}
+
+// PartitionCount goes by the highest partition that has got a record.
+func (h sinkHost) PartitionCount(_ context.Context, topic string) (count int, _ error) {
+	for _, tp := range h.s.order {
+		if tp.Topic == topic {
+			count = max(count, int(tp.Partition)+1)
+		}
+	}
+	return count, nil
 }
 
 func (h sinkHost) Rewind(tp connect.TopicPartition, offset int64) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/ssl"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 )
 
 // Sink writes each record as a document, in bulk requests. If the key is the id of the document, the last value of a key wins.
@@ -86,7 +87,7 @@ var (
 		ssl.Keys(sslPrefix, connect.RefuseIf(storesWithoutSSL)),
 		connect.ConfigDef{batchSize, bulkBytes, linger, inFlight, buffered, retries, backoff, pauseMost,
 			keyIgnore, schemaIgnore, topicKeyIgnore, topicSchema, compactMaps, replaceNull, dropInvalid, writeMethod, ownIDs, versionHeader, onNull, onMalformed,
-			refusedCodes, refusedTypes,
+			refusedCodes, refusedTypes, unavailable.WatchKey,
 			indexCreate, writeHeaders, streamType, streamDataset, streamNamespace, streamTime, targetUse, targetList,
 
 			connect.Refused("kerberos.user.principal, kerberos.keytab.path", "Log in with connection.username and connection.password, or with a client certificate."),

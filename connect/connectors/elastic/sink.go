@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 )
 
 // sink queues operations in Put. One goroutine batches them into requests, and each request has a goroutine that sends it.
@@ -15,6 +16,7 @@ type sink struct {
 	*connect.SinkContext
 	*builder
 	client   *client
+	watch    *unavailable.Watch
 	prepared map[string]bool // indices that are ready; only Put uses it. Nil: the cluster creates them
 	assigned time.Time       // when the task last got partitions; only Assigned and Put use it
 
@@ -43,7 +45,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 		return nil, err
 	}
 	s := &sink{
-		SinkContext: t, builder: newBuilder(c), client: client,
+		SinkContext: t, builder: newBuilder(c), client: client, watch: unavailable.NewWatch(c, t),
 		documents: batchSize.Get(c), allowed: inFlight.Get(c), senders: inFlight.Get(c), retries: retries.Get(c), bytes: bulkBytes.Get(c),
 		linger: linger.Get(c), backoff: backoff.Get(c), pauseMost: pauseMost.Get(c), dropInvalid: dropInvalid.Get(c), onMalformed: onMalformed.Get(c),
 		refusedCodes: refusedCodes.Get(c), refusedTypes: refusedTypes.Get(c),
@@ -64,6 +66,7 @@ func (s *sink) Close() error {
 
 // Put takes all of the records or, with an error that wants a retry, none.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
+	s.watch.Check(records)
 	ops := make([]*operation, 0, len(records))
 	for i := range records {
 		r := &records[i]

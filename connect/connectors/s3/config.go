@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 	"github.com/millrace-io/millrace/internal/aws"
 )
 
@@ -114,7 +115,7 @@ var (
 		encryption, kmsKey, customerKey, cannedACL, tagging, extraTags, onTagError, topicsDir, dirDelim, fileDelim, padWidth,
 		partition, partitionFields, duration, pathFormat, locale, zone, extractor, timeField, flushSize, flushBytes, rotate, schedule, rotateOnDir, maxOpen,
 		format, decimals, extension, separator, compression, gzipLevel, storeKeys, keysFormat, storeHeaders, headersFormat, onNull, tombstoneDir, reportNull,
-		parquetCodec, avroCodec, avroMetaData, compatibility,
+		parquetCodec, avroCodec, avroMetaData, compatibility, unavailable.WatchKey,
 
 		connect.Refused("storage.class", "For another store with the protocol of S3, set store.url.", "io.confluent.connect.s3.storage.S3Storage"),
 		connect.Refused("s3.credentials.provider.*", useKeys),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 )
 
 // sink has one open batch for each partition. A file is named after the offset of its first record, and offsets are committed only at the
@@ -18,6 +19,7 @@ type sink struct {
 	partitioner *partitioner
 	rotation    rotation
 	views       []*view
+	watch       *unavailable.Watch
 
 	onNull, tombstoneDir string
 	reportNull           bool
@@ -46,6 +48,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 	s := &sink{
 		t: t, parts: map[connect.TopicPartition]*part{}, onNull: onNull.Get(c), tombstoneDir: tombstoneDir.Get(c), reportNull: reportNull.Get(c),
 		fileDelim: fileDelim.Get(c), padWidth: padWidth.Get(c), projects: compatibility.Get(c) != "NONE",
+		watch: unavailable.NewWatch(c, t),
 	}
 	if top := topicsDir.Get(c); top != "" {
 		s.prefix = top + dirDelim.Get(c)
@@ -73,6 +76,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 // Put adds records to the open batches, and stores those that end. After an error the same records come again, and Put skips those that
 // it has taken.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
+	s.watch.Check(records)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.parts {

@@ -100,7 +100,7 @@ func (e *encoder) argument(f field, column columnType) any {
 }
 
 func (e *encoder) text(s *connect.Schema, v connect.Value) string {
-	if s != nil {
+	if s != nil && v.Type() != connect.TypeString { // convertLogical leaves the schema
 		switch {
 		case s.IsDecimal():
 			return connect.DecimalText(v.Unscaled(), s.Scale())

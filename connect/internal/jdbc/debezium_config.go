@@ -46,7 +46,7 @@ var (
 	applyDeletes  = connect.Optional("delete.enabled", false,
 		"Whether deletions and tombstones delete rows. Needs primary.key.mode=record_key. Otherwise they are counted as skipped.")
 	applyTruncates = connect.Optional("truncate.enabled", false,
-		"Whether a truncation deletes all rows. Otherwise it is counted as skipped.")
+		"Whether a truncation deletes all rows. Needs a topic with one partition. With false it is counted as skipped.")
 	collection = connect.Optional("collection.name.format", "${topic}",
 		"The table. ${topic} is the topic with _ for each dot, and ${source.FIELD} is a field of the event's source.",
 		connect.NotEmpty(), connect.Formerly("table.name.format"))

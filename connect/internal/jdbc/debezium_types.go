@@ -42,6 +42,10 @@ var logicalTypes = map[string]logicalType{
 	"io.debezium.data.Bits":                 {"VARBIT", connect.TypeBytes, fromBits},
 	"io.debezium.data.VariableScaleDecimal": {"DECIMAL", connect.TypeStruct, fromVariableScale},
 	"io.debezium.data.geometry.Point":       {"POINT", connect.TypeStruct, fromPoint},
+
+	// With time.precision.mode=connect, Kafka's schemas have the same values as Debezium's.
+	connect.DateSchema.Name():      {"DATE", connect.TypeInt32, fromDays},
+	connect.TimestampSchema.Name(): {"TIMESTAMP", connect.TypeInt64, fromLocalTime(1e3)},
 }
 
 // convertLogical puts a field of a logical type, or an array of one, into text form.
@@ -119,16 +123,27 @@ func fromLocalTime(perSecond int64) conversion {
 	}
 }
 
-// fromMoment reads ISO 8601, whose year has a sign outside 0 to 9999.
-func fromMoment(_ *connect.Schema, v connect.Value, zone *time.Location) (connect.Value, error) {
-	text := strings.Replace(strings.TrimPrefix(v.Str(), "+"), "T", " ", 1)
-	if unsigned, negative := strings.CutPrefix(text, "-"); negative {
-		digits, rest, _ := strings.Cut(unsigned, "-")
-		if year, err := strconv.Atoi(digits); err == nil {
-			text = fmt.Sprintf("%d-%s BC", year+1, rest)
-		}
+// withEra rewrites the year of ISO 8601 for PostgreSQL. It has a sign outside 0 to 9999, and 0 is 1 BC.
+// Debezium has years outside PostgreSQL's range for infinity.
+func withEra(iso string) string {
+	const first, last = -4713, 5874897
+	text := strings.Replace(strings.TrimPrefix(iso, "+"), "T", " ", 1)
+	_, rest, _ := strings.Cut(strings.TrimPrefix(text, "-"), "-")
+	switch year, err := strconv.Atoi(strings.TrimSuffix(text, "-"+rest)); {
+	case err != nil || rest == "":
+	case year > last:
+		return "infinity"
+	case year < first:
+		return "-infinity"
+	case year < 1:
+		return fmt.Sprintf("%04d-%s BC", 1-year, rest)
 	}
-	t, err := parseTime(text, time.UTC)
+	return text
+}
+
+// fromMoment reads ISO 8601.
+func fromMoment(_ *connect.Schema, v connect.Value, zone *time.Location) (connect.Value, error) {
+	t, err := parseTime(withEra(v.Str()), time.UTC)
 	if err != nil {
 		return v, errors.New("the value is not a time in ISO 8601")
 	}
@@ -137,7 +152,7 @@ func fromMoment(_ *connect.Schema, v connect.Value, zone *time.Location) (connec
 
 // fromISO drops the Z that Debezium appends to local dates and times.
 func fromISO(_ *connect.Schema, v connect.Value, _ *time.Location) (connect.Value, error) {
-	return connect.StringValue(strings.TrimSuffix(v.Str(), "Z")), nil
+	return connect.StringValue(withEra(strings.TrimSuffix(v.Str(), "Z"))), nil
 }
 
 // fromBits reads little-endian bytes. A column without a length has the largest int32 for it.

@@ -84,7 +84,8 @@ func (s *sink) incompleteChanges(records []connect.SinkRecord) map[keyChange]*in
 		}
 		changes[keyChangeOf(&records[i], r.table)] = &incompleteChange{refusal: errorf(badRecord,
 			"the old row stays: its key has changed to %s, and the new row's record lacks the value of the column %q; "+
-				"change the key in this table too, and give the source's table REPLICA IDENTITY FULL", s.keyOf(&r), r.fields[at].name)}
+				"change the key in this table too, or delete the old row if you have copied the new one; "+
+				"and give the source's table REPLICA IDENTITY FULL", s.keyOf(&r), r.fields[at].name)}
 	}
 	return changes
 }

@@ -20,6 +20,7 @@ type layout struct {
 
 	id         string // the incrementing column; "": the mode has none
 	numericID  bool
+	momentID   bool
 	nanID      bool // its type has NaN and Infinity
 	nullsFirst bool // it may be null, and the database sorts null before other values
 
@@ -101,7 +102,7 @@ func (s *source) describeID(t *table, l *layout, fields []resultColumn) (err err
 	if err != nil {
 		return err
 	}
-	l.id = f.name
+	l.id, l.momentID = f.name, f.order == byMoment
 	l.numericID, l.nanID = f.order == byNumber || f.order == byFloat, f.order == byFloat
 	if f.order == unordered {
 		return errorf(fatal, "the column %q cannot be the incrementing one; name an integer, a decimal or a text", l.id)

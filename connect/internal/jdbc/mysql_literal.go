@@ -68,8 +68,6 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 		if text, err = s.timeFor(c, f, text); err != nil {
 			return "", err
 		}
-	case c.declared == "float" && kind != "REAL" && !fitsFloat32(text):
-		s.warnOnce(st.row, column, "values have more digits than a FLOAT keeps, and lose them; make the column a DOUBLE")
 	}
 	// A number with an exponent is a float, unless it is in quotes.
 	if err := s.checkRounding(st, f, column, text); err != nil || numeric && (!c.rounds || !strings.ContainsAny(text, "eE")) {
@@ -97,12 +95,6 @@ func (s *mysqlWriter) text(f field, c columnType) string {
 	return text
 }
 
-func fitsFloat32(text string) bool {
-	exact, _ := strconv.ParseFloat(text, 64)
-	shown, _ := strconv.ParseFloat(strconv.FormatFloat(exact, 'e', -1, 32), 64)
-	return shown == exact || float64(float32(exact)) == exact
-}
-
 // timeFor rewrites a time without its offset, which MariaDB does not read. The server judges a text in any other form.
 func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error) {
 	if f.value.Type() != connect.TypeString && plainNumber.MatchString(text) { // the server would read its digits as YYMMDD
@@ -116,7 +108,7 @@ func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error
 	}
 	t, err := parseTime(strings.Replace(text, "T", " ", 1), zone)
 	switch {
-	case err != nil || strings.Index(text, "-") == 2 || strings.Contains(text, "-02-29") && t.Day() != 29:
+	case err != nil || strings.Index(text, "-") == 2:
 		return text, nil
 	case isInfinite(t) || t.Year() < 1 || t.Year() > 9999:
 		return "", errors.New("MySQL has only the years 1 to 9999; make the column a text")

@@ -126,6 +126,9 @@ func (s *mysqlReader) serialColumn(t *table) (string, error) {
 
 func (s *mysqlReader) checkOrder(t *table, l *layout) error {
 	l.nullsFirst = l.id != "" && len(l.times) > 0 && !l.notNull[l.id]
+	if l.momentID { // its text changes with the session's offset
+		return errorf(fatal, "the TIMESTAMP %q cannot be the incrementing column; use mode=timestamp", l.id)
+	}
 	if l.localTimes && l.zonedTimes && s.local != time.UTC {
 		return errorf(fatal, "the timestamp columns are a DATETIME and a TIMESTAMP, which have one order only in UTC; "+
 			"name columns of one type")

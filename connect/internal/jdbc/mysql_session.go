@@ -104,7 +104,7 @@ func (m *mysqlSession) loginAt(ctx context.Context, config *mysql.Config, settin
 	m.serverOffset, _ = strconv.Atoi(facts[0])
 	m.maxPacket, _ = strconv.Atoi(facts[1])
 	m.anyCase, m.replica = facts[2] != "0", facts[3] != "0" && facts[3] != "OFF"
-	return m.exec(ctx, "SET NAMES utf8mb4, autocommit = 1, sql_select_limit = "+largestInteger+
+	return m.exec(ctx, "SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_select_limit = "+largestInteger+
 		", time_zone = '"+m.offsetText()+"', "+settings)
 }
 

@@ -60,7 +60,7 @@ func (s *postgresWriter) normal(name string) string {
 const columnsQuery = `
 SELECT c.oid, c.relkind::text, coalesce(a.attname::text, ''), coalesce(t.typoutput = 'array_out'::regproc, false),
 	coalesce(coalesce(e.typoutput, t.typoutput) IN ('json_out'::regproc, 'jsonb_out'::regproc), false), coalesce(t.typcategory = 'D', false),
-	coalesce(format_type(a.atttypid, a.atttypmod), '')
+	coalesce(format_type(nullif(t.typbasetype, 0), t.typtypmod), format_type(a.atttypid, a.atttypmod), '')
 FROM pg_class c LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
 	LEFT JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_type e ON e.oid = t.typelem
 WHERE c.oid = to_regclass($1) AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`

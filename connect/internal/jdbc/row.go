@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 )
 
 // field is a named value of a record.
@@ -47,7 +48,7 @@ type rowMapper struct {
 	stringColumn         string
 	keys, fields, epochs []string // pk.fields, fields.whitelist, timestamp.fields.list
 	remove, defaults     bool     // delete.enabled, replace.null.with.default
-	unavailable          placeholder
+	unavailable          unavailable.Placeholder
 	events               *eventRules // nil: the records are not read as change events
 }
 
@@ -106,9 +107,9 @@ func (w *rowMapper) flatRow(r *connect.SinkRecord, table string) (out row, err e
 			return out, fmt.Errorf("a column can't have the name %q", f.name)
 		}
 		out.fields[i].epoch = slices.Contains(w.epochs, f.name)
-		out.fields[i].unavailable = w.unavailable.is(f.value)
+		out.fields[i].unavailable = w.unavailable.Is(f.value)
 		if out.fields[i].unavailable && f.key {
-			return out, fmt.Errorf("the record lacks the value of the key column %q; %s", f.name, replicaAdvice)
+			return out, fmt.Errorf("the record lacks the value of the key column %q; %s", f.name, unavailable.Advice)
 		}
 	}
 	return out, nil

@@ -9,7 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -56,7 +59,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
-	s.mapper.unavailable = newPlaceholder(placeholderKey.Get(c))
+	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}
 	if dateZone.Get(c) == "DB_TIMEZONE" {
 		s.encoder.dateZone = z.Location
@@ -84,12 +87,18 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord, changes ma
 	rows, marks := make([]row, 0, len(records)), make([]connect.Mark, 0, len(records))
 	for i := range records {
 		r, err := s.mapper.row(&records[i])
+		if r.action == removeAll {
+			err = s.checkTruncation(ctx, records[i].Mark.TopicPartition().Topic)
+		}
 		if err != nil {
 			if len(rows) > 0 { // the earlier records first
 				if err := s.write(ctx, rows, marks); err != nil {
 					return err
 				}
 				rows, marks = rows[:0], marks[:0]
+			}
+			if errors.Is(err, connect.ErrRetriable) {
+				return err
 			}
 			if err := s.t.Reject(records[i].Mark, s.explained(&r, err)); err != nil {
 				return err
@@ -109,6 +118,21 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord, changes ma
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
 	return s.write(ctx, rows, marks)
+}
+
+// checkTruncation refuses a truncation that has no order with the records of other partitions.
+func (s *sink) checkTruncation(ctx context.Context, topic string) error {
+	count, err := s.t.PartitionCount(ctx, topic)
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition): // a retry would hold up the task's other topics for ever
+		return fmt.Errorf("the topic %s was deleted, so its truncation may be out of order", topic)
+	case err != nil:
+		return connect.Retry(fmt.Errorf("counting the partitions of %s for a truncation: %w", topic, err))
+	case count > 1:
+		return fmt.Errorf("the topic %s has %d partitions, so its truncation could delete newer rows and leave older ones; "+
+			"set truncate.enabled=false, let the sink catch up, and delete the rows that the source's table lacks", topic, count)
+	}
+	return nil
 }
 
 // write retries a transaction until it commits, or splits it to find the records that the database refuses.

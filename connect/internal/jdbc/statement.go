@@ -2,6 +2,7 @@ package jdbc
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,7 +86,7 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 	for _, f := range st.row.fields {
 		column, ok := s.db.column(st.table, f.name)
 		if !ok && f.key {
-			return nil, nil, 0, errorf(badRecord, "the field %q of the primary key is null", f.name)
+			return nil, nil, 0, nullKey(f)
 		}
 		if f.unavailable && s.mode == "insert" {
 			s.warnOnce(st.row, column, incomplete)
@@ -112,10 +113,17 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 	return names, terms, keys, nil
 }
 
+func nullKey(f field) error {
+	return errorf(badRecord, "the field %q of the primary key is null", f.name)
+}
+
 // checkRounding reports a value that has more digits than its column, which both databases round without an error. Times and floats
 // are approximate, so they get a warning unless they are in the key.
 func (s *sink) checkRounding(st *statement, f field, column, text string) error {
 	c := st.table.columns[column]
+	if (c.declared == "float" || c.declared == "real") && f.value.Type() != connect.TypeFloat32 && !fitsFloat32(text) {
+		s.warnOnce(st.row, column, "values have more digits than their column keeps, and lose them; make it a DOUBLE PRECISION")
+	}
 	clockLost := c.declared == "date" && strings.Contains(text, ":") && !strings.Contains(text, "00:00:00")
 	if !clockLost && (!c.rounds || fractionDigits(text) <= c.scale) {
 		return nil
@@ -126,6 +134,12 @@ func (s *sink) checkRounding(st *statement, f field, column, text string) error 
 	}
 	s.warnOnce(st.row, column, "values have more digits than their column keeps, and lose them; widen the column")
 	return nil
+}
+
+func fitsFloat32(text string) bool {
+	exact, _ := strconv.ParseFloat(text, 64)
+	shown, _ := strconv.ParseFloat(strconv.FormatFloat(exact, 'e', -1, 32), 64)
+	return shown == exact || float64(float32(exact)) == exact || math.IsNaN(exact)
 }
 
 // fractionDigits counts the digits after the point that a number or a time needs.

@@ -46,9 +46,13 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// A deletion lacks the other columns of a new table. A key without a type would be left out of the primary key; bind refuses it.
-	if r.action == remove && t.kind == "" || slices.ContainsFunc(missing(), func(f field) bool { return f.key && sqlType(f) == "" }) {
+	if r.action == remove && t.kind == "" { // a deletion lacks the other columns of a new table
 		return t, nil
+	}
+	for _, f := range missing() {
+		if f.key && sqlType(f) == "" { // it would be left out of the primary key
+			return nil, nullKey(f)
+		}
 	}
 	raced, failure := s.db.define(ctx, sql)
 	if failure == nil {

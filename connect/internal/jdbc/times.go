@@ -54,6 +54,9 @@ func parseTime(text string, in *time.Location) (time.Time, error) {
 	if bc {
 		y = 1 - y
 	}
+	if t.Day() == 29 && time.Date(y, t.Month(), 29, 0, 0, 0, 0, time.UTC).Day() != 29 { // MySQL can store such a day
+		return time.Time{}, fmt.Errorf("%q is not a date or a timestamp", text)
+	}
 	return time.Date(y, t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), in), nil
 }
 

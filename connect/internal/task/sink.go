@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -509,6 +510,11 @@ func (h sinkHost) Replaced(tp connect.TopicPartition) bool {
 	defer h.mu.Unlock()
 	p := h.parts[tp]
 	return p != nil && p.gone
+}
+
+func (h sinkHost) PartitionCount(ctx context.Context, topic string) (int, error) {
+	topics, err := live.Describe(ctx, h.reader.Client(), topic)
+	return int(topics[topic].Partitions), cmp.Or(err, topics[topic].Err)
 }
 
 func (h sinkHost) Reject(m connect.Mark, err error) error {

@@ -243,3 +243,34 @@ func TestARejectedRecordIsCommittedOnlyWhenTheDeadLetterQueueHasIt(t *testing.T)
 		})
 	}
 }
+
+func TestPartitionCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		c.CreateTopic("words", 3)
+		if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "words"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		open := func(_ context.Context, _ connect.Config, host *connect.SinkContext) (connect.SinkTask, error) {
+			return putFunc(func([]connect.SinkRecord) {
+				defer stop()
+				if n, err := host.PartitionCount(ctx, "words"); n != 3 || err != nil {
+					t.Errorf("%d partitions: %v", n, err)
+				}
+				if _, err := host.PartitionCount(ctx, "missing"); err == nil {
+					t.Error("no error for a missing topic")
+				}
+			}), nil
+		}
+		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open},
+			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
+				return kgo.NewClient(append(append(c.KafkaOpts(), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words")), more...)...)
+			},
+		}
+		if err := s.Run(ctx, task.NewControl(false)); err != nil {
+			t.Error(err)
+		}
+	})
+}

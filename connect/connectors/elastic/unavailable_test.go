@@ -1,0 +1,29 @@
+package elastic
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+)
+
+// eventLog passes on the events of a task.
+type eventLog struct {
+	testing.TB
+	events chan string
+}
+
+func (l eventLog) Log(args ...any) { l.events <- fmt.Sprintln(args...) }
+
+func TestAnUnavailableValueGivesAWarning(t *testing.T) {
+	log := eventLog{t, make(chan string, 100)}
+	value := connect.Free(map[string]any{"text": "__debezium_unavailable_value"})
+	k := connecttest.NewSink(log, Sink, map[string]string{"connection.url": elasticmock.New(t, 1).URL, "key.ignore": "true"})
+	k.Put(connect.SinkRecord{Record: connect.Record{Topic: "t", Value: value}})
+	if len(log.events) == 0 || !strings.Contains(<-log.events, "t-0@0 field text") {
+		t.Error("the first event does not name the record and the field")
+	}
+}
