@@ -33,6 +33,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"snapshot at each start": snapshotAlways, "restore": restore, "blocked worker": blockedWorker, "incomplete records": incompleteRecords,
 		"topic created again": topicCreatedAgain, "restart with a slot behind": restartBehind, "many tables": manyTables,
 		"rows without the log": rowsWithoutTheLog, "mistyped table": mistypedTable, "restart with a new publication": restartRepublished,
+		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
+		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

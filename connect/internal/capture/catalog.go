@@ -29,7 +29,14 @@ func newCatalog(ctx context.Context, db *pgx.Conn, c connect.Config) *catalog {
 	return &catalog{ctx, db, c, map[uint32]*pgtypes.Type{}}
 }
 
-// Columns that older servers lack are read through to_jsonb. The row of a system column keeps the xmin of CREATE TABLE.
+// Columns that older servers lack are read through to_jsonb.
+//
+// A row of the catalog has the transaction (xmin) and the command (cmin) that wrote it, and so tells a table's past:
+//
+//	CREATE TABLE         writes the rows of the system columns, which never change
+//	RENAME, SET SCHEMA   write the row of the table's type, or that of its schema
+//	SET LOGGED           gives the table another file
+//	ATTACH PARTITION     writes pg_inherits and the rows of the columns in one command; PARTITION OF takes two
 const listQuery = `
 WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1)
 SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
@@ -42,8 +49,11 @@ SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
   pg_has_role(c.relowner, 'USAGE'), row_security_active(c.oid), greatest(c.reltuples, 0)::int8,
   c.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
   p.more IS NOT NULL, coalesce(p.more->>'rowfilter', ''),
-  $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND y.xmin <> created.xmin),
-  EXISTS (SELECT FROM pg_inherits i WHERE i.inhrelid = c.oid AND i.xmin <> created.xmin)
+  c.relfilenode NOT IN (0, c.oid) OR $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND (
+    NOT (y.xmin = created.xmin AND y.cmin = created.cmin) OR
+    (age(n.xmin) & 4294967295, created.cmin::text::int8) < (age(created.xmin) & 4294967295, n.cmin::text::int8))),
+  coalesce((SELECT i.xmin FROM pg_inherits i WHERE c.relispartition AND i.inhrelid = c.oid AND (i.xmin <> created.xmin OR
+    EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.xmin = i.xmin AND a.cmin = i.cmin))), '0')
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_attribute created ON created.attrelid = c.oid AND created.attname = 'cmin'
   LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
@@ -57,7 +67,7 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
 		t := &listed{}
 		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.logged, &t.identity, &t.keyed, &t.keyLost,
-			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition, &t.renamed, &t.attached)
+			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition, &t.altered, &t.attachedBy)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
 		return t, err
 	})
@@ -131,7 +141,8 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 		d.columns = append(d.columns, c)
 	}
 	if flagged != nil && !slices.Equal(slices.Sorted(slices.Values(flagged)), slices.Sorted(slices.Values(d.identity))) {
-		if d.identity = flagged; m.ReplicaIdentity == 'd' {
+		d.identity = flagged
+		if m.ReplicaIdentity == 'd' {
 			d.primary = flagged
 		}
 	}

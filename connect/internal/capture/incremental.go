@@ -105,7 +105,7 @@ func (f *follower) tryChunk() error {
 	switch state := sqlState(err); {
 	case errors.Is(err, errStale):
 		return f.look()
-	case state != "" && j.Filter != "" && !temporary(err):
+	case state != "" && state != noPrivilege && j.Filter != "" && !temporary(err):
 		f.refuse("The snapshot of %s with the condition %.200q is given up: %v", from, j.Filter, err)
 		f.at.Incremental = f.at.Incremental[1:]
 	case state != "":
@@ -130,7 +130,8 @@ func (f *follower) readChunk(j *job, from *listed, c *chunk) error {
 	}
 	j.resume(c.table)
 	if c.table.key == nil {
-		f.block(j, from)
+		f.host.Event("a table has no key, so the log waits while it is copied", "table", from.String())
+		f.at.Snapshot, f.at.Incremental = enqueue(f.at.Snapshot, *j), f.at.Incremental[1:]
 		return nil
 	}
 	limit, size := cmp.Or(f.stream.window.limit, chunkRows.Get(f.c)), 0
@@ -147,14 +148,4 @@ func (f *follower) readChunk(j *job, from *listed, c *chunk) error {
 	c.final = size < chunkBytes && len(c.rows) < limit
 	f.stream.window.chunk, f.stream.window.limit = c, min(2*len(c.rows), chunkRows.Get(f.c))
 	return nil
-}
-
-// block moves the job of a table without a key to a blocking snapshot.
-func (f *follower) block(j *job, from *listed) {
-	moved := job{Table: j.Table}
-	if j.Filter != "" {
-		moved.Filter = "SELECT * FROM " + from.only() + " WHERE " + j.Filter
-	}
-	f.host.Event("a table has no key, so the log waits while it is copied", "table", from.String())
-	f.at.Snapshot, f.at.Incremental = enqueue(f.at.Snapshot, moved), f.at.Incremental[1:]
 }

@@ -3,6 +3,7 @@ package capture
 import (
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,8 +23,8 @@ type listed struct {
 	readable, owned, restricted bool   // by the user; restricted: by row-level security
 	estimate                    int64  // of its rows
 
-	renamed  bool // the lists may have left it out at first: a later transaction has changed its name, schema or owner
-	attached bool // a later transaction made it a partition
+	altered    bool   // since its creation, in a way that suggests it was unlogged or outside the lists
+	attachedBy uint32 // the transaction of its ATTACH PARTITION, or 0
 
 	member    bool   // the publication names it
 	published bool   // the log has changes under its name
@@ -69,6 +70,11 @@ func (l listing) byOID() map[uint32]*listed {
 // below reports whether t is a partition of one of some tables.
 func (t *listed) below(tables map[uint32]*listed) bool {
 	return slices.ContainsFunc(t.ancestors, func(oid uint32) bool { return tables[oid] != nil })
+}
+
+// within reports whether t is one of some tables, or a partition of one.
+func (t *listed) within(tables map[uint32]*listed) bool {
+	return tables[t.oid] != nil || t.below(tables)
 }
 
 // String names the first tables.
@@ -126,17 +132,11 @@ func (l listing) streamed() listing {
 	return l.where(func(t *listed) bool { return t.captured && t.published })
 }
 
-// tracked returns the streamed tables, and the partitions that were attached to them.
-func (l listing) tracked() listing {
-	streamed := l.streamed().byOID()
-	return l.where(func(t *listed) bool { return streamed[t.oid] != nil || t.attached && t.below(streamed) })
-}
-
 // silent returns the tables that the user has asked for, themselves or by an ancestor, and whose changes give no records.
 func (l listing) silent() listing {
 	captured, streamed := l.where(func(t *listed) bool { return t.captured }).byOID(), l.streamed().byOID()
 	return l.where(func(t *listed) bool {
-		return t.signals && !t.published || !t.partitioned && (t.captured || t.below(captured)) && streamed[t.oid] == nil && !t.below(streamed)
+		return t.signals && !t.published || !t.partitioned && t.within(captured) && !(t.logged && t.within(streamed))
 	})
 }
 
@@ -144,7 +144,7 @@ func (l listing) silent() listing {
 func (l listing) unidentified(published listing) listing {
 	set := published.byOID()
 	return l.where(func(t *listed) bool {
-		return t.logged && !t.partitioned && !t.identified() && (set[t.oid] != nil || t.below(set))
+		return t.logged && !t.partitioned && !t.identified() && t.within(set)
 	})
 }
 
@@ -154,9 +154,9 @@ func hasLists(c connect.Config) bool {
 	return slices.ContainsFunc(listKeys, func(key string) bool { value, _ := c.Lookup(key); return value != "" })
 }
 
-// filterOf returns a checksum of the settings that choose tables. It is never 0.
-func filterOf(c connect.Config) uint32 {
-	text := publicationName.Get(c)
+// filterOf returns a checksum of the settings that choose tables, also the publication's. It is never 0.
+func filterOf(c connect.Config, p *publication) uint32 {
+	text := fmt.Sprint(publicationName.Get(c), p.allTables, p.viaRoot)
 	for _, key := range listKeys {
 		value, _ := c.Lookup(key)
 		text += "\x00" + value
@@ -164,18 +164,24 @@ func filterOf(c connect.Config) uint32 {
 	return crc32.ChecksumIEEE([]byte(text)) | 1
 }
 
-// join notes which tables are tracked now, and returns the new ones that may have rows which the log lacks.
+// join notes which tables are streamed now. It returns the new tables and partitions that may have rows which the log lacks.
 // A table that was created under a publication of all tables and under the same lists and name has all its rows in the log.
 func (s *state) join(tables listing, filter uint32, allTables bool) (joined listing) {
-	var now []uint32
-	for _, t := range tables.tracked() {
-		now = append(now, t.oid)
-		complete := allTables && s.Filter == filter && t.published && !t.renamed
-		if _, known := slices.BinarySearch(s.Tables, t.oid); !known && s.Filter != 0 && !complete {
+	has := func(sorted []uint32, n uint32) bool { _, found := slices.BinarySearch(sorted, n); return found }
+	streamed := tables.streamed().byOID()
+	var attachments []uint32
+	for _, t := range tables {
+		complete := allTables && s.Filter == filter && !t.altered
+		joins := streamed[t.oid] != nil && !has(s.Tables, t.oid) && !complete
+		if t.attachedBy != 0 && t.below(streamed) {
+			attachments = append(attachments, t.attachedBy)
+			joins = joins || !has(s.Attachments, t.attachedBy)
+		}
+		if joins && s.Filter != 0 {
 			joined = append(joined, t)
 		}
 	}
-	slices.Sort(now)
-	s.Tables, s.Filter = now, filter
+	slices.Sort(attachments)
+	s.Tables, s.Attachments, s.Filter = slices.Sorted(maps.Keys(streamed)), slices.Compact(attachments), filter
 	return joined
 }

@@ -44,6 +44,8 @@ type state struct {
 	// Tables are those whose changes were captured at the last look, sorted, and Filter is a checksum of the lists that chose them.
 	Tables []uint32 `json:"tables,omitempty"`
 	Filter uint32   `json:"filter,omitempty"`
+	// Attachments are the transactions that had attached partitions to those tables, sorted.
+	Attachments []uint32 `json:"attachments,omitempty"`
 
 	Snapshot    []job `json:"snapshot,omitempty"` // tables to copy before the log is read on
 	Runs        runs  `json:"runs,omitzero"`
@@ -53,13 +55,16 @@ type state struct {
 
 // job is the rest of the copy of one table.
 type job struct {
-	Table uint32 `json:"table"`
-	// Filter is from a signal or a partition: a condition in an incremental snapshot, and otherwise a whole query.
-	Filter string   `json:"filter,omitempty"`
-	Order  string   `json:"order,omitempty"` // see table.order
-	After  []string `json:"after,omitempty"` // the key of the last row that is written
+	Table  uint32   `json:"table"`
+	Filter string   `json:"filter,omitempty"` // a condition, from a signal or a partition
+	Query  string   `json:"query,omitempty"`  // in place of the connector's own; only in a blocking snapshot
+	Order  string   `json:"order,omitempty"`  // see table.order
+	After  []string `json:"after,omitempty"`  // the key of the last row that is written
 	Rows   int64    `json:"rows,omitempty"`
 }
+
+// narrowed reports whether the job may be for only some of the table's rows.
+func (j job) narrowed() bool { return j.Filter != "" || j.Query != "" }
 
 // Values of messageType that are not changes.
 const (

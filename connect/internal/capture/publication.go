@@ -158,8 +158,8 @@ func (s *session) publish(begun bool) error {
 	}
 	if plan.sql != "" {
 		if len(s.at.Tables) > 0 { // a table that someone has removed from the publication has missed changes, and joins again
-			tracked := tables.tracked().byOID()
-			s.at.Tables = slices.DeleteFunc(s.at.Tables, func(oid uint32) bool { return tracked[oid] == nil })
+			streamed := tables.streamed().byOID()
+			s.at.Tables = slices.DeleteFunc(s.at.Tables, func(oid uint32) bool { return streamed[oid] == nil })
 		}
 		if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
 			return fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)

@@ -84,6 +84,14 @@ func (k *catalog) overridden(now definition, query string) (definition, error) {
 	return d, nil
 }
 
+// restrict adds a condition to a user's query, if there are both.
+func restrict(query, condition string) string {
+	if query == "" || condition == "" {
+		return query
+	}
+	return "SELECT * FROM (" + strings.TrimSuffix(query, ";") + "\n) chosen WHERE " + condition
+}
+
 // resume makes the job begin again if its key does not fit the table.
 func (j *job) resume(t *table) {
 	if t.key == nil || j.Order != t.order || len(j.After) != len(t.key) {

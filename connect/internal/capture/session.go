@@ -134,7 +134,7 @@ func (s *session) look() (err error) {
 	if !s.mode.streams {
 		return nil
 	}
-	joined := s.at.join(s.listing, filterOf(s.c), s.publication.allTables)
+	joined := s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
 	if !s.mode.copies || len(joined) == 0 {
 		return nil
 	}
@@ -156,16 +156,16 @@ func (s *session) planCopies(joined listing) error {
 		}
 		j := job{Table: line[at]}
 		s.host.Event("a table has joined, and will be copied", "table", t.String())
-		if overrideOf(s.c, wanted[j.Table].String()) != "" {
-			s.at.Snapshot = enqueue(s.at.Snapshot, j)
-			continue
-		}
 		if j.Table != t.oid {
 			if err := s.db.QueryRow(s.ctx, "SELECT coalesce(pg_get_partition_constraintdef($1), '')", t.oid).Scan(&j.Filter); err != nil {
 				return err
 			}
 		}
-		s.at.Incremental = enqueue(s.at.Incremental, j)
+		if overrideOf(s.c, wanted[j.Table].String()) != "" {
+			s.at.Snapshot = enqueue(s.at.Snapshot, j)
+		} else {
+			s.at.Incremental = enqueue(s.at.Incremental, j)
+		}
 	}
 	return nil
 }

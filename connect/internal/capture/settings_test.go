@@ -60,6 +60,15 @@ func TestWhichTablesJoin(t *testing.T) {
 	}
 }
 
+func TestAnUnloggedPartitionIsSilent(t *testing.T) {
+	tables := shop()
+	tables[0].partitioned, tables[0].published = true, true
+	tables[1].ancestors, tables[2].ancestors, tables[2].logged = []uint32{1}, []uint32{1}, false
+	if got := tables.silent().String(); got != "s.c" {
+		t.Errorf("silent: %q", got)
+	}
+}
+
 func TestAMistypedTableIsAFinding(t *testing.T) {
 	if got := shop().findings(configOf("table.include.list=s.a, s.bb")); len(got) != 1 || !strings.HasPrefix(got[0], "s.bb of") {
 		t.Error(got)

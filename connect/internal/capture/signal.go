@@ -64,7 +64,9 @@ func (s *state) obey(sig signal, tables listing) error {
 	case kind == "incremental":
 		s.Incremental = enqueue(s.Incremental, jobs...)
 	case kind == "blocking":
-		s.Snapshot = enqueue(s.Snapshot, jobs...)
+		for _, j := range jobs { // as in Debezium, the filter is a whole query here
+			s.Snapshot = enqueue(s.Snapshot, job{Table: j.Table, Query: j.Filter})
+		}
 	default:
 		return errors.New("the type of a snapshot must be incremental or blocking")
 	}
@@ -74,7 +76,10 @@ func (s *state) obey(sig signal, tables listing) error {
 // enqueue appends the jobs that do not wait already.
 func enqueue(queue []job, jobs ...job) []job {
 	for _, j := range jobs {
-		if !slices.ContainsFunc(queue, func(q job) bool { return q.Table == j.Table && q.Filter == j.Filter && q.Rows == 0 }) {
+		same := func(q job) bool {
+			return q.Table == j.Table && q.Filter == j.Filter && q.Query == j.Query && q.Rows == 0
+		}
+		if !slices.ContainsFunc(queue, same) {
 			queue = append(queue, j)
 		}
 	}

@@ -103,8 +103,8 @@ func (r *run) copyAll() error {
 			err = cmp.Or(r.end("last_in_data_collection"), err)
 		}
 		switch {
-		case sqlState(err) != "" && !temporary(err) && r.at.Snapshot[r.done].Filter != "":
-			r.refuse("The snapshot of %s with the query of a signal is given up: %v", from, err)
+		case sqlState(err) != "" && !temporary(err) && r.at.Snapshot[r.done].narrowed():
+			r.refuse("The snapshot of %s with a condition or a query is given up: %v", from, err)
 			r.done++
 			return r.end("last_in_data_collection")
 		case err != nil:
@@ -145,8 +145,9 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 	if _, err := r.db.Exec(r.ctx, "ROLLBACK TO unlocked"); err != nil { // frees the lock of the table before
 		return nil, "", err
 	}
+	query = cmp.Or(j.Query, restrict(overrideOf(r.c, from.String()), j.Filter))
 	d, err := r.lock(from)
-	if query = cmp.Or(j.Filter, overrideOf(r.c, from.String())); err == nil && query != "" {
+	if err == nil && query != "" {
 		d, err = r.overridden(d, query)
 	}
 	if err == nil {
@@ -160,9 +161,9 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 	if j.Rows < before {
 		r.warn("the copy of a table begins again, because it has no key to go on from", "table", from.String(), "repeated", before)
 	}
-	if query != "" { // it may omit rows, so all changes are needed
+	if query != "" || j.narrowed() { // it may omit rows, so all changes are needed
 		r.entered = t
-		return t, query, nil
+		return t, cmp.Or(query, selectRows(t, from, j.After, j.Filter)), nil
 	}
 	query = selectRows(t, from, j.After, "")
 	if _, err = r.db.PgConn().Prepare(r.ctx, "", query, nil); sqlState(err) == noColumn {

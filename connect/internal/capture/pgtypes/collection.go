@@ -67,7 +67,8 @@ func (r *arrayReader) items(dimension int) (items []connect.Value) {
 		} else if text := r.item(r.delimiter + "}"); text != nil {
 			v, err = r.decode(text)
 		}
-		if items = append(items, v); err != nil {
+		items = append(items, v)
+		if err != nil {
 			r.err = err
 		}
 	})
@@ -130,7 +131,8 @@ func vector(name string, item codec) codec {
 	return codec{schema: named(connect.ArrayOf(item.schema), name), zero: "[]", decode: func(text []byte) (connect.Value, error) {
 		var items []connect.Value
 		s := scanner{rest: text}
-		if s.list("[", ",", "]", func() { items = append(items, s.value(item, ",]")) }); !s.done() {
+		s.list("[", ",", "]", func() { items = append(items, s.value(item, ",]")) })
+		if !s.done() {
 			return malformed(text, "a vector")
 		}
 		return connect.ArrayValue(items...), nil

@@ -55,7 +55,8 @@ func (s *scanner) item(ends string) []byte {
 	if s.skip(`"`) {
 		text := []byte{}
 		for s.more() && s.rest[0] != '"' {
-			if s.skip(`\`); s.more() {
+			s.skip(`\`)
+			if s.more() {
 				text, s.rest = append(text, s.rest[0]), s.rest[1:]
 			}
 		}
@@ -67,7 +68,8 @@ func (s *scanner) item(ends string) []byte {
 		n = len(s.rest)
 	}
 	text := s.rest[:n]
-	if s.rest, s.failed = s.rest[n:], s.failed || n == 0; string(text) == "NULL" {
+	s.rest, s.failed = s.rest[n:], s.failed || n == 0
+	if string(text) == "NULL" {
 		return nil
 	}
 	return text
@@ -82,7 +84,8 @@ func (s *scanner) value(c codec, ends string) connect.Value {
 
 // list reads items between open and end, by calling item for each.
 func (s *scanner) list(open, delimiter, end string, item func()) {
-	if s.expect(open); s.skip(end) {
+	s.expect(open)
+	if s.skip(end) {
 		return
 	}
 	for item(); s.more() && s.skip(delimiter); {

@@ -16,7 +16,8 @@ func (s *scanner) clock(hours int64) (seconds, micros int64) {
 		length := len(s.rest)
 		micros = s.number()
 		digits := length - len(s.rest)
-		for s.failed = s.failed || digits > 6; digits < 6; digits++ {
+		s.failed = s.failed || digits > 6
+		for range 6 - digits {
 			micros *= 10
 		}
 	}

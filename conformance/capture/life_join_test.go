@@ -1,0 +1,86 @@
+package capture
+
+import "strings"
+
+// watch starts a connector that looks for tables often, and captures partitions under the name of their root.
+func (r rig) watch(more ...string) {
+	r.put(append(more, "publish.via.partition.root=true", "table.poll.interval.ms=200")...)
+	r.drain()
+}
+
+// meanwhile runs transactions between two looks of the connector, and waits for their records.
+func (r rig) meanwhile(transactions ...string) {
+	r.stop()
+	for _, sql := range transactions {
+		r.exec(sql)
+	}
+	r.call("PUT", "/resume")
+	r.drain()
+}
+
+// Each row gives one record: from a copy if the log lacks it under a captured name, and otherwise from the log.
+func stagedTables(r rig) {
+	r.exec(`CREATE TABLE a (id serial PRIMARY KEY, how text NOT NULL DEFAULT '') PARTITION BY LIST (id);
+		CREATE TABLE again (LIKE a)`)
+	r.exec("ALTER TABLE a ATTACH PARTITION again FOR VALUES IN (1)")
+	r.watch(`table.include.list=public\..*\b[a-z]`, "publication.autocreate.mode=all_tables")
+	r.meanwhile(
+		"ALTER TABLE a DETACH PARTITION again; INSERT INTO again VALUES (1, 'again')", "ALTER TABLE a ATTACH PARTITION again FOR VALUES IN (1)",
+		"CREATE TABLE two (LIKE a); INSERT INTO two VALUES (2, 'attached'); ALTER TABLE a ATTACH PARTITION two FOR VALUES IN (2)",
+		"CREATE TABLE three PARTITION OF a FOR VALUES IN (3); INSERT INTO a VALUES (3, 'partition in place')",
+		"CREATE TABLE staged (how text PRIMARY KEY); INSERT INTO staged VALUES ('renamed'); ALTER TABLE staged RENAME TO b",
+		"CREATE UNLOGGED TABLE c (how text PRIMARY KEY); INSERT INTO c VALUES ('logged')", "ALTER TABLE c SET LOGGED",
+		"CREATE SCHEMA next; CREATE TABLE next.d AS SELECT 'schema renamed' AS how", `ALTER SCHEMA next RENAME TO "public.live"`,
+		`CREATE SCHEMA "public.new"; CREATE TABLE "public.new".e (id serial PRIMARY KEY, how text);
+			INSERT INTO "public.new".e VALUES (1, 'table in place')`,
+	)
+	r.meanwhile()
+	r.wrote(7, `"again"`, `"attached"`, `"partition in place"`, `"renamed"`, `"logged"`, `"schema renamed"`, `"table in place"`)
+}
+
+func widenedPublication(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE b (id int PRIMARY KEY);
+		CREATE PUBLICATION dbz_publication`)
+	r.watch("table.include.list=public.[ab]", "publication.autocreate.mode=disabled")
+	r.meanwhile("CREATE TABLE rest PARTITION OF a DEFAULT; INSERT INTO a VALUES (1); INSERT INTO b VALUES (2)",
+		"DROP PUBLICATION dbz_publication; CREATE PUBLICATION dbz_publication FOR ALL TABLES")
+	r.wrote(1, `"id":2`)
+	r.meanwhile("ALTER PUBLICATION dbz_publication SET (publish_via_partition_root)")
+	r.wrote(2, `"id":1`)
+}
+
+const (
+	createRoot = `CREATE TABLE a (id int, secret text) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF a FOR VALUES FROM (0) TO (10);
+		CREATE TABLE high (LIKE a); INSERT INTO a VALUES (1, 'x'); INSERT INTO high VALUES (11, 'x'), (12, 'x');`
+	addKey     = "ALTER TABLE high ADD PRIMARY KEY (id); ALTER TABLE a ADD PRIMARY KEY (id);"
+	attachHigh = "ALTER TABLE a ATTACH PARTITION high FOR VALUES FROM (10) TO (20)"
+)
+
+// The publication's row filter and column list hold for the partition.
+func partitionWithoutKey(r rig) {
+	r.exec(createRoot + "CREATE PUBLICATION dbz_publication FOR TABLE a (id) WHERE (id < 12) WITH (publish_via_partition_root, publish = 'insert')")
+	r.watch("table.include.list=public.a")
+	r.meanwhile(attachHigh)
+	r.wrote(2, `"after":{"id":1}`, `"after":{"id":11}`)
+}
+
+// The other partitions are not copied again.
+func partitionWithOverride(r rig) {
+	r.exec(createRoot + addKey)
+	r.watch("table.include.list=public.a", "snapshot.select.statement.overrides=public.a",
+		"snapshot.select.statement.overrides.public.a=SELECT id FROM a WHERE id < 12;")
+	r.meanwhile(attachHigh)
+	r.wrote(2, `"after":{"id":1}`, `"after":{"id":11}`)
+}
+
+func partitionWithoutRights(r rig) {
+	exec := func(sql string) { r.exec(strings.ReplaceAll(sql, "$user", r.name())) }
+	exec(createRoot + addKey + `CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root);
+		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user`)
+	r.watch("table.include.list=public.a", "database.user="+r.name())
+	exec("REVOKE SELECT ON a FROM $user;" + attachHigh)
+	r.says("The snapshot of public.a .*permission denied")
+	exec("GRANT SELECT ON a TO $user")
+	r.drain()
+	r.wrote(3, `"id":11`, `"id":12`)
+}
