@@ -255,6 +255,15 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 	if err := r.begin(x, t); err != nil {
 		return err
 	}
+	// Positions wait for their records: Java's worker without exactly-once support also reads those of aborted transactions.
+	if err := x.Client.Flush(ctx); err != nil {
+		return fmt.Errorf("writing the records of a transaction: %w", err)
+	}
+	for _, f := range t.sent {
+		if f.err != nil {
+			return fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
+		}
+	}
 	failed := make(chan error, len(t.at)+1)
 	for p, at := range t.at {
 		x.Client.Produce(ctx, x.Record(p.Fields(), at), func(_ *kgo.Record, err error) {
@@ -264,12 +273,7 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 		})
 	}
 	if err := x.Client.Flush(ctx); err != nil {
-		return fmt.Errorf("writing the records of a transaction: %w", err)
-	}
-	for _, f := range t.sent {
-		if f.err != nil {
-			return fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
-		}
+		return fmt.Errorf("writing positions: %w", err)
 	}
 	select {
 	case err := <-failed:

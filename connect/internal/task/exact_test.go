@@ -125,3 +125,30 @@ func TestASourceFailsWithTheErrorOfItsGoroutine(t *testing.T) {
 		}
 	}
 }
+
+// A worker of Apache Kafka without exactly-once support would go on from that position, although its transaction is aborted.
+func TestNoPositionIsWrittenForRecordsThatAStopHasCancelled(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("words", 1)
+	c.CreateTopic("positions", 1)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	s := &task.Source{Spec: spec(), Offsets: positions{}, Class: connect.Source{
+		Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+			return &words{from: t.Partition(connect.Fields{"file": "a"})}, nil
+		},
+	}}
+	s.Topic = func(context.Context, string) error { stop(); return nil }
+	var written, committed bool
+	err := s.RunExact(ctx, task.NewControl(false), &task.Exact{
+		Client: c.Client(kgo.TransactionalID("words")), Batches: &live.Batches{},
+		Record: func(connect.Fields, connect.Fields) *kgo.Record {
+			written = true
+			return &kgo.Record{Topic: "positions"}
+		},
+		Stored: func(map[*connect.Partition]connect.Fields) { committed = true },
+	})
+	if err != nil || written != committed {
+		t.Errorf("the position is written: %t, and committed: %t; %v", written, committed, err)
+	}
+}
