@@ -52,6 +52,9 @@ func (b *Backup) Choose(ctx context.Context, at time.Time, accept Kind) (c Choic
 // Stamp formats a time for messages, as --at takes it.
 func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
+// AtFlag returns the flag that chooses the last point at or before a time, to the millisecond.
+func AtFlag(t time.Time) string { return "--at " + t.UTC().Format("2006-01-02T15:04:05.000Z") }
+
 // Last returns the last readable header at or before a time, or the zero header, and the errors of the damaged points that follow it.
 func (b *Backup) Last(ctx context.Context, at time.Time) (last Header, unreadable []error, err error) {
 	for low, high := 0, len(b.Points); low < high; {

@@ -83,7 +83,8 @@ func (b *Backup) Index(ctx context.Context, p *Point, topics []Topic, progress f
 		if expected := first + int64(done); l.Number != expected && loss == nil {
 			loss = b.about(PointKey(expected), store.ErrMissing)
 		}
-		if done++; progress != nil {
+		done++
+		if progress != nil {
 			progress(done, to-from)
 		}
 		if err == nil {
@@ -123,7 +124,8 @@ func (x *Index) add(p *Point) {
 			if c == nil || c.covered >= c.cut.End || piece.First > c.covered || piece.Next <= c.covered {
 				continue
 			}
-			if c.covered = piece.Next; piece.Length > 0 {
+			c.covered = piece.Next
+			if piece.Length > 0 {
 				c.add(Located{piece, len(x.Packs)}, &x.shelf)
 				needed = true
 			}
@@ -162,7 +164,8 @@ func (x *Index) Pieces(id CopyID, offset int64) iter.Seq[Located] {
 			for len(in.buf) > 0 && !in.bad {
 				before := l.Piece
 				number(&in, &l.Pack)
-				if in.piece(&l.Piece, &before); l.Next > offset && !yield(l) {
+				in.piece(&l.Piece, &before)
+				if l.Next > offset && !yield(l) {
 					return
 				}
 			}

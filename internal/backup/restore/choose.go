@@ -116,45 +116,6 @@ func Lacks(p *format.Point) (notes []string) {
 	return append(notes, p.Warnings...)
 }
 
-// lastOfDeleted returns the point with all that was copied of the last deleted topic of a name.
-func (r *Restore) lastOfDeleted(ctx context.Context, name string) (*format.Point, error) {
-	c, err := r.o.Backup.Choose(ctx, time.Time{}, format.Partial)
-	if err != nil {
-		return nil, err
-	}
-	for _, err := range c.Unreadable {
-		r.Plan.note("a newer point cannot be read: %v", err)
-	}
-	existing, err := r.metadata(ctx)
-	if err != nil {
-		return nil, err
-	}
-	// The backup may have stopped, or may not have noticed the deletion yet.
-	gone := func(t format.Topic) bool {
-		noticed := func(d format.Deleted) bool { return d.ID == t.ID && d.Point == c.Point.Number }
-		return t.Name == name && t.ID != existing.topics[name] && !slices.ContainsFunc(c.Point.Deleted, noticed)
-	}
-	var points []int64
-	var times []string
-	for _, d := range c.Point.Deleted {
-		if d.Name == name {
-			points, times = append(points, d.Point), append(times, format.Stamp(d.Time))
-		}
-	}
-	if slices.ContainsFunc(c.Point.Topics, gone) {
-		points = append(points, c.Point.Number)
-		r.Plan.note("the backup has not noticed the deletion; if it is running, its next point may have more records")
-	}
-	if len(points) == 0 {
-		return nil, fmt.Errorf("the backup has no deleted topic %q; `millrace backup status` lists those that it has", name)
-	}
-	if earlier := times[:len(points)-1]; len(earlier) > 0 {
-		r.Plan.note("earlier topics of this name were deleted at %s; `millrace backup restore %s --at TIME` restores those",
-			kafka.SomeOf(earlier), name)
-	}
-	return r.o.Backup.Point(ctx, points[len(points)-1])
-}
-
 // openView reads the settings, and locates the records of the chosen topics.
 func (r *Restore) openView(ctx context.Context) error {
 	chosen, err := serve.Select(r.point, r.o.Topics)

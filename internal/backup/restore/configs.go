@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/serve"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
@@ -92,7 +93,24 @@ func (r *Restore) growth() time.Duration {
 	if r.o.OriginalRetention {
 		return 0
 	}
-	return max(time.Since(r.point.Time), 0).Truncate(time.Minute) + time.Minute
+	return max(time.Since(r.copiedAt()), 0).Truncate(time.Minute) + time.Minute
+}
+
+// copiedAt returns when the source had the restored records. A partial point may be written days later: while the source is down,
+// or when a stopped backup starts again and finds a topic deleted.
+func (r *Restore) copiedAt() time.Time {
+	at := r.point.Time
+	if r.point.Kind != format.Partial {
+		return at
+	}
+	for _, t := range r.topics {
+		for _, p := range t.Partitions {
+			if p.Start < p.End && len(p.Copies) > 0 && p.Copies[0].Complete.Before(at) {
+				at = p.Copies[0].Complete
+			}
+		}
+	}
+	return at
 }
 
 func (r *Restore) noteRetention() {

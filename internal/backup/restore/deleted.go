@@ -3,8 +3,8 @@ package restore
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
@@ -30,47 +30,101 @@ func (r *Restore) checkDeleted(ctx context.Context, _ *cluster) error {
 	if !r.o.At.IsZero() || r.Plan.Continues {
 		return nil
 	}
-	choices, err := r.beforeWipes(ctx)
+	wipes, err := r.o.Backup.Wipes(ctx, r.point)
+	var choices []string
+	for _, w := range wipes {
+		choices = append(choices, fmt.Sprintf("%s (%s)", format.AtFlag(w.Before), amount.Of(int64(w.Topics), "topic")))
+	}
 	if len(choices) > 0 {
 		r.Plan.refuse("the source lost all its topics at once, as a cluster on empty disks does. For the state before that, give %s; "+
-			"for the newest state, give %s", kafka.SomeOf(choices), atFlag(r.point.Time))
+			"for the newest state, give %s", kafka.SomeOf(choices), format.AtFlag(r.point.Time))
 	}
 	return err
 }
 
-func atFlag(t time.Time) string { return "--at " + t.UTC().Format("2006-01-02T15:04:05.000Z") }
-
-// beforeWipes returns the flags that choose the last point before each deletion of all topics, the newest first.
-func (r *Restore) beforeWipes(ctx context.Context) (choices []string, _ error) {
-	lastPoint := map[kafka.TopicID]int64{}
-	for _, d := range r.point.Deleted {
-		lastPoint[d.ID] = d.Point
+// lastOfDeleted returns the point with all that was copied of the last deleted topic of a name.
+func (r *Restore) lastOfDeleted(ctx context.Context, name string) (*format.Point, error) {
+	points, err := r.deletions(ctx, name)
+	if err != nil {
+		return nil, err
 	}
-	for _, t := range r.point.Topics {
-		lastPoint[t.ID] = math.MaxInt64
+	p, err := r.original(ctx, name, points)
+	if err != nil {
+		return nil, err
 	}
-	var next int64 // an earlier point was read already, or has a topic that outlived it
-	for _, d := range r.point.Deleted {
-		if d.Point < next {
-			continue
+	if p.Number != points[0] {
+		r.Plan.note("the last deleted topic of this name was only a link's copy without further records, so this is an earlier one")
+	}
+	var others []string
+	for _, number := range points[:min(len(points), deletionsNamed)] {
+		if h, err := r.o.Backup.Header(ctx, number); err == nil && number != p.Number {
+			others = append(others, format.AtFlag(h.Time))
 		}
-		next = d.Point + 1
-		p, err := r.o.Backup.Point(ctx, d.Point)
-		if format.IsLoss(err) { // it may have expired
-			continue
+	}
+	if len(others) > 0 {
+		r.Plan.note("other topics of this name were deleted too; `millrace backup restore %s --accept partial` restores them with %s",
+			name, strings.Join(others, " or "))
+	}
+	return p, nil
+}
+
+// deletionsNamed bounds the note about topics of the same name.
+const deletionsNamed = 10
+
+// deletions returns the last point of each deleted topic of a name, the newest first.
+func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _ error) {
+	c, err := r.o.Backup.Choose(ctx, time.Time{}, format.Partial)
+	if err != nil {
+		return nil, err
+	}
+	for _, err := range c.Unreadable {
+		r.Plan.note("a newer point cannot be read: %v", err)
+	}
+	existing, err := r.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range slices.Backward(c.Point.Deleted) {
+		if d.Name == name {
+			points = append(points, d.Point)
+		}
+	}
+	if id := topicOf(c.Point, name).ID; !id.IsZero() && id != existing.topics[name] && !slices.Contains(points, c.Point.Number) {
+		points = slices.Insert(points, 0, c.Point.Number)
+		r.Plan.note("the backup has not noticed the deletion; if it is running, its next point may have more records")
+	}
+	if len(points) == 0 {
+		return nil, fmt.Errorf("the backup has no deleted topic %q; `millrace backup status` lists those that it has", name)
+	}
+	return points, nil
+}
+
+// original reads the first of some deletions, but skips the copies that a link has made of an earlier topic.
+// A restore that was given up leaves such a deletion.
+func (r *Restore) original(ctx context.Context, name string, points []int64) (*format.Point, error) {
+	chosen, err := r.o.Backup.Point(ctx, points[0])
+	if err != nil {
+		return nil, err
+	}
+	within := func(a, b format.Partition) bool { return a.End <= b.End }
+	for p, rest := chosen, points[1:]; len(rest) > 0 && topicOf(p, name).Linked; rest = rest[1:] {
+		if p, err = r.o.Backup.Point(ctx, rest[0]); format.IsLoss(err) { // it may have expired
+			r.Plan.note("an earlier topic of this name may have had more records: %v", err)
+			break
 		} else if err != nil {
 			return nil, err
 		}
-		var last int64
-		for _, t := range p.Topics {
-			last = max(last, lastPoint[t.ID])
+		if slices.EqualFunc(topicOf(chosen, name).Partitions, topicOf(p, name).Partitions, within) {
+			chosen = p
 		}
-		if last == p.Number {
-			before := p.Time.Add(-time.Millisecond) // the next point may have the same time
-			choices = append(choices, fmt.Sprintf("%s (%s)", atFlag(before), amount.Of(int64(len(p.Topics)), "topic")))
-		}
-		next = max(next, last)
 	}
-	slices.Reverse(choices)
-	return choices, nil
+	return chosen, nil
+}
+
+// topicOf returns a topic of a point, or the zero value.
+func topicOf(p *format.Point, name string) format.Topic {
+	if i := slices.IndexFunc(p.Topics, func(t format.Topic) bool { return t.Name == name }); i >= 0 {
+		return p.Topics[i]
+	}
+	return format.Topic{}
 }

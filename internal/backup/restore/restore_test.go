@@ -334,7 +334,7 @@ func TestUndeleteRightAfterThePointOfTheDeletion(t *testing.T) {
 	newest := must(b.Point(s.ctx, b.Points[len(b.Points)-1].Number))
 	b.Points = b.Points[:newest.Deleted[0].Point]
 	for _, note := range s.restore(b, restore.Request{Topics: []string{"invoices"}, Undelete: true}).Notes {
-		if strings.Contains(note, "not noticed") || strings.Contains(note, "earlier topics") {
+		if strings.Contains(note, "not noticed") || strings.Contains(note, "of this name") {
 			t.Errorf("a wrong note: %s", note)
 		}
 	}

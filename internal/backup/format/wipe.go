@@ -1,0 +1,50 @@
+package format
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Wipe is the loss of all topics at once, as when a cluster is installed on empty disks with its old id.
+type Wipe struct {
+	Before time.Time // chooses the last point before it
+	Topics int
+}
+
+// Wipes returns those before a point that the backup still has, the newest first.
+func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error) {
+	lastPoint := map[kafka.TopicID]int64{}
+	for _, d := range upTo.Deleted {
+		lastPoint[d.ID] = d.Point
+	}
+	for _, t := range upTo.Topics {
+		lastPoint[t.ID] = math.MaxInt64
+	}
+	var next int64 // an earlier point was read already, or has a topic that outlived it
+	for _, d := range upTo.Deleted {
+		if d.Point < next {
+			continue
+		}
+		next = d.Point + 1
+		p, err := b.Point(ctx, d.Point)
+		if IsLoss(err) { // it may have expired
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		var last int64
+		for _, t := range p.Topics {
+			last = max(last, lastPoint[t.ID])
+		}
+		if last == p.Number {
+			wipes = append(wipes, Wipe{p.Time.Add(-time.Millisecond), len(p.Topics)}) // the next point may have the same time
+		}
+		next = max(next, last)
+	}
+	slices.Reverse(wipes)
+	return wipes, nil
+}

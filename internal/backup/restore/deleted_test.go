@@ -1,0 +1,89 @@
+package restore_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/links"
+)
+
+var undeleteInvoices = restore.Request{Topics: []string{"invoices"}, Undelete: true}
+
+func TestRetentionGrowsByTheTimeInWhichNothingWasCopied(t *testing.T) {
+	t.Parallel()
+	const pause = 48 * time.Hour
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1, "retention.ms", "3600000")
+	s.write(s.client, "invoices", "a")
+	p, _ := newest(s.backUp(dir))
+	p.Time = p.Time.Add(-pause)
+	p.Topics[0].Partitions[0].Copies[0].Complete = p.Time
+	check(os.WriteFile(filepath.Join(dir, format.PointKey(p.Number)), must(p.Encode()), 0o600))
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	s.restore(s.backUp(dir), undeleteInvoices)
+	got := time.Duration(must(strconv.Atoi(s.setting(configs.Topic, "invoices", "retention.ms")))) * time.Millisecond
+	if got.Truncate(time.Hour) != pause+time.Hour {
+		t.Errorf("the retention is %v, and the records are %v old", got, pause)
+	}
+}
+
+func TestAnUndeleteAfterOneThatWasGivenUp(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	first, _ := newest(s.backUp(dir))
+	s.write(s.client, "invoices", "b")
+	s.commit("billing", "invoices", 1)
+	s.backUp(dir)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+
+	b := s.backUp(dir)
+	b.Store = flaky{b.Store, func(pack string) bool { return format.NumberOf(pack) <= first.Number }}
+	ctx, kill := context.WithCancel(s.ctx)
+	defer kill()
+	plan, err := s.try(ctx, restore.Options{Backup: b, Request: undeleteInvoices, Progress: func(p restore.Progress) {
+		if p.Step == restore.StepCopy && len(must(kmsg.NewPtrMetadataRequest().RequestWith(s.ctx, s.client)).Topics) == 2 { // with the offsets topic
+			kill()
+		}
+	}})
+	says(t, err, "context canceled")
+	s.backUp(dir)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	check(must(links.Open(s.ctx, s.client, plan.Link)).Delete(s.ctx))
+
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "only a link's copy")
+	s.has("invoices", "0:a 1:b")
+	says(t, s.committed("billing", "invoices"), "^1$")
+}
+
+func TestTheAdviceOfAnUndeleteRestoresAnEarlierTopicOfTheName(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	for _, words := range []string{"a b", "c"} {
+		s.CreateTopic("invoices", 1)
+		s.write(s.producer(), "invoices", words)
+		s.backUp(dir)
+		must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	}
+	b := s.backUp(dir)
+	notes := fmt.Sprint(s.restore(b, undeleteInvoices).Notes)
+	s.has("invoices", "0:c")
+	at := regexp.MustCompile(`--accept partial.* --at (\S+Z)`).FindStringSubmatch(notes)
+	if at == nil {
+		t.Fatalf("the notes are %s", notes)
+	}
+	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "older", Accept: format.Partial, At: must(time.Parse(time.RFC3339, at[1]))})
+	s.has("older", "0:a 1:b")
+}
