@@ -124,10 +124,8 @@ func (j *judge) decide(e *evidence) (*cut, error) {
 		now.kind, *j = format.Exact, judge{settled: now}
 		return now, nil
 	}
-	if !now.continues(j.settled) {
-		j.settled = nil
-	}
-	if !now.continues(j.waiting) {
+	j.settled, j.waiting = now.extend(j.settled), now.extend(j.waiting)
+	if j.waiting == nil {
 		j.waiting, j.blocker = now, kafka.TopicPartition{}
 	} else if j.blocker = now.openSince(j.waiting); j.blocker.Topic == "" {
 		j.settled, j.waiting = j.waiting, now
@@ -141,6 +139,40 @@ func (j *judge) decide(e *evidence) (*cut, error) {
 // continues reports whether c has the same copies as an earlier cut, which may be nil.
 func (c *cut) continues(earlier *cut) bool {
 	return earlier != nil && slices.EqualFunc(c.spans, earlier.spans, func(a, b span) bool { return a.copy == b.copy })
+}
+
+// find returns the span of a partition, or nil. c may be nil.
+func (c *cut) find(name kafka.TopicPartition) *span {
+	if c == nil {
+		return nil
+	}
+	i, found := slices.BinarySearchFunc(c.spans, name, func(s span, name kafka.TopicPartition) int {
+		return cmp.Or(cmp.Compare(s.name.Topic, name.Topic), cmp.Compare(s.name.Partition, name.Partition))
+	})
+	if !found {
+		return nil
+	}
+	return &c.spans[i]
+}
+
+// extend returns an earlier cut with the partitions of c; those that were created since count as empty.
+// It returns nil if a copy was replaced, or if a new partition has lost its first records (rule 4b).
+func (c *cut) extend(earlier *cut) *cut {
+	if earlier == nil || c.continues(earlier) {
+		return earlier
+	}
+	extended := &cut{earlier.kind, earlier.time, make([]span, len(c.spans)), earlier.groups}
+	for i, s := range c.spans {
+		switch was := earlier.find(s.name); {
+		case was != nil && was.copy == s.copy:
+			extended.spans[i] = *was
+		case was == nil && s.start == 0:
+			extended.spans[i] = span{name: s.name, copy: s.copy}
+		default:
+			return nil
+		}
+	}
+	return extended
 }
 
 // openSince returns a partition in which a transaction of an earlier cut is still open, or the zero value.
@@ -170,9 +202,29 @@ func (c *cut) loosened(earlier *cut) *cut {
 func (j *judge) floor(c *cut, i int) int64 {
 	start := c.spans[i].start
 	for _, earlier := range []*cut{j.settled, j.waiting} {
-		if earlier != nil && i < len(earlier.spans) && earlier.spans[i].copy == c.spans[i].copy {
-			start = min(start, earlier.spans[i].start)
+		if was := earlier.find(c.spans[i].name); was != nil && was.copy == c.spans[i].copy {
+			start = min(start, was.start)
 		}
 	}
 	return start
+}
+
+// newcomers returns the groups that have an offset in a partition where c has none for them.
+func (c *cut) newcomers(groups []format.Group) (names []string) {
+	known := make(map[string][]format.Offset, len(c.groups))
+	for _, g := range c.groups {
+		known[g.Name] = g.Offsets
+	}
+	for _, g := range groups {
+		isNew := func(o format.Offset) bool {
+			_, found := slices.BinarySearchFunc(known[g.Name], o, func(a, b format.Offset) int {
+				return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+			})
+			return !found
+		}
+		if slices.ContainsFunc(g.Offsets, isNew) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
 }

@@ -117,8 +117,8 @@ func TestNoPointOfTheModelBreaksItsPromise(t *testing.T) {
 // A change in the writer's requests makes it longer: then copy the logged seeds.
 func TestTheModelFindsEachRuleThatIsTakenAway(t *testing.T) {
 	for rule, first := range map[string]int64{
-		"1": 50, "2a": 63, "2b": 1672, "2c": 17, "3a": 2, "3b": 241, "4a": 34, "4b": 11, "5a": 184,
-		"5b": 245, "6a": 2, "6b": 15, "7": 14, "8a": 0, "8b": 0, "8c": 48, "8d": 56, "9": 5,
+		"1": 100, "2a": 63, "2b": 1672, "2c": 61, "3a": 2, "3b": 241, "4a": 34, "4b": 11, "5a": 184,
+		"5b": 245, "6a": 8, "6b": 15, "7": 14, "8a": 0, "8b": 0, "8c": 48, "8d": 742, "9": 5,
 	} {
 		t.Run(rule, func(t *testing.T) {
 			for seed := first; seed < first+5000; seed++ {

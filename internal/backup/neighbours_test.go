@@ -112,3 +112,15 @@ func TestAStopDuringTheStartWritesALastPoint(t *testing.T) {
 	succeeds(t, backup.Run(ctx, s.options))
 	same(t, s.values(s.last(), 0), []string{"before the start"})
 }
+
+func TestAFetchFromATopicThatWasCreatedAgainLeavesTheOldCopyAlone(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.produce("orders", 0, "a")
+	w := backup.NewStepper(t, s.options)
+	must(w.Point(s.ctx))
+	s.recreate(3)
+	w.Fetch(s.ctx)
+	succeeds(t, w.Refresh(s.ctx))
+	same(t, s.values(must(s.backup().Point(s.ctx, s.last().Deleted[0].Point)), 0), []string{"a"})
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // point writes the best point that the source gives now, and sets w.why. An error ends the backup.
@@ -56,6 +57,10 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c)}
 	if why != nil {
 		p.Reasons = []string{why.Error()}
+		if names := c.newcomers(w.groups); len(names) > 0 {
+			p.Reasons = append(p.Reasons, fmt.Sprintf("it lacks the first offsets of the groups %s, which start by their auto.offset.reset",
+				kafka.SomeOf(names)))
+		}
 	}
 	if p.Packs, err = w.packer.flush(w.storing, p.Number); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -47,6 +48,16 @@ func (t *topic) deleteRetention() time.Duration {
 		return day
 	}
 	return time.Duration(min(ms, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
+}
+
+// lag returns how many of the known offsets are not copied.
+func (t *topic) lag() (offsets int64) {
+	for _, p := range t.partitions {
+		if p.current != nil {
+			offsets += max(0, p.high-p.current.Next)
+		}
+	}
+	return offsets
 }
 
 type partition struct {
@@ -170,7 +181,7 @@ func (w *writer) sameCluster(v *view) error {
 		w.Store, w.identity.ClusterID, v.clusterID)
 }
 
-// retireTopics finds the topics that were deleted (rule 8a). It writes a last point with them, from which they can be restored.
+// retireTopics retires the topics that were deleted (rule 8a).
 func (w *writer) retireTopics(ctx context.Context, v *view) error {
 	var gone []string
 	for name, t := range w.topics {
@@ -199,17 +210,37 @@ func (w *writer) retireTopics(ctx context.Context, v *view) error {
 		return err
 	}
 	slices.Sort(gone)
-	for _, name := range gone {
-		w.deleted = append(w.deleted, format.Deleted{Name: name, ID: w.topics[name].id, Time: w.now(), Point: w.number})
+	return w.retire(ctx, gone)
+}
+
+// retire writes a last point with deleted topics, from which they can be restored, and then forgets them.
+func (w *writer) retire(ctx context.Context, gone []string) error {
+	texts := slices.Clone(gone)
+	for i, name := range gone {
+		t := w.topics[name]
+		w.deleted = append(w.deleted, format.Deleted{Name: name, ID: t.id, Time: w.now(), Point: w.number})
+		if lag := t.lag(); lag > 0 {
+			texts[i] += fmt.Sprintf(" (at least %s not copied)", amount.Of(lag, "record"))
+		}
 	}
-	if err := w.write(ctx, w.partialCut(), fmt.Errorf("the source has deleted %s", kafka.SomeOf(gone))); err != nil {
+	if err := w.write(ctx, w.partialCut(), fmt.Errorf("the source has deleted %s", kafka.SomeOf(texts))); err != nil {
 		return err
 	}
 	for _, name := range gone {
 		delete(w.topics, name)
 	}
-	w.groups, w.judge = w.ofCopiedTopics(w.groups), judge{}
+	w.groups = w.ofCopiedTopics(w.groups)
+	w.judge = judge{settled: w.withoutRetired(w.judge.settled), waiting: w.withoutRetired(w.judge.waiting)}
 	return nil
+}
+
+// withoutRetired returns what a cut has of the writer's topics. c may be nil.
+func (w *writer) withoutRetired(c *cut) *cut {
+	if c == nil {
+		return nil
+	}
+	spans := slices.DeleteFunc(slices.Clone(c.spans), func(s span) bool { return w.topics[s.name.Topic] == nil })
+	return &cut{c.kind, c.time, spans, w.ofCopiedTopics(c.groups)}
 }
 
 // ofCopiedTopics returns the offsets that groups have in the writer's topics.
