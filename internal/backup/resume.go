@@ -19,9 +19,12 @@ func (w *writer) open(ctx context.Context) error {
 		return err
 	}
 	inv, err := takeInventory(ctx, w.Store)
-	if errors.Is(err, format.ErrNoBackup) {
+	switch {
+	case errors.Is(err, format.ErrNoBackup) && w.Existing:
+		return fmt.Errorf("%w; if it is on a disk, mount it", err)
+	case errors.Is(err, format.ErrNoBackup):
 		err = w.create(ctx, v.clusterID)
-	} else if err == nil {
+	case err == nil:
 		w.identity = inv.Identity
 		if err = w.sameCluster(v); err == nil {
 			err = w.resume(ctx, inv)

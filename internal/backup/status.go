@@ -27,6 +27,7 @@ type Status struct {
 	Keep, Renew                time.Duration
 	Lock                       time.Duration // the bucket's default retention
 	Deleted                    []format.Deleted
+	Wiped                      bool // the source has lost all its topics within Keep; a warning says when
 
 	Reasons  []string // why the newest point is not exact
 	Warnings []string
@@ -42,7 +43,7 @@ func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
 	p := inv.newest
 	s := &Status{Identity: inv.Identity, Newest: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Missed: p.Missed,
 		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: p.Warnings}
-	s.Deleted = slices.DeleteFunc(p.Deleted, func(d format.Deleted) bool { return !inv.kept.Has(d.Point) })
+	s.Deleted = slices.DeleteFunc(slices.Clone(p.Deleted), func(d format.Deleted) bool { return !inv.kept.Has(d.Point) })
 	for _, t := range p.Topics {
 		s.Partitions += len(t.Partitions)
 	}
@@ -60,7 +61,23 @@ func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
 			return nil, err
 		}
 	}
+	if err := s.readWipes(ctx, inv); err != nil {
+		return nil, err
+	}
 	return s, s.readLock(ctx, from)
+}
+
+// readWipes warns while good points of an emptied cluster let those of the old one expire. To delete the only topic is no wipe.
+func (s *Status) readWipes(ctx context.Context, inv *inventory) error {
+	wipes, err := inv.Wipes(ctx, inv.newest)
+	for _, w := range wipes {
+		if expiry := w.Before.Add(s.Keep); w.Topics > 1 && s.Loose.Time.Before(expiry) {
+			s.Wiped = true
+			s.Warnings = append(s.Warnings, fmt.Sprintf("the source lost all its %d topics at once; `millrace backup restore %s` "+
+				"brings them back, at most until %s", w.Topics, format.AtFlag(w.Before), format.Stamp(expiry)))
+		}
+	}
+	return err
 }
 
 // MissedSince returns how many of the missed offsets the backup has noticed after a time.

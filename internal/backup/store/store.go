@@ -62,6 +62,10 @@ func Open(location string) (Store, error) {
 		location = rest
 	case isURL:
 		return nil, fmt.Errorf("a backup cannot be at %s://; name a directory or s3://BUCKET/PREFIX", scheme)
+	case strings.HasPrefix(location, "s3:"): // it would become a directory on this machine
+		return nil, errors.New("a bucket is written s3://BUCKET/PREFIX")
+	case strings.HasPrefix(location, "~"):
+		return nil, fmt.Errorf("no shell has expanded the ~ of %s; give the whole path", location)
 	}
 	if location == "" {
 		return nil, errors.New("the backup has no location; name a directory or s3://BUCKET/PREFIX")

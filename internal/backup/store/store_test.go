@@ -68,6 +68,8 @@ func TestLocations(t *testing.T) {
 		"s3://acme?regoin=x":                              `"regoin" is invalid`,
 		"s3://acme?endpoint=store:9000":                   "must begin with https://",
 		"s3://id:hidden@acme":                             "a key belongs in",
+		"s3:acme/prod":                                    "is written s3://",
+		"~/backup":                                        "give the whole path",
 		"gs://acme":                                       "cannot be at gs://",
 		"":                                                "has no location",
 	} {

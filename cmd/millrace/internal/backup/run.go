@@ -51,6 +51,7 @@ its last point after a stop or a kill. It deletes what is older than --keep, if 
 		"the age at which records that the cluster still has are copied anew (default: as in the last run, at first 14d)")
 	f.StringVar(&rate, "rate", "", "the most `BYTES` to read in a second, such as 50MiB (default: no limit)")
 	f.BoolVar(&o.Once, "once", false, "end after one exact point")
+	f.BoolVar(&o.Existing, "existing", false, "fail if the location has no backup, as when its disk is not mounted")
 	f.StringVar(&address, "metrics", "", "serve /metrics at `HOST:PORT`")
 	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) (err error) {
 		if o.Rate, err = parseRate(rate); err != nil {

@@ -26,7 +26,7 @@ func statusCommand() *cobra.Command {
 		Short: "Show which times can be restored",
 		Long: `Status reads the backup, and needs no cluster. It exits with 1 if no point can be restored, if the newest is older than
 --max-age, or if it finds that an object is lost. It also does if the backup has missed records within --max-age, or without that
-flag within the time that points are kept.`,
+flag within the time that points are kept, and for that time after the cluster has lost all its topics at once.`,
 		Example: `  millrace backup status s3://acme/prod
   millrace backup status --max-age 1m`,
 	}
@@ -52,11 +52,13 @@ flag within the time that points are kept.`,
 		case err != nil:
 			return err
 		case len(s.Faults) > 0:
-			return errors.New("the backup has lost objects; `millrace backup verify` names the topics and times")
+			return errors.New(s.Faults[0])
 		case newest.Number == 0:
 			return fmt.Errorf("the backup has no %s point", kind)
 		case maxAge > 0 && time.Since(newest.Time) > maxAge:
 			return fmt.Errorf("the newest %s point is older than %s", kind, span{&maxAge})
+		case s.Wiped:
+			return errors.New("the source lost all its topics, and their points will expire; to keep those, back up to a new location")
 		}
 		period := cmp.Or(maxAge, s.Keep)
 		missed, err := s.MissedSince(cmd.Context(), at, time.Now().Add(-period))
@@ -107,8 +109,10 @@ func printStatus(w io.Writer, s *backup.Status, newest format.Header) {
 	point := func(h format.Header) string {
 		return fmt.Sprintf("%s (%v ago), %s", format.Stamp(h.Time), time.Since(h.Time).Round(time.Second), h.Kind)
 	}
-	if newest.Number > 0 {
+	if newest.Number >= max(s.Oldest.Number, 1) {
 		row("Restorable", format.Stamp(s.Oldest.Time)+" to "+point(newest))
+	} else if newest.Number > 0 { // it has outlived its neighbours as the last exact point
+		row("Restorable", point(newest))
 	}
 	for _, h := range []format.Header{s.Loose, s.Newest} {
 		if h.Number > newest.Number {

@@ -27,6 +27,9 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	from := " --command-config " + profile
 	s.cluster.CreateTopic("orders", 1)
 	s.run("a\nb\n", "produce", "orders")
+	if code, out, errs := s.try("", "backup", "run", "--once", "--existing", dir); code != 1 || !strings.Contains(errs, "mount it") {
+		t.Fatal(out, errs)
+	}
 	offline(1, "there is no backup", "backup status")
 	s.says(`(?s)new backup.*exact: 1 topic, 0 groups`, "backup run --once --keep 2d"+from)
 	offline(0, `(?s)Restorable .* exact\n.*Kept +2d`, "backup status --max-age 1h")
@@ -67,4 +70,18 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 		t.Fatal(err)
 	}
 	offline(1, "fault: .*orders", "backup verify")
+}
+
+func TestBackupStatusFailsAfterTheClusterHasLostAllTopics(t *testing.T) {
+	t.Parallel()
+	s, dir := newShell(t), t.TempDir()
+	s.cluster.CreateTopic("orders", 1)
+	s.cluster.CreateTopic("invoices", 1)
+	s.says("2 topics", "backup run --once "+dir)
+	s.says("Deleted", "topic delete orders invoices")
+	s.cluster.CreateTopic("orders", 1)
+	s.says("exact: 1 topic", "backup run --once --existing "+dir)
+	if code, out, errs := millrace(t, "backup", "status", "--max-age=1h", dir); code != 1 || !strings.Contains(out, "lost all its 2 topics") {
+		t.Errorf("status ended with %d and printed\n%s%s", code, out, errs)
+	}
 }

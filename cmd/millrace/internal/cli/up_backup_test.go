@@ -69,10 +69,19 @@ func TestUpBacksUpAndUndeletes(t *testing.T) {
 		wantOutput(t, 0, "hello", "consume orders"+to)
 	})
 	wantOutput(t, 0, "30d", "backup status "+location)
-	if err := os.RemoveAll(location); err != nil { // as a disk that is not mounted
-		t.Fatal(err)
+	move := func(from, to string) {
+		if err := os.Rename(from, to); err != nil {
+			t.Fatal(err)
+		}
 	}
-	whileUp(t, "", func(out *commandtest.Output, _ string) { out.Await(t, "this is a new backup", nil) })
+	unmounted := filepath.Join(t.TempDir(), "disk")
+	move(location, unmounted)
+	whileUp(t, "", func(out *commandtest.Output, _ string) {
+		out.Await(t, "the backup waits for its location", nil)
+		move(unmounted, location)
+	})
+	move(location, unmounted)
+	whileUp(t, "--backup "+location, func(out *commandtest.Output, _ string) { out.Await(t, "this is a new backup", nil) })
 	whileUp(t, "--backup off", func(_ *commandtest.Output, to string) {
 		wantOutput(t, 2, "no backup is named", "topic undelete orders"+to)
 	})

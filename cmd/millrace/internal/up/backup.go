@@ -86,7 +86,7 @@ func (o backupOptions) open(cmd *cobra.Command, log command.Logger, dir string) 
 	if b.options.Store, b.location, err = openStore(location, dir); err != nil {
 		return nil, fmt.Errorf("--backup: %w; --backup off starts without a backup", err)
 	}
-	b.isNew = b.location != before.Location
+	b.isNew, b.options.Existing = b.location != before.Location, o.location == ""
 	write := func(w io.Writer) { metrics.Write(w, b.options.Metrics.Families()...) }
 	if b.stopMetrics, err = command.ServeMetrics(cmd, "backup", o.metrics, log, write); err != nil {
 		return nil, fmt.Errorf("--backup-metrics: %w", cmp.Or(errors.Unwrap(err), err))
@@ -166,6 +166,7 @@ func (b *localBackup) run(ctx context.Context) {
 			o.Log.Warn("this is a new backup: the location had no points; if it is on a disk, check that the disk is mounted",
 				"location", o.Store.String())
 		}
+		o.Existing = true // for a start after a failure
 		hadPoints, complete = true, ctx.Err() != nil && p.Kind != format.Partial
 	}
 	for {
@@ -178,10 +179,12 @@ func (b *localBackup) run(ctx context.Context) {
 		case errors.Is(err, store.ErrExists): // a restart would only end the other writer
 			o.Log.Error("the backup has stopped", "err", err)
 			return
+		case errors.Is(err, format.ErrNoBackup):
+			o.Log.Error("the backup waits for its location; a start with --backup LOCATION begins a new one", "err", err)
 		default:
 			o.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
-			_ = retry.Sleep(ctx, backupRestartDelay)
 		}
+		_ = retry.Sleep(ctx, backupRestartDelay)
 	}
 }
 

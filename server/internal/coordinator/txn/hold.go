@@ -43,7 +43,8 @@ func (h *hold) begin(now time.Time, most time.Duration) (granted bool) {
 func (h *hold) end() bool {
 	h.mu.Lock()
 	timer, waiting := h.timer.Swap(nil), h.waiting
-	if h.waiting = nil; timer != nil {
+	h.waiting = nil
+	if timer != nil {
 		timer.Stop()
 	}
 	h.mu.Unlock()
