@@ -15,7 +15,7 @@ import (
 
 const (
 	// readsAtOnce is how many points an index reads concurrently.
-	readsAtOnce = 32
+	readsAtOnce = 64
 	// blockPieces is how many pieces a look-up decodes at most.
 	blockPieces = 64
 )
