@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -53,8 +54,9 @@ func TestAnUndeleteAfterOneThatWasGivenUp(t *testing.T) {
 	b.Store = flaky{b.Store, func(pack string) bool { return format.NumberOf(pack) <= first.Number }}
 	ctx, kill := context.WithCancel(s.ctx)
 	defer kill()
-	plan, err := s.try(ctx, restore.Options{Backup: b, Request: undeleteInvoices, Progress: func(p restore.Progress) {
-		if p.Step == restore.StepCopy && len(must(kmsg.NewPtrMetadataRequest().RequestWith(s.ctx, s.client)).Topics) == 2 { // with the offsets topic
+	plan, err := s.try(ctx, restore.Options{Backup: b, Request: undeleteInvoices, Progress: func(restore.Progress) {
+		topics := must(kmsg.NewPtrMetadataRequest().RequestWith(s.ctx, s.client)).Topics
+		if slices.ContainsFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "invoices" }) {
 			kill()
 		}
 	}})
@@ -84,6 +86,7 @@ func TestTheAdviceOfAnUndeleteRestoresAnEarlierTopicOfTheName(t *testing.T) {
 	if at == nil {
 		t.Fatalf("the notes are %s", notes)
 	}
-	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "older", Accept: format.Partial, At: must(time.Parse(time.RFC3339, at[1]))})
+	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "older", Accept: format.Partial,
+		At: must(time.Parse(time.RFC3339, at[1]))})
 	s.has("older", "0:a 1:b")
 }

@@ -81,7 +81,8 @@ func TestBackupStatusFailsAfterTheClusterHasLostAllTopics(t *testing.T) {
 	s.says("Deleted", "topic delete orders invoices")
 	s.cluster.CreateTopic("orders", 1)
 	s.says("exact: 1 topic", "backup run --once --existing "+dir)
-	if code, out, errs := millrace(t, "backup", "status", "--max-age=1h", dir); code != 1 || !strings.Contains(out, "lost all its 2 topics") {
+	code, out, errs := millrace(t, "backup", "status", "--max-age=1h", dir)
+	if code != 1 || !strings.Contains(out, "lost all its 2 topics") {
 		t.Errorf("status ended with %d and printed\n%s%s", code, out, errs)
 	}
 }
