@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"bytes"
 	"cmp"
 	"time"
 
@@ -22,12 +21,12 @@ const (
 // cursor is a partition of a fetch that has not reached its end.
 type cursor struct {
 	log    *partition
-	answer *wire.FetchResponsePartitions
+	answer *wire.FetchResult
 	offset int64 // all batches before it are in the answer, or hidden
 	room   int
 	full   bool
-	parts  [][]byte // the batches of the answer, in the cache
-	last   int64    // the offset after the answer's last batch; at first, the asked offset
+	parts  cached // the batches of the answer
+	last   int64  // the offset after the answer's last batch; at first, the asked offset
 }
 
 // fetch is one request in progress.
@@ -38,36 +37,36 @@ type fetch struct {
 	size, room      int // of all batches so far, hidden ones included
 }
 
-func (s *Server) fetch(request *wire.FetchRequest, link bool) wire.Message {
+// fetch returns the answers for the partitions of each topic.
+func (s *Server) fetch(request *wire.FetchRequest, link bool) (all [][]wire.FetchResult) {
 	f := fetch{Server: s, link: link, committed: request.IsolationLevel == int8(kafka.ReadCommitted),
 		room: min(int(request.MaxBytes), answerBytesMax)}
-	response, refused := wire.NewFetchResponse(), false
+	refused := false
 	for _, asked := range request.Topics {
-		t, answers := cmp.Or(s.byName[asked.Topic], s.byID[asked.TopicID]), make([]wire.FetchResponsePartitions, len(asked.Partitions))
+		t, answers := cmp.Or(s.byName[asked.Topic], s.byID[asked.TopicID]), make([]wire.FetchResult, len(asked.Partitions))
 		for i, p := range asked.Partitions {
 			f.begin(t.log(p.Partition), p, &answers[i])
-			refused = refused || answers[i].ErrorCode != kafka.None
+			refused = refused || answers[i].Err != kafka.None
 		}
-		response.Responses = append(response.Responses,
-			wire.FetchResponseResponses{Topic: asked.Topic, TopicID: asked.TopicID, Partitions: answers})
+		all = append(all, answers)
 	}
 	if len(f.cursors) == 0 && !refused {
 		_ = retry.Sleep(s.ctx, min(time.Duration(request.MaxWaitMs)*time.Millisecond, waitMax))
 	}
 	f.fill()
-	return response
+	return all
 }
 
-func (f *fetch) begin(p *partition, asked wire.FetchRequestPartitions, answer *wire.FetchResponsePartitions) {
-	*answer = wire.NewFetchResponsePartitions()
-	answer.PartitionIndex, answer.Records = asked.Partition, []byte{}
+func (f *fetch) begin(p *partition, asked wire.FetchRequestPartitions, answer *wire.FetchResult) {
+	*answer = wire.NewFetchResult()
+	answer.Partition = asked.Partition
 	if p == nil {
-		answer.ErrorCode = kafka.UnknownTopicOrPartition
+		answer.Err = kafka.UnknownTopicOrPartition
 		return
 	}
 	answer.LogStartOffset, answer.LastStableOffset, answer.HighWatermark = p.Start, p.End, p.End
 	if offset := asked.FetchOffset; offset < p.Start || offset > p.End {
-		answer.ErrorCode = kafka.OffsetOutOfRange
+		answer.Err = kafka.OffsetOutOfRange
 	} else if offset < p.End {
 		c := &cursor{log: p, answer: answer, offset: offset, last: offset, room: int(asked.PartitionMaxBytes)}
 		if f.link && c.room > 1 { // a link takes more than it asks for, and a pack may have little else than this partition
@@ -87,13 +86,11 @@ func (f *fetch) fill() {
 	}
 	for _, c := range f.cursors {
 		// An empty batch leads the client over offsets without records. A link would store it, so it gets one only at the end.
-		if c.answer.ErrorCode == kafka.None && c.last < c.offset && (c.offset == c.log.End || !f.link) {
+		if c.answer.Err == kafka.None && c.last < c.offset && (c.offset == c.log.End || !f.link) {
 			c.parts = append(c.parts, record.Emptied(nil, f.placeholder(c)))
 		}
-		if len(c.parts) == 1 {
-			c.answer.Records = c.parts[0]
-		} else if len(c.parts) > 1 {
-			c.answer.Records = bytes.Join(c.parts, nil)
+		if len(c.parts) > 0 {
+			c.answer.Records = c.parts
 		}
 	}
 }
@@ -119,7 +116,7 @@ func (f *fetch) takeRuns(runs []*run) bool {
 				continue
 			}
 			if err := f.take(c, r.extent, step.Located); err != nil {
-				c.answer.ErrorCode, c.parts = f.storageError(err), nil
+				c.answer.Err, c.parts = f.storageError(err), nil
 				return false
 			}
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -32,12 +31,10 @@ func offers(key wire.APIKey, version int16) bool {
 	})
 }
 
-func (s *Server) answer(h wire.RequestHeader, request wire.Message) wire.Message {
+func (s *Server) answer(request wire.Message) wire.Message {
 	switch r := request.(type) {
 	case *wire.ProduceRequest:
 		return refuseRecords(r)
-	case *wire.FetchRequest:
-		return s.fetch(r, linkproto.IsLink(h.ClientID))
 	case *wire.ListOffsetsRequest:
 		return s.listOffsets(r)
 	case *wire.MetadataRequest:

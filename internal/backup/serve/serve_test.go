@@ -123,12 +123,25 @@ func fetchOf(maxBytes int32, offsets map[int32]int64) *wire.FetchRequest {
 	return &wire.FetchRequest{MaxBytes: maxBytes, Topics: []wire.FetchRequestTopics{t}}
 }
 
+// received returns what a client decodes from the response to a fetch of one topic.
+func received(t *testing.T, s *Server, request *wire.FetchRequest, link bool) []wire.FetchResponsePartitions {
+	t.Helper()
+	var out bytes.Buffer
+	h, response := wire.RequestHeader{Key: wire.KeyFetch, Version: 12}, wire.NewFetchResponse()
+	unsent := sendFetched(&out, h, request, s.fetch(request, link))
+	_, body, err := wire.ParseResponseHeader(out.Bytes()[wire.FrameHead:], h.Key, h.Version)
+	if err := cmp.Or(unsent, err, wire.Decode(response, h.Version, body)); err != nil {
+		t.Fatal(err)
+	}
+	return response.Responses[0].Partitions
+}
+
 // advance fetches once, moves the offsets, and returns those of the batches that have records.
 func advance(t *testing.T, s *Server, link bool, level kafka.IsolationLevel, maxBytes int32, offsets map[int32]int64) (got []int64) {
 	t.Helper()
 	request, size := fetchOf(maxBytes, offsets), 0
 	request.IsolationLevel = int8(level)
-	for _, p := range s.fetch(request, link).(*wire.FetchResponse).Responses[0].Partitions {
+	for _, p := range received(t, s, request, link) {
 		for size += len(p.Records); len(p.Records) > 0; {
 			h, rest, err := record.SplitChecked(p.Records)
 			if err != nil || h.BaseOffset < offsets[p.PartitionIndex] {
@@ -210,7 +223,7 @@ func TestAFailedReadIsReportedAndTriedAgain(t *testing.T) {
 	s := w.serve()
 	for cause, want := range map[error]string{io.ErrClosedPipe: "closed pipe", store.ErrMissing: "of t that were copied at 2027-01-15T08"} {
 		w.broken.Store(&cause)
-		got := s.fetch(fetchOf(100, map[int32]int64{0: 0}), true).(*wire.FetchResponse).Responses[0].Partitions[0]
+		got := received(t, s, fetchOf(100, map[int32]int64{0: 0}), true)[0]
 		if err := <-w.failures; got.ErrorCode != kafka.KafkaStorageError || len(got.Records) > 0 || !strings.Contains(err.Error(), want) {
 			t.Errorf("answered %+v, and reported %v", got, err)
 		}

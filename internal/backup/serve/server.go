@@ -11,13 +11,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -154,8 +154,6 @@ func (s *Server) converse(c net.Conn) {
 	}
 }
 
-var responses = sync.Pool{New: func() any { return new([]byte) }}
-
 func (s *Server) respond(w io.Writer, frame []byte) error {
 	h, body, err := wire.ParseRequestHeader(frame)
 	if newer, is := errors.AsType[*wire.UnsupportedError](err); is && newer.Header.Key == wire.KeyApiVersions {
@@ -172,25 +170,11 @@ func (s *Server) respond(w io.Writer, frame []byte) error {
 	if err := wire.DecodeRequest(request, h.Version, body); err != nil {
 		return err
 	}
-	response, out := s.answer(h, request), responses.Get().(*[]byte)
-	defer responses.Put(out)
-	*out = slices.Grow((*out)[:0], sizeOf(response))
-	*out = response.AppendTo(wire.AppendResponseHeader(wire.BeginFrame(*out), h.Key, h.Version, h.CorrelationID), h.Version)
-	wire.EndFrame(*out, 0)
-	_, err = w.Write(*out)
-	return err
-}
-
-// sizeOf estimates a large response, so that its buffer grows once.
-func sizeOf(response wire.Message) (size int) {
-	if fetched, is := response.(*wire.FetchResponse); is {
-		for _, t := range fetched.Responses {
-			for _, p := range t.Partitions {
-				size += len(p.Records) + 128
-			}
-		}
+	if fetch, is := request.(*wire.FetchRequest); is {
+		return sendFetched(w, h, fetch, s.fetch(fetch, linkproto.IsLink(h.ClientID)))
 	}
-	return size
+	_, err = w.Write(wire.MessageResponse(h.Key, h.Version, h.CorrelationID, s.answer(request)).Parts[0].Bytes)
+	return err
 }
 
 // storageError reports an error of the store, and returns the code for the client.

@@ -11,7 +11,7 @@ const (
 	// One read of the store covers pieces that are at most gapBytes apart, up to runBytes.
 	gapBytes, runBytes = 1 << 20, 4 << 20
 	// A window ends after windowBytes or windowRuns. What the answer does not take of it is read ahead.
-	windowBytes, windowRuns = 24 << 20, 64
+	windowBytes, windowRuns = 24 << 20, 512
 )
 
 // step is a piece that a cursor needs.
