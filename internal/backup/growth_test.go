@@ -55,7 +55,7 @@ func (s *steady) fetch(_ context.Context, copies []*logCopy, _ int) []fetched {
 }
 
 // start returns a writer of the source, and a function that appends a record to each partition and writes a point, 10 s later.
-func (s *steady) start(t *testing.T, m *memory) (*writer, func() *format.Header) {
+func (s *steady) start(t testing.TB, m *memory) (*writer, func() *format.Header) {
 	w := must(newWriter(Options{Store: m}))
 	w.source, w.now = s, func() time.Time { return m.now }
 	w.sleep = func(_ context.Context, d time.Duration) error { m.now = m.now.Add(d); return nil }
@@ -138,6 +138,21 @@ func TestFetchingPausesWhileTheStoreIsSlow(t *testing.T) {
 		same(t, waiting, uploadsMax)
 		same(t, len(must(k.flush(t.Context(), 1))), 20)
 	})
+}
+
+func TestAQuietSourceKeepsNoLargeBuffer(t *testing.T) {
+	k := packer{put: newMemory().Put}
+	keptAfter := func(batches int64) int {
+		for i := range batches {
+			k.add(kafka.TopicPartition{}, format.Piece{First: i, Next: i + 1}, make([]byte, pieceBytes/2))
+		}
+		must(k.flush(t.Context(), 1))
+		return cap(k.arrived)
+	}
+	for quiet := range int64(2) {
+		same(t, keptAfter(8) > packBytes, true)
+		same(t, keptAfter(quiet), 0)
+	}
 }
 
 func TestOnlyACompactedLogMayEndInAHole(t *testing.T) {

@@ -114,6 +114,9 @@ func (k *packer) flush(ctx context.Context, point int64) (packs []format.Pack, e
 		return nil, err
 	}
 	packs, k.stored = k.stored, nil
+	if len(packs) == 0 || packs[0].Size <= pieceBytes { // a quiet source does not need the large buffer
+		k.arrived, k.runs = nil, nil
+	}
 	return packs, nil
 }
 
