@@ -95,14 +95,32 @@ func withOrders(t *testing.T, address string, s store.Store) (*kgo.Client, backu
 	return client, backup.Options{Client: []kgo.Opt{kgo.SeedBrokers(address)}, Store: s, Once: true}
 }
 
-// backUpAndDelete backs up a topic, deletes it, and backs up again.
-func backUpAndDelete(t *testing.T, s store.Store) backup.Options {
+// backUpAndDelete backs up a topic, deletes it, and backs up again. It returns a time at which the topic existed.
+func backUpAndDelete(t *testing.T, s store.Store) (_ backup.Options, before time.Time) {
 	client, o := withOrders(t, node.Start(t, nil).Addr, s)
 	succeeds(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("precious")}).FirstErr())
+	offsets := kadm.Offsets{"orders": {0: {Topic: "orders", At: 1, LeaderEpoch: -1}}}
+	node.Await(t, "a group commits", func() error { return kadm.NewClient(client).CommitAllOffsets(t.Context(), "billing", offsets) })
 	succeeds(t, backup.Run(t.Context(), o))
+	before = time.Now()
 	must(kadm.NewClient(client).DeleteTopic(t.Context(), "orders"))
 	succeeds(t, backup.Run(t.Context(), o))
-	return o
+	return o, before
+}
+
+// bringsBack runs a command against an empty cluster, which must then have the record and the group's offset.
+func bringsBack(t *testing.T, command string) {
+	t.Helper()
+	target := node.Start(t, nil)
+	if out, errs, err := node.Run(t, "", strings.Fields(command+" -b "+target.Addr)...); err != nil {
+		t.Fatalf("millrace %s: %v\n%s%s", command, err, out, errs)
+	}
+	admin := must(kadm.NewOptClient(kgo.SeedBrokers(target.Addr)))
+	defer admin.Close()
+	out, errs, err := node.Run(t, "", "consume", "orders", "-b", target.Addr)
+	if at := must(admin.FetchOffsets(t.Context(), "billing"))["orders"][0].At; out != "precious\n" || at != 1 {
+		t.Errorf("after millrace %s the group is at %d, and the topic has %q: %v %s", command, at, out, err, errs)
+	}
 }
 
 func hasTheDeletedTopic(t *testing.T, s store.Store) *backup.Status {
@@ -129,6 +147,7 @@ func TestSeaweedFS(t *testing.T) {
 	storetest.OneWinner(t, s)
 	backUpAndDelete(t, s)
 	hasTheDeletedTopic(t, s)
+	bringsBack(t, "topic undelete orders --from "+s.String()+"?endpoint="+endpoint)
 
 	var keys []string // more than one page of a listing
 	for i := range 1010 {
@@ -179,7 +198,8 @@ func TestMoto(t *testing.T) {
 	t.Run("a locked backup survives the deletion and overwriting of every key", func(t *testing.T) {
 		s, owner := newBucket(t, endpoint, "locked", true)
 		succeeds(t, owner.SetObjectLockConfig(ctx, "locked", new(minio.Compliance), new(uint(22)), new(minio.Days)))
-		options := backUpAndDelete(t, s)
+		options, before := backUpAndDelete(t, s)
+		var keys []string
 		for _, folder := range []string{format.IdentityKey, format.PointsFolder, format.PacksFolder, format.SettingsFolder} {
 			for _, o := range must(s.List(ctx, folder)) {
 				if err := s.Delete(ctx, o.Ref); !errors.Is(err, store.ErrDenied) {
@@ -187,9 +207,15 @@ func TestMoto(t *testing.T) {
 				}
 				succeeds(t, s.Delete(ctx, store.Ref{Key: o.Key}))
 				must(s.Put(ctx, o.Key, []byte("overwritten")))
-				succeeds(t, s.Delete(ctx, store.Ref{Key: o.Key}))
+				keys = append(keys, o.Key)
 			}
 		}
+		from := " --from " + s.String() + "?endpoint=" + endpoint
+		bringsBack(t, fmt.Sprint("backup restore --at ", before.UnixMilli(), from))
+		for _, key := range keys {
+			succeeds(t, s.Delete(ctx, store.Ref{Key: key}))
+		}
+		bringsBack(t, "topic undelete orders"+from)
 		hasTheDeletedTopic(t, s)
 		succeeds(t, backup.Run(ctx, options))
 		if lock := hasTheDeletedTopic(t, s).Lock; lock != 22*day {
