@@ -217,6 +217,16 @@ func TestThreeBrokersReadEachPackAboutOnce(t *testing.T) {
 	}
 }
 
+func TestOneAnswerKeepsAllReadsOfSmallPacksBusy(t *testing.T) {
+	w := newWorld(t, 1)
+	for range readsAtOnce + 1 {
+		w.pack("a")
+	}
+	if got := advance(t, w.serve(), true, kafka.ReadUncommitted, 1<<20, map[int32]int64{0: 0}); len(got) <= readsAtOnce {
+		t.Errorf("the answer has %d packs", len(got))
+	}
+}
+
 func TestAFailedReadIsReportedAndTriedAgain(t *testing.T) {
 	w := newWorld(t, 1)
 	w.pack("a")
