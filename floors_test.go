@@ -127,6 +127,9 @@ var testsAbove = map[[2]string]bool{
 	{"server", "internal/client/moves"}: true, // its tests read the balancer as a client does
 	{"server", "internal/client/links"}: true, // and promote links as the commands do
 
+	// A benchmark restores what the writer stored under a false clock.
+	{"internal/backup", "internal/backup/restore"}: true,
+
 	// One table has every source that listens.
 	{"connect/internal/accept", "connect/connectors/beats"}:  true,
 	{"connect/internal/accept", "connect/connectors/listen"}: true,
