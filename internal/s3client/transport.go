@@ -33,7 +33,7 @@ func newTransport(proxy *url.URL) *http.Transport {
 	if proxy != nil {
 		t.Proxy = http.ProxyURL(proxy)
 	}
-	t.MaxIdleConnsPerHost = 64 // a restore reads so many objects at once
+	t.MaxIdleConnsPerHost = 64  // a restore reads so many objects at once
 	t.DisableCompression = true // objects are returned as they are stored
 	return t
 }
