@@ -25,7 +25,7 @@ type anyDatabase interface {
 var commonCases = map[string]func(*testing.T, anyDatabase){
 	"ChangeEvents": testChangeEvents, "Unavailable": testUnavailableValues, "KeysInHeaders": testKeysInHeaders,
 	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents, "Truncation": testTruncation,
-	"SplitKeyChange": testSplitKeyChange,
+	"SplitKeyChange": testSplitKeyChange, "ConcurrentTasks": testConcurrentTasks,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {
@@ -176,6 +176,52 @@ func testPostgresRounding(t *testing.T, db *database) {
 	if !strings.Contains(k.log.String(), "column=c1") || strings.Contains(k.log.String(), "column=c2") {
 		t.Errorf("want a warning about c1 only: %s", k.log)
 	}
+}
+
+// Columns get wider types while the task runs, as its messages advise.
+func testWidenedColumns(t *testing.T, db *database) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 REAL, c1 DATE, c2 INT, c3 INT)")
+	k := debeziumSink(t, db, "")
+	put := func(id int32, c0, c1, c2, c3 string) {
+		k.Put(changeEvent("c", id, sdk.String(c0), sdk.String(c1), sdk.String(c2), sdk.String(c3))...)
+	}
+	put(1, "1", "2024-01-01", "1", "1")
+	db.exec("ALTER TABLE shop_t ALTER c0 TYPE FLOAT8, ALTER c1 TYPE TIMESTAMP, ALTER c2 TYPE TEXT, ALTER c3 TYPE BIGINT")
+	put(2, "16777217", "2024-01-01 10:30:00", "007", "1")
+	db.expect("SELECT c0, c1::time, c2 FROM shop_t WHERE id = 2", "(16777217,10:30:00,007)")
+	put(3, "1", "2024-01-01", "1", "3000000000")
+	db.expect("SELECT c3 FROM shop_t WHERE id = 3", "(3000000000)")
+}
+
+// One batch has more kinds of statements than the sink keeps prepared.
+func testManyShapes(t *testing.T, db *database) {
+	const columns = "abcdefghi"
+	db.exec(`CREATE FUNCTION named() RETURNS BIGINT LANGUAGE sql AS 'SELECT count(*) FROM pg_prepared_statements';
+		CREATE TABLE t (id INT, named BIGINT DEFAULT named())`)
+	var rows []sdk.SinkRecord
+	for id := range 300 {
+		fields := map[string]any{"id": id}
+		for bit, name := range columns {
+			if id&(1<<bit) != 0 {
+				fields[string(name)] = 1 << bit
+			}
+		}
+		rows = append(rows, freeRecord("t", fields), freeRecord("t", map[string]any{"id": 0}))
+	}
+	for threshold, named := range map[string]string{"0": "= 0", "5": "BETWEEN 200 AND 260"} {
+		db.sink("auto.evolve=true; connection.url=" + db.jdbc() + "?prepareThreshold=" + threshold).Put(rows...)
+		db.expect("SELECT count(*), max(named) "+named+" FROM t WHERE id = (SELECT sum(n) FROM unnest(ARRAY[0,a,b,c,d,e,f,g,h,i]) n)",
+			"(600,t)")
+		db.exec("DELETE FROM t")
+	}
+}
+
+func testMySQLWidenedColumns(t *testing.T, db *mysqlDatabase) {
+	k := debeziumSink(t, db, "")
+	k.Put(changeEvent("c", 1, sdk.Int32(1))...)
+	db.exec("ALTER TABLE shop_t MODIFY c0 TEXT")
+	k.Put(changeEvent("u", 1, sdk.String("007"))...)
+	db.expect("SELECT c0 FROM shop_t", "(007)")
 }
 
 // logicalCase is a value, and its text in each database. "" in MySQL: the same; "-": it is refused.

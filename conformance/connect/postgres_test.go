@@ -32,6 +32,8 @@ func TestPostgres(t *testing.T) {
 		"SinkThroughCrashes": testSinkThroughCrashes, "SinkWithoutTable": testSinkWithoutTable, "RefusedRecords": testRefusedRecords,
 		"LongNames": testLongNames, "SinkSettings": testSinkSettings, "TasksCreateOneTable": testTasksCreateOneTable, "Killed": testKilledSource,
 		"LogicalTypes": testPostgresLogicalTypes, "TableOfAnotherTask": testTableOfAnotherTask, "Rounding": testPostgresRounding,
+		"WidenedColumns": testWidenedColumns, "SinksInWorker": testSinksInWorker, "RetryLimit": testRetryLimit,
+		"ManyShapes": testManyShapes,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

@@ -60,6 +60,8 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 	}
 	text := s.text(f, c)
 	switch {
+	case numeric && kind == "TEXT" && st.table.round != s.round: // plan reads the table again: a text column would get 7 for 007
+		return "", errors.New("the column may have become a text")
 	case numeric && !plainNumber.MatchString(text):
 		return "", errors.New("the value is not a finite number")
 	case c.length > 0 && utf8.RuneCountInString(text) > c.length: // even strict mode cuts spaces off

@@ -32,12 +32,28 @@ func (s *mysqlWriter) dial(ctx context.Context) error {
 	}
 	best, err := s.one(ctx, `SELECT collation_name FROM information_schema.collations
 		WHERE collation_name IN ('utf8mb4_0900_bin', 'utf8mb4_nopad_bin', 'utf8mb4_bin') ORDER BY LENGTH(collation_name) DESC`)
+	if err == nil {
+		err = s.avoidGapLocks(ctx)
+	}
 	if err != nil {
 		_ = s.hangUp()
 		return err
 	}
 	s.keyCollation = best[0]
 	return nil
+}
+
+// avoidGapLocks sets READ COMMITTED. In REPEATABLE READ the deletion of a missing row, as by each tombstone, locks the gap between
+// two rows, so tasks with different keys deadlock. A binary log of statements does not allow the lower level.
+func (s *mysqlWriter) avoidGapLocks(ctx context.Context) error {
+	if strings.Contains(strings.ToLower(s.address.parameters.Get("sessionVariables")), "_isolation") {
+		return nil
+	}
+	statements, err := s.all(ctx, "SHOW VARIABLES WHERE Variable_name = 'binlog_format' AND Value = 'STATEMENT'")
+	if err != nil || len(statements) > 0 {
+		return err
+	}
+	return s.exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
 }
 
 func (s *mysqlWriter) lookUp(ctx context.Context, name string) (*target, error) {

@@ -158,9 +158,12 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 		}
 		t.fields[column] = s.normal(f.name)
 	}
-	arg := s.encoder.argument(f, t.columns[column])
+	var arg []byte
+	text, notNull := s.encoder.argument(f, t.columns[column]).(string)
+	if notNull {
+		arg = []byte(text)
+	}
 	st.args, st.columns = append(st.args, arg), append(st.columns, column)
-	text, _ := arg.(string)
 	return "$" + strconv.Itoa(len(st.args)), s.checkRounding(st, f, column, text)
 }
 
@@ -177,18 +180,60 @@ func (s *postgresWriter) transact(ctx context.Context, f func() error) error {
 }
 
 func (s *postgresWriter) send(ctx context.Context, all []*statement) (matched int64, err error) {
-	var batch pgx.Batch
-	count := func(tag pgconn.CommandTag) error { matched = tag.RowsAffected(); return nil }
-	for _, st := range all {
-		batch.Queue(st.sql(), st.args...).Exec(count)
-	}
-	err = s.conn.SendBatch(ctx, &batch).Close()
+	matched, err = runPipeline(s.queue(ctx, all))
 	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && len(all) == 1 {
 		if columns := refusedColumns(all[0], answer); len(columns) > 0 {
 			err = fmt.Errorf("the column %s: %w", strings.Join(columns, " or "), err)
 		}
 	}
 	return matched, err
+}
+
+// queue puts statements into a pipeline, and prepares them anew. One that is kept would keep the types of its parameters: after a
+// DATE column has become a TIMESTAMP, it would go on cutting off the time.
+func (s *postgresWriter) queue(ctx context.Context, all []*statement) *pgconn.Pipeline {
+	pipeline, names, most := s.conn.PgConn().StartPipeline(ctx), map[string]string{}, 256
+	if s.address.DefaultQueryExecMode != pgx.QueryExecModeCacheStatement {
+		most = 1 // the first has no name
+	}
+	for _, st := range all {
+		sql := st.sql()
+		name, prepared := names[sql]
+		if !prepared {
+			if len(names) == most {
+				clear(names)
+			}
+			if len(names) > 0 {
+				name = "millrace_" + strconv.Itoa(len(names))
+				pipeline.SendDeallocate(name)
+			}
+			pipeline.SendPrepare(name, sql, nil)
+			names[sql] = name
+		}
+		pipeline.SendQueryPrepared(name, st.args, nil, nil)
+	}
+	return pipeline
+}
+
+// runPipeline sends and closes a pipeline. matched counts the rows that its last statement found.
+func runPipeline(pipeline *pgconn.Pipeline) (matched int64, _ error) {
+	defer pipeline.Close()
+	if err := pipeline.Sync(); err != nil {
+		return 0, err
+	}
+	for {
+		result, err := pipeline.GetResults()
+		switch result := result.(type) {
+		case nil: // an error, or the end
+			return matched, err
+		case *pgconn.ResultReader:
+			tag, err := result.Close()
+			if err != nil {
+				return 0, err
+			}
+			matched = tag.RowsAffected()
+		}
+	}
 }
 
 var refusedParameter = regexp.MustCompile(`portal parameter \$(\d+)`)

@@ -33,6 +33,8 @@ type sink struct {
 	tables map[string]*target // by the result of table.name.format
 	warned map[[3]string]bool // see warnOnce
 	round  int                // counts transactions
+
+	failures int // transient ones, since a record was last written or refused
 }
 
 func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
@@ -91,12 +93,10 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord, changes ma
 			err = s.checkTruncation(ctx, records[i].Mark.TopicPartition().Topic)
 		}
 		if err != nil {
-			if len(rows) > 0 { // the earlier records first
-				if err := s.write(ctx, rows, marks); err != nil {
-					return err
-				}
-				rows, marks = rows[:0], marks[:0]
+			if err := s.write(ctx, rows, marks); err != nil { // the earlier records first
+				return err
 			}
+			rows, marks = rows[:0], marks[:0]
 			if errors.Is(err, connect.ErrRetriable) {
 				return err
 			}
@@ -135,46 +135,54 @@ func (s *sink) checkTruncation(ctx context.Context, topic string) error {
 	return nil
 }
 
-// write retries a transaction until it commits, or splits it to find the records that the database refuses.
+// write commits a transaction, or splits it to find the records that the database refuses.
 func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) error {
-	defer s.t.Retrying(nil)
-	for failures := 0; len(rows) > 0; failures++ {
-		err := s.transaction(ctx, rows)
-		if err == nil {
-			for _, m := range marks {
-				s.t.Done(m)
-			}
-			return nil
-		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if trimErrors.Get(s.c) {
-			err = withoutValues(err)
-		}
-		kind := classify(err)
-		switch {
-		case kind == fatal:
-			return s.reworded(err)
-		case kind == badRecord && len(rows) == 1:
-			return s.t.Reject(marks[0], s.explained(&rows[0], err))
-		case kind == badRecord:
-			half := len(rows) / 2
-			if err := s.write(ctx, rows[:half], marks[:half]); err != nil {
-				return err
-			}
-			return s.write(ctx, rows[half:], marks[half:])
-		case failures >= retries.Get(s.c):
-			return fmt.Errorf("tried %d times: %w", failures+1, err)
-		}
-		s.t.Retrying(err)
-		s.t.Event("retrying a transaction", "error", err, "records", len(rows))
-		_ = s.db.hangUp() // tables may have changed, or another host may be the primary
-		if err := retry.Sleep(ctx, backoff.Get(s.c)); err != nil {
-			return err
-		}
+	if len(rows) == 0 {
+		return nil
 	}
-	return nil
+	defer s.t.Retrying(nil)
+	err := s.transaction(ctx, rows)
+	if err == nil {
+		for _, m := range marks {
+			s.t.Done(m)
+		}
+		s.failures = 0
+		return nil
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if trimErrors.Get(s.c) {
+		err = withoutValues(err)
+	}
+	switch kind := classify(err); {
+	case kind == fatal:
+		return s.reworded(err)
+	case kind == transient:
+		return s.retryLater(ctx, err)
+	case len(rows) == 1:
+		s.failures = 0
+		return s.t.Reject(marks[0], s.explained(&rows[0], err))
+	}
+	half := len(rows) / 2
+	if err := s.write(ctx, rows[:half], marks[:half]); err != nil {
+		return err
+	}
+	return s.write(ctx, rows[half:], marks[half:])
+}
+
+// retryLater pauses, and leaves the retry to the worker, which follows rebalances between two calls of Put. A task that retried by
+// itself could lose its partitions unnoticed, and write its old records over the newer ones of their next owner.
+func (s *sink) retryLater(ctx context.Context, cause error) error {
+	s.failures++
+	if s.failures > retries.Get(s.c) {
+		return fmt.Errorf("tried %d times: %w", s.failures, cause)
+	}
+	if s.failures == 1 { // in later pauses the worker reports the error
+		s.t.Retrying(cause)
+	}
+	_ = s.db.hangUp() // tables may have changed, or another host may be the primary
+	return cmp.Or(retry.Sleep(ctx, backoff.Get(s.c)), connect.Retry(cause))
 }
 
 const oneByOne = "the table's engine has no transactions, so the sink writes records one by one; use InnoDB"

@@ -33,7 +33,8 @@ var (
 	autoCreate    = connect.Optional("auto.create", false, "Whether a missing table is created.")
 	autoEvolve    = connect.Optional("auto.evolve", false, "Whether missing columns are added.")
 	retries       = connect.Optional("max.retries", 10, "How often a transaction is retried after a lost connection, a deadlock or a restart, before the task fails.", connect.AtLeast(0))
-	backoff       = connect.Optional("retry.backoff.ms", 3*time.Second, "The pause before each retry.", connect.AtLeast(0))
+	backoff       = connect.Optional("retry.backoff.ms", 3*time.Second,
+		"The pause before each retry. The worker adds its own, which grows to 10 s.", connect.AtLeast(0))
 
 	sinkTypes    = connect.Optional("table.types", []string(nil), "What the sink may write to: TABLE (includes partitioned tables), PARTITIONED TABLE, VIEW, FOREIGN TABLE. Not set: all of these.", connect.NullDefault(), checkTypes("TABLE", "PARTITIONED TABLE", "VIEW", "FOREIGN TABLE"), connect.Lenient())
 	stringColumn = connect.Optional("string.output.value.column.name", "record_value", "The column for a value whose schema is a string, as from StringConverter.", connect.NotEmpty(), connect.Lenient())

@@ -16,7 +16,7 @@ type statement struct {
 	row   *row
 
 	head, tuple, tail string
-	args              []any
+	args              [][]byte // in text form; nil is null
 	columns           []string // of the arguments
 }
 
