@@ -27,7 +27,13 @@ func statementOf(t *testing.T, text string, r connect.Record, columns map[string
 	if st == nil {
 		return "", nil, err
 	}
-	return st.sql(), st.args, err
+	args := make([]any, len(st.args))
+	for i, arg := range st.args {
+		if arg != nil {
+			args[i] = string(arg)
+		}
+	}
+	return st.sql(), args, err
 }
 
 func TestStatements(t *testing.T) {
