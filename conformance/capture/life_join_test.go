@@ -84,3 +84,12 @@ func partitionWithoutRights(r rig) {
 	r.drain()
 	r.wrote(3, `"id":11`, `"id":12`)
 }
+
+// The bounds of the partition do not fit the query, so the whole table is copied.
+func overrideWithoutPartitionKey(r rig) {
+	r.exec(createRoot + "UPDATE high SET secret = id; CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root)")
+	r.watch("table.include.list=public.a", "snapshot.select.statement.overrides=public.a",
+		"snapshot.select.statement.overrides.public.a=SELECT secret FROM a")
+	r.meanwhile(attachHigh)
+	r.wrote(4, `{"secret":"11"}`, `{"secret":"12"}`)
+}

@@ -138,14 +138,16 @@ func (r rig) mirrors(table string) tally {
 		}
 		check(r.t, json.Unmarshal(record.Value, &change))
 		id := string(change.After.ID)
-		if sum.ops[change.Op]++; change.Op == "d" {
+		sum.ops[change.Op]++
+		if change.Op == "d" {
 			id = string(change.Before.ID)
 		}
 		v, had := rows[id]
 		if had != (change.Op == "u" || change.Op == "d") || had && v == change.After.V {
 			sum.misfits++
 		}
-		if rows[id] = change.After.V; change.Op == "d" {
+		rows[id] = change.After.V
+		if change.Op == "d" {
 			delete(rows, id)
 		} else if change.After.V < v {
 			sum.stale++
@@ -160,7 +162,8 @@ func (r rig) mirrors(table string) tally {
 		}
 		return nil
 	})
-	if check(r.t, err); int(count.RowsAffected()) != len(rows) {
+	check(r.t, err)
+	if int(count.RowsAffected()) != len(rows) {
 		r.t.Fatalf("%s has %d rows, and its topic %d", table, count.RowsAffected(), len(rows))
 	}
 	r.t.Logf("%s: %+v", table, sum)

@@ -35,6 +35,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"rows without the log": rowsWithoutTheLog, "mistyped table": mistypedTable, "restart with a new publication": restartRepublished,
 		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
+		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,
+		"refused snapshot before another": refusedBeforeAnother,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}
@@ -358,6 +360,31 @@ func incompleteRecords(r rig) {
 		r.t.Errorf("the salt shows: %s", text)
 	}
 	r.says(`a mask does not apply.*column: pin.*a value cannot be converted.*id=2.*leaving out a column.*type: pair`)
+}
+
+// The finding comes before the first loss. A partition has a replica identity of its own.
+func withoutPlaceholder(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, n numeric(5,2), floats float8[], note text, hidden bool[]) PARTITION BY LIST (id);
+		CREATE TABLE part PARTITION OF a DEFAULT; ALTER TABLE a REPLICA IDENTITY FULL;
+		CREATE TABLE b (id int PRIMARY KEY, small float8[]); CREATE TABLE c (LIKE a); ALTER TABLE c REPLICA IDENTITY FULL;
+		INSERT INTO a SELECT 1, 0, array_agg(sin(i)) FROM generate_series(1, 1000) i; INSERT INTO c TABLE a`)
+	r.exec("VACUUM a, b, c")
+	r.watch("table.include.list=public.[abc]", "column.exclude.list=public.a.hidden")
+	r.says(`Updates of public.part can erase a large value in sinks.* \(floats\).*REPLICA IDENTITY FULL`)
+	r.exec("UPDATE a SET n = 1; INSERT INTO a VALUES (2, 'NaN')")
+	r.says(`cannot be converted.*id=2.*an update lacks a large value.*REPLICA IDENTITY FULL.*column: floats, key: .id=1`)
+}
+
+func refusedBeforeAnother(r rig) {
+	r.fill("a", "int PRIMARY KEY", 1)
+	r.fill("b", "int PRIMARY KEY", 1)
+	r.exec("CREATE TABLE signals (id int PRIMARY KEY, type text, data text)")
+	r.watch("snapshot.mode=no_data", "signal.data.collection=public.signals")
+	r.exec(`INSERT INTO signals VALUES (1, 'execute-snapshot',
+		'{"data-collections": ["public.[ab]"], "additional-conditions": [{"data-collection": "public.a", "filter": "nonsense"}]}')`)
+	r.drain()
+	r.drain() // the task has reported since
+	r.says(`findings:\[[^]]*The snapshot of public.a with .* is given up`)
 }
 
 // The server ends a connection that is silent. A filter drops the last record of each batch, which has the position.

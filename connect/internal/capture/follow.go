@@ -32,6 +32,7 @@ type follower struct {
 	caughtUp  int           // keepalives in a row, with nothing left to send
 	nextChunk time.Time     // the earliest time to try a chunk again
 	waitsFor  []string      // see settled
+	obstacle  string        // a finding about the last try of a chunk, or ""
 }
 
 // duty is something that is done at intervals, between two messages.

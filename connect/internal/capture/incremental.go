@@ -90,7 +90,7 @@ func (f *follower) settled(table uint32) (is bool, err error) {
 func (f *follower) tryChunk() error {
 	j := &f.at.Incremental[0]
 	from := f.byOID[j.Table]
-	f.nextChunk = time.Now().Add(chunkPause)
+	f.nextChunk, f.obstacle = time.Now().Add(chunkPause), ""
 	settled, err := f.settled(j.Table)
 	if err != nil {
 		return err
@@ -106,15 +106,15 @@ func (f *follower) tryChunk() error {
 	case errors.Is(err, errStale):
 		return f.look()
 	case state != "" && state != noPrivilege && j.Filter != "" && !temporary(err):
-		f.refuse("The snapshot of %s with the condition %.200q is given up: %v", from, j.Filter, err)
-		f.at.Incremental = f.at.Incremental[1:]
+		f.at.Incremental = enqueue(f.at.Incremental[1:], f.giveUp(*j, err)...)
 	case state != "":
-		f.refuse("The snapshot of %s waits, and is tried again: %v", from, err)
+		f.obstacle = fmt.Sprintf("The snapshot of %s waits, and is tried again: %v.", from, err)
+		f.warn(f.obstacle)
 		f.nextChunk = time.Now().Add(retryWait.Get(f.c))
 	case err != nil:
 		return err
 	case f.stream.window.chunk != nil:
-		f.nextChunk, f.refusal = time.Time{}, ""
+		f.nextChunk = time.Time{}
 		return f.confirm() // the answer says whether the log has reached the mark
 	}
 	return nil

@@ -28,16 +28,20 @@ func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error
 		return r, err
 	}
 	defer hangUp(db.PgConn())
-	s, err := newCatalog(ctx, db, c).survey()
-	if err == nil && s.slot != nil {
+	k := newCatalog(ctx, db, c)
+	s, err := k.survey()
+	if err != nil {
+		return r, err
+	}
+	if s.slot != nil {
 		s.slot.describe(c, &r)
 	}
-	if err == nil {
-		r.Findings = append(r.Findings, s.tables.findings(c)...)
+	r.Findings = append(r.Findings, s.tables.findings(c)...)
+	if s.publication == nil {
+		return r, nil
 	}
-	if err == nil && s.publication != nil {
-		r.Findings = append(r.Findings, s.findings(c)...)
-	}
+	erasable, err := k.erasable(s.tables)
+	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable)
 	return r, err
 }
 

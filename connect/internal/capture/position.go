@@ -57,6 +57,7 @@ type state struct {
 type job struct {
 	Table  uint32   `json:"table"`
 	Filter string   `json:"filter,omitempty"` // a condition, from a signal or a partition
+	Bounds bool     `json:"bounds,omitempty"` // Filter is from a partition
 	Query  string   `json:"query,omitempty"`  // in place of the connector's own; only in a blocking snapshot
 	Order  string   `json:"order,omitempty"`  // see table.order
 	After  []string `json:"after,omitempty"`  // the key of the last row that is written
@@ -109,7 +110,7 @@ func parsePosition(f connect.Fields) (p position, err error) {
 	if p.xid != 0 && f["lsn_proc"] != nil {
 		p.kind = f.Text("messageType")
 	}
-	if p.kind == "MESSAGE" { // it is the first at its LSN; Debezium keeps the count of the change before
+	if p.kind == "MESSAGE" && f["millrace"] == nil { // Debezium keeps the count of the change before
 		p.count = 1
 	} else if p.partial() && p.kind != kindBegin {
 		p.count = max(1, f.Int("lsn_events_processed"))

@@ -19,6 +19,8 @@ var offsets = map[string]*position{
 	`{"lsn":9,"txId":7,"snapshot":true,"last_snapshot_record":true}`:     {commit: 9, xid: 7, last: 9},
 	`{"lsn":9,"lsn_proc":9,"txId":7,"messageType":"MESSAGE","lsn_events_processed":3}`: {
 		xid: 7, kind: "MESSAGE", last: 9, count: 1},
+	`{"lsn":9,"lsn_proc":9,"txId":7,"messageType":"MESSAGE","lsn_events_processed":2,"millrace":"{}"}`: {
+		xid: 7, kind: "MESSAGE", last: 9, count: 2},
 	`{"lsn":"0/9"}`: nil,
 	`{"txId":7}`:    nil,
 	`{"lsn":9,"millrace":"{\"runs\":{\"tables\":{\"1\":{\"parts\":[{}]}}}}"}`: nil,

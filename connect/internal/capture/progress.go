@@ -31,6 +31,8 @@ func (f *follower) reportStream(behind time.Duration) {
 	case len(f.at.Incremental) == 0:
 	case f.at.Paused:
 		r.Progress = append(r.Progress, "The copy is paused until the signal resume-snapshot.")
+	case f.obstacle != "":
+		r.Findings = append(r.Findings, f.obstacle)
 	case len(f.waitsFor) > 0:
 		r.Progress = append(r.Progress, fmt.Sprintf("The copy waits for %d open transactions that write to the table.", len(f.waitsFor)))
 	}

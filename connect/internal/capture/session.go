@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -154,9 +155,9 @@ func (s *session) planCopies(joined listing) error {
 		if at < 0 || t.below(all) {
 			continue
 		}
-		j := job{Table: line[at]}
+		j := job{Table: line[at], Bounds: at > 0}
 		s.host.Event("a table has joined, and will be copied", "table", t.String())
-		if j.Table != t.oid {
+		if j.Bounds {
 			if err := s.db.QueryRow(s.ctx, "SELECT coalesce(pg_get_partition_constraintdef($1), '')", t.oid).Scan(&j.Filter); err != nil {
 				return err
 			}
@@ -167,6 +168,17 @@ func (s *session) planCopies(joined listing) error {
 			s.at.Incremental = enqueue(s.at.Incremental, j)
 		}
 	}
+	return nil
+}
+
+// giveUp reports a job whose condition or query the server has refused, and returns the jobs that take its place.
+func (s *session) giveUp(j job, err error) []job {
+	from := s.byOID[j.Table]
+	if j.Bounds {
+		s.warn("a partition cannot be read by its bounds, so its whole table is copied", "table", from.String(), "error", err)
+		return []job{{Table: j.Table}}
+	}
+	s.refuse("The snapshot of %s with the filter %.200q is given up: %v", from, cmp.Or(j.Filter, j.Query), err)
 	return nil
 }
 

@@ -104,7 +104,7 @@ func (r *run) copyAll() error {
 		}
 		switch {
 		case sqlState(err) != "" && !temporary(err) && r.at.Snapshot[r.done].narrowed():
-			r.refuse("The snapshot of %s with a condition or a query is given up: %v", from, err)
+			r.at.Snapshot = enqueue(r.at.Snapshot, r.giveUp(r.at.Snapshot[r.done], err)...)
 			r.done++
 			return r.end("last_in_data_collection")
 		case err != nil:

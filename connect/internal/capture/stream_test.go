@@ -229,7 +229,8 @@ func (c trial) run(seed uint64) (exact, equal bool) {
 	for _, r := range records {
 		id, op := int(field(r.Key.Value, "id").Int()), field(r.Value.Value, "op").Str()
 		exact = exact && (rows[id] == "") == (op == "c")
-		if delete(rows, id); op == "t" {
+		delete(rows, id)
+		if op == "t" {
 			clear(rows)
 		} else if op != "d" {
 			rows[id] = field(r.Value.Value, "after", "v").Str()
@@ -279,7 +280,8 @@ func TestAChunkTakesTheChangesThatItsViewMisses(t *testing.T) {
 	if s.window.admits(view{Xmax: 9, Running: []uint32{8}}) || !s.window.admits(view{Xmax: 9}) {
 		t.Error("the next chunk must wait exactly until its view sees all that was sent")
 	}
-	if s.feed(sent{7, truncation()}); s.window.chunk != nil {
+	s.feed(sent{7, truncation()})
+	if s.window.chunk != nil {
 		t.Error("the chunk outlasts TRUNCATE")
 	}
 }
@@ -289,7 +291,8 @@ func TestAKeepaliveMovesThePositionOnlyBetweenTransactions(t *testing.T) {
 	s.reached(20)
 	s.reached(5)
 	s.feed(sent{15, &pglogrepl.BeginMessage{Xid: 7}})
-	if s.reached(30); s.at.commit != 20 {
+	s.reached(30)
+	if s.at.commit != 20 {
 		t.Errorf("the position is %d", s.at.commit)
 	}
 }
@@ -298,6 +301,15 @@ func TestANullFromBeforeNotNullStaysNull(t *testing.T) {
 	s := streamAt(position{})
 	s.feed(sent{1, &pglogrepl.BeginMessage{Xid: 7}}, sent{1, insertion(1, null)})
 	if r := s.records[0].Value; !field(r.Value, "after", "v").IsNull() || r.Schema.Check(r.Value) != nil {
+		t.Errorf("the record is %s", r.Text())
+	}
+}
+
+func TestAnUnchangedValueComesFromTheOldRow(t *testing.T) {
+	s := streamAt(position{})
+	s.feed(sent{1, &pglogrepl.BeginMessage{Xid: 7}},
+		sent{1, &pglogrepl.UpdateMessage{RelationID: tableOID, OldTuple: tuple(1, "large"), NewTuple: tuple(1, unchanged)}})
+	if r := s.records[0].Value; field(r.Value, "after", "v").Str() != "large" {
 		t.Errorf("the record is %s", r.Text())
 	}
 }

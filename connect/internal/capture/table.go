@@ -136,7 +136,7 @@ func (t *table) decode(cells []envelope.Cell) (envelope.Row, error) {
 		return nil, nil
 	}
 	for fresh := false; ; fresh = true {
-		row, err := t.writer.Row(cells, nil)
+		row, err := t.writer.Row(cells)
 		if err == nil {
 			return row, nil
 		}

@@ -73,7 +73,7 @@ func cells(text string) (all []Cell) {
 func apply(w *Writer, dst []connect.SourceRecord, change string) []connect.SourceRecord {
 	var before, last Row
 	for _, text := range strings.Fields(change)[1:] {
-		before, last = last, must(w.Row(cells(text), last))
+		before, last = last, must(w.Row(cells(text)))
 	}
 	switch change[:1] {
 	case opRead:
@@ -131,7 +131,6 @@ func TestChanges(t *testing.T) {
 		{onlyV + "tombstones.on.delete=false", "d 1,a,-", "{id:1} d {v:a} null"},
 		{onlyV, "c 1,a,not-a-number", "{id:1} c null {v:a}"},
 		{onlyV, "u 1,~,2", "{id:1} u null {v:unsent}"},
-		{onlyV, "u 1,a,1 ~,~,2", "{id:1} u {v:a} {v:a}"},
 		{onlyV, "u 1,-,- 2,~,2", "{id:1} d {v:} null __debezium.newkey={id:2} | {id:1} __debezium.newkey={id:2} | " +
 			"{id:2} c null {v:unsent} __debezium.oldkey={id:1}"},
 		{onlyV + "skip.messages.without.change=true", "u 1,a,1 1,a,2", ""},
@@ -159,10 +158,10 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 	expect(t, "an optional column", show(t, apply(w, nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:null}")
 	expectPart(t, log, `table=public.orders column=n key="(id=7)"`)
 	apply(w, nil, "u 8,a,~")
-	expectPart(t, log, `column=n key="(id=8)"`)
-	_, err := w.Row(cells("x,a,1"), nil)
+	expectPart(t, log, `update the row there" table=public.orders column=n key="(id=8)"`)
+	_, err := w.Row(cells("x,a,1"))
 	expectPart(t, err, "table public.orders, column id, key (id=x)")
-	_, err = w.Row(cells("1,a"), nil)
+	_, err = w.Row(cells("1,a"))
 	expectPart(t, err, "has 3 columns")
 
 	strict, _ := newFrame("event.converting.failure.handling.mode=fail")
@@ -170,7 +169,7 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 	required.Columns[2].Schema, required.Columns[2].Zero = connect.Int64Schema, connect.Int64Value(0)
 	stale.Columns[2].Decode = func([]byte) (connect.Value, error) { return connect.Value{}, ErrStale }
 	for _, w := range []*Writer{must(strict.Table(orders())), must(f.Table(required)), must(f.Table(stale))} {
-		_, err = w.Row(cells("7,a,NaN"), nil)
+		_, err = w.Row(cells("7,a,NaN"))
 		expectPart(t, err, "table public.orders, column n, key (id=7)")
 	}
 	if !errors.Is(err, ErrStale) {

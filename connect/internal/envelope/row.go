@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/unavailable"
 )
 
 // Cell is a value as the database sent it.
@@ -20,11 +21,10 @@ type Row []connect.Value
 // ErrStale is the class of an error of Column.Decode that a newer description of the table cures. Row always returns such an error.
 var ErrStale = errors.New("the description of the table is out of date")
 
-var errUnavailable = errors.New("the database did not send the unchanged value, and its type has no placeholder")
+var errUnavailable = errors.New("an update lacks a large value that did not change, and its type has no placeholder")
 
-// Row decodes cells. An unchanged cell takes its value from before, if that has one; before may be nil.
-// A value that cannot be converted is returned as an error or logged, with its table, column and key.
-func (w *Writer) Row(cells []Cell, before Row) (Row, error) {
+// Row decodes cells. A value that cannot be converted is returned as an error or logged, with its table, column and key.
+func (w *Writer) Row(cells []Cell) (Row, error) {
 	if len(cells) != len(w.columns) {
 		return nil, fmt.Errorf("table %s has %d columns, and a row has %d", w.id, len(w.columns), len(cells))
 	}
@@ -33,8 +33,6 @@ func (w *Writer) Row(cells []Cell, before Row) (Row, error) {
 		var err error
 		switch c := &w.columns[i]; {
 		case !w.used[i]:
-		case cell.Unchanged && before != nil && !before[i].IsNull():
-			row[i] = before[i]
 		case cell.Unchanged && c.Unavailable.IsNull():
 			row[i], err = c.Zero, errUnavailable
 		case cell.Unchanged:
@@ -56,6 +54,10 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 	c, key := &w.columns[at], w.keyText(cells)
 	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
+	}
+	if cells[at].Unchanged {
+		w.frame.log.Warn(err.Error()+", so a sink may erase it; "+unavailable.Advice, "table", w.id, "column", c.Name, "key", key)
+		return nil
 	}
 	w.frame.log.Warn("a value cannot be converted, and its record lacks it", "table", w.id, "column", c.Name, "key", key, "error", err)
 	return nil

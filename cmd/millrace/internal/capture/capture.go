@@ -47,7 +47,7 @@ and changes nothing. Otherwise it creates the connector, and waits until that ha
 Run again with the same name, it adds tables and does not wait.
 
 Give a table with values of more than about 2 kB REPLICA IDENTITY FULL. Otherwise an update that leaves such a value unchanged
-has a placeholder for it.
+has a placeholder for it, or null or an empty value for a type such as a vector.
 
 The URL is postgres://USER:PASSWORD@HOST:PORT/DATABASE as the worker reaches it, and may have sslmode, sslrootcert, sslcert,
 sslkey and sslpassword as parameters. The password may come from PGPASSWORD.`,
