@@ -158,7 +158,7 @@ func TestValueThatCannotBeConverted(t *testing.T) {
 	expect(t, "an optional column", show(t, apply(w, nil, "c 7,a,NaN"), "after"), "{id:7} {id:7,v:a,n:null}")
 	expectPart(t, log, `table=public.orders column=n key="(id=7)"`)
 	apply(w, nil, "u 8,a,~")
-	expectPart(t, log, `update the row there" table=public.orders column=n key="(id=8)"`)
+	expectPart(t, log, `update the row" table=public.orders column=n key="(id=8)"`)
 	_, err := w.Row(cells("x,a,1"))
 	expectPart(t, err, "table public.orders, column id, key (id=x)")
 	_, err = w.Row(cells("1,a"))

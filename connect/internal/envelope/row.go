@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/unavailable"
 )
 
 // Cell is a value as the database sent it.
@@ -56,7 +55,8 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
 	}
 	if cells[at].Unchanged {
-		w.frame.log.Warn(err.Error()+", so a sink may erase it; "+unavailable.Advice, "table", w.id, "column", c.Name, "key", key)
+		w.frame.log.Warn(err.Error()+", so a sink may erase it; give the table REPLICA IDENTITY FULL, and update the row",
+			"table", w.id, "column", c.Name, "key", key)
 		return nil
 	}
 	w.frame.log.Warn("a value cannot be converted, and its record lacks it", "table", w.id, "column", c.Name, "key", key, "error", err)
