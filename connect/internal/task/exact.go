@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -34,6 +35,17 @@ type transaction struct {
 	at    map[*connect.Partition]connect.Fields
 	done  []connect.Delivery
 	sent  []*inFlight
+
+	promises sync.WaitGroup // that the client has yet to call
+}
+
+// flush waits for the results of all records. The client's Flush does not wait for those that it has refused before buffering them.
+func (t *transaction) flush(ctx context.Context, client *kgo.Client) error {
+	if err := client.Flush(ctx); err != nil {
+		return err
+	}
+	t.promises.Wait()
+	return nil
 }
 
 // RunExact is Run with transactions. Any error ends the task: it is opened again at the positions of the last transaction that was
@@ -242,10 +254,12 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 			return err
 		}
 		r.Health.sent.Add(1)
+		t.promises.Add(1)
 		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) {
 			f.err = err
 			f.shed()
 			r.Health.acked.Add(1)
+			t.promises.Done()
 		})
 	}
 	return nil
@@ -256,7 +270,7 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 		return err
 	}
 	// Positions wait for their records: Java's worker without exactly-once support also reads those of aborted transactions.
-	if err := x.Client.Flush(ctx); err != nil {
+	if err := t.flush(ctx, x.Client); err != nil {
 		return fmt.Errorf("writing the records of a transaction: %w", err)
 	}
 	for _, f := range t.sent {
@@ -266,13 +280,15 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 	}
 	failed := make(chan error, len(t.at)+1)
 	for p, at := range t.at {
+		t.promises.Add(1)
 		x.Client.Produce(ctx, x.Record(p.Fields(), at), func(_ *kgo.Record, err error) {
 			if err != nil {
 				failed <- err
 			}
+			t.promises.Done()
 		})
 	}
-	if err := x.Client.Flush(ctx); err != nil {
+	if err := t.flush(ctx, x.Client); err != nil {
 		return fmt.Errorf("writing positions: %w", err)
 	}
 	select {

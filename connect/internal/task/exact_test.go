@@ -5,9 +5,11 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"runtime"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
@@ -152,3 +154,32 @@ func TestNoPositionIsWrittenForRecordsThatAStopHasCancelled(t *testing.T) {
 		t.Errorf("the position is written: %t, and committed: %t; %v", written, committed, err)
 	}
 }
+
+// The client refuses a record that exceeds its buffer in another goroutine, and Flush does not wait for that.
+func TestNoPositionIsCommittedForARecordBeyondTheBuffer(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("positions", 1)
+	for range 20 {
+		ctx, stop := context.WithCancel(t.Context())
+		s := &task.Source{Spec: spec(), Offsets: positions{}, Class: connect.Source{
+			Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+				return &words{from: t.Partition(connect.Fields{"file": "a"})}, nil
+			},
+		}}
+		err := s.RunExact(ctx, task.NewControl(false), &task.Exact{
+			Client:  c.Client(kgo.TransactionalID("words"), kgo.MaxBufferedBytes(2), kgo.WithHooks(yielding{})),
+			Batches: &live.Batches{},
+			Record:  func(connect.Fields, connect.Fields) *kgo.Record { return &kgo.Record{Topic: "positions"} },
+			Stored:  func(map[*connect.Partition]connect.Fields) { stop() },
+		})
+		stop()
+		if !errors.Is(err, kerr.MessageTooLarge) {
+			t.Fatalf("the task has gone on without its records: %v", err)
+		}
+	}
+}
+
+// yielding lets other goroutines run before each promise.
+type yielding struct{}
+
+func (yielding) OnProduceRecordUnbuffered(*kgo.Record, error) { runtime.Gosched() }
