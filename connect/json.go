@@ -88,6 +88,14 @@ func appendMap(dst []byte, entries []Entry) []byte {
 	return append(dst, '}')
 }
 
+// plainInJSON is true for the ASCII characters that need no escape.
+var plainInJSON = func() (plain [256]bool) {
+	for c := ' '; c < utf8.RuneSelf; c++ {
+		plain[c] = c != '"' && c != '\\'
+	}
+	return plain
+}()
+
 // AppendJSONString appends a string in quotes, escaped as Jackson does: only what JSON requires.
 func AppendJSONString(dst []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
@@ -95,6 +103,10 @@ func AppendJSONString(dst []byte, s string) []byte {
 	start := 0
 	for i := 0; i < len(s); {
 		c := s[i]
+		if plainInJSON[c] {
+			i++
+			continue
+		}
 		if c >= utf8.RuneSelf {
 			r, size := utf8.DecodeRuneInString(s[i:])
 			if r == utf8.RuneError && size == 1 { // not UTF-8: Java would have read it as this character
@@ -102,10 +114,6 @@ func AppendJSONString(dst []byte, s string) []byte {
 				start = i + 1
 			}
 			i += size
-			continue
-		}
-		if c >= 0x20 && c != '"' && c != '\\' {
-			i++
 			continue
 		}
 		dst = append(dst, s[start:i]...)

@@ -36,7 +36,11 @@ func (s *Spec) transform(ctx context.Context, r *connect.Record) (keep bool, err
 }
 
 // scratch is where a converter writes, so that its result takes one allocation of the right size.
-type scratch [16 << 10]byte
+type scratch struct {
+	headers []connect.RawHeader // in room, unless they are many or a converter has replaced them
+	room    [8]connect.RawHeader
+	bytes   [16 << 10]byte
+}
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
@@ -46,32 +50,33 @@ func (s *Spec) encode(ctx context.Context, r *connect.Record, out *kgo.Record) (
 	defer scratches.Put(buffer)
 	convert := func(stage string, c connect.Converter, headers *[]connect.RawHeader, d connect.Datum) (b []byte, err error) {
 		err = s.attempt(ctx, stage, class(c), func() (err error) {
-			b, err = c.Encode(buffer[:0], r.Topic, headers, d)
+			b, err = c.Encode(buffer.bytes[:0], r.Topic, headers, d)
 			return err
 		})
-		if len(b) <= len(buffer) {
+		if len(b) <= len(buffer.bytes) {
 			b = slices.Clone(b)
 		}
 		return b, err
 	}
-	headers := make([]connect.RawHeader, len(r.Headers))
-	for i, h := range r.Headers {
-		headers[i].Key = h.Key
-		if headers[i].Value, err = convert(stageHeader, s.Header, nil, h.Value); err != nil {
+	buffer.headers = buffer.room[:0]
+	for _, h := range r.Headers {
+		value, err := convert(stageHeader, s.Header, nil, h.Value)
+		if err != nil {
 			return err
 		}
+		buffer.headers = append(buffer.headers, connect.RawHeader{Key: h.Key, Value: value})
 	}
-	if out.Key, err = convert(stageKey, s.Key, &headers, r.Key); err != nil {
+	if out.Key, err = convert(stageKey, s.Key, &buffer.headers, r.Key); err != nil {
 		return err
 	}
-	if out.Value, err = convert(stageValue, s.Value, &headers, r.Value); err != nil {
+	if out.Value, err = convert(stageValue, s.Value, &buffer.headers, r.Value); err != nil {
 		return err
 	}
 	out.Topic, out.Timestamp, out.Partition = r.Topic, r.Time, -1
 	if r.Partition != nil {
 		out.Partition = *r.Partition
 	}
-	if len(headers) > 0 {
+	if headers := buffer.headers; len(headers) > 0 {
 		out.Headers = make([]kgo.RecordHeader, len(headers))
 		for i, h := range headers {
 			out.Headers[i] = kgo.RecordHeader(h)

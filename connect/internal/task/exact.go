@@ -204,11 +204,11 @@ func (r *source) begin(x *Exact, t *transaction) error {
 
 // enter writes records into the transaction.
 func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord) error {
-	flights := make([]inFlight, len(records))
+	flights := r.flightsOf(records)
+	var changed connect.Record
 	for i := range records {
 		rec, f := &records[i], &flights[i]
-		f.from = rec
-		changed := rec.Record
+		changed = rec.Record
 		keep, err := rec.Topic != "", error(nil)
 		if keep {
 			keep, err = r.transform(r.ctx, &changed)

@@ -3,8 +3,10 @@ package task_test
 import (
 	"context"
 	"io"
+	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -117,5 +119,40 @@ func TestASourceLowersItsBytesInFlight(t *testing.T) {
 	}}
 	if err := s.Run(ctx, task.NewControl(false)); err != nil || f.ahead != 0 {
 		t.Errorf("the task was polled with %d records in flight: %v", f.ahead, err)
+	}
+}
+
+// watchful returns one record, and notes in its next Poll whether that is still in memory.
+type watchful struct {
+	record     weak.Pointer[connect.SourceRecord]
+	said, kept bool
+	stop       func()
+}
+
+func (w *watchful) Poll(context.Context) ([]connect.SourceRecord, error) {
+	if w.said {
+		runtime.GC()
+		w.kept = w.record.Value() != nil
+		w.stop()
+		return nil, nil
+	}
+	out := []connect.SourceRecord{{Record: connect.Record{Topic: "words", Value: connect.String("word")}}}
+	w.record, w.said = weak.Make(&out[0]), true
+	return out, nil
+}
+
+func TestAnOpenTransactionKeepsNoPolledRecord(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("words", 1)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	w := &watchful{stop: stop}
+	s := &task.Source{Spec: spec(), Offsets: positions{}}
+	s.Class.Open = func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) {
+		return w, nil
+	}
+	x := &task.Exact{Client: c.Client(kgo.TransactionalID("words")), Batches: &live.Batches{}, Interval: -1}
+	if err := s.RunExact(ctx, task.NewControl(false), x); err != nil || w.kept {
+		t.Errorf("the record is kept: %t; %v", w.kept, err)
 	}
 }

@@ -71,13 +71,25 @@ type source struct {
 // inFlight is a record on its way. The producer's promise gets a pointer to its first field.
 type inFlight struct {
 	kgo.Record
-	from   *connect.SourceRecord
-	number int64 // in the positions of its partition
+	from   *connect.SourceRecord // nil without a Deliverer
+	part   *connect.Partition
+	number int64 // in the positions of part
 	size   int32
 	done   bool
 	drop   bool
 	fatal  bool // err fails the task
 	err    error
+}
+
+// flightsOf returns an inFlight for each record. Only a Deliverer needs the records again, and their values take more memory than their bytes.
+func (r *source) flightsOf(records []connect.SourceRecord) []inFlight {
+	flights := make([]inFlight, len(records))
+	if r.deliverer != nil {
+		for i := range records {
+			flights[i].from = &records[i]
+		}
+	}
+	return flights
 }
 
 // shed drops the bytes of a record that is written or left out. It shares an allocation with all of its Poll, which may have grown much.
@@ -254,11 +266,11 @@ func (r *source) poll() (records []connect.SourceRecord, err error) {
 
 // produce sends records to Kafka. It blocks while the producer's buffer is full.
 func (r *source) produce(records []connect.SourceRecord) error {
-	flights := make([]inFlight, len(records))
+	flights, promise := r.flightsOf(records), r.acknowledged
+	var changed connect.Record // like promise, it would be allocated in each turn of the loop
 	for i := range records {
 		rec, f := &records[i], &flights[i]
-		f.from = rec
-		changed := rec.Record // a transform must not change what Delivered shows
+		changed = rec.Record // a transform must not change what Delivered shows
 		keep, err := rec.Topic != "", error(nil)
 		if keep {
 			keep, err = r.transform(r.ctx, &changed)
@@ -283,14 +295,14 @@ func (r *source) produce(records []connect.SourceRecord) error {
 			}
 			keep = false
 		}
-		r.add(f)
+		r.add(f, rec)
 		if !keep {
 			f.drop = true
 			r.acknowledged(&f.Record, nil)
 			continue
 		}
 		r.Health.sent.Add(1)
-		r.Producer.Produce(r.sending, &f.Record, r.acknowledged)
+		r.Producer.Produce(r.sending, &f.Record, promise)
 	}
 	return nil
 }
@@ -303,14 +315,14 @@ func fieldsOf(p *connect.Partition) string {
 }
 
 // add notes a record before it is sent.
-func (r *source) add(f *inFlight) {
+func (r *source) add(f *inFlight, rec *connect.SourceRecord) {
 	f.size = int32(len(f.Record.Key)+len(f.Record.Value)) + 100
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bytes += int64(f.size)
 	r.open++
-	if from := f.from.From; from != nil {
-		f.number = r.positionsOf(from).Add(f.from.At, f.from.At != nil)
+	if f.part = rec.From; f.part != nil {
+		f.number = r.positionsOf(f.part).Add(rec.At, rec.At != nil)
 	}
 	if r.deliverer != nil {
 		r.fifo = append(r.fifo, f)
@@ -370,8 +382,8 @@ func (r *source) settle() {
 			r.Stats.Written.Add(1)
 			r.Stats.Bytes.Add(int64(f.size))
 		}
-		if from := f.from.From; from != nil {
-			r.progress[from].Done(f.number)
+		if f.part != nil {
+			r.progress[f.part].Done(f.number)
 		}
 		r.arm(r.FlushInterval)
 	}
