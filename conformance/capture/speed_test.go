@@ -31,21 +31,15 @@ func benchmarkChanges(b *testing.B, jvm []string) {
 	w := c.workerIn(jvm)
 	w.create("orders", db.settings())
 	w.await("orders", "the stream", func() bool { return db.streams(db.name()) })
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addr))
-	check(b, err)
-	defer client.Close()
 
-	topic, total := db.name()+".public.orders", int64(0)
+	end, total := c.endOf(db.name()+".public.orders"), int64(0)
 	capture := func(changes int64) {
 		db.exec(fmt.Sprintf(`DO $$ BEGIN FOR i IN 1..%d LOOP
 			INSERT INTO orders (customer, region, amount, at, note)
 				SELECT i + n, 'eu', n * 1.25, clock_timestamp(), md5((i * 100 + n)::text) FROM generate_series(1, 100) n;
 			COMMIT; END LOOP; END $$`, changes/100))
 		total += changes
-		w.await("orders", "the records", func() bool {
-			ends, _ := kadm.NewClient(client).ListEndOffsets(b.Context(), topic)
-			return ends[topic][0].Offset >= total
-		})
+		w.await("orders", "the records", func() bool { return end() >= total })
 	}
 	capture(warmChanges)
 	before := w.cpuSeconds()
@@ -54,6 +48,18 @@ func benchmarkChanges(b *testing.B, jvm []string) {
 	}
 	b.ReportMetric(float64(total-warmChanges)/(w.cpuSeconds()-before), "changes/CPU-s")
 	b.ReportMetric(w.procNumber("status", "VmHWM:", 0)*1024/1e6, "MB")
+	b.ReportMetric(w.procNumber("status", "RssFile:", 0)*1024/1e6, "file-MB") // the part of MB that is mapped from the program's files
+}
+
+// endOf returns a function that asks for the end offset of a topic, which need not exist yet.
+func (c *cluster) endOf(topic string) func() int64 {
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addr))
+	check(c.t, err)
+	c.t.Cleanup(client.Close)
+	return func() int64 {
+		ends, _ := kadm.NewClient(client).ListEndOffsets(c.t.Context(), topic)
+		return ends[topic][0].Offset
+	}
 }
 
 // cpuSeconds adds utime and stime, which count hundredths.
