@@ -6,5 +6,8 @@
 //
 //	go test -run '^$' -bench Changes -benchtime 1x ./capture
 //
-// measures the changes per CPU second and the memory of both workers.
+// measures the changes per CPU second and the memory of both workers. Two tests run only with LONG=1, or with their size:
+//
+//	PGBENCH_SECONDS=3600 go test -v -timeout 70m -run SlotKeeps ./capture
+//	SNAPSHOT_ROWS=10000000 go test -v -timeout 40m -run LargeSnapshot ./capture
 package capture

@@ -12,6 +12,14 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
+// clusterForKills returns a cluster that soon notices a dead worker, and a function that starts a worker with more settings.
+func clusterForKills(t *testing.T, exactlyOnce string, more ...string) (c *cluster, start func() *worker) {
+	c = &cluster{t, node.Start(t, map[string]string{"auto.create.topics.enable": "true", "num.partitions": "1",
+		"group.min.session.timeout.ms": "1000", "group.initial.rebalance.delay.ms": "0"})}
+	more = append(more, "exactly.once.source.support", exactlyOnce, "session.timeout.ms", "2000", "heartbeat.interval.ms", "300")
+	return c, func() *worker { return c.worker(more...) }
+}
+
 // The worker is killed under four writers, first in the snapshot and then in the log. A trigger writes each change to a second table
 // too, so the loss of a change shows although a later one has replaced it. KILLS sets their number for each kind of worker.
 func TestKillsLoseNoChange(t *testing.T) {
@@ -27,11 +35,7 @@ func TestKillsLoseNoChange(t *testing.T) {
 	for _, support := range []string{"enabled", "disabled"} {
 		t.Run("exactly once "+support, func(t *testing.T) {
 			t.Parallel()
-			c := &cluster{t, node.Start(t, map[string]string{"auto.create.topics.enable": "true", "num.partitions": "1",
-				"group.min.session.timeout.ms": "1000", "group.initial.rebalance.delay.ms": "0"})}
-			start := func() *worker {
-				return c.worker("exactly.once.source.support", support, "session.timeout.ms", "2000", "heartbeat.interval.ms", "300")
-			}
+			c, start := clusterForKills(t, support)
 			r := rig{newDatabase(t, server), c, start()}
 			r.fill("a", "int PRIMARY KEY", rows)
 			r.fill("journal", "serial PRIMARY KEY", 0)

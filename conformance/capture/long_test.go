@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/connect"
-	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
@@ -81,17 +80,12 @@ func TestSlotKeepsLittleOfAnotherDatabasesLog(t *testing.T) {
 }
 
 // After a kill the snapshot goes on from the stored offset. With exactly-once support a kill aborts at most one batch.
-func TestKillsInALargeSnapshot(t *testing.T) {
+func TestLargeSnapshotGoesOnAfterEachKill(t *testing.T) {
 	const kills, batch = 10, 2048
 	rows := longSize(t, "SNAPSHOT_ROWS", 10_000_000)
 	for _, support := range []string{"enabled", "disabled"} {
 		t.Run("exactly once "+support, func(t *testing.T) {
-			c := &cluster{t, node.Start(t, map[string]string{"auto.create.topics.enable": "true", "num.partitions": "1",
-				"group.min.session.timeout.ms": "1000", "group.initial.rebalance.delay.ms": "0"})}
-			start := func() *worker {
-				return c.worker("exactly.once.source.support", support, "session.timeout.ms", "2000", "heartbeat.interval.ms", "300",
-					"offset.flush.interval.ms", "60000", "producer.compression.type", "snappy")
-			}
+			c, start := clusterForKills(t, support, "offset.flush.interval.ms", "60000", "producer.compression.type", "snappy")
 			r := rig{newDatabase(t, connect.StartPostgres(t)), c, start()}
 			r.exec(fmt.Sprintf("CREATE TABLE a AS SELECT generate_series(0, %d - 1) id; ALTER TABLE a ADD PRIMARY KEY (id)", rows))
 			r.put()

@@ -48,7 +48,7 @@ func benchmarkChanges(b *testing.B, jvm []string) {
 	}
 	b.ReportMetric(float64(total-warmChanges)/(w.cpuSeconds()-before), "changes/CPU-s")
 	b.ReportMetric(w.procNumber("status", "VmHWM:", 0)*1024/1e6, "MB")
-	b.ReportMetric(w.procNumber("status", "RssFile:", 0)*1024/1e6, "file-MB") // the part of MB that is mapped from the program's files
+	b.ReportMetric(w.procNumber("status", "RssFile:", 0)*1024/1e6, "file-MB") // resident pages of the program, at the end
 }
 
 // endOf returns a function that asks for the end offset of a topic, which need not exist yet.

@@ -31,7 +31,7 @@ var Source = connect.Source{
 	}, otherKeys, envelope.Config, pgtypes.Config),
 	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
 	ExactlyOnce:   func(connect.Config) bool { return true },
-	InFlightBytes: 4 << 20,
+	InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
 }
 
 // Connections.
