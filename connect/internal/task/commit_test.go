@@ -149,15 +149,10 @@ func TestARebalanceCommitsWhatItHasWaitedFor(t *testing.T) {
 			})
 		})
 		s.FlushInterval, s.FlushTimeout = time.Hour, 5*time.Second
-		consumer, member := s.Consumer, make(chan *kgo.Client, 1)
-		s.Consumer = func(more ...kgo.Opt) (*kgo.Client, error) {
-			client, err := consumer(append(more, kgo.Balancers(kgo.RangeBalancer()))...) // which revokes all partitions
-			member <- client
-			return client, err
-		}
+		member := s.member(kgo.Balancers(kgo.RangeBalancer())) // which revokes all partitions
 		defer s.start()()
 		s.send("slow")
-		(<-member).ForceRebalance()
+		member.Load().ForceRebalance()
 		s.until("the record is committed", func() bool { return s.committed() == 1 })
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -40,8 +40,8 @@ type part struct {
 	gone    bool // its topic was replaced: its offsets must not be committed for the new one
 	fresh   bool // the client has not begun to read it
 
-	pause, paused bool  // wanted, and done by the reader
-	end           int64 // of the log, when it was last read
+	pause bool  // the task has asked for it
+	end   int64 // of the log, when it was last read
 }
 
 // partOf returns the partition of a mark, or nil if it was revoked or its topic was replaced. The mutex is held.
@@ -177,6 +177,7 @@ func (r *sink) assigned(added map[string][]int32) {
 	for _, tp := range partitions {
 		r.parts[tp] = &part{from: tp, put: -1, held: -1, committed: -1, fresh: true}
 	}
+	r.wakeReader() // it ends the pauses of earlier assignments
 	r.mu.Unlock()
 	r.Events.Add("partitions were assigned", "partitions", len(partitions))
 	if a, ok := r.task.(connect.Assignee); ok {

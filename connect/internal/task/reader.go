@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -75,6 +76,7 @@ func (r *sink) wakeReader() {
 func (r *sink) steer() {
 	seeks := map[string]map[int32]kgo.EpochOffset{}
 	pause, resume := map[string][]int32{}, map[string][]int32{}
+	paused := r.reader.Client().PauseFetchPartitions(nil) // the client keeps a pause beyond the end of an assignment
 	var sought []*part
 	r.mu.Lock()
 	for tp, p := range r.parts {
@@ -85,12 +87,11 @@ func (r *sink) steer() {
 			seeks[tp.Topic][tp.Partition] = kgo.EpochOffset{Epoch: -1, Offset: p.seek}
 			sought = append(sought, p)
 		}
-		if p.pause != p.paused {
-			if p.paused = p.pause; p.pause {
-				pause[tp.Topic] = append(pause[tp.Topic], tp.Partition)
-			} else {
-				resume[tp.Topic] = append(resume[tp.Topic], tp.Partition)
-			}
+		switch was := slices.Contains(paused[tp.Topic], tp.Partition); {
+		case p.pause && !was:
+			pause[tp.Topic] = append(pause[tp.Topic], tp.Partition)
+		case was && !p.pause:
+			resume[tp.Topic] = append(resume[tp.Topic], tp.Partition)
 		}
 	}
 	r.mu.Unlock()
@@ -132,6 +133,9 @@ func (r *sink) notice(n live.Notice) {
 	}
 }
 
+// dropped are the errors of a member that has lost its place in the group. The client gives up its partitions, and joins again.
+var dropped = []*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch}
+
 // troubles looks at the errors of a poll, and returns one that no time heals.
 func (r *sink) troubles(errs []kgo.FetchError) error {
 	for _, e := range errs {
@@ -139,7 +143,7 @@ func (r *sink) troubles(errs []kgo.FetchError) error {
 			if err := r.pass(batch); err != nil {
 				return err
 			}
-		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable {
+		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable && !slices.Contains(dropped, code) {
 			if e.Topic == "" { // of the group
 				return e.Err
 			}

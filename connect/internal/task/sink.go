@@ -208,6 +208,11 @@ func (r *sink) loop() error {
 		case f := <-r.control:
 			f()
 		case batch := <-r.batches:
+			select {
+			case f := <-r.control: // goes first: the batch may be of partitions that another task has by now
+				f()
+			default:
+			}
 			if err := r.put(batch); err != nil {
 				return err
 			}

@@ -1,0 +1,106 @@
+package task_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/task"
+)
+
+// member adds options to the task's client, and returns the place where that client will be.
+func (s *scripted) member(options ...kgo.Opt) *atomic.Pointer[kgo.Client] {
+	consumer, member := s.Consumer, new(atomic.Pointer[kgo.Client])
+	s.Consumer = func(more ...kgo.Opt) (*kgo.Client, error) {
+		client, err := consumer(slices.Concat(more, options)...)
+		member.Store(client)
+		return client, err
+	}
+	return member
+}
+
+// drop removes a member from the group, and waits until its heartbeat has been refused.
+func (s *scripted) drop(member *kgo.Client) {
+	id, _ := member.GroupMetadata()
+	leave := &kmsg.LeaveGroupRequest{Group: "sink", Members: []kmsg.LeaveGroupRequestMember{{MemberID: id}}}
+	if answer, err := leave.RequestWith(s.t.Context(), s.Client()); err != nil || answer.Members[0].ErrorCode != 0 {
+		s.t.Errorf("removing the member: %+v, %v", answer, err)
+	}
+	time.Sleep(10 * time.Second)
+}
+
+// The task is dropped during each of its first calls of Put. What it has read ahead may by then belong to another task.
+func TestADroppedTaskJoinsAgainBeforeItsNextBatch(t *testing.T) {
+	for name, options := range map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const drops = 10 // a select chooses at random
+				s := newScripted(t, nil)
+				member := s.member(options...)
+				var got []int64
+				s.MaxPoll, s.FlushInterval = 1, time.Hour
+				s.each = func(c *connect.SinkContext, r connect.SinkRecord) {
+					if got = append(got, r.Mark.Offset()); len(got) <= drops {
+						s.drop(member.Load())
+						return
+					}
+					c.Done(r.Mark)
+					c.RequestCommit()
+				}
+				if err := s.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "words"}, &kgo.Record{Topic: "words"}).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+				stop := s.start()
+				for n := range int64(drops) {
+					s.until(fmt.Sprint("drop ", n), func() bool { return s.Stats.Put.Load() > n || t.Failed() })
+				}
+				s.until("both records are committed", func() bool { return s.committed() == 2 })
+				stop()
+				if want := append(make([]int64, drops), 0, 1); !slices.Equal(got, want) {
+					t.Errorf("the task got the offsets %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
+
+// Two members with one static id would otherwise replace each other for ever.
+func TestAFencedTaskFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t, nil)
+		s.member(kgo.InstanceID("one"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		ended := make(chan error)
+		go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
+		time.Sleep(10 * time.Second)
+		s.Client(kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.InstanceID("one"))
+		if err := <-ended; !errors.Is(err, kerr.FencedInstanceID) {
+			t.Errorf("the task ended with %v", err)
+		}
+	})
+}
+
+func TestAPauseEndsWithItsAssignment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		words := connect.TopicPartition{Topic: "words"}
+		s := newScripted(t, func(c *connect.SinkContext, r connect.SinkRecord) { c.Done(r.Mark) })
+		member := s.member(kgo.Balancers(kgo.RangeBalancer())) // which revokes all partitions
+		defer s.start()()
+		s.send("before")
+		s.task.Pause(words)
+		s.until("the pause", func() bool { return len(member.Load().PauseFetchPartitions(nil)) > 0 })
+		member.Load().ForceRebalance()
+		s.send("after")
+	})
+}
