@@ -110,3 +110,15 @@ func testSplitKeyChange(t *testing.T, db anyDatabase) {
 	k.Flush()
 	db.expect("SELECT * FROM shop_t", "(3,large)")
 }
+
+// A retry comes between the halves of a change. It lacks the half that is refused already.
+func testRetriedKeyChange(t *testing.T, db *database) {
+	db.exec(`CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT); INSERT INTO shop_t VALUES (1, 'large'); CREATE SEQUENCE tries;
+		CREATE FUNCTION busy() RETURNS trigger LANGUAGE plpgsql AS
+			$$ BEGIN IF nextval('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
+		CREATE TRIGGER busy BEFORE INSERT ON shop_t FOR EACH ROW EXECUTE FUNCTION busy()`)
+	change := keyChange(1, 2, "__debezium_unavailable_value")
+	k := debeziumSink(t, db, "delete.enabled=true; flush.retry.delay.ms=0")
+	k.Put(slices.Concat(change[2:], changeEvent("c", 3, sdk.String("other")), change[:2])...)
+	db.expect("SELECT * FROM shop_t ORDER BY id", "(1,large) (3,other)")
+}

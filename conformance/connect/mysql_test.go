@@ -30,7 +30,8 @@ func TestMySQL(t *testing.T) {
 		"Refused": testMySQLRefused, "Keys": testMySQLKeys, "Names": testMySQLNames, "SinkThroughCrashes": testMySQLSinkThroughCrashes,
 		"Growth": testMySQLGrowth, "TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
 		"Scheduler": testMySQLScheduler, "MyISAM": testMyISAM, "ChainedCommits": testMySQLChainedCommits, "Routines": testMySQLRoutines,
-		"Isolation": testMySQLIsolation, "WidenedColumns": testMySQLWidenedColumns,
+		"Isolation": testMySQLIsolation, "WidenedColumns": testMySQLWidenedColumns, "Expressions": testMySQLExpressions,
+		"KilledQuery": testMySQLKilledQuery,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *mysqlDatabase) { test(t, db) }

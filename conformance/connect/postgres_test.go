@@ -33,7 +33,7 @@ func TestPostgres(t *testing.T) {
 		"LongNames": testLongNames, "SinkSettings": testSinkSettings, "TasksCreateOneTable": testTasksCreateOneTable, "Killed": testKilledSource,
 		"LogicalTypes": testPostgresLogicalTypes, "TableOfAnotherTask": testTableOfAnotherTask, "Rounding": testPostgresRounding,
 		"WidenedColumns": testWidenedColumns, "SinksInWorker": testSinksInWorker, "RetryLimit": testRetryLimit,
-		"ManyShapes": testManyShapes,
+		"ManyShapes": testManyShapes, "Encoding": testEncoding, "RetriedKeyChange": testRetriedKeyChange,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

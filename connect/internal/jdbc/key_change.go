@@ -70,22 +70,21 @@ type incompleteChange struct {
 	oldExists bool // then the new row is refused too: a row that has the new key is another row
 }
 
-// incompleteChanges finds such changes among the records of a poll.
-func (s *sink) incompleteChanges(records []connect.SinkRecord) map[keyChange]*incompleteChange {
-	changes := map[keyChange]*incompleteChange{}
+// findIncompleteChanges adds such changes among the records of a poll to s.changes.
+func (s *sink) findIncompleteChanges(records []connect.SinkRecord) {
 	for i := range records {
 		if s.mode != "upsert" || header(&records[i], oldKeyHeader).IsNull() {
 			continue
 		}
 		r, err := s.mapper.row(&records[i])
 		at := slices.IndexFunc(r.fields, func(f field) bool { return f.unavailable })
-		if err != nil || at < 0 {
+		change := keyChangeOf(&records[i], r.table)
+		if err != nil || at < 0 || s.changes[change] != nil {
 			continue
 		}
-		changes[keyChangeOf(&records[i], r.table)] = &incompleteChange{refusal: errorf(badRecord,
+		s.changes[change] = &incompleteChange{refusal: errorf(badRecord,
 			"the old row stays: its key has changed to %s, and the new row's record lacks the value of the column %q; "+
 				"change the key in this table too, or delete the old row if you have copied the new one; "+
 				"and give the source's table REPLICA IDENTITY FULL", s.keyOf(&r), r.fields[at].name)}
 	}
-	return changes
 }

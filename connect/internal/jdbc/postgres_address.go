@@ -174,6 +174,7 @@ func (a *postgresAddress) dial(ctx context.Context, c connect.Config, applicatio
 	if config.RuntimeParams["application_name"] == "" {
 		config.RuntimeParams["application_name"] = application
 	}
+	config.RuntimeParams["client_encoding"] = "UTF8" // the default is the encoding of the database
 	return pgx.ConnectConfig(ctx, config.ConnConfig)
 }
 

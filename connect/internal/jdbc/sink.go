@@ -34,7 +34,8 @@ type sink struct {
 	warned map[[3]string]bool // see warnOnce
 	round  int                // counts transactions
 
-	failures int // transient ones, since a record was last written or refused
+	failures int                             // transient ones, since a record was last written or refused
+	changes  map[keyChange]*incompleteChange // of a poll; they last through its retries, which lack the records that are done
 }
 
 func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
@@ -59,6 +60,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	}
 	s := &sink{t: t, c: c, mode: insertMode.Get(c), fold: quoting.Get(c) == "never", tables: map[string]*target{}}
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
+	s.changes = map[keyChange]*incompleteChange{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
 	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
@@ -76,16 +78,17 @@ func (s *sink) Close() error { return s.db.hangUp() }
 
 // Put writes records in their order, batch.size in a transaction, and reports each transaction.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
-	changes := s.incompleteChanges(records)
+	s.findIncompleteChanges(records)
 	for batch := range slices.Chunk(records, batchSize.Get(s.c)) {
-		if err := s.put(ctx, batch, changes); err != nil {
+		if err := s.put(ctx, batch); err != nil {
 			return err
 		}
 	}
+	clear(s.changes)
 	return nil
 }
 
-func (s *sink) put(ctx context.Context, records []connect.SinkRecord, changes map[keyChange]*incompleteChange) error {
+func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 	rows, marks := make([]row, 0, len(records)), make([]connect.Mark, 0, len(records))
 	for i := range records {
 		r, err := s.mapper.row(&records[i])
@@ -112,8 +115,8 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord, changes ma
 			s.t.Done(records[i].Mark)
 			continue
 		}
-		if len(changes) > 0 {
-			r.change = changes[keyChangeOf(&records[i], r.table)]
+		if len(s.changes) > 0 {
+			r.change = s.changes[keyChangeOf(&records[i], r.table)]
 		}
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
