@@ -22,7 +22,6 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -71,11 +70,22 @@ func (c connection) with(more ...kgo.Opt) []kgo.Opt {
 
 // repeat calls work again and again, until stop is called or the test ends.
 func repeat(t testing.TB, work func(context.Context)) (stop func()) {
+	return every(t, 5*time.Millisecond, work)
+}
+
+// every is repeat at an interval. Work that takes longer delays the next call.
+func every(t testing.TB, interval time.Duration, work func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for retry.Sleep(ctx, 5*time.Millisecond) == nil {
-			work(ctx)
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for ctx.Err() == nil {
+			select {
+			case <-ticker.C:
+				work(ctx)
+			case <-ctx.Done():
+			}
 		}
 	})
 	stop = func() {
@@ -188,15 +198,15 @@ func finished(ctx context.Context, admin *kadm.Client) bool {
 	return done
 }
 
-// exactPoints returns the times of a backup's exact points after a time.
-func exactPoints(t testing.TB, dir string, after time.Time) (times []time.Time) {
+// pointsOf returns the times of a backup's points of a kind after a time.
+func pointsOf(t testing.TB, dir string, kind format.Kind, after time.Time) (times []time.Time) {
 	b, err := format.Open(t.Context(), must(store.Open(dir)))
 	if errors.Is(err, format.ErrNoBackup) {
 		return nil
 	}
 	check(err)
 	for _, p := range b.Points {
-		if h := must(b.Header(t.Context(), p.Number)); h.Kind == format.Exact && h.Time.After(after) {
+		if h := must(b.Header(t.Context(), p.Number)); h.Kind == kind && h.Time.After(after) {
 			times = append(times, h.Time)
 		}
 	}
@@ -206,6 +216,15 @@ func exactPoints(t testing.TB, dir string, after time.Time) (times []time.Time) 
 // awaitPoint waits for an exact point with all that has happened. The first one may have begun before.
 func awaitPoint(t testing.TB, dir string) {
 	t.Helper()
-	now := time.Now()
-	testrun.Await(t, patience, "two exact points", func() bool { return len(exactPoints(t, dir, now)) >= 2 })
+	awaitPoints(t, dir, format.Exact, time.Now(), 2)
+}
+
+// awaitPoints is pointsOf, once there are at least n.
+func awaitPoints(t testing.TB, dir string, kind format.Kind, after time.Time, n int) (times []time.Time) {
+	t.Helper()
+	testrun.Await(t, patience, kind.String()+" points", func() bool {
+		times = pointsOf(t, dir, kind, after)
+		return len(times) >= n
+	})
+	return times
 }

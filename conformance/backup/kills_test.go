@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -36,7 +37,7 @@ func TestPointsBetweenKillsContinueExactlyOnce(t *testing.T) {
 	stopFeed()
 	app.stop()
 	millrace(t, "", "backup verify --read-data 100% "+dir)
-	points, dice := exactPoints(t, dir, time.Time{}), random.New(random.NewPCG(testrun.Seed(t), 0))
+	points, dice := pointsOf(t, dir, format.Exact, time.Time{}), random.New(random.NewPCG(testrun.Seed(t), 0))
 	for _, i := range dice.Perm(len(points))[:min(bound("BACKUP_POINTS", 2), len(points))] {
 		target := node.Start(t, small)
 		millrace(t, "", fmt.Sprintf("backup restore --from %s --at %d -b %s", dir, points[i].UnixMilli(), target.Addr))

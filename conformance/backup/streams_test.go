@@ -1,0 +1,110 @@
+package backup_test
+
+import (
+	"context"
+	"fmt"
+	random "math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// The run has a period for each point. At the end of a period, one of its points is restored while the source goes on.
+func TestKafkaStreamsContinuesFromExactPointsBetweenKills(t *testing.T) {
+	if !testrun.Long() {
+		t.Skip("runs with LONG=1")
+	}
+	source, dir, seed := node.StartNodes(t, small), t.ArtifactDir(), testrun.Seed(t)
+	w := startWordCount(t, source.Addr, 200*time.Millisecond)
+	stopBackup := backUpBetweenKills(t, "--every 3s "+dir+" -b "+source.Addr)
+	defer stopBackup()
+	kills, outages := 0, random.New(random.NewPCG(seed, 1))
+	stopKills := every(t, time.Minute, func(ctx context.Context) {
+		source.Kill()
+		kills++
+		_ = retry.Sleep(ctx, time.Duration(outages.IntN(15))*time.Second) // some outages outlast the broker's session
+		source.Restart(t)
+	})
+	defer stopKills()
+
+	periods, dice := bound("BACKUP_POINTS", 2), random.New(random.NewPCG(seed, 0))
+	clock, last := time.Tick(time.Duration(bound("BACKUP_MINUTES", 2))*time.Minute/time.Duration(periods)), time.Now()
+	for range periods {
+		<-clock
+		points := awaitPoints(t, dir, format.Exact, last, 2)
+		i := dice.IntN(len(points) - 1)
+		w.continueFrom(t, dir, format.Exact, points[i], points[i+1])
+		last = points[len(points)-1]
+	}
+	stopKills()
+	stopBackup()
+	w.stopFeed()
+	t.Logf("%d kills of a broker", kills)
+	w.finish(t, "source", source.Addr, format.Exact, time.Now())
+	verify(t, dir)
+}
+
+func TestKafkaStreamsLosesNothingAfterLoosePointsOfApacheKafka(t *testing.T) {
+	if !testrun.Long() {
+		t.Skip("runs with LONG=1")
+	}
+	source, dir := oracle.Start(t, small), t.ArtifactDir()
+	w := startWordCount(t, source.Addr, 10*time.Millisecond) // few cuts fit between such commits
+	stopBackup := backUpBetweenKills(t, "--every 500ms "+dir+" -b "+source.Addr)
+	defer stopBackup()
+	points := []time.Time{{}}
+	for range bound("BACKUP_POINTS", 2) {
+		points = append(points, awaitPoints(t, dir, format.Loose, points[len(points)-1], 1)[0])
+	}
+	stopBackup()
+	w.stopFeed()
+	w.finish(t, "source", source.Addr, format.Exact, time.Now())
+	source.Kill()
+	verify(t, dir)
+	for i, at := range points[1:] {
+		w.continueFrom(t, dir, format.Loose, points[i], at)
+	}
+}
+
+// backUpBetweenKills runs a backup, which it kills and starts again every 45 seconds.
+func backUpBetweenKills(t *testing.T, flags string) (stop func()) {
+	running := background(t, "backup run "+flags)
+	stopKills := every(t, 45*time.Second, func(context.Context) {
+		if running.Exited() && strings.Contains(running.Output(), "Backing up") { // it does not begin while no broker answers
+			t.Errorf("the backup has ended by itself:\n%s", running.Output())
+		}
+		running.Kill()
+		running = background(t, "backup run "+flags)
+	})
+	return func() {
+		stopKills()
+		running.Kill()
+	}
+}
+
+func verify(t *testing.T, dir string) {
+	t.Log(millrace(t, "", "backup verify --read-data 100% "+dir))
+	for kind := range format.Partial + 1 {
+		t.Logf("%d %s points", len(pointsOf(t, dir, kind, time.Time{})), kind)
+	}
+}
+
+// continueFrom restores a point into a new cluster, and finishes the count there. The cut began after the time of an earlier point.
+func (w *wordCount) continueFrom(t *testing.T, dir string, kind format.Kind, earlier, at time.Time) {
+	instance := fmt.Sprint("at-", at.UnixMilli())
+	t.Run(instance, func(t *testing.T) {
+		target := node.Start(t, small)
+		out := millrace(t, "", fmt.Sprintf("backup restore --from %s --at %d --accept %s -b %s", dir, at.UnixMilli(), kind, target.Addr))
+		if want := fmt.Sprintf("%s, %s", format.Stamp(at), kind); !strings.Contains(out, want) {
+			t.Errorf("the restore did not take the point %s:\n%s", want, out)
+		}
+		w.start(t, instance, "bootstrap.servers="+target.Addr)
+		w.finish(t, instance, target.Addr, kind, earlier)
+	})
+}
