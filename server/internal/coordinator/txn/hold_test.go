@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backupproto"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -45,6 +46,34 @@ func TestAHoldWaitsForEarlierCommitsAndDelaysLaterOnes(t *testing.T) {
 		if got := w.c.ReleaseCommits(); got != backupproto.Held || len(late) != 1 || <-late != nil {
 			t.Fatalf("the release has the outcome %d, or the commit has failed", got)
 		}
+	})
+}
+
+func TestOnlyTheListOfCommitsDuringAHoldSkipsTheWaitForReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		const waits = -1
+		lists := func(want int, states ...string) {
+			t.Helper()
+			request, got := wire.NewListTransactionsRequest(), waits
+			request.StateFilters = states
+			w.c.ListTransactions(request, func(r *wire.ListTransactionsResponse) { got = len(r.TransactionStates) })
+			if got != want {
+				t.Errorf("%d transactions in %v, want %d", got, states, want)
+			}
+		}
+		w.hold = true
+		<-w.transact("early", true)
+		w.log.Direct = false
+		w.transact("unreplicated", true)
+		lists(waits, "PrepareCommit")
+		w.holdCommits()
+		lists(1, "PrepareCommit")
+		lists(waits, "PrepareCommit", "Ongoing")
+		lists(waits)
+		w.held[0]()
+		lists(0, "PrepareCommit")
+		w.c.ReleaseCommits()
 	})
 }
 

@@ -54,7 +54,13 @@ func (c *Coordinator) ListTransactions(request *wire.ListTransactionsRequest, do
 		}
 		done(response)
 	}
-	coordinator.Gather(c.runtime, ofShard, func(list []listed, err error) {
+	gather := coordinator.Gather[*Shard, listed]
+	// A backup asks this while commits wait. The answer needs no replication: a transaction enters PrepareCommit before its
+	// first marker is sent, and leaves it after the last is acknowledged.
+	if c.hold.inForce() && len(wanted.states) == 1 && wanted.states[PrepareCommit] {
+		gather = coordinator.Peek
+	}
+	gather(c.runtime, ofShard, func(list []listed, err error) {
 		match := func() (then func()) {
 			return func() { answer(c.matching(list, pattern)) } // so it takes no place of a load, or of a wait for a producer id
 		}
