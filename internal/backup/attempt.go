@@ -25,12 +25,12 @@ func (w *writer) bestCut(ctx context.Context) (best *cut, why error) {
 	deadline := w.now().Add(min(max(w.Every, patienceMin), patienceMax))
 	holds, doubted := backupproto.HoldsMost, false
 	for n := range attemptsMax {
-		hold := doubted && holds > 0 // a quiet source needs no hold
-		if hold {
-			holds--
-		}
+		hold := doubted && holds > 0   // a quiet source needs no hold
 		pause := 25 * time.Millisecond // an election may be under way
 		e, err := w.attempt(ctx, hold, deadline)
+		if hold && w.holdOutcome != backupproto.Limited { // the holds of the last point may count for a moment longer
+			holds--
+		}
 		why, doubted = err, false
 		if err == nil {
 			if best, why = w.judge.decide(e); why == nil {
@@ -113,8 +113,10 @@ func (w *writer) window(ctx context.Context, e *evidence, hold bool) error {
 		began := w.now()
 		if w.holdOutcome = w.source.hold(ctx, w.view, backupproto.Hold); w.holdOutcome != backupproto.Unsupported {
 			defer func() {
+				if w.holdOutcome == backupproto.Held || w.holdOutcome == backupproto.Expired {
+					w.Metrics.hold.Store(int64(w.now().Sub(began))) // brokers answer the release long after the commits go on
+				}
 				w.source.hold(ctx, w.view, backupproto.Release)
-				w.Metrics.hold.Store(int64(w.now().Sub(began)))
 			}()
 		}
 	}
