@@ -8,6 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -55,7 +61,8 @@ func TestKafkaStreamsLosesNothingAfterLoosePointsOfApacheKafka(t *testing.T) {
 		t.Skip("runs with LONG=1")
 	}
 	source, dir := oracle.Start(t, small), t.ArtifactDir()
-	w := startWordCount(t, source.Addr, 10*time.Millisecond) // few cuts fit between such commits
+	w := startWordCount(t, source.Addr, 50*time.Millisecond)
+	plain(source.Addr).leaveAnOffsetUnstable(t)
 	stopBackup := backUpBetweenKills(t, "--every 500ms "+dir+" -b "+source.Addr)
 	defer stopBackup()
 	points := []time.Time{{}}
@@ -70,6 +77,21 @@ func TestKafkaStreamsLosesNothingAfterLoosePointsOfApacheKafka(t *testing.T) {
 	for i, at := range points[1:] {
 		w.continueFrom(t, dir, format.Loose, points[i], at)
 	}
+}
+
+// leaveAnOffsetUnstable leaves a transaction with an offset of another group open. Apache Kafka then gives only loose points.
+func (c connection) leaveAnOffsetUnstable(t *testing.T) {
+	const name = "unstable"
+	client := must(kgo.NewClient(c.with(kgo.TransactionalID(name), kgo.TransactionTimeout(15*time.Minute), kgo.MaxVersions(kversion.V3_9_0()))...))
+	defer client.Close()
+	check(kadm.NewClient(client).CommitAllOffsets(t.Context(), name, kadm.Offsets{"lines": {0: {Topic: "lines"}}}))
+	id, epoch, err := client.ProducerID(t.Context())
+	check(err)
+	add := kmsg.AddOffsetsToTxnRequest{TransactionalID: name, ProducerID: id, ProducerEpoch: epoch, Group: name}
+	check(kerr.ErrorForCode(must(add.RequestWith(t.Context(), client)).ErrorCode))
+	commit := kmsg.TxnOffsetCommitRequest{TransactionalID: name, ProducerID: id, ProducerEpoch: epoch, Group: name, Generation: -1,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "lines", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{}}}}}
+	check(kerr.ErrorForCode(must(commit.RequestWith(t.Context(), client)).Topics[0].Partitions[0].ErrorCode))
 }
 
 // backUpBetweenKills runs a backup, which it kills and starts again every 45 seconds.
