@@ -67,12 +67,15 @@ func TestOnlyTheListOfCommitsDuringAHoldSkipsTheWaitForReplication(t *testing.T)
 		w.log.Direct = false
 		w.transact("unreplicated", true)
 		lists(waits, "PrepareCommit")
-		w.holdCommits()
+		outcome := w.holdCommits()
 		lists(1, "PrepareCommit")
 		lists(waits, "PrepareCommit", "Ongoing")
 		lists(waits)
 		w.held[0]()
 		lists(0, "PrepareCommit")
+		if got := <-outcome; got != backupproto.Held {
+			t.Errorf("the hold has the outcome %d", got)
+		}
 		w.c.ReleaseCommits()
 	})
 }
