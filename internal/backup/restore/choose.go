@@ -43,12 +43,22 @@ func (r *Restore) namePrefix() string {
 	return fmt.Sprintf("%s%x-", linkPrefix, sum[:5])
 }
 
+// lineageAt is where the bytes begin that the id of a restored topic shares with its original. Other links keep the whole id.
+const lineageAt = 12
+
+// related reports whether two topics have the same original.
+func related(a, b kafka.TopicID) bool { return slices.Equal(a[lineageAt:], b[lineageAt:]) }
+
 // idOf derives the id of a topic from the name of the link. Without a topic it is the id of the served cluster.
-func (r *Restore) idOf(topic string) kafka.UUID {
+func (r *Restore) idOf(topic string, original kafka.TopicID) kafka.UUID {
 	sum := sha256.Sum256([]byte(r.Plan.Link + "/" + topic))
 	sum[0] &= 0x7f // its text must not begin with a dash
+	copy(sum[lineageAt:], original[lineageAt:])
 	return kafka.UUID(sum[:16])
 }
+
+// created reports whether a topic of the target is from this restore.
+func (r *Restore) created(topic string, id kafka.TopicID) bool { return id == r.idOf(topic, id) }
 
 // choosePoint takes the point of an unfinished restore of the same request, or else the one that the request means now.
 func (r *Restore) choosePoint(ctx context.Context) error {
@@ -142,14 +152,14 @@ func (r *Restore) openView(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.view.ClusterID = r.idOf("").String()
+	r.view.ClusterID = r.idOf("", kafka.TopicID{}).String()
 	if !r.o.has(Groups) {
 		r.view.Groups = nil
 	}
 	for _, shown := range r.view.Topics {
 		t := &topic{Topic: shown}
 		t.Name = cmp.Or(r.o.As, t.Name)
-		t.ID, t.Configs, t.promoted = r.idOf(t.Name), portable(t.Configs), r.hasLeft(t.Name)
+		t.ID, t.Configs, t.promoted = r.idOf(t.Name, t.ID), portable(t.Configs), r.hasLeft(t.Name)
 		for _, p := range t.Partitions {
 			t.bytes += r.view.Index.Bytes(p.Copy)
 		}

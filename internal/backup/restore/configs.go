@@ -17,7 +17,6 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/serve"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
@@ -97,12 +96,9 @@ func (r *Restore) growth() time.Duration {
 }
 
 // copiedAt returns when the source had the restored records. A partial point may be written days later: while the source is down,
-// or when a stopped backup starts again and finds a topic deleted.
+// or when a stopped backup starts again and finds a topic deleted. Any point has a later time after the clock was set back.
 func (r *Restore) copiedAt() time.Time {
 	at := r.point.Time
-	if r.point.Kind != format.Partial {
-		return at
-	}
 	for _, t := range r.topics {
 		for _, p := range t.Partitions {
 			if p.Start < p.End && len(p.Copies) > 0 && p.Copies[0].Complete.Before(at) {
@@ -298,7 +294,7 @@ func (r *Restore) checkDefaults(ctx context.Context, c *cluster) error {
 		return err
 	}
 	maps.DeleteFunc(r.defaults, func(key, value string) bool { return current.Value(key) != nil && *current.Value(key) == value })
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return c.topics[name] == r.idOf(name) })
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return r.created(name, c.topics[name]) })
 	if keys := kafka.SomeOf(slices.Sorted(maps.Keys(r.defaults))); keys != "" && len(others) > 0 {
 		r.Plan.refuse("the backup's defaults (%s) would also apply to %s; --without defaults keeps this cluster's",
 			keys, kafka.SomeOf(others))

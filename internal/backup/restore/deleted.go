@@ -107,14 +107,19 @@ func (r *Restore) original(ctx context.Context, name string, points []int64) (*f
 		return nil, err
 	}
 	within := func(a, b format.Partition) bool { return a.End <= b.End }
-	for p, rest := chosen, points[1:]; len(rest) > 0 && topicOf(p, name).Linked; rest = rest[1:] {
-		if p, err = r.o.Backup.Point(ctx, rest[0]); format.IsLoss(err) { // it may have expired
+	for _, number := range points[1:] {
+		later := topicOf(chosen, name)
+		if !later.Linked {
+			break
+		}
+		p, err := r.o.Backup.Point(ctx, number)
+		if format.IsLoss(err) { // it may have expired
 			r.Plan.note("an earlier topic of this name may have had more records: %v", err)
 			break
 		} else if err != nil {
 			return nil, err
 		}
-		if slices.EqualFunc(topicOf(chosen, name).Partitions, topicOf(p, name).Partitions, within) {
+		if t := topicOf(p, name); related(later.ID, t.ID) && slices.EqualFunc(later.Partitions, t.Partitions, within) {
 			chosen = p
 		}
 	}

@@ -21,6 +21,10 @@ import (
 
 var undeleteInvoices = restore.Request{Topics: []string{"invoices"}, Undelete: true}
 
+func rewrite(dir string, p *format.Point) {
+	check(os.WriteFile(filepath.Join(dir, format.PointKey(p.Number)), must(p.Encode()), 0o600))
+}
+
 func TestRetentionGrowsByTheTimeInWhichNothingWasCopied(t *testing.T) {
 	t.Parallel()
 	const pause = 48 * time.Hour
@@ -30,7 +34,7 @@ func TestRetentionGrowsByTheTimeInWhichNothingWasCopied(t *testing.T) {
 	p, _ := newest(s.backUp(dir))
 	p.Time = p.Time.Add(-pause)
 	p.Topics[0].Partitions[0].Copies[0].Complete = p.Time
-	check(os.WriteFile(filepath.Join(dir, format.PointKey(p.Number)), must(p.Encode()), 0o600))
+	rewrite(dir, p)
 	must(s.admin.DeleteTopic(s.ctx, "invoices"))
 	s.restore(s.backUp(dir), undeleteInvoices)
 	got := time.Duration(must(strconv.Atoi(s.setting(configs.Topic, "invoices", "retention.ms")))) * time.Millisecond
@@ -89,4 +93,32 @@ func TestTheAdviceOfAnUndeleteRestoresAnEarlierTopicOfTheName(t *testing.T) {
 	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "older", Accept: format.Partial,
 		At: must(time.Parse(time.RFC3339, at[1]))})
 	s.has("older", "0:a 1:b")
+}
+
+func TestAnUndeleteTakesALinkedTopicThatIsNoCopyOfAnEarlierOne(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	for i, words := range []string{"a b", "c"} {
+		s.CreateTopic("invoices", 1)
+		s.write(s.producer(), "invoices", words)
+		p, _ := newest(s.backUp(dir))
+		p.Topics[0].Linked = i == 1
+		rewrite(dir, p)
+		must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	}
+	s.restore(s.backUp(dir), undeleteInvoices)
+	s.has("invoices", "0:c")
+}
+
+func TestRetentionGrowsAlthoughThePointHasATimeInTheFuture(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1, "retention.ms", "3600000")
+	s.write(s.client, "invoices", "a")
+	b := s.backUp(dir)
+	p, _ := newest(b)
+	p.Time, p.Topics[0].Partitions[0].Copies[0].Complete = p.Time.AddDate(1, 0, 0), p.Time.Add(-48*time.Hour)
+	rewrite(dir, p)
+	plan := s.restore(must(format.Open(s.ctx, b.Store)), restore.Request{Topics: []string{"invoices"}, As: "before"})
+	says(t, plan.Notes, "now 48h")
 }

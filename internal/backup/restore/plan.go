@@ -185,7 +185,7 @@ func (r *Restore) checkPacks(ctx context.Context, _ *cluster) error {
 func (r *Restore) checkNames(ctx context.Context, c *cluster) error {
 	others := map[string]string{}
 	for name, id := range c.topics {
-		if id != r.idOf(name) {
+		if !r.created(name, id) {
 			others[kafka.CollisionName(name)] = name
 		}
 	}
@@ -270,7 +270,7 @@ func (r *Restore) judgeDisk(c *cluster, dirs []moves.Dir) {
 		}
 		room[d.Broker] += d.Free
 		for _, replica := range d.Replicas {
-			if c.topics[replica.Topic] == r.idOf(replica.Topic) { // from an earlier run
+			if r.created(replica.Topic, c.topics[replica.Topic]) { // from an earlier run
 				room[d.Broker] += replica.Size
 			}
 		}
