@@ -48,7 +48,8 @@ func (c *logCopy) behind() bool { return c.err == nil && c.Next < c.of.high }
 
 // trim gives up the offsets below start, so that their objects can expire.
 func (c *logCopy) trim(start int64) {
-	if c.First = min(max(c.First, start), c.Next); c.First == c.Next {
+	c.First = min(max(c.First, start), c.Next)
+	if c.First == c.Next {
 		c.Marks = nil
 	}
 	for len(c.Marks) > 1 && c.Marks[1].Offset <= c.First {
@@ -209,7 +210,8 @@ func (w *writer) take(c *logCopy, f fetched, began, now time.Time) error {
 	}
 	// A tiered partition may answer without batches although it has some. It is never compacted.
 	if t := c.of.topic; f.first && len(f.batches) == 0 && c.Next < known && t.compacted() && t.setting("remote.storage.enable") != "true" {
-		if c.emptyAnswers++; c.emptyAnswers >= emptyAnswersMax {
+		c.emptyAnswers++
+		if c.emptyAnswers >= emptyAnswersMax {
 			if err := c.gap(now); err != nil {
 				return err
 			}
@@ -256,7 +258,8 @@ func (c *logCopy) gap(now time.Time) error {
 	if c.span != nil && c.Next < c.span.b {
 		c.span.gap = true
 	}
-	if now.Sub(c.Complete) <= c.of.topic.deleteRetention() {
+	// The wall clock also counts the time in which the machine was suspended. It may have been set back.
+	if now.Round(0).Sub(c.Complete).Abs() <= c.of.topic.deleteRetention() {
 		return nil
 	}
 	if c.CaughtUp || c.resumed && !c.Stale { // rule 8d

@@ -87,24 +87,43 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	})
 }
 
-// horizon finds the points to keep. A point expires when it is old by the clocks of both the store and the writer. The last old
-// point stays, because it has the state at the beginning of the period.
+// horizon finds the points to keep. The last old point that is not partial stays, because a restore to the beginning of the period
+// takes it.
 func (inv *inventory) horizon(ctx context.Context, keep time.Duration) (n needs, err error) {
-	last, ok := inv.Search(inv.newest.LastLoose)
-	if !ok {
-		return n, nil
-	}
-	h, err := inv.Header(ctx, inv.newest.LastLoose)
-	if err != nil {
+	if n.oldest, err = inv.lastOld(ctx, inv.newest.LastLoose, keep); err != nil || n.oldest.Number == 0 {
 		return n, err
 	}
-	limit := inv.Points[last].Modified.Add(-keep)
-	old := *inv.Backup
-	old.Points = old.Points[:slices.IndexFunc(old.Points, func(l format.Listed) bool { return l.Modified.After(limit) })]
-	if n.oldest, _, err = old.Last(ctx, h.Time.Add(-keep)); err == nil && 0 < h.LastExact && h.LastExact < n.oldest.Number {
-		n.exact, err = inv.Header(ctx, h.LastExact)
+	// A leap of the clock looks like a pause, and a directory has the writer's clock. It must not expire all points at once.
+	if i, _ := inv.Search(n.oldest.Number); inv.Points[i+1].Modified.Sub(inv.Points[i].Modified) > keep {
+		if n.oldest, err = inv.lastOld(ctx, n.oldest.Number, keep); err != nil {
+			return n, err
+		}
+	}
+	if h, err := inv.Header(ctx, n.oldest.LastLoose); err == nil {
+		n.oldest = h
+	} else if !format.IsLoss(err) {
+		return n, err
+	}
+	if exact := inv.newest.LastExact; 0 < exact && exact < n.oldest.Number {
+		n.exact, err = inv.Header(ctx, exact)
 	}
 	return n, err
+}
+
+// lastOld returns the last point that had an age when a later one was written, by the clocks of both the store and the writer.
+// Without one it returns the zero header.
+func (inv *inventory) lastOld(ctx context.Context, later int64, age time.Duration) (h format.Header, err error) {
+	i, ok := inv.Search(later)
+	if !ok {
+		return h, nil
+	}
+	if h, err = inv.Header(ctx, later); err != nil {
+		return h, err
+	}
+	old, limit := *inv.Backup, inv.Points[i].Modified.Add(-age)
+	old.Points = old.Points[:slices.IndexFunc(old.Points, func(l format.Listed) bool { return l.Modified.After(limit) })]
+	h, _, err = old.Last(ctx, h.Time.Add(-age))
+	return h, err
 }
 
 // obsolete lists all versions of the objects whose point is not needed. Points come first, so that none outlives its packs.

@@ -52,7 +52,7 @@ func (w *writer) report(p *format.Point) {
 		}
 	}
 	for kind := p.Kind; kind <= format.Partial; kind++ {
-		w.Metrics.lastMs[kind].Store(p.Time.UnixMilli())
+		w.reportTime(kind, p.Time)
 	}
 	w.Metrics.points[p.Kind].Add(1)
 	w.Metrics.lag.Store(now.Lag)
@@ -70,6 +70,11 @@ func (w *writer) report(p *format.Point) {
 	if w.OnPoint != nil {
 		w.OnPoint(now)
 	}
+}
+
+// reportTime publishes the time of a point. A time in the future would silence the alert about old points.
+func (w *writer) reportTime(kind format.Kind, at time.Time) {
+	w.Metrics.lastMs[kind].Store(min(at.UnixMilli(), w.now().UnixMilli()))
 }
 
 // hangingAfter is the age at which an open transaction that delays loose points is reported.
@@ -93,6 +98,10 @@ func (w *writer) warnings(ctx context.Context, c *cut) []string {
 		})
 	if len(names) == 0 && len(w.patterns.topics) > len(w.patterns.topics.Names()) {
 		all = append(all, "--topics matches no topic")
+	}
+	if w.last.Time.Sub(w.now()) > time.Minute {
+		all = append(all, fmt.Sprintf("the clock was set back, so until %s all points get that time, --at cannot choose them, "+
+			"and they do not expire; if the clock is right now, wait or back up to a new location", format.Stamp(w.last.Time)))
 	}
 	if c.kind != format.Exact && w.holdOutcome == backupproto.Denied {
 		all = append(all, "for exact points under load, add the backup's user to the brokers' "+backupproto.PrincipalsKey)

@@ -95,7 +95,7 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	}
 	for kind := range format.Partial + 1 {
 		if h, err := inv.Header(ctx, p.Last(kind)); err == nil && lost == 0 {
-			w.Metrics.lastMs[kind].Store(h.Time.UnixMilli())
+			w.reportTime(kind, h.Time)
 		}
 	}
 	retired := map[kafka.TopicID]bool{}

@@ -41,12 +41,14 @@ func TestEveryKeptPointIsWhole(t *testing.T) {
 		times := map[int64]time.Time{}
 		for r.now < 4000 {
 			last := r.point()
-			if times[last.Number] = last.Time; r.rnd.Intn(8) > 0 {
+			times[last.Number] = last.Time
+			if r.rnd.Intn(8) > 0 {
 				continue
 			}
 			left := r.rnd.Intn(60)
 			r.store.fail = func(operation, _ string) error {
-				if left--; operation == "delete" && left < 0 {
+				left--
+				if operation == "delete" && left < 0 {
 					return store.ErrDenied
 				}
 				return nil
@@ -69,7 +71,7 @@ func TestEveryKeptPointIsWhole(t *testing.T) {
 			same(t, r.status().Faults, nil)
 		}
 	}
-	if deleted < 200 {
+	if deleted < 100 { // with such long steps, points are partial for days, which delays the expiry
 		t.Errorf("only %d objects have expired", deleted)
 	}
 }
@@ -158,7 +160,8 @@ func TestALostObjectIsAFaultUntilTheWriterHasCopiedAnew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := written(t, 5, 100*time.Millisecond)
-			if lose(r); r.status().Faults == nil || r.faults(0) == nil {
+			lose(r)
+			if r.status().Faults == nil || r.faults(0) == nil {
 				t.Fatalf("status: %v; verify: %v", r.status().Faults, r.faults(0))
 			}
 			_, err := Expire(t.Context(), r.store, ExpireOptions{})
