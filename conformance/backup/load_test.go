@@ -148,7 +148,8 @@ func BenchmarkHold(b *testing.B) {
 
 // write writes random records to all partitions in turn, and counts the acknowledged bytes.
 func (l *load) write(b *testing.B, bytesPerSecond int) *atomic.Int64 {
-	client := must(kgo.NewClient(l.with(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...))
+	client := must(kgo.NewClient(l.with(kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))...))
 	b.Cleanup(client.Close)
 	value, written, began, n := make([]byte, 10_000), new(atomic.Int64), time.Now(), 0
 	must(rand.Read(value))

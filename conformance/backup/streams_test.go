@@ -82,7 +82,8 @@ func TestKafkaStreamsLosesNothingAfterLoosePointsOfApacheKafka(t *testing.T) {
 // leaveAnOffsetUnstable leaves a transaction with an offset of another group open. Apache Kafka then gives only loose points.
 func (c connection) leaveAnOffsetUnstable(t *testing.T) {
 	const name = "unstable"
-	client := must(kgo.NewClient(c.with(kgo.TransactionalID(name), kgo.TransactionTimeout(15*time.Minute), kgo.MaxVersions(kversion.V3_9_0()))...))
+	client := must(kgo.NewClient(c.with(kgo.TransactionalID(name), kgo.TransactionTimeout(15*time.Minute),
+		kgo.MaxVersions(kversion.V3_9_0()))...))
 	defer client.Close()
 	check(kadm.NewClient(client).CommitAllOffsets(t.Context(), name, kadm.Offsets{"lines": {0: {Topic: "lines"}}}))
 	id, epoch, err := client.ProducerID(t.Context())

@@ -40,8 +40,8 @@ func startWordCount(t *testing.T, address string, interval time.Duration) *wordC
 	for _, topic := range []string{"lines", "count.words"} {
 		millrace(t, "", fmt.Sprintf("topic create %s --partitions %d -b %s", topic, linePartitions, address))
 	}
-	cmd := exec.Command("java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
-		"-cp", oracle.ClassPath(t, "streams"), "../streamsgroups/App.java", address, t.TempDir())
+	cmd := exec.Command("java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", oracle.ClassPath(t, "streams"),
+		"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "../streamsgroups/App.java", address, t.TempDir())
 	w := &wordCount{commands: must(cmd.StdinPipe())}
 	w.jvm = process.Start(t, "Kafka Streams", cmd)
 	w.start(t, "source", fmt.Sprint("commit.interval.ms=", interval.Milliseconds()))
@@ -78,11 +78,12 @@ func (w *wordCount) finish(t *testing.T, instance, address string, kind format.K
 		w.jvm.AwaitOutput(t, instance+" closed", patience)
 	}()
 	plain(address).writeLastLines(t)
-	in, out := map[string]int{}, map[string]int{}
+	in, out, count := map[string]int{}, map[string]int{}, map[string]int{}
 	var missing, lost, doubled, miscounted int
 	plain(address).readWords(t, "lines", func(r *kgo.Record) []byte { return r.Value }, func(word string, _ *kgo.Record) { in[word]++ })
 	plain(address).readWords(t, "count.words", func(r *kgo.Record) []byte { return r.Key }, func(word string, r *kgo.Record) {
-		if out[word]++; string(r.Value) != strconv.Itoa(out[word]) || in[word] == 0 {
+		out[word], count[word] = out[word]+1, must(strconv.Atoi(string(r.Value)))
+		if count[word] != out[word] || in[word] == 0 {
 			miscounted++
 		}
 	})
@@ -92,7 +93,7 @@ func (w *wordCount) finish(t *testing.T, instance, address string, kind format.K
 		}
 	}
 	for word, n := range in {
-		lost, doubled = lost+max(n-out[word], 0), doubled+max(out[word]-n, 0)
+		lost, doubled = lost+max(n-out[word], n-count[word], 0), doubled+max(out[word]-n, 0)
 	}
 	t.Logf("%d different words; %d missing in the input, %d lost, %d doubled, %d miscounted", len(in), missing, lost, doubled, miscounted)
 	if missing+lost > 0 || kind == format.Exact && doubled+miscounted > 0 {
@@ -124,7 +125,8 @@ func (c connection) readWords(t *testing.T, topic string, field func(*kgo.Record
 		}
 		for r := range client.PollFetches(ctx).RecordsAll() {
 			for word := range strings.FieldsSeq(string(field(r))) {
-				if use(word, r); strings.HasPrefix(word, lastPrefix) {
+				use(word, r)
+				if strings.HasPrefix(word, lastPrefix) {
 					left--
 				}
 			}
