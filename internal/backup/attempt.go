@@ -25,12 +25,12 @@ func (w *writer) bestCut(ctx context.Context) (best *cut, why error) {
 	deadline := w.now().Add(min(max(w.Every, patienceMin), patienceMax))
 	holds, doubted := backupproto.HoldsMost, false
 	for n := range attemptsMax {
-		hold := doubted && holds > 0   // a quiet source needs no hold
-		pause := 25 * time.Millisecond // an election may be under way
-		e, err := w.attempt(ctx, hold, deadline)
-		if hold && w.holdOutcome != backupproto.Limited { // the holds of the last point may count for a moment longer
+		hold := doubted && holds > 0 && w.mayHold() // a quiet source needs no hold
+		if hold {
 			holds--
 		}
+		pause := 25 * time.Millisecond // an election may be under way
+		e, err := w.attempt(ctx, hold, deadline)
 		why, doubted = err, false
 		if err == nil {
 			if best, why = w.judge.decide(e); why == nil {
@@ -48,6 +48,10 @@ func (w *writer) bestCut(ctx context.Context) (best *cut, why error) {
 	}
 	return best, why
 }
+
+// mayHold reports whether the brokers' limit allows another hold. Each broker counts by itself. If the writer asked more often,
+// they could spend their holds at different times, and never hold together.
+func (w *writer) mayHold() bool { return w.now().Sub(w.holds[0]) >= backupproto.HoldsWindow }
 
 // attempt takes the steps that doc.go draws. An error means that the attempt is void.
 func (w *writer) attempt(ctx context.Context, hold bool, deadline time.Time) (*evidence, error) {
@@ -111,7 +115,9 @@ func (w *writer) prepare(ctx context.Context) error {
 func (w *writer) window(ctx context.Context, e *evidence, hold bool) error {
 	if hold {
 		began := w.now()
-		if w.holdOutcome = w.source.hold(ctx, w.view, backupproto.Hold); w.holdOutcome != backupproto.Unsupported {
+		w.holdOutcome = w.source.hold(ctx, w.view, backupproto.Hold)
+		w.holds[copy(w.holds[:], w.holds[1:])] = w.now()
+		if w.holdOutcome != backupproto.Unsupported {
 			defer func() {
 				if w.holdOutcome == backupproto.Held || w.holdOutcome == backupproto.Expired {
 					w.Metrics.hold.Store(int64(w.now().Sub(began))) // brokers answer the release long after the commits go on

@@ -37,7 +37,61 @@ func TestARefusedHoldIsAskedForAgainAndIsNotMeasured(t *testing.T) {
 	same(t, point().Kind, format.Loose)
 	same(t, w.Metrics.hold.Load(), 0)
 
-	c.refusals = backupproto.HoldsMost
+	c.refusals = backupproto.HoldsMost - 1
 	same(t, point().Kind, format.Exact)
 	same(t, time.Duration(w.Metrics.hold.Load()), time.Millisecond)
+}
+
+// rationing is a source that always commits, unless both its brokers hold. Each broker limits the holds by itself.
+type rationing struct {
+	steady
+	clock   *time.Time
+	granted [2][backupproto.HoldsMost]time.Time
+}
+
+func (r *rationing) hold(_ context.Context, _ *view, ask backupproto.Ask) backupproto.Outcome {
+	r.lists = errCommitting
+	outcome := backupproto.Held
+	if ask == backupproto.Release {
+		return outcome
+	}
+	for i := range r.granted {
+		if g := r.granted[i][:]; r.clock.Sub(g[0]) < backupproto.HoldsWindow {
+			outcome = backupproto.Limited
+		} else {
+			g[copy(g, g[1:])] = *r.clock
+		}
+	}
+	if outcome == backupproto.Held {
+		r.lists = nil
+	}
+	return outcome
+}
+
+func TestBrokersHoldTogetherAfterOneHasRestarted(t *testing.T) {
+	m := newMemory()
+	r := &rationing{steady: steady{partitions: 1, lists: errCommitting}, clock: &m.now}
+	w, _ := r.start(t, m)
+	w.source = r
+	began := m.now
+	for n := range 32 {
+		m.now = began.Add(time.Duration(n) * 2010 * time.Millisecond)
+		if n == 3 {
+			clear(r.granted[1][:])
+		}
+		succeeds(t, w.point(t.Context()))
+	}
+	same(t, w.Metrics.points[format.Exact].Load(), 14)
+}
+
+func TestAPointWaitsAMomentForItsHold(t *testing.T) {
+	m := newMemory()
+	r := &rationing{steady: steady{partitions: 1, lists: errCommitting}, clock: &m.now}
+	w, _ := r.start(t, m)
+	w.source = r
+	for _, pause := range []time.Duration{0, 0, backupproto.HoldsWindow - 50*time.Millisecond} {
+		m.now = m.now.Add(pause)
+		succeeds(t, w.point(t.Context()))
+		same(t, w.last.Kind, format.Exact)
+	}
 }

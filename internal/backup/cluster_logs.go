@@ -107,6 +107,10 @@ func (c *cluster) fetch(ctx context.Context, copies []*logCopy, bytes int) []fet
 		} else if err == nil {
 			err = kerr.ErrorForCode(response.ErrorCode)
 		}
+		var confirmed map[kafka.TopicID]bool
+		if err == nil && response.Version == 12 {
+			confirmed, err = c.idsAfter(ctx, broker, response)
+		}
 		if err != nil {
 			for _, i := range slices.Concat(r.topics[broker]...) {
 				all[i].err = err
@@ -116,7 +120,11 @@ func (c *cluster) fetch(ctx context.Context, copies []*logCopy, bytes int) []fet
 		for _, t := range response.Topics {
 			name := cmp.Or(t.Topic, r.names[t.TopicID])
 			for _, p := range t.Partitions {
-				if i, ok := r.index[kafka.TopicPartition{Topic: name, Partition: p.Partition}]; ok {
+				switch i, asked := r.index[kafka.TopicPartition{Topic: name, Partition: p.Partition}]; {
+				case !asked:
+				case confirmed != nil && !confirmed[of[i].topic.id]:
+					all[i].err = errChanged
+				default:
 					all[i] = fetchedOf(&p, name)
 				}
 			}
@@ -124,6 +132,24 @@ func (c *cluster) fetch(ctx context.Context, copies []*logCopy, bytes int) []fet
 		all[r.topics[broker][0][0]].first = response.ThrottleMillis == 0
 	})
 	return all
+}
+
+// idsAfter returns the ids that the topics of a fetch have now. Before Kafka 3.1 a fetch goes by name, so a topic that was created
+// again would continue or end the copy of the deleted one (rule 8a).
+func (c *cluster) idsAfter(ctx context.Context, broker int32, answer *kmsg.FetchResponse) (map[kafka.TopicID]bool, error) {
+	request := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}} // nil would mean all topics
+	for _, t := range answer.Topics {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &t.Topic})
+	}
+	response, err := request.RequestWith(ctx, c.client.Broker(int(broker)))
+	if err != nil {
+		return nil, err
+	}
+	ids := map[kafka.TopicID]bool{}
+	for _, t := range response.Topics {
+		ids[t.TopicID] = true
+	}
+	return ids, nil
 }
 
 func fetchedOf(p *kmsg.FetchResponseTopicPartition, topic string) fetched {

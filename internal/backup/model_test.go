@@ -49,6 +49,7 @@ func (r *trial) point() format.Header {
 		r.run(r.rnd.Intn(3 * deleteRetention))
 		r.restart()
 	}
+	clear(r.writer.holds[:]) // the world does not limit them
 	succeeds(r.t, r.writer.point(r.t.Context()))
 	return r.writer.last.Header
 }

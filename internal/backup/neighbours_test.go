@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -115,12 +117,22 @@ func TestAStopDuringTheStartWritesALastPoint(t *testing.T) {
 
 func TestAFetchFromATopicThatWasCreatedAgainLeavesTheOldCopyAlone(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.produce("orders", 0, "a")
-	w := backup.NewStepper(t, s.options)
-	must(w.Point(s.ctx))
-	s.recreate(3)
-	w.Fetch(s.ctx)
-	succeeds(t, w.Refresh(s.ctx))
-	same(t, s.values(must(s.backup().Point(s.ctx, s.last().Deleted[0].Point)), 0), []string{"a"})
+	for by, version := range map[string]int16{"name": 12, "id": 13} {
+		t.Run(by, func(t *testing.T) {
+			s, versions := newSite(t), kversion.Stable()
+			versions.SetMaxKeyVersion(kmsg.Fetch.Int16(), version)
+			s.options.Client = append(s.options.Client, kgo.MaxVersions(versions))
+			s.produce("orders", 0, "a")
+			s.produce("orders", 1, "b")
+			w := backup.NewStepper(t, s.options)
+			must(w.Point(s.ctx))
+			s.recreate(3)
+			s.client = s.Client(producing()...)
+			s.produce("orders", 1, "new", "newer")
+			w.Fetch(s.ctx)
+			succeeds(t, w.Refresh(s.ctx))
+			p := must(s.backup().Point(s.ctx, s.last().Deleted[0].Point))
+			same(t, [][]string{s.values(p, 0), s.values(p, 1)}, [][]string{{"a"}, {"b"}})
+		})
+	}
 }

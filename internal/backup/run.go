@@ -44,6 +44,7 @@ type writer struct {
 	clusterWarnings                  []string
 	blind                            error // why the lists of transactions and groups may be incomplete
 	holdOutcome                      backupproto.Outcome
+	holds                            [backupproto.HoldsMost]time.Time // when the last requests for one were answered, oldest first
 	anyTransactions, newTransactions bool
 
 	// Copying and cutting.
