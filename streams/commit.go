@@ -206,6 +206,7 @@ func (w *worker) emit(m message) {
 
 // produced notes how far the changelogs are written.
 func (w *worker) produced(r *kgo.Record, err error) {
+	defer w.promises.Done()
 	if _, ours := w.internals[r.Topic]; err == nil && !ours {
 		return
 	}

@@ -79,6 +79,7 @@ func (w *worker) write(r *kgo.Record) {
 		w.batches.Learn(r.Topic, live.Limit(w.produce, w.instance.client, r.Topic))
 	}
 	_, internal := w.internals[r.Topic]
+	w.promises.Add(1)
 	w.batches.Produce(w.produce, w.client, r, w.produced)
 	if w.careful && !internal {
 		_ = w.client.Flush(w.produce) // its context does not end

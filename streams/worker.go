@@ -36,6 +36,8 @@ type worker struct {
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
 
+	promises sync.WaitGroup // results for which the client has yet to call produced
+
 	mu       sync.Mutex // over the rest
 	assigned map[taskID]bool
 	lost     map[taskID]bool // revoked since the worker looked
@@ -354,6 +356,7 @@ func (w *worker) flush() error {
 		if err := w.client.Flush(w.produce); err != nil {
 			return err
 		}
+		w.promises.Wait() // Flush does not wait for a result that the client refuses before it buffers it
 		w.mu.Lock()
 		refused := w.refused
 		w.refused = nil
