@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -26,6 +27,7 @@ func TestFlushReportsAResultLargerThanTheBuffer(t *testing.T) {
 	for range 20 {
 		w := &worker{instance: i, client: client, produce: t.Context()}
 		w.batches.Most = func(string) int32 { return 1 << 20 }
+		w.batches.Large = new(live.LargeTopics)
 		w.write(&kgo.Record{Topic: "app-words", Value: []byte("word")})
 		if err := w.flush(); !errors.Is(err, kerr.MessageTooLarge) {
 			t.Fatalf("flush: %v; want MESSAGE_TOO_LARGE", err)
