@@ -74,6 +74,25 @@ func TestADroppedTaskJoinsAgainBeforeItsNextBatch(t *testing.T) {
 	}
 }
 
+// A commit of such records would skip those that the earlier assignment had not stored.
+func TestAPollOfALostAssignmentIsLeftOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t, func(c *connect.SinkContext, r connect.SinkRecord) {
+			c.Done(r.Mark)
+			c.RequestCommit()
+		})
+		member := s.member()
+		s.Topic = func(context.Context, string) error { s.drop(member.Load()); return nil }
+		defer s.start()()
+		s.send("first")
+		s.send("second")
+		s.until("both records are committed", func() bool { return s.committed() == 2 })
+		if read := s.Stats.Read.Load(); read != 2 {
+			t.Errorf("the task has read %d records, want 2", read)
+		}
+	})
+}
+
 // Two members with one static id would otherwise replace each other for ever.
 func TestAFencedTaskFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -227,9 +227,22 @@ type partRecords struct {
 	records []*kgo.Record
 }
 
+// partsOf returns the current assignments of a poll's partitions.
+func (r *sink) partsOf(fetches kgo.Fetches) map[connect.TopicPartition]*part {
+	parts := map[connect.TopicPartition]*part{}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		tp := connect.TopicPartition{Topic: f.Topic, Partition: f.Partition}
+		parts[tp] = r.parts[tp]
+	})
+	return parts
+}
+
 // register adds all records of a poll to the windows of their partitions. That precedes the first delivery, which can last
 // through a rebalance.
 func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRecords, err error) {
+	parts := r.partsOf(fetches) // before the look-ups of a new topic, which can last through a rebalance, too
 	ids := map[string]kadm.TopicID{}
 	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = t.TopicID })
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
@@ -250,8 +263,8 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 			r.topics[f.Topic] = struct{}{}
 		}
 		r.mu.Lock()
-		p := r.parts[connect.TopicPartition{Topic: f.Topic, Partition: f.Partition}]
-		if p == nil { // revoked since
+		p := parts[connect.TopicPartition{Topic: f.Topic, Partition: f.Partition}]
+		if p == nil || p != r.parts[p.from] { // revoked since; a new assignment reads from the committed offset
 			r.mu.Unlock()
 			return
 		}
