@@ -44,7 +44,7 @@ func (db *database) pgbench(seconds int) *process.Process {
 	}
 	db.exec(`ALTER TABLE pgbench_tellers ADD pad text GENERATED ALWAYS AS (repeat(md5(tbalance::text), 1000)) STORED;
 		ALTER TABLE pgbench_tellers ALTER pad SET STORAGE EXTERNAL`)
-	return process.Start(db.t, "pgbench", exec.Command(program, "--rate=20", fmt.Sprint("--time=", seconds), db.url.String()))
+	return process.Start(db.t, "pgbench", exec.Command(program, "--rate=20", fmt.Sprint("--transactions=", 20*seconds), db.url.String()))
 }
 
 // The connector and its worker have their default intervals, and no heartbeat. The slot is sampled once a second.
