@@ -1,7 +1,9 @@
 package streams
 
 import (
+	"context"
 	"errors"
+	"net"
 	"runtime"
 	"testing"
 
@@ -9,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/kafkatest"
 )
 
 // yieldingHook lets other goroutines run before each promise.
@@ -19,9 +20,12 @@ func (yieldingHook) OnProduceRecordUnbuffered(*kgo.Record, error) { runtime.Gosc
 
 // The client refuses such a result in another goroutine. A flush that missed the refusal would commit the input.
 func TestFlushReportsAResultLargerThanTheBuffer(t *testing.T) {
-	c := kafkatest.Start(t)
-	c.CreateTopic("app-words", 1)
-	client := c.Client(kgo.MaxBufferedBytes(2), kgo.WithHooks(yieldingHook{}))
+	noCluster := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no cluster") }
+	client, err := kgo.NewClient(kgo.Dialer(noCluster), kgo.RequestRetries(0), kgo.MaxBufferedBytes(2), kgo.WithHooks(yieldingHook{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
 	i := &instance{client: client}
 	i.config.ApplicationID = "app"
 	for range 20 {
