@@ -21,7 +21,7 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-// The run has a period for each point. At the end of a period, one of its points is restored while the source goes on.
+// The run has a period for each point. At the end of a period, one of its points is restored while the source keeps running.
 func TestKafkaStreamsContinuesFromExactPointsBetweenKills(t *testing.T) {
 	if !testrun.Long() {
 		t.Skip("runs with LONG=1")

@@ -9,7 +9,7 @@ import (
 )
 
 // The rows of a COPY share their places in the log. A bad row makes our task stop among them.
-// Java's worker has no exactly-once support here, so it would go on from the position of an aborted transaction.
+// Java's worker has no exactly-once support here, so it would resume at the position of an aborted transaction.
 func TestHandBackToDebeziumInsideACopy(t *testing.T) {
 	if !testrun.Long() {
 		t.Skip("it starts Java's worker; LONG=1 runs it")

@@ -79,7 +79,7 @@ func TestSlotKeepsLittleOfAnotherDatabasesLog(t *testing.T) {
 	r.mirrorsExactly("a")
 }
 
-// After a kill the snapshot goes on from the stored offset. With exactly-once support a kill aborts at most one batch.
+// After a kill the snapshot resumes at the stored offset. With exactly-once support a kill aborts at most one batch.
 func TestLargeSnapshotGoesOnAfterEachKill(t *testing.T) {
 	const kills, batch = 10, 2048
 	rows := longSize(t, "SNAPSHOT_ROWS", 10_000_000)

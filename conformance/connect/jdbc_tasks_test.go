@@ -130,7 +130,7 @@ func (w sinkWorker) checkTruncations() {
 }
 
 // A task retries a batch while another takes a partition over and writes newer values. Those must stay.
-// Two connectors in one group stand for the tasks, so that the trigger can tell them apart.
+// Two connectors in one group act as the tasks, so that the trigger can distinguish them.
 func (w sinkWorker) checkRebalanceDuringRetries() {
 	w.db.exec(`CREATE TABLE moved (id INT PRIMARY KEY, v INT); CREATE TABLE recovered (wrote BOOLEAN); CREATE SEQUENCE tries;
 		CREATE FUNCTION outage() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN

@@ -190,7 +190,7 @@ func (s *postgresWriter) send(ctx context.Context, all []*statement) (matched in
 }
 
 // queue puts statements into a pipeline, and prepares them anew. One that is kept would keep the types of its parameters: after a
-// DATE column has become a TIMESTAMP, it would go on cutting off the time.
+// DATE column has become a TIMESTAMP, it would still cut off the time.
 func (s *postgresWriter) queue(ctx context.Context, all []*statement) *pgconn.Pipeline {
 	pipeline, names, most := s.conn.PgConn().StartPipeline(ctx), map[string]string{}, 256
 	if s.address.DefaultQueryExecMode != pgx.QueryExecModeCacheStatement {

@@ -128,7 +128,7 @@ func TestASourceFailsWithTheErrorOfItsGoroutine(t *testing.T) {
 	}
 }
 
-// A worker of Apache Kafka without exactly-once support would go on from that position, although its transaction is aborted.
+// A worker of Apache Kafka without exactly-once support would resume at that position, although its transaction is aborted.
 func TestNoPositionIsWrittenForRecordsThatAStopHasCancelled(t *testing.T) {
 	c := kafkatest.Start(t)
 	c.CreateTopic("words", 1)
