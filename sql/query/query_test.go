@@ -318,7 +318,8 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 				after = live()
 			}
 		}).is(statement, "*", "memory")
-		const noise = 64 << 10 // what the node and the client in this process allocate meanwhile
+		// The node runs in this process. It may still hold its copy of the last response, which has a chunk of each partition.
+		const noise = 2*scan.ChunkLeast + 128<<10
 		if kept := after - before; kept > m.Budget.Memory/2+noise || kept < m.Budget.Memory/8 {
 			t.Errorf("%s keeps %d bytes of %d records", statement, kept, read)
 		}
