@@ -63,7 +63,7 @@ func TestLoadsRunOverTLS(t *testing.T) {
 	for _, flags := range []string{
 		"-mode produce -raw -topic a",
 		"-mode consume -raw -topic a",
-		"-mode produce -topic b -rate 2000",
+		"-mode produce -topic b -rate 2000 -idempotent",
 		"-mode consume -topic b",
 	} {
 		f := runLoad(t, flags, cluster{n.Addr, []*process.Process{n.Process}, ca}.flags()...)
@@ -83,7 +83,8 @@ func TestSeveralBrokers(t *testing.T) {
 }
 
 func TestWrongFlags(t *testing.T) {
-	for _, flags := range []string{"-mode both", "-acks 2", "-compression bz2", "-record-size 4", "-raw -mode e2e", "-transaction 1s -acks 1", "more"} {
+	for _, flags := range []string{"-mode both", "-acks 2", "-compression bz2", "-record-size 4", "-raw -mode e2e", "-transaction 1s -acks 1",
+		"-idempotent -raw", "more"} {
 		cmd := self(t, append([]string{"load"}, strings.Fields(flags)...)...)
 		cmd.Run()
 		if code := cmd.ProcessState.ExitCode(); code != 2 {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,48 +20,80 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 )
 
-// BenchmarkReplicated measures three nodes on this machine, with three replicas of each partition and acks=all. CPU and memory are those of all
-// three. Only one system runs at a time, and takes all loads, since three idle nodes of Apache Kafka take a tenth of a processor.
-func BenchmarkReplicated(b *testing.B) {
-	systems := []system{trio("disk", millraceNode, map[string]string{"log.durability": "disk"}), trio("cache", millraceNode, map[string]string{"log.durability": "cache"}), trio("kafka", kafkaNode, nil)}
+// replicas is the number of nodes in BenchmarkReplicated, and of the replicas of each partition.
+const replicas = 3
+
+// replicatedRows are the loads of BenchmarkReplicated.
+func replicatedRows() []row {
 	const requests = "-mode produce -raw -clients 3 -acks all -batch-bytes 100000"
+	const client = records + "-idempotent"
 	const later = " -warmup 4s" // Apache Kafka stands still when a hundred new logs get their first records
-	if os.Getenv("KAFKA") == "no" {
-		systems = systems[:2]
+	return []row{
+		{name: "requests of 100 KB, 6 partitions", partitions: 6, load: requests},
+		{name: "requests of 100 KB, 100 partitions", partitions: 100, load: requests + later},
+		{name: "a franz-go client, 6 partitions", partitions: 6, load: client},
+		{name: "a franz-go client, 100 partitions", partitions: 100, load: client + later},
+		{name: "a franz-go client at 30 % of the limit, 100 partitions", partitions: 100, load: client + later, share: 0.3},
+		{name: "a franz-go client, 1,000 partitions", partitions: 1000, load: client + later},
 	}
-	rows, r := chosen(b, []row{
-		{name: "requests of 100 KB, 6 partitions", partitions: 6, replicas: 3, load: requests, systems: systems},
-		{name: "requests of 100 KB, 100 partitions", partitions: 100, replicas: 3, load: requests + later, systems: systems},
-		{name: "records of a franz-go client, 6 partitions", partitions: 6, replicas: 3, load: records, systems: systems},
-		{name: "records of a franz-go client, 100 partitions", partitions: 100, replicas: 3, load: records + later, systems: systems},
-	}), results{}
-	for _, w := range rows {
-		r[w.name] = map[string][]figures{}
+}
+
+// BenchmarkReplicated measures three nodes on this machine, with three replicas of each partition and acks=all. CPU and memory are those of all
+// three. Only one system runs at a time, and takes all loads, since three idle nodes of Apache Kafka take a tenth of a processor. Each round
+// begins by measuring the limit of the disk.
+func BenchmarkReplicated(b *testing.B) {
+	systems := []system{
+		trio("disk", millraceNode, map[string]string{"log.durability": "disk"}),
+		trio("cache", millraceNode, map[string]string{"log.durability": "cache"}),
 	}
+	if os.Getenv("KAFKA") != "no" {
+		systems = append(systems,
+			trio("kafka", kafkaNode, nil),
+			trio("kafka-synced", kafkaNode, map[string]string{"log.flush.interval.messages": "1"}))
+	}
+	rows, r := chosen(b, replicatedRows()), results{}
+	for i := range rows {
+		rows[i].replicas, rows[i].systems = replicas, systems
+		r[rows[i].name] = map[string][]figures{}
+	}
+	var limits []float64
 	for round := range number(b, "ROUNDS", 5) {
+		limit := diskLimit(b, replicas, time.Duration(number(b, "SECONDS", 3))*time.Second)
+		limits = append(limits, limit)
 		for i := range systems {
 			s := systems[(i+round)%len(systems)]
-			b.Run(s.name, func(b *testing.B) { // its nodes and data are gone when it ends
-				c := s.start(b)
-				for n, w := range rows {
-					if s.name == "kafka" {
-						if n == 0 {
-							w.run(b, c, "young", 2*w.warm())
-						}
-						w.run(b, c, fmt.Sprint("warm", n), w.warm())
-					}
-					r[w.name][s.name] = append(r[w.name][s.name], w.run(b, c, fmt.Sprint("row", n), w.seconds))
-				}
-				b.ReportMetric(0, "ns/op")
-			})
+			b.Run(s.name, func(b *testing.B) { s.takeAll(b, rows, limit, r) }) // its nodes and data are gone when it ends
 		}
 	}
 	for _, w := range rows {
 		fmt.Print(w.table(r))
 	}
-	fmt.Print(r.document("produce to three nodes, three replicas | | MB/s | CPU s/GB of the brokers | p50 / p99 ms | memory MB", rows, []string{"disk", "cache", "kafka"}, func(row, who string) string {
-		return fmt.Sprintf("%.0f | %.2f | %.0f / %.0f | %.0f", r.median(row, who, mbps), r.median(row, who, cpu), r.median(row, who, p50)/1000, r.median(row, who, p99)/1000, r.median(row, who, rss))
+	limit := middle(limits)
+	fmt.Printf("\nThe limit of the disk is %.0f MB/s (%.0f to %.0f).\n", limit, slices.Min(limits), slices.Max(limits))
+	const columns = "produce to three nodes | | MB/s | of the limit | CPU s/GB | bytes written for each | p50 / p99 ms | memory MB"
+	fmt.Print(r.document(columns, rows, []string{"disk", "cache", "kafka", "kafka-synced"}, func(row, who string) string {
+		median := func(figure func(figures) float64) float64 { return r.median(row, who, figure) }
+		return fmt.Sprintf("%.0f | %.2f | %.1f | %.1f | %.0f / %.0f | %.0f",
+			median(mbps), median(mbps)/limit, median(cpu), median(written), median(p50)/1000, median(p99)/1000, median(rss))
 	}))
+}
+
+// takeAll starts the system, and has it take each row once. limit is that of the disk, in MB/s.
+func (s system) takeAll(b *testing.B, rows []row, limit float64, into results) {
+	c := s.start(b)
+	for n, w := range rows {
+		if w.share > 0 {
+			w.load += fmt.Sprintf(" -record-size 1000 -rate %.0f", w.share*limit*1000)
+		}
+		if strings.HasPrefix(s.name, "kafka") { // a JVM is warmed up
+			if n == 0 {
+				w.run(b, c, "young", 2*w.warm())
+			}
+			w.run(b, c, fmt.Sprint("warm", n), w.warm())
+		}
+		into[w.name][s.name] = append(into[w.name][s.name], w.run(b, c, fmt.Sprint("row", n), w.seconds))
+	}
+	b.ReportMetric(0, "ns/op")
 }
 
 // program is the command lines that format a node's directory and start it, by its properties file.
@@ -83,16 +116,15 @@ const clusterID = "4L6g3nShT-eMCtK--X86sw"
 // trio is three nodes of a program, each broker and controller.
 func trio(name string, p program, more map[string]string) system {
 	return system{name, false, func(t testing.TB) cluster {
-		const nodes = 3
 		var addrs, controllers, voters []string
-		for id := range nodes {
+		for id := range replicas {
 			addrs, controllers = append(addrs, process.FreeAddr(t)), append(controllers, process.FreeAddr(t))
 			voters = append(voters, fmt.Sprintf("%d@%s", id+1, controllers[id]))
 		}
 		dir := t.TempDir()
 		var formats errgroup.Group
 		var serves [][]string
-		for id := range nodes {
+		for id := range replicas {
 			settings := roomy(map[string]string{"node.id": fmt.Sprint(id + 1), "controller.quorum.voters": strings.Join(voters, ","), "min.insync.replicas": "2"})
 			maps.Copy(settings, more)
 			file := filepath.Join(dir, fmt.Sprintf("node%d.properties", id+1))

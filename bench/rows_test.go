@@ -9,7 +9,8 @@ type row struct {
 	replicas   int16 // 0: one
 	// load is the flags of the load generator; fill, where there is one, runs first, unmeasured.
 	fill, load string
-	seconds    int // 0: as the environment says
+	seconds    int     // 0: as the environment says
+	share      float64 // of the disk's limit, at which records are sent; 0: as fast as they are acknowledged
 	who        []contender
 	systems    []system // more who take it
 }
@@ -61,12 +62,13 @@ func of(row, who, against string, figure func(figures) float64) func(results) fl
 	}
 }
 
-func mbps(f figures) float64 { return f.MBps }
-func cpu(f figures) float64  { return f.CPU }
-func rss(f figures) float64  { return f.RSS }
-func p50(f figures) float64  { return f.P50 }
-func p99(f figures) float64  { return f.P99 }
-func p999(f figures) float64 { return f.P999 }
+func mbps(f figures) float64    { return f.MBps }
+func cpu(f figures) float64     { return f.CPU }
+func written(f figures) float64 { return f.Written }
+func rss(f figures) float64     { return f.RSS }
+func p50(f figures) float64     { return f.P50 }
+func p99(f figures) float64     { return f.P99 }
+func p999(f figures) float64    { return f.P999 }
 
 var goals = []goal{
 	{"1", "produce 100 KB, CPU against the floor", []string{"produce 100 KB"}, of("produce 100 KB", "cache", "floor", cpu), 1.35, 1.15, false},

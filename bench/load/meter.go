@@ -29,6 +29,7 @@ type Figures struct {
 	User       float64 `json:"broker_user_s_per_GB"`
 	Cores      float64 `json:"broker_cores"`
 	RSS        float64 `json:"broker_rss_MB"`
+	Written    float64 `json:"broker_bytes_written_per_byte"` // to files, as the kernel counts them: in whole pages
 	Client     float64 `json:"client_cpu_s_per_GB"`
 	Errors     int64   `json:"errors"`
 	FirstError string  `json:"first_error,omitempty"`
@@ -106,6 +107,9 @@ func (m *meter) figures(before, after usage) Figures {
 		CPU: perGB(after.cpu - before.cpu), User: perGB(after.user - before.user), Cores: (after.cpu - before.cpu).Seconds() / seconds,
 		RSS: float64(after.resident) / 1e6, Client: perGB(m.clientEnd - m.client), Errors: m.errors.Load(),
 	}
+	if gigabytes > 0 {
+		f.Written = float64(after.written-before.written) / 1e9 / gigabytes
+	}
 	if text := m.firstError.Load(); text != nil {
 		f.FirstError = *text
 	}
@@ -156,6 +160,7 @@ func (h *histogram) quantile(q float64) float64 {
 type usage struct {
 	cpu, user time.Duration
 	resident  int64
+	written   int64 // bytes, to files
 }
 
 func ownCPU() time.Duration {
@@ -174,6 +179,7 @@ func usageOf(pids ...int) (all usage, err error) {
 			return all, err
 		}
 		all.cpu, all.user, all.resident = all.cpu+u.cpu, all.user+u.user, all.resident+u.resident
+		all.written += u.written
 	}
 	return all, nil
 }
@@ -206,5 +212,10 @@ func usageOfOne(pid int) (usage, error) {
 	pages, _ := strconv.ParseInt(fields[21], 10, 64)
 	const ticksPerSecond = 100 // USER_HZ, the same on every Linux that Go runs on
 	u.user, u.resident = time.Duration(ticks)*time.Second/ticksPerSecond, pages*int64(os.Getpagesize())
+	if text, err := os.ReadFile(dir + "/io"); err == nil { // only the owner of a process may read it
+		_, rest, _ := strings.Cut(string(text), "\nwrite_bytes: ")
+		count, _, _ := strings.Cut(rest, "\n")
+		u.written, _ = strconv.ParseInt(count, 10, 64)
+	}
 	return u, nil
 }

@@ -24,7 +24,7 @@ type options struct {
 	tls                               *tls.Config // nil: plaintext
 	rate                              float64
 	warmup, duration, transaction     time.Duration
-	raw, json                         bool
+	raw, json, idempotent             bool
 }
 
 func parse(args []string, stderr io.Writer) (options, error) {
@@ -44,6 +44,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.IntVar(&o.batchBytes, "batch-bytes", 1_000_000, "largest batch; a batch has one record at least")
 	f.IntVar(&o.fetchMax, "fetch-bytes", 50<<20, "largest fetch response")
 	f.Float64Var(&o.rate, "rate", 0, "records per second of all clients together; 0 sends as fast as answers come. Latency counts from the time that a record was due")
+	f.BoolVar(&o.idempotent, "idempotent", false, "produce with sequence numbers, and five requests in flight (not raw)")
 	f.DurationVar(&o.transaction, "transaction", 0, "commit a transaction this often (produce, not raw)")
 	f.DurationVar(&o.warmup, "warmup", time.Second, "time before the measurement")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "time of the measurement")
@@ -91,6 +92,8 @@ func (o options) check(rest []string) error {
 		return errors.New("-raw works with produce and consume only")
 	case o.transaction > 0 && (o.raw || o.mode != "produce" || o.acks != "all"):
 		return errors.New("-transaction works with -mode produce and -acks all, without -raw")
+	case o.idempotent && (o.raw || o.mode == "consume" || o.acks != "all" || o.inflight != 5):
+		return errors.New("-idempotent works with a producer and -acks all, without -raw and -inflight")
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func producer(o options) (*kgo.Client, error) {
 	}
 	if o.transaction > 0 {
 		all = append(all, kgo.TransactionalID(fmt.Sprintf("load-%d-%d", os.Getpid(), rand.Int64())))
-	} else {
+	} else if !o.idempotent {
 		all = append(all, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(o.inflight))
 	}
 	return o.client(all...)
