@@ -93,3 +93,54 @@ func overrideWithoutPartitionKey(r rig) {
 	r.meanwhile(attachHigh)
 	r.wrote(4, `{"secret":"11"}`, `{"secret":"12"}`)
 }
+
+// A new entry of the publication gives a copy. Maintenance, and a statement that keeps the entries, give none.
+func changedPublication(r rig) {
+	r.exec(`CREATE TABLE a (how text PRIMARY KEY); CREATE TABLE b (LIKE a); CREATE TABLE kept (LIKE a); CREATE SCHEMA "public.s";
+		CREATE TABLE "public.s".c (LIKE a); CREATE TABLE d (LIKE a) PARTITION BY LIST (how); CREATE TABLE part PARTITION OF d DEFAULT;
+		INSERT INTO b VALUES ('widened'); INSERT INTO kept VALUES ('kept');
+		CREATE PUBLICATION dbz_publication FOR TABLE a, b WHERE (how = ''), d, kept, TABLES IN SCHEMA "public.s"`)
+	r.watch("publication.autocreate.mode=disabled")
+	r.meanwhile(
+		"ALTER PUBLICATION dbz_publication SET TABLE b, d, kept; ALTER TABLE d DETACH PARTITION part",
+		`INSERT INTO a VALUES ('table back'); INSERT INTO "public.s".c VALUES ('schema back'); INSERT INTO part VALUES ('partition back')`,
+		`ALTER PUBLICATION dbz_publication ADD TABLE a, TABLES IN SCHEMA "public.s"; ALTER TABLE d ATTACH PARTITION part DEFAULT`,
+	)
+	r.meanwhile("VACUUM (FULL, FREEZE) pg_publication_rel, pg_publication_namespace, pg_inherits, kept, part")
+	r.wrote(5, `"kept"`, `"widened"`, `"table back"`, `"schema back"`, `"partition back"`)
+}
+
+// The changes of a come under its own name, and then under those of its partitions.
+func partitionMadeLogged(r rig) {
+	r.exec(`CREATE TABLE a (how text PRIMARY KEY) PARTITION BY LIST (how); CREATE UNLOGGED TABLE old PARTITION OF a FOR VALUES IN ('old');
+		CREATE UNLOGGED TABLE own PARTITION OF a FOR VALUES IN ('own');
+		CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root)`)
+	r.watch("publication.autocreate.mode=disabled")
+	r.meanwhile("CREATE UNLOGGED TABLE new PARTITION OF a FOR VALUES IN ('new'); INSERT INTO a VALUES ('old'), ('new')",
+		"ALTER TABLE old SET LOGGED; ALTER TABLE new SET LOGGED")
+	r.meanwhile("VACUUM FULL a")
+	r.wrote(2, `"old"`, `"new"`)
+	r.meanwhile("ALTER PUBLICATION dbz_publication SET (publish_via_partition_root = false)") // old and new get topics of their own
+	r.meanwhile("INSERT INTO a VALUES ('own'); ALTER TABLE own SET LOGGED")
+	r.wrote(5, `"own"`)
+}
+
+// The copy also waits for a transaction that wrote while the table was outside the publication for a second time.
+func joinedTwice(r rig) {
+	const add = "ALTER PUBLICATION dbz_publication ADD TABLE a"
+	r.fill("a", "int PRIMARY KEY", 2)
+	r.exec("CREATE PUBLICATION dbz_publication")
+	r.watch("table.include.list=public.a", "publication.autocreate.mode=disabled")
+	first, second := r.session(), r.session()
+	first.exec("BEGIN; UPDATE a SET v = DEFAULT WHERE id = 0")
+	r.exec(add)
+	r.says("The copy waits for 1 open transaction")
+	r.exec("ALTER PUBLICATION dbz_publication DROP TABLE a")
+	second.exec("BEGIN; UPDATE a SET v = DEFAULT WHERE id = 2")
+	r.exec(add)
+	r.says("The copy waits for 2 open transactions")
+	first.exec("COMMIT")
+	second.exec("COMMIT")
+	r.drain()
+	r.mirrors("a")
+}

@@ -155,14 +155,14 @@ func restartBehind(r rig) {
 
 // The slot may also fall back to a time before the publication that the connector now reads.
 func restartRepublished(r rig) {
-	r.fill("a", "int PRIMARY KEY", 10)
-	r.put("lsn.flush.mode=manual")
+	r.fill("a", "int PRIMARY KEY", 0)
+	r.put("lsn.flush.mode=manual", "snapshot.mode=no_data")
 	r.drain()
-	r.exec("UPDATE a SET v = DEFAULT")
+	r.exec("INSERT INTO a VALUES (1), (2)")
 	r.exec("CREATE PUBLICATION later FOR TABLE a")
 	r.drain()
 	r.stop()
-	r.put("lsn.flush.mode=manual", "publication.name=later")
+	r.put("lsn.flush.mode=manual", "snapshot.mode=no_data", "publication.name=later")
 	r.call("PUT", "/resume")
 	r.drain()
 	r.survivesRestart()

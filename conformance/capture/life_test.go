@@ -36,7 +36,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,
-		"refused snapshot before another": refusedBeforeAnother,
+		"refused snapshot before another": refusedBeforeAnother, "changed publication": changedPublication, "joined twice": joinedTwice,
+		"partition made logged": partitionMadeLogged,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

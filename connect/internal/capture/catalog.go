@@ -37,8 +37,11 @@ func newCatalog(ctx context.Context, db *pgx.Conn, c connect.Config) *catalog {
 //	RENAME, SET SCHEMA   write the row of the table's type, or that of its schema
 //	SET LOGGED           gives the table another file
 //	ATTACH PARTITION     writes pg_inherits and the rows of the columns in one command; PARTITION OF takes two
+//	ALTER PUBLICATION    writes a new row for a table or a schema that it adds, and for a table whose filter or columns it changes
 const listQuery = `
-WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1)
+WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1),
+  members AS MATERIALIZED (SELECT prrelid, m.xmin FROM pg_publication_rel m JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
+  schemas(id, xmin) AS MATERIALIZED (%s)
 SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
   ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid), c.relpersistence = 'p',
   CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL'
@@ -47,9 +50,8 @@ SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
   coalesce(NOT (k.indkey::int2[])[:k.indnkeyatts - 1] <@ (r.indkey::int2[])[:r.indnkeyatts - 1], false),
   coalesce(has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), false),
   pg_has_role(c.relowner, 'USAGE'), row_security_active(c.oid), greatest(c.reltuples, 0)::int8,
-  c.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
-  p.more IS NOT NULL, coalesce(p.more->>'rowfilter', ''),
-  c.relfilenode NOT IN (0, c.oid) OR $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND (
+  m.prrelid IS NOT NULL, coalesce(s.xmin, m.xmin, '0'), p.more IS NOT NULL, coalesce(p.more->>'rowfilter', ''),
+  c.relfilenode NOT IN (0, c.oid), $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND (
     NOT (y.xmin = created.xmin AND y.cmin = created.cmin) OR
     (age(n.xmin) & 4294967295, created.cmin::text::int8) < (age(created.xmin) & 4294967295, n.cmin::text::int8))),
   coalesce((SELECT i.xmin FROM pg_inherits i WHERE c.relispartition AND i.inhrelid = c.oid AND (i.xmin <> created.xmin OR
@@ -58,16 +60,22 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_attribute created ON created.attrelid = c.oid AND created.attname = 'cmin'
   LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
   LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND c.relreplident = 'i'
+  LEFT JOIN members m ON m.prrelid = c.oid LEFT JOIN schemas s ON s.id = n.oid
   LEFT JOIN published p ON p.schemaname = n.nspname AND p.tablename = c.relname
 WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 ORDER BY n.nspname, c.relname`
 
 func (k *catalog) list(frame *envelope.Frame) (listing, error) {
-	rows, _ := k.db.Query(k.ctx, listQuery, publicationName.Get(k.c), hasLists(k.c)) // the rows have the error
+	schemas := "SELECT pnnspid, s.xmin FROM pg_publication_namespace s JOIN pg_publication u ON u.oid = pnpubid WHERE pubname = $1"
+	if majorVersion(k.db.PgConn()) < 15 {
+		schemas = "SELECT NULL::oid, NULL::xid"
+	}
+	rows, _ := k.db.Query(k.ctx, fmt.Sprintf(listQuery, schemas), publicationName.Get(k.c), hasLists(k.c)) // the rows have the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
 		t := &listed{}
 		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.logged, &t.identity, &t.keyed, &t.keyLost,
-			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition, &t.altered, &t.attachedBy)
+			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.addedBy, &t.published, &t.condition,
+			&t.rewritten, &t.renamed, &t.attachedBy)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
 		return t, err
 	})

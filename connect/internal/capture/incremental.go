@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -29,6 +30,16 @@ func (f *follower) obey() error {
 	}
 	f.stream.signals = nil
 	return nil
+}
+
+// look is that of the session. A job that has no rows yet also serves a table that joins again, so its window must open anew.
+func (f *follower) look() error {
+	joined, err := f.session.look()
+	table := f.stream.window.table
+	if slices.ContainsFunc(joined, func(t *listed) bool { return t.oid == table || slices.Contains(t.ancestors, table) }) {
+		f.stream.window = window{}
+	}
+	return err
 }
 
 func (f *follower) copying() bool { return len(f.at.Incremental) > 0 && !f.at.Paused }

@@ -3,7 +3,6 @@ package capture
 import (
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"slices"
 	"strings"
 
@@ -15,7 +14,7 @@ import (
 type listed struct {
 	relation
 	partitioned                 bool
-	ancestors                   []uint32 // the partitioned tables above it
+	ancestors                   []uint32 // the partitioned tables above it, the nearest first
 	logged                      bool
 	identity                    string // as ALTER TABLE … REPLICA IDENTITY takes it
 	keyed                       bool   // it has a primary key that is not deferrable
@@ -23,10 +22,12 @@ type listed struct {
 	readable, owned, restricted bool   // by the user; restricted: by row-level security
 	estimate                    int64  // of its rows
 
-	altered    bool   // since its creation, in a way that suggests it was unlogged or outside the lists
+	rewritten  bool   // it has another file than at its creation, so it may have been unlogged
+	renamed    bool   // it may have had a name outside the lists
 	attachedBy uint32 // the transaction of its ATTACH PARTITION, or 0
 
 	member    bool   // the publication names it
+	addedBy   uint32 // the transaction that added its schema or else itself to the publication, or 0
 	published bool   // the log has changes under its name
 	condition string // the publication's row filter
 
@@ -164,24 +165,55 @@ func filterOf(c connect.Config, p *publication) uint32 {
 	return crc32.ChecksumIEEE([]byte(text)) | 1
 }
 
-// join notes which tables are streamed now. It returns the new tables and partitions that may have rows which the log lacks.
+// admissions returns the transactions that have put a published table into the publication: one has added it, its schema or an ancestor,
+// and others have attached it below that ancestor. 0 stands for a publication of all tables.
+func (t *listed) admissions(tables map[uint32]*listed) (all []uint32) {
+	for _, oid := range append([]uint32{t.oid}, t.ancestors...) {
+		switch above := tables[oid]; {
+		case above == nil: // it is newer than the listing
+		case above.addedBy != 0:
+			return append(all, above.addedBy)
+		case above.attachedBy != 0:
+			all = append(all, above.attachedBy)
+		}
+	}
+	return []uint32{0}
+}
+
+// join notes which tables are streamed now. It returns the tables and partitions that may have rows which the log lacks.
 // A table that was created under a publication of all tables and under the same lists and name has all its rows in the log.
+// So has a partition that was created in place, and logged.
 func (s *state) join(tables listing, filter uint32, allTables bool) (joined listing) {
 	has := func(sorted []uint32, n uint32) bool { _, found := slices.BinarySearch(sorted, n); return found }
-	streamed := tables.streamed().byOID()
-	var attachments []uint32
+	unknown := func(xid uint32) bool { return !has(s.Admissions, xid) }
+	all, streamed := tables.byOID(), tables.streamed().byOID()
+	var now state
 	for _, t := range tables {
-		complete := allTables && s.Filter == filter && !t.altered
-		joins := streamed[t.oid] != nil && !has(s.Tables, t.oid) && !complete
-		if t.attachedBy != 0 && t.below(streamed) {
-			attachments = append(attachments, t.attachedBy)
-			joins = joins || !has(s.Attachments, t.attachedBy)
+		var joins bool
+		var by []uint32
+		switch {
+		case streamed[t.oid] != nil && (t.logged || t.partitioned):
+			now.Tables, by = append(now.Tables, t.oid), t.admissions(all)
+			if has(s.Tables, t.oid) {
+				joins = slices.ContainsFunc(by, unknown)
+			} else {
+				joins = !allTables || s.Filter != filter || t.rewritten || t.renamed
+			}
+		case t.below(streamed):
+			if t.attachedBy != 0 {
+				by, joins = []uint32{t.attachedBy}, unknown(t.attachedBy)
+			}
+			if t.logged {
+				now.Partitions = append(now.Partitions, t.oid)
+				joins = joins || t.rewritten && !has(s.Partitions, t.oid)
+			}
 		}
+		now.Admissions = append(now.Admissions, by...)
 		if joins && s.Filter != 0 {
 			joined = append(joined, t)
 		}
 	}
-	slices.Sort(attachments)
-	s.Tables, s.Attachments, s.Filter = slices.Sorted(maps.Keys(streamed)), slices.Compact(attachments), filter
+	set := func(list []uint32) []uint32 { slices.Sort(list); return slices.Compact(list) }
+	s.Tables, s.Partitions, s.Admissions, s.Filter = set(now.Tables), set(now.Partitions), set(now.Admissions), filter
 	return joined
 }

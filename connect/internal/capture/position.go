@@ -44,8 +44,11 @@ type state struct {
 	// Tables are those whose changes were captured at the last look, sorted, and Filter is a checksum of the lists that chose them.
 	Tables []uint32 `json:"tables,omitempty"`
 	Filter uint32   `json:"filter,omitempty"`
-	// Attachments are the transactions that had attached partitions to those tables, sorted.
-	Attachments []uint32 `json:"attachments,omitempty"`
+	// Partitions are the logged partitions whose changes came under the names of those tables, sorted.
+	Partitions []uint32 `json:"partitions,omitempty"`
+	// Admissions are the transactions that had put those tables into the publication, or attached partitions to them, sorted.
+	// Tables share them, so they take less room than an entry for each table.
+	Admissions []uint32 `json:"admissions,omitempty"`
 
 	Snapshot    []job `json:"snapshot,omitempty"` // tables to copy before the log is read on
 	Runs        runs  `json:"runs,omitzero"`

@@ -100,7 +100,7 @@ func TestTimesSortAsOnTheServer(t *testing.T) {
 }
 
 func TestAPositionWithManyTablesFitsARecord(t *testing.T) {
-	const first, tables = 1_000_000, 30_000
+	const first, tables = 1_000_000, 20_000
 	numbered := func(oid uint32) *table {
 		return &table{definition: definition{relation: relation{oid: oid}}, order: "id:23 "}
 	}
@@ -112,6 +112,7 @@ func TestAPositionWithManyTablesFitsARecord(t *testing.T) {
 	}
 	for i := range uint32(tables) {
 		p.Tables, p.Snapshot = append(p.Tables, first+i), append(p.Snapshot, job{Table: first + i})
+		p.Admissions = append(p.Admissions, 4_000_000_000+i)
 	}
 	fits()
 	for i, oid := range p.Tables {

@@ -157,10 +157,6 @@ func (s *session) publish(begun bool) error {
 		return err
 	}
 	if plan.sql != "" {
-		if len(s.at.Tables) > 0 { // a table that someone has removed from the publication has missed changes, and joins again
-			streamed := tables.streamed().byOID()
-			s.at.Tables = slices.DeleteFunc(s.at.Tables, func(oid uint32) bool { return streamed[oid] == nil })
-		}
 		if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
 			return fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
 		}

@@ -85,7 +85,10 @@ func (s *session) start() (exported string, err error) {
 		}
 		anew = anew || gap && s.mode.onGap
 	}
-	if err := s.look(); err != nil {
+	if anew {
+		s.at.Filter = 0 // no table joins, because the snapshot copies all
+	}
+	if _, err := s.look(); err != nil {
 		return "", err
 	}
 	switch {
@@ -125,21 +128,21 @@ func (s *session) planSnapshot(exact bool) error {
 }
 
 // look lists the tables, drops the jobs of those that are no longer captured, and adds a job for each that has joined.
-func (s *session) look() (err error) {
+func (s *session) look() (joined listing, err error) {
 	if s.listing, err = s.list(s.format.frame); err != nil {
-		return err
+		return nil, err
 	}
 	s.byOID = s.listing.copyable().byOID()
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
 	if !s.mode.streams {
-		return nil
+		return nil, nil
 	}
-	joined := s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
+	joined = s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
 	if !s.mode.copies || len(joined) == 0 {
-		return nil
+		return nil, nil
 	}
-	return s.planCopies(joined)
+	return joined, s.planCopies(joined)
 }
 
 // planCopies adds the jobs of tables that have joined. An attached partition is copied as a part of its streamed ancestor.

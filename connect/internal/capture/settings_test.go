@@ -53,7 +53,7 @@ func TestWhichTablesJoin(t *testing.T) {
 		allTables bool
 		want      string
 	}{{0, false, ""}, {5, true, ""}, {3, true, "s.b"}, {5, false, "s.b"}} {
-		s := state{Tables: []uint32{1}, Filter: c.filter}
+		s := state{Tables: []uint32{1}, Admissions: []uint32{0}, Filter: c.filter}
 		if got := s.join(tables, 5, c.allTables).String(); got != c.want || s.join(tables, 5, c.allTables) != nil {
 			t.Errorf("%+v: %s", c, got)
 		}
