@@ -144,3 +144,14 @@ func joinedTwice(r rig) {
 	r.drain()
 	r.mirrors("a")
 }
+
+// A new table that the user may not publish does not keep the task from connecting again.
+func foreignTable(r rig) {
+	r.fill("a", "int PRIMARY KEY", 1)
+	r.exec(strings.ReplaceAll(`CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root);
+		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user`, "$user", r.name()))
+	r.watch("database.user=" + r.name())
+	r.meanwhile("CREATE TABLE b (id int PRIMARY KEY); UPDATE a SET v = DEFAULT")
+	r.mirrorsExactly("a")
+	r.says("The changes of public.b are not captured")
+}

@@ -246,12 +246,10 @@ func (f *follower) closeAfter(limit time.Duration) *time.Timer {
 	return time.AfterFunc(limit, func() { _ = socket.Close() })
 }
 
-// refresh looks for new tables. One that cannot be published does not stop the others: inspect reports it.
+// refresh looks for new tables.
 func (f *follower) refresh() error {
 	defer f.closeAfter(2*quietLimit + lockTimeout.Get(f.c)).Stop()
-	if err := f.publish(true); sqlState(err) == noPrivilege || sqlState(err) == lockTimedOut || sqlState(err) == noTable {
-		f.warn("a new table is not published yet", "error", err)
-	} else if err != nil {
+	if err := f.publish(true); err != nil {
 		return err
 	}
 	return f.look()

@@ -139,7 +139,8 @@ func unfitError(unfit listing, otherwise string) connect.KeyError {
 		"%s, or give each a primary key, or run:%s", unfit, otherwise, unfit.sql(identityFull))
 }
 
-// publish carries out the setup. begun: the slot has changes that are not read yet.
+// publish carries out the setup. begun: the slot has changes that are not read yet. A table that cannot be published then does not
+// stop the others: inspect reports it.
 func (s *session) publish(begun bool) error {
 	p, err := s.findPublication()
 	if err != nil {
@@ -156,19 +157,22 @@ func (s *session) publish(begun bool) error {
 	if err != nil {
 		return err
 	}
-	if plan.sql != "" {
-		if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
-			return fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
-		}
-		s.host.Event("the database is prepared", "sql", strings.TrimSpace(plan.sql))
-		if p, err = s.findPublication(); err != nil {
-			return err
-		} else if p == nil {
-			return s.lostPublication()
-		}
+	if s.publication = p; plan.sql == "" {
+		return nil
 	}
-	s.publication = p
-	return nil
+	if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
+		err = fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
+		if !begun || !slices.Contains([]string{noPrivilege, lockTimedOut, noTable}, sqlState(err)) {
+			return err
+		}
+		s.warn("a new table is not published yet", "error", err)
+		return nil
+	}
+	s.host.Event("the database is prepared", "sql", strings.TrimSpace(plan.sql))
+	if s.publication, err = s.findPublication(); err == nil && s.publication == nil {
+		return s.lostPublication()
+	}
+	return err
 }
 
 func (s *session) lostPublication() error {
