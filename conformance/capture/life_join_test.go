@@ -155,3 +155,10 @@ func foreignTable(r rig) {
 	r.mirrorsExactly("a")
 	r.says("The changes of public.b are not captured")
 }
+
+func inheritingTables(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (PRIMARY KEY (id)) INHERITS (a); CREATE TABLE child () INHERITS (a);
+		CREATE TABLE grandchild () INHERITS (child); CREATE TABLE other (id int); CREATE TABLE others () INHERITS (other)`)
+	r.watch("table.include.list=public.[ab]")
+	r.says("The rows of public.child, public.grandchild are not captured")
+}

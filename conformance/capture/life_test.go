@@ -37,7 +37,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,
 		"refused snapshot before another": refusedBeforeAnother, "changed publication": changedPublication, "joined twice": joinedTwice,
-		"partition made logged": partitionMadeLogged, "foreign table": foreignTable,
+		"partition made logged": partitionMadeLogged, "foreign table": foreignTable, "inheriting tables": inheritingTables,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

@@ -43,7 +43,8 @@ WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS mor
   members AS MATERIALIZED (SELECT prrelid, m.xmin FROM pg_publication_rel m JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
   schemas(id, xmin) AS MATERIALIZED (%s)
 SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
-  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid), c.relpersistence = 'p',
+  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid),
+  ARRAY(SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND NOT c.relispartition), c.relpersistence = 'p',
   CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL'
     ELSE coalesce((SELECT 'USING INDEX "' || replace(relname, '"', '""') || '"' FROM pg_class WHERE oid = r.indexrelid), 'NOTHING') END,
   coalesce(k.indimmediate, false),
@@ -73,7 +74,7 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 	rows, _ := k.db.Query(k.ctx, fmt.Sprintf(listQuery, schemas), publicationName.Get(k.c), hasLists(k.c)) // the rows have the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
 		t := &listed{}
-		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.logged, &t.identity, &t.keyed, &t.keyLost,
+		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.parents, &t.logged, &t.identity, &t.keyed, &t.keyLost,
 			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.addedBy, &t.published, &t.condition,
 			&t.rewritten, &t.renamed, &t.attachedBy)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)

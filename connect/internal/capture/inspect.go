@@ -97,13 +97,16 @@ func (l listing) unmatched(list string) (all []string) {
 	return all
 }
 
-// findings names the settings that match no table.
+// findings names the settings that match no table, and the tables that the lists overlook.
 func (l listing) findings(c connect.Config) (all findings) {
 	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
 	list, _ := c.Lookup("table.include.list")
 	for _, expression := range l.unmatched(list) {
 		all = append(all, expression+" of table.include.list matches no captured table; names are SCHEMA.TABLE.")
 	}
+	heirs := l.heirs()
+	all.add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+
+		"Add them to the lists; each gets a topic of its own.", heirs)
 	all.add(signalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))
 	return all

@@ -15,6 +15,7 @@ type listed struct {
 	relation
 	partitioned                 bool
 	ancestors                   []uint32 // the partitioned tables above it, the nearest first
+	parents                     []uint32 // the tables that its INHERITS names
 	logged                      bool
 	identity                    string // as ALTER TABLE … REPLICA IDENTITY takes it
 	keyed                       bool   // it has a primary key that is not deferrable
@@ -139,6 +140,17 @@ func (l listing) silent() listing {
 	return l.where(func(t *listed) bool {
 		return t.signals && !t.published || !t.partitioned && t.within(captured) && !(t.logged && t.within(streamed))
 	})
+}
+
+// heirs returns the tables that are not captured, and whose rows a query of a captured table shows.
+func (l listing) heirs() listing {
+	all := l.byOID()
+	var shown func(oid uint32) bool
+	shown = func(oid uint32) bool {
+		t := all[oid]
+		return t != nil && (t.captured || slices.ContainsFunc(t.parents, shown))
+	}
+	return l.where(func(t *listed) bool { return !t.captured && shown(t.oid) })
 }
 
 // unidentified returns the tables whose updates and deletions fail if some tables are published.
