@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -41,8 +42,9 @@ func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error
 		return r, nil
 	}
 	erasable, err := k.erasable(s.tables)
-	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable)
-	return r, err
+	miskeyed, errKeys := k.miskeyed(s.tables)
+	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable, miskeyed)
+	return r, cmp.Or(err, errKeys)
 }
 
 func (s *slot) describe(c connect.Config, r *connect.Report) {

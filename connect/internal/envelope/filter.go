@@ -111,8 +111,8 @@ func parseKeyRules(text string) (rules []keyRule, err error) {
 	return rules, nil
 }
 
-// keyOf returns the names of the columns of a table's key.
-func (f *Frame) keyOf(t Table) (names []string, err error) {
+// KeyOf returns the names of the columns of a table's key.
+func (f *Frame) KeyOf(t Table) (names []string, err error) {
 	var wanted Patterns
 	for _, r := range f.keyRules {
 		if ok, err := r.tables.Match(t.id()); err != nil {

@@ -74,7 +74,7 @@ func (f *Frame) Table(t Table) (*Writer, error) {
 func (w *Writer) Uses(column int) bool { return w.used[column] }
 
 func (w *Writer) projectKey(t Table) error {
-	names, err := w.frame.keyOf(t)
+	names, err := w.frame.KeyOf(t)
 	if len(names) == 0 {
 		return err
 	}
