@@ -83,7 +83,7 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 }
 
 const columnsQuery = `
-SELECT attname, atttypid, atttypmod, attnotnull, coalesce(pg_get_expr(adbin, adrelid), ''),
+SELECT attnum, attname, atttypid, atttypmod, attnotnull, coalesce(pg_get_expr(adbin, adrelid), ''),
   coalesce(getdatabaseencoding() = 'UTF8' AND (collname IN ('C', 'POSIX') OR collname = 'default' AND (
     SELECT datcollate IN ('C', 'POSIX') AND coalesce(to_jsonb(d)->>'datlocprovider', 'c') = 'c'
     FROM pg_database d WHERE datname = current_database())), false)
@@ -103,7 +103,7 @@ func (k *catalog) define(r relation) (d definition, err error) {
 	rows, _ := k.db.Query(k.ctx, columnsQuery, r.oid)
 	d.columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
 		c.Type = &pgtypes.Type{}
-		err = row.Scan(&c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise)
+		err = row.Scan(&c.number, &c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise)
 		return c, err
 	})
 	for i := 0; err == nil && i < len(d.columns); i++ {
@@ -137,7 +137,7 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 	if err != nil {
 		return now, err
 	}
-	d := definition{relation: now.relation, primary: now.primary, identity: now.identity, full: m.ReplicaIdentity == 'f'}
+	d := definition{relation: now.relation, full: m.ReplicaIdentity == 'f'}
 	var flagged []string
 	for _, sent := range m.Columns {
 		c, err := k.column(&now, sent.Name, sent.DataType, sent.TypeModifier)
@@ -149,17 +149,20 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 		}
 		d.columns = append(d.columns, c)
 	}
+	d.primary, d.identity = d.formerNames(&now, now.primary), d.formerNames(&now, now.identity)
 	if flagged != nil && !slices.Equal(slices.Sorted(slices.Values(flagged)), slices.Sorted(slices.Values(d.identity))) {
 		d.identity = flagged
 		if m.ReplicaIdentity == 'd' {
 			d.primary = flagged
 		}
 	}
+	keyed := d.recordKey() != nil || len(now.columns) == 0 // a dropped table may have had a key
 	for _, key := range []*[]string{&d.primary, &d.identity} {
 		if slices.ContainsFunc(*key, func(name string) bool { return d.index(name) < 0 }) {
 			*key = nil
 		}
 	}
+	d.keyUnknown = keyed && d.recordKey() == nil
 	return d, nil
 }
 

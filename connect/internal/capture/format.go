@@ -22,6 +22,7 @@ type describer interface {
 // format has the settings that shape records.
 type format struct {
 	frame            *envelope.Frame
+	log              *slog.Logger
 	types            *pgtypes.Mapping
 	catalog          describer       // of the current session
 	schema           *connect.Schema // of the field source
@@ -32,6 +33,7 @@ type format struct {
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {
 	keys, _ := c.Lookup("message.key.columns")
 	f = &format{types: pgtypes.New(c), schema: sourceSchema(), prefix: envelope.TopicPrefix.Get(c), database: database.Get(c), ownKeys: keys != ""}
+	f.log = log
 	f.frame, err = envelope.New(c, "postgresql", f.schema, log)
 	return f, err
 }

@@ -27,17 +27,32 @@ type definition struct {
 	columns []column
 	primary []string // the columns of the primary key
 	// identity are the columns of a unique index that the log has for each change; nil if there is none.
-	identity []string
-	full     bool // the log has whole old rows
+	identity   []string
+	full       bool // the log has whole old rows
+	keyUnknown bool // the table has a key or may have had one, and the log's columns do not tell it
 }
 
 type column struct {
 	pgtypes.Attribute
+	number   int  // in the catalog, from 1; dropped columns keep theirs
 	bytewise bool // its collation sorts as the bytes of UTF-8 do
 }
 
 func (d *definition) index(name string) int {
 	return slices.IndexFunc(d.columns, func(c column) bool { return c.Name == name })
+}
+
+// formerNames returns the names that some columns of now have in d, which is an earlier state of the table.
+// A renamed column is known by its place, if no column before it was dropped.
+func (d *definition) formerNames(now *definition, names []string) []string {
+	names = slices.Clone(names)
+	for i, name := range names {
+		at := now.index(name)
+		if d.index(name) < 0 && at >= 0 && at < len(d.columns) && now.columns[at].number == at+1 && now.index(d.columns[at].Name) < 0 {
+			names[i] = d.columns[at].Name
+		}
+	}
+	return names
 }
 
 func (c column) comparison() func(a, b string) int {
@@ -69,6 +84,10 @@ type table struct {
 
 func (f *format) table(d definition) (*table, error) {
 	t := &table{definition: d, format: f}
+	if d.keyUnknown {
+		f.log.Warn("changes have no key unless message.key.columns gives one: the log lacks a column of the key, or the table is dropped",
+			"table", d.String())
+	}
 	if !slices.ContainsFunc(d.identity, func(name string) bool { return d.index(name) < 0 }) {
 		for _, name := range d.identity {
 			c := d.columns[d.index(name)]
