@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -131,7 +130,8 @@ func (w *writer) beginCopies(ctx context.Context) {
 		switch old := p.current; {
 		case old == nil:
 			p.current = c
-		case old.ended() && strings.HasSuffix(p.topic.name, "-repartition"): // Kafka Streams purges what it has processed: no loss
+			w.noteStart(p)
+		case old.ended() && p.topic.purged():
 			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)
@@ -141,6 +141,18 @@ func (w *writer) beginCopies(ctx context.Context) {
 			p.renewal = c
 		}
 		p.renewNow = false
+	}
+}
+
+// noteStart reports the records that were deleted before the first copy of a partition began.
+func (w *writer) noteStart(p *partition) {
+	start := p.current.First
+	if start == 0 || p.origin == fromStart || p.topic.linked || p.topic.purged() {
+		return
+	}
+	w.Log.Warn("the first records of a new partition are not in the backup", "partition", p.name().String(), "start", start)
+	if p.origin == added {
+		w.missed += start
 	}
 }
 

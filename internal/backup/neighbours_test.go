@@ -3,10 +3,13 @@ package backup_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -135,4 +138,27 @@ func TestAFetchFromATopicThatWasCreatedAgainLeavesTheOldCopyAlone(t *testing.T) 
 			same(t, [][]string{s.values(p, 0), s.values(p, 1)}, [][]string{{"a"}, {"b"}})
 		})
 	}
+}
+
+func TestRecordsThatWereDeletedBeforeTheirPartitionWasSeen(t *testing.T) {
+	t.Parallel()
+	s, log := newSite(t), new(strings.Builder)
+	s.options.Log = slog.New(slog.NewTextHandler(log, nil))
+	purge := func(topic string, partition int32) {
+		s.client = s.Client(producing()...)
+		s.produce(topic, partition, "a", "b")
+		must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{topic: {partition: {At: 2}}}))
+	}
+	purge("orders", 0)
+	same(t, s.once().Missed, 0)
+	same(t, log.String(), "")
+
+	must(s.admin.CreatePartitions(s.ctx, 1, "orders"))
+	purge("orders", 3)
+	same(t, s.once().Missed, 2)
+
+	s.CreateTopic("late", 1) // it could also be a restored topic, or one that the options had left out
+	purge("late", 0)
+	same(t, s.once().Missed, 2)
+	says(t, log, "partition=late-0 start=2")
 }

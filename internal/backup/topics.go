@@ -41,6 +41,9 @@ func (t *topic) setting(key string) string {
 
 func (t *topic) compacted() bool { return strings.Contains(t.setting("cleanup.policy"), "compact") }
 
+// purged reports whether Kafka Streams deletes the records that it has processed. That is no loss.
+func (t *topic) purged() bool { return strings.HasSuffix(t.name, "-repartition") }
+
 // deleteRetention is how long the source keeps a tombstone.
 func (t *topic) deleteRetention() time.Duration {
 	ms, err := strconv.ParseInt(t.setting("delete.retention.ms"), 10, 64)
@@ -69,9 +72,19 @@ type partition struct {
 	current  *logCopy // nil until the log start is known
 	renewal  *logCopy // replaces current when it has caught up
 	renewNow bool
+	origin   origin
 	keySeen  bool  // by recognize
 	startErr error // why there is no copy
 }
+
+// origin says when the backup first saw a partition, and so what it means if its first records are gone.
+type origin int
+
+const (
+	fromStart  origin = iota // before the backup's first point, or in an earlier run
+	inNewTopic               // they were missed, or the topic was restored, hidden or not selected before
+	added                    // to a topic that was being copied: they were missed
+)
 
 func (p *partition) name() kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: p.topic.name, Partition: p.index}
@@ -149,12 +162,15 @@ func (w *writer) refresh(ctx context.Context) error {
 	}
 	var undescribed []string
 	for name, seen := range v.topics {
-		t := w.topics[name]
+		t, since := w.topics[name], added
 		if t == nil {
-			t = w.addTopic(name, seen.id)
+			t, since = w.addTopic(name, seen.id), inNewTopic
+		}
+		if w.number == 1 {
+			since = fromStart
 		}
 		for len(t.partitions) < len(seen.leaders) {
-			t.addPartition()
+			t.addPartition().origin = since
 		}
 		if t.settings == nil {
 			undescribed = append(undescribed, name)
