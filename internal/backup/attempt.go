@@ -117,14 +117,14 @@ func (w *writer) window(ctx context.Context, e *evidence, hold bool) error {
 		began := w.now()
 		w.holdOutcome = w.source.hold(ctx, w.view, backupproto.Hold)
 		w.holds[copy(w.holds[:], w.holds[1:])] = w.now()
-		if w.holdOutcome != backupproto.Unsupported {
-			defer func() {
-				if w.holdOutcome == backupproto.Held || w.holdOutcome == backupproto.Expired {
-					w.Metrics.hold.Store(int64(w.now().Sub(began))) // brokers answer the release long after the commits go on
-				}
-				w.source.hold(ctx, w.view, backupproto.Release)
-			}()
-		}
+		defer func() {
+			if w.holdOutcome == backupproto.Held || w.holdOutcome == backupproto.Expired {
+				w.Metrics.hold.Store(int64(w.now().Sub(began))) // brokers answer the release long after the commits go on
+			}
+			if w.source.hold(ctx, w.view, backupproto.Release) == backupproto.Expired && w.holdOutcome == backupproto.Held {
+				w.holdOutcome = backupproto.Expired
+			}
+		}()
 	}
 	a, err := w.source.offsets(ctx, w.partitions, highWatermark)
 	if err != nil {

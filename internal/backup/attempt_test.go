@@ -95,3 +95,43 @@ func TestAPointWaitsAMomentForItsHold(t *testing.T) {
 		same(t, w.last.Kind, format.Exact)
 	}
 }
+
+// unhelped is a source that always commits. Its brokers give the same answers to each hold and each release.
+type unhelped struct {
+	steady
+	answers  map[backupproto.Ask]backupproto.Outcome
+	released int
+}
+
+func (u *unhelped) hold(_ context.Context, _ *view, ask backupproto.Ask) backupproto.Outcome {
+	if ask == backupproto.Release {
+		u.released++
+	}
+	return u.answers[ask]
+}
+
+func TestAHoldThatDoesNotHelpIsExplainedAndReleased(t *testing.T) {
+	for _, c := range []struct {
+		hold, release backupproto.Outcome
+		warning       string
+	}{
+		{backupproto.Expired, backupproto.Unsupported, "raise the brokers' backup.hold.max.ms"},
+		{backupproto.Held, backupproto.Expired, "raise the brokers' backup.hold.max.ms"},
+		{backupproto.Limited, backupproto.Expired, "other backups"},
+		{backupproto.Denied, backupproto.Unsupported, "backup.principals"},
+		{backupproto.Unsupported, backupproto.Held, ""}, // one broker has an older version
+	} {
+		u := &unhelped{steady: steady{partitions: 1, lists: errCommitting},
+			answers: map[backupproto.Ask]backupproto.Outcome{backupproto.Hold: c.hold, backupproto.Release: c.release}}
+		w, point := u.start(t, newMemory())
+		w.source = u
+		same(t, point().Kind, format.Loose)
+		says(t, w.last.Warnings, c.warning)
+		same(t, len(w.last.Warnings) > 0, c.warning != "")
+		same(t, u.released, backupproto.HoldsMost)
+
+		u.lists = errNoAnswer // a hold would not help
+		point()
+		same(t, w.last.Warnings, nil)
+	}
+}

@@ -21,12 +21,13 @@ import (
 type cluster struct {
 	client  *kgo.Client
 	selects func(topic string) bool
+	holding []int32 // the brokers that have granted the last hold
 }
 
 func connect(options []kgo.Opt, selects func(string) bool) (*cluster, error) {
 	// The writer repeats whole attempts, so single requests give up early. A batch may be as large as the source allows.
 	client, err := kgo.NewClient(append(slices.Clip(options), kgo.RetryTimeout(2*time.Second), kgo.BrokerMaxReadBytes(1<<30))...)
-	return &cluster{client, selects}, err
+	return &cluster{client: client, selects: selects}, err
 }
 
 // askEach sends a request to each of some brokers at once, and passes on the results one after the other.

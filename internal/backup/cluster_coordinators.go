@@ -87,11 +87,18 @@ func (c *cluster) hold(ctx context.Context, v *view, ask backupproto.Ask) backup
 		r.UnknownTags.Set(backupproto.Tag, ask.Bytes())
 		return r
 	}
-	worst, known := backupproto.Unsupported, true
-	askEach(ctx, c, v.brokers, request, func(_ int32, response *kmsg.ListTransactionsResponse, err error) {
-		if err == nil {
-			outcome := backupproto.OutcomeOf(tagOf(&response.UnknownTags, backupproto.Tag))
-			worst, known = max(worst, outcome), known && outcome != backupproto.Unsupported
+	brokers, worst, known := v.brokers, backupproto.Unsupported, true
+	if ask == backupproto.Release { // another broker may hold for another backup
+		brokers, c.holding = c.holding, nil
+	}
+	askEach(ctx, c, brokers, request, func(broker int32, response *kmsg.ListTransactionsResponse, err error) {
+		if err != nil {
+			return
+		}
+		outcome := backupproto.OutcomeOf(tagOf(&response.UnknownTags, backupproto.Tag))
+		worst, known = max(worst, outcome), known && outcome != backupproto.Unsupported
+		if ask == backupproto.Hold && outcome == backupproto.Held {
+			c.holding = append(c.holding, broker)
 		}
 	})
 	if !known {

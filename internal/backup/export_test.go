@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/backupproto"
 )
 
 // What the tests with a real cluster need.
@@ -41,4 +43,8 @@ func (s *Stepper) Finish(ctx context.Context) error  { return s.once(ctx) }
 func (s *Stepper) Point(ctx context.Context) (Progress, error) {
 	err := s.point(ctx)
 	return s.last, err
+}
+
+func (s *Stepper) Hold(ctx context.Context, ask backupproto.Ask) backupproto.Outcome {
+	return s.source.hold(ctx, must(s.source.view(ctx)), ask)
 }

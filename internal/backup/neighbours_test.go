@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -137,6 +138,19 @@ func TestAFetchFromATopicThatWasCreatedAgainLeavesTheOldCopyAlone(t *testing.T) 
 			p := must(s.backup().Point(s.ctx, s.last().Deleted[0].Point))
 			same(t, [][]string{s.values(p, 0), s.values(p, 1)}, [][]string{{"a"}, {"b"}})
 		})
+	}
+}
+
+func TestABackupDoesNotEndTheHoldOfAnother(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, kafkatest.Property(backupproto.HoldMaxKey, "2000"))
+	first, second := backup.NewStepper(t, s.options), backup.NewStepper(t, s.options)
+	began := time.Now()
+	got := []backupproto.Outcome{first.Hold(s.ctx, backupproto.Hold), second.Hold(s.ctx, backupproto.Hold)}
+	second.Hold(s.ctx, backupproto.Release)
+	got = append(got, first.Hold(s.ctx, backupproto.Release))
+	if time.Since(began) < 2*time.Second { // otherwise the hold may have ended by itself
+		same(t, got, []backupproto.Outcome{backupproto.Held, backupproto.Limited, backupproto.Held})
 	}
 }
 

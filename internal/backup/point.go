@@ -54,7 +54,7 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 	defer func() { w.fatal = err }() // a later point would not list the packs of this one
 	w.deleted = slices.DeleteFunc(w.deleted, func(d format.Deleted) bool { return d.Point < w.keptFrom.Load() })
 	p := &format.Point{Header: w.header(c), Groups: w.ofCopiedTopics(c.groups), Deleted: w.deleted,
-		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c)}
+		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c, why)}
 	if why != nil {
 		p.Reasons = []string{why.Error()}
 		if names := c.newcomers(w.groups); len(names) > 0 {

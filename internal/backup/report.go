@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -80,8 +81,16 @@ func (w *writer) reportTime(kind format.Kind, at time.Time) {
 // hangingAfter is the age at which an open transaction that delays loose points is reported.
 const hangingAfter = time.Minute
 
-// warnings returns what a point lacks beside the promises of its kind.
-func (w *writer) warnings(ctx context.Context, c *cut) []string {
+// holdAdvice has the remedy for each outcome of a hold that lets commits pass.
+var holdAdvice = map[backupproto.Outcome]string{
+	backupproto.Denied:  "add the backup's user to the brokers' " + backupproto.PrincipalsKey,
+	backupproto.Expired: "raise the brokers' " + backupproto.HoldMaxKey + ": the hold on commits has ended before the cut",
+	backupproto.Limited: "the brokers must grant a hold on commits; their " + backupproto.HoldMaxKey + " is 0, " +
+		"or other backups have used the two holds of 10 seconds",
+}
+
+// warnings returns what a point lacks beside the promises of its kind. why says why it is not exact.
+func (w *writer) warnings(ctx context.Context, c *cut, why error) []string {
 	all := slices.Concat(w.storeWarnings, w.clusterWarnings)
 	about := func(text string, names []string, match func(*topic) bool) {
 		if names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !match(w.topics[name]) }); len(names) > 0 {
@@ -103,8 +112,8 @@ func (w *writer) warnings(ctx context.Context, c *cut) []string {
 		all = append(all, fmt.Sprintf("the clock was set back, so until %s all points get that time, --at cannot choose them, "+
 			"and they do not expire; if the clock is right now, wait or back up to a new location", format.Stamp(w.last.Time)))
 	}
-	if c.kind != format.Exact && w.holdOutcome == backupproto.Denied {
-		all = append(all, "for exact points under load, add the backup's user to the brokers' "+backupproto.PrincipalsKey)
+	if advice := holdAdvice[w.holdOutcome]; advice != "" && (errors.Is(why, errCommitting) || errors.Is(why, errUnstable)) {
+		all = append(all, "for exact points under load, "+advice)
 	}
 	if j, t := w.judge, w.topics[w.judge.blocker.Topic]; t != nil && c.kind == format.Loose && c.time.Sub(j.waiting.time) > hangingAfter {
 		all = append(all, fmt.Sprintf("loose points keep the offsets of %s, because producer %d has an open transaction in %s",

@@ -25,7 +25,8 @@ type source interface {
 
 	// probe fails unless all coordinators have loaded their state, and the user may describe any ids, these included.
 	probe(ctx context.Context, v *view, transactionalIDs []string) error
-	// hold returns Unsupported if any broker does, and otherwise the worst outcome.
+	// hold returns Unsupported if any broker does, and otherwise the worst outcome. A Release follows each Hold, and goes only to
+	// the brokers that have granted it.
 	hold(ctx context.Context, v *view, ask backupproto.Ask) backupproto.Outcome
 	// committing fails unless the brokers list no transaction that may be committing.
 	committing(ctx context.Context, v *view) error
