@@ -29,6 +29,8 @@ const (
 	keyRetention  = "retention.ms"
 	keySize       = "retention.bytes"
 	keyTombstones = "delete.retention.ms"
+	keyMinLag     = "min.compaction.lag.ms"
+	keyMaxLag     = "max.compaction.lag.ms"
 	keyMinInSync  = "min.insync.replicas"
 
 	// resourcesAtOnce bounds a request that changes topics, users or ACLs.
@@ -141,6 +143,27 @@ func (r *Restore) makeRoom(context.Context) error {
 	}
 	if len(raised) > 0 {
 		r.Plan.note("retention.bytes grows by the restored size in %s; set it back after compaction", kafka.SomeOf(raised))
+	}
+	return nil
+}
+
+// delayCompaction raises min.compaction.lag.ms by the age of the point. Otherwise the cleaner would at once remove the records that it
+// had to keep then, such as the history of a versioned store. A link's copy is compacted too, so it gets the higher value from the start.
+func (r *Restore) delayCompaction(context.Context) error {
+	var raised []string
+	growth := r.growth().Milliseconds()
+	for _, t := range r.topics {
+		lag, _ := config.ParseInt64(t.Value(keyMinLag))
+		by := growth
+		if most, err := config.ParseInt64(t.Value(keyMaxLag)); err == nil {
+			by = min(by, most-lag)
+		}
+		if lag > 0 && by > 0 && t.has("compact") {
+			t.Configs[keyMinLag], raised = grown(lag, by), append(raised, t.Name)
+		}
+	}
+	if len(raised) > 0 {
+		r.Plan.note("%s grows by the age of the point in %s; set it back later", keyMinLag, kafka.SomeOf(raised))
 	}
 	return nil
 }

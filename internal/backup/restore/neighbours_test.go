@@ -220,3 +220,23 @@ func TestTheLeaderIsKilledDuringARestore(t *testing.T) {
 		})
 	}
 }
+
+func TestRecordsStayAsLongUncompactedAsAtThePoint(t *testing.T) {
+	t.Parallel()
+	const key = "min.compaction.lag.ms"
+	old, fresh, dir := start(t, kafkatest.Property("log.cleaner.min.compaction.lag.ms", "1000")), start(t), t.TempDir()
+	old.CreateTopic("versions", 1, "cleanup.policy", "compact")
+	old.CreateTopic("bounded", 1, "cleanup.policy", "compact", "max.compaction.lag.ms", "5000")
+	old.CreateTopic("table", 1, "cleanup.policy", "compact", key, "0")
+	old.CreateTopic("events", 1)
+	b := old.backUp(dir)
+	p, _ := newest(b)
+	p.Time = p.Time.Add(-48 * time.Hour)
+	rewrite(dir, p)
+	b = must(format.Open(old.ctx, b.Store))
+	says(t, fresh.restore(b, restore.Request{}).Notes, key+" grows by the age of the point in bounded, versions;")
+	fresh.restore(b, restore.Request{Topics: []string{"versions"}, As: "same", OriginalRetention: true})
+	for topic, want := range map[string]string{"versions": `17\d{4}000`, "bounded": "5000", "table": "0", "events": "1000", "same": "1000"} {
+		says(t, fresh.setting(configs.Topic, topic, key), "^"+want+"$")
+	}
+}

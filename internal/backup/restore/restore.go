@@ -53,7 +53,7 @@ type Request struct {
 	Accept format.Kind
 
 	Without           []Part
-	OriginalRetention bool // retention.ms does not grow by the age of the point
+	OriginalRetention bool // retention.ms and min.compaction.lag.ms do not grow by the age of the point
 }
 
 func (q *Request) has(p Part) bool {
@@ -116,7 +116,8 @@ func Prepare(ctx context.Context, o Options) (*Restore, error) {
 		o.Progress = func(Progress) {}
 	}
 	r := &Restore{o: o, Plan: Plan{Notes: []string{}, Obstacles: []string{}}}
-	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.openView, r.makeRoom, r.check, r.openSource} {
+	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.openView, r.makeRoom, r.delayCompaction,
+		r.check, r.openSource} {
 		if err := step(ctx); err != nil {
 			r.Close()
 			if r.Plan.Continues && format.IsLoss(err) {
