@@ -36,7 +36,7 @@ func TestRetentionGrowsByTheTimeInWhichNothingWasCopied(t *testing.T) {
 	p.Topics[0].Partitions[0].Copies[0].Complete = p.Time
 	rewrite(dir, p)
 	must(s.admin.DeleteTopic(s.ctx, "invoices"))
-	s.restore(s.backUp(dir), undeleteInvoices)
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "invoices may lack records from "+format.Stamp(p.Time))
 	got := time.Duration(must(strconv.Atoi(s.setting(configs.Topic, "invoices", "retention.ms")))) * time.Millisecond
 	if got.Truncate(time.Hour) != pause+time.Hour {
 		t.Errorf("the retention is %v, and the records are %v old", got, pause)
@@ -121,4 +121,20 @@ func TestRetentionGrowsAlthoughThePointHasATimeInTheFuture(t *testing.T) {
 	rewrite(dir, p)
 	plan := s.restore(must(format.Open(s.ctx, b.Store)), restore.Request{Topics: []string{"invoices"}, As: "before"})
 	says(t, plan.Notes, "now 48h")
+}
+
+func TestAnUndeleteSaysThatTheBackupHadLostItsCopy(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	s.backUp(dir)
+	damaged, _ := newest(s.backUp(dir))
+	check(os.Truncate(filepath.Join(dir, format.PointKey(damaged.Number)), 10))
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	b := s.backUp(dir)
+	says(t, s.restore(b, undeleteInvoices).Notes, "no copy of some partitions of invoices.*--at")
+	s.has("invoices", "")
+	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "before", At: damaged.Time})
+	s.has("before", "0:a")
 }

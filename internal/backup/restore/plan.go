@@ -114,8 +114,39 @@ func (r *Restore) check(ctx context.Context) error {
 	if fewer := r.names(func(t *topic) bool { return c.replicas(t) < t.Replicas }); len(fewer) > 0 {
 		p.note("with %s, these topics get fewer replicas than they had: %s", amount.Of(int64(p.Brokers), "broker"), kafka.SomeOf(fewer))
 	}
+	r.noteCopies()
 	r.noteRetention()
 	return nil
+}
+
+// noteCopies names the topics of a partial point that have less than its time suggests.
+func (r *Restore) noteCopies() {
+	if r.point.Kind != format.Partial {
+		return
+	}
+	with := func(match func(format.Partition) bool) string {
+		return kafka.SomeOf(r.names(func(t *topic) bool { return slices.ContainsFunc(t.Partitions, match) }))
+	}
+	if names := with(func(p format.Partition) bool { return len(p.Copies) == 0 }); names != "" {
+		r.Plan.note("the point has no copy of some partitions of %s, so they will be empty; "+
+			"`millrace backup restore` with an earlier --at may have their records", names)
+	}
+	since := r.point.Time
+	for _, t := range r.topics {
+		for _, p := range t.Partitions {
+			if r.isOld(p) && p.Copies[0].Complete.Before(since) {
+				since = p.Copies[0].Complete
+			}
+		}
+	}
+	if names := with(r.isOld); names != "" {
+		r.Plan.note("%s may lack records from %s on, when the backup last had all", names, format.Stamp(since))
+	}
+}
+
+// isOld reports whether a partition was last copied whole long before the point, as after a stop of the backup.
+func (r *Restore) isOld(p format.Partition) bool {
+	return len(p.Copies) > 0 && p.Copies[0].CaughtUp && r.point.Time.Sub(p.Copies[0].Complete) > time.Minute
 }
 
 func (r *Restore) names(match func(*topic) bool) []string {
