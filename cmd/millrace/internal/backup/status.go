@@ -57,6 +57,8 @@ flag within the time that points are kept, and for that time after the cluster h
 			return fmt.Errorf("the backup has no %s point", kind)
 		case maxAge > 0 && time.Since(newest.Time) > maxAge:
 			return fmt.Errorf("the newest %s point is older than %s", kind, span{&maxAge})
+		case maxAge > 0 && time.Until(newest.Time) > max(maxAge, time.Minute): // a stopped backup would pass until then
+			return fmt.Errorf("the newest %s point has a time in the future, so its age is unknown; check the clocks", kind)
 		case s.Wiped:
 			return errors.New("the source lost all its topics, and their points will expire; to keep those, back up to a new location")
 		}

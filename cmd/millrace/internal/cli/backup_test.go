@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
 )
 
 func TestBackupFromRunToUndelete(t *testing.T) {
@@ -83,6 +86,29 @@ func TestBackupStatusFailsAfterTheClusterHasLostAllTopics(t *testing.T) {
 	s.says("exact: 1 topic", "backup run --once --existing "+dir)
 	code, out, errs := millrace(t, "backup", "status", "--max-age=1h", dir)
 	if code != 1 || !strings.Contains(out, "lost all its 2 topics") {
+		t.Errorf("status ended with %d and printed\n%s%s", code, out, errs)
+	}
+}
+
+func TestBackupStatusDoesNotTakeAPointInTheFutureForANewOne(t *testing.T) {
+	t.Parallel()
+	s, dir := newShell(t), t.TempDir()
+	s.says("exact", "backup run --once "+dir)
+	name := filepath.Join(dir, format.PointKey(1))
+	data, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := format.DecodePoint(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Time = p.Time.AddDate(0, 1, 0) // the directory had the same wrong clock
+	data, err = p.Encode()
+	if err := errors.Join(err, os.WriteFile(name, data, 0o600), os.Chtimes(name, p.Time, p.Time)); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, errs := millrace(t, "backup", "status", "--max-age=1h", dir); code != 1 || !strings.Contains(errs, "in the future") {
 		t.Errorf("status ended with %d and printed\n%s%s", code, out, errs)
 	}
 }
