@@ -93,6 +93,51 @@ func TestAPollOfALostAssignmentIsLeftOut(t *testing.T) {
 	})
 }
 
+// watching is a converter that shows each value to a function.
+type watching struct {
+	connect.Converter
+	see func(value []byte)
+}
+
+func (w watching) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+	w.see(data)
+	return connect.String(string(data)), nil
+}
+
+// The second poll has a record of one topic, and the oversized batch of another. The task is dropped while it converts that record.
+func TestAnOversizedBatchOfALostAssignmentSkipsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dropped, stored atomic.Bool
+		s := newScripted(t, func(c *connect.SinkContext, r connect.SinkRecord) {
+			if dropped.Load() { // until then it holds the records
+				stored.CompareAndSwap(false, r.Topic == "words")
+				c.Done(r.Mark)
+			}
+		})
+		s.Errors.DeadLetters = nil
+		s.CreateTopic("other", 1)
+		member := s.member(kgo.ConsumeTopics("words", "other"), kgo.FetchMaxPartitionBytes(1000))
+		s.Value = watching{see: func(value []byte) {
+			if len(value) == 700 && !dropped.Load() {
+				s.drop(member.Load())
+				dropped.Store(true)
+			}
+		}}
+		producer := s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+		for _, r := range []*kgo.Record{{Topic: "words"}, {Topic: "other", Value: make([]byte, 600)}, {Topic: "other", Value: make([]byte, 700)}} {
+			if err := producer.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		large(t, s.Cluster, "words")
+		defer s.start()()
+		s.until("the batch is passed", func() bool { return s.committed() == 3 })
+		if !stored.Load() {
+			t.Error("the record before the batch is committed, and was never stored")
+		}
+	})
+}
+
 // Two members with one static id would otherwise replace each other for ever.
 func TestAFencedTaskFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -31,19 +31,20 @@ func (r *sink) read(ctx context.Context, control *Control) error {
 		}
 		polled := r.reader.Poll(polling, cmp.Or(r.MaxPoll, 500))
 		cancel()
+		parts := r.partsOf(polled.Fetches) // at once: each later step can last through a rebalance
 		for _, n := range polled.Notices {
 			r.notice(n)
 		}
 		if len(polled.Errors) == 0 && polled.Fetches.NumRecords() > 0 {
 			r.Health.fetch.note(nil)
 		}
-		if err := r.convert(ctx, control, polled.Fetches); err != nil {
+		if err := r.convert(ctx, control, polled.Fetches, parts); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := r.troubles(polled.Errors); err != nil {
+		if err := r.troubles(polled.Errors, parts); err != nil {
 			return err
 		}
 	}
@@ -137,10 +138,10 @@ func (r *sink) notice(n live.Notice) {
 var dropped = []*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch}
 
 // troubles looks at the errors of a poll, and returns one that no time heals.
-func (r *sink) troubles(errs []kgo.FetchError) error {
+func (r *sink) troubles(errs []kgo.FetchError, parts polledParts) error {
 	for _, e := range errs {
 		if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
-			if err := r.pass(batch); err != nil {
+			if err := r.pass(batch, parts); err != nil {
 				return err
 			}
 		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable && !slices.Contains(dropped, code) {
@@ -157,13 +158,13 @@ func (r *sink) troubles(errs []kgo.FetchError) error {
 
 // pass skips a batch that the client does not unpack, or returns the error that fails the task. The offsets of the batch count as done when
 // the dead-letter queue has a record about it.
-func (r *sink) pass(batch *client.Oversized) error {
+func (r *sink) pass(batch *client.Oversized, parts polledParts) error {
 	cause := &stageError{stageConsume, "org.apache.kafka.clients.consumer.KafkaConsumer", batch}
 	tp := connect.TopicPartition{Topic: batch.Topic, Partition: batch.Partition}
 	r.mu.Lock()
-	p := r.parts[tp]
+	p := r.stillAssigned(parts, tp)
 	r.mu.Unlock()
-	if p == nil { // revoked since
+	if p == nil {
 		return nil
 	}
 	if err := r.tolerated(cause, func() []any { return []any{"batch", fmt.Sprintf("%s@%d", tp, batch.Offset)} }); err != nil {
@@ -227,9 +228,12 @@ type partRecords struct {
 	records []*kgo.Record
 }
 
-// partsOf returns the current assignments of a poll's partitions.
-func (r *sink) partsOf(fetches kgo.Fetches) map[connect.TopicPartition]*part {
-	parts := map[connect.TopicPartition]*part{}
+// polledParts are the assignments that the partitions of a poll had when it returned.
+type polledParts map[connect.TopicPartition]*part
+
+// partsOf returns the current assignments of a poll's partitions, also of those that have only an error.
+func (r *sink) partsOf(fetches kgo.Fetches) polledParts {
+	parts := polledParts{}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
@@ -239,10 +243,18 @@ func (r *sink) partsOf(fetches kgo.Fetches) map[connect.TopicPartition]*part {
 	return parts
 }
 
+// stillAssigned returns a partition of a poll, or nil if it was revoked since. A new assignment reads from the committed offset, so
+// the poll must not move it. The mutex is held.
+func (r *sink) stillAssigned(parts polledParts, tp connect.TopicPartition) *part {
+	if parts[tp] != r.parts[tp] {
+		return nil
+	}
+	return parts[tp]
+}
+
 // register adds all records of a poll to the windows of their partitions. That precedes the first delivery, which can last
 // through a rebalance.
-func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRecords, err error) {
-	parts := r.partsOf(fetches) // before the look-ups of a new topic, which can last through a rebalance, too
+func (r *sink) register(ctx context.Context, fetches kgo.Fetches, parts polledParts) (all []partRecords, err error) {
 	ids := map[string]kadm.TopicID{}
 	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = t.TopicID })
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
@@ -263,8 +275,8 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 			r.topics[f.Topic] = struct{}{}
 		}
 		r.mu.Lock()
-		p := parts[connect.TopicPartition{Topic: f.Topic, Partition: f.Partition}]
-		if p == nil || p != r.parts[p.from] { // revoked since; a new assignment reads from the committed offset
+		p := r.stillAssigned(parts, connect.TopicPartition{Topic: f.Topic, Partition: f.Partition})
+		if p == nil {
 			r.mu.Unlock()
 			return
 		}
@@ -295,8 +307,8 @@ func (r *sink) register(ctx context.Context, fetches kgo.Fetches) (all []partRec
 }
 
 // convert makes batches for the task of what was read, and delivers them.
-func (r *sink) convert(ctx context.Context, control *Control, fetches kgo.Fetches) error {
-	all, err := r.register(ctx, fetches)
+func (r *sink) convert(ctx context.Context, control *Control, fetches kgo.Fetches, parts polledParts) error {
+	all, err := r.register(ctx, fetches, parts)
 	if err != nil {
 		return err
 	}
