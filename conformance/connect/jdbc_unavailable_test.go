@@ -1,6 +1,9 @@
 package connect
 
 import (
+	"context"
+	"errors"
+	"io"
 	"math/big"
 	"slices"
 	"testing"
@@ -111,14 +114,52 @@ func testSplitKeyChange(t *testing.T, db anyDatabase) {
 	db.expect("SELECT * FROM shop_t", "(3,large)")
 }
 
+// oneDeadlock makes a table whose first insertion fails.
+const oneDeadlock = `CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT); INSERT INTO shop_t VALUES (1, 'large'); CREATE SEQUENCE tries;
+	CREATE FUNCTION busy() RETURNS trigger LANGUAGE plpgsql AS
+		$$ BEGIN IF nextval('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
+	CREATE TRIGGER busy BEFORE INSERT ON shop_t FOR EACH ROW EXECUTE FUNCTION busy()`
+
 // A retry comes between the halves of a change. It lacks the half that is refused already.
 func testRetriedKeyChange(t *testing.T, db *database) {
-	db.exec(`CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT); INSERT INTO shop_t VALUES (1, 'large'); CREATE SEQUENCE tries;
-		CREATE FUNCTION busy() RETURNS trigger LANGUAGE plpgsql AS
-			$$ BEGIN IF nextval('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
-		CREATE TRIGGER busy BEFORE INSERT ON shop_t FOR EACH ROW EXECUTE FUNCTION busy()`)
+	db.exec(oneDeadlock)
 	change := keyChange(1, 2, "__debezium_unavailable_value")
 	k := debeziumSink(t, db, "delete.enabled=true; flush.retry.delay.ms=0")
 	k.Put(slices.Concat(change[2:], changeEvent("c", 3, sdk.String("other")), change[:2])...)
 	db.expect("SELECT * FROM shop_t ORDER BY id", "(1,large) (3,other)")
+}
+
+// rebalancing takes a task's partitions away when it asks for a retry, and gives them back after a pause.
+type rebalancing struct {
+	sdk.SinkTask
+	pause func()
+}
+
+func (r rebalancing) Put(ctx context.Context, records []sdk.SinkRecord) error {
+	err := r.SinkTask.Put(ctx, records)
+	if !errors.Is(err, sdk.ErrRetriable) {
+		return err
+	}
+	if task, ok := r.SinkTask.(sdk.Assignee); ok {
+		err = errors.Join(err, task.Revoked(ctx, []sdk.TopicPartition{records[0].Mark.TopicPartition()}, false))
+	}
+	r.pause()
+	return err
+}
+
+func (r rebalancing) Close() error { return r.SinkTask.(io.Closer).Close() }
+
+// The user follows the advice while the partition is with another task.
+func testRevokedKeyChange(t *testing.T, db *database) {
+	db.exec(oneDeadlock)
+	class := postgres.DebeziumSink
+	class.Open = func(ctx context.Context, c sdk.Config, host *sdk.SinkContext) (sdk.SinkTask, error) {
+		task, err := postgres.DebeziumSink.Open(ctx, c, host)
+		return rebalancing{task, func() { db.exec("UPDATE shop_t SET id = 2 WHERE id = 1") }}, err
+	}
+	k := newSinkTask(t, class, db.settings("insert.mode=upsert; primary.key.mode=record_key; delete.enabled=true; flush.retry.delay.ms=0"))
+	change := keyChange(1, 2, "__debezium_unavailable_value")
+	if k.Put(slices.Concat(change[:2], changeEvent("c", 3, sdk.String("other")), change[2:])...); len(k.Rejected()) != 2 {
+		t.Errorf("rejected: %v; want the deletion and the tombstone", k.Rejected())
+	}
 }

@@ -1,6 +1,8 @@
 package jdbc
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -70,21 +72,44 @@ type incompleteChange struct {
 	oldExists bool // then the new row is refused too: a row that has the new key is another row
 }
 
-// findIncompleteChanges adds such changes among the records of a poll to s.changes.
+// place identifies a record.
+type place struct {
+	connect.TopicPartition
+	offset int64
+}
+
+func placeOf(m connect.Mark) place { return place{m.TopicPartition(), m.Offset()} }
+
+// findIncompleteChanges adds the records of such changes in a poll to s.changes.
 func (s *sink) findIncompleteChanges(records []connect.SinkRecord) {
+	found := map[keyChange]*incompleteChange{}
 	for i := range records {
-		if s.mode != "upsert" || header(&records[i], oldKeyHeader).IsNull() {
+		if s.mode != "upsert" || header(&records[i], oldKeyHeader).IsNull() || s.changes[placeOf(records[i].Mark)] != nil {
 			continue
 		}
 		r, err := s.mapper.row(&records[i])
 		at := slices.IndexFunc(r.fields, func(f field) bool { return f.unavailable })
 		change := keyChangeOf(&records[i], r.table)
-		if err != nil || at < 0 || s.changes[change] != nil {
+		if err != nil || at < 0 || found[change] != nil {
 			continue
 		}
-		s.changes[change] = &incompleteChange{refusal: errorf(badRecord,
+		found[change] = &incompleteChange{refusal: errorf(badRecord,
 			"the old row stays: its key has changed to %s, and the new row's record lacks the value of the column %q; "+
 				"change the key in this table too, or delete the old row if you have copied the new one; "+
 				"and give the source's table REPLICA IDENTITY FULL", s.keyOf(&r), r.fields[at].name)}
 	}
+	for i := 0; i < len(records) && len(found) > 0; i++ {
+		r, _ := s.mapper.row(&records[i]) // put reports the error
+		if change := found[keyChangeOf(&records[i], r.table)]; change != nil {
+			s.changes[placeOf(records[i].Mark)] = change
+		}
+	}
+}
+
+func (s *sink) Assigned(context.Context, []connect.TopicPartition) error { return nil }
+
+// Revoked forgets the changes in these partitions. The table may be different when their records come again.
+func (s *sink) Revoked(_ context.Context, partitions []connect.TopicPartition, _ bool) error {
+	maps.DeleteFunc(s.changes, func(p place, _ *incompleteChange) bool { return slices.Contains(partitions, p.TopicPartition) })
+	return nil
 }

@@ -34,8 +34,8 @@ type sink struct {
 	warned map[[3]string]bool // see warnOnce
 	round  int                // counts transactions
 
-	failures int                             // transient ones, since a record was last written or refused
-	changes  map[keyChange]*incompleteChange // of a poll; they last through its retries, which lack the records that are done
+	failures int                         // transient ones, since a record was last written or refused
+	changes  map[place]*incompleteChange // of a poll; they last through its retries, which lack the records that are done
 }
 
 func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
@@ -60,7 +60,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	}
 	s := &sink{t: t, c: c, mode: insertMode.Get(c), fold: quoting.Get(c) == "never", tables: map[string]*target{}}
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
-	s.changes = map[keyChange]*incompleteChange{}
+	s.changes = map[place]*incompleteChange{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
 	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
@@ -115,9 +115,7 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 			s.t.Done(records[i].Mark)
 			continue
 		}
-		if len(s.changes) > 0 {
-			r.change = s.changes[keyChangeOf(&records[i], r.table)]
-		}
+		r.change = s.changes[placeOf(records[i].Mark)]
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
 	return s.write(ctx, rows, marks)
