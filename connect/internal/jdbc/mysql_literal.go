@@ -99,9 +99,8 @@ func (s *mysqlWriter) text(f field, c columnType) string {
 
 // timeFor rewrites a time without its offset, which MariaDB does not read. The server judges a text in any other form.
 func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error) {
-	if f.value.Type() != connect.TypeString && plainNumber.MatchString(text) { // the server would read its digits as YYMMDD
-		return "", errors.New("the value is a number without a logical type; " +
-			"use a converter with schemas, or the TimestampConverter transform")
+	if isBareNumber(f, text) {
+		return "", errBareNumber
 	}
 	zone := s.local
 	local := !strings.ContainsAny(text[min(len(text), len(time.DateOnly)):], "Z+-")

@@ -160,6 +160,9 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 	}
 	var arg []byte
 	text, notNull := s.encoder.argument(f, t.columns[column]).(string)
+	if t.columns[column].time && len(text) != len("YYYYMMDD") && isBareNumber(f, text) {
+		return "", errBareNumber
+	}
 	if notNull {
 		arg = []byte(text)
 	}

@@ -117,6 +117,14 @@ func nullKey(f field) error {
 	return errorf(badRecord, "the field %q of the primary key is null", f.name)
 }
 
+var errBareNumber = errors.New("the value is a number without a logical type; " +
+	"use a converter with schemas, or the TimestampConverter transform")
+
+// isBareNumber reports whether the text of a field is a number. A column of times would read its digits as YYMMDD or HHMMSS.
+func isBareNumber(f field, text string) bool {
+	return f.value.Type() != connect.TypeString && plainNumber.MatchString(text)
+}
+
 // checkRounding reports a value that has more digits than its column, which both databases round without an error. Times and floats
 // are approximate, so they get a warning unless they are in the key.
 func (s *sink) checkRounding(st *statement, f field, column, text string) error {
