@@ -126,6 +126,16 @@ func (t *SinkContext) PartitionCount(ctx context.Context, topic string) (int, er
 	return 0, nil
 }
 
+// Confirm returns nil if the task still has its partitions, and otherwise an error of [Retry]. A task calls it before a write that
+// could replace newer data: after a pause of its process, or without a connection to the brokers, Revoked comes too late.
+// It is cheap to call often.
+func (t *SinkContext) Confirm(ctx context.Context) error {
+	if h, ok := t.host.(interface{ Confirm(context.Context) error }); ok {
+		return h.Confirm(ctx)
+	}
+	return nil
+}
+
 // Rewind moves the task to this offset, forward or back.
 func (t *SinkContext) Rewind(tp TopicPartition, offset int64) { t.host.Rewind(tp, offset) }
 

@@ -25,7 +25,7 @@ type anyDatabase interface {
 var commonCases = map[string]func(*testing.T, anyDatabase){
 	"ChangeEvents": testChangeEvents, "Unavailable": testUnavailableValues, "KeysInHeaders": testKeysInHeaders,
 	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents, "Truncation": testTruncation,
-	"SplitKeyChange": testSplitKeyChange, "ConcurrentTasks": testConcurrentTasks,
+	"SplitKeyChange": testSplitKeyChange, "ConcurrentTasks": testConcurrentTasks, "DroppedTask": testDroppedTask,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {

@@ -1,8 +1,12 @@
 package connect
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	sdk "github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/connectors/postgres"
 )
 
 // Tasks with different keys create, extend and fill one table at the same time. None of them needs a retry.
@@ -62,6 +67,43 @@ func testRetryLimit(t *testing.T, db *database) {
 	db.sink("batch.size=1; max.retries=2").Put(rows...)
 	mentions(t, db.sink("batch.size=1; max.retries=1").Err(rows...).Error(), "tried 2 times", "40P01")
 	db.expect("SELECT v FROM t ORDER BY v", `("") (a) ()`)
+}
+
+// droppingHost confirms a task's partitions a number of times.
+type droppingHost struct {
+	sdk.SinkHost
+	left int
+}
+
+func (*droppingHost) Done(sdk.Mark) {}
+
+func (h *droppingHost) Confirm(context.Context) error {
+	if h.left--; h.left < 0 {
+		return sdk.ErrRetriable
+	}
+	return nil
+}
+
+// The group drops the task before or during a transaction.
+func testDroppedTask(t *testing.T, db anyDatabase) {
+	db.exec("CREATE TABLE t (v INT)")
+	config, err := postgres.Sink.Config.Parse(db.settings("max.retries=0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	host := &droppingHost{}
+	task, err := postgres.Sink.Open(t.Context(), config, sdk.NewSinkContext(slog.Default(), "sink", 0, host))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer task.(io.Closer).Close()
+	for confirmations, want := range []error{sdk.ErrRetriable, sdk.ErrRetriable, nil} {
+		host.left = confirmations
+		if err := task.Put(t.Context(), jsonRows(t, "t", fmt.Sprintf(`{"v":%d}`, confirmations))); !errors.Is(err, want) {
+			t.Errorf("with %d confirmations: %v, want %v", confirmations, err, want)
+		}
+	}
+	db.expect("SELECT v FROM t", "(2)")
 }
 
 // sinkWorker is a worker with a broker of its own, for sinks that write to one database.

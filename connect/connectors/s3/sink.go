@@ -239,6 +239,12 @@ func (s *sink) upload(ctx context.Context, p *part) error {
 		return nil
 	}
 	for ; len(b.files) > 0; b.files = b.files[1:] {
+		// The next owner of the partition may have stored a longer file with this name. A replaced topic has no next owner.
+		if !s.t.Replaced(b.last.TopicPartition()) {
+			if err := s.t.Confirm(ctx); err != nil {
+				return err
+			}
+		}
 		if err := b.files[0].close(); err != nil {
 			return err
 		}

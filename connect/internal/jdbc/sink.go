@@ -153,6 +153,9 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	if errors.Is(err, connect.ErrRetriable) { // of Confirm, which max.retries does not limit
+		return err
+	}
 	if trimErrors.Get(s.c) {
 		err = withoutValues(err)
 	}
@@ -214,7 +217,15 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 		}
 		all = append(all, st)
 	}
-	return s.db.transact(ctx, func() error { return s.sendAll(ctx, all) })
+	if err := s.t.Confirm(ctx); err != nil { // a table may have no rollback
+		return err
+	}
+	return s.db.transact(ctx, func() error {
+		if err := s.sendAll(ctx, all); err != nil {
+			return err
+		}
+		return s.t.Confirm(ctx) // the rows are locked now, so a later owner of their partition writes after this commit
+	})
 }
 
 // plan returns the statement of a row. It reads the table again before it refuses a row, since a column may have been widened.

@@ -31,12 +31,47 @@ func (s *scripted) member(options ...kgo.Opt) *atomic.Pointer[kgo.Client] {
 
 // drop removes a member from the group, and waits until its heartbeat has been refused.
 func (s *scripted) drop(member *kgo.Client) {
+	s.remove(member)
+	time.Sleep(10 * time.Second)
+}
+
+func (s *scripted) remove(member *kgo.Client) {
 	id, _ := member.GroupMetadata()
 	leave := &kmsg.LeaveGroupRequest{Group: "sink", Members: []kmsg.LeaveGroupRequestMember{{MemberID: id}}}
 	if answer, err := leave.RequestWith(s.t.Context(), s.Client()); err != nil || answer.Members[0].ErrorCode != 0 {
 		s.t.Errorf("removing the member: %+v, %v", answer, err)
 	}
-	time.Sleep(10 * time.Second)
+}
+
+func TestOnlyAMemberIsConfirmed(t *testing.T) {
+	for name, options := range map[string][]kgo.Opt{
+		"classic": nil, "static": {kgo.InstanceID("one")}, "consumer": {kgo.ServerSideBalancer()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScripted(t, nil)
+				member := s.member(options...)
+				var answers []error
+				s.each = func(c *connect.SinkContext, r connect.SinkRecord) {
+					if answers = append(answers, c.Confirm(t.Context())); len(answers) > 1 {
+						c.Done(r.Mark)
+						return
+					}
+					time.Sleep(time.Second)
+					s.remove(member.Load())
+					answers = append(answers, c.Confirm(t.Context()))
+				}
+				stop := s.start()
+				if err := s.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "words"}).FirstErr(); err != nil {
+					t.Error(err)
+				}
+				s.until("the record is committed", func() bool { return s.committed() == 1 })
+				if stop(); len(answers) != 3 || answers[0] != nil || !errors.Is(answers[1], connect.ErrRetriable) || answers[2] != nil {
+					t.Errorf("as a member, after the removal, and as a member again: %v", answers)
+				}
+			})
+		})
+	}
 }
 
 // The task is dropped during each of its first calls of Put. What it has read ahead may by then belong to another task.

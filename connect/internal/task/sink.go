@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -62,6 +63,7 @@ type sink struct {
 	broken    bool                // the loop ended with an error: the task gets no more records
 	gaveUp    bool                // a stop ended the tries of a Put: DoneThrough of a later batch would cover its records
 	unstored  bool                // Flush failed for good: what was put may be lost, although another Flush might succeed
+	confirmed atomic.Int64        // when the last successful Confirm asked the group, in nanoseconds since 1970
 
 	mu    sync.Mutex
 	parts map[connect.TopicPartition]*part

@@ -1,0 +1,63 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+const (
+	confirmationLasts = time.Second     // far less than another task needs to take a partition over
+	confirmTimeout    = 5 * time.Second // the task may hold locks meanwhile
+)
+
+// Confirm asks the coordinator, because the client finds out too late: after a pause of the process, its heartbeat races with the
+// task. The client joins again only after Revoked, so a member that is known still has the partitions that the task knows of.
+func (h sinkHost) Confirm(ctx context.Context) error {
+	now := time.Now().UnixNano() // the monotonic clock can stand still while a machine is suspended
+	if time.Duration(now-h.confirmed.Load()).Abs() < confirmationLasts {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	if err := checkMembership(ctx, h.reader.Client()); err != nil {
+		return connect.Retry(fmt.Errorf("the group has not confirmed that the task still has its partitions: %w", err))
+	}
+	h.confirmed.Store(now)
+	return nil
+}
+
+// checkMembership returns an error unless the coordinator knows the client as a member of its group.
+func checkMembership(ctx context.Context, client *kgo.Client) error {
+	group, _ := client.OptValue(kgo.ConsumerGroup).(string)
+	member, generation := client.GroupMetadata()
+	if client.OptValue(kgo.ServerSideBalancer) == true { // a heartbeat of KIP-848 would take an assignment away from the client
+		fetch := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{
+			{Group: group, MemberID: &member, MemberEpoch: generation, Topics: []kmsg.OffsetFetchRequestGroupTopic{}},
+		}}
+		answer, err := fetch.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		for _, g := range answer.Groups {
+			err = errors.Join(err, kerr.ErrorForCode(g.ErrorCode))
+		}
+		return err
+	}
+	heartbeat := &kmsg.HeartbeatRequest{Group: group, MemberID: member, Generation: generation}
+	if id, _ := client.OptValue(kgo.InstanceID).(string); id != "" {
+		heartbeat.InstanceID = &id
+	}
+	answer, err := heartbeat.RequestWith(ctx, client)
+	if err != nil || answer.ErrorCode == kerr.RebalanceInProgress.Code { // a rebalance waits until the task has given partitions up
+		return err
+	}
+	return kerr.ErrorForCode(answer.ErrorCode)
+}
