@@ -31,12 +31,47 @@ func (s *scripted) member(options ...kgo.Opt) *atomic.Pointer[kgo.Client] {
 
 // drop removes a member from the group, and waits until its heartbeat has been refused.
 func (s *scripted) drop(member *kgo.Client) {
+	s.remove(member)
+	time.Sleep(10 * time.Second)
+}
+
+func (s *scripted) remove(member *kgo.Client) {
 	id, _ := member.GroupMetadata()
 	leave := &kmsg.LeaveGroupRequest{Group: "sink", Members: []kmsg.LeaveGroupRequestMember{{MemberID: id}}}
 	if answer, err := leave.RequestWith(s.t.Context(), s.Client()); err != nil || answer.Members[0].ErrorCode != 0 {
 		s.t.Errorf("removing the member: %+v, %v", answer, err)
 	}
-	time.Sleep(10 * time.Second)
+}
+
+func TestOnlyAMemberIsConfirmed(t *testing.T) {
+	for name, options := range map[string][]kgo.Opt{
+		"classic": nil, "static": {kgo.InstanceID("one")}, "consumer": {kgo.ServerSideBalancer()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScripted(t, nil)
+				member := s.member(options...)
+				var answers []error
+				s.each = func(c *connect.SinkContext, r connect.SinkRecord) {
+					if answers = append(answers, c.Confirm(t.Context())); len(answers) > 1 {
+						c.Done(r.Mark)
+						return
+					}
+					time.Sleep(time.Second)
+					s.remove(member.Load())
+					answers = append(answers, c.Confirm(t.Context()))
+				}
+				stop := s.start()
+				if err := s.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "words"}).FirstErr(); err != nil {
+					t.Error(err)
+				}
+				s.until("the record is committed", func() bool { return s.committed() == 1 })
+				if stop(); len(answers) != 3 || answers[0] != nil || !errors.Is(answers[1], connect.ErrRetriable) || answers[2] != nil {
+					t.Errorf("as a member, after the removal, and as a member again: %v", answers)
+				}
+			})
+		})
+	}
 }
 
 // The task is dropped during each of its first calls of Put. What it has read ahead may by then belong to another task.
@@ -89,6 +124,51 @@ func TestAPollOfALostAssignmentIsLeftOut(t *testing.T) {
 		s.until("both records are committed", func() bool { return s.committed() == 2 })
 		if read := s.Stats.Read.Load(); read != 2 {
 			t.Errorf("the task has read %d records, want 2", read)
+		}
+	})
+}
+
+// watching is a converter that shows each value to a function.
+type watching struct {
+	connect.Converter
+	see func(value []byte)
+}
+
+func (w watching) Decode(_ string, _ *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+	w.see(data)
+	return connect.String(string(data)), nil
+}
+
+// The second poll has a record of one topic, and the oversized batch of another. The task is dropped while it converts that record.
+func TestAnOversizedBatchOfALostAssignmentSkipsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dropped, stored atomic.Bool
+		s := newScripted(t, func(c *connect.SinkContext, r connect.SinkRecord) {
+			if dropped.Load() { // until then it holds the records
+				stored.CompareAndSwap(false, r.Topic == "words")
+				c.Done(r.Mark)
+			}
+		})
+		s.Errors.DeadLetters = nil
+		s.CreateTopic("other", 1)
+		member := s.member(kgo.ConsumeTopics("words", "other"), kgo.FetchMaxPartitionBytes(1000))
+		s.Value = watching{see: func(value []byte) {
+			if len(value) == 700 && !dropped.Load() {
+				s.drop(member.Load())
+				dropped.Store(true)
+			}
+		}}
+		producer := s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+		for _, r := range []*kgo.Record{{Topic: "words"}, {Topic: "other", Value: make([]byte, 600)}, {Topic: "other", Value: make([]byte, 700)}} {
+			if err := producer.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		large(t, s.Cluster, "words")
+		defer s.start()()
+		s.until("the batch is passed", func() bool { return s.committed() == 3 })
+		if !stored.Load() {
+			t.Error("the record before the batch is committed, and was never stored")
 		}
 	})
 }
