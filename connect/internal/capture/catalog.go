@@ -128,6 +128,12 @@ func (k *catalog) column(now *definition, name string, typeOID uint32, modifier 
 	return c, err
 }
 
+// fullQuery tells whether all partitions of a table log whole old rows, and returns $2 if it has none. The log names the replica
+// identity of the table, but each partition has its own. pg_partition_tree would wait for locks.
+const fullQuery = `
+WITH RECURSIVE tree(id) AS (SELECT $1::oid UNION ALL SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id)
+SELECT coalesce(bool_and(relreplident = 'f'), $2) FROM tree JOIN pg_class ON oid = id WHERE id <> $1 AND relkind = 'r' AND relispartition`
+
 // described implements describer. The table may have changed again since the log described it; then the log is right.
 func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definition, error) {
 	if err := k.awaitVisible(xid); err != nil {
@@ -163,7 +169,10 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 		}
 	}
 	d.keyUnknown = keyed && d.recordKey() == nil
-	return d, nil
+	if hasOwnKeys(k.c) { // no other key depends on the answer, and a table may have thousands of partitions
+		err = k.db.QueryRow(k.ctx, fullQuery, d.oid, d.full).Scan(&d.full)
+	}
+	return d, err
 }
 
 // view returns the current view, and then the end of the log: see logEnd.

@@ -31,8 +31,7 @@ type format struct {
 }
 
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {
-	keys, _ := c.Lookup("message.key.columns")
-	f = &format{types: pgtypes.New(c), schema: sourceSchema(), prefix: envelope.TopicPrefix.Get(c), database: database.Get(c), ownKeys: keys != ""}
+	f = &format{types: pgtypes.New(c), schema: sourceSchema(), prefix: envelope.TopicPrefix.Get(c), database: database.Get(c), ownKeys: hasOwnKeys(c)}
 	f.log = log
 	f.frame, err = envelope.New(c, "postgresql", f.schema, log)
 	return f, err

@@ -3,8 +3,14 @@ package capture
 import (
 	"github.com/jackc/pgx/v5"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
+
+func hasOwnKeys(c connect.Config) bool {
+	keys, _ := c.Lookup("message.key.columns")
+	return keys != ""
+}
 
 // outsideQuery lists, by table, the columns that the log lacks in an old row.
 const outsideQuery = `
@@ -16,7 +22,7 @@ GROUP BY c.oid`
 
 // miskeyed names the tables for which message.key.columns chooses a column outside the replica identity.
 func (k *catalog) miskeyed(tables listing) (all findings, err error) {
-	if keys, _ := k.c.Lookup("message.key.columns"); keys == "" {
+	if !hasOwnKeys(k.c) {
 		return nil, nil
 	}
 	frame, err := quietFrame(k.c)
@@ -41,7 +47,7 @@ func (k *catalog) miskeyed(tables listing) (all findings, err error) {
 		return err
 	})
 	wrong := tables.where(func(t *listed) bool { return found[t.oid] })
-	all.add(len(wrong) > 0, "Deletions from %s get a wrong key, so a sink keeps the row or deletes another: message.key.columns names "+
+	all.add(len(wrong) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: message.key.columns names "+
 		"a column outside the replica identity. Give each of these tables REPLICA IDENTITY FULL.", wrong)
 	return all, err
 }

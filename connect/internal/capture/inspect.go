@@ -124,7 +124,8 @@ func (s survey) findings(c connect.Config) (all findings) {
 	all.add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
 		"a primary key or REPLICA IDENTITY FULL.", broken, name)
 	keyless := s.tables.streamed().where(func(t *listed) bool { return t.keyLost })
-	all.add(len(keyless) > 0, "Deletions from %s lack the primary key, because the replica identity is another index.", keyless)
+	all.add(len(keyless) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: the replica identity is an index "+
+		"that lacks a column of the primary key. Give each of these tables REPLICA IDENTITY FULL.", keyless)
 	all.add(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
 	all.add(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
 		"publish.via.partition.root does not act: the publication %s exists with publish_via_partition_root = %t.", name, p.viaRoot)

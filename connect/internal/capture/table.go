@@ -112,7 +112,9 @@ func (d *definition) recordKey() []string {
 func (t *table) build() (err error) {
 	described := envelope.Table{Schema: t.schema, Name: t.name, Key: t.recordKey()}
 	for _, c := range t.columns {
-		described.Columns = append(described.Columns, t.format.types.Column(c.Attribute))
+		form := t.format.types.Column(c.Attribute)
+		form.Omitted = !t.full && !slices.Contains(t.identity, c.Name)
+		described.Columns = append(described.Columns, form)
 	}
 	t.writer, err = t.format.frame.Table(described)
 	return err

@@ -31,7 +31,8 @@ func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source co
 		return dst
 	}
 	c := change{op: opUpdate, key: w.key.of(after), before: w.value.of(before), after: w.value.of(after)}
-	if old := w.key.of(before); before != nil && !old.Equal(c.key.Value) {
+	if before != nil && w.keyChanges(before, after) {
+		old := w.oldKey(before)
 		deletion := change{op: opDelete, key: old, before: c.before, otherKey: connect.Header{Key: "__debezium.newkey", Value: c.key}}
 		dst = w.append(dst, deletion, source, now)
 		c = change{op: opCreate, key: c.key, after: c.after, otherKey: connect.Header{Key: "__debezium.oldkey", Value: old}}
@@ -43,7 +44,7 @@ func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source co
 
 // Delete appends the record of a deletion, and its tombstone.
 func (w *Writer) Delete(dst []connect.SourceRecord, before Row, source connect.Value, now time.Time) []connect.SourceRecord {
-	return w.append(dst, change{op: opDelete, key: w.key.of(before), before: w.value.of(before)}, source, now)
+	return w.append(dst, change{op: opDelete, key: w.oldKey(before), before: w.value.of(before)}, source, now)
 }
 
 // Truncate appends the record of a truncation, which has no key.

@@ -152,6 +152,26 @@ func TestChanges(t *testing.T) {
 	}
 }
 
+func TestAnOldRowThatLacksPartOfTheKey(t *testing.T) {
+	f, log := newFrame("message.key.columns=public.orders:id,v tombstones.on.delete=false")
+	table := orders()
+	table.Columns[1].Omitted, table.Columns[1].Bare = true, connect.StringSchema
+	w := must(f.Table(table))
+	for change, want := range map[string]string{
+		"d 1,-,-":       "{id:1,v:null} d",
+		"d 1,a,-":       "{id:1,v:a} d",
+		"u 1,-,- 1,a,2": "{id:1,v:a} u",
+		"u 1,-,- 2,a,2": "{id:1,v:null} d __debezium.newkey={id:2,v:a} | {id:2,v:a} c __debezium.oldkey={id:1,v:null}",
+	} {
+		records := apply(w, nil, change)
+		expect(t, change, show(t, records, "op"), want)
+		if key := records[0].Key; key.Schema.Check(key.Value) != nil {
+			t.Errorf("%s: the key does not fit %s", change, key.Schema)
+		}
+	}
+	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "REPLICA IDENTITY FULL")), "1")
+}
+
 func TestValueThatCannotBeConverted(t *testing.T) {
 	f, log := newFrame("")
 	w := must(f.Table(orders()))

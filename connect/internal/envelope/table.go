@@ -23,10 +23,12 @@ func (t Table) id() string { return t.Schema + "." + t.Name }
 type Column struct {
 	Name   string
 	Schema *connect.Schema // nil: records lack the column
+	Bare   *connect.Schema // Schema without a default
 	// Decode converts a value that is not NULL, and keeps no reference to text. With an error it may return what is left of the value.
 	Decode      func(text []byte) (connect.Value, error)
 	Zero        connect.Value // replaces null where the schema forbids it, as in the old row of a deletion; otherwise null
 	Unavailable connect.Value // replaces a value that the database did not send; null if the type has no placeholder
+	Omitted     bool          // an old row may have null in place of the value
 
 	TypeName      string // as the database declares it
 	Length, Scale int
@@ -40,6 +42,8 @@ type Writer struct {
 	used       []bool // by column: the key or the value has it
 	key, value projection
 	envelope   *connect.Schema
+
+	warnedOfKey bool // see oldKey
 }
 
 // projection makes a struct from some columns of a row.

@@ -68,6 +68,7 @@ func (m *Mapping) Column(a Attribute) envelope.Column {
 	if c.schema == nil {
 		return column
 	}
+	column.Bare = c.schema
 	column.Length, column.Scale = size(a.Type, a.Modifier)
 	zero := c.zeroValue
 	if zero.IsNull() {

@@ -1,0 +1,38 @@
+package envelope
+
+import (
+	"slices"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// missing reports whether an old row may lack the field's value.
+func (f field) missing(before Row) bool { return f.Omitted && before[f.at].IsNull() }
+
+// keyChanges reports whether an update is known to change the key.
+func (w *Writer) keyChanges(before, after Row) bool {
+	return slices.ContainsFunc(w.key.fields, func(f field) bool { return !f.missing(before) && !before[f.at].Equal(after[f.at]) })
+}
+
+// oldKey returns the key of a deleted row. A field that the row lacks is null and has no default, since zero or the default may be
+// the key of another row. The key itself is not null, because a compacted topic would refuse it.
+func (w *Writer) oldKey(before Row) connect.Datum {
+	key := w.key.of(before)
+	if !slices.ContainsFunc(w.key.fields, func(f field) bool { return f.missing(before) }) {
+		return key
+	}
+	if !w.warnedOfKey && !slices.Contains(w.frame.skipped, opDelete) {
+		w.warnedOfKey = true // an outbox deletes each of its rows
+		w.frame.log.Warn("deletions have null in their key, so a sink keeps the rows; give the table and its partitions REPLICA IDENTITY FULL",
+			"table", w.id)
+	}
+	fields, values := slices.Clone(w.key.schema.Fields()), make([]connect.Value, len(w.key.fields))
+	for i, f := range w.key.fields {
+		if f.missing(before) {
+			fields[i].Schema = f.Bare.Optional()
+		} else {
+			values[i], _ = key.Field(fields[i].Name)
+		}
+	}
+	return connect.Struct(connect.StructOf(w.key.schema.Name(), fields...), values...)
+}
