@@ -94,6 +94,16 @@ func overrideWithoutPartitionKey(r rig) {
 	r.wrote(4, `{"secret":"11"}`, `{"secret":"12"}`)
 }
 
+// Bounds of 100 kB each stand for thousands of partitions.
+func partitionsBeyondTheOffset(r rig) {
+	r.exec("CREATE TABLE a (id int, k text, PRIMARY KEY (id, k)) PARTITION BY LIST (k)")
+	r.watch("table.include.list=public.a")
+	r.meanwhile(`DO $$ BEGIN FOR i IN 1..12 LOOP EXECUTE format('CREATE TABLE p%s (LIKE a); INSERT INTO p%1$s VALUES (%1$s, %1$L);
+		ALTER TABLE a ATTACH PARTITION p%1$s FOR VALUES IN (%1$L, %2$L)', i, repeat('x', 100000) || i); END LOOP; END $$`)
+	r.says("so their whole tables are copied")
+	r.wrote(12, `"id":12`)
+}
+
 // A new entry of the publication gives a copy. Maintenance, and a statement that keeps the entries, give none.
 func changedPublication(r rig) {
 	r.exec(`CREATE TABLE a (how text PRIMARY KEY); CREATE TABLE b (LIKE a); CREATE TABLE kept (LIKE a); CREATE SCHEMA "public.s";

@@ -39,7 +39,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"refused snapshot before another": refusedBeforeAnother, "changed publication": changedPublication, "joined twice": joinedTwice,
 		"partition made logged": partitionMadeLogged, "foreign table": foreignTable, "inheriting tables": inheritingTables,
 		"keys outside the identity": keysOutsideTheIdentity, "key ahead of the log": keyAheadOfTheLog,
-		"deletions without their key": deletionsWithoutTheirKey,
+		"deletions without their key": deletionsWithoutTheirKey, "partitions beyond the offset": partitionsBeyondTheOffset,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

@@ -56,6 +56,12 @@ type state struct {
 	Paused      bool  `json:"paused,omitempty"`      // Incremental waits for a signal
 }
 
+// offsetBytes is the size up to which new jobs may fill an offset. The offsets topic takes records of 1 MB, and the task would fail
+// at each start with a larger one.
+const offsetBytes = 900_000
+
+func (s *state) fits() bool { return len((&position{state: *s}).fields().JSON()) <= offsetBytes }
+
 // job is the rest of the copy of one table.
 type job struct {
 	Table  uint32   `json:"table"`

@@ -106,7 +106,7 @@ func TestAPositionWithManyTablesFitsARecord(t *testing.T) {
 	}
 	p := position{state: state{Runs: runs{Open: true}}}
 	fits := func() {
-		if size := len(p.fields().JSON()); size > 900_000 {
+		if size := len(p.fields().JSON()); size > offsetBytes {
 			t.Errorf("%d bytes with %d tables to copy", size, len(p.Snapshot))
 		}
 	}

@@ -152,6 +152,7 @@ func (s *session) planCopies(joined listing) error {
 		return err
 	}
 	wanted, all := tables.byOID(), joined.byOID()
+	var jobs []job
 	for _, t := range joined {
 		line := append([]uint32{t.oid}, t.ancestors...)
 		at := slices.IndexFunc(line, func(oid uint32) bool { return wanted[oid] != nil })
@@ -165,13 +166,31 @@ func (s *session) planCopies(joined listing) error {
 				return err
 			}
 		}
-		if overrideOf(s.c, wanted[j.Table].String()) != "" {
-			s.at.Snapshot = enqueue(s.at.Snapshot, j)
+		jobs = append(jobs, j)
+	}
+	next := s.with(jobs)
+	if slices.ContainsFunc(jobs, job.narrowed) && !next.fits() {
+		s.warn("the bounds of the partitions do not fit into the offset, so their whole tables are copied")
+		for i, j := range jobs {
+			jobs[i] = job{Table: j.Table}
+		}
+		next = s.with(jobs)
+	}
+	s.at.state = next
+	return nil
+}
+
+// with returns the state with the jobs of tables that have joined.
+func (s *session) with(jobs []job) state {
+	next := s.at.state
+	for _, j := range jobs {
+		if overrideOf(s.c, s.byOID[j.Table].String()) != "" {
+			next.Snapshot = enqueue(next.Snapshot, j)
 		} else {
-			s.at.Incremental = enqueue(s.at.Incremental, j)
+			next.Incremental = enqueue(next.Incremental, j)
 		}
 	}
-	return nil
+	return next
 }
 
 // giveUp reports a job whose condition or query the server has refused, and returns the jobs that take its place.

@@ -101,6 +101,14 @@ func TestSignals(t *testing.T) {
 	}
 }
 
+func TestASignalThatWouldOverfillTheOffsetIsRefused(t *testing.T) {
+	var s state
+	data := fmt.Sprintf(`{"data-collections":["s.*"],"additional-conditions":[{"data-collection":"s.*","filter":"%*d"}]}`, offsetBytes/2, 1)
+	if err := s.obey(signal{"id", "execute-snapshot", data}, shop()); err == nil || s.Incremental != nil {
+		t.Errorf("%d jobs: %v", len(s.Incremental), err)
+	}
+}
+
 func FuzzSignal(f *testing.F) {
 	for _, c := range signals {
 		f.Add(c.kind, c.data)

@@ -51,6 +51,7 @@ func (s *state) obey(sig signal, tables listing) error {
 		return fmt.Errorf("its data must be JSON with data-collections, and may have type and additional-conditions: %w", err)
 	}
 	jobs, err := r.jobs(tables)
+	before := *s
 	switch kind := strings.ToLower(cmp.Or(r.Type, "incremental")); {
 	case err != nil:
 		return err
@@ -69,6 +70,10 @@ func (s *state) obey(sig signal, tables listing) error {
 		}
 	default:
 		return errors.New("the type of a snapshot must be incremental or blocking")
+	}
+	if sig.kind == "execute-snapshot" && !s.fits() {
+		*s = before
+		return errors.New("its tables and filters do not fit into the offset; ask for fewer tables at a time")
 	}
 	return nil
 }
