@@ -155,14 +155,16 @@ func joinedTwice(r rig) {
 	r.mirrors("a")
 }
 
-// A new table that the user may not publish does not keep the task from connecting again.
+// A new table that the user may not publish keeps the task neither from connecting again nor from publishing another.
 func foreignTable(r rig) {
 	r.fill("a", "int PRIMARY KEY", 1)
 	r.exec(strings.ReplaceAll(`CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root);
-		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user`, "$user", r.name()))
+		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user; ALTER PUBLICATION dbz_publication OWNER TO $user`, "$user", r.name()))
 	r.watch("database.user=" + r.name())
-	r.meanwhile("CREATE TABLE b (id int PRIMARY KEY); UPDATE a SET v = DEFAULT")
+	r.meanwhile("CREATE TABLE b (id int PRIMARY KEY); UPDATE a SET v = DEFAULT",
+		"CREATE TABLE c (LIKE a INCLUDING INDEXES); INSERT INTO c VALUES (1, 1); ALTER TABLE c OWNER TO "+r.name())
 	r.mirrorsExactly("a")
+	r.mirrorsExactly("c")
 	r.says("The changes of public.b are not captured")
 }
 

@@ -119,7 +119,8 @@ func (s survey) findings(c connect.Config) (all findings) {
 	p, name := s.publication, publicationName.Get(c)
 	silent := s.tables.silent()
 	all.add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
-		"The connector adds only logged tables with a replica identity, and only with publication.autocreate.mode=filtered.", silent, name)
+		"The connector adds only logged tables that have a replica identity and belong to its user, "+
+		"and only with publication.autocreate.mode=filtered.", silent, name)
 	broken := s.tables.unidentified(s.tables.where(func(t *listed) bool { return t.published }))
 	all.add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
 		"a primary key or REPLICA IDENTITY FULL.", broken, name)

@@ -153,20 +153,32 @@ func (s *session) publish(begun bool) error {
 	if err != nil {
 		return err
 	}
-	plan, err := planSetup(s.c, p, tables, s.at.Tables)
-	if err != nil {
+	s.publication = p
+	err = s.prepareDatabase(tables)
+	if begun && sqlState(err) == noPrivilege {
+		s.warn(unpublished, "error", err)
+		for _, t := range tables.where(func(t *listed) bool { return !t.owned }) { // the next plan leaves them as they are
+			t.captured, t.signals, t.member = false, false, false
+		}
+		err = s.prepareDatabase(tables)
+	}
+	if begun && slices.Contains([]string{noPrivilege, lockTimedOut, noTable}, sqlState(err)) {
+		s.warn(unpublished, "error", err)
+		return nil
+	}
+	return err
+}
+
+const unpublished = "a new table is not published yet"
+
+// prepareDatabase runs all statements of the setup, or none.
+func (s *session) prepareDatabase(tables listing) error {
+	plan, err := planSetup(s.c, s.publication, tables, s.at.Tables)
+	if err != nil || plan.sql == "" {
 		return err
 	}
-	if s.publication = p; plan.sql == "" {
-		return nil
-	}
 	if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
-		err = fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
-		if !begun || !slices.Contains([]string{noPrivilege, lockTimedOut, noTable}, sqlState(err)) {
-			return err
-		}
-		s.warn("a new table is not published yet", "error", err)
-		return nil
+		return fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
 	}
 	s.host.Event("the database is prepared", "sql", strings.TrimSpace(plan.sql))
 	if s.publication, err = s.findPublication(); err == nil && s.publication == nil {
