@@ -155,6 +155,13 @@ func joinedTwice(r rig) {
 	r.mirrors("a")
 }
 
+func joinedWithoutACopy(r rig) {
+	r.fill("a", "int PRIMARY KEY", 0)
+	r.watch("snapshot.mode=no_data")
+	r.meanwhile("ALTER PUBLICATION dbz_publication DROP TABLE a", "INSERT INTO a VALUES (1)")
+	r.says("may lack earlier changes .tables: public.a")
+}
+
 // A new table that the user may not publish keeps the task neither from connecting again nor from publishing another.
 func foreignTable(r rig) {
 	r.fill("a", "int PRIMARY KEY", 1)

@@ -40,6 +40,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"partition made logged": partitionMadeLogged, "foreign table": foreignTable, "inheriting tables": inheritingTables,
 		"keys outside the identity": keysOutsideTheIdentity, "key ahead of the log": keyAheadOfTheLog,
 		"deletions without their key": deletionsWithoutTheirKey, "partitions beyond the offset": partitionsBeyondTheOffset,
+		"joined without a copy": joinedWithoutACopy,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

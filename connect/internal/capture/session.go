@@ -139,7 +139,11 @@ func (s *session) look() (joined listing, err error) {
 		return nil, nil
 	}
 	joined = s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
-	if !s.mode.copies || len(joined) == 0 {
+	if len(joined) == 0 {
+		return nil, nil
+	}
+	if !s.mode.copies {
+		s.warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes", "tables", joined.String())
 		return nil, nil
 	}
 	return joined, s.planCopies(joined)
