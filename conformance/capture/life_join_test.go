@@ -94,6 +94,16 @@ func overrideWithoutPartitionKey(r rig) {
 	r.wrote(4, `{"secret":"11"}`, `{"secret":"12"}`)
 }
 
+// Bounds of 100 kB each stand for thousands of partitions.
+func partitionsBeyondTheOffset(r rig) {
+	r.exec("CREATE TABLE a (id int, k text, PRIMARY KEY (id, k)) PARTITION BY LIST (k)")
+	r.watch("table.include.list=public.a")
+	r.meanwhile(`DO $$ BEGIN FOR i IN 1..12 LOOP EXECUTE format('CREATE TABLE p%s (LIKE a); INSERT INTO p%1$s VALUES (%1$s, %1$L);
+		ALTER TABLE a ATTACH PARTITION p%1$s FOR VALUES IN (%1$L, %2$L)', i, repeat('x', 100000) || i); END LOOP; END $$`)
+	r.says("so their whole tables are copied")
+	r.wrote(12, `"id":12`)
+}
+
 // A new entry of the publication gives a copy. Maintenance, and a statement that keeps the entries, give none.
 func changedPublication(r rig) {
 	r.exec(`CREATE TABLE a (how text PRIMARY KEY); CREATE TABLE b (LIKE a); CREATE TABLE kept (LIKE a); CREATE SCHEMA "public.s";
@@ -145,14 +155,23 @@ func joinedTwice(r rig) {
 	r.mirrors("a")
 }
 
-// A new table that the user may not publish does not keep the task from connecting again.
+func joinedWithoutACopy(r rig) {
+	r.fill("a", "int PRIMARY KEY", 0)
+	r.watch("snapshot.mode=no_data")
+	r.meanwhile("ALTER PUBLICATION dbz_publication DROP TABLE a", "INSERT INTO a VALUES (1)")
+	r.says("may lack earlier changes .tables: public.a")
+}
+
+// A new table that the user may not publish keeps the task neither from connecting again nor from publishing another.
 func foreignTable(r rig) {
 	r.fill("a", "int PRIMARY KEY", 1)
 	r.exec(strings.ReplaceAll(`CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root);
-		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user`, "$user", r.name()))
+		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user; ALTER PUBLICATION dbz_publication OWNER TO $user`, "$user", r.name()))
 	r.watch("database.user=" + r.name())
-	r.meanwhile("CREATE TABLE b (id int PRIMARY KEY); UPDATE a SET v = DEFAULT")
+	r.meanwhile("CREATE TABLE b (id int PRIMARY KEY); UPDATE a SET v = DEFAULT",
+		"CREATE TABLE c (LIKE a INCLUDING INDEXES); INSERT INTO c VALUES (1, 1); ALTER TABLE c OWNER TO "+r.name())
 	r.mirrorsExactly("a")
+	r.mirrorsExactly("c")
 	r.says("The changes of public.b are not captured")
 }
 

@@ -139,7 +139,11 @@ func (s *session) look() (joined listing, err error) {
 		return nil, nil
 	}
 	joined = s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
-	if !s.mode.copies || len(joined) == 0 {
+	if len(joined) == 0 {
+		return nil, nil
+	}
+	if !s.mode.copies {
+		s.warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes", "tables", joined.String())
 		return nil, nil
 	}
 	return joined, s.planCopies(joined)
@@ -152,6 +156,7 @@ func (s *session) planCopies(joined listing) error {
 		return err
 	}
 	wanted, all := tables.byOID(), joined.byOID()
+	var jobs []job
 	for _, t := range joined {
 		line := append([]uint32{t.oid}, t.ancestors...)
 		at := slices.IndexFunc(line, func(oid uint32) bool { return wanted[oid] != nil })
@@ -165,13 +170,31 @@ func (s *session) planCopies(joined listing) error {
 				return err
 			}
 		}
-		if overrideOf(s.c, wanted[j.Table].String()) != "" {
-			s.at.Snapshot = enqueue(s.at.Snapshot, j)
+		jobs = append(jobs, j)
+	}
+	next := s.with(jobs)
+	if slices.ContainsFunc(jobs, job.narrowed) && !next.fits() {
+		s.warn("the bounds of the partitions do not fit into the offset, so their whole tables are copied")
+		for i, j := range jobs {
+			jobs[i] = job{Table: j.Table}
+		}
+		next = s.with(jobs)
+	}
+	s.at.state = next
+	return nil
+}
+
+// with returns the state with the jobs of tables that have joined.
+func (s *session) with(jobs []job) state {
+	next := s.at.state
+	for _, j := range jobs {
+		if overrideOf(s.c, s.byOID[j.Table].String()) != "" {
+			next.Snapshot = enqueue(next.Snapshot, j)
 		} else {
-			s.at.Incremental = enqueue(s.at.Incremental, j)
+			next.Incremental = enqueue(next.Incremental, j)
 		}
 	}
-	return nil
+	return next
 }
 
 // giveUp reports a job whose condition or query the server has refused, and returns the jobs that take its place.
