@@ -75,7 +75,10 @@ func newLostReplica(version int16, seed uint64, brokerEpochs map[*Side]int64) *l
 }
 
 func (c *lostReplica) plan(ask func(*lostReplica)) {
-	c.produce(c.lost, 0, c.batch(2), -1)
+	// The log must not be empty: in a response without records, a replica that may be behind reports no high watermark (readAsConsumer).
+	first := c.batch(2)
+	first.codec = 0 // old versions of Produce refuse zstd
+	c.produce(c.lost, 0, first, -1)
 	c.add(Step{What: "await the epoch of the broker", Settle: c.findBrokerEpoch})
 	c.wrongAssignments()
 	ask(c)
