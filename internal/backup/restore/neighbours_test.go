@@ -240,3 +240,16 @@ func TestRecordsStayAsLongUncompactedAsAtThePoint(t *testing.T) {
 		says(t, fresh.setting(configs.Topic, topic, key), "^"+want+"$")
 	}
 }
+
+func TestABackupThatWasCopiedFromABucketWithVersions(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := start(t), start(t), t.TempDir()
+	old.CreateTopic("orders", 1)
+	old.write(old.client, "orders", "a")
+	b := old.backUp(dir)
+	p, _ := newest(b)
+	p.Packs[0].Version, p.Settings.Version = "of-the-bucket", "of-the-bucket"
+	rewrite(dir, p)
+	fresh.restore(must(format.Open(old.ctx, b.Store)), restore.Request{})
+	fresh.has("orders", "0:a")
+}

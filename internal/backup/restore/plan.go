@@ -190,19 +190,17 @@ func (r *Restore) checkPacks(ctx context.Context, _ *cluster) error {
 	if len(r.pending()) == 0 {
 		return nil
 	}
-	listed, err := r.o.Backup.Store.List(ctx, format.PacksFolder)
+	listed, err := format.Originals(ctx, r.o.Backup.Store, format.PacksFolder)
 	if err != nil {
 		return err
 	}
-	exists := make(map[store.Ref]bool, len(listed))
+	exists := make(map[string]bool, len(listed)) // by key: a copy of the backup has other version ids
 	for _, o := range listed {
-		if !o.DeleteMarker {
-			exists[o.Ref], exists[store.Ref{Key: o.Key}] = true, true
-		}
+		exists[o.Key] = true
 	}
 	var lost []int
 	for i, pack := range r.view.Index.Packs {
-		if !exists[pack.Ref] {
+		if !exists[pack.Key] {
 			lost = append(lost, i)
 		}
 	}
