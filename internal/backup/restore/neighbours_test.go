@@ -14,12 +14,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -252,4 +255,39 @@ func TestABackupThatWasCopiedFromABucketWithVersions(t *testing.T) {
 	rewrite(dir, p)
 	fresh.restore(must(format.Open(old.ctx, b.Store)), restore.Request{})
 	fresh.has("orders", "0:a")
+}
+
+// batchAt returns the batch of partition 0 at an offset.
+func (s *site) batchAt(topic string, offset int64) record.Batch {
+	request, asked := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	asked.FetchOffset, asked.PartitionMaxBytes = offset, 1<<20
+	id := must(s.admin.ListTopics(s.ctx, topic))[topic].ID
+	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{asked}}}
+	all := must(request.RequestWith(s.ctx, s.client)).Topics[0].Partitions[0].RecordBatches
+	h, _, err := record.SplitChecked(all)
+	check(err)
+	return all[:h.Length]
+}
+
+func TestATombstoneThatTheSourceHadCleanedGetsALaterHorizon(t *testing.T) {
+	t.Parallel()
+	old := start(t, kafkatest.Property("log.cleaner.backoff.ms", "10"), kafkatest.Property("log.initial.task.delay.ms", "0"))
+	old.CreateTopic("table", 1, "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
+	tombstone := &kgo.Record{Topic: "table", Key: []byte("a")}
+	check(old.client.ProduceSync(old.ctx, tombstone).FirstErr())
+	testrun.Await(t, time.Minute, "the first compaction", func() bool {
+		old.write(old.client, "table", "b")
+		return old.batchAt("table", 0).HasDeleteHorizon()
+	})
+	fresh := start(t)
+	fresh.restore(old.backUp(t.TempDir()), restore.Request{})
+	restored := fresh.batchAt("table", 0)
+	if horizon := time.UnixMilli(restored.BaseTimestamp()); !restored.HasDeleteHorizon() || time.Until(horizon) < 29*24*time.Hour {
+		t.Errorf("the tombstone stays until %v", horizon)
+	}
+	for r, err := range restored.Records(nil) {
+		if err != nil || string(r.Key) != "a" || r.Value != nil || r.Timestamp != tombstone.Timestamp.UnixMilli() {
+			t.Errorf("the tombstone is %+v: %v", r, err)
+		}
+	}
 }

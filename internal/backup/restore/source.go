@@ -39,6 +39,7 @@ func (r *Restore) openSource(ctx context.Context) error {
 	for i, t := range r.topics {
 		r.view.Topics[i] = t.served()
 	}
+	r.view.HorizonMs = time.Now().Add(tombstonesKept).UnixMilli()
 	secure, settings, err := mutualTLS()
 	if err != nil {
 		return err

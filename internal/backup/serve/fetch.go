@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -35,6 +36,8 @@ type fetch struct {
 	cursors         []*cursor
 	link, committed bool
 	size, room      int // of all batches so far, hidden ones included
+	builder         record.Builder
+	decompressor    record.Decompressor
 }
 
 // fetch returns the answers for the partitions of each topic.
@@ -142,11 +145,23 @@ func (f *fetch) take(c *cursor, e *extent, l format.Located) error {
 		}
 		f.size, c.room, c.offset = f.size+b.Length, c.room-b.Length, b.NextOffset()
 		if !hidden {
-			c.add(b.bytes)
+			c.add(f.postponed(b))
 		}
 	}
 	c.offset = min(l.Next, c.log.End)
 	return nil
+}
+
+// postponed returns a batch with the view's delete horizon, if it has an earlier one.
+func (f *fetch) postponed(b batch) []byte {
+	if b.Magic < 2 || !b.HasDeleteHorizon() || b.BaseTimestamp >= f.view.HorizonMs || b.Count == 0 {
+		return b.bytes
+	}
+	rebuilt, err := f.builder.Thin(nil, b.bytes, f.view.HorizonMs, slices.Repeat([]bool{true}, int(b.Count)), &f.decompressor)
+	if err != nil { // a cleaner cannot read these records either
+		return b.bytes
+	}
+	return rebuilt
 }
 
 // add appends a batch. Batches that follow each other in a piece form one part.

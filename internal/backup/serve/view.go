@@ -18,6 +18,9 @@ type View struct {
 	Groups    []format.Group // only with offsets in Topics, none of them beyond an end
 	Store     store.Store
 	Index     *format.Index
+	// HorizonMs replaces each earlier delete horizon (KIP-534). A cleaner drops the tombstones of a batch whose horizon has passed,
+	// whatever the topic's settings are.
+	HorizonMs int64
 }
 
 // Topic is a topic of a view.
