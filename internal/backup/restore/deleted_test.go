@@ -138,3 +138,15 @@ func TestAnUndeleteSaysThatTheBackupHadLostItsCopy(t *testing.T) {
 	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "before", At: damaged.Time})
 	s.has("before", "0:a")
 }
+
+func TestAnUndeleteSaysThatTheFirstCopyWasUnfinished(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	p, _ := newest(s.backUp(dir))
+	p.Topics[0].Partitions[0].Copies[0].CaughtUp = false
+	rewrite(dir, p)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "had not finished copying invoices")
+}

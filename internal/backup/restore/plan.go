@@ -131,6 +131,9 @@ func (r *Restore) noteCopies() {
 		r.Plan.note("the point has no copy of some partitions of %s, so they will be empty; "+
 			"`millrace backup restore` with an earlier --at may have their records", names)
 	}
+	if names := with(func(p format.Partition) bool { return len(p.Copies) > 0 && !p.Copies[0].CaughtUp }); names != "" {
+		r.Plan.note("the backup had not finished copying %s, so any number of later records may be missing", names)
+	}
 	since := r.point.Time
 	for _, t := range r.topics {
 		for _, p := range t.Partitions {
