@@ -39,14 +39,19 @@ func (b *Backup) Choose(ctx context.Context, at time.Time, accept Kind) (c Choic
 		}
 		return c, errors.Join(err, errors.Join(c.Unreadable...))
 	}
+	c.Point, err = b.Unexpired(ctx, number)
+	return c, err
+}
+
+// Unexpired reads the point that a user's request means. If expiry has deleted objects of it, the error is ErrNoPoint, and not a loss.
+func (b *Backup) Unexpired(ctx context.Context, number int64) (*Point, error) {
 	p, err := b.Point(ctx, number)
 	if IsLoss(err) || err == nil && b.Lacks(p.Header) > 0 {
 		if kept, err := b.Kept(ctx); err == nil && !kept.Has(number) {
-			return c, fmt.Errorf("%w: point %d, the last that fits, has expired", ErrNoPoint, number)
+			return nil, fmt.Errorf("%w: point %d, the last that fits, has expired", ErrNoPoint, number)
 		}
 	}
-	c.Point = p
-	return c, err
+	return p, err
 }
 
 // Stamp formats a time for messages, as --at takes it.

@@ -102,7 +102,7 @@ func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _
 // original reads the first of some deletions, but skips the copies that a link has made of an earlier topic.
 // A restore that was given up leaves such a deletion.
 func (r *Restore) original(ctx context.Context, name string, points []int64) (*format.Point, error) {
-	chosen, err := r.o.Backup.Point(ctx, points[0])
+	chosen, err := r.o.Backup.Unexpired(ctx, points[0])
 	if err != nil {
 		return nil, err
 	}

@@ -150,3 +150,17 @@ func TestAnUndeleteSaysThatTheFirstCopyWasUnfinished(t *testing.T) {
 	must(s.admin.DeleteTopic(s.ctx, "invoices"))
 	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "had not finished copying invoices")
 }
+
+func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.backUp(dir)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	b := s.backUp(dir)
+	p, _ := newest(b)
+	check(os.Remove(filepath.Join(dir, format.PointKey(p.Deleted[0].Point))))
+	s.refuses(b, undeleteInvoices, "does not exist")
+	must(b.Store.Put(s.ctx, format.Kept{From: p.Number}.Key(), nil))
+	s.refuses(b, undeleteInvoices, "has expired")
+}
