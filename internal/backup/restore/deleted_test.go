@@ -138,3 +138,29 @@ func TestAnUndeleteSaysThatTheBackupHadLostItsCopy(t *testing.T) {
 	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "before", At: damaged.Time})
 	s.has("before", "0:a")
 }
+
+func TestAnUndeleteSaysThatTheFirstCopyWasUnfinished(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	p, _ := newest(s.backUp(dir))
+	p.Topics[0].Partitions[0].Copies[0].CaughtUp = false
+	rewrite(dir, p)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "had not finished copying invoices")
+}
+
+func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.backUp(dir)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	b := s.backUp(dir)
+	p, _ := newest(b)
+	check(os.Remove(filepath.Join(dir, format.PointKey(p.Deleted[0].Point))))
+	s.refuses(b, undeleteInvoices, "does not exist")
+	must(b.Store.Put(s.ctx, format.Kept{From: p.Number}.Key(), nil))
+	s.refuses(b, undeleteInvoices, "has expired")
+}
