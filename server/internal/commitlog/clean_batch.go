@@ -14,6 +14,18 @@ const (
 	dropped
 )
 
+const (
+	// longestTombstoneRetention bounds delete.retention.ms, which users set to the largest long to mean "for ever". It is over 100,000 years.
+	longestTombstoneRetention = 1 << 52
+	// overflowedHorizon is what earlier releases stored for such a setting. A batch with it gets a new horizon.
+	overflowedHorizon = 1
+)
+
+// horizon returns the time from which tombstones and markers may go that this pass is the first to keep (KIP-534).
+func (p *pass) horizon() int64 {
+	return max(p.Now.UnixMilli()+min(p.config.TombstoneRetention, longestTombstoneRetention), overflowedHorizon+1)
+}
+
 // judge decides about a batch, and appends what replaces it to dst when it changes.
 func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, error) {
 	if b.Magic < 2 {
@@ -21,7 +33,7 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 	}
 	now := p.Now.UnixMilli()
 	horizon := int64(0) // the one that it has
-	if b.HasDeleteHorizon() {
+	if b.HasDeleteHorizon() && b.BaseTimestamp != overflowedHorizon {
 		horizon = b.BaseTimestamp
 	}
 	var m endMarker
@@ -72,7 +84,7 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 		return dst, same, nil
 	}
 	if due {
-		horizon = max(now+p.config.TombstoneRetention, 1)
+		horizon = p.horizon()
 	}
 	dst, err := p.builder.Thin(dst, bytes, horizon, p.keep, p.decompressor)
 	if err != nil {
@@ -141,7 +153,7 @@ func (p *pass) judgeOld(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fat
 	}
 	horizon := int64(0)
 	if tombstones {
-		horizon = max(p.Now.UnixMilli()+p.config.TombstoneRetention, 1)
+		horizon = p.horizon()
 	}
 	dst, err = p.builder.Thin(dst, whole, horizon, p.keep, p.decompressor)
 	return dst, changed, err

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"testing"
 	"time"
 
@@ -80,5 +81,51 @@ func TestOldFormatsAreCompacted(t *testing.T) {
 		if r := Check(disk, testDir, CheckOptions{Deep: true, TopicID: testTopicID, Compacted: true}); !r.OK() {
 			t.Errorf("check: %v %v", r.Err, r.Findings)
 		}
+	}
+}
+
+// TestTombstonesStayForEver gives delete.retention.ms its largest value, with each form in which a log may have a tombstone.
+func TestTombstonesStayForEver(t *testing.T) {
+	batch := func(horizon int64) []byte {
+		options := record.NewBuilderOptions()
+		options.DeleteHorizon = horizon
+		b := record.NewBuilder(options)
+		b.Append(record.Record{Timestamp: t0.UnixMilli(), Key: []byte("a")})
+		return b.Build(nil)
+	}
+	for name, tombstone := range map[string][]byte{
+		"a batch":                   batch(0),
+		"an old message":            oldMessage(0, 1, t0.UnixMilli(), "a", ""),
+		"a horizon that overflowed": batch(overflowedHorizon),
+	} {
+		disk := vfs.NewMem()
+		if err := disk.MkdirAll(testDir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := vfs.WriteFile(disk, testDir+"/00000000000000000000.log", tombstone); err != nil {
+			t.Fatal(err)
+		}
+		l, err := Open(testOptions(disk, testConfig(func(c *Config) { c.Compact, c.TombstoneRetention = true, math.MaxInt64 })), t0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for years := range 3 {
+			b := record.NewBuilder(record.NewBuilderOptions())
+			b.Append(record.Record{Timestamp: t0.UnixMilli(), Key: []byte("b"), Value: []byte("1")})
+			if _, err := l.Append(b.Build(nil), AppendOptions{ProduceVersion: 12}, t0); err != nil {
+				t.Fatal(err)
+			}
+			mustFlush(t, l)
+			if err := l.Roll(t0); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := l.Clean(t.Context(), CleanOptions{Limit: l.EndOffset(), Now: t0.AddDate(years, 0, 0)}); err != nil {
+				t.Fatal(err)
+			}
+			if left := readAll(t, l, 0); len(left) != 2 || left[0].offset != 0 || left[0].ts != t0.UnixMilli() {
+				t.Errorf("%s, after %d years: %v", name, years, left)
+			}
+		}
+		mustClose(t, l)
 	}
 }
