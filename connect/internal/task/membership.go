@@ -19,8 +19,11 @@ const (
 )
 
 // Confirm asks the coordinator, because the client finds out too late: after a pause of the process, its heartbeat races with the
-// task. The client joins again only after Revoked, so a member that is known still has the partitions that the task knows of.
+// task. A member that got the task's partitions and is still known has them, since a rebalance waits until it gives them up.
 func (h sinkHost) Confirm(ctx context.Context) error {
+	if !h.sameMember() {
+		return connect.Retry(errors.New("the task is joining its group"))
+	}
 	now := time.Now().UnixNano() // the monotonic clock can stand still while a machine is suspended
 	if time.Duration(now-h.confirmed.Load()).Abs() < confirmationLasts {
 		return nil
@@ -32,6 +35,17 @@ func (h sinkHost) Confirm(ctx context.Context) error {
 	}
 	h.confirmed.Store(now)
 	return nil
+}
+
+// sameMember reports whether the client is the member that got the task's partitions. If a cooperative rebalance drops it between two
+// heartbeats, it joins as a new member without a notice of the loss, and then revokes partitions that others have had meanwhile.
+func (r *sink) sameMember() bool {
+	assigned := r.member.Load()
+	if assigned == nil {
+		return false
+	}
+	member, _ := r.reader.Client().GroupMetadata()
+	return member == *assigned
 }
 
 // checkMembership returns an error unless the coordinator knows the client as a member of its group.

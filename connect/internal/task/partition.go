@@ -25,7 +25,7 @@ type part struct {
 	topicID   [16]byte               // of the records that were read last
 	window    track.Window
 	read      int64             // the offset after the last record in window, or the committed one at which reading began; else 0
-	put       int64             // the last offset handed to the task
+	put       int64             // the last offset that an asynchronous task has taken and not reported in Put
 	held      int64             // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64             // -1: not known
 	outdated  bool              // the committed offset is one of a log that has lost its end, so the same number is committed again
@@ -348,10 +348,14 @@ func (r *sink) findReplaced(ctx context.Context, parts []*part) {
 }
 
 // settled waits until all that an asynchronous task has taken of these partitions is done.
-func (r *sink) settled(parts []*part) {
-	r.await(parts, r.RebalanceTimeout, func(p *part) bool {
-		next, known := p.window.Next()
-		return known && p.put >= next && p.put > p.held
+func (r *sink) settled(parts []*part) { r.await(parts, r.RebalanceTimeout, (*part).storing) }
+
+// storing reports whether the task has taken a record that it neither holds nor has reported.
+func (p *part) storing() bool {
+	return slices.ContainsFunc(p.fetched, func(f fetched) bool {
+		return slices.ContainsFunc(f.records, func(r *kgo.Record) bool {
+			return r.Offset > p.held && r.Offset <= p.put && !p.window.IsDone(r.Offset)
+		})
 	})
 }
 

@@ -65,6 +65,8 @@ type sink struct {
 	unstored  bool                // Flush failed for good: what was put may be lost, although another Flush might succeed
 	confirmed atomic.Int64        // when the last successful Confirm asked the group, in nanoseconds since 1970
 
+	member atomic.Pointer[string] // the id of the member that got the partitions; nil before the first assignment
+
 	mu    sync.Mutex
 	parts map[connect.TopicPartition]*part
 	bytes int64 // of records that were read and are not done
@@ -125,11 +127,12 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 func (r *sink) join() (err error) {
 	options := append(r.unpacked(), kgo.WithHooks(&r.Health.consumer),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; client.Skip needs marks
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
-			r.inLoop(func() { r.assigned(added) })
+		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, added map[string][]int32) {
+			member, _ := client.GroupMetadata()
+			r.inLoop(func() { r.member.Store(&member); r.assigned(added) })
 		}),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-			r.inLoop(func() { r.revoked(gone, false) })
+			r.inLoop(func() { r.revoked(gone, !r.sameMember()) })
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
 			r.inLoop(func() { r.revoked(gone, true) })
@@ -271,7 +274,6 @@ func (r *sink) put(batch []sinkRecord) error {
 		for i := range batch {
 			if b := &batch[i]; b.part.wants(b) {
 				records = append(records, b.SinkRecord)
-				b.part.put = b.Mark.Offset()
 			}
 		}
 		r.mu.Unlock()
@@ -284,6 +286,7 @@ func (r *sink) put(batch []sinkRecord) error {
 			r.Stats.Put.Add(int64(len(records)))
 			switch {
 			case r.Class.Async:
+				r.taken(batch)
 			case r.flusher != nil:
 				r.mu.Lock()
 				for _, rec := range records {
@@ -315,6 +318,17 @@ func (r *sink) put(batch []sinkRecord) error {
 		if !r.follow(backoff.Next()) {
 			r.gaveUp = true
 			return nil
+		}
+	}
+}
+
+// taken notes the records that an asynchronous task is storing.
+func (r *sink) taken(batch []sinkRecord) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range batch {
+		if b := &batch[i]; b.part.wants(b) {
+			b.part.put = b.Mark.Offset()
 		}
 	}
 }
