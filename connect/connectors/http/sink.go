@@ -193,7 +193,7 @@ func (s *sink) send(ctx context.Context, b *batch) error {
 		b.body = append(b.body, s.suffix...)
 	}
 	refused, err := s.deliver(ctx, b)
-	if err != nil && (ctx.Err() != nil || !refused && s.onError == "fail") {
+	if err != nil && (ctx.Err() != nil || errors.Is(err, connect.ErrRetriable) || !refused && s.onError == "fail") {
 		return err
 	}
 	for _, m := range b.marks {
@@ -213,6 +213,9 @@ func (s *sink) deliver(ctx context.Context, b *batch) (refused bool, err error) 
 	pause := s.backoff
 	defer s.t.Retrying(nil)
 	for failures := 0; ; failures++ {
+		if err := s.t.Confirm(ctx); err != nil { // a Put can outlast a rebalance, and the next owner sends newer values
+			return false, err
+		}
 		status, wait, err := s.request(ctx, b)
 		if err == nil && status < 300 {
 			return false, nil
