@@ -36,6 +36,9 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 		body = append(body, op.lines...)
 	}
 	for failures := 0; ; {
+		if s.withheld(ctx, batch) {
+			return nil
+		}
 		var answer bulkAnswer
 		err := s.client.do(ctx, http.MethodPost, bulkPath, body, &answer)
 		if err != nil {
@@ -185,9 +188,15 @@ func (s *sink) refuses(status int, problem *cause) bool {
 		status == http.StatusNotFound && s.byHeaders // the record names an index or a document that does not exist
 }
 
+// stored reports the records of an operation. Those of an earlier assignment stay open: the worker would leave them out of its replay,
+// and the document would keep an older value.
 func (s *sink) stored(op *operation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for ; op != nil; op = op.replaced {
-		s.Done(op.mark)
+		if !s.queue.isRevoked(op) {
+			s.Done(op.mark)
+		}
 	}
 }
 

@@ -30,6 +30,11 @@ type conflicts struct {
 // revoke keeps the operations that the queue has of a partition from overwriting documents.
 func (q *queue) revoke(tp connect.TopicPartition) { q.conflicts.revoked[tp]++ }
 
+// isRevoked reports whether the partition of an operation was revoked after its record came.
+func (q *queue) isRevoked(op *operation) bool {
+	return op.revoked != q.conflicts.revoked[op.mark.TopicPartition()]
+}
+
 // conflicted takes back an operation whose offset is lower than the version of its document.
 func (q *queue) conflicted(op *operation, now time.Time) {
 	c, all := q.chains[op.target], &q.conflicts
@@ -69,7 +74,7 @@ func (q *queue) overwrite(now time.Time) time.Duration {
 	var ops []*operation
 	for _, c := range all.open {
 		switch op := c.current; {
-		case op.revoked != all.revoked[op.mark.TopicPartition()]:
+		case q.isRevoked(op):
 			if c.parked {
 				c.parked = false
 				q.finished(op, now) // the new owner of the partition has the record

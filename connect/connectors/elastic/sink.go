@@ -34,6 +34,8 @@ type sink struct {
 	good    int       // requests since the cluster was last busy
 	busy    int       // consecutive busy answers
 	pause   time.Time // nothing is sent before
+	// unconfirmed: the group has not confirmed the task. Put must then return, so that Revoked can come; the worker's limit bounds the queue.
+	unconfirmed bool
 
 	wake chan struct{} // something may be sent
 	room chan struct{} // something is finished
@@ -117,16 +119,6 @@ func (s *sink) Assigned(context.Context, []connect.TopicPartition) error {
 	return nil
 }
 
-// Revoked keeps waiting operations from overwriting what the next owner of their partition writes.
-func (s *sink) Revoked(_ context.Context, partitions []connect.TopicPartition, _ bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, tp := range partitions {
-		s.queue.revoke(tp)
-	}
-	return nil
-}
-
 // prepare creates an index before its first document. The cluster creates data streams itself, and mapped targets exist.
 func (s *sink) prepare(ctx context.Context, index string, r *connect.SinkRecord) error {
 	if s.stream || s.names.targets != nil {
@@ -150,7 +142,7 @@ func (s *sink) prepare(ctx context.Context, index string, r *connect.SinkRecord)
 func (s *sink) add(ctx context.Context, op *operation) bool {
 	for {
 		s.mu.Lock()
-		if !s.queue.full() {
+		if !s.queue.full() || s.unconfirmed {
 			s.queue.add(op, time.Now())
 			s.mu.Unlock()
 			signal(s.wake)
