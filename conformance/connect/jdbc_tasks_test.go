@@ -87,6 +87,12 @@ func (h *droppingHost) Confirm(context.Context) error {
 // The group drops the task before or during a transaction.
 func testDroppedTask(t *testing.T, db anyDatabase) {
 	db.exec("CREATE TABLE t (v INT)")
+	putWhileConfirmed(t, db, sdk.ErrRetriable, sdk.ErrRetriable, nil)
+	db.expect("SELECT v FROM t", "(2)")
+}
+
+// putWhileConfirmed puts the row N with N confirmations, and expects these results.
+func putWhileConfirmed(t *testing.T, db anyDatabase, results ...error) {
 	config, err := postgres.Sink.Config.Parse(db.settings("max.retries=0"))
 	if err != nil {
 		t.Fatal(err)
@@ -97,13 +103,12 @@ func testDroppedTask(t *testing.T, db anyDatabase) {
 		t.Fatal(err)
 	}
 	defer task.(io.Closer).Close()
-	for confirmations, want := range []error{sdk.ErrRetriable, sdk.ErrRetriable, nil} {
+	for confirmations, want := range results {
 		host.left = confirmations
 		if err := task.Put(t.Context(), jsonRows(t, "t", fmt.Sprintf(`{"v":%d}`, confirmations))); !errors.Is(err, want) {
 			t.Errorf("with %d confirmations: %v, want %v", confirmations, err, want)
 		}
 	}
-	db.expect("SELECT v FROM t", "(2)")
 }
 
 // sinkWorker is a worker with a broker of its own, for sinks that write to one database.

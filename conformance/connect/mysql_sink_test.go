@@ -148,6 +148,10 @@ func testMyISAM(t *testing.T, db *mysqlDatabase) {
 	db.expect("SELECT v FROM t", "(1) (2) (3)")
 	mentions(t, k.log.String(), "no transactions")
 
+	db.exec("DELETE FROM t")
+	putWhileConfirmed(t, db, sdk.ErrRetriable, nil) // a retry of a stored row would double it
+	db.expect("SELECT v FROM t", "(1)")
+
 	debeziumSink(t, db, "delete.enabled=true").Put(keyChange(1, 2, "__debezium_unavailable_value")...)
 	db.expect("SELECT * FROM shop_t", "(1,large)")
 }

@@ -221,7 +221,7 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 		return err
 	}
 	return s.db.transact(ctx, func() error {
-		if err := s.sendAll(ctx, all); err != nil {
+		if err := s.sendAll(ctx, all); err != nil || len(all) == 1 && all[0].table.noRollback { // a retry would double that row
 			return err
 		}
 		return s.t.Confirm(ctx) // the rows are locked now, so a later owner of their partition writes after this commit
