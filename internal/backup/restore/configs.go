@@ -48,14 +48,25 @@ func portable(settings map[string]string) map[string]string {
 	return kept
 }
 
+// has reports whether cleanup.policy has a policy. An empty list keeps all records.
 func (t *topic) has(policy string) bool {
-	return strings.Contains(cmp.Or(t.Value(keyCleanup), "delete"), policy)
+	_, own := t.Configs[keyCleanup]
+	if _, inherited := t.Inherited[keyCleanup]; !own && !inherited {
+		return policy == "delete"
+	}
+	return strings.Contains(t.Value(keyCleanup), policy)
+}
+
+// limit returns a setting, and whether it limits anything.
+func (t *topic) limit(key string) (_ int64, limited bool) {
+	n, err := config.ParseInt64(t.Value(key))
+	return n, err == nil && 0 <= n && n < math.MaxInt64
 }
 
 // retention returns retention.ms if the topic deletes records by their age.
 func (t *topic) retention() (ms int64, limited bool) {
-	ms, err := config.ParseInt64(t.Value(keyRetention))
-	return ms, err == nil && ms >= 0 && t.has("delete")
+	ms, limited = t.limit(keyRetention)
+	return ms, limited && t.has("delete")
 }
 
 // served returns the topic as the link sees it. Its records do not expire, since the restore may be killed right after the promotion.
@@ -130,8 +141,8 @@ func (r *Restore) noteRetention() {
 func (r *Restore) makeRoom(context.Context) error {
 	var raised []string
 	for _, t := range r.topics {
-		limit, err := config.ParseInt64(t.Value(keySize))
-		if err != nil || limit < 0 || t.bytes == 0 || !t.has("compact") || !t.has("delete") {
+		limit, limited := t.limit(keySize)
+		if !limited || t.bytes == 0 || !t.has("compact") || !t.has("delete") {
 			continue
 		}
 		var largest int64
@@ -153,12 +164,12 @@ func (r *Restore) delayCompaction(context.Context) error {
 	var raised []string
 	growth := r.growth().Milliseconds()
 	for _, t := range r.topics {
-		lag, _ := config.ParseInt64(t.Value(keyMinLag))
+		lag, limited := t.limit(keyMinLag)
 		by := growth
-		if most, err := config.ParseInt64(t.Value(keyMaxLag)); err == nil {
+		if most, bounded := t.limit(keyMaxLag); bounded {
 			by = min(by, most-lag)
 		}
-		if lag > 0 && by > 0 && t.has("compact") {
+		if limited && lag > 0 && by > 0 && t.has("compact") {
 			t.Configs[keyMinLag], raised = grown(lag, by), append(raised, t.Name)
 		}
 	}

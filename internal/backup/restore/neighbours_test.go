@@ -291,3 +291,17 @@ func TestATombstoneThatTheSourceHadCleanedGetsALaterHorizon(t *testing.T) {
 		}
 	}
 }
+
+func TestThePlanRaisesNoLimitThatDoesNotApply(t *testing.T) {
+	t.Parallel()
+	const most = "9223372036854775807"
+	old, fresh := start(t, kafkatest.Property("log.cleanup.policy", "")), start(t)
+	old.CreateTopic("kept", 1, "cleanup.policy", "", "retention.ms", "1000")
+	old.CreateTopic("heir", 1, "retention.ms", "1000")
+	old.CreateTopic("endless", 1, "cleanup.policy", "compact,delete", "retention.ms", most, "retention.bytes", most, "min.compaction.lag.ms", most)
+	old.write(old.client, "endless", "a")
+	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, `^\[\]$`)
+	for topic, want := range map[string]string{"kept": "^ 1000$", "heir": "^ 1000$", "endless": "^compact,delete " + most + "$"} {
+		says(t, fresh.setting(configs.Topic, topic, "cleanup.policy")+" "+fresh.setting(configs.Topic, topic, "retention.ms"), want)
+	}
+}
