@@ -239,7 +239,11 @@ func (w *writer) retire(ctx context.Context, gone []string) error {
 			texts[i] += fmt.Sprintf(" (at least %s not copied)", amount.Of(lag, "record"))
 		}
 	}
-	if err := w.write(ctx, w.partialCut(), fmt.Errorf("the source has deleted %s", kafka.SomeOf(texts))); err != nil {
+	why := fmt.Errorf("the source has deleted %s", kafka.SomeOf(texts))
+	if w.rounds == 0 { // this run has fetched nothing, and a killed one may have lost what it had fetched
+		why = fmt.Errorf("%w while the backup was stopped, so the last records may be missing", why)
+	}
+	if err := w.write(ctx, w.partialCut(), why); err != nil {
 		return err
 	}
 	for _, name := range gone {

@@ -151,6 +151,18 @@ func TestAnUndeleteSaysThatTheFirstCopyWasUnfinished(t *testing.T) {
 	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "had not finished copying invoices")
 }
 
+func TestAnUndeleteSaysThatTheBackupWasStoppedBriefly(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	s.backUp(dir)
+	s.write(s.client, "invoices", "b")
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "deleted invoices while the backup was stopped")
+	s.has("invoices", "0:a")
+}
+
 func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
 	t.Parallel()
 	s, dir := start(t), t.TempDir()
