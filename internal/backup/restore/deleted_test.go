@@ -176,3 +176,17 @@ func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
 	must(b.Store.Put(s.ctx, format.Kept{From: p.Number}.Key(), nil))
 	s.refuses(b, undeleteInvoices, "has expired")
 }
+
+func TestAnUndeleteInARestoredClusterTakesTheDeletedTopic(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := start(t), start(t), t.TempDir()
+	old.CreateTopic("invoices", 1)
+	old.write(old.client, "invoices", "deleted")
+	old.backUp(dir)
+	must(old.admin.DeleteTopic(old.ctx, "invoices"))
+	old.CreateTopic("invoices", 1)
+	b := old.backUp(dir)
+	fresh.restore(b, restore.Request{At: time.Now()})
+	fresh.restore(b, restore.Request{Topics: []string{"invoices"}, Undelete: true, As: "before"})
+	fresh.has("before", "0:deleted")
+}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -62,6 +63,7 @@ func (p *Plan) Err() error {
 
 // cluster is what the target has.
 type cluster struct {
+	id      string
 	address string // of a broker
 	brokers int    // also those that are down, since they get replicas; countBrokers sets it
 	topics  map[string]kafka.TopicID
@@ -73,7 +75,7 @@ func (r *Restore) metadata(ctx context.Context) (*cluster, error) {
 	if err != nil {
 		return nil, faults.Explain(err)
 	}
-	c := &cluster{topics: map[string]kafka.TopicID{}}
+	c := &cluster{id: *cmp.Or(response.ClusterID, new("")), topics: map[string]kafka.TopicID{}}
 	for _, b := range response.Brokers {
 		c.address = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
