@@ -151,6 +151,18 @@ func TestAnUndeleteSaysThatTheFirstCopyWasUnfinished(t *testing.T) {
 	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "had not finished copying invoices")
 }
 
+func TestAnUndeleteSaysThatTheBackupWasStoppedBriefly(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	s.backUp(dir)
+	s.write(s.client, "invoices", "b")
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "deleted invoices while the backup was stopped")
+	s.has("invoices", "0:a")
+}
+
 func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
 	t.Parallel()
 	s, dir := start(t), t.TempDir()
@@ -163,4 +175,18 @@ func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
 	s.refuses(b, undeleteInvoices, "does not exist")
 	must(b.Store.Put(s.ctx, format.Kept{From: p.Number}.Key(), nil))
 	s.refuses(b, undeleteInvoices, "has expired")
+}
+
+func TestAnUndeleteInARestoredClusterTakesTheDeletedTopic(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := start(t), start(t), t.TempDir()
+	old.CreateTopic("invoices", 1)
+	old.write(old.client, "invoices", "deleted")
+	old.backUp(dir)
+	must(old.admin.DeleteTopic(old.ctx, "invoices"))
+	old.CreateTopic("invoices", 1)
+	b := old.backUp(dir)
+	fresh.restore(b, restore.Request{At: time.Now()})
+	fresh.restore(b, restore.Request{Topics: []string{"invoices"}, Undelete: true, As: "before"})
+	fresh.has("before", "0:deleted")
 }
