@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,11 +19,13 @@ const (
 	confirmTimeout    = 5 * time.Second // the task may hold locks meanwhile
 )
 
+var errJoining = errors.New("the task is joining its group")
+
 // Confirm asks the coordinator, because the client finds out too late: after a pause of the process, its heartbeat races with the
 // task. A member that got the task's partitions and is still known has them, since a rebalance waits until it gives them up.
 func (h sinkHost) Confirm(ctx context.Context) error {
 	if !h.sameMember() {
-		return connect.Retry(errors.New("the task is joining its group"))
+		return connect.Retry(errJoining)
 	}
 	now := time.Now().UnixNano() // the monotonic clock can stand still while a machine is suspended
 	if time.Duration(now-h.confirmed.Load()).Abs() < confirmationLasts {
@@ -37,8 +40,8 @@ func (h sinkHost) Confirm(ctx context.Context) error {
 	return nil
 }
 
-// sameMember reports whether the client is the member that got the task's partitions. If a cooperative rebalance drops it between two
-// heartbeats, it joins as a new member without a notice of the loss, and then revokes partitions that others have had meanwhile.
+// sameMember reports whether the client is the member that got the task's partitions. If a cooperative rebalance drops it during a
+// long Put, it joins as a new member without a notice of the loss, and then revokes or keeps partitions that others have had meanwhile.
 func (r *sink) sameMember() bool {
 	assigned := r.member.Load()
 	if assigned == nil {
@@ -46,6 +49,59 @@ func (r *sink) sameMember() bool {
 	}
 	member, _ := r.reader.Client().GroupMetadata()
 	return member == *assigned
+}
+
+// asOwner returns the context of a commit that only the member that got the partitions sends. The client holds a commit back while
+// it joins, and the coordinator would then take it from the new member, for any partition.
+func (r *sink) asOwner(ctx context.Context) context.Context {
+	owner := r.member.Load()
+	return kgo.PreCommitFnContext(ctx, func(commit *kmsg.OffsetCommitRequest) error {
+		if owner == nil || commit.MemberID != *owner {
+			return errJoining
+		}
+		return nil
+	})
+}
+
+// joined follows the end of a rebalance. A new member reads the partitions that the client has kept from the group's offsets,
+// since another task may have stored older values meanwhile. It runs in the loop.
+func (r *sink) joined(member string) {
+	if old := r.member.Load(); old != nil && *old == member {
+		return
+	}
+	kept := r.keptOffsets()
+	r.revoked(namesOf(kept), true)
+	r.member.Store(&member) // Confirm fails until the task knows of the loss, and succeeds in Assigned
+	r.regain(kept)
+}
+
+// keptOffsets returns the committed offsets of the partitions that the client is reading. Without an answer of the group, they are
+// the task's last commits, before which no other task has begun.
+func (r *sink) keptOffsets() map[*part]int64 {
+	at := map[*part]int64{}
+	r.mu.Lock()
+	for _, p := range r.parts {
+		if !p.fresh && !p.gone {
+			at[p] = p.committed
+		}
+	}
+	r.mu.Unlock()
+	if len(at) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.stop, confirmTimeout)
+	defer cancel()
+	client := r.reader.Client()
+	group, _ := client.OptValue(kgo.ConsumerGroup).(string)
+	committed, _ := kadm.NewClient(client).FetchOffsets(ctx, group)
+	for p, own := range at {
+		if its, found := committed.Lookup(p.from.Topic, p.from.Partition); found && its.Err == nil && its.At >= 0 {
+			at[p] = its.At
+		} else if own < 0 { // the task has read nothing
+			delete(at, p)
+		}
+	}
+	return at
 }
 
 // checkMembership returns an error unless the coordinator knows the client as a member of its group.

@@ -315,18 +315,33 @@ func (r *sink) startOver(p *part, from int64) {
 		p.from, read, from)
 	r.Events.Add(what)
 	r.Log.Warn(what)
-	one := map[string][]int32{p.from.Topic: {p.from.Partition}}
-	r.revoked(one, true)
-	r.assigned(one)
+	at := map[*part]int64{p: resume}
+	r.revoked(namesOf(at), true)
+	r.regain(at)
+}
+
+func namesOf(parts map[*part]int64) map[string][]int32 {
+	names := map[string][]int32{}
+	for p := range parts {
+		names[p.from.Topic] = append(names[p.from.Topic], p.from.Partition)
+	}
+	return names
+}
+
+// regain gives the task partitions at these offsets, which it has lost although the client still reads them. It runs in the loop.
+func (r *sink) regain(at map[*part]int64) {
+	r.assigned(namesOf(at))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// The group may have an offset beyond from. The next commit must take it back, even if no record is done by then.
-	committed := p.committed
-	p = r.parts[p.from]
-	p.committed, p.outdated, r.soon = committed, true, true
-	if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
-		p.seeking, p.seek = true, resume
+	for old, resume := range at {
+		// The group may have an offset beyond resume. The next commit must take it back, even if no record is done by then.
+		p := r.parts[old.from]
+		p.committed, p.outdated, r.soon = old.committed, true, true
+		if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
+			p.seeking, p.seek = true, resume
+		}
 	}
+	r.wakeReader()
 }
 
 // findReplaced asks whether the topics of held records still exist. A rebalance or a stop may come before the reader has noticed.

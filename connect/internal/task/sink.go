@@ -129,7 +129,7 @@ func (r *sink) join() (err error) {
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; client.Skip needs marks
 		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, added map[string][]int32) {
 			member, _ := client.GroupMetadata()
-			r.inLoop(func() { r.member.Store(&member); r.assigned(added) })
+			r.inLoop(func() { r.joined(member); r.assigned(added) })
 		}),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
 			r.inLoop(func() { r.revoked(gone, !r.sameMember()) })
@@ -415,7 +415,7 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 	if len(moved) == 0 {
 		return nil
 	}
-	if err := commitOffsets(ctx, r.reader.Client(), offsets); err != nil {
+	if err := commitOffsets(r.asOwner(ctx), r.reader.Client(), offsets); err != nil {
 		r.Stats.CommitFails.Add(1)
 		r.Events.Add("offsets were not committed; the next try comes with the next commit", "error", err)
 		return nil
