@@ -77,7 +77,7 @@ func (q *queue) overwrite(now time.Time) time.Duration {
 		case q.isRevoked(op):
 			if c.parked {
 				c.parked = false
-				q.finished(op, now) // the new owner of the partition has the record
+				q.refused([]*operation{op}, now) // the new owner has the record, but not one of another partition that it has replaced
 			}
 		case c.parked:
 			c.parked = false

@@ -125,6 +125,21 @@ func TestATaskThatLostThePartitionDoesNotOverwrite(t *testing.T) {
 	}
 }
 
+// One key is in two partitions. The offset of the partition that stays would otherwise never be committed.
+func TestADroppedConflictLeavesTheRecordOfAnotherPartition(t *testing.T) {
+	q, step := conflicting(t)
+	step(0, true)
+	other := connect.TopicPartition{Topic: "t", Partition: 1}
+	op := q.chains[target{index: "t", id: "a"}].current
+	earlier := *op
+	earlier.mark, op.replaced = connect.NewMark(&other, 0), &earlier
+	q.waiting++
+	q.revoke(connect.TopicPartition{Topic: "t"})
+	if !step(conflictWait, false) || q.waiting != 0 {
+		t.Errorf("the record of the other partition was not written, or %d records still wait", q.waiting)
+	}
+}
+
 func TestTheHighestVersionOfARequestWins(t *testing.T) {
 	f := elasticmock.New(t, 1)
 	s := newSink(t, f, "external.version.header", "v", "batch.size", "2", "linger.ms", "50")
