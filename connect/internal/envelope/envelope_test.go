@@ -170,6 +170,9 @@ func TestAnOldRowThatLacksPartOfTheKey(t *testing.T) {
 		}
 	}
 	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "REPLICA IDENTITY FULL")), "1")
+	if apply(w, nil, "d 1,-,-")[0].Key.Schema != apply(w, nil, "d 2,-,-")[0].Key.Schema {
+		t.Error("each deletion has a schema of its own, which converters cannot cache")
+	}
 }
 
 func TestValueThatCannotBeConverted(t *testing.T) {

@@ -26,13 +26,16 @@ func (w *Writer) oldKey(before Row) connect.Datum {
 		w.frame.log.Warn("deletions have null in their key, so a sink keeps the rows; give the table and its partitions REPLICA IDENTITY FULL",
 			"table", w.id)
 	}
-	fields, values := slices.Clone(w.key.schema.Fields()), make([]connect.Value, len(w.key.fields))
+	fields, values, lacking := slices.Clone(w.key.schema.Fields()), make([]connect.Value, len(w.key.fields)), ""
 	for i, f := range w.key.fields {
 		if f.missing(before) {
-			fields[i].Schema = f.Bare.Optional()
+			fields[i].Schema, lacking = f.Bare.Optional(), lacking+f.Name+"\x00"
 		} else {
 			values[i], _ = key.Field(fields[i].Name)
 		}
 	}
-	return connect.Struct(connect.StructOf(w.key.schema.Name(), fields...), values...)
+	if w.partialKeys[lacking] == nil {
+		w.partialKeys[lacking] = connect.StructOf(w.key.schema.Name(), fields...)
+	}
+	return connect.Struct(w.partialKeys[lacking], values...)
 }

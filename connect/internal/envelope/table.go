@@ -44,6 +44,8 @@ type Writer struct {
 	envelope   *connect.Schema
 
 	warnedOfKey bool // see oldKey
+	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
+	partialKeys map[string]*connect.Schema
 }
 
 // projection makes a struct from some columns of a row.
@@ -62,6 +64,7 @@ type field struct {
 // Table returns the writer of a table.
 func (f *Frame) Table(t Table) (*Writer, error) {
 	w := &Writer{frame: f, id: t.id(), topic: f.topic(f.prefix, t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
+	w.partialKeys = map[string]*connect.Schema{}
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {
 		return nil, fmt.Errorf("table %s: %w", w.id, err)
