@@ -295,6 +295,10 @@ func mistypedTable(r rig) {
 			r.t.Errorf("%s: %v: %s", flag, err, complaint)
 		}
 	}
+	r.exec(`CREATE SCHEMA s; CREATE TABLE s."é" (LIKE a INCLUDING ALL); CREATE TABLE s."ü" (LIKE a INCLUDING ALL)`)
+	if complaint, err := add("--tables=s.*"); err == nil || !strings.Contains(complaint, "s.é, s.ü share topics") {
+		r.t.Errorf("%v: %s", err, complaint)
+	}
 	for _, flags := range [][]string{{"--tables=A,public.*"}, {"--tables=later", "--set=table.required.list="}} {
 		if complaint, err := add(append(flags, "--dry-run")...); err != nil {
 			r.t.Errorf("%s: %v: %s", flags, err, complaint)

@@ -78,6 +78,9 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.addedBy, &t.published, &t.condition,
 			&t.rewritten, &t.renamed, &t.attachedBy)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
+		if t.captured {
+			t.topic = frame.TopicOf(t.schema, t.name)
+		}
 		return t, err
 	})
 }

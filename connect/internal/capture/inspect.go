@@ -99,6 +99,9 @@ func (l listing) unmatched(list string) (all []string) {
 	return all
 }
 
+const sharedTopics = "The tables %s share topics, so a sink mixes their rows: a topic has _ for each character other than " +
+	"a-z, A-Z, 0-9, the dot and the hyphen. Capture them with separate connectors, or rename them."
+
 // findings names the settings that match no table, and the tables that the lists overlook.
 func (l listing) findings(c connect.Config) (all findings) {
 	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
@@ -109,6 +112,8 @@ func (l listing) findings(c connect.Config) (all findings) {
 	heirs := l.heirs()
 	all.add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+
 		"Add them to the lists; each gets a topic of its own.", heirs)
+	shared := l.sharingTopics()
+	all.add(len(shared) > 0, sharedTopics, shared)
 	all.add(signalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))
 	return all

@@ -32,8 +32,9 @@ type listed struct {
 	published bool   // the log has changes under its name
 	condition string // the publication's row filter
 
-	captured bool // by the user's lists
-	signals  bool // it is signal.data.collection
+	captured bool   // by the user's lists
+	signals  bool   // it is signal.data.collection
+	topic    string // of a captured table, before transforms
 }
 
 // identified reports whether the server allows UPDATE and DELETE while the table is published.
@@ -151,6 +152,15 @@ func (l listing) heirs() listing {
 		return t != nil && (t.captured || slices.ContainsFunc(t.parents, shown))
 	}
 	return l.where(func(t *listed) bool { return !t.captured && shown(t.oid) })
+}
+
+// sharingTopics returns the tables whose topic is also that of another table.
+func (l listing) sharingTopics() listing {
+	tables, count := l.copyable(), map[string]int{}
+	for _, t := range tables {
+		count[t.topic]++
+	}
+	return tables.where(func(t *listed) bool { return count[t.topic] > 1 })
 }
 
 // unidentified returns the tables whose updates and deletions fail if some tables are published.

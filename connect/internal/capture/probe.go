@@ -88,6 +88,9 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	for _, expression := range s.tables.unmatched(requiredTables.Get(c)) {
 		note(keyError(requiredTables, "no table to capture matches %s in the database %s", expression, database.Get(c)))
 	}
+	if shared := s.tables.sharingTopics(); len(shared) > 0 && requiredTables.Get(c) != "" { // a file of Debezium runs, with a finding
+		note(keyError(requiredTables, sharedTopics, shared))
+	}
 	if m.copies && initialStatements.Get(c) == "" { // these may change the role
 		note(s.checkReading(c))
 	}

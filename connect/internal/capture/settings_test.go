@@ -12,6 +12,7 @@ import (
 func shop() (tables listing) {
 	for i, name := range []string{"a", "b", "c"} {
 		tables = append(tables, &listed{relation: relation{uint32(i + 1), "s", name}, logged: true, identity: "DEFAULT", keyed: i == 0, captured: i < 2})
+		tables[i].topic = name
 	}
 	return tables
 }
@@ -71,6 +72,14 @@ func TestAnUnloggedPartitionIsSilent(t *testing.T) {
 
 func TestAMistypedTableIsAFinding(t *testing.T) {
 	if got := shop().findings(configOf("table.include.list=s.a, s.bb")); len(got) != 1 || !strings.HasPrefix(got[0], "s.bb of") {
+		t.Error(got)
+	}
+}
+
+func TestASharedTopicIsAFinding(t *testing.T) {
+	tables := shop()
+	tables[1].topic, tables[2].topic = "a", "a"
+	if got := tables.findings(configOf()); len(got) != 1 || !strings.Contains(got[0], "s.a, s.b share") {
 		t.Error(got)
 	}
 }

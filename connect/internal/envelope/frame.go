@@ -110,6 +110,9 @@ func UUID(id [16]byte, version byte) string {
 
 func (f *Frame) topic(parts ...string) string { return topicName(strings.Join(parts, f.delimiter)) }
 
+// TopicOf returns the topic of a table.
+func (f *Frame) TopicOf(schema, table string) string { return f.topic(f.prefix, schema, table) }
+
 // Captures reports whether the lists of schemas and tables let a table pass. If an expression is too costly to decide, the table
 // passes, and [Frame.Table] returns the error.
 func (f *Frame) Captures(schema, table string) bool {

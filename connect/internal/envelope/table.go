@@ -63,7 +63,7 @@ type field struct {
 
 // Table returns the writer of a table.
 func (f *Frame) Table(t Table) (*Writer, error) {
-	w := &Writer{frame: f, id: t.id(), topic: f.topic(f.prefix, t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
+	w := &Writer{frame: f, id: t.id(), topic: f.TopicOf(t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
 	w.partialKeys = map[string]*connect.Schema{}
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {
