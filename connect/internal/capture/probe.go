@@ -154,6 +154,7 @@ func (s survey) checkStreaming(c connect.Config) (all []error) {
 	if (foreign || !allowed) && !s.superuser && initialStatements.Get(c) == "" {
 		all = append(all, keyError(publicationName, "the user %s may not prepare the publication. Run:%s", user.Get(c), plan.sql))
 	}
+	all = append(all, s.checkRequired(c)...)
 	if roots := s.mutePartitioned(c); len(roots) > 0 {
 		sql := ""
 		if s.publication != nil {
@@ -161,6 +162,31 @@ func (s survey) checkStreaming(c connect.Config) (all []error) {
 		}
 		all = append(all, keyError(viaRoot, "the changes of %s come under the names of the partitions, and none of these is captured. "+
 			"Add them to table.include.list, or set publish.via.partition.root=true%s", roots, sql))
+	}
+	return all
+}
+
+// checkRequired refuses each expression of table.required.list for whose tables the log will have no changes.
+func (s survey) checkRequired(c connect.Config) (all []error) {
+	mode, required := publicationMode.Get(c), requiredTables.Get(c)
+	adds := mode == "filtered" || mode == "all_tables" && s.publication == nil || s.publication != nil && s.publication.allTables
+	above := map[uint32]bool{} // has a published partition
+	for _, t := range s.tables.where(func(t *listed) bool { return t.published }) {
+		for _, oid := range t.ancestors {
+			above[oid] = true
+		}
+	}
+	heard := s.tables.where(func(t *listed) bool { return t.published || t.member || above[t.oid] || adds && t.logged })
+	for _, expression := range heard.unmatched(required) {
+		mute, _ := s.tables.matching(expression) // unmatched has run it
+		switch logged := mute.where(func(t *listed) bool { return t.logged }); {
+		case len(mute) == 0: // probe reports it
+		case len(logged) == 0:
+			all = append(all, keyError(requiredTables, "the log has no changes of unlogged tables: %s", mute))
+		case s.publication != nil: // no_tables creates an empty one on purpose
+			all = append(all, keyError(requiredTables, "the publication %s lacks %s, and publication.autocreate.mode is not filtered. Run:%s%s",
+				publicationName.Get(c), logged, s.tables.unidentified(logged).sql(identityFull), logged.sql(addTable, quote(publicationName.Get(c)))))
+		}
 	}
 	return all
 }

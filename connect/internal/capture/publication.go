@@ -77,12 +77,11 @@ func planSetup(c connect.Config, p *publication, tables listing, former []uint32
 		return fmt.Sprintf("\nCREATE PUBLICATION %s%s WITH (publish_via_partition_root = %t);", name, what, viaRoot.Get(c))
 	}
 	wanted := tables.where(func(t *listed) bool { return (t.captured || t.signals) && t.logged && !t.member && !t.published })
-	const add = "ALTER PUBLICATION %[2]s ADD TABLE ONLY %[1]s"
 	switch {
 	case p != nil:
 	case mode == "disabled":
 		return s, keyError(publicationName, "the publication %s does not exist, and publication.autocreate.mode is disabled. Run:%s%s%s",
-			name, s.sql+tables.unidentified(wanted).sql(identityFull), create(""), wanted.sql(add, name))
+			name, s.sql+tables.unidentified(wanted).sql(identityFull), create(""), wanted.sql(addTable, name))
 	case mode == "all_tables":
 		if unfit := tables.unidentified(tables); len(unfit) > 0 {
 			return s, unfitError(unfit, "Set publication.autocreate.mode=filtered if they are not captured")
@@ -100,7 +99,7 @@ func planSetup(c connect.Config, p *publication, tables listing, former []uint32
 		if p == nil || !p.owned {
 			left = nil // the stream ignores their changes
 		}
-		s.sql += wanted.sql(add, name) + left.sql("ALTER PUBLICATION %[2]s DROP TABLE ONLY %[1]s", name)
+		s.sql += wanted.sql(addTable, name) + left.sql("ALTER PUBLICATION %[2]s DROP TABLE ONLY %[1]s", name)
 		s.touched = append(s.touched, wanted...)
 	}
 	s.publishes = len(s.sql) > before
@@ -132,7 +131,10 @@ func (s *setup) setIdentities(c connect.Config, tables listing) error {
 	return nil
 }
 
-const identityFull = "ALTER TABLE %s REPLICA IDENTITY FULL"
+const (
+	identityFull = "ALTER TABLE %s REPLICA IDENTITY FULL"
+	addTable     = "ALTER PUBLICATION %[2]s ADD TABLE ONLY %[1]s"
+)
 
 func unfitError(unfit listing, otherwise string) connect.KeyError {
 	return keyError(publicationMode, "the publication would make UPDATE and DELETE fail on tables without a replica identity: %s. "+

@@ -170,6 +170,27 @@ func TestPrintedSQLSetsIdentitiesBeforeItPublishes(t *testing.T) {
 	}
 }
 
+func TestARequiredTableMustHaveChangesInTheLog(t *testing.T) {
+	s := survey{tables: shop(), slotFree: true, superuser: true, publication: &publication{}}
+	s.tables[0].published, s.tables[2].captured, s.tables[2].logged = true, true, false
+	for _, c := range []struct{ mode, required, want string }{
+		{"disabled", "s.a,s.*", "[]"},
+		{"filtered", "s.b", "[]"},
+		{"filtered", "s.c", "unlogged tables: s.c"},
+		{"disabled", "s.a,s.b", `"b" REPLICA IDENTITY FULL;` + "\n" + `ALTER PUBLICATION "dbz_publication" ADD TABLE ONLY "s"."b";]`},
+		{"all_tables", "s.b", "lacks s.b"},
+	} {
+		got := fmt.Sprint(s.checkStreaming(configOf("publication.autocreate.mode="+c.mode, "table.required.list="+c.required)))
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s, %s: %s", c.mode, c.required, got)
+		}
+	}
+	s.tables[1].partitioned, s.tables[1].member = true, true // it has no partition yet
+	if got := s.checkStreaming(configOf("table.required.list=s.b")); got != nil {
+		t.Error(got)
+	}
+}
+
 func TestCheckingAListOfTablesIsLinear(t *testing.T) {
 	testrun.Linear(t, "table.include.list", 100, func(n int) func() {
 		var tables listing
