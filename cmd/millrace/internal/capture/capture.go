@@ -85,7 +85,7 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 		return err
 	}
 	fmt.Fprintf(out, "Connector %s captures %s.\n", name, what)
-	follows := !strings.EqualFold(props["snapshot.mode"], "initial_only")
+	follows := followsLog(props)
 	if !exists && follows {
 		fmt.Fprintf(out, "Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.\n",
 			props["slot.name"])
@@ -140,10 +140,14 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 		cluster, err = a.ClusterID(cmd)
 		props = newConnector(name, cluster, a.avro)
 	}
-	props[tablesKey] = withTables(props[tablesKey], a.tables)
+	former := props[tablesKey]
+	props[tablesKey] = withTables(former, a.tables)
 	maps.Copy(props, login)
 	maps.Copy(props, more)
 	props["name"] = name
+	if err == nil && exists && !followsLog(props) && props[tablesKey] != former {
+		err = fmt.Errorf("the connector %s exists and copies no further tables, because snapshot.mode is initial_only; choose another --name", name)
+	}
 	return props, exists, err
 }
 

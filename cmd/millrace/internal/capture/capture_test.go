@@ -71,8 +71,11 @@ func (f *fakeWorker) add(t *testing.T, line, want string) {
 const shop = "postgres://ada:secret@localhost/Shop --tables orders"
 
 func TestAddCreatesWaitsAndExtends(t *testing.T) {
-	new(fakeWorker).add(t, shop+" --set snapshot.mode=initial_only", "has read all rows")
 	f := &fakeWorker{}
+	f.add(t, shop+" --set snapshot.mode=initial_only", "has read all rows")
+	f.add(t, shop, "<nil>")
+	f.add(t, shop+",more", "copies no further tables")
+	f = &fakeWorker{}
 	f.add(t, shop+" --set decimal.handling.mode=string", "A finding.\nThe connector now follows the changes.\n<nil>")
 	f.add(t, "postgres://ada@localhost:5432/Shop?sslmode=require --tables sales.*,orders,a$b", "<nil>")
 	f.add(t, "postgres://ada@localhost:5433/Shop --tables t", "exists and captures localhost:5432/Shop")

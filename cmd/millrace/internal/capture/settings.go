@@ -106,6 +106,10 @@ func checkExtension(stored, login map[string]string, registry string) error {
 	return fmt.Errorf("the connector %s exists and %s; choose another --name", stored["name"], why)
 }
 
+func followsLog(props map[string]string) bool {
+	return !strings.EqualFold(props["snapshot.mode"], "initial_only")
+}
+
 // withTables adds tables to a list of regular expressions.
 func withTables(list string, tables []string) string {
 	for _, table := range tables {
