@@ -28,6 +28,20 @@ type Exact struct {
 	Stored func(at map[*connect.Partition]connect.Fields)
 }
 
+// withinTimeout returns x with an interval that leaves a quarter of the transaction's timeout for the commit. The broker aborts an older
+// transaction, and the task would then write the same records again for ever.
+func (x Exact) withinTimeout(events *Events) *Exact {
+	if x.Interval <= 0 {
+		return &x
+	}
+	if most := x.Client.OptValue(kgo.TransactionTimeout).(time.Duration) * 3 / 4; x.Interval > most {
+		events.Add("transactions end before transaction.boundary.interval.ms; a longer one needs a higher producer.override.transaction.timeout.ms",
+			"after", most)
+		x.Interval = most
+	}
+	return &x
+}
+
 // transaction is what a task has written since the last was committed.
 type transaction struct {
 	open  bool
@@ -65,7 +79,7 @@ func (s *Source) RunExact(ctx context.Context, control *Control, x *Exact) error
 		if s.Started != nil {
 			s.Started()
 		}
-		err = r.transact(control, x, h)
+		err = r.transact(control, x.withinTimeout(s.Events), h)
 	}
 	if ctx.Err() != nil {
 		err = nil

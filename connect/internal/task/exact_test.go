@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -176,6 +177,28 @@ func TestNoPositionIsCommittedForARecordBeyondTheBuffer(t *testing.T) {
 		if !errors.Is(err, kerr.MessageTooLarge) {
 			t.Fatalf("the task has gone on without its records: %v", err)
 		}
+	}
+}
+
+func TestATransactionEndsBeforeItsTimeout(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("words", 1)
+	c.CreateTopic("positions", 1)
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	s := &task.Source{Spec: spec(), Offsets: positions{}, Class: connect.Source{
+		Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+			return &words{from: t.Partition(connect.Fields{"file": "a"})}, nil
+		},
+	}}
+	var ended bool
+	_ = s.RunExact(ctx, task.NewControl(false), &task.Exact{ // on a slow machine, the broker may still abort the transaction
+		Client: c.Client(kgo.TransactionalID("words"), kgo.TransactionTimeout(200*time.Millisecond)), Batches: &live.Batches{}, Interval: time.Hour,
+		Record: func(connect.Fields, connect.Fields) *kgo.Record { return &kgo.Record{Topic: "positions"} },
+		Stored: func(map[*connect.Partition]connect.Fields) { ended = ctx.Err() == nil; stop() },
+	})
+	if !ended {
+		testrun.TimedOut(t, "no transaction was committed before the stop")
 	}
 }
 
