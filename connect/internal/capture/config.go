@@ -240,7 +240,7 @@ func validate(_ context.Context, c connect.Config) (all []connect.KeyError) {
 	}
 	const boundary = "transaction.boundary"
 	if value, _ := c.Lookup(boundary); strings.EqualFold(strings.TrimSpace(value), "connector") { // the worker would never commit
-		all = append(all, connect.KeyError{Key: boundary, Err: errors.New("this connector ends no transactions; set " + boundary + " to poll or interval")})
+		all = append(all, connect.KeyError{Key: boundary, Err: errors.New(boundary + " must be poll or interval for this connector")})
 	}
 	if _, err := quietFrame(c); err != nil {
 		own, named := errors.AsType[connect.KeyError](err)
