@@ -12,6 +12,7 @@ import (
 func shop() (tables listing) {
 	for i, name := range []string{"a", "b", "c"} {
 		tables = append(tables, &listed{relation: relation{uint32(i + 1), "s", name}, logged: true, identity: "DEFAULT", keyed: i == 0, captured: i < 2})
+		tables[i].topic = name
 	}
 	return tables
 }
@@ -71,6 +72,14 @@ func TestAnUnloggedPartitionIsSilent(t *testing.T) {
 
 func TestAMistypedTableIsAFinding(t *testing.T) {
 	if got := shop().findings(configOf("table.include.list=s.a, s.bb")); len(got) != 1 || !strings.HasPrefix(got[0], "s.bb of") {
+		t.Error(got)
+	}
+}
+
+func TestASharedTopicIsAFinding(t *testing.T) {
+	tables := shop()
+	tables[1].topic, tables[2].topic = "a", "a"
+	if got := tables.findings(configOf()); len(got) != 1 || !strings.Contains(got[0], "s.a, s.b share") {
 		t.Error(got)
 	}
 }
@@ -135,6 +144,14 @@ func TestKeysThatCannotActAreRefused(t *testing.T) {
 	}
 }
 
+func TestTheConnectorDoesNotEndTransactions(t *testing.T) {
+	for boundary, want := range map[string]int{"poll": 0, "interval": 0, "Connector": 1} {
+		if got := validate(t.Context(), configOf("transaction.boundary="+boundary)); len(got) != want {
+			t.Errorf("%s: %v", boundary, got)
+		}
+	}
+}
+
 func TestSettingsOfAConnectionStayText(t *testing.T) {
 	const name = `a' sslmode='disable \`
 	e := must(endpoint(configOf("database.dbname="+name, "database.sslmode=require", "database.hostname=127.0.0.1:7, ::1")))
@@ -158,6 +175,27 @@ func TestPrintedSQLSetsIdentitiesBeforeItPublishes(t *testing.T) {
 				t.Errorf("%s, %s: %s", mode, name, last)
 			}
 		}
+	}
+}
+
+func TestARequiredTableMustHaveChangesInTheLog(t *testing.T) {
+	s := survey{tables: shop(), slotFree: true, superuser: true, publication: &publication{}}
+	s.tables[0].published, s.tables[2].captured, s.tables[2].logged = true, true, false
+	for _, c := range []struct{ mode, required, want string }{
+		{"disabled", "s.a,s.*", "[]"},
+		{"filtered", "s.b", "[]"},
+		{"filtered", "s.c", "unlogged tables: s.c"},
+		{"disabled", "s.a,s.b", `"b" REPLICA IDENTITY FULL;` + "\n" + `ALTER PUBLICATION "dbz_publication" ADD TABLE ONLY "s"."b";]`},
+		{"all_tables", "s.b", "lacks s.b"},
+	} {
+		got := fmt.Sprint(s.checkStreaming(configOf("publication.autocreate.mode="+c.mode, "table.required.list="+c.required)))
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s, %s: %s", c.mode, c.required, got)
+		}
+	}
+	s.tables[1].partitioned, s.tables[1].member = true, true // it has no partition yet
+	if got := s.checkStreaming(configOf("table.required.list=s.b")); got != nil {
+		t.Error(got)
 	}
 }
 
