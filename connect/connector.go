@@ -22,6 +22,9 @@ type Source struct {
 	CheckOffsets func(c Config, at map[*Partition]Fields) error
 	// ExactlyOnce reports whether a stored position always leads to the same next records. Nil: it does not.
 	ExactlyOnce func(c Config) bool
+	// NoBoundaries says that tasks never call [SourceContext.Commit]. A worker with exactly-once support then refuses
+	// transaction.boundary=connector, with which no transaction would end.
+	NoBoundaries bool
 	// InFlightBytes lowers how much of a task's records may wait for Kafka's acknowledgement before the next Poll, for a source that reads
 	// faster than Kafka writes. 0: the task's share of the worker's memory.budget.bytes.
 	InFlightBytes int64

@@ -22,7 +22,7 @@ import (
 func (k *Connectors) checkpoints() connect.Source {
 	return connect.Source{
 		Class: "org.apache.kafka.connect.mirror.MirrorCheckpointConnector", Version: version, Doc: "Translates the offsets of groups for a cluster that has copies.",
-		Config: checkpointKeys, Validate: validate, Plan: k.planCheckpoints, Open: k.openCheckpoints,
+		Config: checkpointKeys, Validate: validate, Plan: k.planCheckpoints, Open: k.openCheckpoints, NoBoundaries: true,
 		Watch: func(ctx context.Context, c connect.Config, replan func()) error {
 			if keyEnabled.Get(c) && keyRefreshGroups.Get(c) {
 				every(ctx, keyGroupsEvery.Get(c), func() error { replan(); return nil }, nil)

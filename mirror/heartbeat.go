@@ -13,7 +13,7 @@ import (
 func (k *Connectors) heartbeats() connect.Source {
 	return connect.Source{
 		Class: "org.apache.kafka.connect.mirror.MirrorHeartbeatConnector", Version: version, Doc: "Writes heartbeats, which mirrors copy.",
-		Config: heartbeatKeys, Validate: validate, CheckOffsets: onlyZero, ExactlyOnce: func(connect.Config) bool { return true },
+		Config: heartbeatKeys, Validate: validate, CheckOffsets: onlyZero, NoBoundaries: true, ExactlyOnce: func(connect.Config) bool { return true },
 		Plan: func(ctx context.Context, c connect.Config, _ int) ([]connect.Config, error) {
 			if !keyHeartbeats.Get(c) {
 				return nil, nil

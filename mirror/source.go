@@ -24,7 +24,7 @@ import (
 func (k *Connectors) source() connect.Source {
 	return connect.Source{
 		Class: "org.apache.kafka.connect.mirror.MirrorSourceConnector", Version: version, Doc: "Copies topics of another cluster.",
-		Config: sourceKeys, Validate: validate, Plan: k.planSource, Watch: k.watchSource, Open: k.openSource,
+		Config: sourceKeys, Validate: validate, Plan: k.planSource, Watch: k.watchSource, Open: k.openSource, NoBoundaries: true,
 		CheckOffsets: func(_ connect.Config, at map[*connect.Partition]connect.Fields) error {
 			for partition, position := range at {
 				f := partition.Fields()

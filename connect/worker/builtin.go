@@ -3,6 +3,7 @@ package worker
 import (
 	"slices"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connectors/beats"
 	"github.com/millrace-io/millrace/connect/connectors/datagen"
 	"github.com/millrace-io/millrace/connect/connectors/elastic"
@@ -32,6 +33,12 @@ func builtin(directories []string) []any {
 	} else {
 		source, sink := file.In(directories)
 		classes = append(classes, source, sink, logfile.In(directories))
+	}
+	for i, c := range classes {
+		if source, ok := c.(connect.Source); ok {
+			source.NoBoundaries = true
+			classes[i] = source
+		}
 	}
 	for _, c := range convert.All {
 		classes = append(classes, c)

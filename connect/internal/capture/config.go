@@ -238,10 +238,6 @@ func validate(_ context.Context, c connect.Config) (all []connect.KeyError) {
 			all = append(all, keyError(overrides, "%s.%s is missing", overrides.Info().Name, name))
 		}
 	}
-	const boundary = "transaction.boundary"
-	if value, _ := c.Lookup(boundary); strings.EqualFold(strings.TrimSpace(value), "connector") { // the worker would never commit
-		all = append(all, connect.KeyError{Key: boundary, Err: errors.New(boundary + " must be poll or interval for this connector")})
-	}
 	if _, err := quietFrame(c); err != nil {
 		own, named := errors.AsType[connect.KeyError](err)
 		if !named {

@@ -144,14 +144,6 @@ func TestKeysThatCannotActAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheConnectorDoesNotEndTransactions(t *testing.T) {
-	for boundary, want := range map[string]int{"poll": 0, "interval": 0, "Connector": 1} {
-		if got := validate(t.Context(), configOf("transaction.boundary="+boundary)); len(got) != want {
-			t.Errorf("%s: %v", boundary, got)
-		}
-	}
-}
-
 func TestSettingsOfAConnectionStayText(t *testing.T) {
 	const name = `a' sslmode='disable \`
 	e := must(endpoint(configOf("database.dbname="+name, "database.sslmode=require", "database.hostname=127.0.0.1:7, ::1")))

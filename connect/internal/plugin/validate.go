@@ -339,6 +339,9 @@ func (v *validation) source(class *connect.Source, rules Rules) {
 			v.fail("exactly.once.support", "The connector does not support exactly-once semantics with the provided configuration.")
 		}
 	}
+	if rules.ExactlyOnce && class.NoBoundaries && strings.EqualFold(Boundary.Get(c), "connector") {
+		v.fail("transaction.boundary", "This connector does not end transactions itself, so none would be committed. Use poll or interval.")
+	}
 	if topic := OffsetsTopic.Get(c); topic != "" && topic != rules.Offsets {
 		where := "in the topic " + rules.Offsets
 		if rules.Offsets == "" {
