@@ -105,6 +105,7 @@ func (r *sink) steer() {
 	if len(sought) == 0 {
 		return
 	}
+	r.reader.Client().MarkCommitOffsets(seeks) // without a mark, the client ignores a partition that it has neither polled nor an offset for
 	r.reader.SetOffsets(seeks)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/task"
 )
 
 // outlast lets a rebalance drop the task during its Put. It returns the member that has the partition then, with its records.
@@ -115,6 +116,32 @@ func TestANewMemberDoesNotCommitForTheOldOne(t *testing.T) {
 		s.until("the commit", func() bool { return s.Stats.Commits.Load()+s.Stats.CommitFails.Load() > 0 })
 		if s.committed() > 0 {
 			t.Error("the task has committed an offset of another member's partition")
+		}
+	})
+}
+
+// The client has no position in a partition without a committed offset until a poll returns its records. A new member seeks there too.
+func TestASeekActsBeforeTheFirstRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []int64
+		s := newScripted(t, func(c *connect.SinkContext, r connect.SinkRecord) {
+			got = append(got, r.Mark.Offset())
+			c.Done(r.Mark)
+		})
+		s.fill(3)
+		opened := make(chan *connect.SinkContext, 1)
+		s.Started = func() { opened <- s.task }
+		ctx, stop := context.WithCancel(t.Context())
+		control, ended := task.NewControl(true), make(chan error)
+		go func() { ended <- s.Run(ctx, control) }()
+		time.Sleep(10 * time.Second) // the task gets its partition
+		(<-opened).Rewind(connect.TopicPartition{Topic: "words"}, 2)
+		time.Sleep(time.Second)
+		control.Pause(false)
+		s.until("all is committed", func() bool { return s.committed() == 3 })
+		stop()
+		if err := <-ended; err != nil || !slices.Equal(got, []int64{2}) {
+			t.Errorf("the task got the offsets %v and ended with %v, want only offset 2", got, err)
 		}
 	})
 }
