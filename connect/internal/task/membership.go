@@ -24,7 +24,8 @@ var errJoining = errors.New("the task is joining its group")
 // Confirm asks the coordinator, because the client finds out too late: after a pause of the process, its heartbeat races with the
 // task. A member that got the task's partitions and is still known has them, since a rebalance waits until it gives them up.
 func (h sinkHost) Confirm(ctx context.Context) error {
-	if !h.sameMember() {
+	owner := h.member.Load() // the client can become another member during this call
+	if owner == nil || !h.sameMember() {
 		return connect.Retry(errJoining)
 	}
 	now := time.Now().UnixNano() // the monotonic clock can stand still while a machine is suspended
@@ -33,7 +34,7 @@ func (h sinkHost) Confirm(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	if err := checkMembership(ctx, h.reader.Client()); err != nil {
+	if err := checkMembership(ctx, h.reader.Client(), *owner); err != nil {
 		return connect.Retry(fmt.Errorf("the group has not confirmed that the task still has its partitions: %w", err))
 	}
 	h.confirmed.Store(now)
@@ -104,10 +105,10 @@ func (r *sink) keptOffsets() map[*part]int64 {
 	return at
 }
 
-// checkMembership returns an error unless the coordinator knows the client as a member of its group.
-func checkMembership(ctx context.Context, client *kgo.Client) error {
+// checkMembership returns an error unless the coordinator knows this member in the client's group.
+func checkMembership(ctx context.Context, client *kgo.Client, member string) error {
 	group, _ := client.OptValue(kgo.ConsumerGroup).(string)
-	member, generation := client.GroupMetadata()
+	_, generation := client.GroupMetadata()
 	if client.OptValue(kgo.ServerSideBalancer) == true { // a heartbeat of KIP-848 would take an assignment away from the client
 		fetch := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{
 			{Group: group, MemberID: &member, MemberEpoch: generation, Topics: []kmsg.OffsetFetchRequestGroupTopic{}},

@@ -2,6 +2,7 @@ package task_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -142,6 +143,34 @@ func TestASeekActsBeforeTheFirstRecord(t *testing.T) {
 		stop()
 		if err := <-ended; err != nil || !slices.Equal(got, []int64{2}) {
 			t.Errorf("the task got the offsets %v and ended with %v, want only offset 2", got, err)
+		}
+	})
+}
+
+// stalling is a context that holds up the goroutine that asks for its deadline, as a busy machine can.
+type stalling struct{ context.Context }
+
+func (s stalling) Deadline() (time.Time, bool) {
+	time.Sleep(4 * time.Second) // less than the timeout of Confirm
+	return s.Context.Deadline()
+}
+
+// The client joins again during the call. The group knows the new member, which says nothing of the old one's partitions.
+func TestANewMemberIsNotConfirmedForTheOldOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t, nil)
+		member, answer := s.member(), make(chan error)
+		s.each = func(c *connect.SinkContext, _ connect.SinkRecord) {
+			other, _ := s.outlast(member.Load())
+			other.Close()
+			go func() { answer <- c.Confirm(stalling{t.Context()}) }()
+			time.Sleep(time.Millisecond)
+			s.each = func(*connect.SinkContext, connect.SinkRecord) {}
+		}
+		s.fill(1)
+		defer s.start()()
+		if err := <-answer; !errors.Is(err, connect.ErrRetriable) {
+			t.Errorf("Confirm returned %v", err)
 		}
 	})
 }
