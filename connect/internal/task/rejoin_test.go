@@ -2,6 +2,7 @@ package task_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/task"
 )
 
 // outlast lets a rebalance drop the task during its Put. It returns the member that has the partition then, with its records.
@@ -115,6 +117,60 @@ func TestANewMemberDoesNotCommitForTheOldOne(t *testing.T) {
 		s.until("the commit", func() bool { return s.Stats.Commits.Load()+s.Stats.CommitFails.Load() > 0 })
 		if s.committed() > 0 {
 			t.Error("the task has committed an offset of another member's partition")
+		}
+	})
+}
+
+// The client has no position in a partition without a committed offset until a poll returns its records. A new member seeks there too.
+func TestASeekActsBeforeTheFirstRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []int64
+		s := newScripted(t, func(c *connect.SinkContext, r connect.SinkRecord) {
+			got = append(got, r.Mark.Offset())
+			c.Done(r.Mark)
+		})
+		s.fill(3)
+		opened := make(chan *connect.SinkContext, 1)
+		s.Started = func() { opened <- s.task }
+		ctx, stop := context.WithCancel(t.Context())
+		control, ended := task.NewControl(true), make(chan error)
+		go func() { ended <- s.Run(ctx, control) }()
+		time.Sleep(10 * time.Second) // the task gets its partition
+		(<-opened).Rewind(connect.TopicPartition{Topic: "words"}, 2)
+		time.Sleep(time.Second)
+		control.Pause(false)
+		s.until("all is committed", func() bool { return s.committed() == 3 })
+		stop()
+		if err := <-ended; err != nil || !slices.Equal(got, []int64{2}) {
+			t.Errorf("the task got the offsets %v and ended with %v, want only offset 2", got, err)
+		}
+	})
+}
+
+// stalling is a context that holds up the goroutine that asks for its deadline, as a busy machine can.
+type stalling struct{ context.Context }
+
+func (s stalling) Deadline() (time.Time, bool) {
+	time.Sleep(4 * time.Second) // less than the timeout of Confirm
+	return s.Context.Deadline()
+}
+
+// The client joins again during the call. The group knows the new member, which says nothing of the old one's partitions.
+func TestANewMemberIsNotConfirmedForTheOldOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t, nil)
+		member, answer := s.member(), make(chan error)
+		s.each = func(c *connect.SinkContext, _ connect.SinkRecord) {
+			other, _ := s.outlast(member.Load())
+			other.Close()
+			go func() { answer <- c.Confirm(stalling{t.Context()}) }()
+			time.Sleep(time.Millisecond)
+			s.each = func(*connect.SinkContext, connect.SinkRecord) {}
+		}
+		s.fill(1)
+		defer s.start()()
+		if err := <-answer; !errors.Is(err, connect.ErrRetriable) {
+			t.Errorf("Confirm returned %v", err)
 		}
 	})
 }
