@@ -276,3 +276,34 @@ func TestIdle(t *testing.T) {
 	put("prices", 0, 20, "later")
 	result(0, "two")
 }
+
+// TestEmptyKey: a key of zero bytes reaches the compacted changelog, comes back from it, and a query finds its partition.
+func TestEmptyKey(t *testing.T) {
+	c := cluster(t, 4)
+	define := func(b *streams.Builder) {
+		streams.StreamFrom[string, string](b, "lines").GroupByKey().Count(streams.Store("counts")).ToStream().To("word-counts")
+	}
+	for _, want := range []int64{1, 2} {
+		if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "lines", Key: []byte{}, Value: []byte{}}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		app, stop := launch(t, c, define, streams.Config{Cache: int(want-1) << 20})
+		read(t, c, "word-counts", func(r *kgo.Record) bool { return r.Key != nil && count(r) == want })
+		deadline := time.Now().Add(time.Minute)
+		for found := 0; found < 20; { // a null key would go to a random partition
+			w := httptest.NewRecorder()
+			app.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/stores/counts?key=", nil))
+			switch {
+			case strings.Contains(w.Body.String(), fmt.Sprintf(`"value":%d`, want)):
+				found++
+			case found > 0:
+				t.Fatalf("a query found the key, and a later one returned %s", w.Body)
+			case time.Now().After(deadline):
+				testrun.TimedOut(t, "the query returned %s", w.Body)
+			default:
+				time.Sleep(10 * time.Millisecond) // the store is committed after the transaction, without an event
+			}
+		}
+		stop()
+	}
+}

@@ -109,6 +109,19 @@ var answers = codec.New(func(dst []byte, a answer) ([]byte, error) {
 	return a, nil
 })
 
+// emptyHeader marks an answer whose right value has zero bytes. The bytes of such an answer equal those of one without a right value.
+const emptyHeader = "__streams.empty"
+
+// answering passes answers on, and marks those with an empty value.
+func answering(next func(Record[[]byte, answer]) error) func(Record[[]byte, answer]) error {
+	return func(r Record[[]byte, answer]) error {
+		if v := r.Value.value; v != nil && len(v) == 0 {
+			r.Headers = append(append([]Header{}, r.Headers...), Header{Key: emptyHeader})
+		}
+		return next(r)
+	}
+}
+
 // JoinForeign joins each left entry with the right entry that its foreign key names.
 func JoinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], key func(K, L) F, f func(L, R) O, o ...Option) Table[K, O] {
 	return joinForeign(l, r, key, false, func(l L, r Null[R]) O { return f(l, r.V) }, o)
@@ -184,7 +197,7 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 	useAll(rs, answerNew)
 	back := &edge[[]byte, answer]{}
 	asked.to(func(t *Task) func(Record[[]byte, subscription]) error {
-		next, get, store := back.open(t), r.view.get(t), opened[*state.KeyValues](t, held)
+		next, get, store := answering(back.open(t)), r.view.get(t), opened[*state.KeyValues](t, held)
 		return func(r Record[[]byte, subscription]) error {
 			s := r.Value
 			var value []byte
@@ -221,7 +234,7 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 		}
 	})
 	r.out.to(func(t *Task) func(Record[F, change[R]]) error {
-		next, store := back.open(t), opened[*state.KeyValues](t, held)
+		next, store := answering(back.open(t)), opened[*state.KeyValues](t, held)
 		return func(r Record[F, change[R]]) error {
 			k, err := rk.Append([]byte{}, r.Key)
 			if err != nil {
@@ -270,6 +283,9 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 	replies.to(func(t *Task) func(Record[[]byte, answer]) error {
 		next, get := joined.open(t), l.view.get(t)
 		return func(r Record[[]byte, answer]) error {
+			if last := len(r.Headers) - 1; last >= 0 && r.Headers[last].Key == emptyHeader && r.Value.value == nil {
+				r.Value.value, r.Headers = []byte{}, r.Headers[:last:last]
+			}
 			k, err := lk.Decode(r.Key)
 			if err != nil {
 				return err

@@ -32,7 +32,7 @@ func texts[K, V any](key codec.Codec[K], value codec.Codec[V]) text {
 		} else if err := json.Unmarshal([]byte(s), &k); err != nil {
 			return nil, fmt.Errorf("the key is not a %T in JSON: %w", k, err)
 		}
-		return key.Append(nil, k)
+		return key.Append([]byte{}, k) // not nil, which has no partition
 	}, func(b []byte) (any, error) {
 		v, err := value.Decode(b)
 		if plain, ok := any(v).([]byte); ok {

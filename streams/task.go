@@ -89,6 +89,9 @@ func (t *Task) changed(s *store, key, value []byte, time int64) error {
 	if s.global != nil {
 		return nil
 	}
+	if key == nil { // a codec has appended zero bytes to nil; a compacted topic refuses a null key
+		key = []byte{}
+	}
 	m := message{topic: s.name + "-changelog", internal: true, partition: t.Partition, key: key, value: value, time: time}
 	if s.kind == suppressed && value != nil {
 		m.headers = []Header{{"v", []byte{3}}} // the version of the format; Kafka Streams reads others without it
