@@ -2,15 +2,21 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
 // Pebble is the database of one instance, which all its tasks share: fifty databases would run hundreds of goroutines.
-type Pebble struct{ db *pebble.DB }
+type Pebble struct {
+	db       *pebble.DB
+	mirrored atomic.Int64 // bytes in the mirrors of all tasks
+}
 
 // silent keeps pebble's account of its own work out of the application's log.
 type silent struct{}
@@ -21,13 +27,16 @@ func (silent) Fatalf(format string, a ...any) { panic(fmt.Sprintf("pebble: "+for
 
 // OpenPebble opens the database in a directory, or makes it. A second process is refused.
 func OpenPebble(dir string) (*Pebble, error) {
-	cache := pebble.NewCache(64 << 20)
+	// Large memtables make fewer and larger files, so compactions write each entry less often. Up to two come out of the cache's size.
+	const memTableBytes = 16 << 20
+	cache := pebble.NewCache(64<<20 + 2*memTableBytes)
 	defer cache.Unref()
-	db, err := pebble.Open(dir, &pebble.Options{Cache: cache, Logger: silent{}, FormatMajorVersion: pebble.FormatColumnarBlocks})
+	db, err := pebble.Open(dir, &pebble.Options{Cache: cache, MemTableSize: memTableBytes, Logger: silent{},
+		FormatMajorVersion: pebble.FormatColumnarBlocks})
 	if err != nil {
 		return nil, fmt.Errorf("opening the state in %s: %w", dir, err)
 	}
-	return &Pebble{db}, nil
+	return &Pebble{db: db}, nil
 }
 
 // Close closes the database; the tasks' DBs are closed before it.
@@ -35,12 +44,14 @@ func (p *Pebble) Close() error { return p.db.Close() }
 
 // Task is a DB on the database, with a transaction of its own. No other one may have the same keys.
 func (p *Pebble) Task() DB {
-	return &pebbleTask{db: p.db, batch: p.db.NewIndexedBatch(), recent: map[string]*recent{}}
+	return &pebbleTask{Pebble: p, batch: p.db.NewBatch(), recent: map[string]*recent{}, mirrors: map[string]mirrors{}}
 }
 
 type pebbleTask struct {
-	db    *pebble.DB
-	batch *pebble.Batch // what is not committed yet, over what is
+	*Pebble
+	batch *pebble.Batch // what is not committed yet; it gets an index at the first read that needs one
+
+	mirrors map[string]mirrors // by the prefix of a store of windows
 
 	// recent and earlier have keys that were asked for: many are asked for, and written, again and again. A key that is written stays out of
 	// the batch until a commit, or until a scan may need it.
@@ -87,11 +98,28 @@ func (t *pebbleTask) Get(key []byte) ([]byte, bool, error) {
 		}
 		return append([]byte{}, r.value...), true, nil // the caller may change it
 	}
-	value, found, err := get(t.batch, key)
+	from, err := t.reader()
+	if err != nil {
+		return nil, false, err
+	}
+	value, found, err := get(from, key)
 	if err == nil {
 		t.remember(&recent{key: bytes.Clone(key), value: bytes.Clone(value), found: found})
 	}
 	return value, found, err
+}
+
+// reader returns what is not committed yet, over what is.
+func (t *pebbleTask) reader() (pebble.Reader, error) {
+	if t.batch.Empty() {
+		return t.db, nil
+	}
+	if t.batch.Indexed() {
+		return t.batch, nil
+	}
+	plain := t.batch
+	t.batch = t.db.NewIndexedBatch()
+	return t.batch, errors.Join(t.batch.Apply(plain, nil), plain.Close())
 }
 
 // update changes a key that is remembered.
@@ -175,7 +203,11 @@ func (t *pebbleTask) Scan(from, to []byte, visit func(key, value []byte) bool) e
 			return err
 		}
 	}
-	return scanPebble(t.batch, from, to, visit)
+	in, err := t.reader()
+	if err != nil {
+		return err
+	}
+	return scanPebble(in, from, to, visit)
 }
 
 func scanPebble(in pebble.Reader, from, to []byte, visit func(key, value []byte) bool) error {
@@ -197,21 +229,79 @@ func (t *pebbleTask) Commit() error {
 	if err := t.write(); err != nil {
 		return err
 	}
+	if err := t.sort(); err != nil {
+		return err
+	}
 	if err := t.batch.Commit(pebble.NoSync); err != nil {
 		return err
 	}
 	return t.renew()
 }
 
+// sort puts the batch in the order of its keys, because the memtable searches for a key from the place of the one before. It leaves a
+// batch with a deleted range as it is.
+func (t *pebbleTask) sort() error {
+	type write struct {
+		key, value []byte
+		deletes    bool
+	}
+	writes := make([]write, 0, t.batch.Count())
+	for in := t.batch.Reader(); ; {
+		kind, key, value, ok, err := in.Next()
+		if err != nil || ok && kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindDelete {
+			return err
+		}
+		if !ok {
+			break
+		}
+		writes = append(writes, write{key, value, kind == pebble.InternalKeyKindDelete})
+	}
+	order := make([]int32, len(writes))
+	for i := range order {
+		order[i] = int32(i)
+	}
+	// The writes of one key keep their order.
+	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(bytes.Compare(writes[a].key, writes[b].key), int(a-b)) })
+	var err error
+	unsorted := t.batch
+	t.batch = t.db.NewBatchWithSize(unsorted.Len())
+	for _, i := range order {
+		if w := writes[i]; w.deletes {
+			err = errors.Join(err, t.batch.Delete(w.key, nil))
+		} else {
+			err = errors.Join(err, t.batch.Set(w.key, w.value, nil))
+		}
+	}
+	return errors.Join(err, unsorted.Close())
+}
+
 func (t *pebbleTask) Rollback() error {
 	t.recent, t.earlier, t.size, t.dirty = map[string]*recent{}, nil, 0, nil
+	t.dropMirrors()
 	return t.renew()
 }
 
 func (t *pebbleTask) renew() error {
 	err := t.batch.Close()
-	t.batch = t.db.NewIndexedBatch()
+	t.batch = t.db.NewBatch()
 	return err
 }
 
-func (t *pebbleTask) Close() error { return t.batch.Close() }
+// mirrorsOf returns the mirrors of a store, which are the same each time that it is opened.
+func (t *pebbleTask) mirrorsOf(prefix []byte) mirrors {
+	if t.mirrors[string(prefix)] == nil {
+		t.mirrors[string(prefix)] = mirrors{}
+	}
+	return t.mirrors[string(prefix)]
+}
+
+func (t *pebbleTask) dropMirrors() {
+	for _, of := range t.mirrors {
+		of.dropBefore(math.MaxInt64)
+	}
+}
+
+func (t *pebbleTask) Close() error {
+	t.dropMirrors()
+	return t.batch.Close()
+}

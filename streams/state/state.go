@@ -7,7 +7,7 @@ package state
 import "bytes"
 
 // DB is an ordered map of bytes. Reads see all earlier writes; Rollback drops those since the last Commit. One
-// goroutine at a time uses it. Returned slices are the caller's to read until the next write.
+// goroutine at a time uses it. Returned slices are the caller's to read until the next write. A DB keeps no argument.
 type DB interface {
 	Get(key []byte) (value []byte, found bool, err error)
 	Set(key, value []byte) error

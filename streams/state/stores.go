@@ -35,11 +35,16 @@ type base struct {
 	prefix []byte
 	log    Log
 	time   int64
+
+	keyBuf, valueBuf []byte // for one call of the DB; nil if several goroutines read the store
 }
 
 func openBase(db DB, name string, partition int32, log Log) (base, error) {
 	prefix := binary.BigEndian.AppendUint32(append([]byte(name), 0), uint32(partition))
 	b := base{db: db, prefix: prefix, log: log}
+	if _, several := db.(*shared); !several {
+		b.keyBuf, b.valueBuf = make([]byte, 0, 256), make([]byte, 0, 256)
+	}
 	return b, b.Reload()
 }
 
@@ -54,7 +59,18 @@ func (b *base) Reload() error {
 }
 
 func (b *base) key(section byte, parts ...[]byte) []byte {
-	key := make([]byte, 0, len(b.prefix)+48)
+	return b.appendKey(make([]byte, 0, len(b.prefix)+48), section, parts)
+}
+
+// brief is key for a result that is used before the next call.
+func (b *base) brief(section byte, parts ...[]byte) []byte {
+	if b.keyBuf == nil {
+		return b.key(section, parts...)
+	}
+	return b.appendKey(b.keyBuf, section, parts)
+}
+
+func (b *base) appendKey(key []byte, section byte, parts [][]byte) []byte {
 	key = append(append(key, b.prefix...), section)
 	for _, part := range parts {
 		key = append(key, part...)
@@ -70,7 +86,12 @@ func (b *base) Observe(time int64) error {
 		return nil
 	}
 	b.time = time
-	return b.db.Set(b.key('t'), number(time))
+	return b.note('t', time)
+}
+
+// note stores the number of a section.
+func (b *base) note(section byte, n int64) error {
+	return b.db.Set(b.brief(section), binary.BigEndian.AppendUint64(b.valueBuf, uint64(n)))
 }
 
 func (b *base) Clear() error {
@@ -82,12 +103,10 @@ func (b *base) write(key, value []byte, time int64) error {
 	if value == nil {
 		return b.db.Delete(key)
 	}
-	stored := make([]byte, 0, 8+len(value))
-	stored = binary.BigEndian.AppendUint64(stored, uint64(time))
-	return b.db.Set(key, append(stored, value...))
+	return b.db.Set(key, append(binary.BigEndian.AppendUint64(b.valueBuf, uint64(time)), value...))
 }
 
-func number(n int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(n)) }
+func number(n int64) []byte { return binary.BigEndian.AppendUint64(make([]byte, 0, 8), uint64(n)) }
 
 func stored(value []byte) (int64, []byte) {
 	return int64(binary.BigEndian.Uint64(value)), value[8:]
@@ -103,7 +122,7 @@ func OpenKeyValues(db DB, name string, partition int32, log Log) (*KeyValues, er
 }
 
 func (s *KeyValues) Get(key []byte) (value []byte, time int64, found bool, err error) {
-	v, found, err := s.db.Get(s.key('d', key))
+	v, found, err := s.db.Get(s.brief('d', key))
 	if !found || err != nil {
 		return nil, 0, false, err
 	}
@@ -123,7 +142,7 @@ func (s *KeyValues) Restore(key, value []byte, time int64) error {
 	if err := s.Observe(time); err != nil {
 		return err
 	}
-	return s.write(s.key('d', key), value, time)
+	return s.write(s.brief('d', key), value, time)
 }
 
 // Scan returns the entries with keys in [from, to) in order; a nil bound is open.
@@ -156,6 +175,8 @@ type Windows struct {
 	// of joins they are the same, and only the time is written.
 	last  int64
 	apart bool // both are written
+
+	mirrors mirrors // nil unless the DB is a task of pebble
 }
 
 // observe moves both clocks forward.
@@ -169,11 +190,15 @@ func (s *Windows) observe(start, time int64) error {
 		return nil
 	}
 	s.apart = true
-	return s.db.Set(s.key('l'), number(s.last))
+	return s.note('l', s.last)
 }
 
 // Clear removes everything, before a changelog is read from its start.
-func (s *Windows) Clear() error { s.last, s.apart = -1, false; return s.base.Clear() }
+func (s *Windows) Clear() error {
+	s.last, s.apart = -1, false
+	s.mirrors.dropBefore(math.MaxInt64)
+	return s.base.Clear()
+}
 
 // Add stores a value beside others of the same key and start.
 func (s *Windows) Add(key []byte, start int64, value []byte) error {
@@ -183,7 +208,7 @@ func (s *Windows) Add(key []byte, start int64, value []byte) error {
 // Skip takes the place of a record without a value: it is not kept, but counted in the changelog, as with Kafka Streams.
 func (s *Windows) Skip(key []byte, start int64) error {
 	s.seq = (s.seq + 1) & math.MaxInt32
-	if err := errors.Join(s.db.Set(s.key('q'), number(int64(s.seq))), s.observe(start, start)); err != nil {
+	if err := errors.Join(s.note('q', int64(s.seq)), s.observe(start, start)); err != nil {
 		return err
 	}
 	changed := binary.BigEndian.AppendUint64(append(make([]byte, 0, len(key)+12), key...), uint64(start))
@@ -196,6 +221,9 @@ func OpenWindows(db DB, name string, partition int32, retention int64, log Log) 
 	w := &Windows{base: b, retention: retention, segment: segmentOf(retention), first: math.MinInt64, last: b.time}
 	if err != nil {
 		return w, err
+	}
+	if task, ok := db.(*pebbleTask); ok {
+		w.mirrors = task.mirrorsOf(w.prefix)
 	}
 	seq, found, err := db.Get(w.key('q'))
 	if found {
@@ -230,7 +258,7 @@ func (s *Windows) put(key []byte, start int64, seq uint32, value []byte, time in
 	}
 	if seq > s.seq {
 		s.seq = seq
-		if err := s.db.Set(s.key('q'), number(int64(seq))); err != nil {
+		if err := s.note('q', int64(seq)); err != nil {
 			return err
 		}
 	}
@@ -243,7 +271,12 @@ func (s *Windows) put(key []byte, start int64, seq uint32, value []byte, time in
 		}
 		s.first = first
 	}
-	return s.write(s.key('d', number(start/s.segment), key, number(start), binary.BigEndian.AppendUint32(nil, seq)), value, time)
+	m, err := s.mirror(start / s.segment)
+	if err != nil {
+		return err
+	}
+	m.put(key, start, seq, value, time)
+	return s.write(s.brief('d', number(start/s.segment), key, number(start), binary.BigEndian.AppendUint32(make([]byte, 0, 4), seq)), value, time)
 }
 
 func (s *Windows) Restore(key, value []byte, time int64) error {
@@ -259,9 +292,17 @@ func (s *Windows) Fetch(key []byte, from, to int64) ([]Entry, error) {
 	from, to = max(from, s.oldest()), min(to, s.time)
 	var found []Entry
 	for segment := from / s.segment; from <= to && segment <= to/s.segment; segment++ {
+		m, err := s.mirror(segment)
+		if err != nil {
+			return nil, err
+		}
+		if more, ok := m.fetch(found, key, from, to); ok {
+			found = more
+			continue
+		}
 		first := s.key('d', number(segment), key, number(from))
 		last := s.key('d', number(segment), key, number(to+1))
-		err := s.db.Scan(first, last, func(k, value []byte) bool {
+		err = s.db.Scan(first, last, func(k, value []byte) bool {
 			if len(k) == len(first)+4 { // otherwise a longer key that begins with this one
 				found = append(found, s.entry(k, value))
 			}
