@@ -53,6 +53,7 @@ const (
 
 type store struct {
 	name       string
+	changelog  string // its topic, without the application id
 	former     string // what the database and the changelog have it under, if an earlier version made them
 	kind       kind
 	retention  int64 // of windows, sessions and versions, in ms
@@ -142,7 +143,7 @@ func (b *Builder) store(name string, k kind, retention int64, users ...*node) *s
 			b.failf("two stores have the name %q", name)
 		}
 	}
-	s := &store{name: name, kind: k, retention: retention}
+	s := &store{name: name, changelog: name + "-changelog", kind: k, retention: retention}
 	b.stores = append(b.stores, s)
 	s.use(users...)
 	return s

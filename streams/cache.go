@@ -6,6 +6,7 @@ import "iter"
 type latest[C any] struct {
 	at          map[string]*link[C]
 	first, last *link[C]
+	expected    int // how many keys the last take found
 }
 
 type link[C any] struct {
@@ -19,7 +20,7 @@ func (l *latest[C]) touch(key []byte) (c *C, fresh bool) {
 	switch {
 	case at == nil:
 		if l.at == nil {
-			l.at = map[string]*link[C]{}
+			l.at = make(map[string]*link[C], l.expected)
 		}
 		at, fresh = &link[C]{}, true
 		l.at[string(key)] = at
@@ -46,7 +47,7 @@ func (l *latest[C]) touch(key []byte) (c *C, fresh bool) {
 // take empties the list and returns what was in it.
 func (l *latest[C]) take() iter.Seq[*C] {
 	first := l.first
-	*l = latest[C]{}
+	*l = latest[C]{expected: len(l.at)}
 	return func(yield func(*C) bool) {
 		for at := first; at != nil && yield(&at.change); at = at.after {
 		}
@@ -54,21 +55,21 @@ func (l *latest[C]) take() iter.Seq[*C] {
 }
 
 // cache holds back the changes of one table until the task flushes. It is what statestore.cache.max.bytes is in Kafka Streams. The store
-// itself has every change at once.
+// itself has every change at once, except that of a tally.
 type cache[K, V any] struct {
 	latest[Record[K, change[V]]]
 	next func(Record[K, change[V]]) error
 }
 
-// cached is next behind a cache, if the task has one. name gives the bytes by which a key is known.
-func cached[K, V any](t *Task, name func(K) ([]byte, error), next func(Record[K, change[V]]) error) func(Record[K, change[V]]) error {
+// cached is next behind a cache, if the task has one. name appends the bytes by which a key is known.
+func cached[K, V any](t *Task, name func([]byte, K) ([]byte, error), next func(Record[K, change[V]]) error) func(Record[K, change[V]]) error {
 	if t.env.cache <= 0 {
 		return next
 	}
 	c := &cache[K, V]{next: next}
 	t.caches = append(t.caches, c)
 	return func(r Record[K, change[V]]) error {
-		key, err := name(r.Key)
+		key, err := name(t.encoder.scratch[:0], r.Key)
 		if err != nil {
 			return err
 		}
@@ -80,6 +81,39 @@ func cached[K, V any](t *Task, name func(K) ([]byte, error), next func(Record[K,
 			r.Value.Old, r.Value.fresh, r.Value.silent = first.Old, first.fresh, first.silent
 		}
 		*held = r
+		return nil
+	}
+}
+
+// tally counts in a cache, and writes each count to its store at the flush. So a key that is in the cache costs one lookup. It gives the
+// same records as an aggregation before cached, if no other operator reads the store.
+func tally[K, V any](t *Task, store *values[K, int64], next func(Record[K, change[int64]]) error) func(Record[K, V]) error {
+	c := &cache[K, int64]{next: func(r Record[K, change[int64]]) error {
+		if err := store.put(r.Key, r.Value.New, r.Time); err != nil {
+			return err
+		}
+		return next(r)
+	}}
+	t.caches = append(t.caches, c)
+	return func(r Record[K, V]) error {
+		if r.NoKey || r.Null {
+			return t.drop()
+		}
+		key, err := store.key.Append(t.encoder.scratch[:0], r.Key)
+		if err != nil {
+			return err
+		}
+		held, fresh := c.touch(key)
+		if fresh {
+			t.cacheSize += 2*len(key) + 216 // with the entry that the flush makes for the changelog
+			old, time, err := store.get(r.Key)
+			if err != nil {
+				return err
+			}
+			held.Value, held.Time = change[int64]{New: some(old.V), Old: some(old.V), fresh: time < 0}, time
+		}
+		held.Key, held.Headers, held.Time = r.Key, r.Headers, max(r.Time, held.Time)
+		held.Value.New.V++
 		return nil
 	}
 }

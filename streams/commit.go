@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -166,6 +167,10 @@ func (w *worker) join() (err error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
+	// A pool of the application could take back the bytes of a recycled record, which results may still use.
+	if w.recycles = reflect.ValueOf(w.instance.client.OptValue(kgo.WithPools)).Len() == 0; w.recycles {
+		options = append(options, kgo.WithPools(new(batchPool)))
+	}
 	w.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		options := append(options, more...)
 		if w.config.Guarantee == AtLeastOnce {
@@ -192,36 +197,50 @@ func (w *worker) writer() string {
 	return fmt.Sprintf("%s-%s-%d", w.config.ApplicationID, w.process, w.number)
 }
 
-// emit writes a result.
-func (w *worker) emit(m message) {
-	r := &kgo.Record{Topic: w.name(m.topic, m.internal), Key: m.key, Value: m.value, Timestamp: time.UnixMilli(m.time), Partition: m.partition}
-	if m.partition < 0 {
-		r.Partition = int32(-1 - m.window)
+// emitter returns the function with which one task writes its results.
+func (w *worker) emitter() func(message) {
+	promise := w.produced
+	names := [2]map[string]string{{}, {}} // the full names of outputs, and of internal topics
+	return func(m message) {
+		topic, known := names[flag(m.internal)][m.topic]
+		if !known {
+			topic = w.name(m.topic, m.internal)
+			names[flag(m.internal)][m.topic] = topic
+			w.learnLimit(topic)
+		}
+		r := w.results.next()
+		r.Topic, r.Key, r.Value, r.Timestamp, r.Partition = topic, m.key, m.value, time.UnixMilli(m.time), m.partition
+		if m.partition < 0 {
+			r.Partition = int32(-1 - m.window)
+		}
+		for _, h := range m.headers {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
+		}
+		w.write(r, promise)
 	}
-	for _, h := range m.headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
-	}
-	w.write(r)
 }
 
-// produced notes how far the changelogs are written.
+// produced notes how far the changelogs are written, and which results were refused.
 func (w *worker) produced(r *kgo.Record, err error) {
 	defer w.promises.Done()
-	if _, ours := w.internals[r.Topic]; err == nil && !ours {
-		return
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	if err != nil {
 		if !errors.Is(err, kgo.ErrAborting) {
+			w.mu.Lock()
 			w.refused = append(w.refused, refusal{err, r})
+			w.mu.Unlock()
 		}
 		return
 	}
-	if w.written[r.Topic] == nil {
-		w.written[r.Topic] = map[int32]int64{}
+	if _, ours := w.internals[r.Topic]; ours {
+		w.mu.Lock()
+		written := w.written[r.Topic]
+		if written == nil {
+			written = map[int32]int64{}
+			w.written[r.Topic] = written
+		}
+		written[r.Partition] = max(written[r.Partition], r.Offset+1)
+		w.mu.Unlock()
 	}
-	w.written[r.Topic][r.Partition] = max(w.written[r.Topic][r.Partition], r.Offset+1)
 }
 
 // purge deletes what was consumed from repartition topics, which have no retention. After a failure the next purge deletes them.

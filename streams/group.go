@@ -143,12 +143,14 @@ type aggregator[K, V, A any] struct {
 	add    func(K, V, Null[A]) A
 	begins bool // an aggregation begins with the zero A, not with its first record
 	nulls  bool // tumbling and hopping windows take records without a value
+	counts bool // add only adds 1
 }
 
 // Count counts the records of each group. Tumbling and hopping windows and sessions also count those without a value, as in Kafka
 // Streams.
 func (g Group[K, V, T]) Count(o ...Option) Table[T, int64] {
-	return aggregate(g, "AGGREGATE", o, aggregator[K, V, int64]{begins: true, nulls: true, add: func(_ K, _ V, n Null[int64]) int64 { return n.V + 1 }})
+	add := func(_ K, _ V, n Null[int64]) int64 { return n.V + 1 }
+	return aggregate(g, "AGGREGATE", o, aggregator[K, V, int64]{begins: true, nulls: true, counts: true, add: add})
 }
 
 // Reduce combines the records of each group; the first one begins.
@@ -264,9 +266,13 @@ func (k kept[K, A]) put(t *Task) func(key K, start int64, a A, time int64) error
 func aggregateInto[K, V, T, A any](g Group[K, V, T], s Stream[K, V], t Table[T, A], k kept[K, A], by aggregator[K, V, A]) {
 	s.out.to(func(task *Task) func(Record[K, V]) error {
 		get, put := k.get(task), k.put(task)
-		next := cached(task, func(key T) ([]byte, error) {
+		if by.counts && g.windows == nil && task.env.cache > 0 && len(k.s.nodes) == 1 { // T is K, and A is int64
+			store := &values[K, int64]{KeyValues: opened[*state.KeyValues](task, k.s), key: k.key, value: any(k.value).(codec.Codec[int64])}
+			return tally[K, V](task, store, any(t.out.open(task)).(func(Record[K, change[int64]]) error))
+		}
+		next := cached(task, func(dst []byte, key T) ([]byte, error) {
 			plain, start := g.split(key)
-			bytes, err := k.key.Append(nil, plain)
+			bytes, err := k.key.Append(dst, plain)
 			return binary.BigEndian.AppendUint64(bytes, uint64(start)), err
 		}, t.out.open(task))
 		// update adds the record to a value, which it stores and passes on.
@@ -596,7 +602,7 @@ func aggregateSessions[K, V, A any](g SessionGroup[K, V], what string, o []Optio
 	}}
 	s.out.to(func(task *Task) func(Record[K, V]) error {
 		store := opened[*state.Sessions](task, kept)
-		next := cached(task, func(k Windowed[K]) ([]byte, error) { return windowCodec[K]{key, 0, true}.Append(nil, k) }, t.out.open(task))
+		next := cached(task, windowCodec[K]{key, 0, true}.Append, t.out.open(task))
 		emit := func(r Record[K, V], start, end int64, c change[A]) error {
 			changed := with(r, Windowed[K]{r.Key, start, end}, c)
 			changed.Time = end

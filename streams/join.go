@@ -137,7 +137,7 @@ func joinHalf[K, V, W, O any](_ *Builder, in *edge[K, V], out *edge[K, O], h hal
 					return err
 				}
 			}
-			key, err := h.key.Append(nil, r.Key)
+			key, err := encode(&t.encoder, h.key.Codec, r.Key)
 			if err != nil {
 				return err
 			}
@@ -165,7 +165,7 @@ func joinHalf[K, V, W, O any](_ *Builder, in *edge[K, V], out *edge[K, O], h hal
 					return err
 				}
 			}
-			value, err := h.value.Append([]byte{}, r.Value)
+			value, err := encode(&t.encoder, h.value.Codec, r.Value)
 			if err != nil {
 				return err
 			}

@@ -272,7 +272,7 @@ func sink[K, V any](b *Builder, in *edge[K, V], n *node, topic string, key codec
 		return func(r Record[K, V]) (err error) {
 			m := message{topic: topic, internal: n.internal, partition: -1, time: r.Time, headers: r.Headers}
 			if !r.NoKey {
-				if m.key, err = k.Append([]byte{}, r.Key); err != nil {
+				if m.key, err = encode(&t.encoder, k.Codec, r.Key); err != nil {
 					return t.failed(Writing, fmt.Errorf("writing a key: %w", err))
 				}
 				if w, ok := k.Codec.(windowed); ok {
@@ -280,7 +280,7 @@ func sink[K, V any](b *Builder, in *edge[K, V], n *node, topic string, key codec
 				}
 			}
 			if !r.Null {
-				if m.value, err = v.Append([]byte{}, r.Value); err != nil {
+				if m.value, err = encode(&t.encoder, v.Codec, r.Value); err != nil {
 					return t.failed(Writing, fmt.Errorf("writing a value: %w", err))
 				}
 			}

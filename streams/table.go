@@ -64,9 +64,6 @@ func (s *values[K, V]) get(key K) (v Null[V], time int64, err error) {
 	return v, time, err
 }
 
-// name is how a cache knows a key.
-func (s *values[K, V]) name(key K) ([]byte, error) { return s.key.Append(nil, key) }
-
 func (s *values[K, V]) put(key K, value Null[V], time int64) error {
 	k, err := s.key.Append(nil, key)
 	if err != nil {
@@ -117,7 +114,7 @@ func updates[K, V any](h *held[K, V], in *edge[K, V], out *edge[K, change[V]]) {
 		var kept *values[K, V]
 		if h.s != nil {
 			kept = h.open(t, h.s.codecs[0], h.s.codecs[1])
-			next = cached(t, kept.name, next)
+			next = cached(t, kept.key.Append, next)
 		}
 		return func(r Record[K, V]) error {
 			if r.NoKey {
@@ -392,7 +389,7 @@ func aggregateTable[K, V, A any](g TableGroup[K, V], what string, o []Option, ad
 	t.view = h.view
 	in.to(func(task *Task) func(Record[K, change[V]]) error {
 		kept := h.open(task, h.s.codecs[0], h.s.codecs[1])
-		next := cached(task, kept.name, t.out.open(task))
+		next := cached(task, kept.key.Append, t.out.open(task))
 		return func(r Record[K, change[V]]) error {
 			old, time, err := kept.get(r.Key)
 			if err != nil {

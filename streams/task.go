@@ -58,6 +58,7 @@ type Task struct {
 	caches    []flusher
 	logs      map[*store]*changelog // changes of stores that wait with the caches
 	cacheSize int
+	encoder   encoder
 	dropped   int64
 	err       error
 }
@@ -92,15 +93,17 @@ func (t *Task) changed(s *store, key, value []byte, time int64) error {
 	if key == nil { // a codec has appended zero bytes to nil; a compacted topic refuses a null key
 		key = []byte{}
 	}
-	m := message{topic: s.name + "-changelog", internal: true, partition: t.Partition, key: key, value: value, time: time}
+	m := message{topic: s.changelog, internal: true, partition: t.Partition, key: key, value: value, time: time}
 	if s.kind == suppressed && value != nil {
 		m.headers = []Header{{"v", []byte{3}}} // the version of the format; Kafka Streams reads others without it
 	}
 	if t.env.cache > 0 && s.kind != suppressed && !s.duplicates {
-		if t.logs[s] == nil {
-			t.logs[s] = &changelog{}
+		log := t.logs[s]
+		if log == nil {
+			log = &changelog{}
+			t.logs[s] = log
 		}
-		if t.logs[s].add(m) {
+		if log.add(m) {
 			t.cacheSize += len(key) + len(value) + 100
 		}
 		return nil

@@ -73,15 +73,19 @@ func (w *worker) resize(topic string, asked map[string]bool) error {
 	return nil
 }
 
-// write gives a result to the producer.
-func (w *worker) write(r *kgo.Record) {
-	if !w.batches.Knows(r.Topic) {
-		w.batches.Learn(r.Topic, live.Limit(w.produce, w.instance.client, r.Topic))
+// learnLimit asks for max.message.bytes of a topic before its first result.
+func (w *worker) learnLimit(topic string) {
+	if !w.batches.Knows(topic) {
+		w.batches.Learn(topic, live.Limit(w.produce, w.instance.client, topic))
 	}
-	_, internal := w.internals[r.Topic]
+}
+
+// write gives a result to the producer. promise is w.produced, which the caller keeps to save an allocation.
+func (w *worker) write(r *kgo.Record, promise func(*kgo.Record, error)) {
+	alone := w.careful && w.internals[r.Topic] == ""
 	w.promises.Add(1)
-	w.batches.Produce(w.produce, w.client, r, w.produced)
-	if w.careful && !internal {
+	w.batches.Produce(w.produce, w.client, r, promise)
+	if alone {
 		_ = w.client.Flush(w.produce) // its context does not end
 	}
 }

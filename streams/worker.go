@@ -36,6 +36,9 @@ type worker struct {
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
 
+	results  results
+	recycles bool // the client gets back the records that tasks have taken
+
 	promises sync.WaitGroup // results for which the client has yet to call produced
 
 	mu       sync.Mutex // over the rest
@@ -231,7 +234,8 @@ func (w *worker) inputsOf(id taskID) (all []*input) {
 }
 
 func (w *worker) env() env {
-	return env{app: w.config.ApplicationID, lookup: w.global, emit: w.emit, onError: w.config.OnError, deadLetter: w.config.DeadLetter, cache: w.config.Cache}
+	return env{app: w.config.ApplicationID, lookup: w.global, emit: w.emitter(), onError: w.config.OnError, deadLetter: w.config.DeadLetter,
+		cache: w.config.Cache}
 }
 
 // start opens a task and reads its stores to the ends of their changelogs.
@@ -309,6 +313,9 @@ func (w *worker) work(ctx context.Context) error {
 				return err
 			}
 			in.records, in.time = in.records[1:], max(in.time, r.Timestamp.UnixMilli())
+			if w.recycles {
+				r.Recycle()
+			}
 			taken++
 			if len(in.records) < enough/2 {
 				w.resume(in)
@@ -362,6 +369,7 @@ func (w *worker) flush() error {
 		w.refused = nil
 		w.mu.Unlock()
 		if len(refused) == 0 {
+			w.results.release()
 			return nil
 		}
 		if err := w.isolate(refused); err != nil {
