@@ -231,6 +231,7 @@ func (w *worker) produced(r *kgo.Record, err error) {
 		}
 		return
 	}
+	r.Key, r.Value, r.Headers = nil, nil, nil // the struct stays until the end of the turn, and a turn has no bound on its bytes
 	if _, ours := w.internals[r.Topic]; ours {
 		w.mu.Lock()
 		written := w.written[r.Topic]

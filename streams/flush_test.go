@@ -38,3 +38,14 @@ func TestFlushReportsAResultLargerThanTheBuffer(t *testing.T) {
 		}
 	}
 }
+
+// The worker keeps the struct of a result until the turn ends. Its bytes must go earlier, or a turn of large results fills the memory.
+func TestAWrittenResultKeepsNoBytes(t *testing.T) {
+	w := &worker{instance: &instance{}}
+	r := w.results.next()
+	r.Key, r.Value, r.Headers = []byte("key"), []byte("value"), []kgo.RecordHeader{{Key: "header"}}
+	w.promises.Add(1)
+	if w.produced(r, nil); r.Key != nil || r.Value != nil || r.Headers != nil {
+		t.Errorf("the result still has %q, %q and %v", r.Key, r.Value, r.Headers)
+	}
+}
