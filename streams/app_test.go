@@ -307,3 +307,23 @@ func TestEmptyKey(t *testing.T) {
 		stop()
 	}
 }
+
+// TestWritesOfAnOpeningProcessor: what a processor writes when it opens is part of a transaction, once, and before its later writes.
+func TestWritesOfAnOpeningProcessor(t *testing.T) {
+	type record = streams.Record[string, string]
+	c := cluster(t, 1)
+	produce(t, c, 1)
+	launch(t, c, func(b *streams.Builder) {
+		s := streams.KeyValueStore[string, string](b, "s")
+		streams.Process(streams.StreamFrom[string, string](b, "lines"), func(t *streams.Task, _ func(record) error) (func(record) error, error) {
+			return func(record) error { return s.Open(t).Put("k", "taken") }, s.Open(t).Put("k", "opened")
+		}, s).To("word-counts")
+		streams.StreamFrom[string, string](b, "lines").To("dead")
+	}, streams.Config{})
+	read(t, c, "dead", func(*kgo.Record) bool { return true }) // so the changelog exists
+	var values []string
+	read(t, c, "app-s-changelog", func(r *kgo.Record) bool { values = append(values, string(r.Value)); return string(r.Value) == "taken" })
+	if fmt.Sprint(values) != "[opened taken]" {
+		t.Errorf("the changelog has %v", values)
+	}
+}

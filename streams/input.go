@@ -55,6 +55,7 @@ type running struct {
 	*Task
 	db     state.DB
 	inputs []*input
+	early  []message // what its processors wrote when they opened; the next turn writes it
 	since  time.Time // when it began to wait for an input without records
 }
 

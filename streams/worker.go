@@ -244,17 +244,28 @@ func (w *worker) start(ctx context.Context, id taskID) (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := newTask(w.top, id.group, id.partition, db, w.env())
-	if err == nil {
-		err = w.catchUp(ctx, id, t, db)
+	t := &running{db: db}
+	if err = w.renew(id, t); err == nil {
+		err = w.catchUp(ctx, id, t.Task, db)
 	}
 	if err == nil { // operators take their clocks from the stores when they open
-		t, err = newTask(w.top, id.group, id.partition, db, w.env())
+		err = w.renew(id, t)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.giveBack(id, db))
 	}
-	return &running{Task: t, db: db}, nil
+	return t, nil
+}
+
+// renew opens the operators of a task. It keeps what they write meanwhile, because only a turn may use the producer and w.results.
+func (w *worker) renew(id taskID, t *running) error {
+	opening := w.env()
+	t.early, opening.emit = nil, func(m message) { t.early = append(t.early, m) }
+	task, err := newTask(w.top, id.group, id.partition, t.db, opening)
+	if err == nil {
+		t.Task, task.env = task, w.env()
+	}
+	return err
 }
 
 // due reports whether a task has a record to take or waits for the clock on the wall, or whether inputs have only moved over the marks
@@ -307,6 +318,10 @@ func (w *worker) work(ctx context.Context) error {
 	behind := func(t *running) bool { return w.behind(ctx, t) }
 	for _, id := range slices.SortedFunc(maps.Keys(w.tasks), taskID.compare) {
 		t, taken := w.tasks[id], int64(0)
+		for _, m := range t.early {
+			t.env.emit(m)
+		}
+		t.early = nil
 		for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
 			r := in.records[0]
 			if err := t.step(received(r, in.node.topic)); err != nil {
@@ -469,11 +484,9 @@ func (w *worker) goBack() error {
 		if err := t.db.Rollback(); err != nil {
 			return err
 		}
-		again, err := newTask(w.top, id.group, id.partition, t.db, w.env())
-		if err != nil {
+		if err := w.renew(id, t); err != nil {
 			return err
 		}
-		t.Task = again
 	}
 	return nil
 }
