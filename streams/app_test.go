@@ -24,7 +24,7 @@ import (
 
 // launch runs an application until it is stopped, on a cluster with the topics of the word count.
 func launch(t *testing.T, c *kafkatest.Cluster, define func(*streams.Builder), config streams.Config) (*streams.App, func()) {
-	config.ApplicationID, config.Client = "app", c.KafkaOpts()
+	config.ApplicationID, config.Client = "app", append(config.Client, c.KafkaOpts()...)
 	if config.OnRestore == nil {
 		config.OnRestore = func(streams.Restoring) {}
 	}
@@ -326,4 +326,31 @@ func TestWritesOfAnOpeningProcessor(t *testing.T) {
 	if fmt.Sprint(values) != "[opened taken]" {
 		t.Errorf("the changelog has %v", values)
 	}
+}
+
+// tracing adds a header to each record, as the hooks of OpenTelemetry do.
+type tracing struct{}
+
+func (tracing) OnProduceRecordBuffered(r *kgo.Record) {
+	r.Headers = append(r.Headers, kgo.RecordHeader{Key: "trace"})
+}
+
+// TestEmptyForeignValue: a join by foreign key finds a right value of zero bytes, also if the producer adds headers.
+func TestEmptyForeignValue(t *testing.T) {
+	c := cluster(t, 1)
+	c.CreateTopic("right", 1)
+	left, right := &kgo.Record{Topic: "lines", Key: []byte("l"), Value: []byte("r")}, &kgo.Record{Topic: "right", Key: []byte("r"), Value: []byte{}}
+	if err := c.Client().ProduceSync(t.Context(), left, right).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	launch(t, c, func(b *streams.Builder) {
+		l, r := streams.TableFrom[string, string](b, "lines"), streams.TableFrom[string, string](b, "right")
+		streams.JoinForeign(l, r, func(_, v string) string { return v }, func(l, r string) string { return l + r }).ToStream().To("word-counts")
+	}, streams.Config{Client: []kgo.Opt{kgo.WithHooks(tracing{})}})
+	read(t, c, "word-counts", func(r *kgo.Record) bool {
+		if string(r.Value) != "r" || strings.Contains(fmt.Sprint(r.Headers), "__streams") {
+			t.Errorf("the result is %q, with the headers %v", r.Value, r.Headers)
+		}
+		return true
+	})
 }

@@ -3,6 +3,7 @@ package streams
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/twmb/murmur3"
 
@@ -283,8 +284,9 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 	replies.to(func(t *Task) func(Record[[]byte, answer]) error {
 		next, get := joined.open(t), l.view.get(t)
 		return func(r Record[[]byte, answer]) error {
-			if last := len(r.Headers) - 1; last >= 0 && r.Headers[last].Key == emptyHeader && r.Value.value == nil {
-				r.Value.value, r.Headers = []byte{}, r.Headers[:last:last]
+			// A hook of the producer, such as one for tracing, may have added headers behind the mark.
+			if at := slices.IndexFunc(r.Headers, func(h Header) bool { return h.Key == emptyHeader }); at >= 0 && r.Value.value == nil {
+				r.Value.value, r.Headers = []byte{}, slices.Concat(r.Headers[:at], r.Headers[at+1:])
 			}
 			k, err := lk.Decode(r.Key)
 			if err != nil {
