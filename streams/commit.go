@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -167,8 +166,7 @@ func (w *worker) join() (err error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
-	// A pool of the application could take back the bytes of a recycled record, which results may still use.
-	if w.recycles = reflect.ValueOf(w.instance.client.OptValue(kgo.WithPools)).Len() == 0; w.recycles {
+	if w.recycles = mayRecycle(w.instance.client); w.recycles {
 		options = append(options, kgo.WithPools(new(batchPool)))
 	}
 	w.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {

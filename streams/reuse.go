@@ -2,6 +2,7 @@ package streams
 
 import (
 	"math/bits"
+	"reflect"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,6 +48,17 @@ func (s *results) release() {
 		s.pool.Put(block)
 	}
 	s.blocks, s.spare = nil, nil
+}
+
+// mayRecycle reports whether the options of a client allow a worker to recycle fetched records. A pool of the application could take
+// back their bytes, which results may still use. kgo may call a hook for them after the poll, if it stops its fetches at that moment.
+func mayRecycle(client *kgo.Client) bool {
+	for _, hook := range reflect.ValueOf(client.OptValue(kgo.WithHooks)).Seq2() {
+		if _, late := hook.Interface().(kgo.HookFetchRecordUnbuffered); late {
+			return false
+		}
+	}
+	return reflect.ValueOf(client.OptValue(kgo.WithPools)).Len() == 0
 }
 
 // batchPool is the kgo.PoolRecords of a worker. Pool n has slices with a capacity of 1<<n.

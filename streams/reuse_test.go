@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/streams/codec"
 )
 
@@ -23,5 +25,22 @@ func TestEncode(t *testing.T) {
 		if string(append(bytes, '.')) != text(n)+"." {
 			t.Fatalf("result %d is %q", n, bytes)
 		}
+	}
+}
+
+type fetchHook struct{}
+
+func (fetchHook) OnFetchRecordUnbuffered(*kgo.Record, bool) {}
+
+func TestMayRecycle(t *testing.T) {
+	for n, option := range []kgo.Opt{kgo.WithHooks(yieldingHook{}), kgo.WithHooks([]kgo.Hook{fetchHook{}}), kgo.WithPools(new(batchPool))} {
+		client, err := kgo.NewClient(option)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := mayRecycle(client); got != (n == 0) {
+			t.Errorf("option %d: %v", n, got)
+		}
+		client.Close()
 	}
 }
