@@ -354,3 +354,25 @@ func TestEmptyForeignValue(t *testing.T) {
 		return true
 	})
 }
+
+// TestAProcessorOpensOnRestoredStores: one that opened earlier would write its defaults to the store, and to no changelog.
+func TestAProcessorOpensOnRestoredStores(t *testing.T) {
+	type record = streams.Record[string, string]
+	c := cluster(t, 1)
+	for _, run := range []string{"first", "second"} {
+		produce(t, c, 1)
+		_, stop := launch(t, c, func(b *streams.Builder) {
+			s := streams.KeyValueStore[string, string](b, "s")
+			streams.Process(streams.StreamFrom[string, string](b, "lines"), func(task *streams.Task, next func(record) error) (func(record) error, error) {
+				store := s.Open(task)
+				old, err := store.Get("k")
+				if run == "second" && !old.Valid {
+					t.Error("the processor has opened on an empty store")
+				}
+				return func(record) error { return errors.Join(store.Put("k", run), next(record{Value: run, Time: 1})) }, err
+			}, s).To("word-counts")
+		}, streams.Config{})
+		read(t, c, "word-counts", func(r *kgo.Record) bool { return string(r.Value) == run })
+		stop()
+	}
+}

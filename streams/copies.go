@@ -107,7 +107,7 @@ func (i *instance) copy(ctx context.Context, id taskID) (*standby, error) {
 		return nil, nil
 	}
 	s := &standby{id: id, db: db}
-	s.task, err = newTask(i.top, id.group, id.partition, db, env{app: i.config.ApplicationID, lookup: i.global, emit: func(message) {}})
+	s.task, err = openStores(i.top, id.group, id.partition, db, env{app: i.config.ApplicationID, lookup: i.global, emit: func(message) {}})
 	if err == nil {
 		s.logs, err = i.placements(ctx, id, s.task, db)
 	}

@@ -124,14 +124,26 @@ func once[T any](t *Task, key any, open func() T) T {
 
 // newTask opens a task on its part of the state.
 func newTask(top *Topology, group int, partition int32, db state.DB, e env) (*Task, error) {
+	t, err := openStores(top, group, partition, db, e)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range top.nodes {
+		if n.group == group && n.source != nil {
+			t.sources[n.topic] = append(t.sources[n.topic], n.source(t))
+		}
+	}
+	return t, t.err
+}
+
+// openStores returns a task without operators, for reading changelogs. A processor that opened now would see stores that are not
+// restored yet, and what it wrote to them would be in no changelog.
+func openStores(top *Topology, group int, partition int32, db state.DB, e env) (*Task, error) {
 	t := &Task{Partition: partition, group: group, env: e, db: db, time: -1, logs: map[*store]*changelog{},
 		stores: map[string]state.Store{}, shared: map[any]any{}, sources: map[string][]func(message) error{}}
 	for _, n := range top.nodes {
 		if n.group != group {
 			continue
-		}
-		if n.source != nil {
-			t.sources[n.topic] = append(t.sources[n.topic], n.source(t))
 		}
 		for _, s := range n.stores {
 			if s.global == nil || s.global == n {
@@ -144,7 +156,7 @@ func newTask(top *Topology, group int, partition int32, db state.DB, e env) (*Ta
 			}
 		}
 	}
-	return t, t.err
+	return t, nil
 }
 
 // step takes one record.

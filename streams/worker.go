@@ -245,8 +245,9 @@ func (w *worker) start(ctx context.Context, id taskID) (*running, error) {
 		return nil, err
 	}
 	t := &running{db: db}
-	if err = w.renew(id, t); err == nil {
-		err = w.catchUp(ctx, id, t.Task, db)
+	stores, err := openStores(w.top, id.group, id.partition, db, w.env())
+	if err == nil {
+		err = w.catchUp(ctx, id, stores, db)
 	}
 	if err == nil { // operators take their clocks from the stores when they open
 		err = w.renew(id, t)
