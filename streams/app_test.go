@@ -24,7 +24,7 @@ import (
 
 // launch runs an application until it is stopped, on a cluster with the topics of the word count.
 func launch(t *testing.T, c *kafkatest.Cluster, define func(*streams.Builder), config streams.Config) (*streams.App, func()) {
-	config.ApplicationID, config.Client = "app", c.KafkaOpts()
+	config.ApplicationID, config.Client = "app", append(config.Client, c.KafkaOpts()...)
 	if config.OnRestore == nil {
 		config.OnRestore = func(streams.Restoring) {}
 	}
@@ -275,4 +275,104 @@ func TestIdle(t *testing.T) {
 	put("prices", 0, 5, "two")
 	put("prices", 0, 20, "later")
 	result(0, "two")
+}
+
+// TestEmptyKey: a key of zero bytes reaches the compacted changelog, comes back from it, and a query finds its partition.
+func TestEmptyKey(t *testing.T) {
+	c := cluster(t, 4)
+	define := func(b *streams.Builder) {
+		streams.StreamFrom[string, string](b, "lines").GroupByKey().Count(streams.Store("counts")).ToStream().To("word-counts")
+	}
+	for _, want := range []int64{1, 2} {
+		if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "lines", Key: []byte{}, Value: []byte{}}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		app, stop := launch(t, c, define, streams.Config{Cache: int(want-1) << 20})
+		read(t, c, "word-counts", func(r *kgo.Record) bool { return r.Key != nil && count(r) == want })
+		deadline := time.Now().Add(time.Minute)
+		for found := 0; found < 20; { // a null key would go to a random partition
+			w := httptest.NewRecorder()
+			app.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/stores/counts?key=", nil))
+			switch {
+			case strings.Contains(w.Body.String(), fmt.Sprintf(`"value":%d`, want)):
+				found++
+			case found > 0:
+				t.Fatalf("a query found the key, and a later one returned %s", w.Body)
+			case time.Now().After(deadline):
+				testrun.TimedOut(t, "the query returned %s", w.Body)
+			default:
+				time.Sleep(10 * time.Millisecond) // the store is committed after the transaction, without an event
+			}
+		}
+		stop()
+	}
+}
+
+// TestWritesOfAnOpeningProcessor: what a processor writes when it opens is part of a transaction, once, and before its later writes.
+func TestWritesOfAnOpeningProcessor(t *testing.T) {
+	type record = streams.Record[string, string]
+	c := cluster(t, 1)
+	produce(t, c, 1)
+	launch(t, c, func(b *streams.Builder) {
+		s := streams.KeyValueStore[string, string](b, "s")
+		streams.Process(streams.StreamFrom[string, string](b, "lines"), func(t *streams.Task, _ func(record) error) (func(record) error, error) {
+			return func(record) error { return s.Open(t).Put("k", "taken") }, s.Open(t).Put("k", "opened")
+		}, s).To("word-counts")
+		streams.StreamFrom[string, string](b, "lines").To("dead")
+	}, streams.Config{})
+	read(t, c, "dead", func(*kgo.Record) bool { return true }) // so the changelog exists
+	var values []string
+	read(t, c, "app-s-changelog", func(r *kgo.Record) bool { values = append(values, string(r.Value)); return string(r.Value) == "taken" })
+	if fmt.Sprint(values) != "[opened taken]" {
+		t.Errorf("the changelog has %v", values)
+	}
+}
+
+// tracing adds a header to each record, as the hooks of OpenTelemetry do.
+type tracing struct{}
+
+func (tracing) OnProduceRecordBuffered(r *kgo.Record) {
+	r.Headers = append(r.Headers, kgo.RecordHeader{Key: "trace"})
+}
+
+// TestEmptyForeignValue: a join by foreign key finds a right value of zero bytes, also if the producer adds headers.
+func TestEmptyForeignValue(t *testing.T) {
+	c := cluster(t, 1)
+	c.CreateTopic("right", 1)
+	left, right := &kgo.Record{Topic: "lines", Key: []byte("l"), Value: []byte("r")}, &kgo.Record{Topic: "right", Key: []byte("r"), Value: []byte{}}
+	if err := c.Client().ProduceSync(t.Context(), left, right).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	launch(t, c, func(b *streams.Builder) {
+		l, r := streams.TableFrom[string, string](b, "lines"), streams.TableFrom[string, string](b, "right")
+		streams.JoinForeign(l, r, func(_, v string) string { return v }, func(l, r string) string { return l + r }).ToStream().To("word-counts")
+	}, streams.Config{Client: []kgo.Opt{kgo.WithHooks(tracing{})}})
+	read(t, c, "word-counts", func(r *kgo.Record) bool {
+		if string(r.Value) != "r" || strings.Contains(fmt.Sprint(r.Headers), "__streams") {
+			t.Errorf("the result is %q, with the headers %v", r.Value, r.Headers)
+		}
+		return true
+	})
+}
+
+// TestAProcessorOpensOnRestoredStores: one that opened earlier would write its defaults to the store, and to no changelog.
+func TestAProcessorOpensOnRestoredStores(t *testing.T) {
+	type record = streams.Record[string, string]
+	c := cluster(t, 1)
+	for _, run := range []string{"first", "second"} {
+		produce(t, c, 1)
+		_, stop := launch(t, c, func(b *streams.Builder) {
+			s := streams.KeyValueStore[string, string](b, "s")
+			streams.Process(streams.StreamFrom[string, string](b, "lines"), func(task *streams.Task, next func(record) error) (func(record) error, error) {
+				store := s.Open(task)
+				old, err := store.Get("k")
+				if run == "second" && !old.Valid {
+					t.Error("the processor has opened on an empty store")
+				}
+				return func(record) error { return errors.Join(store.Put("k", run), next(record{Value: run, Time: 1})) }, err
+			}, s).To("word-counts")
+		}, streams.Config{})
+		read(t, c, "word-counts", func(r *kgo.Record) bool { return string(r.Value) == run })
+		stop()
+	}
 }
