@@ -146,7 +146,7 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 	maps.Copy(props, more)
 	props["name"] = name
 	if err == nil && exists && !followsLog(props) && props[tablesKey] != former {
-		err = fmt.Errorf("the connector %s exists and copies no further tables, because snapshot.mode is initial_only; choose another --name", name)
+		err = fmt.Errorf("the connector %s exists and copies no further tables, because its snapshot.mode reads no log; choose another --name", name)
 	}
 	return props, exists, err
 }

@@ -71,11 +71,15 @@ func (f *fakeWorker) add(t *testing.T, line, want string) {
 const shop = "postgres://ada:secret@localhost/Shop --tables orders"
 
 func TestAddCreatesWaitsAndExtends(t *testing.T) {
+	const based = "configuration_based --set snapshot.mode.configuration.based."
+	for _, mode := range []string{"initial_only", based + "snapshot.data=true"} {
+		f := &fakeWorker{}
+		f.add(t, shop+" --set snapshot.mode="+mode, "has read all rows")
+		f.add(t, shop, "<nil>")
+		f.add(t, shop+",more", "copies no further tables")
+	}
+	new(fakeWorker).add(t, shop+" --set snapshot.mode="+based+"start.stream=true", "follows the changes")
 	f := &fakeWorker{}
-	f.add(t, shop+" --set snapshot.mode=initial_only", "has read all rows")
-	f.add(t, shop, "<nil>")
-	f.add(t, shop+",more", "copies no further tables")
-	f = &fakeWorker{}
 	f.add(t, shop+" --set decimal.handling.mode=string", "A finding.\nThe connector now follows the changes.\n<nil>")
 	f.add(t, "postgres://ada@localhost:5432/Shop?sslmode=require --tables sales.*,orders,a$b", "<nil>")
 	f.add(t, "postgres://ada@localhost:5433/Shop --tables t", "exists and captures localhost:5432/Shop")

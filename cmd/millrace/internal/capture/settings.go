@@ -107,7 +107,11 @@ func checkExtension(stored, login map[string]string, registry string) error {
 }
 
 func followsLog(props map[string]string) bool {
-	return !strings.EqualFold(props["snapshot.mode"], "initial_only")
+	is := func(key, value string) bool { return strings.EqualFold(strings.TrimSpace(props[key]), value) }
+	if is("snapshot.mode", "configuration_based") {
+		return is("snapshot.mode.configuration.based.start.stream", "true")
+	}
+	return !is("snapshot.mode", "initial_only")
 }
 
 // withTables adds tables to a list of regular expressions.
