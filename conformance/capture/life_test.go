@@ -299,7 +299,12 @@ func mistypedTable(r rig) {
 	if complaint, err := add("--tables=s.*"); err == nil || !strings.Contains(complaint, "s.é, s.ü share topics") {
 		r.t.Errorf("%v: %s", err, complaint)
 	}
-	for _, flags := range [][]string{{"--tables=A,public.*"}, {"--tables=later", "--set=table.required.list="}} {
+	r.exec(`CREATE SCHEMA p; CREATE TABLE p.t (id int PRIMARY KEY) PARTITION BY LIST (id);
+		CREATE TABLE p."é" PARTITION OF p.t FOR VALUES IN (1); CREATE TABLE p."ü" PARTITION OF p.t DEFAULT`)
+	if complaint, err := add("--tables=p.*", "--set=publish.via.partition.root=false"); err == nil || !strings.Contains(complaint, "share topics") {
+		r.t.Errorf("%v: %s", err, complaint)
+	}
+	for _, flags := range [][]string{{"--tables=A,public.*"}, {"--tables=p.*"}, {"--tables=later", "--set=table.required.list="}} {
 		if complaint, err := add(append(flags, "--dry-run")...); err != nil {
 			r.t.Errorf("%s: %v: %s", flags, err, complaint)
 		}

@@ -88,7 +88,7 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	for _, expression := range s.tables.unmatched(requiredTables.Get(c)) {
 		note(keyError(requiredTables, "no table to capture matches %s in the database %s", expression, database.Get(c)))
 	}
-	if shared := s.tables.sharingTopics(); len(shared) > 0 && requiredTables.Get(c) != "" { // a file of Debezium runs, with a finding
+	if shared := s.withTopics(c).sharingTopics(); len(shared) > 0 && requiredTables.Get(c) != "" { // a file of Debezium runs, with a finding
 		note(keyError(requiredTables, sharedTopics, shared))
 	}
 	if m.copies && initialStatements.Get(c) == "" { // these may change the role
@@ -191,9 +191,23 @@ func (s survey) checkRequired(c connect.Config) (all []error) {
 	return all
 }
 
+// viaRoot reports whether the changes of partitions will come under the name of a published ancestor.
+func (s survey) viaRoot(c connect.Config) bool {
+	return s.publication == nil && viaRoot.Get(c) || s.publication != nil && s.publication.viaRoot
+}
+
+// withTopics returns the tables without the partitions whose rows will go to the topic of an ancestor, once that is published.
+func (s survey) withTopics(c connect.Config) listing {
+	if !modeOf(c).streams || !s.viaRoot(c) {
+		return s.tables
+	}
+	captured := s.tables.where(func(t *listed) bool { return t.captured && t.logged }).byOID()
+	return s.tables.where(func(t *listed) bool { return !t.below(captured) })
+}
+
 // mutePartitioned returns the captured tables that have partitions, and of whose changes none would give a record.
 func (s survey) mutePartitioned(c connect.Config) listing {
-	if s.publication == nil && viaRoot.Get(c) || s.publication != nil && s.publication.viaRoot {
+	if s.viaRoot(c) {
 		return nil
 	}
 	return s.tables.where(func(root *listed) bool {
