@@ -176,7 +176,9 @@ func (s survey) checkRequired(c connect.Config) (all []error) {
 			above[oid] = true
 		}
 	}
-	heard := s.tables.where(func(t *listed) bool { return t.published || t.member || above[t.oid] || adds && t.logged })
+	heard := s.tables.where(func(t *listed) bool { // a table without partitions may be in the publication, and not published
+		return t.published || t.member || above[t.oid] || t.logged && (adds || t.addedBy != 0)
+	})
 	for _, expression := range heard.unmatched(required) {
 		mute, _ := s.tables.matching(expression) // unmatched has run it
 		switch logged := mute.where(func(t *listed) bool { return t.logged }); {

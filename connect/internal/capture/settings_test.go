@@ -189,6 +189,10 @@ func TestARequiredTableMustHaveChangesInTheLog(t *testing.T) {
 	if got := s.checkStreaming(configOf("table.required.list=s.b")); got != nil {
 		t.Error(got)
 	}
+	s.tables[1].member, s.tables[1].addedBy, s.tables[2].addedBy = false, 7, 7 // the publication has their schema
+	if got := s.checkStreaming(configOf("table.required.list=s.b,s.c")); len(got) != 1 || !strings.Contains(got[0].Error(), "unlogged") {
+		t.Error(got)
+	}
 }
 
 func TestCheckingAListOfTablesIsLinear(t *testing.T) {
