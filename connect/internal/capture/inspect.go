@@ -99,6 +99,15 @@ func (l listing) unmatched(list string) (all []string) {
 	return all
 }
 
+// matchesPartitions reports whether an expression that matches no copyable table matches partitions of a published one.
+func (l listing) matchesPartitions(expression string) bool {
+	found, _ := l.where(func(t *listed) bool { return len(t.ancestors) > 0 && !t.published }).matching(expression) // unmatched has run it
+	return len(found) > 0
+}
+
+const onlyPartitions = "%s matches only partitions that have no topic of their own: the publication has their changes under the name of " +
+	"their partitioned table. Name that table instead."
+
 const sharedTopics = "The tables %s share topics, so a sink mixes their rows: a topic has _ for each character other than " +
 	"a-z, A-Z, 0-9, the dot and the hyphen. Capture them with separate connectors, or rename them."
 
@@ -107,7 +116,11 @@ func (l listing) findings(c connect.Config) (all findings) {
 	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
 	list, _ := c.Lookup("table.include.list")
 	for _, expression := range l.unmatched(list) {
-		all = append(all, expression+" of table.include.list matches no captured table; names are SCHEMA.TABLE.")
+		if l.matchesPartitions(expression) {
+			all = append(all, fmt.Sprintf(onlyPartitions, expression+" of table.include.list"))
+		} else {
+			all = append(all, expression+" of table.include.list matches no captured table; names are SCHEMA.TABLE.")
+		}
 	}
 	heirs := l.heirs()
 	all.add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+

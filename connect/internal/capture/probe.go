@@ -86,7 +86,11 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 		return all
 	}
 	for _, expression := range s.tables.unmatched(requiredTables.Get(c)) {
-		note(keyError(requiredTables, "no table to capture matches %s in the database %s", expression, database.Get(c)))
+		if s.tables.matchesPartitions(expression) {
+			note(keyError(requiredTables, onlyPartitions, expression))
+		} else {
+			note(keyError(requiredTables, "no table to capture matches %s in the database %s", expression, database.Get(c)))
+		}
 	}
 	if shared := s.withTopics(c).sharingTopics(); len(shared) > 0 && requiredTables.Get(c) != "" { // a file of Debezium runs, with a finding
 		note(keyError(requiredTables, sharedTopics, shared))

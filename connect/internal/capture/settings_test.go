@@ -76,6 +76,14 @@ func TestAMistypedTableIsAFinding(t *testing.T) {
 	}
 }
 
+func TestAListedPartitionIsNotCalledMistyped(t *testing.T) {
+	tables := shop()
+	tables[0].published, tables[1].ancestors = true, []uint32{1}
+	if got := tables.findings(configOf("table.include.list=s.a,s.b")); len(got) != 1 || !strings.Contains(got[0], "only partitions") {
+		t.Error(got)
+	}
+}
+
 func TestASharedTopicIsAFinding(t *testing.T) {
 	tables := shop()
 	tables[1].topic, tables[2].topic = "a", "a"
