@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -48,7 +49,10 @@ type transaction struct {
 	began time.Time
 	at    map[*connect.Partition]connect.Fields
 	done  []connect.Delivery
-	sent  []*inFlight
+	sent  []*inFlight // only for a Deliverer: an interval may have millions of records
+
+	written int64
+	failed  *atomic.Pointer[inFlight] // the first record that was refused; each transaction has its own, since an abort refuses some late
 
 	promises sync.WaitGroup // that the client has yet to call
 }
@@ -224,7 +228,7 @@ func (r *source) begin(x *Exact, t *transaction) error {
 	if err := x.Client.BeginTransaction(); err != nil {
 		return fmt.Errorf("beginning a transaction: %w", err)
 	}
-	t.open, t.began = true, time.Now()
+	t.open, t.began, t.written, t.failed = true, time.Now(), 0, new(atomic.Pointer[inFlight])
 	return nil
 }
 
@@ -253,7 +257,9 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 		if rec.From != nil && rec.At != nil {
 			t.at[rec.From] = rec.At
 		}
-		t.sent = append(t.sent, f)
+		if r.deliverer != nil {
+			t.sent = append(t.sent, f)
+		}
 		if f.drop = !keep || err != nil || f.Record.Topic == ""; f.drop {
 			f.shed()
 			continue
@@ -268,9 +274,13 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 			return err
 		}
 		r.Health.sent.Add(1)
+		t.written++
 		t.promises.Add(1)
+		failed := t.failed
 		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) {
-			f.err = err
+			if f.err = err; err != nil {
+				failed.CompareAndSwap(nil, f)
+			}
 			f.shed()
 			r.Health.acked.Add(1)
 			t.promises.Done()
@@ -287,10 +297,8 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 	if err := t.flush(ctx, x.Client); err != nil {
 		return fmt.Errorf("writing the records of a transaction: %w", err)
 	}
-	for _, f := range t.sent {
-		if f.err != nil {
-			return fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
-		}
+	if f := t.failed.Load(); f != nil {
+		return fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
 	}
 	failed := make(chan error, len(t.at)+1)
 	for p, at := range t.at {
@@ -315,13 +323,13 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 	}
 	t.open = false
 	r.Stats.Commits.Add(1)
+	r.Stats.Written.Add(t.written)
 	at := maps.Clone(t.at)
 	x.Stored(at)
 	r.release(at)
 	for _, f := range t.sent {
 		d := connect.Delivery{Record: f.from, Dropped: f.drop}
 		if !f.drop {
-			r.Stats.Written.Add(1)
 			d.Mark = connect.NewMark(&connect.TopicPartition{Topic: f.Record.Topic, Partition: f.Record.Partition}, f.Record.Offset)
 		}
 		t.done = append(t.done, d)

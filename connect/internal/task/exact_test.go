@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -201,6 +202,39 @@ func TestATransactionEndsBeforeItsTimeout(t *testing.T) {
 		testrun.TimedOut(t, "no transaction was committed before the stop")
 	}
 }
+
+func TestAnOpenTransactionKeepsNoWrittenRecord(t *testing.T) {
+	c := kafkatest.Start(t)
+	c.CreateTopic("words", 1)
+	c.CreateTopic("positions", 1)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	s := &task.Source{Spec: spec(), Offsets: positions{}, Class: connect.Source{
+		Open: func(_ context.Context, _ connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
+			return &words{from: t.Partition(connect.Fields{"file": "a"})}, nil
+		},
+	}}
+	written, ended := make(unbuffered, 3), make(chan error, 1) // two words and a position
+	x := &task.Exact{
+		Client:  c.Client(kgo.TransactionalID("words"), kgo.TransactionTimeout(10*time.Minute), kgo.WithHooks(written)),
+		Batches: &live.Batches{}, Interval: 5 * time.Minute,
+		Record: func(connect.Fields, connect.Fields) *kgo.Record { return &kgo.Record{Topic: "positions"} },
+		Stored: func(map[*connect.Partition]connect.Fields) {},
+	}
+	go func() { ended <- s.RunExact(ctx, task.NewControl(false), x) }()
+	testrun.Await(t, time.Minute, "a written record", func() bool { return len(written) > 0 })
+	first := <-written
+	testrun.Await(t, time.Minute, "the memory of a written record", func() bool { runtime.GC(); return first.Value() == nil })
+	stop()
+	if err := <-ended; err != nil || s.Stats.Written.Load() != 2 {
+		t.Errorf("%d records are counted; %v", s.Stats.Written.Load(), err)
+	}
+}
+
+// unbuffered takes each record that the client is done with.
+type unbuffered chan weak.Pointer[kgo.Record]
+
+func (w unbuffered) OnProduceRecordUnbuffered(r *kgo.Record, _ error) { w <- weak.Make(r) }
 
 // yielding lets other goroutines run before each promise.
 type yielding struct{}
