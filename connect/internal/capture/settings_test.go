@@ -76,6 +76,14 @@ func TestAMistypedTableIsAFinding(t *testing.T) {
 	}
 }
 
+func TestAListedPartitionIsNotCalledMistyped(t *testing.T) {
+	tables := shop()
+	tables[0].published, tables[1].ancestors = true, []uint32{1}
+	if got := tables.findings(configOf("table.include.list=s.a,s.b")); len(got) != 1 || !strings.Contains(got[0], "only partitions") {
+		t.Error(got)
+	}
+}
+
 func TestASharedTopicIsAFinding(t *testing.T) {
 	tables := shop()
 	tables[1].topic, tables[2].topic = "a", "a"
@@ -187,6 +195,10 @@ func TestARequiredTableMustHaveChangesInTheLog(t *testing.T) {
 	}
 	s.tables[1].partitioned, s.tables[1].member = true, true // it has no partition yet
 	if got := s.checkStreaming(configOf("table.required.list=s.b")); got != nil {
+		t.Error(got)
+	}
+	s.tables[1].member, s.tables[1].addedBy, s.tables[2].addedBy = false, 7, 7 // the publication has their schema
+	if got := s.checkStreaming(configOf("table.required.list=s.b,s.c")); len(got) != 1 || !strings.Contains(got[0].Error(), "unlogged") {
 		t.Error(got)
 	}
 }
