@@ -4,9 +4,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 func TestASourceThatEndsNoTransactionIsNotLeftToEndThem(t *testing.T) {
@@ -29,5 +32,19 @@ func TestASourceThatEndsNoTransactionIsNotLeftToEndThem(t *testing.T) {
 				t.Errorf("%s, %+v: refused is %t; %v", source.Class, c, refused, err)
 			}
 		}
+	}
+}
+
+func TestTheTimeoutOfTransactionsActs(t *testing.T) {
+	c := kafkatest.Start(t)
+	var count counter
+	n, admin := start(t, c, shared("exactly.once.source.support", "enabled", "group.id", "g"), count.class()), kadm.NewClient(c.Client())
+	n.put("usual", map[string]string{"connector.class": "Counter", "limit": "1"})
+	n.put("long", map[string]string{"connector.class": "Counter", "limit": "1", "producer.override.transaction.timeout.ms": "300000"})
+	for id, want := range map[string]int32{"g-usual-0": 60_000, "g-long-0": 300_000} {
+		await(t, "the timeout of "+id, func() bool {
+			described, _ := admin.DescribeTransactions(t.Context(), id)
+			return described[id].TimeoutMillis == want
+		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 )
 
@@ -59,7 +60,7 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 		return []kgo.Opt{kgo.ProducerBatchMaxBytesFn(batches.Size)}, err
 	}
 	id := fmt.Sprintf("connector-producer-%s-%d", r.unit.Connector, r.unit.Task)
-	opts, err := w.clients.options(producer, under(props, "producer.override."), id, sizes)
+	opts, err := w.clients.options(producer, under(props, "producer.override."), id, sizes, transactionTimeout)
 	if err != nil {
 		return permanent{err}
 	}
@@ -102,6 +103,15 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 		x.Interval = -1
 	}
 	return s.RunExact(r.life, r.control, x)
+}
+
+// transactionTimeout returns the option for transaction.timeout.ms, with the default of Apache Kafka's producer.
+func transactionTimeout(props map[string]string) ([]kgo.Opt, error) {
+	timeout, given, err := client.Properties(props).Milliseconds("transaction.timeout.ms")
+	if !given {
+		timeout = time.Minute
+	}
+	return []kgo.Opt{kgo.TransactionTimeout(timeout)}, err
 }
 
 // stillDue returns an error when the unit has got another configuration, or another worker, since it was started here. It is asked after the last
