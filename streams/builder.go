@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
+	"slices"
 	"sort"
 	"strings"
 
@@ -97,6 +98,9 @@ func (s *store) openIn(db state.DB, partition int32, log state.Log) (opened stat
 }
 
 func opened[S state.Store](t *Task, s *store) S {
+	if !slices.Contains(t.order, s) { // it is neither restored nor written to a changelog
+		t.fail(fmt.Errorf("a processor opens the store %q, which it was not given: add the store to the arguments of Process", s.name))
+	}
 	got, err := s.open(t)
 	if err != nil {
 		t.fail(err)

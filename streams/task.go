@@ -182,6 +182,9 @@ func (t *Task) step(m message) error {
 
 // flush passes on what the task holds back until a commit.
 func (t *Task) flush() error {
+	if t.err != nil { // a processor may open a store at any time
+		return t.err
+	}
 	for again := len(t.caches) > 0; again; { // what one cache passes on may wait in the next one
 		again = false
 		for _, c := range slices.Backward(t.caches) { // upstream first: operators open from the sinks on
