@@ -59,6 +59,9 @@ type running struct {
 	since  time.Time // when it began to wait for an input without records
 }
 
+// unwritten reports, between turns, whether what the task's processors wrote when they opened still waits here or in a cache.
+func (t *running) unwritten() bool { return len(t.early) > 0 || t.cacheSize > 0 }
+
 // choose returns the input whose next record has the lowest time. It returns nil if no input has a record, or while the task
 // waits for an empty input (max.task.idle.ms in Kafka Streams).
 func (t *running) choose(idle time.Duration, now func() time.Time, behind func(*running) bool) *input {

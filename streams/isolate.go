@@ -19,7 +19,7 @@ var errIsolate = errors.New("the cluster has refused a batch of several results"
 
 // effort is what a task has done in a turn.
 type effort struct {
-	records int64
+	records int64  // the writes of its opening count as one
 	timers  uint64 // a bit for each timer of the wall clock that has fired
 }
 
@@ -64,7 +64,7 @@ func (w *worker) suspicious(now time.Time) bool {
 	for id, t := range w.tasks {
 		left := w.app.suspects.of(id)
 		if left.timers != 0 && t.timerDue(now) ||
-			left.records > 0 && slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) > 0 }) {
+			left.records > 0 && (t.unwritten() || slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) > 0 })) {
 			return true
 		}
 	}

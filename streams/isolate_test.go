@@ -100,3 +100,16 @@ func TestAResultOfATimerIsIsolated(t *testing.T) {
 		t.Errorf("the result has the key %s", key)
 	}
 }
+
+func TestAResultOfAnOpeningProcessorIsIsolated(t *testing.T) {
+	l := newLife(t, "cleanup.policy", "compact")
+	l.start(streams.Config{}, func(b *streams.Builder) {
+		open := func(_ *streams.Task, forward func(line) error) (func(line) error, error) {
+			return forward, errors.Join(forward(line{NoKey: true, Value: "bad", Time: 1}), forward(line{Key: "good", Time: 1}))
+		}
+		streams.Process(streams.StreamFrom[string, string](b, "in"), open).To("out")
+	})
+	if key := string(l.results(1)[0].Key); key != "good" {
+		t.Errorf("the result has the key %s", key)
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/streams"
 )
 
@@ -30,5 +32,21 @@ func TestAStoreThatWasNotGiven(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), `the store "s"`) {
 			t.Errorf("%s: Run returns %v", when, err)
 		}
+	}
+}
+
+// TestOpeningWritesNeedNoInput: what a processor writes when it opens is committed although no record comes.
+func TestOpeningWritesNeedNoInput(t *testing.T) {
+	for _, config := range []streams.Config{{Guarantee: streams.AtLeastOnce}, {Cache: 1 << 20}} {
+		c := cluster(t, 1)
+		c.CreateTopic("app-s-changelog", 1)
+		_, stop := launch(t, c, func(b *streams.Builder) {
+			s := streams.KeyValueStore[string, string](b, "s")
+			streams.Process(streams.StreamFrom[string, string](b, "lines"), func(task *streams.Task, _ func(line) error) (func(line) error, error) {
+				return func(line) error { return nil }, s.Open(task).Put("k", "default")
+			}, s)
+		}, config)
+		read(t, c, "app-s-changelog", func(*kgo.Record) bool { return true })
+		stop()
 	}
 }

@@ -269,8 +269,8 @@ func (w *worker) renew(id taskID, t *running) error {
 	return err
 }
 
-// due reports whether a task has a record to take or waits for the clock on the wall, or whether inputs have only moved over the marks
-// at the end of transactions: then the group would seem to have records left.
+// due reports whether a task has a record to take or to write or waits for the clock on the wall, or whether inputs have only moved over
+// the marks at the end of transactions: then the group would seem to have records left.
 func (w *worker) due(ctx context.Context) bool {
 	now := time.Now()
 	if now.Sub(w.began) > time.Second && len(w.offsets()) > 0 {
@@ -280,7 +280,7 @@ func (w *worker) due(ctx context.Context) bool {
 		if t.choose(w.config.Idle, time.Now, func(t *running) bool { return w.behind(ctx, t) }) != nil {
 			return true
 		}
-		if t.timerDue(now) {
+		if t.timerDue(now) || t.unwritten() {
 			return true
 		}
 	}
@@ -319,6 +319,7 @@ func (w *worker) work(ctx context.Context) error {
 	behind := func(t *running) bool { return w.behind(ctx, t) }
 	for _, id := range slices.SortedFunc(maps.Keys(w.tasks), taskID.compare) {
 		t, taken := w.tasks[id], int64(0)
+		opening := int64(flag(t.unwritten()))
 		for _, m := range t.early {
 			t.env.emit(m)
 		}
@@ -349,10 +350,10 @@ func (w *worker) work(ctx context.Context) error {
 		w.taken += int(taken)
 		now := time.Now()
 		if !w.careful && w.app.suspects.of(id).timers != 0 { // a timer that is due makes the next turn careful
-			w.efforts[id] = effort{records: taken}
+			w.efforts[id] = effort{records: opening + taken}
 			continue
 		}
-		w.efforts[id] = effort{taken, t.firing(now)}
+		w.efforts[id] = effort{opening + taken, t.firing(now)}
 		if err := t.punctuate(WallClock, now.UnixMilli()); err != nil {
 			return err
 		}
