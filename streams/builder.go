@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
+	"slices"
 	"sort"
 	"strings"
 
@@ -53,6 +54,7 @@ const (
 
 type store struct {
 	name       string
+	changelog  string // its topic, without the application id
 	former     string // what the database and the changelog have it under, if an earlier version made them
 	kind       kind
 	retention  int64 // of windows, sessions and versions, in ms
@@ -96,6 +98,9 @@ func (s *store) openIn(db state.DB, partition int32, log state.Log) (opened stat
 }
 
 func opened[S state.Store](t *Task, s *store) S {
+	if !slices.Contains(t.order, s) { // it is neither restored nor written to a changelog
+		t.fail(fmt.Errorf("a processor opens the store %q, which it was not given: add the store to the arguments of Process", s.name))
+	}
 	got, err := s.open(t)
 	if err != nil {
 		t.fail(err)
@@ -142,7 +147,7 @@ func (b *Builder) store(name string, k kind, retention int64, users ...*node) *s
 			b.failf("two stores have the name %q", name)
 		}
 	}
-	s := &store{name: name, kind: k, retention: retention}
+	s := &store{name: name, changelog: name + "-changelog", kind: k, retention: retention}
 	b.stores = append(b.stores, s)
 	s.use(users...)
 	return s

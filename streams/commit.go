@@ -166,6 +166,9 @@ func (w *worker) join() (err error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(max(w.config.Commit, 100*time.Millisecond)),
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerBatchMaxBytesFn(w.batches.Size),
 		kgo.OnPartitionsAssigned(each(true)), kgo.OnPartitionsRevoked(each(false)), kgo.OnPartitionsLost(each(false)))
+	if w.recycles = mayRecycle(w.instance.client); w.recycles {
+		options = append(options, kgo.WithPools(new(batchPool)))
+	}
 	w.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		options := append(options, more...)
 		if w.config.Guarantee == AtLeastOnce {
@@ -192,36 +195,51 @@ func (w *worker) writer() string {
 	return fmt.Sprintf("%s-%s-%d", w.config.ApplicationID, w.process, w.number)
 }
 
-// emit writes a result.
-func (w *worker) emit(m message) {
-	r := &kgo.Record{Topic: w.name(m.topic, m.internal), Key: m.key, Value: m.value, Timestamp: time.UnixMilli(m.time), Partition: m.partition}
-	if m.partition < 0 {
-		r.Partition = int32(-1 - m.window)
+// emitter returns the function with which one task writes its results.
+func (w *worker) emitter() func(message) {
+	promise := w.produced
+	names := [2]map[string]string{{}, {}} // the full names of outputs, and of internal topics
+	return func(m message) {
+		topic, known := names[flag(m.internal)][m.topic]
+		if !known {
+			topic = w.name(m.topic, m.internal)
+			names[flag(m.internal)][m.topic] = topic
+			w.learnLimit(topic)
+		}
+		r := w.results.next()
+		r.Topic, r.Key, r.Value, r.Timestamp, r.Partition = topic, m.key, m.value, time.UnixMilli(m.time), m.partition
+		if m.partition < 0 {
+			r.Partition = int32(-1 - m.window)
+		}
+		for _, h := range m.headers {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
+		}
+		w.write(r, promise)
 	}
-	for _, h := range m.headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
-	}
-	w.write(r)
 }
 
-// produced notes how far the changelogs are written.
+// produced notes how far the changelogs are written, and which results were refused.
 func (w *worker) produced(r *kgo.Record, err error) {
 	defer w.promises.Done()
-	if _, ours := w.internals[r.Topic]; err == nil && !ours {
-		return
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	if err != nil {
 		if !errors.Is(err, kgo.ErrAborting) {
+			w.mu.Lock()
 			w.refused = append(w.refused, refusal{err, r})
+			w.mu.Unlock()
 		}
 		return
 	}
-	if w.written[r.Topic] == nil {
-		w.written[r.Topic] = map[int32]int64{}
+	r.Key, r.Value, r.Headers = nil, nil, nil // the struct stays until the end of the turn, and a turn has no bound on its bytes
+	if _, ours := w.internals[r.Topic]; ours {
+		w.mu.Lock()
+		written := w.written[r.Topic]
+		if written == nil {
+			written = map[int32]int64{}
+			w.written[r.Topic] = written
+		}
+		written[r.Partition] = max(written[r.Partition], r.Offset+1)
+		w.mu.Unlock()
 	}
-	w.written[r.Topic][r.Partition] = max(w.written[r.Topic][r.Partition], r.Offset+1)
 }
 
 // purge deletes what was consumed from repartition topics, which have no retention. After a failure the next purge deletes them.

@@ -55,8 +55,12 @@ type running struct {
 	*Task
 	db     state.DB
 	inputs []*input
+	early  []message // what its processors wrote when they opened; the next turn writes it
 	since  time.Time // when it began to wait for an input without records
 }
+
+// unwritten reports, between turns, whether what the task's processors wrote when they opened still waits here or in a cache.
+func (t *running) unwritten() bool { return len(t.early) > 0 || t.cacheSize > 0 }
 
 // choose returns the input whose next record has the lowest time. It returns nil if no input has a record, or while the task
 // waits for an empty input (max.task.idle.ms in Kafka Streams).

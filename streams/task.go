@@ -58,6 +58,7 @@ type Task struct {
 	caches    []flusher
 	logs      map[*store]*changelog // changes of stores that wait with the caches
 	cacheSize int
+	encoder   encoder
 	dropped   int64
 	err       error
 }
@@ -89,15 +90,20 @@ func (t *Task) changed(s *store, key, value []byte, time int64) error {
 	if s.global != nil {
 		return nil
 	}
-	m := message{topic: s.name + "-changelog", internal: true, partition: t.Partition, key: key, value: value, time: time}
+	if key == nil { // a codec has appended zero bytes to nil; a compacted topic refuses a null key
+		key = []byte{}
+	}
+	m := message{topic: s.changelog, internal: true, partition: t.Partition, key: key, value: value, time: time}
 	if s.kind == suppressed && value != nil {
 		m.headers = []Header{{"v", []byte{3}}} // the version of the format; Kafka Streams reads others without it
 	}
 	if t.env.cache > 0 && s.kind != suppressed && !s.duplicates {
-		if t.logs[s] == nil {
-			t.logs[s] = &changelog{}
+		log := t.logs[s]
+		if log == nil {
+			log = &changelog{}
+			t.logs[s] = log
 		}
-		if t.logs[s].add(m) {
+		if log.add(m) {
 			t.cacheSize += len(key) + len(value) + 100
 		}
 		return nil
@@ -118,14 +124,26 @@ func once[T any](t *Task, key any, open func() T) T {
 
 // newTask opens a task on its part of the state.
 func newTask(top *Topology, group int, partition int32, db state.DB, e env) (*Task, error) {
+	t, err := openStores(top, group, partition, db, e)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range top.nodes {
+		if n.group == group && n.source != nil {
+			t.sources[n.topic] = append(t.sources[n.topic], n.source(t))
+		}
+	}
+	return t, t.err
+}
+
+// openStores returns a task without operators, for reading changelogs. A processor that opened now would see stores that are not
+// restored yet, and what it wrote to them would be in no changelog.
+func openStores(top *Topology, group int, partition int32, db state.DB, e env) (*Task, error) {
 	t := &Task{Partition: partition, group: group, env: e, db: db, time: -1, logs: map[*store]*changelog{},
 		stores: map[string]state.Store{}, shared: map[any]any{}, sources: map[string][]func(message) error{}}
 	for _, n := range top.nodes {
 		if n.group != group {
 			continue
-		}
-		if n.source != nil {
-			t.sources[n.topic] = append(t.sources[n.topic], n.source(t))
 		}
 		for _, s := range n.stores {
 			if s.global == nil || s.global == n {
@@ -138,7 +156,7 @@ func newTask(top *Topology, group int, partition int32, db state.DB, e env) (*Ta
 			}
 		}
 	}
-	return t, t.err
+	return t, nil
 }
 
 // step takes one record.
@@ -164,6 +182,9 @@ func (t *Task) step(m message) error {
 
 // flush passes on what the task holds back until a commit.
 func (t *Task) flush() error {
+	if t.err != nil { // a processor may open a store at any time
+		return t.err
+	}
 	for again := len(t.caches) > 0; again; { // what one cache passes on may wait in the next one
 		again = false
 		for _, c := range slices.Backward(t.caches) { // upstream first: operators open from the sinks on

@@ -36,6 +36,9 @@ type worker struct {
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
 
+	results  results
+	recycles bool // the client gets back the records that tasks have taken
+
 	promises sync.WaitGroup // results for which the client has yet to call produced
 
 	mu       sync.Mutex // over the rest
@@ -231,7 +234,8 @@ func (w *worker) inputsOf(id taskID) (all []*input) {
 }
 
 func (w *worker) env() env {
-	return env{app: w.config.ApplicationID, lookup: w.global, emit: w.emit, onError: w.config.OnError, deadLetter: w.config.DeadLetter, cache: w.config.Cache}
+	return env{app: w.config.ApplicationID, lookup: w.global, emit: w.emitter(), onError: w.config.OnError, deadLetter: w.config.DeadLetter,
+		cache: w.config.Cache}
 }
 
 // start opens a task and reads its stores to the ends of their changelogs.
@@ -240,21 +244,33 @@ func (w *worker) start(ctx context.Context, id taskID) (*running, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := newTask(w.top, id.group, id.partition, db, w.env())
+	t := &running{db: db}
+	stores, err := openStores(w.top, id.group, id.partition, db, w.env())
 	if err == nil {
-		err = w.catchUp(ctx, id, t, db)
+		err = w.catchUp(ctx, id, stores, db)
 	}
 	if err == nil { // operators take their clocks from the stores when they open
-		t, err = newTask(w.top, id.group, id.partition, db, w.env())
+		err = w.renew(id, t)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.giveBack(id, db))
 	}
-	return &running{Task: t, db: db}, nil
+	return t, nil
 }
 
-// due reports whether a task has a record to take or waits for the clock on the wall, or whether inputs have only moved over the marks
-// at the end of transactions: then the group would seem to have records left.
+// renew opens the operators of a task. It keeps what they write meanwhile, because only a turn may use the producer and w.results.
+func (w *worker) renew(id taskID, t *running) error {
+	opening := w.env()
+	t.early, opening.emit = nil, func(m message) { t.early = append(t.early, m) }
+	task, err := newTask(w.top, id.group, id.partition, t.db, opening)
+	if err == nil {
+		t.Task, task.env = task, w.env()
+	}
+	return err
+}
+
+// due reports whether a task has a record to take or to write or waits for the clock on the wall, or whether inputs have only moved over
+// the marks at the end of transactions: then the group would seem to have records left.
 func (w *worker) due(ctx context.Context) bool {
 	now := time.Now()
 	if now.Sub(w.began) > time.Second && len(w.offsets()) > 0 {
@@ -264,7 +280,7 @@ func (w *worker) due(ctx context.Context) bool {
 		if t.choose(w.config.Idle, time.Now, func(t *running) bool { return w.behind(ctx, t) }) != nil {
 			return true
 		}
-		if t.timerDue(now) {
+		if t.timerDue(now) || t.unwritten() {
 			return true
 		}
 	}
@@ -303,12 +319,20 @@ func (w *worker) work(ctx context.Context) error {
 	behind := func(t *running) bool { return w.behind(ctx, t) }
 	for _, id := range slices.SortedFunc(maps.Keys(w.tasks), taskID.compare) {
 		t, taken := w.tasks[id], int64(0)
+		opening := int64(flag(t.unwritten()))
+		for _, m := range t.early {
+			t.env.emit(m)
+		}
+		t.early = nil
 		for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
 			r := in.records[0]
 			if err := t.step(received(r, in.node.topic)); err != nil {
 				return err
 			}
 			in.records, in.time = in.records[1:], max(in.time, r.Timestamp.UnixMilli())
+			if w.recycles {
+				r.Recycle()
+			}
 			taken++
 			if len(in.records) < enough/2 {
 				w.resume(in)
@@ -326,10 +350,10 @@ func (w *worker) work(ctx context.Context) error {
 		w.taken += int(taken)
 		now := time.Now()
 		if !w.careful && w.app.suspects.of(id).timers != 0 { // a timer that is due makes the next turn careful
-			w.efforts[id] = effort{records: taken}
+			w.efforts[id] = effort{records: opening + taken}
 			continue
 		}
-		w.efforts[id] = effort{taken, t.firing(now)}
+		w.efforts[id] = effort{opening + taken, t.firing(now)}
 		if err := t.punctuate(WallClock, now.UnixMilli()); err != nil {
 			return err
 		}
@@ -362,6 +386,7 @@ func (w *worker) flush() error {
 		w.refused = nil
 		w.mu.Unlock()
 		if len(refused) == 0 {
+			w.results.release()
 			return nil
 		}
 		if err := w.isolate(refused); err != nil {
@@ -461,11 +486,9 @@ func (w *worker) goBack() error {
 		if err := t.db.Rollback(); err != nil {
 			return err
 		}
-		again, err := newTask(w.top, id.group, id.partition, t.db, w.env())
-		if err != nil {
+		if err := w.renew(id, t); err != nil {
 			return err
 		}
-		t.Task = again
 	}
 	return nil
 }

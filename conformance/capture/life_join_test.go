@@ -93,3 +93,91 @@ func overrideWithoutPartitionKey(r rig) {
 	r.meanwhile(attachHigh)
 	r.wrote(4, `{"secret":"11"}`, `{"secret":"12"}`)
 }
+
+// Bounds of 100 kB each stand for thousands of partitions.
+func partitionsBeyondTheOffset(r rig) {
+	r.exec("CREATE TABLE a (id int, k text, PRIMARY KEY (id, k)) PARTITION BY LIST (k)")
+	r.watch("table.include.list=public.a")
+	r.meanwhile(`DO $$ BEGIN FOR i IN 1..12 LOOP EXECUTE format('CREATE TABLE p%s (LIKE a); INSERT INTO p%1$s VALUES (%1$s, %1$L);
+		ALTER TABLE a ATTACH PARTITION p%1$s FOR VALUES IN (%1$L, %2$L)', i, repeat('x', 100000) || i); END LOOP; END $$`)
+	r.says("so their whole tables are copied")
+	r.wrote(12, `"id":12`)
+}
+
+// A new entry of the publication gives a copy. Maintenance, and a statement that keeps the entries, give none.
+func changedPublication(r rig) {
+	r.exec(`CREATE TABLE a (how text PRIMARY KEY); CREATE TABLE b (LIKE a); CREATE TABLE kept (LIKE a); CREATE SCHEMA "public.s";
+		CREATE TABLE "public.s".c (LIKE a); CREATE TABLE d (LIKE a) PARTITION BY LIST (how); CREATE TABLE part PARTITION OF d DEFAULT;
+		INSERT INTO b VALUES ('widened'); INSERT INTO kept VALUES ('kept');
+		CREATE PUBLICATION dbz_publication FOR TABLE a, b WHERE (how = ''), d, kept, TABLES IN SCHEMA "public.s"`)
+	r.watch("publication.autocreate.mode=disabled")
+	r.meanwhile(
+		"ALTER PUBLICATION dbz_publication SET TABLE b, d, kept; ALTER TABLE d DETACH PARTITION part",
+		`INSERT INTO a VALUES ('table back'); INSERT INTO "public.s".c VALUES ('schema back'); INSERT INTO part VALUES ('partition back')`,
+		`ALTER PUBLICATION dbz_publication ADD TABLE a, TABLES IN SCHEMA "public.s"; ALTER TABLE d ATTACH PARTITION part DEFAULT`,
+	)
+	r.meanwhile("VACUUM (FULL, FREEZE) pg_publication_rel, pg_publication_namespace, pg_inherits, kept, part")
+	r.wrote(5, `"kept"`, `"widened"`, `"table back"`, `"schema back"`, `"partition back"`)
+}
+
+// The changes of a come under its own name, and then under those of its partitions.
+func partitionMadeLogged(r rig) {
+	r.exec(`CREATE TABLE a (how text PRIMARY KEY) PARTITION BY LIST (how); CREATE UNLOGGED TABLE old PARTITION OF a FOR VALUES IN ('old');
+		CREATE UNLOGGED TABLE own PARTITION OF a FOR VALUES IN ('own');
+		CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root)`)
+	r.watch("publication.autocreate.mode=disabled")
+	r.meanwhile("CREATE UNLOGGED TABLE new PARTITION OF a FOR VALUES IN ('new'); INSERT INTO a VALUES ('old'), ('new')",
+		"ALTER TABLE old SET LOGGED; ALTER TABLE new SET LOGGED")
+	r.meanwhile("VACUUM FULL a")
+	r.wrote(2, `"old"`, `"new"`)
+	r.meanwhile("ALTER PUBLICATION dbz_publication SET (publish_via_partition_root = false)") // old and new get topics of their own
+	r.meanwhile("INSERT INTO a VALUES ('own'); ALTER TABLE own SET LOGGED")
+	r.wrote(5, `"own"`)
+}
+
+// The copy also waits for a transaction that wrote while the table was outside the publication for a second time.
+func joinedTwice(r rig) {
+	const add = "ALTER PUBLICATION dbz_publication ADD TABLE a"
+	r.fill("a", "int PRIMARY KEY", 2)
+	r.exec("CREATE PUBLICATION dbz_publication")
+	r.watch("table.include.list=public.a", "publication.autocreate.mode=disabled")
+	first, second := r.session(), r.session()
+	first.exec("BEGIN; UPDATE a SET v = DEFAULT WHERE id = 0")
+	r.exec(add)
+	r.says("The copy waits for 1 open transaction")
+	r.exec("ALTER PUBLICATION dbz_publication DROP TABLE a")
+	second.exec("BEGIN; UPDATE a SET v = DEFAULT WHERE id = 2")
+	r.exec(add)
+	r.says("The copy waits for 2 open transactions")
+	first.exec("COMMIT")
+	second.exec("COMMIT")
+	r.drain()
+	r.mirrors("a")
+}
+
+func joinedWithoutACopy(r rig) {
+	r.fill("a", "int PRIMARY KEY", 0)
+	r.watch("snapshot.mode=no_data")
+	r.meanwhile("ALTER PUBLICATION dbz_publication DROP TABLE a", "INSERT INTO a VALUES (1)")
+	r.says("may lack earlier changes .tables: public.a")
+}
+
+// A new table that the user may not publish keeps the task neither from connecting again nor from publishing another.
+func foreignTable(r rig) {
+	r.fill("a", "int PRIMARY KEY", 1)
+	r.exec(strings.ReplaceAll(`CREATE PUBLICATION dbz_publication FOR TABLE a WITH (publish_via_partition_root);
+		CREATE ROLE $user LOGIN REPLICATION; GRANT SELECT ON a TO $user; ALTER PUBLICATION dbz_publication OWNER TO $user`, "$user", r.name()))
+	r.watch("database.user=" + r.name())
+	r.meanwhile("CREATE TABLE b (id int PRIMARY KEY); UPDATE a SET v = DEFAULT",
+		"CREATE TABLE c (LIKE a INCLUDING INDEXES); INSERT INTO c VALUES (1, 1); ALTER TABLE c OWNER TO "+r.name())
+	r.mirrorsExactly("a")
+	r.mirrorsExactly("c")
+	r.says("The changes of public.b are not captured")
+}
+
+func inheritingTables(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (PRIMARY KEY (id)) INHERITS (a); CREATE TABLE child () INHERITS (a);
+		CREATE TABLE grandchild () INHERITS (child); CREATE TABLE other (id int); CREATE TABLE others () INHERITS (other)`)
+	r.watch("table.include.list=public.[ab]")
+	r.says("The rows of public.child, public.grandchild are not captured")
+}

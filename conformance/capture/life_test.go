@@ -36,7 +36,11 @@ func TestLifeOfAConnector(t *testing.T) {
 		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,
-		"refused snapshot before another": refusedBeforeAnother,
+		"refused snapshot before another": refusedBeforeAnother, "changed publication": changedPublication, "joined twice": joinedTwice,
+		"partition made logged": partitionMadeLogged, "foreign table": foreignTable, "inheriting tables": inheritingTables,
+		"keys outside the identity": keysOutsideTheIdentity, "key ahead of the log": keyAheadOfTheLog,
+		"deletions without their key": deletionsWithoutTheirKey, "partitions beyond the offset": partitionsBeyondTheOffset,
+		"joined without a copy": joinedWithoutACopy,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}
@@ -291,7 +295,16 @@ func mistypedTable(r rig) {
 			r.t.Errorf("%s: %v: %s", flag, err, complaint)
 		}
 	}
-	for _, flags := range [][]string{{"--tables=A,public.*"}, {"--tables=later", "--set=table.required.list="}} {
+	r.exec(`CREATE SCHEMA s; CREATE TABLE s."é" (LIKE a INCLUDING ALL); CREATE TABLE s."ü" (LIKE a INCLUDING ALL)`)
+	if complaint, err := add("--tables=s.*"); err == nil || !strings.Contains(complaint, "s.é, s.ü share topics") {
+		r.t.Errorf("%v: %s", err, complaint)
+	}
+	r.exec(`CREATE SCHEMA p; CREATE TABLE p.t (id int PRIMARY KEY) PARTITION BY LIST (id);
+		CREATE TABLE p."é" PARTITION OF p.t FOR VALUES IN (1); CREATE TABLE p."ü" PARTITION OF p.t DEFAULT`)
+	if complaint, err := add("--tables=p.*", "--set=publish.via.partition.root=false"); err == nil || !strings.Contains(complaint, "share topics") {
+		r.t.Errorf("%v: %s", err, complaint)
+	}
+	for _, flags := range [][]string{{"--tables=A,public.*"}, {"--tables=p.*"}, {"--tables=later", "--set=table.required.list="}} {
 		if complaint, err := add(append(flags, "--dry-run")...); err != nil {
 			r.t.Errorf("%s: %v: %s", flags, err, complaint)
 		}

@@ -37,19 +37,22 @@ func newCatalog(ctx context.Context, db *pgx.Conn, c connect.Config) *catalog {
 //	RENAME, SET SCHEMA   write the row of the table's type, or that of its schema
 //	SET LOGGED           gives the table another file
 //	ATTACH PARTITION     writes pg_inherits and the rows of the columns in one command; PARTITION OF takes two
+//	ALTER PUBLICATION    writes a new row for a table or a schema that it adds, and for a table whose filter or columns it changes
 const listQuery = `
-WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1)
+WITH published AS MATERIALIZED (SELECT schemaname, tablename, to_jsonb(t) AS more FROM pg_publication_tables t WHERE pubname = $1),
+  members AS MATERIALIZED (SELECT prrelid, m.xmin FROM pg_publication_rel m JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
+  schemas(id, xmin) AS MATERIALIZED (%s)
 SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
-  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid), c.relpersistence = 'p',
+  ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid),
+  ARRAY(SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND NOT c.relispartition), c.relpersistence = 'p',
   CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL'
     ELSE coalesce((SELECT 'USING INDEX "' || replace(relname, '"', '""') || '"' FROM pg_class WHERE oid = r.indexrelid), 'NOTHING') END,
   coalesce(k.indimmediate, false),
   coalesce(NOT (k.indkey::int2[])[:k.indnkeyatts - 1] <@ (r.indkey::int2[])[:r.indnkeyatts - 1], false),
   coalesce(has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), false),
   pg_has_role(c.relowner, 'USAGE'), row_security_active(c.oid), greatest(c.reltuples, 0)::int8,
-  c.oid IN (SELECT prrelid FROM pg_publication_rel JOIN pg_publication u ON u.oid = prpubid WHERE pubname = $1),
-  p.more IS NOT NULL, coalesce(p.more->>'rowfilter', ''),
-  c.relfilenode NOT IN (0, c.oid) OR $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND (
+  m.prrelid IS NOT NULL, coalesce(s.xmin, m.xmin, '0'), p.more IS NOT NULL, coalesce(p.more->>'rowfilter', ''),
+  c.relfilenode NOT IN (0, c.oid), $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND (
     NOT (y.xmin = created.xmin AND y.cmin = created.cmin) OR
     (age(n.xmin) & 4294967295, created.cmin::text::int8) < (age(created.xmin) & 4294967295, n.cmin::text::int8))),
   coalesce((SELECT i.xmin FROM pg_inherits i WHERE c.relispartition AND i.inhrelid = c.oid AND (i.xmin <> created.xmin OR
@@ -58,23 +61,32 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_attribute created ON created.attrelid = c.oid AND created.attname = 'cmin'
   LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
   LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND c.relreplident = 'i'
+  LEFT JOIN members m ON m.prrelid = c.oid LEFT JOIN schemas s ON s.id = n.oid
   LEFT JOIN published p ON p.schemaname = n.nspname AND p.tablename = c.relname
 WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 ORDER BY n.nspname, c.relname`
 
 func (k *catalog) list(frame *envelope.Frame) (listing, error) {
-	rows, _ := k.db.Query(k.ctx, listQuery, publicationName.Get(k.c), hasLists(k.c)) // the rows have the error
+	schemas := "SELECT pnnspid, s.xmin FROM pg_publication_namespace s JOIN pg_publication u ON u.oid = pnpubid WHERE pubname = $1"
+	if majorVersion(k.db.PgConn()) < 15 {
+		schemas = "SELECT NULL::oid, NULL::xid"
+	}
+	rows, _ := k.db.Query(k.ctx, fmt.Sprintf(listQuery, schemas), publicationName.Get(k.c), hasLists(k.c)) // the rows have the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*listed, error) {
 		t := &listed{}
-		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.logged, &t.identity, &t.keyed, &t.keyLost,
-			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.published, &t.condition, &t.altered, &t.attachedBy)
+		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.parents, &t.logged, &t.identity, &t.keyed, &t.keyLost,
+			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.addedBy, &t.published, &t.condition,
+			&t.rewritten, &t.renamed, &t.attachedBy)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
+		if t.captured {
+			t.topic = frame.TopicOf(t.schema, t.name)
+		}
 		return t, err
 	})
 }
 
 const columnsQuery = `
-SELECT attname, atttypid, atttypmod, attnotnull, coalesce(pg_get_expr(adbin, adrelid), ''),
+SELECT attnum, attname, atttypid, atttypmod, attnotnull, coalesce(pg_get_expr(adbin, adrelid), ''),
   coalesce(getdatabaseencoding() = 'UTF8' AND (collname IN ('C', 'POSIX') OR collname = 'default' AND (
     SELECT datcollate IN ('C', 'POSIX') AND coalesce(to_jsonb(d)->>'datlocprovider', 'c') = 'c'
     FROM pg_database d WHERE datname = current_database())), false)
@@ -94,7 +106,7 @@ func (k *catalog) define(r relation) (d definition, err error) {
 	rows, _ := k.db.Query(k.ctx, columnsQuery, r.oid)
 	d.columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
 		c.Type = &pgtypes.Type{}
-		err = row.Scan(&c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise)
+		err = row.Scan(&c.number, &c.Name, &c.Type.OID, &c.Modifier, &c.NotNull, &c.Default, &c.bytewise)
 		return c, err
 	})
 	for i := 0; err == nil && i < len(d.columns); i++ {
@@ -119,6 +131,12 @@ func (k *catalog) column(now *definition, name string, typeOID uint32, modifier 
 	return c, err
 }
 
+// fullQuery tells whether all partitions of a table log whole old rows, and returns $2 if it has none. The log names the replica
+// identity of the table, but each partition has its own. pg_partition_tree would wait for locks.
+const fullQuery = `
+WITH RECURSIVE tree(id) AS (SELECT $1::oid UNION ALL SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id)
+SELECT coalesce(bool_and(relreplident = 'f'), $2) FROM tree JOIN pg_class ON oid = id WHERE id <> $1 AND relkind = 'r' AND relispartition`
+
 // described implements describer. The table may have changed again since the log described it; then the log is right.
 func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definition, error) {
 	if err := k.awaitVisible(xid); err != nil {
@@ -128,7 +146,7 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 	if err != nil {
 		return now, err
 	}
-	d := definition{relation: now.relation, primary: now.primary, identity: now.identity, full: m.ReplicaIdentity == 'f'}
+	d := definition{relation: now.relation, full: m.ReplicaIdentity == 'f'}
 	var flagged []string
 	for _, sent := range m.Columns {
 		c, err := k.column(&now, sent.Name, sent.DataType, sent.TypeModifier)
@@ -140,18 +158,24 @@ func (k *catalog) described(m *pglogrepl.RelationMessage, xid uint32) (definitio
 		}
 		d.columns = append(d.columns, c)
 	}
+	d.primary, d.identity = d.formerNames(&now, now.primary), d.formerNames(&now, now.identity)
 	if flagged != nil && !slices.Equal(slices.Sorted(slices.Values(flagged)), slices.Sorted(slices.Values(d.identity))) {
 		d.identity = flagged
 		if m.ReplicaIdentity == 'd' {
 			d.primary = flagged
 		}
 	}
+	keyed := d.recordKey() != nil || len(now.columns) == 0 // a dropped table may have had a key
 	for _, key := range []*[]string{&d.primary, &d.identity} {
 		if slices.ContainsFunc(*key, func(name string) bool { return d.index(name) < 0 }) {
 			*key = nil
 		}
 	}
-	return d, nil
+	d.keyUnknown = keyed && d.recordKey() == nil
+	if hasOwnKeys(k.c) { // no other key depends on the answer, and a table may have thousands of partitions
+		err = k.db.QueryRow(k.ctx, fullQuery, d.oid, d.full).Scan(&d.full)
+	}
+	return d, err
 }
 
 // view returns the current view, and then the end of the log: see logEnd.

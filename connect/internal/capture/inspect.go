@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -41,8 +42,9 @@ func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error
 		return r, nil
 	}
 	erasable, err := k.erasable(s.tables)
-	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable)
-	return r, err
+	miskeyed, errKeys := k.miskeyed(s.tables)
+	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable, miskeyed)
+	return r, cmp.Or(err, errKeys)
 }
 
 func (s *slot) describe(c connect.Config, r *connect.Report) {
@@ -97,13 +99,34 @@ func (l listing) unmatched(list string) (all []string) {
 	return all
 }
 
-// findings names the settings that match no table.
+// matchesPartitions reports whether an expression that matches no copyable table matches partitions of a published one.
+func (l listing) matchesPartitions(expression string) bool {
+	found, _ := l.where(func(t *listed) bool { return len(t.ancestors) > 0 && !t.published }).matching(expression) // unmatched has run it
+	return len(found) > 0
+}
+
+const onlyPartitions = "%s matches only partitions that have no topic of their own: the publication has their changes under the name of " +
+	"their partitioned table. Name that table instead."
+
+const sharedTopics = "The tables %s share topics, so a sink mixes their rows: a topic has _ for each character other than " +
+	"a-z, A-Z, 0-9, the dot and the hyphen. Capture them with separate connectors, or rename them."
+
+// findings names the settings that match no table, and the tables that the lists overlook.
 func (l listing) findings(c connect.Config) (all findings) {
 	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
 	list, _ := c.Lookup("table.include.list")
 	for _, expression := range l.unmatched(list) {
-		all = append(all, expression+" of table.include.list matches no captured table; names are SCHEMA.TABLE.")
+		if l.matchesPartitions(expression) {
+			all = append(all, fmt.Sprintf(onlyPartitions, expression+" of table.include.list"))
+		} else {
+			all = append(all, expression+" of table.include.list matches no captured table; names are SCHEMA.TABLE.")
+		}
 	}
+	heirs := l.heirs()
+	all.add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+
+		"Add them to the lists; each gets a topic of its own.", heirs)
+	shared := l.sharingTopics()
+	all.add(len(shared) > 0, sharedTopics, shared)
 	all.add(signalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))
 	return all
@@ -114,12 +137,14 @@ func (s survey) findings(c connect.Config) (all findings) {
 	p, name := s.publication, publicationName.Get(c)
 	silent := s.tables.silent()
 	all.add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
-		"The connector adds only logged tables with a replica identity, and only with publication.autocreate.mode=filtered.", silent, name)
+		"The connector adds only logged tables that have a replica identity and belong to its user, "+
+		"and only with publication.autocreate.mode=filtered.", silent, name)
 	broken := s.tables.unidentified(s.tables.where(func(t *listed) bool { return t.published }))
 	all.add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
 		"a primary key or REPLICA IDENTITY FULL.", broken, name)
 	keyless := s.tables.streamed().where(func(t *listed) bool { return t.keyLost })
-	all.add(len(keyless) > 0, "Deletions from %s lack the primary key, because the replica identity is another index.", keyless)
+	all.add(len(keyless) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: the replica identity is an index "+
+		"that lacks a column of the primary key. Give each of these tables REPLICA IDENTITY FULL.", keyless)
 	all.add(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
 	all.add(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
 		"publish.via.partition.root does not act: the publication %s exists with publish_via_partition_root = %t.", name, p.viaRoot)

@@ -77,12 +77,11 @@ func planSetup(c connect.Config, p *publication, tables listing, former []uint32
 		return fmt.Sprintf("\nCREATE PUBLICATION %s%s WITH (publish_via_partition_root = %t);", name, what, viaRoot.Get(c))
 	}
 	wanted := tables.where(func(t *listed) bool { return (t.captured || t.signals) && t.logged && !t.member && !t.published })
-	const add = "ALTER PUBLICATION %[2]s ADD TABLE ONLY %[1]s"
 	switch {
 	case p != nil:
 	case mode == "disabled":
 		return s, keyError(publicationName, "the publication %s does not exist, and publication.autocreate.mode is disabled. Run:%s%s%s",
-			name, s.sql+tables.unidentified(wanted).sql(identityFull), create(""), wanted.sql(add, name))
+			name, s.sql+tables.unidentified(wanted).sql(identityFull), create(""), wanted.sql(addTable, name))
 	case mode == "all_tables":
 		if unfit := tables.unidentified(tables); len(unfit) > 0 {
 			return s, unfitError(unfit, "Set publication.autocreate.mode=filtered if they are not captured")
@@ -100,7 +99,7 @@ func planSetup(c connect.Config, p *publication, tables listing, former []uint32
 		if p == nil || !p.owned {
 			left = nil // the stream ignores their changes
 		}
-		s.sql += wanted.sql(add, name) + left.sql("ALTER PUBLICATION %[2]s DROP TABLE ONLY %[1]s", name)
+		s.sql += wanted.sql(addTable, name) + left.sql("ALTER PUBLICATION %[2]s DROP TABLE ONLY %[1]s", name)
 		s.touched = append(s.touched, wanted...)
 	}
 	s.publishes = len(s.sql) > before
@@ -132,14 +131,18 @@ func (s *setup) setIdentities(c connect.Config, tables listing) error {
 	return nil
 }
 
-const identityFull = "ALTER TABLE %s REPLICA IDENTITY FULL"
+const (
+	identityFull = "ALTER TABLE %s REPLICA IDENTITY FULL"
+	addTable     = "ALTER PUBLICATION %[2]s ADD TABLE ONLY %[1]s"
+)
 
 func unfitError(unfit listing, otherwise string) connect.KeyError {
 	return keyError(publicationMode, "the publication would make UPDATE and DELETE fail on tables without a replica identity: %s. "+
 		"%s, or give each a primary key, or run:%s", unfit, otherwise, unfit.sql(identityFull))
 }
 
-// publish carries out the setup. begun: the slot has changes that are not read yet.
+// publish carries out the setup. begun: the slot has changes that are not read yet. A table that cannot be published then does not
+// stop the others: inspect reports it.
 func (s *session) publish(begun bool) error {
 	p, err := s.findPublication()
 	if err != nil {
@@ -152,27 +155,38 @@ func (s *session) publish(begun bool) error {
 	if err != nil {
 		return err
 	}
-	plan, err := planSetup(s.c, p, tables, s.at.Tables)
-	if err != nil {
+	s.publication = p
+	err = s.prepareDatabase(tables)
+	if begun && sqlState(err) == noPrivilege {
+		s.warn(unpublished, "error", err)
+		for _, t := range tables.where(func(t *listed) bool { return !t.owned }) { // the next plan leaves them as they are
+			t.captured, t.signals, t.member = false, false, false
+		}
+		err = s.prepareDatabase(tables)
+	}
+	if begun && slices.Contains([]string{noPrivilege, lockTimedOut, noTable}, sqlState(err)) {
+		s.warn(unpublished, "error", err)
+		return nil
+	}
+	return err
+}
+
+const unpublished = "a new table is not published yet"
+
+// prepareDatabase runs all statements of the setup, or none.
+func (s *session) prepareDatabase(tables listing) error {
+	plan, err := planSetup(s.c, s.publication, tables, s.at.Tables)
+	if err != nil || plan.sql == "" {
 		return err
 	}
-	if plan.sql != "" {
-		if len(s.at.Tables) > 0 { // a table that someone has removed from the publication has missed changes, and joins again
-			streamed := tables.streamed().byOID()
-			s.at.Tables = slices.DeleteFunc(s.at.Tables, func(oid uint32) bool { return streamed[oid] == nil })
-		}
-		if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
-			return fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
-		}
-		s.host.Event("the database is prepared", "sql", strings.TrimSpace(plan.sql))
-		if p, err = s.findPublication(); err != nil {
-			return err
-		} else if p == nil {
-			return s.lostPublication()
-		}
+	if _, err := s.db.Exec(s.ctx, plan.sql); err != nil {
+		return fmt.Errorf("preparing the publication: %w. An administrator can run:%s", err, plan.sql)
 	}
-	s.publication = p
-	return nil
+	s.host.Event("the database is prepared", "sql", strings.TrimSpace(plan.sql))
+	if s.publication, err = s.findPublication(); err == nil && s.publication == nil {
+		return s.lostPublication()
+	}
+	return err
 }
 
 func (s *session) lostPublication() error {

@@ -85,7 +85,10 @@ func (s *session) start() (exported string, err error) {
 		}
 		anew = anew || gap && s.mode.onGap
 	}
-	if err := s.look(); err != nil {
+	if anew {
+		s.at.Filter = 0 // no table joins, because the snapshot copies all
+	}
+	if _, err := s.look(); err != nil {
 		return "", err
 	}
 	switch {
@@ -125,21 +128,25 @@ func (s *session) planSnapshot(exact bool) error {
 }
 
 // look lists the tables, drops the jobs of those that are no longer captured, and adds a job for each that has joined.
-func (s *session) look() (err error) {
+func (s *session) look() (joined listing, err error) {
 	if s.listing, err = s.list(s.format.frame); err != nil {
-		return err
+		return nil, err
 	}
 	s.byOID = s.listing.copyable().byOID()
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
 	if !s.mode.streams {
-		return nil
+		return nil, nil
 	}
-	joined := s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
-	if !s.mode.copies || len(joined) == 0 {
-		return nil
+	joined = s.at.join(s.listing, filterOf(s.c, s.publication), s.publication.allTables)
+	if len(joined) == 0 {
+		return nil, nil
 	}
-	return s.planCopies(joined)
+	if !s.mode.copies {
+		s.warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes", "tables", joined.String())
+		return nil, nil
+	}
+	return joined, s.planCopies(joined)
 }
 
 // planCopies adds the jobs of tables that have joined. An attached partition is copied as a part of its streamed ancestor.
@@ -149,6 +156,7 @@ func (s *session) planCopies(joined listing) error {
 		return err
 	}
 	wanted, all := tables.byOID(), joined.byOID()
+	var jobs []job
 	for _, t := range joined {
 		line := append([]uint32{t.oid}, t.ancestors...)
 		at := slices.IndexFunc(line, func(oid uint32) bool { return wanted[oid] != nil })
@@ -162,13 +170,31 @@ func (s *session) planCopies(joined listing) error {
 				return err
 			}
 		}
-		if overrideOf(s.c, wanted[j.Table].String()) != "" {
-			s.at.Snapshot = enqueue(s.at.Snapshot, j)
+		jobs = append(jobs, j)
+	}
+	next := s.with(jobs)
+	if slices.ContainsFunc(jobs, job.narrowed) && !next.fits() {
+		s.warn("the bounds of the partitions do not fit into the offset, so their whole tables are copied")
+		for i, j := range jobs {
+			jobs[i] = job{Table: j.Table}
+		}
+		next = s.with(jobs)
+	}
+	s.at.state = next
+	return nil
+}
+
+// with returns the state with the jobs of tables that have joined.
+func (s *session) with(jobs []job) state {
+	next := s.at.state
+	for _, j := range jobs {
+		if overrideOf(s.c, s.byOID[j.Table].String()) != "" {
+			next.Snapshot = enqueue(next.Snapshot, j)
 		} else {
-			s.at.Incremental = enqueue(s.at.Incremental, j)
+			next.Incremental = enqueue(next.Incremental, j)
 		}
 	}
-	return nil
+	return next
 }
 
 // giveUp reports a job whose condition or query the server has refused, and returns the jobs that take its place.

@@ -12,6 +12,7 @@ import (
 func shop() (tables listing) {
 	for i, name := range []string{"a", "b", "c"} {
 		tables = append(tables, &listed{relation: relation{uint32(i + 1), "s", name}, logged: true, identity: "DEFAULT", keyed: i == 0, captured: i < 2})
+		tables[i].topic = name
 	}
 	return tables
 }
@@ -53,7 +54,7 @@ func TestWhichTablesJoin(t *testing.T) {
 		allTables bool
 		want      string
 	}{{0, false, ""}, {5, true, ""}, {3, true, "s.b"}, {5, false, "s.b"}} {
-		s := state{Tables: []uint32{1}, Filter: c.filter}
+		s := state{Tables: []uint32{1}, Admissions: []uint32{0}, Filter: c.filter}
 		if got := s.join(tables, 5, c.allTables).String(); got != c.want || s.join(tables, 5, c.allTables) != nil {
 			t.Errorf("%+v: %s", c, got)
 		}
@@ -71,6 +72,22 @@ func TestAnUnloggedPartitionIsSilent(t *testing.T) {
 
 func TestAMistypedTableIsAFinding(t *testing.T) {
 	if got := shop().findings(configOf("table.include.list=s.a, s.bb")); len(got) != 1 || !strings.HasPrefix(got[0], "s.bb of") {
+		t.Error(got)
+	}
+}
+
+func TestAListedPartitionIsNotCalledMistyped(t *testing.T) {
+	tables := shop()
+	tables[0].published, tables[1].ancestors = true, []uint32{1}
+	if got := tables.findings(configOf("table.include.list=s.a,s.b")); len(got) != 1 || !strings.Contains(got[0], "only partitions") {
+		t.Error(got)
+	}
+}
+
+func TestASharedTopicIsAFinding(t *testing.T) {
+	tables := shop()
+	tables[1].topic, tables[2].topic = "a", "a"
+	if got := tables.findings(configOf()); len(got) != 1 || !strings.Contains(got[0], "s.a, s.b share") {
 		t.Error(got)
 	}
 }
@@ -98,6 +115,14 @@ func TestSignals(t *testing.T) {
 		if got := fmt.Sprint(p.fields().Text("millrace"), err); !strings.Contains(got, c.want) {
 			t.Errorf("%s %s: %s", c.kind, c.data, got)
 		}
+	}
+}
+
+func TestASignalThatWouldOverfillTheOffsetIsRefused(t *testing.T) {
+	var s state
+	data := fmt.Sprintf(`{"data-collections":["s.*"],"additional-conditions":[{"data-collection":"s.*","filter":"%*d"}]}`, offsetBytes/2, 1)
+	if err := s.obey(signal{"id", "execute-snapshot", data}, shop()); err == nil || s.Incremental != nil {
+		t.Errorf("%d jobs: %v", len(s.Incremental), err)
 	}
 }
 
@@ -150,6 +175,31 @@ func TestPrintedSQLSetsIdentitiesBeforeItPublishes(t *testing.T) {
 				t.Errorf("%s, %s: %s", mode, name, last)
 			}
 		}
+	}
+}
+
+func TestARequiredTableMustHaveChangesInTheLog(t *testing.T) {
+	s := survey{tables: shop(), slotFree: true, superuser: true, publication: &publication{}}
+	s.tables[0].published, s.tables[2].captured, s.tables[2].logged = true, true, false
+	for _, c := range []struct{ mode, required, want string }{
+		{"disabled", "s.a,s.*", "[]"},
+		{"filtered", "s.b", "[]"},
+		{"filtered", "s.c", "unlogged tables: s.c"},
+		{"disabled", "s.a,s.b", `"b" REPLICA IDENTITY FULL;` + "\n" + `ALTER PUBLICATION "dbz_publication" ADD TABLE ONLY "s"."b";]`},
+		{"all_tables", "s.b", "lacks s.b"},
+	} {
+		got := fmt.Sprint(s.checkStreaming(configOf("publication.autocreate.mode="+c.mode, "table.required.list="+c.required)))
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s, %s: %s", c.mode, c.required, got)
+		}
+	}
+	s.tables[1].partitioned, s.tables[1].member = true, true // it has no partition yet
+	if got := s.checkStreaming(configOf("table.required.list=s.b")); got != nil {
+		t.Error(got)
+	}
+	s.tables[1].member, s.tables[1].addedBy, s.tables[2].addedBy = false, 7, 7 // the publication has their schema
+	if got := s.checkStreaming(configOf("table.required.list=s.b,s.c")); len(got) != 1 || !strings.Contains(got[0].Error(), "unlogged") {
+		t.Error(got)
 	}
 }
 

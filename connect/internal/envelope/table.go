@@ -23,10 +23,12 @@ func (t Table) id() string { return t.Schema + "." + t.Name }
 type Column struct {
 	Name   string
 	Schema *connect.Schema // nil: records lack the column
+	Bare   *connect.Schema // Schema without a default
 	// Decode converts a value that is not NULL, and keeps no reference to text. With an error it may return what is left of the value.
 	Decode      func(text []byte) (connect.Value, error)
 	Zero        connect.Value // replaces null where the schema forbids it, as in the old row of a deletion; otherwise null
 	Unavailable connect.Value // replaces a value that the database did not send; null if the type has no placeholder
+	Omitted     bool          // an old row may have null in place of the value
 
 	TypeName      string // as the database declares it
 	Length, Scale int
@@ -40,6 +42,10 @@ type Writer struct {
 	used       []bool // by column: the key or the value has it
 	key, value projection
 	envelope   *connect.Schema
+
+	warnedOfKey bool // see oldKey
+	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
+	partialKeys map[string]*connect.Schema
 }
 
 // projection makes a struct from some columns of a row.
@@ -57,7 +63,8 @@ type field struct {
 
 // Table returns the writer of a table.
 func (f *Frame) Table(t Table) (*Writer, error) {
-	w := &Writer{frame: f, id: t.id(), topic: f.topic(f.prefix, t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
+	w := &Writer{frame: f, id: t.id(), topic: f.TopicOf(t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
+	w.partialKeys = map[string]*connect.Schema{}
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {
 		return nil, fmt.Errorf("table %s: %w", w.id, err)
@@ -74,7 +81,7 @@ func (f *Frame) Table(t Table) (*Writer, error) {
 func (w *Writer) Uses(column int) bool { return w.used[column] }
 
 func (w *Writer) projectKey(t Table) error {
-	names, err := w.frame.keyOf(t)
+	names, err := w.frame.KeyOf(t)
 	if len(names) == 0 {
 		return err
 	}

@@ -34,8 +34,8 @@ type sink struct {
 	warned map[[3]string]bool // see warnOnce
 	round  int                // counts transactions
 
-	failures int                             // transient ones, since a record was last written or refused
-	changes  map[keyChange]*incompleteChange // of a poll; they last through its retries, which lack the records that are done
+	failures int                         // transient ones, since a record was last written or refused
+	changes  map[place]*incompleteChange // of a poll; they last through its retries, which lack the records that are done
 }
 
 func openSink(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
@@ -60,7 +60,7 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	}
 	s := &sink{t: t, c: c, mode: insertMode.Get(c), fold: quoting.Get(c) == "never", tables: map[string]*target{}}
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
-	s.changes = map[keyChange]*incompleteChange{}
+	s.changes = map[place]*incompleteChange{}
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
 	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
@@ -115,9 +115,7 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 			s.t.Done(records[i].Mark)
 			continue
 		}
-		if len(s.changes) > 0 {
-			r.change = s.changes[keyChangeOf(&records[i], r.table)]
-		}
+		r.change = s.changes[placeOf(records[i].Mark)]
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
 	return s.write(ctx, rows, marks)
@@ -154,6 +152,9 @@ func (s *sink) write(ctx context.Context, rows []row, marks []connect.Mark) erro
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if errors.Is(err, connect.ErrRetriable) { // of Confirm, which max.retries does not limit
+		return err
 	}
 	if trimErrors.Get(s.c) {
 		err = withoutValues(err)
@@ -216,7 +217,15 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 		}
 		all = append(all, st)
 	}
-	return s.db.transact(ctx, func() error { return s.sendAll(ctx, all) })
+	if err := s.t.Confirm(ctx); err != nil { // a table may have no rollback
+		return err
+	}
+	return s.db.transact(ctx, func() error {
+		if err := s.sendAll(ctx, all); err != nil || len(all) == 1 && all[0].table.noRollback { // a retry would double that row
+			return err
+		}
+		return s.t.Confirm(ctx) // the rows are locked now, so a later owner of their partition writes after this commit
+	})
 }
 
 // plan returns the statement of a row. It reads the table again before it refuses a row, since a column may have been widened.

@@ -25,7 +25,7 @@ type part struct {
 	topicID   [16]byte               // of the records that were read last
 	window    track.Window
 	read      int64             // the offset after the last record in window, or the committed one at which reading began; else 0
-	put       int64             // the last offset handed to the task
+	put       int64             // the last offset that an asynchronous task has taken and not reported in Put
 	held      int64             // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64             // -1: not known
 	outdated  bool              // the committed offset is one of a log that has lost its end, so the same number is committed again
@@ -315,18 +315,33 @@ func (r *sink) startOver(p *part, from int64) {
 		p.from, read, from)
 	r.Events.Add(what)
 	r.Log.Warn(what)
-	one := map[string][]int32{p.from.Topic: {p.from.Partition}}
-	r.revoked(one, true)
-	r.assigned(one)
+	at := map[*part]int64{p: resume}
+	r.revoked(namesOf(at), true)
+	r.regain(at)
+}
+
+func namesOf(parts map[*part]int64) map[string][]int32 {
+	names := map[string][]int32{}
+	for p := range parts {
+		names[p.from.Topic] = append(names[p.from.Topic], p.from.Partition)
+	}
+	return names
+}
+
+// regain gives the task partitions at these offsets, which it has lost although the client still reads them. It runs in the loop.
+func (r *sink) regain(at map[*part]int64) {
+	r.assigned(namesOf(at))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// The group may have an offset beyond from. The next commit must take it back, even if no record is done by then.
-	committed := p.committed
-	p = r.parts[p.from]
-	p.committed, p.outdated, r.soon = committed, true, true
-	if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
-		p.seeking, p.seek = true, resume
+	for old, resume := range at {
+		// The group may have an offset beyond resume. The next commit must take it back, even if no record is done by then.
+		p := r.parts[old.from]
+		p.committed, p.outdated, r.soon = old.committed, true, true
+		if p.fresh = false; !p.seeking { // an offset that the task has asked for in Assigned counts
+			p.seeking, p.seek = true, resume
+		}
 	}
+	r.wakeReader()
 }
 
 // findReplaced asks whether the topics of held records still exist. A rebalance or a stop may come before the reader has noticed.
@@ -348,10 +363,14 @@ func (r *sink) findReplaced(ctx context.Context, parts []*part) {
 }
 
 // settled waits until all that an asynchronous task has taken of these partitions is done.
-func (r *sink) settled(parts []*part) {
-	r.await(parts, r.RebalanceTimeout, func(p *part) bool {
-		next, known := p.window.Next()
-		return known && p.put >= next && p.put > p.held
+func (r *sink) settled(parts []*part) { r.await(parts, r.RebalanceTimeout, (*part).storing) }
+
+// storing reports whether the task has taken a record that it neither holds nor has reported.
+func (p *part) storing() bool {
+	return slices.ContainsFunc(p.fetched, func(f fetched) bool {
+		return slices.ContainsFunc(f.records, func(r *kgo.Record) bool {
+			return r.Offset > p.held && r.Offset <= p.put && !p.window.IsDone(r.Offset)
+		})
 	})
 }
 

@@ -29,6 +29,8 @@ const (
 	keyRetention  = "retention.ms"
 	keySize       = "retention.bytes"
 	keyTombstones = "delete.retention.ms"
+	keyMinLag     = "min.compaction.lag.ms"
+	keyMaxLag     = "max.compaction.lag.ms"
 	keyMinInSync  = "min.insync.replicas"
 
 	// resourcesAtOnce bounds a request that changes topics, users or ACLs.
@@ -46,14 +48,25 @@ func portable(settings map[string]string) map[string]string {
 	return kept
 }
 
+// has reports whether cleanup.policy has a policy. An empty list keeps all records.
 func (t *topic) has(policy string) bool {
-	return strings.Contains(cmp.Or(t.Value(keyCleanup), "delete"), policy)
+	_, own := t.Configs[keyCleanup]
+	if _, inherited := t.Inherited[keyCleanup]; !own && !inherited {
+		return policy == "delete"
+	}
+	return strings.Contains(t.Value(keyCleanup), policy)
+}
+
+// limit returns a setting, and whether it limits anything.
+func (t *topic) limit(key string) (_ int64, limited bool) {
+	n, err := config.ParseInt64(t.Value(key))
+	return n, err == nil && 0 <= n && n < math.MaxInt64
 }
 
 // retention returns retention.ms if the topic deletes records by their age.
 func (t *topic) retention() (ms int64, limited bool) {
-	ms, err := config.ParseInt64(t.Value(keyRetention))
-	return ms, err == nil && ms >= 0 && t.has("delete")
+	ms, limited = t.limit(keyRetention)
+	return ms, limited && t.has("delete")
 }
 
 // served returns the topic as the link sees it. Its records do not expire, since the restore may be killed right after the promotion.
@@ -128,8 +141,8 @@ func (r *Restore) noteRetention() {
 func (r *Restore) makeRoom(context.Context) error {
 	var raised []string
 	for _, t := range r.topics {
-		limit, err := config.ParseInt64(t.Value(keySize))
-		if err != nil || limit < 0 || t.bytes == 0 || !t.has("compact") || !t.has("delete") {
+		limit, limited := t.limit(keySize)
+		if !limited || t.bytes == 0 || !t.has("compact") || !t.has("delete") {
 			continue
 		}
 		var largest int64
@@ -141,6 +154,27 @@ func (r *Restore) makeRoom(context.Context) error {
 	}
 	if len(raised) > 0 {
 		r.Plan.note("retention.bytes grows by the restored size in %s; set it back after compaction", kafka.SomeOf(raised))
+	}
+	return nil
+}
+
+// delayCompaction raises min.compaction.lag.ms by the age of the point. Otherwise the cleaner would at once remove the records that it
+// had to keep then, such as the history of a versioned store. A link's copy is compacted too, so it gets the higher value from the start.
+func (r *Restore) delayCompaction(context.Context) error {
+	var raised []string
+	growth := r.growth().Milliseconds()
+	for _, t := range r.topics {
+		lag, limited := t.limit(keyMinLag)
+		by := growth
+		if most, bounded := t.limit(keyMaxLag); bounded {
+			by = min(by, most-lag)
+		}
+		if limited && lag > 0 && by > 0 && t.has("compact") {
+			t.Configs[keyMinLag], raised = grown(lag, by), append(raised, t.Name)
+		}
+	}
+	if len(raised) > 0 {
+		r.Plan.note("%s grows by the age of the point in %s; set it back later", keyMinLag, kafka.SomeOf(raised))
 	}
 	return nil
 }

@@ -89,7 +89,9 @@ func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _
 			points = append(points, d.Point)
 		}
 	}
-	if id := topicOf(c.Point, name).ID; !id.IsZero() && id != existing.topics[name] && !slices.Contains(points, c.Point.Number) {
+	id, here := topicOf(c.Point, name).ID, existing.topics[name]
+	lives := id == here || existing.id != r.o.Backup.ClusterID && related(id, here) // a restore gives it another id
+	if !id.IsZero() && !lives && !slices.Contains(points, c.Point.Number) {
 		points = slices.Insert(points, 0, c.Point.Number)
 		r.Plan.note("the backup has not noticed the deletion; if it is running, its next point may have more records")
 	}
@@ -102,7 +104,7 @@ func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _
 // original reads the first of some deletions, but skips the copies that a link has made of an earlier topic.
 // A restore that was given up leaves such a deletion.
 func (r *Restore) original(ctx context.Context, name string, points []int64) (*format.Point, error) {
-	chosen, err := r.o.Backup.Point(ctx, points[0])
+	chosen, err := r.o.Backup.Unexpired(ctx, points[0])
 	if err != nil {
 		return nil, err
 	}

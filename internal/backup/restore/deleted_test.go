@@ -36,7 +36,7 @@ func TestRetentionGrowsByTheTimeInWhichNothingWasCopied(t *testing.T) {
 	p.Topics[0].Partitions[0].Copies[0].Complete = p.Time
 	rewrite(dir, p)
 	must(s.admin.DeleteTopic(s.ctx, "invoices"))
-	s.restore(s.backUp(dir), undeleteInvoices)
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "invoices may lack records from "+format.Stamp(p.Time))
 	got := time.Duration(must(strconv.Atoi(s.setting(configs.Topic, "invoices", "retention.ms")))) * time.Millisecond
 	if got.Truncate(time.Hour) != pause+time.Hour {
 		t.Errorf("the retention is %v, and the records are %v old", got, pause)
@@ -121,4 +121,72 @@ func TestRetentionGrowsAlthoughThePointHasATimeInTheFuture(t *testing.T) {
 	rewrite(dir, p)
 	plan := s.restore(must(format.Open(s.ctx, b.Store)), restore.Request{Topics: []string{"invoices"}, As: "before"})
 	says(t, plan.Notes, "now 48h")
+}
+
+func TestAnUndeleteSaysThatTheBackupHadLostItsCopy(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	s.backUp(dir)
+	damaged, _ := newest(s.backUp(dir))
+	check(os.Truncate(filepath.Join(dir, format.PointKey(damaged.Number)), 10))
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	b := s.backUp(dir)
+	says(t, s.restore(b, undeleteInvoices).Notes, "no copy of some partitions of invoices.*--at")
+	s.has("invoices", "")
+	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "before", At: damaged.Time})
+	s.has("before", "0:a")
+}
+
+func TestAnUndeleteSaysThatTheFirstCopyWasUnfinished(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	p, _ := newest(s.backUp(dir))
+	p.Topics[0].Partitions[0].Copies[0].CaughtUp = false
+	rewrite(dir, p)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "had not finished copying invoices")
+}
+
+func TestAnUndeleteSaysThatTheBackupWasStoppedBriefly(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.write(s.client, "invoices", "a")
+	s.backUp(dir)
+	s.write(s.client, "invoices", "b")
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	says(t, s.restore(s.backUp(dir), undeleteInvoices).Notes, "deleted invoices while the backup was stopped")
+	s.has("invoices", "0:a")
+}
+
+func TestAnUndeleteTellsExpiryFromLoss(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("invoices", 1)
+	s.backUp(dir)
+	must(s.admin.DeleteTopic(s.ctx, "invoices"))
+	b := s.backUp(dir)
+	p, _ := newest(b)
+	check(os.Remove(filepath.Join(dir, format.PointKey(p.Deleted[0].Point))))
+	s.refuses(b, undeleteInvoices, "does not exist")
+	must(b.Store.Put(s.ctx, format.Kept{From: p.Number}.Key(), nil))
+	s.refuses(b, undeleteInvoices, "has expired")
+}
+
+func TestAnUndeleteInARestoredClusterTakesTheDeletedTopic(t *testing.T) {
+	t.Parallel()
+	old, fresh, dir := start(t), start(t), t.TempDir()
+	old.CreateTopic("invoices", 1)
+	old.write(old.client, "invoices", "deleted")
+	old.backUp(dir)
+	must(old.admin.DeleteTopic(old.ctx, "invoices"))
+	old.CreateTopic("invoices", 1)
+	b := old.backUp(dir)
+	fresh.restore(b, restore.Request{At: time.Now()})
+	fresh.restore(b, restore.Request{Topics: []string{"invoices"}, Undelete: true, As: "before"})
+	fresh.has("before", "0:deleted")
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -62,6 +63,7 @@ func (p *Plan) Err() error {
 
 // cluster is what the target has.
 type cluster struct {
+	id      string
 	address string // of a broker
 	brokers int    // also those that are down, since they get replicas; countBrokers sets it
 	topics  map[string]kafka.TopicID
@@ -73,7 +75,7 @@ func (r *Restore) metadata(ctx context.Context) (*cluster, error) {
 	if err != nil {
 		return nil, faults.Explain(err)
 	}
-	c := &cluster{topics: map[string]kafka.TopicID{}}
+	c := &cluster{id: *cmp.Or(response.ClusterID, new("")), topics: map[string]kafka.TopicID{}}
 	for _, b := range response.Brokers {
 		c.address = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
@@ -114,8 +116,42 @@ func (r *Restore) check(ctx context.Context) error {
 	if fewer := r.names(func(t *topic) bool { return c.replicas(t) < t.Replicas }); len(fewer) > 0 {
 		p.note("with %s, these topics get fewer replicas than they had: %s", amount.Of(int64(p.Brokers), "broker"), kafka.SomeOf(fewer))
 	}
+	r.noteCopies()
 	r.noteRetention()
 	return nil
+}
+
+// noteCopies names the topics of a partial point that have less than its time suggests.
+func (r *Restore) noteCopies() {
+	if r.point.Kind != format.Partial {
+		return
+	}
+	with := func(match func(format.Partition) bool) string {
+		return kafka.SomeOf(r.names(func(t *topic) bool { return slices.ContainsFunc(t.Partitions, match) }))
+	}
+	if names := with(func(p format.Partition) bool { return len(p.Copies) == 0 }); names != "" {
+		r.Plan.note("the point has no copy of some partitions of %s, so they will be empty; "+
+			"`millrace backup restore` with an earlier --at may have their records", names)
+	}
+	if names := with(func(p format.Partition) bool { return len(p.Copies) > 0 && !p.Copies[0].CaughtUp }); names != "" {
+		r.Plan.note("the backup had not finished copying %s, so any number of later records may be missing", names)
+	}
+	since := r.point.Time
+	for _, t := range r.topics {
+		for _, p := range t.Partitions {
+			if r.isOld(p) && p.Copies[0].Complete.Before(since) {
+				since = p.Copies[0].Complete
+			}
+		}
+	}
+	if names := with(r.isOld); names != "" {
+		r.Plan.note("%s may lack records from %s on, when the backup last had all", names, format.Stamp(since))
+	}
+}
+
+// isOld reports whether a partition was last copied whole long before the point, as after a stop of the backup.
+func (r *Restore) isOld(p format.Partition) bool {
+	return len(p.Copies) > 0 && p.Copies[0].CaughtUp && r.point.Time.Sub(p.Copies[0].Complete) > time.Minute
 }
 
 func (r *Restore) names(match func(*topic) bool) []string {
@@ -159,19 +195,17 @@ func (r *Restore) checkPacks(ctx context.Context, _ *cluster) error {
 	if len(r.pending()) == 0 {
 		return nil
 	}
-	listed, err := r.o.Backup.Store.List(ctx, format.PacksFolder)
+	listed, err := format.Originals(ctx, r.o.Backup.Store, format.PacksFolder)
 	if err != nil {
 		return err
 	}
-	exists := make(map[store.Ref]bool, len(listed))
+	exists := make(map[string]bool, len(listed)) // by key: a copy of the backup has other version ids
 	for _, o := range listed {
-		if !o.DeleteMarker {
-			exists[o.Ref], exists[store.Ref{Key: o.Key}] = true, true
-		}
+		exists[o.Key] = true
 	}
 	var lost []int
 	for i, pack := range r.view.Index.Packs {
-		if !exists[pack.Ref] {
+		if !exists[pack.Key] {
 			lost = append(lost, i)
 		}
 	}

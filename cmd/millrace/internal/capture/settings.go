@@ -106,6 +106,14 @@ func checkExtension(stored, login map[string]string, registry string) error {
 	return fmt.Errorf("the connector %s exists and %s; choose another --name", stored["name"], why)
 }
 
+func followsLog(props map[string]string) bool {
+	is := func(key, value string) bool { return strings.EqualFold(strings.TrimSpace(props[key]), value) }
+	if is("snapshot.mode", "configuration_based") {
+		return is("snapshot.mode.configuration.based.start.stream", "true")
+	}
+	return !is("snapshot.mode", "initial_only")
+}
+
 // withTables adds tables to a list of regular expressions.
 func withTables(list string, tables []string) string {
 	for _, table := range tables {
