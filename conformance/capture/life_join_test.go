@@ -94,7 +94,7 @@ func overrideWithoutPartitionKey(r rig) {
 	r.wrote(4, `{"secret":"11"}`, `{"secret":"12"}`)
 }
 
-// Bounds of 100 kB each stand for thousands of partitions.
+// Bounds of 100 kB each take as much space as those of thousands of partitions.
 func partitionsBeyondTheOffset(r rig) {
 	r.exec("CREATE TABLE a (id int, k text, PRIMARY KEY (id, k)) PARTITION BY LIST (k)")
 	r.watch("table.include.list=public.a")

@@ -188,7 +188,7 @@ func filterOf(c connect.Config, p *publication) uint32 {
 }
 
 // admissions returns the transactions that have put a published table into the publication: one has added it, its schema or an ancestor,
-// and others have attached it below that ancestor. 0 stands for a publication of all tables.
+// and others have attached it below that ancestor. It returns 0 for a publication of all tables.
 func (t *listed) admissions(tables map[uint32]*listed) (all []uint32) {
 	for _, oid := range append([]uint32{t.oid}, t.ancestors...) {
 		switch above := tables[oid]; {
