@@ -216,6 +216,11 @@ func settle(s *Side, step *Step) error {
 // compareFiles compares the two sides' log files of the topics of a sequence, batch by batch.
 func (r *Runner) compareFiles(q *Sequence) error {
 	for _, name := range q.Topics {
+		for _, side := range []*Side{r.Kafka, r.Millrace} {
+			if err := settle(side, &Step{Settle: removedIfGone(name)}); err != nil {
+				return fmt.Errorf("%s keeps the files of the deleted topic %s: %w", side.Name, name, err)
+			}
+		}
 		theirs, ours := r.Kafka.files(name), r.Millrace.files(name)
 		names := slices.Sorted(maps.Keys(theirs))
 		for file := range ours {
@@ -231,6 +236,17 @@ func (r *Runner) compareFiles(q *Sequence) error {
 		}
 	}
 	return nil
+}
+
+// removedIfGone waits until a topic that was deleted has no batches. A broker first stops serving a topic, and renames its folders later.
+func removedIfGone(topic string) func(s *Side) (bool, error) {
+	return func(s *Side) (bool, error) {
+		deleted, err := gone(topic)(s)
+		if err != nil || !deleted {
+			return err == nil, err
+		}
+		return strings.Join(slices.Collect(maps.Values(s.files(topic))), "") == "", nil
+	}
 }
 
 // files renders the .log files of a topic: whole batches.
