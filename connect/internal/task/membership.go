@@ -109,7 +109,11 @@ func (r *sink) keptOffsets() map[*part]int64 {
 func checkMembership(ctx context.Context, client *kgo.Client, member string) error {
 	group, _ := client.OptValue(kgo.ConsumerGroup).(string)
 	_, generation := client.GroupMetadata()
-	if client.OptValue(kgo.ServerSideBalancer) == true { // a heartbeat of KIP-848 would take an assignment away from the client
+	classic, err := isClassic(ctx, client, group)
+	if err != nil {
+		return err
+	}
+	if !classic { // a heartbeat of KIP-848 would take an assignment away from the client
 		fetch := &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{
 			{Group: group, MemberID: &member, MemberEpoch: generation, Topics: []kmsg.OffsetFetchRequestGroupTopic{}},
 		}}
@@ -131,4 +135,22 @@ func checkMembership(ctx context.Context, client *kgo.Client, member string) err
 		return err
 	}
 	return kerr.ErrorForCode(answer.ErrorCode)
+}
+
+// isClassic reports whether the group uses the classic protocol. A client that asks for KIP-848 falls back to it on an old broker, and
+// does not say so. DescribeGroups finds only classic groups.
+func isClassic(ctx context.Context, client *kgo.Client, group string) (bool, error) {
+	if client.OptValue(kgo.ServerSideBalancer) != true {
+		return true, nil
+	}
+	answer, err := (&kmsg.DescribeGroupsRequest{Groups: []string{group}}).RequestWith(ctx, client)
+	if err != nil {
+		return false, err
+	}
+	for _, g := range answer.Groups {
+		if g.ErrorCode != kerr.GroupIDNotFound.Code {
+			return g.State != "Dead", kerr.ErrorForCode(g.ErrorCode)
+		}
+	}
+	return false, nil
 }

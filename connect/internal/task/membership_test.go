@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
@@ -46,6 +47,7 @@ func (s *scripted) remove(member *kgo.Client) {
 func TestOnlyAMemberIsConfirmed(t *testing.T) {
 	for name, options := range map[string][]kgo.Opt{
 		"classic": nil, "static": {kgo.InstanceID("one")}, "consumer": {kgo.ServerSideBalancer()},
+		"consumer on an old broker": {kgo.ServerSideBalancer(), kgo.MaxVersions(kversion.V3_6_0())},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
