@@ -3,8 +3,9 @@ package config
 import (
 	"errors"
 	"fmt"
-	"math"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
 )
 
 // Values reads numbers out of settings, and collects what is wrong with them.
@@ -33,7 +34,7 @@ func (v *Values) Int64(name string) int64 {
 
 // Duration returns a time that is given in a unit, the longest that there is where the number is too large.
 func (v *Values) Duration(name string, unit time.Duration) time.Duration {
-	return time.Duration(min(v.Int64(name), math.MaxInt64/int64(unit))) * unit
+	return amount.Duration(v.Int64(name), unit)
 }
 
 // Millis returns a time that is given in milliseconds.

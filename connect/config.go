@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
 )
 
 // ConfigDef lists the keys of a connector, converter, transform or predicate: values from [Required] and [Optional].
@@ -321,8 +323,7 @@ func parseSetting(zero any, text string) (any, error) {
 		return whole(64, "LONG")
 	case time.Duration:
 		n, err := whole(64, "LONG")
-		const most = int64(1<<63-1) / int64(time.Millisecond)
-		return time.Duration(max(min(n, most), -most)) * time.Millisecond, err
+		return amount.Millis(n), err
 	case float64:
 		f, err := strconv.ParseFloat(trimmed, 64)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
@@ -129,7 +130,7 @@ func (i *instance) configure(r consumerRequest) error {
 		if err != nil || n < 0 {
 			return invalid("consumer.request.timeout.ms", string(given), "it is a number of milliseconds")
 		}
-		i.wait = min(time.Duration(n)*time.Millisecond, callTimeout)
+		i.wait = min(amount.Millis(int64(n)), callTimeout)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/cgroup"
 	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/controller"
@@ -478,10 +478,4 @@ func (v values) bool(key string) bool {
 }
 
 // millis returns a number of milliseconds as a duration; the largest for what a duration cannot hold.
-func (v values) millis(key string) time.Duration {
-	n := v.int(key)
-	if n > math.MaxInt64/int64(time.Millisecond) {
-		return math.MaxInt64
-	}
-	return time.Duration(n) * time.Millisecond
-}
+func (v values) millis(key string) time.Duration { return amount.Millis(v.int(key)) }

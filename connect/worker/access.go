@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -117,7 +118,7 @@ func answerHeaders(list string, api http.Handler) (http.Handler, error) {
 		name, value, named := strings.Cut(header, ":")
 		one := rule{name: strings.TrimSpace(name), value: strings.TrimSpace(value), add: strings.HasPrefix(action, "add"), date: strings.HasSuffix(action, "Date")}
 		ms, wrong := strconv.ParseInt(one.value, 10, 64)
-		one.later = time.Duration(ms) * time.Millisecond
+		one.later = amount.Millis(ms)
 		if !named || one.name == "" || !slices.Contains([]string{"set", "add", "setDate", "addDate"}, action) || one.date && wrong != nil {
 			return nil, fmt.Errorf("response.http.headers.config has %q; a header is [set|add|setDate|addDate] NAME: VALUE, and the value of a date is a number of milliseconds from now", text)
 		}

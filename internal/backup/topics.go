@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,7 +49,7 @@ func (t *topic) deleteRetention() time.Duration {
 	if err != nil {
 		return day
 	}
-	return time.Duration(min(ms, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
+	return amount.Millis(ms)
 }
 
 // lag returns how many of the known offsets are not copied.

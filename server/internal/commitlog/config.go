@@ -2,11 +2,11 @@ package commitlog
 
 import (
 	"errors"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/record"
 )
 
@@ -125,7 +125,7 @@ func ParseConfig(get func(topicKey string) string) (Config, error) {
 	c.Preallocate = boolean("preallocate")
 	c.RetentionMs = number("retention.ms")
 	c.RetentionBytes = number("retention.bytes")
-	c.FileDeleteDelay = milliseconds(number("file.delete.delay.ms"))
+	c.FileDeleteDelay = amount.Millis(number("file.delete.delay.ms"))
 	c.MaxMessageBytes = int32(number("max.message.bytes"))
 	c.MaxDecompressedMessageBytes = int32(number("max.decompressed.message.bytes"))
 	if codec := word("compression.type"); codec != "producer" && codec != "" {
@@ -169,13 +169,6 @@ func (c *Config) maxSegmentAge() int64 {
 		return min(c.MaxCompactionLagMs, c.SegmentMs)
 	}
 	return c.SegmentMs
-}
-
-func milliseconds(n int64) time.Duration {
-	if n > math.MaxInt64/int64(time.Millisecond) {
-		return math.MaxInt64
-	}
-	return time.Duration(n) * time.Millisecond
 }
 
 // TopicKeys returns the topic settings that act in a log.

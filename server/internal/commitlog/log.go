@@ -11,6 +11,7 @@ import (
 	"time"
 	"unique"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -503,7 +504,7 @@ func (l *Log) jitter(base int64, c *Config) time.Duration {
 	}
 	sum := fnv.New64a()
 	fmt.Fprintf(sum, "%s/%d", l.tp, base)
-	return milliseconds(int64(sum.Sum64() % uint64(limit)))
+	return amount.Millis(int64(sum.Sum64() % uint64(limit)))
 }
 
 func (l *Log) newProducers() *producers {

@@ -36,7 +36,7 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	l.view.Lock()
 	h.forgetDecided(highWatermark)
 	l.view.Unlock()
-	if err := l.unlinkDue(h, now, milliseconds(c.FileDeleteDelay.Milliseconds())); err != nil {
+	if err := l.unlinkDue(h, now, c.FileDeleteDelay); err != nil {
 		return 0, err
 	}
 	if err := h.producers.expire(now, l.expiration()); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -133,7 +134,7 @@ func New(o Options) *Controller {
 	c.sessionTimeout = time.Duration(c.staticInt("broker.session.timeout.ms", defaultSessionTimeoutMs)) * time.Millisecond
 	c.suspectTimeout = min(c.sessionTimeout, defaultSuspectTimeout)
 	c.balances = c.staticBool("auto.leader.rebalance.enable", true)
-	c.balanceInterval = time.Duration(c.staticInt("leader.imbalance.check.interval.seconds", 300)) * time.Second
+	c.balanceInterval = amount.Duration(c.staticInt("leader.imbalance.check.interval.seconds", 300), time.Second)
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/aws"
 	"github.com/millrace-io/millrace/internal/keystore"
 	"github.com/millrace-io/millrace/internal/wire"
@@ -126,7 +127,7 @@ func (e *Entry) logIn(ctx context.Context, nc net.Conn, host string) (until time
 			return until, fmt.Errorf("%w: %s", response.ErrorCode, cmp.Or(deref(response.ErrorMessage), "the other node does not say why"))
 		}
 		if response.SessionLifetimeMs > 0 { // Kafka's clients renew a login after 85 % of its time at the earliest
-			until = begun.Add(time.Duration(response.SessionLifetimeMs) * time.Millisecond * 85 / 100)
+			until = begun.Add(amount.Millis(response.SessionLifetimeMs) / 100 * 85)
 		}
 		if answer = response.AuthBytes; over {
 			return until, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 	provider "github.com/millrace-io/millrace/internal/oauth"
 )
 
@@ -80,7 +81,7 @@ func newOAuth(get Get) (*oauth, error) {
 		return nil, fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url is %q; want https://…, or file:///… for a file", source)
 	}
 	refresh, _ := config.ParseInt64(text("sasl.oauthbearer.jwks.endpoint.refresh.ms"))
-	if o.set, err = newKeySet(u, time.Duration(refresh)*time.Millisecond, text(jaasKey)); err != nil {
+	if o.set, err = newKeySet(u, amount.Millis(refresh), text(jaasKey)); err != nil {
 		return nil, fmt.Errorf("%s: %w", jaasKey, err)
 	}
 	if u.Scheme == "file" { // one that is missing is missing for good; a server may come later
@@ -104,7 +105,7 @@ func (o *oauth) unsecured(module string) error {
 		o.scope = claim
 	}
 	ms, _ := config.ParseInt64(options["unsecuredValidatorAllowableClockSkewMs"])
-	o.requiredScope, o.skew = strings.Fields(options["unsecuredValidatorRequiredScope"]), time.Duration(ms)*time.Millisecond
+	o.requiredScope, o.skew = strings.Fields(options["unsecuredValidatorRequiredScope"]), amount.Millis(ms)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 )
 
 // Config says how the metadata log is kept.
@@ -36,13 +37,7 @@ func DefaultConfig() Config {
 
 // ParseConfig makes a Config of the numbers that the keys of this room are set to, or have by default.
 func ParseConfig(number func(key string) int64) Config {
-	millis := func(key string) time.Duration {
-		n := number(key)
-		if limit := int64(1<<63-1) / int64(time.Millisecond); n > limit {
-			n = limit
-		}
-		return time.Duration(n) * time.Millisecond
-	}
+	millis := func(key string) time.Duration { return amount.Millis(number(key)) }
 	return Config{
 		SnapshotMaxBytes: number("metadata.log.max.record.bytes.between.snapshots"), SnapshotMaxInterval: millis("metadata.log.max.snapshot.interval.ms"),
 		RetentionBytes: number("metadata.max.retention.bytes"), RetentionTime: millis("metadata.max.retention.ms"),

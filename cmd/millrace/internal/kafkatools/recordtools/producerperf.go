@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/producer"
 	"github.com/millrace-io/millrace/kafka"
@@ -118,9 +119,9 @@ func (p *producerPerf) parse() error {
 	if err != nil {
 		return err
 	}
-	p.duration = time.Duration(ms) * time.Millisecond
+	p.duration = amount.Millis(ms)
 	ms, err = a.Number("reporting-interval", "Long", 5000)
-	p.interval = time.Duration(ms) * time.Millisecond
+	p.interval = amount.Millis(ms)
 	return err
 }
 
