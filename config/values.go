@@ -3,9 +3,8 @@ package config
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
-
-	"github.com/millrace-io/millrace/internal/amount"
 )
 
 // Values reads numbers out of settings, and collects what is wrong with them.
@@ -34,7 +33,7 @@ func (v *Values) Int64(name string) int64 {
 
 // Duration returns a time that is given in a unit, the longest that there is where the number is too large.
 func (v *Values) Duration(name string, unit time.Duration) time.Duration {
-	return amount.Duration(v.Int64(name), unit)
+	return time.Duration(min(v.Int64(name), math.MaxInt64/int64(unit))) * unit
 }
 
 // Millis returns a time that is given in milliseconds.
