@@ -162,12 +162,29 @@ func (w *Worker) sweep() {
 	}
 	w.mu.Unlock()
 	for _, u := range w.statuses.All() {
-		if !configured[u] {
+		if !configured[u] && !w.isEnding(herder.Unit(u)) {
 			w.statuses.Drop(u)
 			if u.Task < 0 {
 				w.statuses.ResetTopics(u.Connector)
 			}
 		}
+	}
+}
+
+// isEnding reports whether a task that is not configured any more still runs here. It removes its status itself, after it has stored its
+// last offsets: tools take a stopped connector without tasks for one whose offsets are final.
+func (w *Worker) isEnding(u herder.Unit) bool {
+	w.runsMu.Lock()
+	defer w.runsMu.Unlock()
+	r := w.runs[u]
+	if r == nil || u.Task < 0 {
+		return false
+	}
+	select {
+	case <-r.done:
+		return false
+	default:
+		return true
 	}
 }
 
