@@ -57,3 +57,39 @@ func TestATaskNeverRunsTwiceAtOnce(t *testing.T) {
 		t.Error("the task ran twice at once")
 	}
 }
+
+// lingering is a source whose task is slow to end.
+type lingering struct{ told, may chan struct{} }
+
+func (l lingering) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
+	<-ctx.Done()
+	close(l.told)
+	<-l.may
+	return nil, io.EOF
+}
+
+// A stopped connector without tasks has its final offsets, so connect move may copy them.
+func TestAStoppedTaskHasAStatusUntilItEnds(t *testing.T) {
+	l := lingering{make(chan struct{}), make(chan struct{})}
+	class := connect.Source{Class: "com.example.Lingering", Version: "1",
+		Open: func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) {
+			return l, nil
+		}}
+	n := start(t, kafkatest.Start(t), map[string]string{"task.shutdown.graceful.timeout.ms": "600000"}, class)
+	release := sync.OnceFunc(func() { close(l.may) })
+	t.Cleanup(release)
+	hasTask := func() bool {
+		code, _ := n.call("GET", "/connectors/slow/tasks/0/status", "")
+		return code == 200
+	}
+	n.put("slow", map[string]string{"connector.class": "Lingering"})
+	await(t, "the task", hasTask)
+	n.call("PUT", "/connectors/slow/stop", "")
+	<-l.told
+	n.call("PUT", "/connectors/slow/stop", "") // the worker answers when it has acted on the first
+	if !hasTask() {
+		t.Error("the task has no status, and has not ended")
+	}
+	release()
+	await(t, "the end of the task", func() bool { return !hasTask() })
+}
