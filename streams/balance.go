@@ -35,6 +35,7 @@ func (balancer) ProtocolName() string { return "millrace-streams" }
 func (balancer) IsCooperative() bool  { return false }
 
 func (b balancer) JoinGroupMetadata(interests []string, current map[string][]int32, generation int32) []byte {
+	b.w.revokeAll()
 	data, _ := json.Marshal(b.w.wishes())
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.Version, meta.Topics, meta.UserData = 3, interests, data

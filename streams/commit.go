@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -253,6 +254,15 @@ func (w *worker) purge(ctx context.Context) {
 	if len(offsets) > 0 {
 		w.admin.DeleteRecords(ctx, offsets)
 	}
+}
+
+// revokeAll gives up the tasks of a worker that joins its group. A session of kgo reports only the first revocation after the end of a
+// transaction, so a worker without a turn between two rebalances would keep tasks whose state another member changes.
+func (w *worker) revokeAll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.Copy(w.lost, w.assigned)
+	clear(w.assigned)
 }
 
 // wishes returns the worker's metadata for the leader of the group.
