@@ -59,6 +59,7 @@ func (t transactions) begin() error { return t.Begin() }
 
 // end writes the offsets of what was taken. The session's own are those of what was fetched, part of which may wait still.
 func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, error) {
+	ok = ok && (len(offsets) > 0 || t.member(ctx))
 	ctx = kgo.PreTxnCommitFnContext(ctx, func(r *kmsg.TxnOffsetCommitRequest) error {
 		topics := map[string]int{}
 		r.Topics = nil
@@ -80,6 +81,16 @@ func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, 
 	stuck := time.AfterFunc(500*time.Millisecond, t.AllowRebalance)
 	defer stuck.Stop()
 	return t.End(ctx, kgo.TransactionEndTry(ok))
+}
+
+// member reports whether the worker still has its tasks. The group refuses the offsets of a former member, but it never sees a transaction
+// with only the writes of timers or of an opening. These are in the changelogs by now, so a later owner waits for the transaction's end.
+func (t transactions) member(ctx context.Context) bool {
+	beat := kmsg.NewPtrHeartbeatRequest()
+	beat.Group, _ = t.Client().OptValue(kgo.ConsumerGroup).(string)
+	beat.MemberID, beat.Generation = t.Client().GroupMetadata()
+	answer, err := beat.RequestWith(ctx, t.Client())
+	return err == nil && answer.ErrorCode == 0
 }
 
 // plainly commits offsets after the results are written, without a transaction.

@@ -3,11 +3,15 @@ package streams_test
 import (
 	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/streams"
@@ -62,4 +66,58 @@ func TestRebalancesWithoutACommitBetween(t *testing.T) {
 	countBoth(1)
 	stop()
 	countBoth(2)
+}
+
+// beforeResult is a hook that sees each record before it is written.
+type beforeResult func(*kgo.Record)
+
+func (f beforeResult) OnProduceRecordBuffered(r *kgo.Record) { f(r) }
+
+// TestAFormerMemberCommitsNothing: an instance stalls before it writes a default. The group drops it, and another writes a real value.
+// The transaction of the first has no offsets by which the group could refuse it.
+func TestAFormerMemberCommitsNothing(t *testing.T) {
+	l := newLife(t)
+	define := func(b *streams.Builder) {
+		s := streams.KeyValueStore[string, string](b, "s")
+		streams.Process(streams.StreamFrom[string, string](b, "in"), func(task *streams.Task, next func(line) error) (func(line) error, error) {
+			store := s.Open(task)
+			old, err := store.Get("k")
+			if err == nil && !old.Valid {
+				err = store.Put("k", "default")
+			}
+			return func(r line) error {
+				if err := store.Put("k", r.Value); err != nil {
+					return err
+				}
+				return next(r)
+			}, err
+		}, s).To("out")
+	}
+	stalled, resumed := make(chan struct{}), make(chan struct{})
+	stall, resume := sync.OnceFunc(func() { close(stalled); <-resumed }), sync.OnceFunc(func() { close(resumed) })
+	defer resume()
+	config := eager()
+	config.Client = append(config.Client, kgo.WithHooks(beforeResult(func(*kgo.Record) { stall() })))
+	_, stopFirst := launch(t, l.Cluster, define, config)
+	<-stalled
+	groups, err := kadm.NewClient(l.Client()).DescribeGroups(t.Context(), "app")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leave := kmsg.NewPtrLeaveGroupRequest() // in place of the session's timeout
+	leave.Group, leave.Members = "app", []kmsg.LeaveGroupRequestMember{{MemberID: groups["app"].Members[0].MemberID}}
+	if _, err := leave.RequestWith(t.Context(), l.Client()); err != nil {
+		t.Fatal(err)
+	}
+	launch(t, l.Cluster, define, eager())
+	l.put("in", "k=real")
+	l.results(1)
+	resume()
+	stopFirst()
+	l.put("in", "k=last")
+	var values []string
+	read(t, l.Cluster, "app-s-changelog", func(r *kgo.Record) bool { values = append(values, string(r.Value)); return string(r.Value) == "last" })
+	if slices.Contains(values[slices.Index(values, "real"):], "default") {
+		t.Errorf("the changelog has %v", values)
+	}
 }
