@@ -19,8 +19,9 @@ var errIsolate = errors.New("the cluster has refused a batch of several results"
 
 // effort is what a task has done in a turn.
 type effort struct {
-	records int64  // the writes of its opening count as one
+	records int64
 	timers  uint64 // a bit for each timer of the wall clock that has fired
+	opening bool   // what its processors wrote when they opened
 }
 
 // suspects is the work of failed turns that has not been repeated yet. It is kept by task, since the work of other tasks does not
@@ -44,7 +45,7 @@ func (s *suspects) add(turn map[taskID]effort) {
 		s.tasks = map[taskID]effort{}
 	}
 	for id, e := range turn {
-		s.tasks[id] = effort{max(s.tasks[id].records, e.records), s.tasks[id].timers | e.timers}
+		s.tasks[id] = effort{max(s.tasks[id].records, e.records), s.tasks[id].timers | e.timers, s.tasks[id].opening || e.opening}
 	}
 }
 
@@ -54,7 +55,7 @@ func (s *suspects) remove(turn map[taskID]effort) {
 	defer s.mu.Unlock()
 	for id, e := range turn {
 		if left, is := s.tasks[id]; is {
-			s.tasks[id] = effort{max(left.records-e.records, 0), left.timers &^ e.timers}
+			s.tasks[id] = effort{max(left.records-e.records, 0), left.timers &^ e.timers, left.opening && !e.opening}
 		}
 	}
 }
@@ -63,8 +64,8 @@ func (s *suspects) remove(turn map[taskID]effort) {
 func (w *worker) suspicious(now time.Time) bool {
 	for id, t := range w.tasks {
 		left := w.app.suspects.of(id)
-		if left.timers != 0 && t.timerDue(now) ||
-			left.records > 0 && (t.unwritten() || slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) > 0 })) {
+		if left.timers != 0 && t.timerDue(now) || left.opening && t.unwritten() ||
+			left.records > 0 && slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) > 0 }) {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,3 +114,42 @@ func TestAResultOfAnOpeningProcessorIsIsolated(t *testing.T) {
 		t.Errorf("the result has the key %s", key)
 	}
 }
+
+// Each abort opens the processor again, and its writes may make a turn before the record is back. That turn has not repeated the record.
+func TestTheWritesOfAnOpeningDoNotStandForARecord(t *testing.T) {
+	l := newLife(t, "cleanup.policy", "compact")
+	var opened atomic.Int32
+	var worker atomic.Pointer[kgo.Client]
+	hooks := kgo.WithHooks(onClient(func(c *kgo.Client) {
+		if c.OptValue(kgo.ConsumerGroup) != "" {
+			worker.Store(c)
+		}
+	}), beforeResult(func(r *kgo.Record) {
+		if r.Topic == "app-s-changelog" {
+			worker.Load().ResumeFetchTopics("in")
+		}
+	}))
+	skip := func(streams.Failure) streams.Action { return streams.Skip }
+	l.run(streams.Config{Commit: 10 * time.Millisecond, OnError: skip, Client: []kgo.Opt{hooks}}, func(b *streams.Builder) {
+		s := streams.KeyValueStore[string, string](b, "s")
+		open := func(task *streams.Task, forward func(line) error) (func(line) error, error) {
+			worker.Load().PauseFetchTopics("in") // as slow as a distant cluster
+			if opened.Add(1) == 10 {
+				t.Error("the same record fails again and again")
+				worker.Load().ResumeFetchTopics("in")
+			}
+			return func(r line) error {
+				return errors.Join(forward(line{NoKey: true, Value: "bad", Time: 1}), forward(r))
+			}, s.Open(task).Put("opened", "yes")
+		}
+		streams.Process(streams.StreamFrom[string, string](b, "in"), open, s).To("out")
+	})
+	l.put("in", "first=")
+	l.results(1)
+	l.put("in", "second=")
+	l.results(1)
+}
+
+type onClient func(*kgo.Client)
+
+func (f onClient) OnNewClient(c *kgo.Client) { f(c) }

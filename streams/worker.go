@@ -319,7 +319,7 @@ func (w *worker) work(ctx context.Context) error {
 	behind := func(t *running) bool { return w.behind(ctx, t) }
 	for _, id := range slices.SortedFunc(maps.Keys(w.tasks), taskID.compare) {
 		t, taken := w.tasks[id], int64(0)
-		opening := int64(flag(t.unwritten()))
+		opening := t.unwritten()
 		for _, m := range t.early {
 			t.env.emit(m)
 		}
@@ -350,10 +350,10 @@ func (w *worker) work(ctx context.Context) error {
 		w.taken += int(taken)
 		now := time.Now()
 		if !w.careful && w.app.suspects.of(id).timers != 0 { // a timer that is due makes the next turn careful
-			w.efforts[id] = effort{records: opening + taken}
+			w.efforts[id] = effort{records: taken, opening: opening}
 			continue
 		}
-		w.efforts[id] = effort{opening + taken, t.firing(now)}
+		w.efforts[id] = effort{taken, t.firing(now), opening}
 		if err := t.punctuate(WallClock, now.UnixMilli()); err != nil {
 			return err
 		}
