@@ -376,3 +376,22 @@ func TestAProcessorOpensOnRestoredStores(t *testing.T) {
 		stop()
 	}
 }
+
+// keeper is a hook that keeps the records that it gets.
+type keeper chan *kgo.Record
+
+func (k keeper) OnFetchRecordBuffered(r *kgo.Record)              { k <- r }
+func (k keeper) OnProduceRecordUnbuffered(r *kgo.Record, _ error) { k <- r }
+
+func TestAHookMayKeepRecords(t *testing.T) {
+	l, kept := newLife(t), make(keeper, 100)
+	stop, _ := l.run(streams.Config{Client: []kgo.Opt{kgo.WithHooks(kept)}}, passOn)
+	l.put("in", "k=v")
+	l.results(1)
+	stop()
+	for len(kept) > 0 {
+		if r := <-kept; r.Topic == "" || string(r.Key) != "k" || string(r.Value) != "v" {
+			t.Errorf("a record has the topic %q, the key %q and the value %q", r.Topic, r.Key, r.Value)
+		}
+	}
+}

@@ -218,7 +218,12 @@ func (w *worker) emitter() func(message) {
 			names[flag(m.internal)][m.topic] = topic
 			w.learnLimit(topic)
 		}
-		r := w.results.next()
+		var r *kgo.Record
+		if w.recycles {
+			r = w.results.next()
+		} else {
+			r = new(kgo.Record)
+		}
 		r.Topic, r.Key, r.Value, r.Timestamp, r.Partition = topic, m.key, m.value, time.UnixMilli(m.time), m.partition
 		if m.partition < 0 {
 			r.Partition = int32(-1 - m.window)
@@ -241,7 +246,9 @@ func (w *worker) produced(r *kgo.Record, err error) {
 		}
 		return
 	}
-	r.Key, r.Value, r.Headers = nil, nil, nil // the struct stays until the end of the turn, and a turn has no bound on its bytes
+	if w.recycles { // the struct stays until the end of the turn, and a turn has no bound on its bytes
+		r.Key, r.Value, r.Headers = nil, nil, nil
+	}
 	if _, ours := w.internals[r.Topic]; ours {
 		w.mu.Lock()
 		written := w.written[r.Topic]

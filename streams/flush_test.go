@@ -41,7 +41,7 @@ func TestFlushReportsAResultLargerThanTheBuffer(t *testing.T) {
 
 // The worker keeps the struct of a result until the turn ends. Its bytes must go earlier, or a turn of large results fills the memory.
 func TestAWrittenResultKeepsNoBytes(t *testing.T) {
-	w := &worker{instance: &instance{}}
+	w := &worker{instance: &instance{}, recycles: true}
 	r := w.results.next()
 	r.Key, r.Value, r.Headers = []byte("key"), []byte("value"), []kgo.RecordHeader{{Key: "header"}}
 	w.promises.Add(1)

@@ -50,11 +50,13 @@ func (s *results) release() {
 	s.blocks, s.spare = nil, nil
 }
 
-// mayRecycle reports whether the options of a client allow a worker to recycle fetched records. A pool of the application could take
-// back their bytes, which results may still use. kgo may call a hook for them after the poll, if it stops its fetches at that moment.
+// mayRecycle reports whether the options of a client allow a worker to use the structs of records again. A hook of the application may
+// keep one. A pool of the application could take back the bytes of a fetched record, which results may still use.
 func mayRecycle(client *kgo.Client) bool {
 	for _, hook := range reflect.ValueOf(client.OptValue(kgo.WithHooks)).Seq2() {
-		if _, late := hook.Interface().(kgo.HookFetchRecordUnbuffered); late {
+		switch hook.Interface().(type) {
+		case kgo.HookFetchRecordBuffered, kgo.HookFetchRecordUnbuffered,
+			kgo.HookProduceRecordBuffered, kgo.HookProduceRecordPartitioned, kgo.HookProduceRecordUnbuffered:
 			return false
 		}
 	}

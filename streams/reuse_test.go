@@ -32,8 +32,13 @@ type fetchHook struct{}
 
 func (fetchHook) OnFetchRecordUnbuffered(*kgo.Record, bool) {}
 
+type clientHook struct{}
+
+func (clientHook) OnNewClient(*kgo.Client) {}
+
 func TestMayRecycle(t *testing.T) {
-	for n, option := range []kgo.Opt{kgo.WithHooks(yieldingHook{}), kgo.WithHooks([]kgo.Hook{fetchHook{}}), kgo.WithPools(new(batchPool))} {
+	for n, option := range []kgo.Opt{kgo.WithHooks(clientHook{}), kgo.WithHooks(yieldingHook{}), kgo.WithHooks([]kgo.Hook{fetchHook{}}),
+		kgo.WithPools(new(batchPool))} {
 		client, err := kgo.NewClient(option)
 		if err != nil {
 			t.Fatal(err)

@@ -37,7 +37,7 @@ type worker struct {
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
 
 	results  results
-	recycles bool // the client gets back the records that tasks have taken
+	recycles bool // the structs of fetched records and of results are used again
 
 	promises sync.WaitGroup // results for which the client has yet to call produced
 
