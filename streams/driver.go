@@ -57,29 +57,41 @@ func NewDriver(define func(*Builder)) (*Driver, error) {
 func (d *Driver) Restart() error {
 	d.tasks, d.queues, d.waiting = make([]*Task, d.Topology.groups), map[string]*queue{}, nil
 	for _, group := range d.Topology.order() {
-		t, err := newTask(d.Topology, group, 0, state.NewMemory(), env{lookup: d.global, emit: d.written})
-		if err != nil {
+		if err := d.start(group); err != nil {
 			return err
-		}
-		d.tasks[group] = t
-		for name, store := range t.stores {
-			for _, m := range d.topics[name+"-changelog"] {
-				if err := store.Restore(m.key, m.value, m.time); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	for _, n := range d.Topology.nodes { // global tables have no changelog but their topic
-		for _, m := range d.topics[n.topic] {
-			if n.global {
-				if err := d.tasks[n.group].step(m); err != nil {
-					return err
-				}
-			}
 		}
 	}
 	return d.punctuate()
+}
+
+// start restores the stores of a subtopology, and then opens its operators, as a worker does.
+func (d *Driver) start(group int) error {
+	db, e := state.NewMemory(), env{lookup: d.global, emit: d.written}
+	t, err := openStores(d.Topology, group, 0, db, e)
+	if err != nil {
+		return err
+	}
+	for name, store := range t.stores {
+		for _, m := range d.topics[name+"-changelog"] {
+			if err := store.Restore(m.key, m.value, m.time); err != nil {
+				return err
+			}
+		}
+	}
+	if d.tasks[group], err = newTask(d.Topology, group, 0, db, e); err != nil {
+		return err
+	}
+	for _, n := range d.Topology.nodes {
+		if !n.global || n.group != group {
+			continue
+		}
+		for _, m := range d.topics[n.topic] { // global tables have no changelog but their topic
+			if err := d.tasks[group].step(m); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (d *Driver) global(s *store) state.Store { return d.tasks[s.global.group].stores[s.name] }
@@ -102,12 +114,7 @@ func (d *Driver) written(m message) {
 }
 
 func (d *Driver) reads(topic string) bool {
-	for _, t := range d.tasks {
-		if t != nil && t.sources[topic] != nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d.Topology.nodes, func(n *node) bool { return n.source != nil && n.topic == topic })
 }
 
 // Put feeds a record to a source topic and runs until nothing moves.

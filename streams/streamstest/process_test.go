@@ -94,3 +94,24 @@ func TestSuppress(t *testing.T) {
 		d.Restart()
 	}
 }
+
+// TestOpening: as in an application, a processor opens on restored stores, and what it forwards then reaches later subtopologies.
+func TestOpening(t *testing.T) {
+	type record = streams.Record[string, int64]
+	d := streamstest.New(t, func(b *streams.Builder) {
+		s := streams.KeyValueStore[string, int64](b, "s")
+		open := func(task *streams.Task, forward func(record) error) (func(record) error, error) {
+			store := s.Open(task)
+			starts, err := store.Get("starts")
+			return forward, errors.Join(err, store.Put("starts", starts.V+1), forward(record{Key: "start", Value: starts.V + 1}))
+		}
+		streams.Process(streams.StreamFrom[string, int64](b, "in"), open, s).Repartition().To("out")
+	})
+	d.Restart()
+	if starts := streamstest.StoreValue[string, int64](d, "s", "starts"); starts.V != 2 {
+		t.Errorf("the store has %d starts, want 2", starts.V)
+	}
+	if got := streamstest.OutputOf[string, int64](d, "out").Records(); len(got) != 2 {
+		t.Errorf("two starts gave %v", got)
+	}
+}
