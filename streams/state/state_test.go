@@ -183,3 +183,17 @@ func TestWindowsOpenAgain(t *testing.T) {
 		}
 	}
 }
+
+// TestWindowsAfterClear: a store that was restored anew does not use a sequence number again, which would replace a record of a join.
+func TestWindowsAfterClear(t *testing.T) {
+	var logged []byte
+	log := func(key, _ []byte, _ int64) error { logged = key; return nil }
+	db, key := NewMemory(), []byte("k")
+	w, err := OpenWindows(db, "w", 0, 100, log)
+	err = errors.Join(err, w.Add(key, 1, key), w.Clear(), w.Restore(logged, key, 1))
+	w, err2 := OpenWindows(db, "w", 0, 100, log)
+	err = errors.Join(err, err2, w.Add(key, 1, key))
+	if found, err2 := w.Fetch(key, 1, 1); len(found) != 2 || err != nil || err2 != nil {
+		t.Errorf("found %v; %v, %v", found, err, err2)
+	}
+}

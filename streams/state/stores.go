@@ -195,7 +195,7 @@ func (s *Windows) observe(start, time int64) error {
 
 // Clear removes everything, before a changelog is read from its start.
 func (s *Windows) Clear() error {
-	s.last, s.apart = -1, false
+	s.last, s.apart, s.seq, s.first = -1, false, 0, math.MinInt64
 	s.mirrors.dropBefore(math.MaxInt64)
 	return s.base.Clear()
 }
