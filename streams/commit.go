@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -58,6 +59,7 @@ func (t transactions) begin() error { return t.Begin() }
 
 // end writes the offsets of what was taken. The session's own are those of what was fetched, part of which may wait still.
 func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, error) {
+	ok = ok && (len(offsets) > 0 || t.member(ctx))
 	ctx = kgo.PreTxnCommitFnContext(ctx, func(r *kmsg.TxnOffsetCommitRequest) error {
 		topics := map[string]int{}
 		r.Topics = nil
@@ -79,6 +81,16 @@ func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, 
 	stuck := time.AfterFunc(500*time.Millisecond, t.AllowRebalance)
 	defer stuck.Stop()
 	return t.End(ctx, kgo.TransactionEndTry(ok))
+}
+
+// member reports whether the worker still has its tasks. The group refuses the offsets of a former member, but it never sees a transaction
+// with only the writes of timers or of an opening. These are in the changelogs by now, so a later owner waits for the transaction's end.
+func (t transactions) member(ctx context.Context) bool {
+	beat := kmsg.NewPtrHeartbeatRequest()
+	beat.Group, _ = t.Client().OptValue(kgo.ConsumerGroup).(string)
+	beat.MemberID, beat.Generation = t.Client().GroupMetadata()
+	answer, err := beat.RequestWith(ctx, t.Client())
+	return err == nil && answer.ErrorCode == 0
 }
 
 // plainly commits offsets after the results are written, without a transaction.
@@ -206,7 +218,12 @@ func (w *worker) emitter() func(message) {
 			names[flag(m.internal)][m.topic] = topic
 			w.learnLimit(topic)
 		}
-		r := w.results.next()
+		var r *kgo.Record
+		if w.recycles {
+			r = w.results.next()
+		} else {
+			r = new(kgo.Record)
+		}
 		r.Topic, r.Key, r.Value, r.Timestamp, r.Partition = topic, m.key, m.value, time.UnixMilli(m.time), m.partition
 		if m.partition < 0 {
 			r.Partition = int32(-1 - m.window)
@@ -229,7 +246,9 @@ func (w *worker) produced(r *kgo.Record, err error) {
 		}
 		return
 	}
-	r.Key, r.Value, r.Headers = nil, nil, nil // the struct stays until the end of the turn, and a turn has no bound on its bytes
+	if w.recycles { // the struct stays until the end of the turn, and a turn has no bound on its bytes
+		r.Key, r.Value, r.Headers = nil, nil, nil
+	}
 	if _, ours := w.internals[r.Topic]; ours {
 		w.mu.Lock()
 		written := w.written[r.Topic]
@@ -253,6 +272,15 @@ func (w *worker) purge(ctx context.Context) {
 	if len(offsets) > 0 {
 		w.admin.DeleteRecords(ctx, offsets)
 	}
+}
+
+// revokeAll gives up the tasks of a worker that joins its group. A session of kgo reports only the first revocation after the end of a
+// transaction, so a worker without a turn between two rebalances would keep tasks whose state another member changes.
+func (w *worker) revokeAll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.Copy(w.lost, w.assigned)
+	clear(w.assigned)
 }
 
 // wishes returns the worker's metadata for the leader of the group.

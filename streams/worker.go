@@ -37,7 +37,7 @@ type worker struct {
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
 
 	results  results
-	recycles bool // the client gets back the records that tasks have taken
+	recycles bool // the structs of fetched records and of results are used again
 
 	promises sync.WaitGroup // results for which the client has yet to call produced
 
@@ -319,7 +319,7 @@ func (w *worker) work(ctx context.Context) error {
 	behind := func(t *running) bool { return w.behind(ctx, t) }
 	for _, id := range slices.SortedFunc(maps.Keys(w.tasks), taskID.compare) {
 		t, taken := w.tasks[id], int64(0)
-		opening := int64(flag(t.unwritten()))
+		opening := t.unwritten()
 		for _, m := range t.early {
 			t.env.emit(m)
 		}
@@ -350,10 +350,10 @@ func (w *worker) work(ctx context.Context) error {
 		w.taken += int(taken)
 		now := time.Now()
 		if !w.careful && w.app.suspects.of(id).timers != 0 { // a timer that is due makes the next turn careful
-			w.efforts[id] = effort{records: opening + taken}
+			w.efforts[id] = effort{records: taken, opening: opening}
 			continue
 		}
-		w.efforts[id] = effort{opening + taken, t.firing(now)}
+		w.efforts[id] = effort{taken, t.firing(now), opening}
 		if err := t.punctuate(WallClock, now.UnixMilli()); err != nil {
 			return err
 		}
