@@ -171,7 +171,8 @@ func (w *worker) join() (err error) {
 	}
 	w.batches.Large = &w.app.large
 	w.batches.Most = w.instance.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
-	options := append([]kgo.Opt{kgo.SessionTimeout(6 * time.Second), kgo.HeartbeatInterval(time.Second)}, w.options...)
+	defaults := []kgo.Opt{kgo.SessionTimeout(6 * time.Second), kgo.HeartbeatInterval(time.Second), kgo.TransactionTimeout(10 * time.Second)}
+	options := append(defaults, w.options...)
 	options = append(options, kgo.ConsumerGroup(w.config.ApplicationID), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		// The range assignor serves groups whose other members are of an earlier version.
 		kgo.Balancers(balancer{w}, kgo.RangeBalancer()), kgo.BlockRebalanceOnPoll(),
@@ -188,7 +189,7 @@ func (w *worker) join() (err error) {
 			w.client, w.commits = client, plainly{client}
 			return client, err
 		}
-		options = append(options, kgo.TransactionalID(w.writer()), kgo.TransactionTimeout(10*time.Second))
+		options = append(options, kgo.TransactionalID(w.writer()))
 		session, err := kgo.NewGroupTransactSession(options...)
 		if err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -35,6 +36,9 @@ type worker struct {
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
+
+	unfinished bool   // the last turn ran out of time
+	last       taskID // the task that it served last
 
 	results  results
 	recycles bool // the structs of fetched records and of results are used again
@@ -87,11 +91,11 @@ func (i *instance) thread(ctx context.Context, number int) error {
 func (w *worker) loop(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait := w.config.Commit
-		if len(w.opening) > 0 {
+		if len(w.opening) > 0 || w.unfinished {
 			wait = min(wait, 10*time.Millisecond)
 		}
 		// Few records are collected for one commit; many are enough for one by themselves.
-		if pause := time.Until(w.began.Add(w.config.Commit)); pause > 0 && w.taken < enough/4 {
+		if pause := time.Until(w.began.Add(w.config.Commit)); pause > 0 && w.taken < enough/4 && !w.unfinished {
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
@@ -105,6 +109,8 @@ func (w *worker) loop(ctx context.Context) error {
 			if err := w.turn(ctx); err != nil {
 				return err
 			}
+		} else {
+			w.unfinished = false
 		}
 		w.client.AllowRebalance()
 	}
@@ -314,51 +320,77 @@ func (w *worker) turn(ctx context.Context) error {
 	return w.conclude(committed)
 }
 
-// work takes the records that are there.
+// longTurn is how long a turn takes records. A transaction that outlasts its timeout is aborted, and so is each repetition of it.
+const longTurn = time.Second
+
+// work takes the records that are there, for up to longTurn, and runs the timers that are due.
 func (w *worker) work(ctx context.Context) error {
-	behind := func(t *running) bool { return w.behind(ctx, t) }
-	for _, id := range slices.SortedFunc(maps.Keys(w.tasks), taskID.compare) {
-		t, taken := w.tasks[id], int64(0)
+	var late atomic.Bool // cheaper than a look at the clock for each record
+	defer time.AfterFunc(longTurn, func() { late.Store(true) }).Stop()
+	ids := slices.SortedFunc(maps.Keys(w.tasks), taskID.compare)
+	if w.unfinished { // the tasks that had to wait go first
+		next := slices.Index(ids, w.last) + 1
+		ids = slices.Concat(ids[next:], ids[:next])
+	}
+	for _, id := range ids {
+		t := w.tasks[id]
 		opening := t.unwritten()
 		for _, m := range t.early {
 			t.env.emit(m)
 		}
 		t.early = nil
-		for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
-			r := in.records[0]
-			if err := t.step(received(r, in.node.topic)); err != nil {
-				return err
-			}
-			in.records, in.time = in.records[1:], max(in.time, r.Timestamp.UnixMilli())
-			if w.recycles {
-				r.Recycle()
-			}
-			taken++
-			if len(in.records) < enough/2 {
-				w.resume(in)
-			}
-			if t.cacheSize > w.config.Cache {
-				if err := t.flush(); err != nil {
-					return err
-				}
-			}
-			if w.careful && taken == carefulTurn { // the transaction must not time out
-				break
-			}
+		w.efforts[id] = effort{opening: opening}
+		if w.taken > 0 && late.Load() {
+			continue
+		}
+		taken, err := w.take(ctx, t, &late)
+		if err != nil {
+			return err
 		}
 		w.app.counts.records.Add(taken)
 		w.taken += int(taken)
-		now := time.Now()
+		w.last, w.efforts[id] = id, effort{records: taken, opening: opening}
+	}
+	w.unfinished = late.Load()
+	for _, id := range ids {
 		if !w.careful && w.app.suspects.of(id).timers != 0 { // a timer that is due makes the next turn careful
-			w.efforts[id] = effort{records: taken, opening: opening}
 			continue
 		}
-		w.efforts[id] = effort{taken, t.firing(now), opening}
+		t, e, now := w.tasks[id], w.efforts[id], time.Now()
+		w.efforts[id] = effort{e.records, t.firing(now), e.opening}
 		if err := t.punctuate(WallClock, now.UnixMilli()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// take processes the records of a task until none is left or it is late, and returns their number.
+func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken int64, err error) {
+	behind := func(t *running) bool { return w.behind(ctx, t) }
+	for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
+		r := in.records[0]
+		if err := t.step(received(r, in.node.topic)); err != nil {
+			return taken, err
+		}
+		in.records, in.time = in.records[1:], max(in.time, r.Timestamp.UnixMilli())
+		if w.recycles {
+			r.Recycle()
+		}
+		taken++
+		if len(in.records) < enough/2 {
+			w.resume(in)
+		}
+		if t.cacheSize > w.config.Cache {
+			if err := t.flush(); err != nil {
+				return taken, err
+			}
+		}
+		if late.Load() || w.careful && taken == carefulTurn {
+			break
+		}
+	}
+	return taken, nil
 }
 
 func received(r *kgo.Record, topic string) message {
