@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 )
@@ -195,5 +196,29 @@ func TestWindowsAfterClear(t *testing.T) {
 	err = errors.Join(err, err2, w.Add(key, 1, key))
 	if found, err2 := w.Fetch(key, 1, 1); len(found) != 2 || err != nil || err2 != nil {
 		t.Errorf("found %v; %v, %v", found, err, err2)
+	}
+}
+
+// TestSequenceNumbersWrap: after 2^31 records of a join, those with one key and time still stay apart, also after a restart or a restore.
+func TestSequenceNumbersWrap(t *testing.T) {
+	var logged [][]byte
+	log := func(key, _ []byte, _ int64) error { logged = append(logged, key); return nil }
+	db, key := NewMemory(), []byte("k")
+	w, err := OpenWindows(db, "w", 0, 100, log)
+	err = errors.Join(err, w.Put(key, 1, math.MaxInt32-1, key, 1), w.Add(key, 1, key), w.Add(key, 1, key), w.Add(key, 1, key))
+	restored := NewMemory()
+	w, err2 := OpenWindows(restored, "w", 0, 100, log)
+	for _, changed := range logged {
+		err = errors.Join(err, w.Restore(changed, key, 1))
+	}
+	if err = errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	for _, db := range []DB{db, restored} {
+		w, err := OpenWindows(db, "w", 0, 100, log)
+		err = errors.Join(err, w.Add(key, 1, key))
+		if found, err2 := w.Fetch(key, 1, 1); len(found) != 5 || err != nil || err2 != nil {
+			t.Errorf("found %d of 5 records; %v, %v", len(found), err, err2)
+		}
 	}
 }

@@ -162,14 +162,14 @@ func (s *KeyValues) Scan(from, to []byte, visit func(Entry) bool) error {
 //
 //	'd' | segment i64 | key … | start i64 | seq u32  → time i64 | value
 //	'l' → the last start i64, if it is not the highest time
-//	'q' → the highest seq u64
+//	'q' → the latest seq u64
 //
 // In the changelog: key | start i64 | seq i32 → value.
 type Windows struct {
 	base
 	retention, segment int64
 	first              int64  // the lowest segment that may hold something
-	seq                uint32 // the highest sequence number used; it outlives a restart, lest a record replace another
+	seq                uint32 // the latest sequence number used; it outlives a restart, lest a record replace another
 
 	// The retention counts from the last start of a window, as in Kafka Streams, not from the highest time of a record. In the stores
 	// of joins they are the same, and only the time is written.
@@ -252,11 +252,16 @@ func (s *Windows) Put(key []byte, start int64, seq uint32, value []byte, time in
 	return s.log(binary.BigEndian.AppendUint32(changed, seq), value, time)
 }
 
+// follows reports whether a sequence number was given after another. The numbers have 31 bits, and begin again at 0.
+func follows(seq, other uint32) bool {
+	return seq != other && (other == 0 || (seq-other)&math.MaxInt32 < 1<<30)
+}
+
 func (s *Windows) put(key []byte, start int64, seq uint32, value []byte, time int64) error {
 	if err := s.observe(start, time); err != nil {
 		return err
 	}
-	if seq > s.seq {
+	if follows(seq, s.seq) {
 		s.seq = seq
 		if err := s.note('q', int64(seq)); err != nil {
 			return err
