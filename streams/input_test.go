@@ -59,7 +59,7 @@ func TestPausedInputGoesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	in := &input{topic: "lines", partition: 1, committed: 5, next: 9, records: []*kgo.Record{{Offset: 8}}, paused: true}
+	in := &input{node: &node{}, topic: "lines", partition: 1, committed: 5, next: 9, records: []*kgo.Record{{Offset: 8}}, paused: true}
 	client.PauseFetchPartitions(map[string][]int32{"lines": {1}})
 	w := &worker{instance: &instance{}, client: client, inputs: map[string]map[int32]*input{"lines": {1: in}}}
 	if err := w.goBack(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -119,5 +120,66 @@ func TestAFormerMemberCommitsNothing(t *testing.T) {
 	read(t, l.Cluster, "app-s-changelog", func(r *kgo.Record) bool { values = append(values, string(r.Value)); return string(r.Value) == "last" })
 	if slices.Contains(values[slices.Index(values, "real"):], "default") {
 		t.Errorf("the changelog has %v", values)
+	}
+}
+
+// beforeOffsets is a logger by which kgo tells that it is about to add offsets to a transaction.
+type beforeOffsets func()
+
+func (beforeOffsets) Level() kgo.LogLevel { return kgo.LogLevelDebug }
+
+func (f beforeOffsets) Log(_ kgo.LogLevel, text string, _ ...any) {
+	if text == "in commitTransactionOffsets" {
+		f()
+	}
+}
+
+// TestATaskComesBackDuringASlowCommit: another instance has had the task meanwhile. The abort must not move its input back.
+func TestATaskComesBackDuringASlowCommit(t *testing.T) {
+	l := newLife(t)
+	l.CreateTopic("two", 2)
+	in := l.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	putBoth := func(value string) {
+		a, b := &kgo.Record{Topic: "two", Value: []byte(value + "0")}, &kgo.Record{Topic: "two", Partition: 1, Value: []byte(value + "1")}
+		if err := in.ProduceSync(t.Context(), a, b).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var slow, moved atomic.Bool
+	var first atomic.Pointer[kgo.Client]
+	stalled, resumed := make(chan struct{}), make(chan struct{})
+	resume := sync.OnceFunc(func() { close(resumed) })
+	defer resume()
+	config := eager()
+	config.Client = append(config.Client, kgo.WithLogger(beforeOffsets(func() {
+		if slow.Swap(false) { // as if the coordinator of transactions were away
+			close(stalled)
+			<-resumed
+		}
+	})), kgo.WithHooks(onClient(func(c *kgo.Client) {
+		if c.OptValue(kgo.ConsumerGroup) != "" {
+			first.Store(c)
+		}
+	})))
+	launch(t, l.Cluster, func(b *streams.Builder) { streams.StreamFrom[string, string](b, "two").To("out") }, config)
+	putBoth("a")
+	l.results(2)
+	slow.Store(true)
+	putBoth("b")
+	<-stalled
+	_, stop := launch(t, l.Cluster, func(b *streams.Builder) {
+		streams.StreamFrom[string, string](b, "two").Filter(func(string, string) bool { moved.Store(true); return true }).To("out")
+	}, eager())
+	testrun.Await(t, time.Minute, "a record at the second instance", moved.Load)
+	stop()
+	testrun.Await(t, time.Minute, "both tasks at the first instance", func() bool { return len(first.Load().CommittedOffsets()["two"]) == 2 })
+	resume()
+	putBoth("c")
+	var values []string
+	for !slices.Contains(values, "c0") || !slices.Contains(values, "c1") {
+		values = append(values, string(l.results(1)[0].Value))
+	}
+	if len(values) != 4 {
+		t.Errorf("the results are %v", values)
 	}
 }

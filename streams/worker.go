@@ -500,12 +500,14 @@ func (w *worker) goBack() error {
 	if w.config.Guarantee == AtLeastOnce {
 		return errAgain // the changelogs have what does not count
 	}
+	// A slow commit lets the group rebalance. A task that was lost meanwhile may be back already, at the offsets of its last owner.
+	w.mu.Lock() // until the offsets are set: the worker needs it to join the group again
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for topic, partitions := range w.inputs {
 		for p, in := range partitions {
 			in.records = nil
 			w.resume(in)
-			if in.next = in.committed; in.committed >= 0 {
+			if in.next = in.committed; in.committed >= 0 && !w.lost[taskID{in.node.group, p}] {
 				if offsets[topic] == nil {
 					offsets[topic] = map[int32]kgo.EpochOffset{}
 				}
@@ -514,6 +516,7 @@ func (w *worker) goBack() error {
 		}
 	}
 	w.client.SetOffsets(offsets)
+	w.mu.Unlock()
 	for id, t := range w.tasks {
 		if err := t.db.Rollback(); err != nil {
 			return err
