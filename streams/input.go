@@ -22,11 +22,26 @@ type input struct {
 	end       int64 // of the log, at the time asked
 	asked     time.Time
 	paused    bool
+	low       int   // a paused input is fetched again when only so many records wait
 	time      int64 // the highest time taken
 }
 
-// enough is how many records may wait in an input before it is paused.
-const enough = 20_000
+// An input is paused when more than enough records wait in it, or when fetches pile up to more than enoughBytes.
+const (
+	enough      = 20_000
+	enoughBytes = 4 << 20
+)
+
+// bytes is the size of the records that wait.
+func (in *input) bytes() (n int) {
+	for _, r := range in.records {
+		n += len(r.Key) + len(r.Value)
+		for _, h := range r.Headers {
+			n += len(h.Key) + len(h.Value)
+		}
+	}
+	return n
+}
 
 // position is the offset of the next record to take.
 func (in *input) position() int64 {

@@ -2,6 +2,7 @@ package streams_test
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,16 +13,23 @@ import (
 	"github.com/millrace-io/millrace/streams"
 )
 
-// TestSlowWorkOnABacklog: the records that wait take longer than a transaction may last. The tasks take turns, without pauses.
-func TestSlowWorkOnABacklog(t *testing.T) {
+// inBubble runs a test on the clock of synctest. Each of its commits needs offsets: after one without, kgo sleeps with a mutex held,
+// and that stops the clock for good.
+func inBubble(t *testing.T, test func(life)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
 		c.CreateTopic("out", 1)
-		l := life{t, c, c.Client(kgo.ConsumeTopics("out"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))}
+		test(life{t, c, c.Client(kgo.ConsumeTopics("out"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))})
+	})
+}
+
+// TestSlowWorkOnABacklog: the records that wait take longer than a transaction may last. The tasks take turns, without pauses.
+func TestSlowWorkOnABacklog(t *testing.T) {
+	inBubble(t, func(l life) {
 		topics := []string{"a", "b"}
 		for _, topic := range topics {
-			c.CreateTopic(topic, 1)
+			l.CreateTopic(topic, 1)
 			l.put(topic, slices.Repeat([]string{"k=" + topic}, 40)...)
 		}
 		slowly := func(string, string) bool { time.Sleep(300 * time.Millisecond); return true }
@@ -33,7 +41,7 @@ func TestSlowWorkOnABacklog(t *testing.T) {
 		defer stop()
 		early := l.results(80)[:40]
 		if !slices.ContainsFunc(early, func(r *kgo.Record) bool { return string(r.Value) != string(early[0].Value) }) {
-			t.Error("one task has waited for the whole backlog of the other")
+			l.Error("one task has waited for the whole backlog of the other")
 		}
 	})
 }
@@ -49,4 +57,40 @@ func TestTheApplicationSetsTheTimeoutOfTransactions(t *testing.T) {
 	if got := <-timeouts; got != time.Minute {
 		t.Errorf("the timeout is %v", got)
 	}
+}
+
+// onPolled is a hook that sees each record that the application has polled.
+type onPolled func(*kgo.Record)
+
+func (f onPolled) OnFetchRecordUnbuffered(r *kgo.Record, polled bool) {
+	if polled {
+		f(r)
+	}
+}
+
+// TestSlowWorkLeavesItsBacklogInTheCluster: each turn takes one large record, and each poll could bring three.
+func TestSlowWorkLeavesItsBacklogInTheCluster(t *testing.T) {
+	inBubble(t, func(l life) {
+		const records, size = 60, 300_000
+		l.CreateTopic("in", 1)
+		in, value := l.Client(kgo.ProducerBatchCompression(kgo.NoCompression())), make([]byte, size)
+		for range records {
+			if err := in.ProduceSync(l.Context(), &kgo.Record{Topic: "in", Value: value}).FirstErr(); err != nil {
+				l.Fatal(err)
+			}
+		}
+		var waiting, most atomic.Int64
+		hook := onPolled(func(*kgo.Record) { most.Store(max(most.Load(), waiting.Add(size))) })
+		stop, _ := l.run(streams.Config{Client: []kgo.Opt{kgo.WithHooks(hook)}}, func(b *streams.Builder) {
+			slowly := func([]byte) string { time.Sleep(1100 * time.Millisecond); waiting.Add(-size); return "done" }
+			streams.MapValues(streams.StreamFrom[[]byte, []byte](b, "in"), slowly).To("out")
+		})
+		defer stop()
+		for range records {
+			l.results(1)
+		}
+		if most.Load() > 6<<20 {
+			l.Errorf("%d bytes have waited in memory", most.Load())
+		}
+	})
 }

@@ -134,9 +134,10 @@ func (w *worker) poll(ctx context.Context, wait time.Duration) error {
 		if in == nil || len(p.Records) == 0 {
 			return
 		}
+		piles := len(in.records) > 0
 		in.add(p.Records)
-		if len(in.records) > enough && !in.paused {
-			in.paused = true
+		if !in.paused && (len(in.records) > enough || piles && in.bytes() > enoughBytes) {
+			in.paused, in.low = true, min(len(in.records), enough)/2
 			w.client.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Partition}})
 		}
 	})
@@ -378,7 +379,7 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 			r.Recycle()
 		}
 		taken++
-		if len(in.records) < enough/2 {
+		if len(in.records) <= in.low {
 			w.resume(in)
 		}
 		if t.cacheSize > w.config.Cache {
