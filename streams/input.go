@@ -122,7 +122,7 @@ func (w *worker) behind(ctx context.Context, t *running) bool {
 	}
 	if len(unknown) > 0 {
 		if err := w.askEnds(ctx, t, unknown, now); err != nil {
-			return false // don't stop for what can't be known
+			return ctx.Err() != nil // A worker that stops leaves the records to the next owner. Others go on without an answer.
 		}
 	}
 	for _, in := range t.inputs {

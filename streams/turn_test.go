@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -91,6 +92,41 @@ func TestSlowWorkLeavesItsBacklogInTheCluster(t *testing.T) {
 		}
 		if most.Load() > 6<<20 {
 			l.Errorf("%d bytes have waited in memory", most.Load())
+		}
+	})
+}
+
+// beforePoll is a hook that runs at the start of each poll.
+type beforePoll func()
+
+func (f beforePoll) OnPollStart(context.Context) { f() }
+
+// TestAStopDoesNotEndTheWaitForAnInput: the last turn must not join a record while earlier records of the table are still in the cluster.
+func TestAStopDoesNotEndTheWaitForAnInput(t *testing.T) {
+	inBubble(t, func(l life) {
+		l.CreateTopic("in", 1)
+		l.CreateTopic("table", 1)
+		l.put("table", "k=row")
+		time.Sleep(time.Second)
+		l.put("in", "k=first")
+		define := func(b *streams.Builder) {
+			both := func(value, row string) string { return value + " " + row }
+			streams.JoinTable(streams.StreamFrom[string, string](b, "in"), streams.TableFrom[string, string](b, "table"), both).To("out")
+		}
+		var worker atomic.Pointer[kgo.Client]
+		hooks := kgo.WithHooks(onClient(func(c *kgo.Client) {
+			if c.OptValue(kgo.ConsumerGroup) != "" {
+				worker.Store(c)
+			}
+		}), beforePoll(func() { worker.Load().PauseFetchTopics("table") })) // as if its fetch were slow
+		stop, _ := l.run(streams.Config{Commit: time.Minute, Client: []kgo.Opt{hooks}}, define)
+		time.Sleep(10 * time.Second)
+		stop()
+		l.put("in", "k=second")
+		stop, _ = l.run(streams.Config{}, define)
+		defer stop()
+		if got := string(l.results(1)[0].Value); got != "first row" {
+			l.Errorf("the first result is %q", got)
 		}
 	})
 }
