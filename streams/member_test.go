@@ -106,7 +106,10 @@ func TestAFormerMemberCommitsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest() // in place of the session's timeout
-	leave.Group, leave.Members = "app", []kmsg.LeaveGroupRequestMember{{MemberID: groups["app"].Members[0].MemberID}}
+	leave.Group = "app"
+	for _, m := range groups["app"].Members { // none if the machine has paused for that long
+		leave.Members = append(leave.Members, kmsg.LeaveGroupRequestMember{MemberID: m.MemberID})
+	}
 	if _, err := leave.RequestWith(t.Context(), l.Client()); err != nil {
 		t.Fatal(err)
 	}
