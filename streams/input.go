@@ -2,7 +2,6 @@ package streams
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"time"
 
@@ -72,6 +71,7 @@ type running struct {
 	inputs []*input
 	early  []message // what its processors wrote when they opened; the next turn writes it
 	since  time.Time // when it began to wait for an input without records
+	lookup *lookup   // under way, or its answer is not taken yet
 }
 
 // unwritten reports, between turns, whether what the task's processors wrote when they opened still waits here or in a cache.
@@ -105,71 +105,6 @@ func (t *running) choose(idle time.Duration, now func() time.Time, behind func(*
 		}
 	}
 	return first
-}
-
-// stale is how old the known end of an input may be for the decision whether to wait for it.
-const stale = 100 * time.Millisecond
-
-// behind reports whether the cluster has records for an input that has none here. It asks for the ends of the logs when it
-// does not know them.
-func (w *worker) behind(ctx context.Context, t *running) bool {
-	now := time.Now()
-	var unknown []string
-	for _, in := range t.inputs {
-		if len(in.records) == 0 && now.Sub(in.asked) > stale {
-			unknown = append(unknown, in.topic)
-		}
-	}
-	if len(unknown) > 0 {
-		if err := w.askEnds(ctx, t, unknown, now); err != nil {
-			return ctx.Err() != nil // A worker that stops leaves the records to the next owner. Others go on without an answer.
-		}
-	}
-	for _, in := range t.inputs {
-		if len(in.records) == 0 && in.next < in.end {
-			return true
-		}
-	}
-	return false
-}
-
-func (w *worker) askEnds(ctx context.Context, t *running, topics []string, now time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	ends, err := w.admin.ListCommittedOffsets(ctx, topics...)
-	if err != nil {
-		return err
-	}
-	starts, err := w.admin.ListStartOffsets(ctx, topics...)
-	if err != nil {
-		return err
-	}
-	for _, in := range t.inputs {
-		if len(in.records) > 0 || !slices.Contains(topics, in.topic) {
-			continue
-		}
-		if in.next < 0 {
-			committed, err := w.admin.FetchOffsetsForTopics(ctx, w.config.ApplicationID, in.topic)
-			if err != nil {
-				return err
-			}
-			if at, ok := committed.Lookup(in.topic, in.partition); ok && at.Err == nil {
-				in.next = max(in.next, at.At)
-			}
-		}
-		if start, ok := starts.Lookup(in.topic, in.partition); ok && start.Err == nil {
-			in.next = max(in.next, start.Offset)
-		}
-		waited := in.next < in.end // since the last time asked
-		if end, ok := ends.Lookup(in.topic, in.partition); ok && end.Err == nil {
-			in.end = end.Offset
-		}
-		if waited && in.next < in.end && w.vacant(ctx, in.topic, in.partition, in.next, in.end) {
-			in.next = in.end
-		}
-		in.asked = now
-	}
-	return nil
 }
 
 func sortInputs(inputs []*input) {

@@ -109,21 +109,17 @@ func TestAStopDoesNotEndTheWaitForAnInput(t *testing.T) {
 		l.put("table", "k=row")
 		time.Sleep(time.Second)
 		l.put("in", "k=first")
-		define := func(b *streams.Builder) {
-			both := func(value, row string) string { return value + " " + row }
-			streams.JoinTable(streams.StreamFrom[string, string](b, "in"), streams.TableFrom[string, string](b, "table"), both).To("out")
-		}
 		var worker atomic.Pointer[kgo.Client]
 		hooks := kgo.WithHooks(onClient(func(c *kgo.Client) {
 			if c.OptValue(kgo.ConsumerGroup) != "" {
 				worker.Store(c)
 			}
 		}), beforePoll(func() { worker.Load().PauseFetchTopics("table") })) // as if its fetch were slow
-		stop, _ := l.run(streams.Config{Commit: time.Minute, Client: []kgo.Opt{hooks}}, define)
+		stop, _ := l.run(streams.Config{Commit: time.Minute, Client: []kgo.Opt{hooks}}, joinWithTable)
 		time.Sleep(10 * time.Second)
 		stop()
 		l.put("in", "k=second")
-		stop, _ = l.run(streams.Config{}, define)
+		stop, _ = l.run(streams.Config{}, joinWithTable)
 		defer stop()
 		if got := string(l.results(1)[0].Value); got != "first row" {
 			l.Errorf("the first result is %q", got)

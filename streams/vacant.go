@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // quiet is how long a reader waits for a record below an end before it asks whether there is one.
@@ -16,12 +18,9 @@ const quiet = 300 * time.Millisecond
 func (i *instance) vacant(ctx context.Context, topic string, partition int32, from, to int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	starts, err := i.admin.ListStartOffsets(ctx, topic)
+	tp := kafka.TopicPartition{Topic: topic, Partition: partition}
+	starts, err := i.offsetsAt(ctx, []kafka.TopicPartition{tp}, kafka.TimestampEarliest)
 	if err != nil {
-		return false
-	}
-	start, ok := starts.Lookup(topic, partition)
-	if !ok || start.Err != nil {
 		return false
 	}
 	topics, err := i.admin.ListTopics(ctx, topic)
@@ -29,7 +28,7 @@ func (i *instance) vacant(ctx context.Context, topic string, partition int32, fr
 		return false
 	}
 	leader := topics[topic].Partitions[partition].Leader
-	for from = max(from, start.Offset); from < to; {
+	for from = max(from, starts[tp]); from < to; {
 		request := kmsg.NewPtrFetchRequest()
 		request.MinBytes, request.MaxBytes, request.IsolationLevel = 0, 1<<20, 1
 		asked, part := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()

@@ -83,6 +83,7 @@ func (i *instance) thread(ctx context.Context, number int) error {
 		}
 	}
 	for id, t := range w.tasks {
+		t.stopLookup()
 		err = errors.Join(err, w.giveBack(id, t.db))
 	}
 	return err
@@ -162,6 +163,7 @@ func (w *worker) settle(ctx context.Context) error {
 		}
 		if t := w.tasks[id]; t != nil {
 			delete(w.tasks, id)
+			t.stopLookup()
 			if err := w.giveBack(id, t.db); err != nil {
 				return err
 			}

@@ -1,0 +1,172 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	stale    = 100 * time.Millisecond // how old the known end of an input may be for the decision whether to wait for it
+	patience = time.Second            // how long a worker waits for a new lookup before it serves its other tasks
+)
+
+// lookup finds the ends of a task's empty inputs. It has its own goroutine, so that a leader that is away delays only its own tasks.
+type lookup struct {
+	spans  []span // the goroutine owns them until done is closed
+	err    error  // of its context; it retries after other errors
+	done   chan struct{}
+	cancel context.CancelFunc
+}
+
+// span is the part of a log that an input has yet to fetch.
+type span struct {
+	kafka.TopicPartition
+	in        *input // only the worker uses it
+	from      int64  // in.next when the lookup began
+	next, end int64
+}
+
+// behind reports whether the cluster has records for an input that has none here, or may have some. Like Kafka Streams, a task waits
+// while that is unknown: a join would miss the partners of the records that it took meanwhile.
+func (w *worker) behind(ctx context.Context, t *running) bool {
+	if t.lookup != nil && !t.learn() {
+		return true
+	}
+	now := time.Now()
+	if slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) == 0 && now.Sub(in.asked) > stale }) {
+		t.lookup = w.lookUp(ctx, t.inputs)
+		select {
+		case <-t.lookup.done:
+		case <-time.After(patience):
+		}
+		if !t.learn() {
+			return true
+		}
+	}
+	return slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) == 0 && in.next < in.end })
+}
+
+// learn takes the answer of the task's lookup, and reports whether there is one.
+func (t *running) learn() bool {
+	l := t.lookup
+	select {
+	case <-l.done:
+		t.lookup = nil
+	default:
+		return false
+	}
+	if l.err != nil {
+		return false
+	}
+	for _, s := range l.spans {
+		if s.in.next == s.from { // otherwise a fetch or an abort has moved the input, and s.next does not apply
+			s.in.next, s.in.end, s.in.asked = s.next, s.end, time.Now()
+		}
+	}
+	return true
+}
+
+// stopLookup ends the lookup of a task that the worker gives up.
+func (t *running) stopLookup() {
+	if t.lookup != nil {
+		t.lookup.cancel()
+		<-t.lookup.done
+	}
+}
+
+// lookUp starts a lookup. It covers all empty inputs, because separate answers might never be fresh at the same time.
+func (i *instance) lookUp(ctx context.Context, inputs []*input) *lookup {
+	ctx, cancel := context.WithCancel(ctx)
+	l := &lookup{done: make(chan struct{}), cancel: cancel}
+	for _, in := range inputs {
+		if len(in.records) == 0 {
+			l.spans = append(l.spans, span{kafka.TopicPartition{Topic: in.topic, Partition: in.partition}, in, in.next, in.next, in.end})
+		}
+	}
+	go func() {
+		defer close(l.done)
+		defer cancel()
+		var warned time.Time
+		for backoff := retry.Between(50*time.Millisecond, time.Second); l.err == nil; l.err = backoff.Wait(ctx) {
+			err := i.measure(ctx, l.spans)
+			if err == nil {
+				return
+			}
+			if ctx.Err() == nil && time.Since(warned) > time.Minute {
+				warned = time.Now()
+				i.config.log().Warn("streams: a task waits, because the end of an input is unknown", "cause", err)
+			}
+		}
+	}()
+	return l
+}
+
+// measure asks the cluster where the spans begin and end.
+func (i *instance) measure(ctx context.Context, spans []span) error {
+	partitions := make([]kafka.TopicPartition, len(spans))
+	for n, s := range spans {
+		partitions[n] = s.TopicPartition
+	}
+	ends, err := i.offsetsAt(ctx, partitions, kafka.TimestampLatest)
+	if err != nil {
+		return err
+	}
+	starts, err := i.offsetsAt(ctx, partitions, kafka.TimestampEarliest)
+	if err != nil {
+		return err
+	}
+	for n := range spans {
+		s := &spans[n]
+		if s.next < 0 {
+			if s.next, err = i.committedOffset(ctx, s.TopicPartition); err != nil {
+				return err
+			}
+		}
+		s.next = max(s.next, starts[s.TopicPartition])
+		waited := s.next < s.end // since the last lookup
+		if s.end = ends[s.TopicPartition]; waited && s.next < s.end && i.vacant(ctx, s.Topic, s.Partition, s.next, s.end) {
+			s.next = s.end
+		}
+	}
+	return nil
+}
+
+// askTimeout is how long a lookup waits for one answer. A broker that is gone may leave its connections open.
+const askTimeout = 5 * time.Second
+
+// offsetsAt asks the leaders of just these partitions: the leader of another partition of the topic may be away.
+func (i *instance) offsetsAt(ctx context.Context, partitions []kafka.TopicPartition, timestamp int64) (offsets.Map, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	found, failed := offsets.Leaders{Client: i.client, Committed: true}.List(ctx, partitions, timestamp)
+	for _, tp := range partitions {
+		if found.Of(tp) == nil { // At would not name the partition after a timeout
+			return nil, &offsets.Error{TopicPartition: tp, Err: cmp.Or[error](failed[tp], kerr.UnknownTopicOrPartition)}
+		}
+	}
+	return found, nil
+}
+
+// committedOffset returns the offset of the application's group in a partition, or -1.
+func (i *instance) committedOffset(ctx context.Context, tp kafka.TopicPartition) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	all, err := i.admin.FetchOffsets(ctx, i.config.ApplicationID)
+	at, found := all.Lookup(tp.Topic, tp.Partition)
+	if err = cmp.Or(err, at.Err); err != nil {
+		return -1, fmt.Errorf("the committed offset in partition %d of %s: %w", tp.Partition, tp.Topic, err)
+	}
+	if !found {
+		return -1, nil
+	}
+	return at.At, nil
+}
