@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -159,11 +159,11 @@ func (w *worker) join() (err error) {
 			for topic, list := range partitions {
 				for _, p := range list {
 					id := taskID{w.sources[topic].group, p}
-					if mark {
-						w.assigned[id] = true
-					} else {
+					if !mark {
 						delete(w.assigned, id)
 						w.lost[id] = true
+					} else if !slices.Contains(w.assigned[id], topic) {
+						w.assigned[id] = append(w.assigned[id], topic)
 					}
 				}
 			}
@@ -280,7 +280,9 @@ func (w *worker) purge(ctx context.Context) {
 func (w *worker) revokeAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.Copy(w.lost, w.assigned)
+	for id := range w.assigned {
+		w.lost[id] = true
+	}
 	clear(w.assigned)
 }
 

@@ -246,3 +246,29 @@ func TestRecordsThatWereDeletedUnreadAreLogged(t *testing.T) {
 		t.Errorf("the log has %q", log.String())
 	}
 }
+
+// TestOneOfTwoMergedTopicsGrows: the new task must not wait for a partition that the other topic does not have.
+func TestOneOfTwoMergedTopicsGrows(t *testing.T) {
+	inBubble(t, func(l life) {
+		l.CreateTopic("a", 1)
+		l.CreateTopic("b", 1)
+		stop, _ := l.run(streams.Config{Guarantee: streams.AtLeastOnce}, func(b *streams.Builder) {
+			streams.StreamFrom[string, string](b, "a").Merge(streams.StreamFrom[string, string](b, "b")).To("out")
+		})
+		defer stop()
+		l.put("a", "k=first")
+		l.results(1)
+		for _, topic := range []string{"a", "b"} {
+			if _, err := kadm.NewClient(l.Client()).CreatePartitions(l.Context(), 1, topic); err != nil {
+				l.Fatal(err)
+			}
+			in := l.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+			if err := in.ProduceSync(l.Context(), &kgo.Record{Topic: topic, Partition: 1, Value: []byte(topic)}).FirstErr(); err != nil {
+				l.Fatal(err)
+			}
+			if got := string(l.results(1)[0].Value); got != topic {
+				l.Errorf("the result from %s is %q", topic, got)
+			}
+		}
+	})
+}

@@ -45,9 +45,9 @@ type worker struct {
 
 	promises sync.WaitGroup // results for which the client has yet to call produced
 
-	mu       sync.Mutex // over the rest
-	assigned map[taskID]bool
-	lost     map[taskID]bool // revoked since the worker looked
+	mu       sync.Mutex          // over the rest
+	assigned map[taskID][]string // with the topics whose partition the group gave
+	lost     map[taskID]bool     // revoked since the worker looked
 	written  map[string]map[int32]int64
 	refused  []refusal // results that the cluster did not take
 }
@@ -68,7 +68,7 @@ type openedTask struct {
 func (i *instance) thread(ctx context.Context, number int) error {
 	w := &worker{instance: i, number: number, tasks: map[taskID]*running{}, inputs: map[string]map[int32]*input{}, opening: map[taskID]context.CancelFunc{},
 		opened: make(chan openedTask), produce: context.WithoutCancel(ctx), purged: time.Now(), done: map[string]map[int32]int64{},
-		assigned: map[taskID]bool{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
+		assigned: map[taskID][]string{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
 	if err := w.join(); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (w *worker) poll(ctx context.Context, wait time.Duration) error {
 // settle gives back the tasks that were revoked and opens those that are assigned.
 func (w *worker) settle(ctx context.Context) error {
 	w.mu.Lock()
-	lost, assigned := w.lost, slices.SortedFunc(maps.Keys(w.assigned), taskID.compare)
+	lost, assigned := w.lost, maps.Clone(w.assigned)
 	w.lost = map[taskID]bool{}
 	w.mu.Unlock()
 	for id := range lost {
@@ -199,8 +199,8 @@ func (w *worker) settle(ctx context.Context) error {
 		}
 		break
 	}
-	for _, id := range assigned {
-		inputs := w.inputsOf(id)
+	for _, id := range slices.SortedFunc(maps.Keys(assigned), taskID.compare) {
+		inputs := w.inputsOf(id, assigned[id])
 		if t := w.tasks[id]; t != nil {
 			t.inputs = inputs
 		} else if w.opening[id] == nil {
@@ -223,9 +223,11 @@ func (w *worker) resume(in *input) {
 	}
 }
 
-func (w *worker) inputsOf(id taskID) (all []*input) {
+// inputsOf returns the partitions that a task reads. All topics of a subtopology had the partitions that the instance began with, so a
+// task waits for those even if the group's leader does not know a topic yet. A later partition may exist only in the assigned topics.
+func (w *worker) inputsOf(id taskID, assigned []string) (all []*input) {
 	for topic, n := range w.sources {
-		if n.group != id.group {
+		if n.group != id.group || id.partition >= w.instance.tasks[id.group] && !slices.Contains(assigned, topic) {
 			continue
 		}
 		if w.inputs[topic] == nil {

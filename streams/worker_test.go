@@ -25,3 +25,14 @@ func TestRevokedWhileOpening(t *testing.T) {
 		t.Errorf("the worker has the tasks %v, and the state is held: %v", w.tasks, i.busy)
 	}
 }
+
+// TestInputsThatAreNotAssigned: a task has an input that the group did not assign only if that partition is known to exist.
+func TestInputsThatAreNotAssigned(t *testing.T) {
+	i := &instance{sources: map[string]*node{"in": {}, "table": {}}, tasks: []int32{1}}
+	w := &worker{instance: i, inputs: map[string]map[int32]*input{}}
+	for partition, want := range []int{2, 1} {
+		if got := w.inputsOf(taskID{0, int32(partition)}, []string{"in"}); len(got) != want {
+			t.Errorf("the task of partition %d has %d inputs, want %d", partition, len(got), want)
+		}
+	}
+}
