@@ -20,6 +20,7 @@ type input struct {
 	committed int64 // the committed offset of the group; -1: unknown
 	end       int64 // of the log, at the time asked
 	asked     time.Time
+	covered   int64 // the records below it were fetched before the task's last lookup began
 	paused    bool
 	low       int   // a paused input is fetched again when only so many records wait
 	time      int64 // the highest time taken
@@ -72,6 +73,8 @@ type running struct {
 	early  []message // what its processors wrote when they opened; the next turn writes it
 	since  time.Time // when it began to wait for an input without records
 	lookup *lookup   // under way, or its answer is not taken yet
+
+	asked, learned time.Time // when its last lookup began, and when it took the last answer
 }
 
 // unwritten reports, between turns, whether what the task's processors wrote when they opened still waits here or in a cache.
@@ -79,7 +82,7 @@ func (t *running) unwritten() bool { return len(t.early) > 0 || t.cacheSize > 0 
 
 // choose returns the input whose next record has the lowest time. It returns nil if no input has a record, or while the task
 // waits for an empty input (max.task.idle.ms in Kafka Streams).
-func (t *running) choose(idle time.Duration, now func() time.Time, behind func(*running) bool) *input {
+func (t *running) choose(idle time.Duration, now func() time.Time, behind func(first *input) bool) *input {
 	var first *input
 	empty := false
 	for _, in := range t.inputs {
@@ -93,7 +96,7 @@ func (t *running) choose(idle time.Duration, now func() time.Time, behind func(*
 		t.since = time.Time{}
 		return first
 	}
-	if behind(t) {
+	if behind(first) {
 		return nil
 	}
 	if idle > 0 {

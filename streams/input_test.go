@@ -39,7 +39,7 @@ func TestChoose(t *testing.T) {
 	} {
 		now = time.Unix(1000, 0)
 		task := &running{inputs: c.inputs}
-		behind := func(*running) bool { return c.behind }
+		behind := func(*input) bool { return c.behind }
 		task.choose(c.idle, clock, behind)
 		now = now.Add(c.after)
 		got, want := task.choose(c.idle, clock, behind), (*input)(nil)

@@ -36,14 +36,17 @@ type span struct {
 }
 
 // behind reports whether the cluster has records for an input that has none here, or may have some. Like Kafka Streams, a task waits
-// while that is unknown: a join would miss the partners of the records that it took meanwhile.
-func (w *worker) behind(ctx context.Context, t *running) bool {
+// while that is unknown: a join would miss the partners of the records that it took meanwhile. The next record is in first.
+func (w *worker) behind(ctx context.Context, t *running, first *input) bool {
 	if t.lookup != nil && !t.learn() {
 		return true
 	}
 	now := time.Now()
-	if slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) == 0 && now.Sub(in.asked) > stale }) {
-		t.lookup = w.lookUp(ctx, t.inputs)
+	if slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) == 0 && !t.knowsEnd(in, first, now) }) {
+		for _, in := range t.inputs {
+			in.covered = in.next
+		}
+		t.asked, t.lookup = now, w.lookUp(ctx, t.inputs)
 		select {
 		case <-t.lookup.done:
 		case <-time.After(patience):
@@ -53,6 +56,15 @@ func (w *worker) behind(ctx context.Context, t *running) bool {
 		}
 	}
 	return slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) == 0 && in.next < in.end })
+}
+
+// knowsEnd reports whether the end of an empty input is fresh enough for the next record of first. A late answer serves only the records
+// that were there before the question: the partner of a newer one may lie behind that end.
+func (t *running) knowsEnd(in, first *input, now time.Time) bool {
+	if in.asked.Equal(t.asked) && first.position() < first.covered {
+		return now.Sub(t.learned) <= stale
+	}
+	return now.Sub(in.asked) <= stale
 }
 
 // learn takes the answer of the task's lookup, and reports whether there is one.
@@ -67,9 +79,10 @@ func (t *running) learn() bool {
 	if l.err != nil {
 		return false
 	}
+	t.learned = time.Now()
 	for _, s := range l.spans {
 		if s.in.next == s.from { // otherwise a fetch or an abort has moved the input, and s.next does not apply
-			s.in.next, s.in.end, s.in.asked = s.next, s.end, time.Now()
+			s.in.next, s.in.end, s.in.asked = s.next, s.end, t.asked
 		}
 	}
 	return true

@@ -47,6 +47,22 @@ func (l life) onLookup(change func(request []byte) []byte) kgo.Opt {
 	})
 }
 
+// fetchTableIf lets the worker fetch the topic "table" only while back is true.
+func fetchTableIf(back *atomic.Bool) kgo.Opt {
+	var worker atomic.Pointer[kgo.Client]
+	return kgo.WithHooks(onClient(func(c *kgo.Client) {
+		if c.OptValue(kgo.ConsumerGroup) != "" {
+			worker.Store(c)
+		}
+	}), beforePoll(func() {
+		if w := worker.Load(); back.Load() {
+			w.ResumeFetchTopics("table")
+		} else {
+			w.PauseFetchTopics("table")
+		}
+	}))
+}
+
 func joinWithTable(b *streams.Builder) {
 	both := func(value, row string) string { return value + " " + row }
 	streams.JoinTable(streams.StreamFrom[string, string](b, "in"), streams.TableFrom[string, string](b, "table"), both).To("out")
@@ -81,18 +97,6 @@ func TestATaskWaitsForAnInputWhoseEndIsUnknown(t *testing.T) {
 				time.Sleep(time.Second)
 				l.put("in", "k=first")
 				var back atomic.Bool
-				var worker atomic.Pointer[kgo.Client]
-				hooks := kgo.WithHooks(onClient(func(c *kgo.Client) {
-					if c.OptValue(kgo.ConsumerGroup) != "" {
-						worker.Store(c)
-					}
-				}), beforePoll(func() {
-					if w := worker.Load(); back.Load() {
-						w.ResumeFetchTopics("table")
-					} else {
-						w.PauseFetchTopics("table")
-					}
-				}))
 				dialer := l.onLookup(func(request []byte) []byte {
 					if back.Load() && !c.lasts {
 						return request
@@ -100,7 +104,8 @@ func TestATaskWaitsForAnInputWhoseEndIsUnknown(t *testing.T) {
 					return c.fault(request)
 				})
 				var log strings.Builder
-				stop, _ := l.run(streams.Config{Client: []kgo.Opt{hooks, dialer}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, joinWithTable)
+				logger := slog.New(slog.NewTextHandler(&log, nil))
+				stop, _ := l.run(streams.Config{Client: []kgo.Opt{fetchTableIf(&back), dialer}, Logger: logger}, joinWithTable)
 				defer stop()
 				time.Sleep(15 * time.Second)
 				back.Store(true)
@@ -127,6 +132,40 @@ func TestASlowLookupServesManyRecords(t *testing.T) {
 		defer stop()
 		if l.results(records); requests.Load() >= records {
 			l.Errorf("%d records took %d requests for offsets", records, requests.Load())
+		}
+	})
+}
+
+// TestALateAnswerServesNoLaterRecord: the table and then the stream get a record after the leader has named the table's end.
+func TestALateAnswerServesNoLaterRecord(t *testing.T) {
+	inBubble(t, func(l life) {
+		l.joinOnce()
+		l.put("in", "k=first")
+		var back atomic.Bool
+		var requests atomic.Int32
+		named := make(chan struct{})
+		dialer := l.onLookup(func(request []byte) []byte {
+			if requests.Add(1) == 2 { // for the start of the log
+				close(named)
+				time.Sleep(3 * time.Second)
+			}
+			return request
+		})
+		stop, _ := l.run(streams.Config{Client: []kgo.Opt{fetchTableIf(&back), dialer}}, joinWithTable)
+		defer stop()
+		select {
+		case <-named:
+		case <-time.After(time.Minute):
+			l.Fatal("the task has not asked for the table's offsets")
+		}
+		time.Sleep(time.Second)
+		l.put("table", "k=new")
+		time.Sleep(time.Second)
+		l.put("in", "k=second")
+		time.Sleep(5 * time.Second)
+		back.Store(true)
+		if got := l.results(2); string(got[0].Value) != "first old" || string(got[1].Value) != "second new" {
+			l.Errorf("the results are %q and %q", got[0].Value, got[1].Value)
 		}
 	})
 }

@@ -288,7 +288,7 @@ func (w *worker) due(ctx context.Context) bool {
 		return true
 	}
 	for _, t := range w.tasks {
-		if t.choose(w.config.Idle, time.Now, func(t *running) bool { return w.behind(ctx, t) }) != nil {
+		if t.choose(w.config.Idle, time.Now, func(first *input) bool { return w.behind(ctx, t, first) }) != nil {
 			return true
 		}
 		if t.timerDue(now) || t.unwritten() {
@@ -372,7 +372,7 @@ func (w *worker) work(ctx context.Context) error {
 
 // take processes the records of a task until none is left or it is late, and returns their number.
 func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken int64, err error) {
-	behind := func(t *running) bool { return w.behind(ctx, t) }
+	behind := func(first *input) bool { return w.behind(ctx, t, first) }
 	for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
 		r := in.records[0]
 		if err := t.step(received(r, in.node.topic)); err != nil {
