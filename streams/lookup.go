@@ -81,8 +81,9 @@ func (t *running) learn() bool {
 	}
 	t.learned = time.Now()
 	for _, s := range l.spans {
+		s.in.end, s.in.asked = s.end, t.asked
 		if s.in.next == s.from { // otherwise a fetch or an abort has moved the input, and s.next does not apply
-			s.in.next, s.in.end, s.in.asked = s.next, s.end, t.asked
+			s.in.next = s.next
 		}
 	}
 	return true

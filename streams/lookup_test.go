@@ -169,3 +169,25 @@ func TestALateAnswerServesNoLaterRecord(t *testing.T) {
 		}
 	})
 }
+
+// TestASlowLookupServesABusyInput: during each lookup the table gets rows, which are older than the record of the stream.
+func TestASlowLookupServesABusyInput(t *testing.T) {
+	inBubble(t, func(l life) {
+		l.joinOnce()
+		l.put("in", "k=first")
+		dialer := l.onLookup(func(request []byte) []byte { time.Sleep(time.Second); return request })
+		stop, _ := l.run(streams.Config{Client: []kgo.Opt{dialer}}, joinWithTable)
+		defer stop()
+		table := l.Client()
+		for _, row := range slices.Concat(slices.Repeat([]string{"early"}, 30), slices.Repeat([]string{"late"}, 5)) {
+			time.Sleep(700 * time.Millisecond)
+			r := &kgo.Record{Topic: "table", Key: []byte("k"), Value: []byte(row), Timestamp: time.Now().Add(-time.Hour)}
+			if err := table.ProduceSync(l.Context(), r).FirstErr(); err != nil {
+				l.Fatal(err)
+			}
+		}
+		if got := string(l.results(1)[0].Value); got == "first late" {
+			l.Error("the task has waited until the table was idle")
+		}
+	})
+}
