@@ -17,6 +17,7 @@ import (
 const (
 	stale    = 100 * time.Millisecond // how old the known end of an input may be for the decision whether to wait for it
 	patience = time.Second            // how long a worker waits for a new lookup before it serves its other tasks
+	haste    = 20 * time.Millisecond  // how long it waits just after its patience ran out: a leader that is away may delay many tasks
 )
 
 // lookup finds the ends of a task's empty inputs. It has its own goroutine, so that a leader that is away delays only its own tasks.
@@ -47,15 +48,27 @@ func (w *worker) behind(ctx context.Context, t *running, first *input) bool {
 			in.covered = in.next
 		}
 		t.asked, t.lookup = now, w.lookUp(ctx, t.inputs)
-		select {
-		case <-t.lookup.done:
-		case <-time.After(patience):
-		}
+		w.await(t.lookup)
 		if !t.learn() {
 			return true
 		}
 	}
 	return slices.ContainsFunc(t.inputs, func(in *input) bool { return len(in.records) == 0 && in.next < in.end })
+}
+
+// await waits a while for the answer of a new lookup.
+func (w *worker) await(l *lookup) {
+	wait := patience
+	if time.Since(w.gaveUp) < patience {
+		wait = haste
+	}
+	select {
+	case <-l.done:
+	case <-time.After(wait):
+		if wait == patience {
+			w.gaveUp = time.Now()
+		}
+	}
 }
 
 // knowsEnd reports whether the end of an empty input is fresh enough for the next record of first. A late answer serves only the records

@@ -191,3 +191,41 @@ func TestASlowLookupServesABusyInput(t *testing.T) {
 		}
 	})
 }
+
+// TestManyWaitingTasksDoNotHoldUpAnother: the end of an input becomes unknown to many tasks at once.
+func TestManyWaitingTasksDoNotHoldUpAnother(t *testing.T) {
+	inBubble(t, func(l life) {
+		const tasks = 20
+		l.CreateTopic("in", tasks)
+		l.CreateTopic("table", tasks)
+		l.CreateTopic("free", 1)
+		var away atomic.Bool
+		dialer := l.onLookup(func(request []byte) []byte {
+			if !away.Load() {
+				return request
+			}
+			return bytes.ReplaceAll(request, []byte("table"), []byte("other"))
+		})
+		stop, _ := l.run(streams.Config{Client: []kgo.Opt{dialer}, Logger: slog.New(slog.DiscardHandler)}, func(b *streams.Builder) {
+			streams.StreamFrom[string, string](b, "in").Merge(streams.StreamFrom[string, string](b, "table")).To("out")
+			streams.StreamFrom[string, string](b, "free").To("out")
+		})
+		defer stop()
+		l.put("free", "k=first")
+		l.results(1)
+		away.Store(true)
+		var records []*kgo.Record
+		for p := range int32(tasks) {
+			records = append(records, &kgo.Record{Topic: "in", Partition: p})
+		}
+		if err := l.Client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(l.Context(), records...).FirstErr(); err != nil {
+			l.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		began := time.Now()
+		l.put("free", "k=second")
+		if got, took := string(l.results(1)[0].Value), time.Since(began); got != "second" || took > 10*time.Second {
+			l.Errorf("the result %q came after %v", got, took)
+		}
+	})
+}

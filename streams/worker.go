@@ -33,6 +33,7 @@ type worker struct {
 	careful bool              // this turn writes its results one by one; see isolate
 	efforts map[taskID]effort // of this turn
 	purged  time.Time
+	gaveUp  time.Time                  // when its patience with a lookup last ran out
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
