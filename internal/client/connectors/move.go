@@ -83,12 +83,15 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 	for _, text := range v.Warnings {
 		m.Report("Warning: " + text)
 	}
+	var agreed *offsets
 	if there && origin.stopped() && !target.marked() {
-		if err := m.agree(ctx, origin, target); err != nil {
+		have, err := m.agree(ctx, origin, target)
+		if err != nil {
 			return err
 		}
+		agreed = &have
 	}
-	if err := m.carry(ctx, origin, target); err != nil {
+	if err := m.carry(ctx, origin, target, agreed); err != nil {
 		return Unfinished{err}
 	}
 	if err := m.keepsTables(ctx, target, v.tables); err != nil {
@@ -119,25 +122,25 @@ func (m Move) outcome(target *placed) error {
 	return nil
 }
 
-// agree returns an error if two stopped copies have different offsets. Either may have run last.
-func (m Move) agree(ctx context.Context, origin, target *placed) error {
+// agree returns the target's offsets, and an error if two stopped copies have different ones. Either may have run last.
+func (m Move) agree(ctx context.Context, origin, target *placed) (offsets, error) {
 	wanted, have, err := m.settled(ctx, origin, target)
 	if err != nil || have.equal(wanted) {
-		return err
+		return have, err
 	}
 	own, err := origin.offsets(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// The origin's may be a copy of the target's, in a format that does not translate back to the same entries.
 	if back, err := (Move{From: m.To, To: m.From}).translate(target, have); err == nil && own.equal(back) {
-		return nil
+		return have, nil
 	}
-	return fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
+	return nil, fmt.Errorf("%s is stopped on both workers, at different offsets; resume the one that ran last, or delete the other", m.Name)
 }
 
-// carry does the steps 2 to 6.
-func (m Move) carry(ctx context.Context, origin, target *placed) error {
+// carry does the steps 2 to 6. agreed is the result of agree, or nil.
+func (m Move) carry(ctx context.Context, origin, target *placed, agreed *offsets) error {
 	config := m.config(origin)
 	if origin.marked() { // a user has resumed the copy of an unfinished move, so its offsets are the true ones now
 		own := maps.Clone(origin.Config)
@@ -164,7 +167,7 @@ func (m Move) carry(ctx context.Context, origin, target *placed) error {
 		return err
 	}
 	m.Report(fmt.Sprintf("Stopped it on %s.", m.From))
-	n, err := m.copyOffsets(ctx, origin, target)
+	n, err := m.copyOffsets(ctx, origin, target, agreed)
 	if err != nil {
 		return err
 	}
@@ -203,10 +206,13 @@ func (m Move) settled(ctx context.Context, origin, target *placed) (wanted, have
 }
 
 // copyOffsets returns how many partitions have an offset. A sink needs no change, since both copies have one consumer group.
-func (m Move) copyOffsets(ctx context.Context, origin, target *placed) (int, error) {
+func (m Move) copyOffsets(ctx context.Context, origin, target *placed, agreed *offsets) (int, error) {
 	wanted, have, err := m.settled(ctx, origin, target)
 	if err != nil || have.equal(wanted) {
 		return len(wanted), err
+	}
+	if agreed != nil && !have.equal(*agreed) { // the target was just resumed, and its status lagged: it has gone further
+		return len(have), nil
 	}
 	if err := target.call(ctx, "PATCH", "/offsets", map[string]offsets{"offsets": have.changesTo(wanted)}, nil); err != nil {
 		return 0, err

@@ -89,6 +89,8 @@ func (t *numbersTask) Close() error {
 type side struct {
 	name, url string
 	root      atomic.Value // if set, the answer to GET /
+	lags      atomic.Bool  // its statuses say STOPPED until it is next told to stop a connector
+	resumed   atomic.Bool  // the request that an outage has cut was to resume
 }
 
 // outage ends the connection to both workers after a number of requests that change something. The last takes effect without an answer.
@@ -108,10 +110,16 @@ func startSide(t *testing.T, c *kafkatest.Cluster, name string, o *outage, plugi
 	}
 	s := &side{name: name, url: "http://" + address}
 	server.Config.Handler = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/stop") {
+			s.lags.Store(false)
+		}
 		if root := s.root.Load(); root != nil && r.URL.Path == "/" {
 			io.WriteString(rw, root.(string))
+		} else if s.lags.Load() && strings.HasSuffix(r.URL.Path, "/status") {
+			fmt.Fprintf(rw, `{"connector":{"state":"STOPPED","worker_id":%q},"tasks":[]}`, address)
 		} else if o != nil && r.Method != "GET" && !strings.HasSuffix(r.URL.Path, "/validate") && o.left.Add(-1) == 0 {
 			w.Handler().ServeHTTP(httptest.NewRecorder(), r)
+			s.resumed.Store(strings.HasSuffix(r.URL.Path, "/resume"))
 			rw.WriteHeader(http.StatusBadGateway)
 		} else {
 			w.Handler().ServeHTTP(rw, r)
@@ -185,6 +193,13 @@ func (s *side) awaitState(t *testing.T, name, state string) {
 	})
 }
 
+func (s *side) awaitTask(t *testing.T, name string) {
+	t.Helper()
+	testrun.Await(t, time.Minute, "the task of "+name, func() bool {
+		return strings.Count(s.get(t, "/connectors/"+name+"/status"), `"RUNNING"`) == 2
+	})
+}
+
 func moveTo(s *side, name string) string {
 	return "move " + name + " --same-converters --settle 20ms --to " + s.url
 }
@@ -218,6 +233,10 @@ func TestAnInterruptedMoveContinuesOrIsUndone(t *testing.T) {
 					t.Fatalf("cut %d: %s", cuts+1, out)
 				}
 				o.left.Store(0)
+				if to.resumed.Swap(false) { // its status may lag for longer than this test's --settle
+					n.await(t, to)
+					to.awaitTask(t, "n")
+				}
 				if test.undo {
 					to.must(t, moveTo(from, "n"))
 				} else {
@@ -236,6 +255,27 @@ func TestAnInterruptedMoveContinuesOrIsUndone(t *testing.T) {
 				t.Errorf("%d cuts: %q", cuts, n.wrong)
 			}
 		})
+	}
+}
+
+// The target runs already and has stored no offsets yet, but its status still says STOPPED.
+func TestARepeatedMoveDoesNotSendATargetBack(t *testing.T) {
+	t.Parallel()
+	c, n := kafkatest.Start(t), new(numbers)
+	a, b := startSide(t, c, "a", nil, n.class("a")), startSide(t, c, "b", nil, n.class("b"))
+	a.must(t, "create n connector.class=Numbers")
+	n.await(t, a)
+	a.awaitTask(t, "n")
+	a.must(t, moveTo(b, "n"))
+	n.await(t, b)
+	b.awaitTask(t, "n")
+	b.lags.Store(true)
+	a.must(t, moveTo(b, "n"))
+	n.await(t, b)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.wrong) > 0 {
+		t.Error(n.wrong)
 	}
 }
 
