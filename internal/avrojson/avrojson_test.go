@@ -87,6 +87,7 @@ var forms = []struct{ schema, avro, ours string }{
 	{`["null", "string", "long", "double", "boolean"]`, `{"double":1.5}`, `1.5`},
 	{`[` + date + `, "long"]`, `{"long":5}`, `{"long":5}`},
 	{`[` + money + `, "double"]`, `{"double":0.001}`, `{"double":0.001}`},
+	{`["double", ` + money + `]`, `{"double":"NaN"}`, `{"double":"NaN"}`},
 	{`["float", "double"]`, `{"double":0.1234567891}`, `{"double":0.1234567891}`},
 	{`["double", "long"]`, `{"long":9007199254740993}`, `{"long":9007199254740993}`},
 	{`[` + date + `, ` + millis + `]`, `{"long":0}`, `{"long":"1970-01-01T00:00:00.000000Z"}`},

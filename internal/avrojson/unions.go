@@ -62,10 +62,10 @@ func (s *Schema) needsTag(union, of *avro.SchemaNode, v any) bool {
 		return s.textBranch(union, text) != of || precedes(isFloat) && floatWord.MatchString(text)
 	}
 	number := func(f float64, fitsDouble bool) bool {
+		if math.IsNaN(f) || math.IsInf(f, 0) { // it is written as a string, which a decimal may refuse wherever it stands
+			return precedes(isText) || s.branch(union, isDecimal) != &none
+		}
 		return precedes(func(n *avro.SchemaNode) bool {
-			if math.IsNaN(f) || math.IsInf(f, 0) { // it is written as a string
-				return isText(n)
-			}
 			return isDecimal(n) || isTime(n) || isFloat(n) && !fitsDouble || n.Type == "float" && float64(float32(f)) != f
 		})
 	}
