@@ -33,7 +33,7 @@ func awaitTasks(t *testing.T, app *streams.App, n int) {
 	})
 }
 
-// TestRebalancesWithoutACommitBetween: an instance that kept a task through them would go on from old state and old offsets.
+// TestRebalancesWithoutACommitBetween: an instance must give up its tasks at each rebalance, or it continues from stale state.
 func TestRebalancesWithoutACommitBetween(t *testing.T) {
 	l := newLife(t)
 	l.CreateTopic("two", 2)
