@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -148,6 +149,9 @@ func (u *up) work() {
 	health := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	u.quick("/healthz", func() error {
 		answer, err := health.Get("http://" + u.node + "/healthz")
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+			return fmt.Errorf("%w: %w", errLate, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -159,6 +163,9 @@ func (u *up) work() {
 	})
 }
 
+// errLate marks a probe that was cut off. While others wait for its place, it has 20 ms of real time.
+var errLate = errors.New("the server closed the connection before its answer")
+
 // quick does something every few milliseconds until the test ends, and fails where the 99th percentile is slow.
 func (u *up) quick(what string, do func() error) {
 	var took []time.Duration
@@ -167,9 +174,12 @@ func (u *up) quick(what string, do func() error) {
 		slices.Sort(took)
 		p99 := took[len(took)*99/100]
 		u.t.Logf("%s: %d times, p50 %v, p99 %v, at most %v", what, len(took), took[len(took)/2], p99, took[len(took)-1])
-		if failure != nil {
+		switch {
+		case failure != nil && !errors.Is(failure, errLate):
 			u.t.Errorf("%s: %v", what, failure)
-		} else if p99 > slowest {
+		case failure != nil:
+			testrun.TimedOut(u.t, "%s: %v", what, failure)
+		case p99 > slowest:
 			testrun.TimedOut(u.t, "%s: p99 %v", what, p99)
 		}
 	})

@@ -203,6 +203,27 @@ func TestAProbeOutlastsACrowd(t *testing.T) {
 	})
 }
 
+// Time in which the server did not run is not held against a probe. A silent connection still leaves for the next one.
+func TestAProbeOutlastsAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlaces(1)
+		come := func() *place {
+			c, _ := net.Pipe()
+			return p.add(c)
+		}
+		come().enter(http.StateActive)
+		for range standing {
+			come()
+		}
+		time.Sleep(firstRequest / 2)
+		begun := time.Now()
+		come()
+		if waited := time.Since(begun); waited != probeTicks*probeTick {
+			t.Errorf("a standing connection had to leave %v after the pause", waited)
+		}
+	})
+}
+
 // What bodies and answers take together is bounded, and comes out of a budget that others use.
 func TestMemory(t *testing.T) {
 	budget := &purse{left: 1 << 20}

@@ -13,8 +13,10 @@ const (
 	standing = 8
 	// firstRequest is how long a new connection has for its first request while others want its place.
 	firstRequest = time.Second
-	// probeTime is how long a standing connection has to send a probe and get its answer while others want to stand.
-	probeTime = 20 * time.Millisecond
+	// A standing connection has probeTicks ticks to send a probe and get its answer while others want to stand. A pause of the process counts as
+	// one tick, since no probe could be answered in it.
+	probeTick  = 5 * time.Millisecond
+	probeTicks = 4
 	// seatTime is how long a request waits for a place.
 	seatTime = 3 * time.Second
 )
@@ -25,6 +27,7 @@ type places struct {
 
 	mu      sync.Mutex
 	all     map[*place]bool
+	ticks   int           // for which new connections have waited
 	changed chan struct{} // closed when a connection becomes idle or leaves, for those that wait; nil: none waits
 }
 
@@ -36,6 +39,7 @@ type place struct {
 	// Under the lock of places.
 	state    http.ConnState
 	since    time.Time
+	tick     int  // places.ticks at that time
 	standing bool // it came when all places were taken, and gets no answer but that of a probe
 	queued   bool // it stands, and its request is no probe
 }
@@ -62,7 +66,7 @@ func (p *places) add(c net.Conn) *place {
 	for {
 		p.mu.Lock()
 		leaves, ok := p.admit(one)
-		changed := p.watch()
+		changed, tick := p.watch(), p.ticks
 		p.mu.Unlock()
 		if leaves != nil {
 			leaves.Conn.Close()
@@ -72,7 +76,10 @@ func (p *places) add(c net.Conn) *place {
 		}
 		select {
 		case <-changed:
-		case <-time.After(probeTime / 4):
+		case <-time.After(probeTick):
+			p.mu.Lock()
+			p.ticks = max(p.ticks, tick+1) // other listeners may wait, too
+			p.mu.Unlock()
 		}
 	}
 }
@@ -88,7 +95,7 @@ func (p *places) admit(one *place) (leaves *place, ok bool) {
 	}
 	if leaves == nil && len(p.all) >= p.most+standing {
 		if leaves = p.oldest(func(o *place) bool { return o.standing && o.queued }); leaves == nil {
-			leaves = p.oldest(func(o *place) bool { return o.standing && time.Since(o.since) > probeTime })
+			leaves = p.oldest(func(o *place) bool { return o.standing && p.ticks-o.tick >= probeTicks })
 		}
 		if leaves == nil && p.oldest(func(o *place) bool { return o.standing }) != nil {
 			one.standing = false
@@ -96,7 +103,7 @@ func (p *places) admit(one *place) (leaves *place, ok bool) {
 		}
 	}
 	delete(p.all, leaves)
-	p.all[one], one.since = true, time.Now()
+	p.all[one], one.since, one.tick = true, time.Now(), p.ticks
 	return leaves, true
 }
 
@@ -132,7 +139,7 @@ func (o *place) enter(state http.ConnState) {
 	}
 	o.of.mu.Lock()
 	defer o.of.mu.Unlock()
-	if o.state, o.since = state, time.Now(); state == http.StateIdle {
+	if o.state, o.since, o.tick = state, time.Now(), o.of.ticks; state == http.StateIdle {
 		o.of.wake()
 	}
 }
