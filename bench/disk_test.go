@@ -10,23 +10,40 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// diskLimit returns the MB/s that each of some writers gets from the disk, when all of them only append a megabyte and sync it. As many
-// replicas on one disk cannot acknowledge more.
-func diskLimit(b *testing.B, writers int, duration time.Duration) float64 {
-	block, dir := make([]byte, 1<<20), b.TempDir()
+// plainLoad is writers that only append a block to one of their files after the other, and sync it.
+type plainLoad struct{ writers, files, block int }
+
+var (
+	// oneLog is the best that the replicas can do to the disk.
+	oneLog = plainLoad{writers: replicas, files: replicas, block: 1 << 20}
+	// thousandLogs is what 1,000 partitions do to it. The client's buffer has 64 KiB for each, and the leader and its followers sync one after
+	// the other, so a sync finds about half of that. A node syncs 16 files at a time.
+	thousandLogs = plainLoad{writers: 16 * replicas, files: 1000 * replicas, block: 32 << 10}
+)
+
+// limit returns the MB/s that the disk gives the load, for each replica. Replicas on one disk cannot acknowledge more.
+func (l plainLoad) limit(b *testing.B, duration time.Duration) float64 {
+	block, dir, files := make([]byte, l.block), b.TempDir(), make([]*os.File, l.files)
 	defer os.RemoveAll(dir)
 	rand.Read(block)
+	for i := range files {
+		own, err := os.MkdirTemp(dir, "") // as a partition has
+		if err == nil {
+			files[i], err = os.CreateTemp(own, "")
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer files[i].Close()
+	}
 	var written atomic.Int64
 	var all errgroup.Group
 	begun := time.Now()
-	for range writers {
+	for writer := range l.writers {
+		own := files[writer*l.files/l.writers : (writer+1)*l.files/l.writers]
 		all.Go(func() error {
-			file, err := os.CreateTemp(dir, "")
-			if err != nil {
-				return err
-			}
-			defer file.Close()
-			for time.Since(begun) < duration {
+			for i := 0; time.Since(begun) < duration; i++ {
+				file := own[i%len(own)]
 				if _, err := file.Write(block); err != nil {
 					return err
 				}
@@ -41,5 +58,5 @@ func diskLimit(b *testing.B, writers int, duration time.Duration) float64 {
 	if err := all.Wait(); err != nil {
 		b.Fatal(err)
 	}
-	return float64(written.Load()) / 1e6 / time.Since(begun).Seconds() / float64(writers)
+	return float64(written.Load()) / 1e6 / time.Since(begun).Seconds() / replicas
 }
