@@ -49,6 +49,7 @@ type FetchPartition struct {
 	ReplicaDirectoryID kafka.UUID
 	HighWatermark      int64
 	FlushedOffset      int64 // private: how far a follower of Millrace has it on the disk
+	MustFlush          bool  // private: its flush.messages lets only that much count
 }
 
 // FetchForgotten names partitions of a topic that leave an incremental session (KIP-227).
@@ -159,6 +160,8 @@ func (p *FetchPartition) decode(r *Reader, version int16, flex bool) {
 			p.HighWatermark = r.Int64()
 		case tag == 20000 && version >= 17:
 			p.FlushedOffset = r.Int64()
+		case tag == 20001 && version >= 17:
+			p.MustFlush = r.Bool()
 		default:
 			r.skipTag()
 		}

@@ -61,6 +61,7 @@ func sameFetch(hot *wire.Fetch, cold *wire.FetchRequest, version int16) error {
 			if p != (wire.FetchPartition{
 				Partition: w.Partition, CurrentLeaderEpoch: w.CurrentLeaderEpoch, FetchOffset: w.FetchOffset, LastFetchedEpoch: w.LastFetchedEpoch,
 				LogStartOffset: w.LogStartOffset, MaxBytes: w.PartitionMaxBytes, ReplicaDirectoryID: w.ReplicaDirectoryID, HighWatermark: w.HighWatermark, FlushedOffset: w.FlushedOffset,
+				MustFlush: w.MustFlush,
 			}) {
 				return fmt.Errorf("topic %d, partition %d: %+v, want %+v", i, j, p, w)
 			}

@@ -262,6 +262,7 @@ type FetchRequestPartitions struct {
 	ReplicaDirectoryID kafka.UUID
 	HighWatermark      int64
 	FlushedOffset      int64
+	MustFlush          bool
 }
 
 func NewFetchRequestPartitions() FetchRequestPartitions {
@@ -293,6 +294,8 @@ func (m *FetchRequestPartitions) decode(r *Reader, version int16) {
 				m.HighWatermark = r.Int64()
 			case tag == 20000 && version >= 17:
 				m.FlushedOffset = r.Int64()
+			case tag == 20001 && version >= 17:
+				m.MustFlush = r.Bool()
 			default:
 				r.skipTag()
 			}
@@ -329,6 +332,10 @@ func (m *FetchRequestPartitions) appendTo(dst []byte, version int16) []byte {
 		if hasFlushedOffset {
 			tags++
 		}
+		hasMustFlush := version >= 17 && m.MustFlush
+		if hasMustFlush {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasReplicaDirectoryID {
 			dst = openTag(dst, 0)
@@ -346,6 +353,12 @@ func (m *FetchRequestPartitions) appendTo(dst []byte, version int16) []byte {
 			dst = openTag(dst, 20000)
 			at := len(dst)
 			dst = appendInt64(dst, m.FlushedOffset)
+			dst = closeTag(dst, at)
+		}
+		if hasMustFlush {
+			dst = openTag(dst, 20001)
+			at := len(dst)
+			dst = appendBool(dst, m.MustFlush)
 			dst = closeTag(dst, at)
 		}
 	}

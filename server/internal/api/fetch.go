@@ -90,7 +90,8 @@ func (t *Table) fetch(r *listener.Request) {
 		for j := range topic.Partitions {
 			p := &topic.Partitions[j]
 			f.Partitions = append(f.Partitions, replica.FetchPartition{Topic: name, TopicID: topic.TopicID, Partition: p.Partition, CurrentLeaderEpoch: p.CurrentLeaderEpoch, FetchOffset: p.FetchOffset,
-				LastFetchedEpoch: p.LastFetchedEpoch, LogStartOffset: p.LogStartOffset, MaxBytes: p.MaxBytes, HighWatermark: p.HighWatermark, FlushedOffset: p.FlushedOffset})
+				LastFetchedEpoch: p.LastFetchedEpoch, LogStartOffset: p.LogStartOffset, MaxBytes: p.MaxBytes,
+				HighWatermark: p.HighWatermark, FlushedOffset: p.FlushedOffset, MustFlush: p.MustFlush})
 		}
 	}
 	if repeated(f.Partitions) {

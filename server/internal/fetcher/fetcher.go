@@ -53,7 +53,6 @@ type fetcher struct {
 	backoff                 time.Duration
 	failures                streak.Streak
 	throttled               time.Duration // what the last response asked a Consumer to wait
-	behind                  []*following  // appended to, and not flushed
 }
 
 // following is a replica that follows the leader of a fetcher.
@@ -82,10 +81,10 @@ type following struct {
 	askedEpoch int32
 }
 
+// leftOut reports whether requests leave the partition out. The caller holds fetcher.mu.
+func (x *following) leftOut() bool { return x.over || x.late || x.stuck }
+
 const (
-	// flushWait is how long the fetcher waits for the sync of what was appended before it asks for more. The limit keeps a slow directory
-	// from delaying the partitions of another.
-	flushWait = 20 * time.Millisecond
 	// fetchBackoffMin and fetchBackoffMax bound the pause after a failure.
 	fetchBackoffMin = 20 * time.Millisecond
 	fetchBackoffMax = time.Second
@@ -277,14 +276,15 @@ func (f *fetcher) request() *wire.FetchRequest {
 		}
 	}
 	topics := map[kafka.TopicID]int{}
+	flushing := f.due[:0]
 	for _, x := range f.due {
 		x.isDue = false
-		if x.over || x.late || x.stuck {
+		if x.leftOut() {
 			continue
 		}
 		now := x.Replica.Position()
-		if now.Flushed < now.End && !o.Consumer {
-			r.MaxWaitMs = min(r.MaxWaitMs, int32(flushWait/time.Millisecond)) // there will be more to report soon
+		if now.Flushing { // see flush.go
+			x.isDue, flushing, r.MaxWaitMs = true, append(flushing, x), 0
 		}
 		if x.inSession && x.asked == now && x.askedEpoch == x.epoch {
 			continue
@@ -298,8 +298,8 @@ func (f *fetcher) request() *wire.FetchRequest {
 		}
 		r.Topics[at].Partitions = append(r.Topics[at].Partitions, f.ask(x, now))
 	}
-	clear(f.due)
-	f.due = f.due[:0]
+	clear(f.due[len(flushing):])
+	f.due = flushing
 	for _, key := range f.gone {
 		if x := f.parts[key]; x == nil || !x.inSession {
 			r.ForgottenTopicsData = append(r.ForgottenTopicsData, wire.FetchRequestForgottenTopicsData{TopicID: key.TopicID, Topic: o.TopicName(key.TopicID), Partitions: []int32{key.Partition}})
@@ -317,7 +317,7 @@ func (f *fetcher) ask(x *following, now Position) wire.FetchRequestPartitions {
 	asked.PartitionMaxBytes = o.Config.PartitionMaxBytes
 	if !o.Consumer {
 		asked.LastFetchedEpoch, asked.LogStartOffset, asked.FlushedOffset, asked.HighWatermark = now.LastEpoch, now.Start, now.Flushed, now.High
-		asked.ReplicaDirectoryID = x.DirectoryID
+		asked.ReplicaDirectoryID, asked.MustFlush = x.DirectoryID, now.MustFlush
 	}
 	return asked
 }
@@ -454,35 +454,5 @@ func (f *fetcher) pause() {
 		signal(f.joined)
 		time.Sleep(min(f.backoff, fetchBackoffMin))
 	case <-f.pool.ctx.Done():
-	}
-}
-
-// awaitFlush waits until what was appended is on the disk, so that the next request says so, but not for long.
-func (f *fetcher) awaitFlush(ctx context.Context) {
-	if len(f.behind) == 0 {
-		return
-	}
-	timer := time.NewTimer(flushWait)
-	defer timer.Stop()
-	for {
-		left := f.behind[:0]
-		for _, x := range f.behind {
-			if now := x.Replica.Position(); now.Flushed < now.End {
-				left = append(left, x)
-			}
-		}
-		clear(f.behind[len(left):])
-		if f.behind = left; len(left) == 0 {
-			return
-		}
-		select {
-		case <-f.wake:
-		case <-timer.C:
-			clear(f.behind)
-			f.behind = f.behind[:0]
-			return
-		case <-ctx.Done():
-			return
-		}
 	}
 }

@@ -3,7 +3,7 @@
 //	Pool ── one fetcher for each leader (times num.replica.fetchers) ── one incremental session (KIP-227)
 //
 //	request: Replica.Position of what has changed ──► leader
-//	response ──► Directory.Store, one call for each log directory ──► wait briefly for the flush ──► next request
+//	response ──► Directory.Store, one call for each log directory ──► wait briefly for a flush ──► next request
 //
 // The leaders of linked partitions follow the brokers of another cluster in the same way, with a Pool for each link (Options.Consumer).
 //
@@ -45,6 +45,10 @@ type Replica interface {
 type Position struct {
 	LastEpoch                 int32
 	Start, End, Flushed, High int64
+	// Flushing is true while the leader waits for a flush that is queued or under way.
+	Flushing bool
+	// MustFlush tells the leader to wait for it in class cache, too. The leader cannot know: flush.messages may differ between brokers.
+	MustFlush bool
 }
 
 // Directory is a log directory.
@@ -63,8 +67,8 @@ type Answer struct {
 	Epoch       int32
 	FetchOffset int64
 
-	// Store sets Later if the replica has to be left out for a while, and Flushing if the leader waits for a flush that has begun.
-	Later, Flushing bool
+	// Store sets Later if the replica has to be left out for a while.
+	Later bool
 
 	of *following
 }

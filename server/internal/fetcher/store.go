@@ -46,7 +46,6 @@ func (f *fetcher) storeAll(all deliveries, release func()) {
 	if f.pool.o.Directories == 1 || len(all) == 0 {
 		for _, d := range all {
 			f.store(d)
-			f.noteFlushing(d)
 		}
 		release()
 		return
@@ -70,8 +69,8 @@ func (f *fetcher) storeAll(all deliveries, release func()) {
 				late = true
 			}
 		}
-		if !late || !f.leave(d) {
-			f.noteFlushing(d)
+		if late {
+			f.leave(d)
 		}
 	}
 }
@@ -84,14 +83,6 @@ func (f *fetcher) store(d *delivery) {
 		} else {
 			a.of.lateFor = 0
 			f.throttle(a.of, a.Response)
-		}
-	}
-}
-
-func (f *fetcher) noteFlushing(d *delivery) {
-	for i := range d.answers {
-		if a := &d.answers[i]; a.Flushing {
-			f.behind = append(f.behind, a.of)
 		}
 	}
 }
@@ -113,12 +104,12 @@ func (f *fetcher) storeBeside(d *delivery) {
 	signal(f.joined)
 }
 
-// leave takes the replicas of a delivery out of the requests until it is stored. It returns false if it just has been.
-func (f *fetcher) leave(d *delivery) bool {
+// leave takes the replicas of a delivery out of the requests until it is stored.
+func (f *fetcher) leave(d *delivery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if d.over {
-		return false
+		return
 	}
 	d.left = true
 	for i := range d.answers {
@@ -126,7 +117,6 @@ func (f *fetcher) leave(d *delivery) bool {
 		x.stuck, x.inSession, x.sentIn = true, false, 0
 		f.gone = append(f.gone, x.Key)
 	}
-	return true
 }
 
 // throttleRecheck is how often a throttled replica checks whether the throttle has changed.

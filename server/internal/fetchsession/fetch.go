@@ -42,6 +42,8 @@ type Partition struct {
 	HighWatermark int64
 	// FlushedOffset is how far a follower has the log on its disk, -1 when not given.
 	FlushedOffset int64
+	// MustFlush is true while flush.messages or more of a follower's records are not on its disk.
+	MustFlush bool
 
 	// Waited is for the reader: the partition existed when the fetch began to wait. The session ignores it.
 	Waited bool

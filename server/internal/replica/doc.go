@@ -16,10 +16,10 @@
 // In class disk, acks=1 waits for the leader's flush, and the high watermark counts flushed positions. So everything that acks=all
 // acknowledges, or that a consumer sees, is on the disk of every in-sync replica.
 //
-// In class cache the appended position counts, as in Kafka, as long as it is less than flush.messages ahead. The log is flushed in the
-// background, by flush.ms and whenever recovery points are saved. That includes rolled segments. Kafka syncs those at once, which
-// competes with the appends and gains nothing: no recovery point is saved any earlier, and by then the operating system has written
-// most of the segment.
+// In class cache the appended position counts, as in Kafka, as long as it is less than flush.messages ahead; a follower tells its
+// leader when it is not. The log is flushed in the background, by flush.ms and whenever recovery points are saved. That includes rolled
+// segments. Kafka syncs those at once, which competes with the appends and gains nothing: no recovery point is saved any earlier, and by
+// then the operating system has written most of the segment.
 //
 // Package logdir explains what a crash can do to each.
 //

@@ -25,6 +25,8 @@ func (p follower) Arriving() bool  { return p.currentRole().arrives(p.dir.manage
 
 func (p follower) Position() fetcher.Position {
 	at := fetcher.Position{LastEpoch: p.log.LastEpoch(), End: p.log.EndOffset(), Start: p.log.StartOffset(), Flushed: p.log.Flushed(), High: p.high.Load()}
+	at.MustFlush = !p.Durable() && !p.kept(at.End, at.Flushed)
+	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited()) && p.disk.Online()
 	if p.dir.manager.broken(HidesWatermark) {
 		at.High = math.MaxInt64
 	}
@@ -100,7 +102,7 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 			err = p.restart(epoch, do.To)
 		}
 	case replication.StepAppend:
-		answer.Flushing, err = p.appendFetched(epoch, a.Records)
+		err = p.appendFetched(epoch, a.Records)
 	}
 	if err == nil && a.DivergingEpoch.Epoch < 0 && a.ErrorCode == kafka.None {
 		p.takeOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
@@ -117,9 +119,8 @@ func fetchAnswer(answer *fetcher.Answer) replication.FetchAnswer {
 	}
 }
 
-// appendFetched appends the leader's records, and schedules the flush that the topic's class asks for. flushing is true if the leader
-// waits for it.
-func (p follower) appendFetched(epoch int32, records []byte) (flushing bool, err error) {
+// appendFetched appends the leader's records, and schedules the flush that the topic's class asks for.
+func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 	if err = p.beforeCopied(len(records)); err == nil {
 		_, err = p.log.Follow(epoch).Append(records, time.Now())
 	}
@@ -127,13 +128,14 @@ func (p follower) appendFetched(epoch int32, records []byte) (flushing bool, err
 		err = p.beginWithin(epoch, records)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	p.topic.bytesIn.Add(int64(len(records)))
 	if p.InSync() { // else these are old records
 		p.written.Add(int64(len(records)))
 	}
-	return p.syncCopied(), nil
+	p.syncCopied()
+	return nil
 }
 
 // beforeCopied precedes an append of that many bytes of another log.
@@ -144,19 +146,20 @@ func (p *Partition) beforeCopied(bytes int) error {
 	return p.disk.BeforeWrite(p.Durable())
 }
 
-// syncCopied follows it, and schedules the flush that the topic's class asks for. It reports whether the watermark waits for that.
-func (p *Partition) syncCopied() (flushing bool) {
-	// Durable is read again: a change of the class flushes only what was appended before it. The leader waits for the flush of a
-	// replica that takes its place.
-	r := p.currentRole()
-	durable := p.Durable() || r.moving != nil && slices.Contains(r.moving.Adding, p.dir.manager.nodeID)
-	unflushed := p.log.EndOffset() - p.log.Flushed()
-	if durable || unflushed >= p.LogConfig().FlushMessages {
+// syncCopied follows it, and schedules the flush that the topic's class asks for.
+func (p *Partition) syncCopied() {
+	// The class is read again: a change of it flushes only what was appended before.
+	if p.flushAwaited() || p.log.EndOffset()-p.log.Flushed() >= p.LogConfig().FlushMessages {
 		p.disk.QueueSync()
 	} else {
 		p.disk.SyncEventually()
 	}
-	return durable && unflushed > 0
+}
+
+// flushAwaited reports whether a leader waits for the flushes of this replica: in class disk, and if the replica takes another one's place.
+func (p *Partition) flushAwaited() bool {
+	r := p.currentRole()
+	return p.Durable() || r.moving != nil && slices.Contains(r.moving.Adding, p.dir.manager.nodeID)
 }
 
 // takeOffsets adopts the leader's watermark and the start of its log.

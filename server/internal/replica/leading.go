@@ -144,7 +144,10 @@ func (p *Partition) beginEpoch(r *role) (err error) {
 // fetched records the position in a follower's fetch.
 func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) error {
 	m := p.dir.manager
-	f := replication.Position{Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, Appended: it.FetchOffset, Flushed: min(it.FlushedOffset, it.FetchOffset), Start: it.LogStartOffset}
+	f := replication.Position{
+		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, Start: it.LogStartOffset,
+		Appended: it.FetchOffset, Flushed: min(it.FlushedOffset, it.FetchOffset), MustFlush: it.MustFlush,
+	}
 	p.mu.Lock()
 	if p.lead == nil {
 		p.mu.Unlock()

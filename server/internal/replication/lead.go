@@ -74,6 +74,8 @@ type Position struct {
 	Appended    int64
 	Flushed     int64
 	Start       int64 // of its log
+	// MustFlush makes the flushed position count in any class: the follower has reached its flush.messages.
+	MustFlush bool
 }
 
 // Member is a replica that the leader wants in the ISR, in the registration of its broker that the leader has seen.
@@ -244,7 +246,7 @@ func (l *Lead) MayBeInSync(node int32) bool {
 
 // position is how far a follower counts.
 func (l *Lead) position(p *followerState) int64 {
-	if l.disk {
+	if l.disk || p.position.MustFlush {
 		return p.position.Flushed
 	}
 	return p.position.Appended

@@ -329,7 +329,8 @@ func (n *node) serve(r *wire.FetchRequest) (response *wire.FetchResponse, record
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			f.Partitions = append(f.Partitions, replica.FetchPartition{Topic: n.m.TopicNameByID(t.TopicID), TopicID: t.TopicID, Partition: p.Partition, CurrentLeaderEpoch: p.CurrentLeaderEpoch,
-				FetchOffset: p.FetchOffset, LastFetchedEpoch: p.LastFetchedEpoch, LogStartOffset: p.LogStartOffset, MaxBytes: p.PartitionMaxBytes, HighWatermark: p.HighWatermark, FlushedOffset: p.FlushedOffset})
+				FetchOffset: p.FetchOffset, LastFetchedEpoch: p.LastFetchedEpoch, LogStartOffset: p.LogStartOffset, MaxBytes: p.PartitionMaxBytes,
+				HighWatermark: p.HighWatermark, FlushedOffset: p.FlushedOffset, MustFlush: p.MustFlush})
 		}
 	}
 	for _, t := range r.ForgottenTopicsData {
