@@ -134,7 +134,8 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 	return s
 }
 
-// configure applies a topic's settings. When the class becomes disk, what was acknowledged from the cache is flushed now.
+// configure applies a topic's settings. When the class becomes disk, or flush.messages is reached by being lowered, what was acknowledged
+// from the cache is flushed now.
 func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 	old := t.settings.Swap(s)
 	if old == s {
@@ -150,6 +151,9 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 		}
 		if s.Durability == DurabilityDisk {
 			p.disk.BecameDurable()
+		} else if !p.kept(p.log.EndOffset(), p.log.Flushed()) {
+			p.disk.QueueSync()
+			p.dir.StartSync()
 		}
 		p.mu.Lock()
 		if p.lead != nil {

@@ -73,3 +73,16 @@ func TestAFollowerAsksSeldomAtRest(t *testing.T) {
 		})
 	}
 }
+
+// TestALowerFlushMessagesStartsTheFlush: the replicas no longer count what they have appended, and no append may come to start the flush.
+func TestALowerFlushMessagesStartsTheFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := slowFollower(t, 5*time.Millisecond, "durability", "cache")
+		defer c.close()
+		c.apply(topicRecords("t", idT, 0, "flush.messages", "1")[1])
+		time.Sleep(time.Second)
+		for id, n := range c.nodes {
+			check(t, fmt.Sprint("flushed by node ", id), n.m.topics.byName("t").partition(0).log.Flushed(), int64(1))
+		}
+	})
+}
