@@ -34,7 +34,8 @@ func (f *fetcher) awaitFlush(ctx context.Context) {
 	}
 }
 
-// waitsForFlush reports whether a flush is under way, and the leader knows of all that have ended.
+// waitsForFlush reports whether a flush is under way, and the leader knows all that counts already: the flushes that have ended, and
+// the appends that need none.
 func (f *fetcher) waitsForFlush() (waits bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -43,7 +44,7 @@ func (f *fetcher) waitsForFlush() (waits bool) {
 			continue
 		}
 		now := x.Replica.Position()
-		if now.Flushed > x.asked.Flushed {
+		if now.Flushed > x.asked.Flushed || !now.Flushing && now.End > x.asked.End {
 			return false
 		}
 		waits = waits || now.Flushing

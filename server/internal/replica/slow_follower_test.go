@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -84,5 +85,25 @@ func TestALowerFlushMessagesStartsTheFlush(t *testing.T) {
 		for id, n := range c.nodes {
 			check(t, fmt.Sprint("flushed by node ", id), n.m.topics.byName("t").partition(0).log.Flushed(), int64(1))
 		}
+	})
+}
+
+// TestAnAppendInClassCacheIsReportedAtOnce: the follower does not hold it back for the flush of another partition.
+func TestAnAppendInClassCacheIsReportedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := slowFollower(t, time.Second, "durability", "disk")
+		defer c.close()
+		other := kafka.TopicID{15: 99}
+		c.apply(append(topicRecords("other", other, 0, "durability", "cache"), partitionRecord(other, 0, 0, 1, 2))...)
+		check(t, "append", c.nodes[1].append("other", 0, -1, "a").Err, nil)
+		time.Sleep(5 * time.Second)
+		slow := c.nodes[1].appendAsync("t", 0, -1, batchOf("b"))
+		time.Sleep(101 * time.Millisecond)
+		begun := time.Now()
+		check(t, "append", c.nodes[1].append("other", 0, -1, "b").Err, nil)
+		if took := time.Since(begun); took > 20*time.Millisecond { // until the next request
+			t.Errorf("the acknowledgement took %v", took)
+		}
+		check(t, "the append in class disk", (<-slow).Err, nil)
 	})
 }
