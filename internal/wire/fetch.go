@@ -265,6 +265,7 @@ type FetchResult struct {
 	DivergingEpoch       FetchResponseDivergingEpoch        // -1, -1 for none. From version 12 on
 	CurrentLeader        FetchResponseCurrentLeader         // -1, -1 when it is not said. From version 12 on
 	SnapshotID           FetchResponseSnapshotID            // -1, -1 for none. From version 12 on
+	FlushAwaited         bool                               // private, for a follower of Millrace. From version 17 on
 }
 
 // NewFetchResult returns a result in which everything that a field can leave out is left out.
@@ -340,15 +341,15 @@ func (e *FetchEncoder) Partition(p *FetchResult) {
 		e.size += n
 	}
 	if e.flex {
-		dst = appendFetchTags(dst, p)
+		dst = appendFetchTags(dst, p, e.version)
 	}
 	e.dst = dst
 	e.endTopic()
 }
 
 // appendFetchTags appends the tags of a partition: 0 diverging_epoch, 1 current_leader, 2 snapshot_id, each a struct of
-// fixed size without tags of its own.
-func appendFetchTags(dst []byte, p *FetchResult) []byte {
+// fixed size without tags of its own, and 20000 flush_awaited.
+func appendFetchTags(dst []byte, p *FetchResult, version int16) []byte {
 	at := len(dst)
 	dst = append(dst, 0)
 	if p.DivergingEpoch != noDivergingEpoch {
@@ -364,6 +365,10 @@ func appendFetchTags(dst []byte, p *FetchResult) []byte {
 		dst[at]++
 		dst = appendInt64(append(dst, 2, 13), p.SnapshotID.EndOffset)
 		dst = append(appendInt32(dst, p.SnapshotID.Epoch), 0)
+	}
+	if p.FlushAwaited && version >= 17 {
+		dst[at]++
+		dst = append(appendUvarint(dst, 20000), 1, 1)
 	}
 	return dst
 }

@@ -235,7 +235,7 @@ func encodeFetch(e *wire.FetchEncoder, m *wire.FetchResponse, version int16, ran
 			result := wire.FetchResult{
 				Partition: p.PartitionIndex, Err: p.ErrorCode, HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset,
 				LogStartOffset: p.LogStartOffset, Aborted: p.AbortedTransactions, PreferredReadReplica: p.PreferredReadReplica,
-				DivergingEpoch: p.DivergingEpoch, CurrentLeader: p.CurrentLeader, SnapshotID: p.SnapshotID,
+				DivergingEpoch: p.DivergingEpoch, CurrentLeader: p.CurrentLeader, SnapshotID: p.SnapshotID, FlushAwaited: p.FlushAwaited,
 			}
 			if len(p.Records) > 0 {
 				r := &countedRange{BytesRange: p.Records}

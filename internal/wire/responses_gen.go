@@ -361,6 +361,7 @@ type FetchResponsePartitions struct {
 	DivergingEpoch       FetchResponseDivergingEpoch
 	CurrentLeader        FetchResponseCurrentLeader
 	SnapshotID           FetchResponseSnapshotID
+	FlushAwaited         bool
 }
 
 func NewFetchResponsePartitions() FetchResponsePartitions {
@@ -392,6 +393,8 @@ func (m *FetchResponsePartitions) decode(r *Reader, version int16) {
 				m.CurrentLeader.decode(r, version)
 			case tag == 2:
 				m.SnapshotID.decode(r, version)
+			case tag == 20000 && version >= 17:
+				m.FlushAwaited = r.Bool()
 			default:
 				r.skipTag()
 			}
@@ -428,6 +431,10 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 		if hasSnapshotID {
 			tags++
 		}
+		hasFlushAwaited := version >= 17 && m.FlushAwaited
+		if hasFlushAwaited {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasDivergingEpoch {
 			dst = openTag(dst, 0)
@@ -445,6 +452,12 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 			dst = openTag(dst, 2)
 			at := len(dst)
 			dst = m.SnapshotID.appendTo(dst, version)
+			dst = closeTag(dst, at)
+		}
+		if hasFlushAwaited {
+			dst = openTag(dst, 20000)
+			at := len(dst)
+			dst = appendBool(dst, m.FlushAwaited)
 			dst = closeTag(dst, at)
 		}
 	}

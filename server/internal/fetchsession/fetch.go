@@ -73,6 +73,8 @@ type Result struct {
 	HighWatermark, LogStartOffset int64
 	// Redirect is true if the client has to truncate its log or go to another replica.
 	Records, Redirect, Failed bool
+	// FlushAwaited is true if the leader waits for the flushes of this follower.
+	FlushAwaited bool
 }
 
 // Fetch is the state of one request between Begin and End. Reusing it for the next request saves allocations.

@@ -256,6 +256,7 @@ func sessionResult(r *FetchedPartition) fetchsession.Result {
 	return fetchsession.Result{
 		Topic: r.Topic, TopicID: r.TopicID, Partition: r.Partition, HighWatermark: r.HighWatermark, LogStartOffset: r.LogStartOffset,
 		Records: r.Slice.Range != nil, Redirect: r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode, Failed: r.Err != nil,
+		FlushAwaited: r.FlushAwaited,
 	}
 }
 
@@ -449,6 +450,7 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 			return err
 		}
 	}
+	r.FlushAwaited = req.ReplicaID >= 0 && it.FlushedOffset >= 0 && p.Durable()
 	// Read the watermark before the records, so that the records never lag behind it.
 	high := p.high.Load()
 	r.HighWatermark, r.LastStableOffset = high, p.lastStable(high)

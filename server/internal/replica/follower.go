@@ -90,6 +90,11 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
 	a, epoch, got := answer.Response, answer.Epoch, fetchAnswer(answer)
 	got.CompactedTo = p.compactedTo(answer)
 	got.Behind = got.Diverging.Epoch >= 0 && !p.electable()
+	if a.ErrorCode == kafka.None && got.Diverging.Epoch < 0 {
+		if was := p.leaderAwaits.Swap(a.FlushAwaited); a.FlushAwaited && !was && p.log.Flushed() < p.log.EndOffset() {
+			p.disk.QueueSync()
+		}
+	}
 	do := replication.Follow(got, p.log)
 	switch do.Step {
 	case replication.StepWait:
@@ -156,10 +161,11 @@ func (p *Partition) syncCopied() {
 	}
 }
 
-// flushAwaited reports whether a leader waits for the flushes of this replica: in class disk, and if the replica takes another one's place.
+// flushAwaited reports whether a leader waits for the flushes of this replica: if either of them is in class disk, and if the replica
+// takes another one's place.
 func (p *Partition) flushAwaited() bool {
 	r := p.currentRole()
-	return p.Durable() || r.moving != nil && slices.Contains(r.moving.Adding, p.dir.manager.nodeID)
+	return p.Durable() || !r.leading && p.leaderAwaits.Load() || r.moving != nil && slices.Contains(r.moving.Adding, p.dir.manager.nodeID)
 }
 
 // takeOffsets adopts the leader's watermark and the start of its log.

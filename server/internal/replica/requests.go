@@ -142,6 +142,8 @@ type FetchedPartition struct {
 	Leader    LeaderHint
 	// Nearest is the follower that the reader should go to instead, -1 for none (KIP-392).
 	Nearest int32
+	// FlushAwaited tells a follower that only its flushed position counts. It cannot know: log.durability may differ between brokers.
+	FlushAwaited bool
 
 	held    time.Duration // for how long a throttle of the leader holds the records back
 	coming  bool          // the records are on their way from object storage
