@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"os"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,15 +15,15 @@ import (
 type plainLoad struct{ writers, files, block int }
 
 var (
-	// oneLog is the best that the replicas can do to the disk.
+	// oneLog gives the limit: replicas on one disk cannot acknowledge more.
 	oneLog = plainLoad{writers: replicas, files: replicas, block: 1 << 20}
-	// thousandLogs is what 1,000 partitions do to it. The client's buffer has 64 KiB for each, and the leader and its followers sync one after
-	// the other, so a sync finds about half of that. A node syncs 16 files at a time.
+	// thousandLogs is a reference for 1,000 partitions, without a journal. The client's buffer has 64 KiB for each, and a record waits for a
+	// running sync before its own, so a sync finds about half of that. A node syncs 16 files at a time.
 	thousandLogs = plainLoad{writers: 16 * replicas, files: 1000 * replicas, block: 32 << 10}
 )
 
-// limit returns the MB/s that the disk gives the load, for each replica. Replicas on one disk cannot acknowledge more.
-func (l plainLoad) limit(b *testing.B, duration time.Duration) float64 {
+// rate returns the MB/s that the disk gives the load, for each replica.
+func (l plainLoad) rate(b *testing.B, duration time.Duration) float64 {
 	block, dir, files := make([]byte, l.block), b.TempDir(), make([]*os.File, l.files)
 	defer os.RemoveAll(dir)
 	rand.Read(block)
@@ -35,7 +36,11 @@ func (l plainLoad) limit(b *testing.B, duration time.Duration) float64 {
 			b.Fatal(err)
 		}
 		defer files[i].Close()
+		if _, err := files[i].Write(block); err != nil {
+			b.Fatal(err)
+		}
 	}
+	syscall.Sync() // the first sync of a file costs more
 	var written atomic.Int64
 	var all errgroup.Group
 	begun := time.Now()

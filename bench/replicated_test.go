@@ -59,8 +59,8 @@ func BenchmarkReplicated(b *testing.B) {
 	var limits, thousands []float64
 	duration := time.Duration(number(b, "SECONDS", 3)) * time.Second
 	for round := range number(b, "ROUNDS", 5) {
-		limit := oneLog.limit(b, duration)
-		limits, thousands = append(limits, limit), append(thousands, thousandLogs.limit(b, duration))
+		limit := oneLog.rate(b, duration)
+		limits, thousands = append(limits, limit), append(thousands, thousandLogs.rate(b, duration))
 		for i := range systems {
 			s := systems[(i+round)%len(systems)]
 			b.Run(s.name, func(b *testing.B) { s.takeAll(b, rows, limit, r) }) // its nodes and data are gone when it ends
@@ -71,7 +71,7 @@ func BenchmarkReplicated(b *testing.B) {
 	}
 	limit := middle(limits)
 	fmt.Printf("\nThe limit of the disk is %.0f MB/s (%.0f to %.0f).\n", limit, slices.Min(limits), slices.Max(limits))
-	fmt.Printf("With 1,000 files it is %.0f MB/s (%.0f to %.0f).\n", middle(thousands), slices.Min(thousands), slices.Max(thousands))
+	fmt.Printf("With 1,000 files and 32 KiB a sync, it takes %.0f MB/s (%.0f to %.0f).\n", middle(thousands), slices.Min(thousands), slices.Max(thousands))
 	const columns = "produce to three nodes | | MB/s | of the limit | CPU s/GB | bytes written for each | p50 / p99 ms | memory MB"
 	fmt.Print(r.document(columns, rows, []string{"disk", "cache", "kafka", "kafka-synced"}, func(row, who string) string {
 		median := func(figure func(figures) float64) float64 { return r.median(row, who, figure) }
