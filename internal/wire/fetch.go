@@ -49,7 +49,7 @@ type FetchPartition struct {
 	ReplicaDirectoryID kafka.UUID
 	HighWatermark      int64
 	FlushedOffset      int64 // private: how far a follower of Millrace has it on the disk
-	MustFlush          bool  // private: its flush.messages lets only that much count
+	MustFlush          bool  // private: its own settings let only that much count
 }
 
 // FetchForgotten names partitions of a topic that leave an incremental session (KIP-227).

@@ -47,7 +47,7 @@ type Position struct {
 	Start, End, Flushed, High int64
 	// Flushing is true while the leader waits for a flush that is queued or under way.
 	Flushing bool
-	// MustFlush tells the leader to wait for it in class cache, too. The leader cannot know: flush.messages may differ between brokers.
+	// MustFlush tells the leader to wait for it in class cache, too. The leader cannot know: settings may differ between brokers.
 	MustFlush bool
 }
 

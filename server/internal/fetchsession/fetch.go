@@ -42,7 +42,7 @@ type Partition struct {
 	HighWatermark int64
 	// FlushedOffset is how far a follower has the log on its disk, -1 when not given.
 	FlushedOffset int64
-	// MustFlush is true while flush.messages or more of a follower's records are not on its disk.
+	// MustFlush is true while the follower's own settings let only its flushed records count.
 	MustFlush bool
 
 	// Waited is for the reader: the partition existed when the fetch began to wait. The session ignores it.

@@ -45,9 +45,7 @@ type sessionPartition struct {
 	// and -1 before the first or after an error. For a follower they are those that it has reported, so it is sent them again if it misses
 	// or ignores a response.
 	high, start int64
-	// flushAwaited is that of the last response.
-	flushAwaited bool
-	next, prev   *sessionPartition
+	next, prev  *sessionPartition
 }
 
 // reportsPosition reports whether the client sends the high watermark that it knows (KIP-1166).
@@ -101,8 +99,10 @@ func (s *session) set(request *Partition) *sessionPartition {
 
 // changed reports whether a partition belongs in the response, and remembers what a consumer is sent.
 func (p *sessionPartition) changed(r *Result) bool {
-	changed := r.Records || r.Redirect || r.Failed || r.FlushAwaited != p.flushAwaited
-	p.flushAwaited = r.FlushAwaited
+	changed := r.Records || r.Redirect || r.Failed
+	if asked := &p.request; r.FlushAwaited && !asked.MustFlush && asked.FlushedOffset < asked.FetchOffset {
+		changed = true // in each response, since the follower may miss one
+	}
 	if p.reportsPosition() {
 		changed = changed || r.HighWatermark > p.high || r.LogStartOffset > p.start // a follower ignores lower values
 	} else {

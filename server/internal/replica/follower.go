@@ -25,7 +25,8 @@ func (p follower) Arriving() bool  { return p.currentRole().arrives(p.dir.manage
 
 func (p follower) Position() fetcher.Position {
 	at := fetcher.Position{LastEpoch: p.log.LastEpoch(), End: p.log.EndOffset(), Start: p.log.StartOffset(), Flushed: p.log.Flushed(), High: p.high.Load()}
-	at.MustFlush = !p.Durable() && !p.kept(at.End, at.Flushed)
+	// Outside the ISR the watermark does not wait for this replica. Under load, its flushed position would never reach it.
+	at.MustFlush = !p.kept(at.End, at.Flushed) && p.InSync() && !p.dir.manager.broken(CountsAppended)
 	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited()) && p.disk.Online()
 	if p.dir.manager.broken(HidesWatermark) {
 		at.High = math.MaxInt64
@@ -40,6 +41,9 @@ func (p follower) Position() fetcher.Position {
 
 // follow starts or stops fetching a partition, according to its role. It takes only locks that guard memory.
 func (m *Manager) follow(p *Partition, r *role) {
+	if r.leading {
+		p.leaderAwaits.Store(false) // so that the next leader's answer starts a flush of what is appended until then
+	}
 	leader := r.leader
 	if m.peers == nil || r.leading || r.gone || leader == m.nodeID || p.log == nil {
 		leader = kafka.NoNode

@@ -74,7 +74,7 @@ type Position struct {
 	Appended    int64
 	Flushed     int64
 	Start       int64 // of its log
-	// MustFlush makes the flushed position count in any class: the follower has reached its flush.messages.
+	// MustFlush makes the flushed position count in any class: the follower is in class disk, or has reached its flush.messages.
 	MustFlush bool
 }
 

@@ -1,0 +1,19 @@
+package fetchsession
+
+import "testing"
+
+// A follower may give up a response or ignore it, so it is told until it has flushed or says that it will.
+func TestAnAwaitedFlushIsRepeated(t *testing.T) {
+	for asked, want := range map[Partition]bool{
+		{FetchOffset: 2, FlushedOffset: 1}:                  true,
+		{FetchOffset: 2, FlushedOffset: 1, MustFlush: true}: false,
+		{FetchOffset: 2, FlushedOffset: 2}:                  false,
+	} {
+		p := &sessionPartition{request: asked}
+		for response := range 2 {
+			if got := p.changed(&Result{FlushAwaited: true}); got != want {
+				t.Errorf("%+v is in response %d: %v", asked, response, got)
+			}
+		}
+	}
+}
