@@ -48,33 +48,37 @@ func TestAFormerLeaderFlushesForALeaderInClassDisk(t *testing.T) {
 
 // TestAFollowerThatFlushesMoreJoinsUnderLoad: the watermark does not wait for it, so it is always ahead of what the follower has flushed.
 func TestAFollowerThatFlushesMoreJoinsUnderLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := cliqueOf(t, 1, ownFile(DurabilityCache, 0))
-		defer c.close()
-		disk := vfs.NewFail(vfs.NewMem())
-		c.start(2, disk, ownFile(DurabilityCache, 1))
-		for _, files := range []string{"*.log", "millrace-journal.*"} {
-			disk.Add(&vfs.Rule{Ops: vfs.OpSync, Path: files, Hook: delay(10 * time.Millisecond)})
-		}
-		partition := partitionRecord(idT, 0, 0, 1, 2)
-		partition.Isr = []int32{1}
-		reach := func(reached bool) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.cut[2] = !reached
-		}
-		reach(false)
-		c.apply(append(topicRecords("t", idT, 0), partition)...)
-		for i := range 500 {
-			check(t, "append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
-			reach(i > 0)
-			time.Sleep(3 * time.Millisecond)
-			if slices.Contains(c.nodes[1].m.topics.byName("t").partition(0).currentRole().isr, 2) {
-				return
-			}
-		}
-		t.Error("the follower has not joined the ISR")
-	})
+	for name, file := range map[string]func(*Options){"flush.messages=1": ownFile(DurabilityCache, 1), "disk": ownFile(DurabilityDisk, 0)} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := cliqueOf(t, 1, ownFile(DurabilityCache, 0))
+				defer c.close()
+				disk := vfs.NewFail(vfs.NewMem())
+				c.start(2, disk, file)
+				for _, files := range []string{"*.log", "millrace-journal.*"} {
+					disk.Add(&vfs.Rule{Ops: vfs.OpSync, Path: files, Hook: delay(10 * time.Millisecond)})
+				}
+				partition := partitionRecord(idT, 0, 0, 1, 2)
+				partition.Isr = []int32{1}
+				reach := func(reached bool) {
+					c.mu.Lock()
+					defer c.mu.Unlock()
+					c.cut[2] = !reached
+				}
+				reach(false)
+				c.apply(append(topicRecords("t", idT, 0), partition)...)
+				for i := range 500 {
+					check(t, "append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
+					reach(i > 0)
+					time.Sleep(3 * time.Millisecond)
+					if slices.Contains(c.nodes[1].m.topics.byName("t").partition(0).currentRole().isr, 2) {
+						return
+					}
+				}
+				t.Error("the follower has not joined the ISR")
+			})
+		})
+	}
 }
 
 // TestALeaderInClassCacheWaitsForAFollowerInClassDisk: after a power failure, that follower claims to have all that was acknowledged.
