@@ -44,7 +44,7 @@ func (f *fetcher) waitsForFlush() (waits bool) {
 			continue
 		}
 		now := x.Replica.Position()
-		if now.Flushed > x.asked.Flushed || (!now.Flushing || now.Joining) && now.End > x.asked.End {
+		if now.Flushed > x.asked.Flushed || !now.Flushing && now.End > x.asked.End {
 			return false
 		}
 		waits = waits || now.Flushing

@@ -49,9 +49,6 @@ type Position struct {
 	Flushing bool
 	// MustFlush tells the leader to wait for it in class cache, too. The leader cannot know: settings may differ between brokers.
 	MustFlush bool
-	// Joining is true outside the ISR, unless the leader has said that it waits for flushes. An append may then be enough to join, but under
-	// load only if it is reported at once.
-	Joining bool
 }
 
 // Directory is a log directory.

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,41 +45,6 @@ func TestAFormerLeaderFlushesForALeaderInClassDisk(t *testing.T) {
 	})
 }
 
-// TestAFollowerThatFlushesMoreJoinsUnderLoad: the watermark does not wait for it, so it is always ahead of what the follower has flushed.
-func TestAFollowerThatFlushesMoreJoinsUnderLoad(t *testing.T) {
-	for name, file := range map[string]func(*Options){"flush.messages=1": ownFile(DurabilityCache, 1), "disk": ownFile(DurabilityDisk, 0)} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := cliqueOf(t, 1, ownFile(DurabilityCache, 0))
-				defer c.close()
-				disk := vfs.NewFail(vfs.NewMem())
-				c.start(2, disk, file)
-				for _, files := range []string{"*.log", "millrace-journal.*"} {
-					disk.Add(&vfs.Rule{Ops: vfs.OpSync, Path: files, Hook: delay(10 * time.Millisecond)})
-				}
-				partition := partitionRecord(idT, 0, 0, 1, 2)
-				partition.Isr = []int32{1}
-				reach := func(reached bool) {
-					c.mu.Lock()
-					defer c.mu.Unlock()
-					c.cut[2] = !reached
-				}
-				reach(false)
-				c.apply(append(topicRecords("t", idT, 0), partition)...)
-				for i := range 500 {
-					check(t, "append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
-					reach(i > 0)
-					time.Sleep(3 * time.Millisecond)
-					if slices.Contains(c.nodes[1].m.topics.byName("t").partition(0).currentRole().isr, 2) {
-						return
-					}
-				}
-				t.Error("the follower has not joined the ISR")
-			})
-		})
-	}
-}
-
 // TestALeaderInClassCacheWaitsForAFollowerInClassDisk: after a power failure, that follower claims to have all that was acknowledged.
 func TestALeaderInClassCacheWaitsForAFollowerInClassDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -90,10 +54,43 @@ func TestALeaderInClassCacheWaitsForAFollowerInClassDisk(t *testing.T) {
 		c.start(2, disk, ownFile(DurabilityDisk, 0))
 		c.apply(append(topicRecords("t", idT, 0), partitionRecord(idT, 0, 0, 1, 2))...)
 		time.Sleep(time.Second)
-		for _, files := range []string{"*.log", "millrace-journal.*"} {
-			disk.Add(&vfs.Rule{Ops: vfs.OpSync, Path: files, Hook: delay(100 * time.Millisecond)})
-		}
+		slowSyncs(disk, 100*time.Millisecond)
 		check(t, "append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
 		check(t, "flushed by the follower", c.nodes[2].m.topics.byName("t").partition(0).log.Flushed(), int64(1))
+	})
+}
+
+// TestAFollowerFlushesForALeaderInClassDisk: log.durability differs between the brokers, as during a rolling change of their files.
+func TestAFollowerFlushesForALeaderInClassDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := cliqueOf(t, 1, nil)
+		defer c.close()
+		for id := int32(2); id <= 3; id++ {
+			c.start(id, vfs.NewMem(), ownFile(DurabilityCache, 0))
+		}
+		c.apply(topicRecords("t", idT, 0)...)
+		c.apply(partitionRecord(idT, 0, 0, 2, 1, 3))
+		replica := func(id int32) *Partition { return c.nodes[id].m.topics.byName("t").partition(0) }
+		appendTo := func(leader int32, flushed int64) {
+			t.Helper()
+			begun := time.Now()
+			check(t, "append", c.nodes[leader].append("t", 0, -1, "a").Err, nil)
+			check(t, "its wait", time.Since(begun), time.Duration(0))
+			time.Sleep(time.Second)
+			check(t, "flushed by the follower", replica(3).log.Flushed(), flushed)
+		}
+		elect := func(leader int32) {
+			change := wire.NewPartitionChangeRecord()
+			change.TopicID, change.PartitionID, change.Leader = idT, 0, leader
+			c.apply(change)
+			time.Sleep(2 * time.Second)
+		}
+		time.Sleep(time.Second)
+		appendTo(2, 0)
+		elect(1)
+		check(t, "the new leader knows its watermark", replica(1).knowsHigh(), true)
+		appendTo(1, 2)
+		elect(2)
+		appendTo(2, 2)
 	})
 }

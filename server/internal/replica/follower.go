@@ -25,10 +25,7 @@ func (p follower) Arriving() bool  { return p.currentRole().arrives(p.dir.manage
 
 func (p follower) Position() fetcher.Position {
 	at := fetcher.Position{LastEpoch: p.log.LastEpoch(), End: p.log.EndOffset(), Start: p.log.StartOffset(), Flushed: p.log.Flushed(), High: p.high.Load()}
-	// Outside the ISR the watermark does not wait for this replica. Under load, its flushed position would never reach it.
-	inSync := p.InSync()
-	at.Joining = !inSync && !p.leaderAwaits.Load()
-	at.MustFlush = !p.kept(at.End, at.Flushed) && inSync && !p.dir.manager.broken(CountsAppended)
+	at.MustFlush = !p.kept(at.End, at.Flushed) && !p.dir.manager.broken(CountsAppended)
 	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited()) && p.disk.Online()
 	if p.dir.manager.broken(HidesWatermark) {
 		at.High = math.MaxInt64

@@ -155,6 +155,7 @@ func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) 
 	}
 	now := m.now()
 	err := p.lead.Fetched(f, p.log.EndOffset(), now)
+	p.lead.AwaitJoins(now, p.mayJoin)
 	moved := p.takeHigh()
 	if err == nil {
 		p.propose(now)
@@ -221,15 +222,21 @@ func (m *Manager) lookAtLags() bool {
 	}
 	m.lagging = len(led) > 0
 	m.workMu.Unlock()
-	now := m.now()
+	now, wake := m.now(), newWakes()
 	for _, key := range sortedKeys(led) {
-		p := led[key]
+		p, moved := led[key], false
 		p.mu.Lock()
 		if p.lead != nil {
+			p.lead.AwaitJoins(now, p.mayJoin)
+			moved = p.takeHigh()
 			p.propose(now)
 		}
 		p.mu.Unlock()
+		if moved {
+			p.collect(wake)
+		}
 	}
+	m.answer(wake)
 	return len(led) > 0
 }
 

@@ -6,12 +6,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
+
+// slowSyncs makes each sync of records take the given time.
+func slowSyncs(disk *vfs.Fail, sync time.Duration) {
+	for _, files := range []string{"*.log", "millrace-journal.*"} {
+		disk.Add(&vfs.Rule{Ops: vfs.OpSync, Path: files, Hook: delay(sync)})
+	}
+}
 
 // slowFollower makes node 1 lead topic t. Node 2 follows, and each sync of its records takes the given time. The first record is written.
 func slowFollower(t *testing.T, sync time.Duration, settings ...string) *clique {
@@ -22,9 +26,7 @@ func slowFollower(t *testing.T, sync time.Duration, settings ...string) *clique 
 	c.apply(partitionRecord(idT, 0, 0, 1, 2))
 	check(t, "the first append", c.nodes[1].append("t", 0, -1, "a").Err, nil)
 	time.Sleep(time.Second)
-	for _, files := range []string{"*.log", "millrace-journal.*"} {
-		disk.Add(&vfs.Rule{Ops: vfs.OpSync, Path: files, Hook: delay(sync)})
-	}
+	slowSyncs(disk, sync)
 	return c
 }
 
@@ -108,46 +110,5 @@ func TestAnAppendInClassCacheIsReportedAtOnce(t *testing.T) {
 			t.Errorf("the acknowledgement took %v", took)
 		}
 		check(t, "the append in class disk", (<-slow).Err, nil)
-	})
-}
-
-// TestAFollowerFlushesForALeaderInClassDisk: log.durability differs between the brokers, as during a rolling change of their files.
-func TestAFollowerFlushesForALeaderInClassDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := cliqueOf(t, 1, nil)
-		defer c.close()
-		for id := int32(2); id <= 3; id++ {
-			c.start(id, vfs.NewMem(), func(o *Options) {
-				o.TopicConfig = func(image *metadata.Image, topic string) (commitlog.Config, TopicConfig) {
-					log, own := configOf(image, topic)
-					own.Durability = DurabilityCache
-					return log, own
-				}
-			})
-		}
-		c.apply(topicRecords("t", idT, 0)...)
-		c.apply(partitionRecord(idT, 0, 0, 2, 1, 3))
-		replica := func(id int32) *Partition { return c.nodes[id].m.topics.byName("t").partition(0) }
-		appendTo := func(leader int32, flushed int64) {
-			t.Helper()
-			begun := time.Now()
-			check(t, "append", c.nodes[leader].append("t", 0, -1, "a").Err, nil)
-			check(t, "its wait", time.Since(begun), time.Duration(0))
-			time.Sleep(time.Second)
-			check(t, "flushed by the follower", replica(3).log.Flushed(), flushed)
-		}
-		elect := func(leader int32) {
-			change := wire.NewPartitionChangeRecord()
-			change.TopicID, change.PartitionID, change.Leader = idT, 0, leader
-			c.apply(change)
-			time.Sleep(2 * time.Second)
-		}
-		time.Sleep(time.Second)
-		appendTo(2, 0)
-		elect(1)
-		check(t, "the new leader knows its watermark", replica(1).knowsHigh(), true)
-		appendTo(1, 2)
-		elect(2)
-		appendTo(2, 2)
 	})
 }

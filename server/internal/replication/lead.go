@@ -54,6 +54,7 @@ type followerState struct {
 	// there was at the fetch before.
 	fetched, caughtUp time.Duration
 	end               int64
+	chase             chase
 }
 
 // State is what the controller has committed about a partition, with the topic's settings.
@@ -221,14 +222,14 @@ func (l *Lead) PlantCommittedOnly() { l.committedOnly = true }
 // knows.
 func (l *Lead) Knows() bool { return l.start >= 0 && l.high >= l.start }
 
-// raise moves the watermark to the least position in the maximal ISR.
+// raise moves the watermark to the least position in the maximal ISR, and of the replicas that it waits for (join.go).
 func (l *Lead) raise() {
 	if l.start < 0 || len(l.isr) < l.minISR {
 		return
 	}
 	reached := l.own
 	for i := range l.others {
-		if p := &l.others[i]; l.MayBeInSync(p.node) {
+		if p := &l.others[i]; l.MayBeInSync(p.node) || p.chase.awaited {
 			reached = min(reached, l.position(p))
 		}
 	}
@@ -258,7 +259,7 @@ func (l *Lead) position(p *followerState) int64 {
 // has been silent, or behind, for too long. current reports whether the newest image has a broker unfenced, in the epoch that its
 // fetches name (KIP-841, KIP-903): the controller refuses a whole ISR for one that is not.
 func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) (isr []Member, ok bool) {
-	if l.start < 0 || l.asked != nil || now < l.quiet {
+	if !l.mayPropose(now) {
 		return nil, false
 	}
 	isr = append(isr, Member{l.self, -1})
@@ -285,6 +286,10 @@ func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) 
 	}
 	l.asked = isr
 	return isr, true
+}
+
+func (l *Lead) mayPropose(now time.Duration) bool {
+	return l.start >= 0 && l.asked == nil && now >= l.quiet
 }
 
 // Answered handles the controller's answer to the proposal made in a partition epoch. nil means that it was accepted; an image will show

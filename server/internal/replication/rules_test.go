@@ -105,6 +105,8 @@ func (l fakeEnds) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	return found, end
 }
 
+func (b *board) current(m Member) bool { return m.Node != b.fenced }
+
 func (b *board) run(words []string) string {
 	set := map[string]string{}
 	for _, w := range words[1:] {
@@ -157,14 +159,16 @@ func (b *board) run(words []string) string {
 		if err := b.lead.Fetched(f, given("end", f.Appended), b.now); err != nil {
 			return err.Error()
 		}
+		b.lead.AwaitJoins(b.now, b.current)
 	case "wait":
 		d, err := time.ParseDuration(words[1])
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		b.now += d
+		b.lead.AwaitJoins(b.now, b.current)
 	case "propose":
-		isr, ok := b.lead.Propose(b.now, Lags{Behind: 30 * time.Second, Silent: 3 * time.Second}, func(m Member) bool { return m.Node != b.fenced })
+		isr, ok := b.lead.Propose(b.now, Lags{Behind: 30 * time.Second, Silent: 3 * time.Second}, b.current)
 		if !ok {
 			return "nothing"
 		}
