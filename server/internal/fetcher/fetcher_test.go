@@ -40,9 +40,14 @@ func (s *stub) Fetch(ctx context.Context, _ int32, _, _ int, request *wire.Fetch
 	}
 	response := wire.NewFetchResponse()
 	for _, t := range request.Topics {
-		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: []wire.FetchResponsePartitions{{Records: make([]byte, 1000)}}})
+		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: t.TopicID, Partitions: backlog()})
 	}
 	return response, func() {}, nil
+}
+
+// backlog is an answer of 1000 bytes that leaves the follower far behind.
+func backlog() []wire.FetchResponsePartitions {
+	return []wire.FetchResponsePartitions{{Records: make([]byte, 1000), HighWatermark: 1 << 40}}
 }
 
 func newPool(peers Peers, throttle *quota.Throttle) *Pool {
@@ -128,7 +133,7 @@ func (l *parking) Fetch(ctx context.Context, _ int32, _, lane int, request *wire
 	response.SessionID = 1
 	for _, t := range request.Topics {
 		if slices.ContainsFunc(t.Partitions, func(p wire.FetchRequestPartitions) bool { return p.Partition == 0 }) {
-			response.Responses = []wire.FetchResponseResponses{{Partitions: []wire.FetchResponsePartitions{{Records: make([]byte, 1000)}}}}
+			response.Responses = []wire.FetchResponseResponses{{Partitions: backlog()}}
 			return response, func() {}, nil
 		}
 	}

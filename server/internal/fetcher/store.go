@@ -123,7 +123,8 @@ func (f *fetcher) leave(d *delivery) {
 const throttleRecheck = 500 * time.Millisecond
 
 // throttle counts the bytes that a replica has received, for each throttle that applies to it. If they exceed a rate, the replica waits for
-// the longer delay. An arriving replica that has reached the high watermark does not: its next fetch lets it join the ISR.
+// the longer delay. A follower that has reached the high watermark does not: its next fetch lets it join the ISR. Its leader may be waiting
+// for it already, before any image says so.
 func (f *fetcher) throttle(x *following, a *wire.FetchResponsePartitions) {
 	o := &f.pool.o
 	var named, arriving time.Duration
@@ -133,14 +134,14 @@ func (f *fetcher) throttle(x *following, a *wire.FetchResponsePartitions) {
 		}
 	}
 	if x.Replica.Arriving() {
-		if arriving = o.Arrivals.Count(len(a.Records), time.Now()); x.Replica.Position().End >= a.HighWatermark {
-			arriving = 0
-		}
+		arriving = o.Arrivals.Count(len(a.Records), time.Now())
 	}
 	switch {
+	case named == 0 && arriving == 0:
+	case !o.Consumer && x.Replica.Position().End >= a.HighWatermark:
 	case arriving > named:
 		f.hold(x, arriving, o.Arrivals, x.Replica.Arriving)
-	case named > 0:
+	default:
 		f.hold(x, named, o.Throttle, x.Replica.Throttled)
 	}
 }

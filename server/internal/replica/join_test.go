@@ -1,10 +1,13 @@
 package replica
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -65,5 +68,21 @@ func TestTheWaitForAJoiningFollowerEnds(t *testing.T) {
 			return
 		}
 		t.Error("the watermark never waited")
+	})
+}
+
+// TestAThrottleDoesNotHoldAFollowerThatHasCaughtUp: the leader may be waiting for it already. Its last fetch used up a minute of the rate.
+func TestAThrottleDoesNotHoldAFollowerThatHasCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trailing(t, nil, nil)
+		defer c.close()
+		rate, all := "1000", "*"
+		c.apply(
+			&wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: "2", Name: "follower.replication.throttled.rate", Value: &rate},
+			&wire.ConfigRecord{ResourceType: int8(kafka.ResourceTopic), ResourceName: "t", Name: "follower.replication.throttled.replicas", Value: &all},
+		)
+		check(t, "the large append", c.nodes[1].append("t", 0, -1, strings.Repeat("x", 60_000)).Err, nil)
+		time.Sleep(2 * time.Second)
+		check(t, "members of the ISR", len(c.isr("t", 0)), 2)
 	})
 }
