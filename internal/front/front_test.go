@@ -185,12 +185,7 @@ func TestPlaces(t *testing.T) {
 // A probe that found no place keeps its connection while a crowd comes behind it.
 func TestAProbeOutlastsACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlaces(1)
-		come := func() *place {
-			c, _ := net.Pipe()
-			return p.add(c)
-		}
-		come().enter(http.StateActive)
+		p, come := busyPlace()
 		probe := come()
 		for range 10 * standing {
 			go come().sit(t.Context())
@@ -206,12 +201,7 @@ func TestAProbeOutlastsACrowd(t *testing.T) {
 // Time in which the server did not run is not held against a probe. A silent connection still leaves for the next one.
 func TestAProbeOutlastsAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlaces(1)
-		come := func() *place {
-			c, _ := net.Pipe()
-			return p.add(c)
-		}
-		come().enter(http.StateActive)
+		_, come := busyPlace()
 		for range standing {
 			come()
 		}
@@ -222,6 +212,17 @@ func TestAProbeOutlastsAPause(t *testing.T) {
 			t.Errorf("a standing connection had to leave %v after the pause", waited)
 		}
 	})
+}
+
+// busyPlace makes one place, which an active connection has. come adds another connection.
+func busyPlace() (p *places, come func() *place) {
+	p = newPlaces(1)
+	come = func() *place {
+		c, _ := net.Pipe()
+		return p.add(c)
+	}
+	come().enter(http.StateActive)
+	return p, come
 }
 
 // What bodies and answers take together is bounded, and comes out of a budget that others use.

@@ -2,7 +2,7 @@ package fetchsession
 
 import "testing"
 
-// A follower may give up a response or ignore it, so it is told until it has flushed or says that it will.
+// A follower can miss a response, so the leader repeats FlushAwaited until the follower has flushed or sends MustFlush.
 func TestAnAwaitedFlushIsRepeated(t *testing.T) {
 	for asked, want := range map[Partition]bool{
 		{FetchOffset: 2, FlushedOffset: 1}:                  true,

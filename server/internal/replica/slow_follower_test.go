@@ -93,7 +93,7 @@ func TestALowerFlushMessagesStartsTheFlush(t *testing.T) {
 	})
 }
 
-// TestAnAppendInClassCacheIsReportedAtOnce: the follower does not hold it back for the flush of another partition.
+// TestAnAppendInClassCacheIsReportedAtOnce: the report does not wait for the flush of another partition.
 func TestAnAppendInClassCacheIsReportedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := slowFollower(t, time.Second, "durability", "disk")

@@ -7,7 +7,7 @@ import "time"
 // replica that has caught up within replica.lag.time.max.ms, which can stop producers for that long.
 
 const (
-	// joinLag is how far behind the watermark a close replica may be. So it also limits the wait for one.
+	// joinLag is how far behind the watermark a close replica may be. The first AwaitJoins after that time also ends the wait for one.
 	joinLag = time.Second
 	// joinPatience is how long a close replica gets to join without delaying producers.
 	joinPatience = 2 * time.Second
