@@ -23,6 +23,9 @@ const (
 	stallLimit = 2 * time.Second
 )
 
+// whole is the value of conn.missing for a response that has arrived and is not yet handed to its caller.
+const whole = -1
+
 // errRetired says that another connection has taken the place of this one.
 var errRetired = errors.New("the login has run out")
 
@@ -37,7 +40,7 @@ type conn struct {
 	versions map[wire.APIKey]int16 // the highest that both sides have; set before the connection is used
 	until    time.Time             // when the login runs out; zero: never. Set as versions are
 
-	// missing is how many bytes of the response that is being read have yet to come.
+	// missing is how many bytes of the response that is being read have yet to come; then it is whole, and between responses 0.
 	missing atomic.Int64
 
 	writing sync.Mutex // held over a write; taken before mu
@@ -182,6 +185,7 @@ func (c *conn) response(size int) error {
 	r := c.waiting[0]
 	c.mu.Unlock()
 	frame, release := r.lend.frame(size) // the records of the response stay in it
+	defer c.missing.Store(0)
 	if err := c.fill(frame); err != nil {
 		release()
 		return err
@@ -206,7 +210,6 @@ func (c *conn) response(size int) error {
 
 // fill reads a frame, and keeps missing up to date.
 func (c *conn) fill(frame []byte) error {
-	defer c.missing.Store(0)
 	for len(frame) > 0 {
 		c.missing.Store(int64(len(frame)))
 		n, err := io.ReadAtLeast(c.nc, frame, 1)
@@ -215,6 +218,7 @@ func (c *conn) fill(frame []byte) error {
 		}
 		frame = frame[n:]
 	}
+	c.missing.Store(whole)
 	return nil
 }
 
@@ -224,7 +228,12 @@ func (c *conn) awaitArriving(answered <-chan result) (result, bool) {
 	for before := int64(0); ; {
 		missing := c.missing.Load()
 		if missing == 0 || missing == before {
-			return result{}, false
+			select {
+			case r := <-answered: // it came together with the end of the time
+				return r, true
+			default:
+				return result{}, false
+			}
 		}
 		before = missing
 		select {

@@ -73,6 +73,26 @@ func TestALargeFetchResponseArrivesOverASlowNetwork(t *testing.T) {
 	})
 }
 
+// The last byte comes at the instant of the deadline, so the caller finds the response arriving, whole or handed over.
+func TestAFetchResponseThatEndsAtTheDeadlineIsTaken(t *testing.T) {
+	for range 1000 {
+		synctest.Test(t, func(t *testing.T) {
+			answer := &wire.FetchResponse{Responses: make([]wire.FetchResponseResponses, 100)}
+			network := &pipes{piece: 200, answer: func(key wire.APIKey) wire.Message {
+				if key == wire.KeyApiVersions {
+					return &wire.ApiVersionsResponse{ApiKeys: []wire.ApiVersionsResponseApiKeys{{ApiKey: int16(wire.KeyFetch), MaxVersion: 12}}}
+				}
+				return answer // of two pieces
+			}}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if _, _, err := network.pool(t, io.Discard).Borrow(ctx, 2, peer.Fetching, wire.NewFetchRequest()); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
 func TestANodeOfAnotherClusterIsLoggedOnceWithBothIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		code := kafka.RebootstrapRequired
