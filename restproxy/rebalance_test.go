@@ -40,7 +40,15 @@ func TestACommitDuringARebalanceStoresThePositions(t *testing.T) {
 				l.write()
 				l.begin()
 				time.Sleep(20 * time.Second)
-				l.do("GET", ledgerInstance+"/records", "")
+				for read := 0; read < l.written; { // an answer may have one partition only
+					answer, err := l.send("GET", ledgerInstance+"/records", "")
+					l.must(err)
+					var records []struct{}
+					if l.must(json.Unmarshal(answer, &records)); len(records) == 0 {
+						t.Fatalf("read %d of %d records", read, l.written)
+					}
+					read += len(records)
+				}
 				l.do("POST", "", `{"name":"b"}`)
 				l.do("POST", "/instances/b/subscription", `{"topics":["other"]}`)
 				time.Sleep(5 * time.Second)
