@@ -144,7 +144,9 @@ func (d *deadline) set(p *memoryPipe, t time.Time) error {
 		d.timer = nil
 	}
 	d.at = t
-	if !t.IsZero() && !p.finished && !p.abandoned {
+	// A deadline that has passed needs no timer. In a synctest bubble, two timers that are due as they are made can crash the race
+	// detector (go.dev/issue/78156).
+	if !t.IsZero() && !d.passed() && !p.finished && !p.abandoned {
 		d.timer = time.AfterFunc(time.Until(t), func() {
 			p.mu.Lock()
 			p.cond.Broadcast()
