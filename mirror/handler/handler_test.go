@@ -21,13 +21,16 @@ func through(h *Handler, topic string) string {
 	return strings.Join(out, ", ")
 }
 
-func TestHandlers(t *testing.T) {
+func init() {
 	Register("twice", func(args string) (Func, error) {
 		return func(r *kgo.Record, write func(*kgo.Record)) {
 			write(r)
 			write(&kgo.Record{Topic: r.Topic, Key: []byte(args)})
 		}, nil
 	})
+}
+
+func TestHandlers(t *testing.T) {
 	for _, c := range []struct{ names, args, topic, want, topics string }{
 		{"", "", "t", "t k region=eu", "t"},
 		{javaDefault, "", "t", "t k region=eu", "t"},
