@@ -465,7 +465,7 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		return fmt.Errorf("read %s: at most %d bytes are asked for", p.tp(), maxBytes) // UNKNOWN_SERVER_ERROR, as in Kafka
 	}
 	throttled := req.ReplicaID >= 0 && p.sendsThrottled()
-	if throttled && !slices.Contains(role.isr, req.ReplicaID) {
+	if throttled && p.mayHold(role, req.ReplicaID) {
 		throttle := &p.dir.manager.throttles.leader
 		if r.held = throttle.Delay(time.Now()); r.held > 0 {
 			return nil
@@ -495,7 +495,7 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		return p.readFailed(err)
 	}
 	if arriving && slice.Range != nil {
-		if r.held = p.admitArrival(&slice, from); r.held > 0 {
+		if r.held = p.admitArrival(&slice, from, p.mayHold(role, req.ReplicaID)); r.held > 0 {
 			slice.Range.Release()
 			return nil
 		}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -71,18 +72,92 @@ func TestTheWaitForAJoiningFollowerEnds(t *testing.T) {
 	})
 }
 
+// throttleSide limits what node 1 sends of topic t as "leader", or what node 2 fetches of it as "follower".
+func throttleSide(c *clique, side, rate string) {
+	node, all := map[string]string{"leader": "1", "follower": "2"}[side], "*"
+	c.apply(
+		&wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: node, Name: side + ".replication.throttled.rate", Value: &rate},
+		&wire.ConfigRecord{ResourceType: int8(kafka.ResourceTopic), ResourceName: "t", Name: side + ".replication.throttled.replicas", Value: &all},
+	)
+}
+
 // TestAThrottleDoesNotHoldAFollowerThatHasCaughtUp: the leader may be waiting for it already. Its last fetch used up a minute of the rate.
 func TestAThrottleDoesNotHoldAFollowerThatHasCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := trailing(t, nil, nil)
 		defer c.close()
-		rate, all := "1000", "*"
-		c.apply(
-			&wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: "2", Name: "follower.replication.throttled.rate", Value: &rate},
-			&wire.ConfigRecord{ResourceType: int8(kafka.ResourceTopic), ResourceName: "t", Name: "follower.replication.throttled.replicas", Value: &all},
-		)
+		throttleSide(c, "follower", "1000")
 		check(t, "the large append", c.nodes[1].append("t", 0, -1, strings.Repeat("x", 60_000)).Err, nil)
 		time.Sleep(2 * time.Second)
+		check(t, "members of the ISR", len(c.isr("t", 0)), 2)
+	})
+}
+
+// TestAThrottleDoesNotHoldAProposedFollower: writes wait for it, and without a controller no image shows it in the ISR.
+func TestAThrottleDoesNotHoldAProposedFollower(t *testing.T) {
+	for _, side := range []string{"leader", "follower"} {
+		t.Run(side, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := trailing(t, nil, nil)
+				defer c.close()
+				c.nodes[1].cluster.alter = func(context.Context, *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
+					return nil, kafka.NetworkException
+				}
+				throttleSide(c, side, "1000")
+				time.Sleep(2 * time.Second)
+				for _, size := range []int{60_000, 1, 1} {
+					sent := time.Now()
+					check(t, "append", c.nodes[1].append("t", 0, -1, strings.Repeat("x", size)).Err, nil)
+					if took := time.Since(sent); took != 10*time.Millisecond {
+						t.Fatalf("an append of %d bytes takes %v, and not the time of the follower's sync", size, took)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestAThrottleDoesNotHoldAnAwaitedFollower: producers write more than the rate, so it is used up as the watermark begins to wait.
+func TestAThrottleDoesNotHoldAnAwaitedFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trailing(t, nil, nil)
+		defer c.close()
+		throttleSide(c, "leader", "250000")
+		for begun := time.Now(); len(c.isr("t", 0)) < 2; time.Sleep(3 * time.Millisecond) {
+			sent := time.Now()
+			check(t, "append", c.nodes[1].append("t", 0, -1, strings.Repeat("x", 1000)).Err, nil)
+			if took := time.Since(sent); took > 100*time.Millisecond || time.Since(begun) > 12*time.Second {
+				t.Fatalf("%v after the start the follower has not joined, and an append takes %v", time.Since(begun), took)
+			}
+		}
+	})
+}
+
+// TestAThrottleHoldsAFollowerBeyondAWatermarkThatStandsStill: below min.insync.replicas, the whole backlog is above the watermark.
+func TestAThrottleHoldsAFollowerBeyondAWatermarkThatStandsStill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := cliqueOf(t, 2, nil)
+		defer c.close()
+		partition := partitionRecord(idT, 0, 0, 1, 2)
+		partition.Isr = []int32{1}
+		c.reach(2, false)
+		c.apply(append(topicRecords("t", idT, 0, "min.insync.replicas", "2"), partition)...)
+		throttleSide(c, "follower", "100000")
+		for range 50 {
+			check(t, "append", c.nodes[1].append("t", 0, 1, strings.Repeat("x", 100_000)).Err, nil)
+		}
+		for _, leader := range []int32{-1, 1} {
+			change := wire.NewPartitionChangeRecord()
+			change.TopicID, change.PartitionID, change.Leader = idT, 0, leader
+			c.apply(change)
+			time.Sleep(time.Second)
+		}
+		c.reach(2, true)
+		time.Sleep(5 * time.Second)
+		if copied := c.nodes[2].partition("t").log.EndOffset(); copied == 0 || copied > 20 {
+			t.Errorf("at one record a second, %d were copied in 5 s", copied)
+		}
+		time.Sleep(time.Minute)
 		check(t, "members of the ISR", len(c.isr("t", 0)), 2)
 	})
 }

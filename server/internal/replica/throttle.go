@@ -16,8 +16,8 @@ import (
 )
 
 // Replication throttles (KIP-73) leave bandwidth for clients while replicas move. Each broker has one rate for what it sends to the replicas
-// that its topics name, and one for what such replicas here fetch. In-sync replicas are never delayed, since writes wait for them, but their
-// bytes count. A third rate is for copies between the log directories of a broker (KIP-113).
+// that its topics name, and one for what such replicas here fetch. Replicas that are in sync or joining are never delayed, since writes wait
+// for them, but their bytes count. A third rate is for copies between the log directories of a broker (KIP-113).
 //
 // Replicas that a reassignment adds are throttled because they arrive, until they are in sync: no list names them, and none has to be
 // removed. They have a rate of their own in each direction, which is at most that of KIP-73.
@@ -117,11 +117,21 @@ func (r *role) arrives(node int32) bool {
 	return r.moving != nil && slices.Contains(r.moving.Adding, node) && !slices.Contains(r.isr, node)
 }
 
+// mayHold reports whether this leader may make a follower wait for a throttle. It may not while the watermark waits for that follower.
+func (p *Partition) mayHold(r *role, node int32) bool {
+	if slices.Contains(r.isr, node) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lead == nil || !p.lead.Awaits(node)
+}
+
 // admitArrival counts what was read for an arriving replica, or returns how long the replica must wait for it. The rest of a log that the
 // replica has begun to copy is never held back: while other replicas use up the rate, it would not reach the high watermark otherwise.
-func (p *Partition) admitArrival(s *commitlog.Slice, from int64) (wait time.Duration) {
+func (p *Partition) admitArrival(s *commitlog.Slice, from int64, mayHold bool) (wait time.Duration) {
 	throttle, now := &p.dir.manager.throttles.sending, time.Now()
-	if s.Cut || s.Older || from <= p.log.StartOffset() {
+	if mayHold && (s.Cut || s.Older || from <= p.log.StartOffset()) {
 		wait = throttle.Delay(now)
 	}
 	if wait == 0 {

@@ -229,12 +229,19 @@ func (l *Lead) raise() {
 	}
 	reached := l.own
 	for i := range l.others {
-		if p := &l.others[i]; l.MayBeInSync(p.node) || p.chase.awaited {
+		if p := &l.others[i]; l.awaits(p) {
 			reached = min(reached, l.position(p))
 		}
 	}
 	l.high = max(l.high, reached)
 }
+
+// Awaits reports whether the watermark waits for a follower.
+func (l *Lead) Awaits(node int32) bool {
+	return slices.ContainsFunc(l.others, func(p followerState) bool { return p.node == node && l.awaits(&p) })
+}
+
+func (l *Lead) awaits(p *followerState) bool { return l.MayBeInSync(p.node) || p.chase.awaited }
 
 // MayBeInSync reports whether a replica is in the maximal ISR.
 func (l *Lead) MayBeInSync(node int32) bool {
