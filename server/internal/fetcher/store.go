@@ -123,7 +123,8 @@ func (f *fetcher) leave(d *delivery) {
 const throttleRecheck = 500 * time.Millisecond
 
 // throttle counts the bytes that a replica has received, for each throttle that applies to it. If they exceed a rate, the replica waits for
-// the longer delay. A follower that can join the ISR does not: its leader may be waiting for it already, before any image says so.
+// the longer delay. A follower that has reached the high watermark does not: its next fetch lets it join the ISR. Its leader may be waiting
+// for it already, before any image says so.
 func (f *fetcher) throttle(x *following, a *wire.FetchResponsePartitions) {
 	o := &f.pool.o
 	var named, arriving time.Duration
@@ -137,20 +138,12 @@ func (f *fetcher) throttle(x *following, a *wire.FetchResponsePartitions) {
 	}
 	switch {
 	case named == 0 && arriving == 0:
-	case !o.Consumer && x.canJoin(a.HighWatermark):
+	case !o.Consumer && x.Replica.Position().End >= a.HighWatermark:
 	case arriving > named:
 		f.hold(x, arriving, o.Arrivals, x.Replica.Arriving)
 	default:
 		f.hold(x, named, o.Throttle, x.Replica.Throttled)
 	}
-}
-
-// canJoin reports whether a follower's next fetch lets it join the ISR. Below min.insync.replicas the watermark may be far behind the start
-// of the leader epoch, which the follower must reach too; a record of that epoch shows that it has. An arriving replica needs none, so that
-// the move of an idle partition ends at once. Its leader still keeps the rate.
-func (x *following) canJoin(high int64) bool {
-	at := x.Replica.Position()
-	return at.End >= high && (at.LastEpoch == x.askedEpoch || x.Replica.Arriving())
 }
 
 // hold leaves a replica out of the requests until the delay is over, the rate changes, or the throttle no longer applies to it.

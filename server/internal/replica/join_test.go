@@ -100,9 +100,7 @@ func TestAThrottleDoesNotHoldAProposedFollower(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := trailing(t, nil, nil)
 				defer c.close()
-				c.nodes[1].cluster.alter = func(context.Context, *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
-					return nil, kafka.NetworkException
-				}
+				c.nodes[1].cluster.alter = failAlter
 				throttleSide(c, side, "1000")
 				time.Sleep(2 * time.Second)
 				for _, size := range []int{60_000, 1, 1} {
@@ -133,31 +131,32 @@ func TestAThrottleDoesNotHoldAnAwaitedFollower(t *testing.T) {
 	})
 }
 
-// TestAThrottleHoldsAFollowerBeyondAWatermarkThatStandsStill: below min.insync.replicas, the whole backlog is above the watermark.
-func TestAThrottleHoldsAFollowerBeyondAWatermarkThatStandsStill(t *testing.T) {
+// TestAThrottleDoesNotHoldTheFollowerOfAnIdlePartition: it joins without a record of the leader epoch, while partition 0 uses up the rate.
+func TestAThrottleDoesNotHoldTheFollowerOfAnIdlePartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cliqueOf(t, 2, nil)
 		defer c.close()
-		partition := partitionRecord(idT, 0, 0, 1, 2)
-		partition.Isr = []int32{1}
+		c.apply(append(topicRecords("t", idT, 0), partitionRecord(idT, 0, 0, 1, 2), partitionRecord(idT, 1, 0, 1, 2))...)
+		check(t, "the first append", c.nodes[1].append("t", 1, -1, "a").Err, nil)
 		c.reach(2, false)
-		c.apply(append(topicRecords("t", idT, 0, "min.insync.replicas", "2"), partition)...)
-		throttleSide(c, "follower", "100000")
-		for range 50 {
-			check(t, "append", c.nodes[1].append("t", 0, 1, strings.Repeat("x", 100_000)).Err, nil)
-		}
+		time.Sleep(6 * time.Second)
 		for _, leader := range []int32{-1, 1} {
 			change := wire.NewPartitionChangeRecord()
-			change.TopicID, change.PartitionID, change.Leader = idT, 0, leader
+			change.TopicID, change.PartitionID, change.Leader = idT, 1, leader
 			c.apply(change)
 			time.Sleep(time.Second)
 		}
+		throttleSide(c, "follower", "1000")
+		check(t, "the large append", c.nodes[1].append("t", 0, -1, strings.Repeat("x", 20_000)).Err, nil)
+		c.nodes[1].cluster.alter = failAlter
 		c.reach(2, true)
-		time.Sleep(5 * time.Second)
-		if copied := c.nodes[2].partition("t").log.EndOffset(); copied == 0 || copied > 20 {
-			t.Errorf("at one record a second, %d were copied in 5 s", copied)
-		}
-		time.Sleep(time.Minute)
-		check(t, "members of the ISR", len(c.isr("t", 0)), 2)
+		time.Sleep(2 * time.Second)
+		sent := time.Now()
+		check(t, "append", c.nodes[1].append("t", 1, -1, "b").Err, nil)
+		check(t, "its time", time.Since(sent), time.Duration(0))
 	})
+}
+
+func failAlter(context.Context, *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
+	return nil, kafka.NetworkException
 }
