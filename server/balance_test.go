@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -268,6 +269,33 @@ func TestARetiringVoterGivesUpItsVote(t *testing.T) {
 			t.Errorf("the nodes are %+v, %v", nodes, err)
 		}
 	})
+}
+
+// Each of them knows of five voters as it asks. The order of their requests differs from round to round.
+func TestVotersThatRetireAtOnceLeaveThree(t *testing.T) {
+	for range 8 {
+		synctest.Test(t, func(t *testing.T) {
+			c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(5))
+			client := c.Client(kgo.MetadataMinAge(100 * time.Millisecond))
+			time.Sleep(time.Second) // the leader has heard every voter
+			raiseKRaftVersion(t, client)
+			time.Sleep(time.Second)
+			var retiring sync.WaitGroup
+			for id := 3; id <= 5; id++ {
+				retiring.Go(func() {
+					if err := c.Node(id).Retire(t.Context()); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			retiring.Wait()
+			time.Sleep(10 * time.Second)
+			nodes, err := moves.Nodes(t.Context(), client)
+			if voters := slices.DeleteFunc(nodes, func(n moves.Node) bool { return !n.Voter }); err != nil || len(voters) != 3 {
+				t.Errorf("the voters are %+v, %v", voters, err)
+			}
+		})
+	}
 }
 
 func TestTheStateOfABrokerIsRefusedInAFile(t *testing.T) {

@@ -132,6 +132,9 @@ func (s *Server) giveUpVote(ctx context.Context) error {
 			s.log.Info("this controller has given up its vote in the metadata quorum")
 			return nil
 		}
+		if kafka.CodeOf(err) == kafka.PolicyViolation {
+			return err
+		}
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
@@ -148,10 +151,11 @@ func (s *Server) removeVote(ctx context.Context) error {
 	case kafka.NoNode:
 		return errors.New("the metadata quorum has no leader")
 	case me:
-		return n.quorum.RemoveVoter(ctx, me, n.dirs.metadata)
+		return n.quorum.RemoveVoter(ctx, me, n.dirs.metadata, leastVoters)
 	}
 	request := wire.NewRemoveRaftVoterRequest()
 	request.ClusterID, request.VoterID, request.VoterDirectoryID = &s.clusterID, me, n.dirs.metadata
+	request.LeastVoters = leastVoters // only the leader knows of the others that retire now
 	answer, err := n.controllers.Call(ctx, leader, laneOf(request), request)
 	if err != nil {
 		return err

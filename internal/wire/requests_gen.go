@@ -6716,6 +6716,7 @@ type RemoveRaftVoterRequest struct {
 	ClusterID        *string
 	VoterID          int32
 	VoterDirectoryID kafka.UUID
+	LeastVoters      int32
 }
 
 func NewRemoveRaftVoterRequest() *RemoveRaftVoterRequest {
@@ -6735,14 +6736,34 @@ func (m *RemoveRaftVoterRequest) Decode(r *Reader, version int16) {
 	m.ClusterID = r.stringPtr(true, true)
 	m.VoterID = r.Int32()
 	m.VoterDirectoryID = r.UUID()
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.LeastVoters = r.Int32()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *RemoveRaftVoterRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendStringPtr(dst, m.ClusterID, true, true)
 	dst = appendInt32(dst, m.VoterID)
 	dst = appendUUID(dst, m.VoterDirectoryID)
-	dst = append(dst, 0)
+	tags := 0
+	hasLeastVoters := m.LeastVoters != 0
+	if hasLeastVoters {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasLeastVoters {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt32(dst, m.LeastVoters)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

@@ -36,7 +36,7 @@ func addRaftVoter(c *call, request *wire.AddRaftVoterRequest) wire.Message {
 func removeRaftVoter(c *call, request *wire.RemoveRaftVoterRequest) wire.Message {
 	response := wire.NewRemoveRaftVoterResponse()
 	answer, err := c.changeVoters(request.ClusterID, 0, request, func(ctx context.Context) error {
-		return c.t.o.Quorum.RemoveVoter(ctx, request.VoterID, request.VoterDirectoryID)
+		return c.t.o.Quorum.RemoveVoter(ctx, request.VoterID, request.VoterDirectoryID, int(request.LeastVoters))
 	})
 	if answer != nil {
 		return answer

@@ -33,13 +33,16 @@ func (n *Node) AddVoter(ctx context.Context, v Voter, wait bool) error {
 	})
 }
 
-// RemoveVoter takes the vote of a node away. A leader may remove itself, and resigns then.
-func (n *Node) RemoveVoter(ctx context.Context, node int32, directory kafka.DirectoryID) error {
+// RemoveVoter takes the vote of a node away. A leader may remove itself, and resigns then. It returns POLICY_VIOLATION if fewer than
+// least voters would remain.
+func (n *Node) RemoveVoter(ctx context.Context, node int32, directory kafka.DirectoryID, least int) error {
 	return n.changeVoters(ctx, "removing", 0, true, func(now Voters) (Voters, error) {
 		one := voter(now, node)
 		switch {
 		case one == nil || one.VoterDirectoryID != directory:
 			return nil, kafka.VoterNotFound.Errorf("node %d with the directory %s has no vote; the voters are %s", node, directory, describe(now))
+		case len(now.Voters) <= least:
+			return nil, kafka.PolicyViolation.Errorf("only %d voters would remain", len(now.Voters)-1)
 		case len(now.Voters) == 1:
 			return nil, kafka.InvalidRequest.Errorf("node %d is the only voter: add another first", node)
 		}
