@@ -183,12 +183,26 @@ func (g *Group) Resolved(r *Resolution, now time.Time) []coordinator.Record {
 		return g.matches(regex)
 	}
 	hash := rebalance.HashOf(g.env.Image(), g.topics(nil, nil, matches))
-	if len(regexes) > 0 && (changed || hash != g.Hash) {
+	if len(regexes) > 0 && (changed || hash != g.Hash || g.targetsUnread()) {
 		g.NoteBegan(g.note(history.TopicsChanged, nil, 0, now), g.Epoch+1, now)
 		records = append(records, g.epochRecord(g.Epoch+1, hash))
 		g.Plan(now)
 	}
 	return records
+}
+
+// targetsUnread reports whether the current target gives a member with a regular expression partitions that it does not read. A change
+// to an expression that matches nothing leaves such a target: it changes no matches, nor the group's topics if others read them too.
+func (g *Group) targetsUnread() bool {
+	if g.Epoch > g.TargetEpoch {
+		return false // a new target is due anyway
+	}
+	for id, m := range g.members.All() {
+		if target, _ := g.Target.Get(id); m.Regex != "" && g.readable(m, target).Len() < target.Len() {
+			return true
+		}
+	}
+	return false
 }
 
 // matches lists the topics that a regular expression matched, none when it is not resolved.
