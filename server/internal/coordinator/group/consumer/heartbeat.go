@@ -223,6 +223,9 @@ func (g *Group) admit(h *Heartbeat) (m, takenOver *Member, err error) {
 		return nil, nil, err
 	}
 	if owner != "" {
+		if _, there := g.members.Get(h.MemberID); there && owner != h.MemberID {
+			return nil, nil, kafka.FencedInstanceID.Errorf("the member %q of the group %q cannot also take the place of %q", h.MemberID, g.ID, owner)
+		}
 		m, _ = g.members.Get(owner)
 		return m, m, nil
 	}
@@ -270,7 +273,8 @@ func (h *Heartbeat) subsetOf(m *Member) bool {
 	return true
 }
 
-// update returns the member with the fields of the request; absent fields keep their values.
+// update returns the member with the fields of the request; absent fields keep their values. A join states the whole subscription:
+// clients leave out the names or the regular expression that they do not have.
 func (h *Heartbeat) update(old *Member) *Member {
 	m := &Member{RebalanceTimeoutMs: -1, before: 0}
 	if old != nil {
@@ -291,6 +295,9 @@ func (h *Heartbeat) update(old *Member) *Member {
 	}
 	if h.ServerAssignor != nil {
 		m.Assignor = h.ServerAssignor
+	}
+	if h.MemberEpoch == 0 {
+		m.Topics, m.Regex = nil, ""
 	}
 	if h.SubscribedTopicNames != nil {
 		m.Topics = slices.Clone(h.SubscribedTopicNames)

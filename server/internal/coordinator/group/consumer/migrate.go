@@ -25,8 +25,9 @@ import (
 // then work on them for a while.
 //
 // What they have may have gaps: the group is rebalancing, since one that had something is gone, or one that has nothing is
-// there; or its leader has not seen new partitions yet. A new member brings about another assignment anyway. One that takes
-// the place of a static member and reads the same does so for the gaps alone; Kafka leaves them.
+// there; its leader has not seen new partitions yet; or a static member has returned and no longer reads a topic that it has. A new
+// member brings about another assignment anyway. One that takes the place of a static member and reads the same does so for the gaps
+// alone; Kafka leaves them.
 func Upgrade(env *Env, id string, generation int32, members []embedded.Member, rebalancing bool) (*Group, []coordinator.Record, error) {
 	g := New(env, id)
 	var converted []*Member
@@ -51,6 +52,7 @@ func Upgrade(env *Env, id string, generation int32, members []embedded.Member, r
 	topics := g.topicsOf(converted)
 	gaps := rebalancing || !covered(topics, taken)
 	for _, m := range converted {
+		gaps = gaps || g.readable(m, m.assigned).Len() < m.assigned.Len()
 		m.claim(claims[m], taken, generation)
 	}
 	var records []coordinator.Record

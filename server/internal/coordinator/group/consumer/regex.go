@@ -39,12 +39,13 @@ func Resolve(regexes []string, image *metadata.Image, may func(topic string) boo
 	allowed := map[string]bool{}
 	for _, regex := range regexes { // one at a time, since a compiled one can be large
 		r.topics[regex] = nil
-		pattern, release, err := work.RequestPatterns.CompileStored(`\A(?:` + regex + `)\z`)
+		pattern, release, err := work.RequestPatterns.CompileStored(regex)
 		if err != nil { // another coordinator has stored it; it matches nothing
 			continue
 		}
+		pattern.Longest() // anchors around the expression would become text after an open \Q
 		for t := range image.Topics() {
-			if !pattern.MatchString(t.Name) {
+			if at := pattern.FindStringIndex(t.Name); at == nil || at[1]-at[0] < len(t.Name) {
 				continue
 			}
 			if _, asked := allowed[t.Name]; !asked {
