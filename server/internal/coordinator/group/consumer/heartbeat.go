@@ -224,7 +224,7 @@ func (g *Group) admit(h *Heartbeat) (m, takenOver *Member, err error) {
 	}
 	if owner != "" {
 		if _, there := g.members.Get(h.MemberID); there && owner != h.MemberID {
-			return nil, nil, kafka.FencedInstanceID.Errorf("the member %q of the group %q cannot also take the place of %q", h.MemberID, g.ID, owner)
+			return nil, nil, kafka.FencedInstanceID.Errorf("the member %q cannot also take the place of %q", h.MemberID, owner)
 		}
 		m, _ = g.members.Get(owner)
 		return m, m, nil
