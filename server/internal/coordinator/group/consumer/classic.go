@@ -278,7 +278,9 @@ func (g *Group) ClassicHeartbeat(r *wire.HeartbeatRequest, now time.Time) error 
 
 // topicsUnnoticed reports whether the group's topics have changed, and only a join can raise its epoch for that. A member of the consumer
 // protocol does it with a heartbeat, but a group that may not be downgraded can be left without one.
-func (g *Group) topicsUnnoticed() bool { return g.hashWith(nil, nil) != g.Hash && g.classicWithout(nil) }
+func (g *Group) topicsUnnoticed() bool {
+	return g.hashWith(nil, nil) != g.Hash && g.classicWithout(nil)
+}
 
 // allFree reports whether all partitions that a member waits for are without an owner.
 func (g *Group) allFree(m *Member) bool {

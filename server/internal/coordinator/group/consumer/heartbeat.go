@@ -218,18 +218,15 @@ func (g *Group) admit(h *Heartbeat) (m, takenOver *Member, err error) {
 	if err := g.checkRoom(h.MemberID, h.InstanceID); err != nil {
 		return nil, nil, err
 	}
-	owner, err := g.static.Admit(h.InstanceID, h.MemberID, h.MemberEpoch, g.released)
+	m, known := g.members.Get(h.MemberID)
+	owner, err := g.static.Admit(h.InstanceID, h.MemberID, known, h.MemberEpoch, g.released)
 	if err != nil {
 		return nil, nil, err
 	}
 	if owner != "" {
-		if _, there := g.members.Get(h.MemberID); there && owner != h.MemberID {
-			return nil, nil, kafka.FencedInstanceID.Errorf("the member %q cannot also take the place of %q", h.MemberID, owner)
-		}
 		m, _ = g.members.Get(owner)
 		return m, m, nil
 	}
-	m, _ = g.members.Get(h.MemberID)
 	switch {
 	case m == nil && h.MemberEpoch != 0:
 		return nil, nil, kafka.UnknownMemberID.Errorf("the group %q has no member %q", g.ID, h.MemberID)

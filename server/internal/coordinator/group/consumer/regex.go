@@ -39,13 +39,15 @@ func Resolve(regexes []string, image *metadata.Image, may func(topic string) boo
 	allowed := map[string]bool{}
 	for _, regex := range regexes { // one at a time, since a compiled one can be large
 		r.topics[regex] = nil
-		pattern, release, err := work.RequestPatterns.CompileStored(regex)
+		pattern, release, err := work.RequestPatterns.CompileStored(`\A(?:` + regex + `)\z`)
+		if err != nil { // an open \Q has quoted the end
+			pattern, release, err = work.RequestPatterns.CompileStored(`\A(?:` + regex + `\E)\z`)
+		}
 		if err != nil { // another coordinator has stored it; it matches nothing
 			continue
 		}
-		pattern.Longest() // anchors around the expression would become text after an open \Q
 		for t := range image.Topics() {
-			if at := pattern.FindStringIndex(t.Name); at == nil || at[1]-at[0] < len(t.Name) {
+			if !pattern.MatchString(t.Name) {
 				continue
 			}
 			if _, asked := allowed[t.Name]; !asked {

@@ -104,6 +104,9 @@ func (g *Group) replayMember(id string, v *wire.ConsumerGroupMemberMetadataValue
 	}
 	m.RebalanceTimeoutMs, m.Assignor = v.RebalanceTimeoutMs, v.ServerAssignor
 	m.Classic = classicOf(v.ClassicMemberMetadata)
+	if old != nil {
+		g.static.Remove(old.Instance, id)
+	}
 	g.static.Add(m.Instance, id)
 	g.members.Set(id, m)
 }

@@ -52,14 +52,19 @@ func (s *Instances) Check(instance *string, member string) error {
 }
 
 // Admit checks the instance id of a heartbeat. A member that joins, with epoch 0, replaces the owner of its instance id if released reports
-// that the owner has given it up. replaced is the id of that owner, or empty.
-func (s *Instances) Admit(instance *string, member string, epoch int32, released func(owner string) bool) (replaced string, err error) {
+// that the owner has given it up. replaced is the id of that owner, or empty. A member that has joined already replaces no other, since
+// its own assignment would be left without an owner.
+func (s *Instances) Admit(instance *string, member string, joined bool, epoch int32,
+	released func(owner string) bool) (replaced string, err error) {
 	if epoch != 0 {
 		return "", s.Check(instance, member)
 	}
 	owner, known := s.Member(instance)
 	if known && !released(owner) {
 		return "", kafka.UnreleasedInstanceID.Errorf("Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", member, *instance, owner)
+	}
+	if known && joined && owner != member {
+		return "", s.Check(instance, member)
 	}
 	return owner, nil
 }

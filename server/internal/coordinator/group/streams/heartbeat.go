@@ -113,11 +113,11 @@ func (c *change) say(status int8, format string, args ...any) {
 // admit finds the member of a request, nil for a new one. A static member that comes back, under another id or its own, replaces the one
 // that left.
 func (g *Group) admit(h *Heartbeat) (m, replaced *Member, err error) {
-	owner, err := g.static.Admit(h.InstanceID, h.MemberID, h.MemberEpoch, g.released)
+	m, known := g.members.Get(h.MemberID)
+	owner, err := g.static.Admit(h.InstanceID, h.MemberID, known, h.MemberEpoch, g.released)
 	if err != nil {
 		return nil, nil, err
 	}
-	m, known := g.members.Get(h.MemberID)
 	if owner != "" {
 		replaced, _ = g.members.Get(owner)
 		return m, replaced, nil
