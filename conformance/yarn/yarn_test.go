@@ -216,6 +216,8 @@ func start(t *testing.T, jars string) *cluster {
 		"yarn.nodemanager.hostname": "127.0.0.1", "yarn.nodemanager.local-dirs": c.dir + "/local", "yarn.nodemanager.log-dirs": c.dir + "/logs",
 		"yarn.nodemanager.resource.memory-mb": "32768", "yarn.nodemanager.resource.cpu-vcores": "32", "yarn.nodemanager.vmem-check-enabled": "false",
 		"yarn.nodemanager.disk-health-checker.enable": "false", "yarn.nodemanager.sleep-delay-before-sigkill.ms": "30000", "yarn.nodemanager.delete.debug-delay-sec": "600",
+		// The check runs once at the start all the same, and by default refuses a disk that is over 90 % full.
+		"yarn.nodemanager.disk-health-checker.max-disk-utilization-per-disk-percentage": "100",
 	})
 	c.site("capacity-scheduler.xml", map[string]string{"yarn.scheduler.capacity.root.queues": "default", "yarn.scheduler.capacity.root.default.capacity": "100",
 		"yarn.scheduler.capacity.maximum-am-resource-percent": "1"})
