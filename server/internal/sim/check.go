@@ -132,6 +132,9 @@ func (w *world) checkFetched(group string, floor map[place]commit, r *wire.Offse
 		}
 	}
 	for where, f := range floor {
+		if w.topics[where.topic] != w.ledger.topicOf[f.offset] {
+			continue // its topic is deleted
+		}
 		if erased, was := w.ledger.erased[where]; !fetched[where] && !(was && erased > f.at) {
 			w.fail("an acknowledged commit is never lost", "%s: nothing was fetched, and %d had been committed", where, f.offset)
 		}

@@ -32,9 +32,7 @@ func look(c *group.Coordinator, g *theGroup) (v view, ready bool) {
 		answers++
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				if p.CommittedOffset != kafka.NoOffset {
-					v.offsets[fmt.Sprintf("%s/%d", t.Name, p.PartitionIndex)] = p.CommittedOffset
-				}
+				v.offsets[fmt.Sprintf("%s/%d", t.Name, p.PartitionIndex)] = p.CommittedOffset
 			}
 		}
 	})

@@ -30,15 +30,7 @@ func (s *Shard) fetchOffsets(request *wire.OffsetFetchRequestGroups, stable bool
 		}
 	} // a group that there is not has committed nothing
 	if request.Topics == nil {
-		var id kafka.TopicID
-		for where := range s.offsets.of(request.GroupID) {
-			if n := len(response.Topics); n == 0 || response.Topics[n-1].Name != where.topic {
-				id = s.c.topicID(where.topic)
-				response.Topics = append(response.Topics, wire.OffsetFetchResponseGroupsTopics{Name: where.topic})
-			}
-			topic := &response.Topics[len(response.Topics)-1]
-			topic.Partitions = append(topic.Partitions, s.fetchOffset(where, id, stable))
-		}
+		response.Topics = s.fetchAll(request.GroupID, stable)
 		return response, nil
 	}
 	for _, t := range request.Topics {
@@ -54,6 +46,26 @@ func (s *Shard) fetchOffsets(request *wire.OffsetFetchRequestGroups, stable bool
 	return response, nil
 }
 
+// fetchAll lists the partitions in which a group has committed an offset.
+func (s *Shard) fetchAll(group string, stable bool) (topics []wire.OffsetFetchResponseGroupsTopics) {
+	var name string
+	var id kafka.TopicID
+	for where, committed := range s.offsets.of(group) {
+		if where.topic != name {
+			name, id = where.topic, s.c.topicID(where.topic)
+		}
+		if committed.superseded(id) {
+			continue
+		}
+		if n := len(topics); n == 0 || topics[n-1].Name != name {
+			topics = append(topics, wire.OffsetFetchResponseGroupsTopics{Name: name})
+		}
+		topic := &topics[len(topics)-1]
+		topic.Partitions = append(topic.Partitions, s.fetchOffset(where, id, stable))
+	}
+	return topics
+}
+
 // fetchOffset is the answer for one partition of a topic; the id is zero if the topic does not exist. It never returns an offset of an
 // earlier topic with the same name.
 func (s *Shard) fetchOffset(where place, topic kafka.TopicID, stable bool) wire.OffsetFetchResponseGroupsTopicsPartitions {
@@ -63,7 +75,7 @@ func (s *Shard) fetchOffset(where place, topic kafka.TopicID, stable bool) wire.
 	switch {
 	case stable && s.offsets.unstable(where):
 		one.ErrorCode = kafka.UnstableOffsetCommit
-	case ok && (committed.isOf(topic) || topic == kafka.TopicID{}):
+	case ok && !committed.superseded(topic):
 		one.CommittedOffset, one.CommittedLeaderEpoch, one.Metadata = committed.Offset, committed.LeaderEpoch, &committed.Metadata
 	}
 	return one

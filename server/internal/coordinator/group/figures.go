@@ -86,8 +86,11 @@ func (c *Coordinator) EachCommitted(f func(Committed)) {
 		c.runtime.Do(p, func(s *Shard, _ time.Time) coordinator.Result {
 			for group, t := range s.offsets.groups.All() {
 				for topic, ps := range t.All() {
-					for partition, o := range ps.All() {
-						list = append(list, Committed{group, topic, partition, o.Offset})
+					id := c.topicID(topic)
+					for partition, k := range ps.All() {
+						if o := k.offset(); !o.superseded(id) {
+							list = append(list, Committed{group, topic, partition, o.Offset})
+						}
 					}
 				}
 			}

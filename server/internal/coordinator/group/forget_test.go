@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -21,24 +22,35 @@ func TestANewTopicHasNoOldOffsets(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	fetched := func(topics []wire.OffsetFetchRequestGroupsTopics) (offset int64) {
-		w.c.OffsetFetch(&wire.OffsetFetchRequestGroups{GroupID: "g", MemberEpoch: -1, Topics: topics}, false, func(r *wire.OffsetFetchResponseGroups, err error) {
+	// fetched lists the offsets in a response.
+	fetched := func(topics ...wire.OffsetFetchRequestGroupsTopics) (offsets []int64) {
+		request := &wire.OffsetFetchRequestGroups{GroupID: "g", MemberEpoch: -1, Topics: topics}
+		w.c.OffsetFetch(request, false, func(r *wire.OffsetFetchResponseGroups, err error) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			offset = r.Topics[0].Partitions[0].CommittedOffset
+			for _, topic := range r.Topics {
+				if len(topic.Partitions) != 1 {
+					t.Fatalf("%s has the partitions %v", topic.Name, topic.Partitions)
+				}
+				offsets = append(offsets, topic.Partitions[0].CommittedOffset)
+			}
 		})
-		return offset
+		return offsets
 	}
-	byName := []wire.OffsetFetchRequestGroupsTopics{{Name: "t", PartitionIndexes: []int32{0}}}
-	if one, all := fetched(byName), fetched(nil); one != 5 || all != 5 {
-		t.Fatalf("at %d, and of all at %d", one, all)
+	expect := func(want string) {
+		t.Helper()
+		byName := fetched(wire.OffsetFetchRequestGroupsTopics{Name: "t", PartitionIndexes: []int32{0}})
+		var metrics []int64
+		w.c.EachCommitted(func(c Committed) { metrics = append(metrics, c.Offset) })
+		if got := fmt.Sprintf("by name %v, all %v, metrics %v", byName, fetched(), metrics); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
+	expect("by name [5], all [5], metrics [5]")
 	again := kafka.TopicID{15: 77}
 	w.c.Publish(stage.Change(t, w.image, &wire.RemoveTopicRecord{TopicID: old}, &wire.TopicRecord{Name: "t", TopicID: again}, w.partition(again, 0))) // and no timer has come yet
-	if one, all := fetched(byName), fetched(nil); one != -1 || all != -1 {
-		t.Errorf("the new topic is at %d, and of all at %d", one, all)
-	}
+	expect("by name [-1], all [], metrics []")
 }
 
 // A link copies a deleted topic back with its id. The share coordinator deletes the states when it sees the deletion alone.

@@ -30,6 +30,12 @@ func (o *Offset) isOf(topic kafka.TopicID) bool {
 	return o.TopicID == topic || o.TopicID == kafka.TopicID{}
 }
 
+// superseded reports whether an offset is of an earlier topic than the one that has its name now; the id is zero if none has.
+// Such an offset is about to be deleted, and counts as not committed.
+func (o *Offset) superseded(now kafka.TopicID) bool {
+	return now != kafka.TopicID{} && !o.isOf(now)
+}
+
 // kept is an Offset in less room: there may be a million of them, and few have metadata or a time of their own to expire.
 type kept struct {
 	Offset, CommitMs, at int64
