@@ -188,7 +188,7 @@ func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire
 		s.runtime.o.Log.Warn("a record without a key in a coordinator's partition is passed over", "partition", s.partition, "offset", r.Offset)
 		return nil
 	}
-	decoded := Record{}
+	decoded := Record{Headers: r.Headers}
 	var err error
 	if decoded.Key, err = reader.Key(r.Key); err != nil {
 		var unknown *wire.UnknownRecordError

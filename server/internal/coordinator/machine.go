@@ -3,6 +3,7 @@ package coordinator
 import (
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -33,6 +34,8 @@ type Record struct {
 	Value wire.Message
 	// Version is the version in which the value is stored.
 	Version int16
+	// Headers are stored beside the value. On replay they are valid only during the call.
+	Headers []record.RecordHeader
 }
 
 // Producer is whose transaction records belong to.

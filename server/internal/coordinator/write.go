@@ -49,7 +49,7 @@ type stored struct {
 
 // size is the size of the record as the nth of a batch.
 func (r *stored) size(n int) int {
-	return record.Size(&record.Record{Key: r.key, Value: r.value}, int32(n), 0)
+	return record.Size(&record.Record{Key: r.key, Value: r.value, Headers: r.Headers}, int32(n), 0)
 }
 
 // behindOthers bounds how much larger a record is when it is not among the first of a batch: its offset and timestamp deltas are
@@ -179,7 +179,8 @@ func (s *shard[M]) add(records []stored, size int, res *Result, now time.Time) e
 	}
 	s.begin(producer, now)
 	for i := range records {
-		s.batch.builder.Append(record.Record{Key: records[i].key, Value: records[i].value, Timestamp: now.UnixMilli()})
+		r := &records[i]
+		s.batch.builder.Append(record.Record{Key: r.key, Value: r.value, Headers: r.Headers, Timestamp: now.UnixMilli()})
 	}
 	s.offset += int64(len(records))
 	return nil

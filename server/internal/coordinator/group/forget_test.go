@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,6 +52,32 @@ func TestANewTopicHasNoOldOffsets(t *testing.T) {
 	again := kafka.TopicID{15: 77}
 	w.c.Publish(stage.Change(t, w.image, &wire.RemoveTopicRecord{TopicID: old}, &wire.TopicRecord{Name: "t", TopicID: again}, w.partition(again, 0))) // and no timer has come yet
 	expect("by name [-1], all [], metrics []")
+}
+
+// A coordinator that missed the deletion of a topic has only the stored id to tell the old offsets from those of the new topic.
+func TestAStoredOffsetKeepsItsTopicID(t *testing.T) {
+	for _, commit := range []string{"commit - g t/0=5", "commit - g v=4 t/0=5 retention=24h"} {
+		t.Run(commit, func(t *testing.T) {
+			w := newWorld(t, map[string]string{})
+			w.run("topic t")
+			w.run(commit)
+			stored := func() (offsets []int64) {
+				w.c.EachCommitted(func(c Committed) { offsets = append(offsets, c.Offset) })
+				return offsets
+			}
+			w.reload()
+			if got := stored(); !slices.Equal(got, []int64{5}) {
+				t.Fatalf("after a reload the group is at %v", got)
+			}
+			old, again := w.image.Topic("t").ID, kafka.TopicID{15: 77}
+			w.image, _ = stage.Change(t, w.image,
+				&wire.RemoveTopicRecord{TopicID: old}, &wire.TopicRecord{Name: "t", TopicID: again}, w.partition(again, 0))
+			w.reload()
+			if got := stored(); got != nil {
+				t.Errorf("in the new topic the group is at %v", got)
+			}
+		})
+	}
 }
 
 // A link copies a deleted topic back with its id. The share coordinator deletes the states when it sees the deletion alone.

@@ -296,24 +296,3 @@ func (o *offsets) find(topics suspects, such func(name string, of kafka.TopicID)
 func comparePlaces(a, b place) int {
 	return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 }
-
-// tombstone is the record that deletes an offset.
-func (p place) tombstone() coordinator.Record {
-	return coordinator.Record{Key: &wire.OffsetCommitKey{Group: p.group, Topic: p.topic, Partition: p.partition}}
-}
-
-// commitVersion is the version of stored offsets. Version 1 is the last with an expiration time for each offset.
-const commitVersion = 4
-
-// record is a commit as it is stored.
-func (p place) record(committed Offset) coordinator.Record {
-	v := wire.NewOffsetCommitValue()
-	v.Offset, v.LeaderEpoch, v.Metadata = committed.Offset, committed.LeaderEpoch, committed.Metadata
-	v.CommitTimestamp, v.ExpireTimestamp, v.TopicID = committed.CommitMs, committed.ExpireMs, committed.TopicID
-	v.Linked = committed.Linked
-	version := int16(commitVersion)
-	if committed.ExpireMs >= 0 {
-		version = 1
-	}
-	return coordinator.Record{Key: &wire.OffsetCommitKey{Group: p.group, Topic: p.topic, Partition: p.partition}, Value: v, Version: version}
-}

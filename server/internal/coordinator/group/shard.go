@@ -98,6 +98,9 @@ func (s *Shard) Replay(offset int64, by coordinator.Producer, r coordinator.Reco
 		if err != nil {
 			return err
 		}
+		if value != nil && r.Version == expiringCommitVersion {
+			value.TopicID = topicIDIn(r.Headers)
+		}
 		return s.replayOffset(offset, by, key, value)
 	case *wire.GroupMetadataKey:
 		value, err := valueOf[*wire.GroupMetadataValue](r)
