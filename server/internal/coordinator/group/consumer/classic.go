@@ -262,24 +262,25 @@ func (g *Group) checkSync(m *Member, r *wire.SyncGroupRequest, now time.Time) er
 }
 
 // ClassicHeartbeat keeps a member of the classic protocol alive. REBALANCE_IN_PROGRESS asks it to join again: there is a new target,
-// it must revoke partitions, all partitions that it waits for are free, or the topics have changed unnoticed.
+// it must revoke partitions, all partitions that it waits for are free, or the group needs a join to go on.
 func (g *Group) ClassicHeartbeat(r *wire.HeartbeatRequest, now time.Time) error {
 	m, err := g.classicMember(r.MemberID, r.GroupInstanceID, r.GenerationID)
 	if err != nil {
 		return err
 	}
 	g.heard(m, now)
-	if m.epoch < g.TargetEpoch || m.state == unrevoked || m.state == unreleased && g.allFree(m) || g.topicsUnnoticed() {
+	if m.epoch < g.TargetEpoch || m.state == unrevoked || m.state == unreleased && g.allFree(m) || g.needsJoin() {
 		g.call(m, now)
 		return kafka.RebalanceInProgress.Errorf("the member %q of the group %q must join again", m.ID, g.ID)
 	}
 	return nil
 }
 
-// topicsUnnoticed reports whether the group's topics have changed, and only a join can raise its epoch for that. A member of the consumer
-// protocol does it with a heartbeat, but a group that may not be downgraded can be left without one.
-func (g *Group) topicsUnnoticed() bool {
-	return g.hashWith(nil, nil) != g.Hash && g.classicWithout(nil)
+// needsJoin reports whether the group's topics have changed or a new target is due, and only a join can act on that. A member of the
+// consumer protocol does it with a heartbeat, but a group that may not be downgraded can be left without one.
+func (g *Group) needsJoin() bool {
+	_, planned := g.env.Timers.At(g.Timer(rebalance.TimerAssign, ""))
+	return (g.Epoch > g.TargetEpoch && !planned || g.hashWith(nil, nil) != g.Hash) && g.classicWithout(nil)
 }
 
 // allFree reports whether all partitions that a member waits for are without an owner.
