@@ -82,6 +82,9 @@ func (s *Shard) forget() coordinator.Result {
 		id, there := here[name]
 		return there && id != of
 	}) {
+		if id, there := here[where.topic]; there && !suspects[where.topic][id] && s.offsets.inUse(where, id) {
+			continue // a tombstone would delete the new topic's offset too; the old one is superseded, and never fetched
+		}
 		res.Records = append(res.Records, where.tombstone())
 	}
 	res.Records = append(res.Records, s.forgetStates(removed)...)

@@ -101,3 +101,28 @@ func TestAShareGroupInitializesACopyWithTheIDOfADeletedTopic(t *testing.T) {
 		})
 	}
 }
+
+// A tombstone deletes both the committed and the pending offsets of a partition, and only one of them may be of the deleted topic.
+func TestALateDeletionSparesTheNewTopic(t *testing.T) {
+	for name, c := range map[string]struct{ old, new, end, want string }{
+		"the new offset is pending": {"", "producer=7", "commit", "is at 2 "},
+		"the new offset is aborted": {"", "producer=7", "abort", "is at -1 "},
+		"the old offset is pending": {"producer=7", "", "commit", "is at 2 "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, map[string]string{})
+			for _, command := range []string{
+				"topic t", "commit - g t/0=50 " + c.old, "log refuse", "droptopic t", "topic t life=1", "log accept",
+				"commit - g t/0=2 " + c.new, "advance 10s", "end 7 " + c.end,
+			} {
+				t.Logf("%s\n%s", command, w.run(command))
+			}
+			for range 2 {
+				if got := w.run("fetch g t/0"); !strings.Contains(got, c.want) {
+					t.Error(got)
+				}
+				w.run("reload")
+			}
+		})
+	}
+}

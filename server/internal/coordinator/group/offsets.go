@@ -160,6 +160,24 @@ func (o *offsets) unstable(where place) bool {
 	return open
 }
 
+// inUse reports whether a place has a committed or pending offset of a topic, and none without an id, which could pass for one.
+func (o *offsets) inUse(where place, topic kafka.TopicID) bool {
+	if !o.unstable(where) {
+		committed, ok := o.get(where)
+		return ok && committed.TopicID == topic
+	}
+	var ids []kafka.TopicID
+	if committed, ok := o.get(where); ok {
+		ids = append(ids, committed.TopicID)
+	}
+	for _, p := range o.open.All() {
+		if sent, ok := p.Get(where); ok {
+			ids = append(ids, sent.TopicID)
+		}
+	}
+	return slices.Contains(ids, topic) && !slices.Contains(ids, kafka.TopicID{})
+}
+
 // unstableGroup reports whether an open transaction has sent any offset of a group.
 func (o *offsets) unstableGroup(group string) bool {
 	for where := range o.pendingIn.Keys() {
