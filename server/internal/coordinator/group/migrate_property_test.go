@@ -22,6 +22,8 @@ func TestMixedAtRandom(t *testing.T) {
 	runs := 60
 	if testing.Short() {
 		runs = 20
+	} else if testrun.Long() {
+		runs = 2000
 	}
 	kinds := map[string]int{}
 	for seed := range uint64(runs) {
@@ -44,7 +46,11 @@ func TestMixedAtRandom(t *testing.T) {
 }
 
 func newMixedCrowd(t *testing.T, seed uint64) *crowd {
-	settings := map[string]string{"group.consumer.assignment.interval.ms": []string{"0", "1000"}[seed%2], "group.initial.rebalance.delay.ms": "0"}
+	settings := map[string]string{
+		"group.consumer.assignment.interval.ms": []string{"0", "1000"}[seed%2],
+		"group.consumer.migration.policy":       []string{"bidirectional", "upgrade"}[seed/4%2],
+		"group.initial.rebalance.delay.ms":      "0",
+	}
 	c := &crowd{world: newWorld(t, settings), rand: rand.New(rand.NewPCG(seed, 5)), topics: map[string]bool{}, mixed: true, cooperative: seed/2%2 == 1}
 	for i := range 5 {
 		one := &client{name: string(rune('a' + i))}
@@ -302,7 +308,8 @@ func (c *crowd) lead(members []wire.JoinGroupResponseMembers) (list []wire.SyncG
 }
 
 // settleMixed lets everybody who is there do what they must until there is nothing to do. A classic leader looks whether
-// there are other topics than it has assigned, and calls for a rebalance then: here they all do once.
+// there are other topics than it has assigned, and calls for a rebalance then: here all members of a classic group do once.
+// In a group of the consumer protocol the coordinator must call them.
 func (c *crowd) settleMixed() {
 	c.world.log.Refuse, c.calm = nil, true
 	c.commit()
@@ -315,7 +322,7 @@ func (c *crowd) settleMixed() {
 				one.revoke()
 				c.send(one, true)
 			default:
-				if round == 20 && !one.waits && one.classic.must == "beat" {
+				if round == 20 && c.kind() == Classic && !one.waits && one.classic.must == "beat" {
 					c.rejoin(one)
 				}
 				c.sendClassic(one)
