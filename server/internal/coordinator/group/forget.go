@@ -80,7 +80,7 @@ func (s *Shard) forget() coordinator.Result {
 			return len(gone) > 0
 		}
 		id, there := here[name]
-		return there && id != of
+		return id != of && (there || len(gone) > 0) // also one of a still earlier topic, which was spared below
 	}) {
 		if id, there := here[where.topic]; there && !suspects[where.topic][id] && s.offsets.inUse(where, id) {
 			continue // a tombstone would delete the new topic's offset too; the old one is superseded, and never fetched
