@@ -73,7 +73,7 @@ func txnOffsetCommit(c *call, request *wire.TxnOffsetCommitRequest, respond func
 	})
 }
 
-// committable finds the topic of a commit, and gives it its name.
+// committable finds the topic of a commit, and gives it both name and id.
 func (c *call) committable(t *wire.TxnOffsetCommitRequestTopics) (*metadata.Topic, kafka.ErrorCode) {
 	known := c.image.Topic(t.Name)
 	if c.version() >= 6 {
@@ -88,6 +88,7 @@ func (c *call) committable(t *wire.TxnOffsetCommitRequestTopics) (*metadata.Topi
 	case known == nil:
 		return nil, kafka.UnknownTopicOrPartition
 	}
+	t.TopicID = known.ID
 	return known, kafka.None
 }
 

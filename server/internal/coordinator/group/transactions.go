@@ -42,6 +42,11 @@ func (a admissions) end(by coordinator.Producer) {
 
 // TxnOffsetCommit commits offsets that count when the transaction of the producer does (KIP-447).
 func (c *Coordinator) TxnOffsetCommit(request *wire.TxnOffsetCommitRequest, version int16, done func(*wire.TxnOffsetCommitResponse, error)) {
+	for i := range request.Topics { // by the time the transaction is confirmed, a name may be another topic's
+		if t := &request.Topics[i]; t.TopicID == (kafka.TopicID{}) {
+			t.TopicID = c.topicID(t.Name)
+		}
+	}
 	if c.o.Admit == nil {
 		c.commitInTxn(request, version, nil, done)
 		return
@@ -106,12 +111,15 @@ func (s *Shard) commitInTxn(request *wire.TxnOffsetCommitRequest, version int16,
 		topic := wire.TxnOffsetCommitResponseTopics{TopicID: t.TopicID, Name: t.Name}
 		for _, p := range t.Partitions {
 			one := wire.TxnOffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex}
-			if c.tooLong(p.CommittedMetadata) {
+			switch {
+			case t.TopicID != c.topicID(t.Name): // deleted since the request came
+				one.ErrorCode = kafka.UnknownTopicOrPartition
+			case c.tooLong(p.CommittedMetadata):
 				one.ErrorCode = kafka.OffsetMetadataTooLarge
-			} else {
+			default:
 				res.Records = append(res.Records, place{request.GroupID, t.Name, p.PartitionIndex}.record(Offset{
 					Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
-					CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: c.topicID(t.Name),
+					CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: t.TopicID,
 				}))
 			}
 			topic.Partitions = append(topic.Partitions, one)
