@@ -33,11 +33,10 @@ func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version in
 		for _, t := range request.Topics {
 			topic := wire.OffsetCommitResponseTopics{TopicID: t.TopicID, Name: t.Name}
 			for _, p := range t.Partitions {
+				where := place{request.GroupID, t.Name, p.PartitionIndex}
 				one := wire.OffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex}
-				if c.tooLong(p.CommittedMetadata) {
-					one.ErrorCode = kafka.OffsetMetadataTooLarge
-				} else {
-					res.Records = append(res.Records, place{request.GroupID, t.Name, p.PartitionIndex}.record(Offset{
+				if one.ErrorCode = s.checkOffset(where, t.TopicID, p.CommittedMetadata); one.ErrorCode == kafka.None {
+					res.Records = append(res.Records, where.record(Offset{
 						Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
 						CommitMs: now.UnixMilli(), ExpireMs: expireMs, TopicID: t.TopicID,
 					}))
@@ -49,6 +48,19 @@ func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version in
 		c.figures.commits.Add(int64(len(res.Records)))
 		return res, func(err error) { done(response, err) }
 	}, func(err error) { done(nil, err) })
+}
+
+// checkOffset returns the code that refuses one offset of a commit. topic is the id that its topic had when the request came, if known.
+func (s *Shard) checkOffset(where place, topic kafka.TopicID, metadata *string) kafka.ErrorCode {
+	switch {
+	case topic != kafka.TopicID{} && topic != s.c.topicID(where.topic):
+		return kafka.UnknownTopicOrPartition
+	case s.c.tooLong(metadata):
+		return kafka.OffsetMetadataTooLarge
+	case s.awaitsTombstone(where, topic):
+		return kafka.CoordinatorNotAvailable
+	}
+	return kafka.None
 }
 
 // tooLong reports whether a text is longer than offset.metadata.max.bytes allows, which Kafka takes for what Java takes for

@@ -54,6 +54,13 @@ func (s *Shard) suspectAll(now time.Time) {
 	}
 }
 
+// awaitsTombstone reports whether a commit must wait for forget, which would delete it. forget cannot separate the offsets of the
+// present topic from those of a deleted one if these have no id, or if a link has copied the topic back with its id.
+func (s *Shard) awaitsTombstone(where place, present kafka.TopicID) bool {
+	gone := s.suspects[where.topic]
+	return gone[present] || len(gone) > 0 && s.offsets.holds(where, kafka.TopicID{})
+}
+
 // forget deletes the offsets of topics that are gone.
 func (s *Shard) forget() coordinator.Result {
 	suspects, image := s.suspects, s.c.image.Load()
@@ -82,7 +89,7 @@ func (s *Shard) forget() coordinator.Result {
 		id, there := here[name]
 		return id != of && (there || len(gone) > 0) // also one of a still earlier topic, which was spared below
 	}) {
-		if id, there := here[where.topic]; there && !suspects[where.topic][id] && s.offsets.inUse(where, id) {
+		if id, there := here[where.topic]; there && !suspects[where.topic][id] && s.offsets.holds(where, id) {
 			continue // a tombstone would delete the new topic's offset too; the old one is superseded, and never fetched
 		}
 		res.Records = append(res.Records, where.tombstone())

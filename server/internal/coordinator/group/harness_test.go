@@ -423,7 +423,11 @@ func (w *world) commit(args []string, o options) {
 			request.Topics = append(request.Topics, wire.TxnOffsetCommitRequestTopics{Name: topic, Partitions: []wire.TxnOffsetCommitRequestPartitions{{PartitionIndex: partition, CommittedOffset: offset, CommittedLeaderEpoch: -1}}})
 		}
 		w.c.TxnOffsetCommit(request, version, func(r *wire.TxnOffsetCommitResponse, err error) {
-			w.say("commit in transaction: %v", kafka.CodeOf(err))
+			code := kafka.CodeOf(err)
+			for i := 0; code == kafka.None && i < len(r.Topics); i++ {
+				code = r.Topics[i].Partitions[0].ErrorCode
+			}
+			w.say("commit in transaction: %v", code)
 		})
 		return
 	}

@@ -46,13 +46,13 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 	now time.Time, res *coordinator.Result) kafka.ErrorCode {
 	image := s.c.image.Load()
 	t := image.TopicByID(id)
-	switch {
-	case t.Partition(p.PartitionIndex) == nil || image.LinkOf(t.Name) != r.Link:
+	if t.Partition(p.PartitionIndex) == nil || image.LinkOf(t.Name) != r.Link {
 		return kafka.UnknownTopicID
-	case s.c.tooLong(p.CommittedMetadata):
-		return kafka.OffsetMetadataTooLarge
 	}
 	where := place{r.GroupID, t.Name, p.PartitionIndex}
+	if code := s.checkOffset(where, id, p.CommittedMetadata); code != kafka.None {
+		return code
+	}
 	theirs := Offset{Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
 		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, Linked: true}
 	ours, has := s.offsets.get(where)

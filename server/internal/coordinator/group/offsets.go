@@ -160,22 +160,19 @@ func (o *offsets) unstable(where place) bool {
 	return open
 }
 
-// inUse reports whether a place has a committed or pending offset of a topic, and none without an id, which could pass for one.
-func (o *offsets) inUse(where place, topic kafka.TopicID) bool {
-	if !o.unstable(where) {
-		committed, ok := o.get(where)
-		return ok && committed.TopicID == topic
+// holds reports whether a place has a committed or pending offset that was stored with a topic id, which may be zero.
+func (o *offsets) holds(where place, topic kafka.TopicID) bool {
+	if committed, ok := o.get(where); ok && committed.TopicID == topic {
+		return true
 	}
-	var ids []kafka.TopicID
-	if committed, ok := o.get(where); ok {
-		ids = append(ids, committed.TopicID)
-	}
-	for _, p := range o.open.All() {
-		if sent, ok := p.Get(where); ok {
-			ids = append(ids, sent.TopicID)
+	if o.unstable(where) {
+		for _, p := range o.open.All() {
+			if sent, ok := p.Get(where); ok && sent.TopicID == topic {
+				return true
+			}
 		}
 	}
-	return slices.Contains(ids, topic) && !slices.Contains(ids, kafka.TopicID{})
+	return false
 }
 
 // unstableGroup reports whether an open transaction has sent any offset of a group.

@@ -110,14 +110,10 @@ func (s *Shard) commitInTxn(request *wire.TxnOffsetCommitRequest, version int16,
 	for _, t := range request.Topics {
 		topic := wire.TxnOffsetCommitResponseTopics{TopicID: t.TopicID, Name: t.Name}
 		for _, p := range t.Partitions {
+			where := place{request.GroupID, t.Name, p.PartitionIndex}
 			one := wire.TxnOffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex}
-			switch {
-			case t.TopicID != c.topicID(t.Name): // deleted since the request came
-				one.ErrorCode = kafka.UnknownTopicOrPartition
-			case c.tooLong(p.CommittedMetadata):
-				one.ErrorCode = kafka.OffsetMetadataTooLarge
-			default:
-				res.Records = append(res.Records, place{request.GroupID, t.Name, p.PartitionIndex}.record(Offset{
+			if one.ErrorCode = s.checkOffset(where, t.TopicID, p.CommittedMetadata); one.ErrorCode == kafka.None {
+				res.Records = append(res.Records, where.record(Offset{
 					Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
 					CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: t.TopicID,
 				}))
