@@ -84,16 +84,25 @@ func (c *Coordinator) Tick(now time.Time) time.Time { return c.runtime.Tick(now)
 // deleted topics (forget.go). The replicas already have the image.
 func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 	c.image.Store(image)
-	// A shard that this delta loads is left out: the former coordinator may have initialized states for a copy with one of these ids.
-	if removed := delta.RemovedTopics(); len(removed) > 0 {
-		c.runtime.All(func(s *Shard, _ time.Time) { s.removed.Add(removed) })
-	}
-	var gone []*metadata.Topic
-	var born []string
+	var gone, copied []*metadata.Topic // deleted topics; a link has copied the latter back with their ids
 	for before, after := range delta.ChangedTopics() {
-		if before != nil && after == nil {
+		switch {
+		case after != nil:
+		case c.topicID(before.Name) == before.ID:
+			copied = append(copied, before)
+		default:
 			gone = append(gone, before)
 		}
+	}
+	// A shard that this delta loads is left out: the former coordinator may have stored states and offsets for such a copy.
+	if removed := delta.RemovedTopics(); len(removed) > 0 {
+		c.runtime.All(func(s *Shard, _ time.Time) {
+			s.removed.Add(removed)
+			s.suspects.deleted(copied)
+		})
+	}
+	var born []string
+	for before, after := range delta.ChangedTopics() {
 		if before == nil {
 			c.newTopics.Store(image.Offset())
 			born = append(born, after.Name)

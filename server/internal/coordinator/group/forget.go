@@ -12,8 +12,8 @@ import (
 )
 
 // Deleting a topic deletes the offsets that were committed for it and its state in share groups, but not those of a newer topic with
-// the same name. The deletion waits while the log takes no records. If a coordinator ends first, the remaining offsets are deleted at
-// the latest when a topic of that name is created again, so that no consumer starts the new topic at its position in the old one.
+// the same name. The deletion waits while the log takes no records. If a coordinator ends first, the next one finds the remaining
+// offsets by their topic id, so that no consumer starts the new topic at its position in the old one.
 
 // suspects are topics, by name, that may have committed offsets to be deleted. The ids are those of deleted topics of that
 // name.
@@ -26,28 +26,31 @@ func (s suspects) name(topic string) map[kafka.TopicID]bool {
 	return s[topic]
 }
 
+func (s suspects) deleted(topics []*metadata.Topic) {
+	for _, t := range topics {
+		s.name(t.Name)[t.ID] = true
+	}
+}
+
 // topicsChanged notes topics that were deleted and names that were given to new ones. A timer does the rest, because a timer
 // is tried again when its records cannot be stored.
 func (s *Shard) topicsChanged(gone []*metadata.Topic, born []string, now time.Time) {
-	for _, t := range gone {
-		s.suspects.name(t.Name)[t.ID] = true
-	}
+	s.suspects.deleted(gone)
 	for _, name := range born {
 		s.suspects.name(name)
 	}
 	s.timers.Set(coordinator.Timer{Kind: timerForget}, now)
 }
 
-// suspectAll suspects every existing topic that has offsets here: they may belong to an older topic of the same name, which
-// was deleted while this partition had no coordinator.
+// suspectAll suspects every topic that has offsets here: it may have been deleted while this partition had no coordinator.
 func (s *Shard) suspectAll(now time.Time) {
-	image := s.c.image.Load()
 	for _, topics := range s.offsets.groups.All() {
 		for name := range topics.Keys() {
-			if image.Topic(name) != nil {
-				s.suspects.name(name)
-			}
+			s.suspects.name(name)
 		}
+	}
+	for where := range s.offsets.pendingIn.Keys() {
+		s.suspects.name(where.topic)
 	}
 	if len(s.suspects) > 0 {
 		s.timers.Set(coordinator.Timer{Kind: timerForget}, now)
@@ -86,8 +89,7 @@ func (s *Shard) forget() coordinator.Result {
 		case of == kafka.TopicID{}: // what older versions have stored has no id
 			return len(gone) > 0
 		}
-		id, there := here[name]
-		return id != of && (there || len(gone) > 0) // also one of a still earlier topic, which was spared below
+		return here[name] != of
 	}) {
 		if id, there := here[where.topic]; there && !suspects[where.topic][id] && s.offsets.holds(where, id) {
 			continue // a tombstone would delete the new topic's offset too; the old one is superseded, and never fetched
