@@ -142,7 +142,7 @@ func pass(t *testing.T, r *Runner, next uint64, wanted func(wire.APIKey) bool) u
 func unmet(r *Runner) []*Known {
 	var entries []*Known
 	for _, k := range r.Known {
-		if k.Hits == 0 {
+		if k.Hits == 0 && !strings.HasPrefix(k.Where, underPolicy) { // TestMigrations must meet those
 			entries = append(entries, k)
 		}
 	}
@@ -183,6 +183,11 @@ func TestMigrations(t *testing.T) {
 				}
 			}
 			report(t, r)
+			for _, k := range r.Known {
+				if k.Where == underPolicy+policy && k.Hits == 0 {
+					t.Errorf("known.txt:%d: nothing hit this entry: %s %s %s", k.Line, k.API, k.Path, k.Where)
+				}
+			}
 			t.Logf("%d sequences, %d requests compared", r.Sequences, r.Requests)
 		})
 	}

@@ -12,6 +12,9 @@ import (
 // server makes up. So what is to be assigned is such that every order comes to the same, or static members are assigned by
 // range, which sorts by the ids of instances.
 
+// underPolicy begins the "where" of a difference that only one migration policy shows. The policy follows it.
+const underPolicy = "policy="
+
 // says is what a consumer of the classic protocol tells the coordinator: what it reads, and what it has.
 func (s *Side) says(m *member) []byte {
 	said := wire.NewConsumerProtocolSubscription()
@@ -157,6 +160,7 @@ var migrationsValid = []move{
 		w.see(c.group, t)
 		w.commitAs(c.group, a, t, nil, 0)
 		w.beat(a, nil)
+		w.last().Where = underPolicy + w.policy
 		w.enterAgain(a, map[*member]string{a: gives(t, 0, 1, 2, 3)})
 		w.beat(a, nil)
 		w.commitAs(c.group, a, t, nil, 0, 1)

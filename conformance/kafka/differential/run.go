@@ -2,6 +2,7 @@ package differential
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -111,6 +112,7 @@ func (r *Runner) Run(q *Sequence) error {
 			r.Trace("%d %s: %s v%d\n    %s\n  Kafka %s\n  Millrace %s", i, step.What, step.Key, step.Version, r.Kafka.shown(kafkaAnswer.Request, step.Version), line(theirs), line(ours))
 		}
 		for _, d := range diff(step.Key, step.Version, theirs, ours) {
+			d.Where = cmp.Or(d.Where, step.Where)
 			late := millraceAnswer.Timeout || kafkaAnswer.Timeout && !step.Mute
 			if late && !slices.ContainsFunc(r.Known, func(k *Known) bool { return k.matches(d) }) {
 				return fmt.Errorf("%s, step %d (%s): %s: %w", q.again(), i, step.What, d, errSlow)

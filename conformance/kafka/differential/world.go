@@ -34,6 +34,7 @@ type Step struct {
 	Hold    bool                       // the answer is awaited by a later step, which has Take
 	Take    bool                       // only the answer to what was held on the connection is awaited
 	Mute    bool                       // Apache Kafka never answers this; known.txt says why
+	Where   string                     // names the step for known.txt, if its answer has no name in it
 	After   func(s *Side, response wire.Message)
 	Settle  func(s *Side) (bool, error)        // instead of a request: awaited on both sides, not compared
 	Stored  func(r *Runner, q *Sequence) error // instead of a request: compares what both sides have stored
