@@ -48,6 +48,21 @@ type joinClock struct {
 	first int64 // where the last look at the records without a partner ended, as in Kafka Streams; it decides when to look again
 }
 
+// noneWaits is joinClock.first while no record waits for a partner. Adding a window to it does not overflow.
+const noneWaits = math.MaxInt64 / 2
+
+// newJoinClock starts a clock at now. waiting is nil for an inner join. If it has restored records, a look at them is due.
+func newJoinClock(now int64, waiting *state.KeyValues) *joinClock {
+	if waiting != nil {
+		restored := false
+		err := waiting.Scan(nil, nil, func(state.Entry) bool { restored = true; return false })
+		if restored || err != nil { // that look scans again, and reports the error
+			return &joinClock{now: now}
+		}
+	}
+	return &joinClock{now: now, first: noneWaits}
+}
+
 // half is one side of a join between streams.
 type half[K, V, W, O any] struct {
 	left          bool
@@ -110,11 +125,11 @@ func joinStreams[K, L, R, O any](l Stream[K, L], r Stream[K, R], w JoinWindow, l
 func joinHalf[K, V, W, O any](_ *Builder, in *edge[K, V], out *edge[K, O], h half[K, V, W, O], w JoinWindow, waiting *store) {
 	in.to(func(t *Task) func(Record[K, V]) error {
 		next, mine, theirs := out.open(t), opened[*state.Windows](t, h.mine), opened[*state.Windows](t, h.theirs)
-		clock := once(t, h.minOf(), func() *joinClock { return &joinClock{now: max(mine.Time(), theirs.Time())} })
 		var alone *state.KeyValues
 		if waiting != nil {
 			alone = opened[*state.KeyValues](t, waiting)
 		}
+		clock := once(t, h.minOf(), func() *joinClock { return newJoinClock(max(mine.Time(), theirs.Time()), alone) })
 		emit := func(r Record[K, V], other Null[W], time int64) error {
 			joined := with(r, r.Key, h.join(some(r.Value), other))
 			joined.Time = time
@@ -252,7 +267,7 @@ func (h half[K, V, W, O]) expire(s *state.KeyValues, clock *joinClock, w JoinWin
 	}
 	var gone []state.Entry
 	var open [2]bool
-	clock.first = math.MaxInt64 / 2
+	clock.first = noneWaits
 	err := s.Scan(nil, nil, func(e state.Entry) bool {
 		time, side := int64(binary.BigEndian.Uint64(e.Key)), e.Key[8]&1
 		if clock.first = time; open[0] && open[1] {

@@ -101,6 +101,19 @@ func TestStreamStreamJoin(t *testing.T) {
 		func(b *streams.Builder) { l, r := sides(b); streams.OuterJoin(l, r, w, pair).To("out") })
 }
 
+// A new join first looks for unmatched records when the oldest one's window closes. An earlier look would put off the next one.
+func TestTheFirstUnmatchedRecordComesOnTime(t *testing.T) {
+	play(t, `
+		5  | A | |
+		9  | B | |
+		11 | C | |
+		16 | D | | [A, null]`,
+		func(b *streams.Builder) {
+			l, r := sides(b)
+			streams.LeftJoin(l, r, streams.Within(10*time.Millisecond), first).To("out")
+		})
+}
+
 // Records that are late by at most the grace period give the results of an ordered input: each pair once, and each unmatched record once.
 func TestLateRecordsOfJoins(t *testing.T) {
 	type event struct {
