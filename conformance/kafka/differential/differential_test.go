@@ -142,7 +142,8 @@ func pass(t *testing.T, r *Runner, next uint64, wanted func(wire.APIKey) bool) u
 func unmet(r *Runner) []*Known {
 	var entries []*Known
 	for _, k := range r.Known {
-		if k.Hits == 0 && !strings.HasPrefix(k.Where, underPolicy) { // TestMigrations must meet those
+		ofMigrations := slices.ContainsFunc(policies, func(policy string) bool { return k.Where == underPolicy+policy })
+		if k.Hits == 0 && !ofMigrations {
 			entries = append(entries, k)
 		}
 	}
@@ -157,6 +158,9 @@ func unmetAPIs(r *Runner) func(wire.APIKey) bool {
 	}
 }
 
+// policies are the values of group.consumer.migration.policy other than the default.
+var policies = []string{"disabled", "upgrade", "downgrade"}
+
 // TestMigrations is the comparison of groups that go from one protocol to the other, where it is not as free as by
 // default.
 func TestMigrations(t *testing.T) {
@@ -164,7 +168,7 @@ func TestMigrations(t *testing.T) {
 		t.Skip("a part of TestDifferential was asked for")
 	}
 	first := drawn(t)
-	for _, policy := range []string{"disabled", "upgrade", "downgrade"} {
+	for _, policy := range policies {
 		t.Run(policy, func(t *testing.T) {
 			again := fmt.Sprintf("-run TestMigrations/%s -seed %d", policy, first)
 			t.Logf("seed %d: go test ./kafka/differential %s", first, again)
@@ -184,7 +188,7 @@ func TestMigrations(t *testing.T) {
 			}
 			report(t, r)
 			for _, k := range r.Known {
-				if k.Where == underPolicy+policy && k.Hits == 0 {
+				if k.Where == underPolicy+policy && k.Hits == 0 && !*selfTest {
 					t.Errorf("known.txt:%d: nothing hit this entry: %s %s %s", k.Line, k.API, k.Path, k.Where)
 				}
 			}
