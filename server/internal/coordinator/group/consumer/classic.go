@@ -262,7 +262,7 @@ func (g *Group) checkSync(m *Member, r *wire.SyncGroupRequest, now time.Time) er
 }
 
 // ClassicHeartbeat keeps a member of the classic protocol alive. REBALANCE_IN_PROGRESS asks it to join again: there is a new target,
-// it must revoke partitions, all partitions that it waits for are free, or the group needs a join to go on.
+// it must revoke partitions, all partitions that it waits for are free, or only a join can start the next rebalance.
 func (g *Group) ClassicHeartbeat(r *wire.HeartbeatRequest, now time.Time) error {
 	m, err := g.classicMember(r.MemberID, r.GroupInstanceID, r.GenerationID)
 	if err != nil {
