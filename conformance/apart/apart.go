@@ -7,8 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
 	"syscall"
 	"testing"
+	"time"
 )
 
 const variable = "CONFORMANCE_APART"
@@ -29,6 +32,8 @@ func Run(t *testing.T) bool {
 		if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 			t.Fatalf("loopback: %v\n%s", err, out)
 		}
+		t.TempDir() // the first call registers the removal of all directories, and cleanups run in reverse order
+		t.Cleanup(func() { endProcesses(t) })
 		return true
 	}
 	cmd := exec.Command(os.Args[0], append(os.Args[1:], "-test.run=^"+t.Name()+"$", "-test.v")...)
@@ -41,4 +46,24 @@ func Run(t *testing.T) bool {
 		t.Fatalf("in namespaces: %v", err)
 	}
 	return false
+}
+
+// endProcesses kills every other process of the namespace and waits until all are gone. The children of a process
+// manager outlive it, and would write to the test's directories during their removal.
+func endProcesses(t *testing.T) {
+	if os.Getpid() != 1 {
+		t.Fatalf("%s is set, but the test has no process namespace of its own", variable)
+	}
+	for ; ; time.Sleep(5 * time.Millisecond) {
+		processes, _ := filepath.Glob("/proc/[0-9]*")
+		if len(processes) <= 1 {
+			return
+		}
+		for _, dir := range processes {
+			if pid, _ := strconv.Atoi(filepath.Base(dir)); pid > 1 {
+				syscall.Kill(pid, syscall.SIGKILL)
+				syscall.Wait4(pid, nil, syscall.WNOHANG|syscall.WALL, nil) // process 1 inherits the orphans
+			}
+		}
+	}
 }
