@@ -257,6 +257,9 @@ func (p *parser) definition(t *node, n *format.Node, space string) error {
 		space = *own
 	}
 	t.name = nameOf(*given, space)
+	if t.name.local == "" {
+		return n.Errorf("the name %q of the %s ends with a dot", *given, t.kind)
+	}
 	if err := p.checkName(n, t.name.local); err != nil {
 		return err
 	}

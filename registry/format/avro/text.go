@@ -29,9 +29,9 @@ func (s *Schema) Format(name string) string {
 }
 
 func (s *Schema) write(normal bool, known map[string]*node) string {
-	w := &writer{normal: normal, written: make(map[*node]bool, len(known))}
+	w := &writer{normal: normal, written: make(map[name]bool, len(known))}
 	for _, n := range known {
-		w.written[n] = true
+		w.written[n.name] = true
 	}
 	w.schema(s.root, "")
 	return string(w.b)
@@ -40,7 +40,7 @@ func (s *Schema) write(normal bool, known map[string]*node) string {
 type writer struct {
 	b       []byte
 	normal  bool
-	written map[*node]bool // named types, which are written once
+	written map[name]bool // named types, which are written once
 }
 
 func (w *writer) key(key string) {
@@ -67,10 +67,20 @@ func (w *writer) texts(key string, texts []string) {
 	w.b = append(w.b, ']')
 }
 
+// reference returns the name of a written type for use in a namespace. It keeps the dot where the short name would
+// mean another type: a primitive for a.int, or the namespace's own F for .F.
+func (w *writer) reference(n name, space string) string {
+	hidden := n.space != space && w.written[name{n.local, space}]
+	if hidden || slices.Contains(primitives, n.local) {
+		return n.space + "." + n.local
+	}
+	return n.within(space)
+}
+
 // schema writes a type where names without a dot belong to a namespace.
 func (w *writer) schema(n *node, space string) {
-	if n.isNamed() && w.written[n] {
-		w.b = format.AppendString(w.b, n.name.within(space))
+	if n.isNamed() && w.written[n.name] {
+		w.b = format.AppendString(w.b, w.reference(n.name, space))
 		return
 	}
 	if n.kind == "union" {
@@ -91,7 +101,7 @@ func (w *writer) schema(n *node, space string) {
 	w.b = append(w.b, '{')
 	w.text("type", n.kind)
 	if n.isNamed() {
-		w.written[n] = true
+		w.written[n.name] = true
 		w.text("name", n.name.local)
 		if n.name.space != space {
 			w.text("namespace", n.name.space)
