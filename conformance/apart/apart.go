@@ -20,6 +20,7 @@ const variable = "CONFORMANCE_APART"
 func Inside() bool { return os.Getenv(variable) != "" }
 
 // Run runs the test again in the namespaces; it returns true there. What needs modules or packages is done before: there is no way out.
+// Leftover processes end before the directories of t are removed. A subtest with a TempDir must end its own.
 func Run(t *testing.T) bool {
 	t.Helper()
 	if Inside() {

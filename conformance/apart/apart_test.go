@@ -6,7 +6,7 @@ import (
 )
 
 // TestOrphansEndBeforeDirectoriesAreRemoved leaves processes behind that keep creating files.
-// If they still run during the cleanup of TempDir, it fails with "directory not empty".
+// If they still run during the cleanup of TempDir, it stalls or fails with "directory not empty".
 func TestOrphansEndBeforeDirectoriesAreRemoved(t *testing.T) {
 	if !Run(t) {
 		return
