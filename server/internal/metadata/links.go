@@ -49,6 +49,11 @@ const RulesLevel = 3
 // TieredLevel is finalized with the first tiered copy or link.tiered. It keeps out nodes that would not find the objects of such a copy.
 const TieredLevel = 4
 
+// SafeguardsLevel is the level with which a broker registers if it destroys no copy of a record on one node's word. Among other things, it
+// stores its incarnations, and keeps each period of tiered storage in a directory of its own. The level is finalized only with a change
+// that an earlier release would get wrong, so that a cluster can be rolled back until then.
+const SafeguardsLevel = 5
+
 // ProducerIDBase returns what a cluster adds to its count of producer ids. Every cluster counts from 0, and a producer that moves here from
 // the source of a link keeps its id. A partition would take its batches for duplicates of another producer's.
 //
