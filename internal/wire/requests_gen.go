@@ -117,6 +117,8 @@ type FetchRequest struct {
 	RackID              string
 	ClusterID           *string
 	ReplicaState        FetchRequestReplicaState
+	HistoryID           kafka.UUID
+	LastTimestamp       int64
 }
 
 func NewFetchRequest() *FetchRequest { m := new(FetchRequest); m.SetDefaults(); return m }
@@ -158,6 +160,10 @@ func (m *FetchRequest) Decode(r *Reader, version int16) {
 				m.ClusterID = r.stringPtr(true, true)
 			case tag == 1 && version >= 15:
 				m.ReplicaState.decode(r, version)
+			case tag == 20010 && version >= 17:
+				m.HistoryID = r.UUID()
+			case tag == 20011 && version >= 17:
+				m.LastTimestamp = r.Int64()
 			default:
 				r.skipTag()
 			}
@@ -198,6 +204,14 @@ func (m *FetchRequest) AppendTo(dst []byte, version int16) []byte {
 		if hasReplicaState {
 			tags++
 		}
+		hasHistoryID := version >= 17 && m.HistoryID != (kafka.UUID{})
+		if hasHistoryID {
+			tags++
+		}
+		hasLastTimestamp := version >= 17 && m.LastTimestamp != 0
+		if hasLastTimestamp {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasClusterID {
 			dst = openTag(dst, 0)
@@ -209,6 +223,18 @@ func (m *FetchRequest) AppendTo(dst []byte, version int16) []byte {
 			dst = openTag(dst, 1)
 			at := len(dst)
 			dst = m.ReplicaState.appendTo(dst, version)
+			dst = closeTag(dst, at)
+		}
+		if hasHistoryID {
+			dst = openTag(dst, 20010)
+			at := len(dst)
+			dst = appendUUID(dst, m.HistoryID)
+			dst = closeTag(dst, at)
+		}
+		if hasLastTimestamp {
+			dst = openTag(dst, 20011)
+			at := len(dst)
+			dst = appendInt64(dst, m.LastTimestamp)
 			dst = closeTag(dst, at)
 		}
 	}

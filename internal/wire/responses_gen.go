@@ -252,6 +252,7 @@ type FetchResponse struct {
 	SessionID      int32
 	Responses      []FetchResponseResponses
 	NodeEndpoints  []FetchResponseNodeEndpoints
+	HistoryID      kafka.UUID
 }
 
 func NewFetchResponse() *FetchResponse { m := new(FetchResponse); m.SetDefaults(); return m }
@@ -277,6 +278,8 @@ func (m *FetchResponse) Decode(r *Reader, version int16) {
 			switch {
 			case tag == 0 && version >= 16:
 				m.NodeEndpoints = decodeArray[FetchResponseNodeEndpoints](r, version, true, never, 11)
+			case tag == 20010 && version >= 17:
+				m.HistoryID = r.UUID()
 			default:
 				r.skipTag()
 			}
@@ -301,11 +304,21 @@ func (m *FetchResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasNodeEndpoints {
 			tags++
 		}
+		hasHistoryID := version >= 17 && m.HistoryID != (kafka.UUID{})
+		if hasHistoryID {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasNodeEndpoints {
 			dst = openTag(dst, 0)
 			at := len(dst)
 			dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+			dst = closeTag(dst, at)
+		}
+		if hasHistoryID {
+			dst = openTag(dst, 20010)
+			at := len(dst)
+			dst = appendUUID(dst, m.HistoryID)
 			dst = closeTag(dst, at)
 		}
 	}
