@@ -2,7 +2,6 @@ package replica
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
@@ -17,9 +16,7 @@ import (
 // before it reports its position.
 
 // electable reports whether the controller may elect a replica as one that has all committed records. It must keep them.
-func (r *role) electable(node int32) bool {
-	return slices.Contains(r.isr, node) || slices.Contains(r.elr, node)
-}
+func (r *role) electable(node int32) bool { return r.standing(node) != replication.Behind }
 
 func (p follower) electable() bool { return p.currentRole().electable(p.dir.manager.nodeID) }
 
@@ -66,32 +63,6 @@ func (p follower) noteGaps(a *fetcher.Answer) {
 		offset := max(p.disk.Basis().Offset, a.Response.HighWatermark, next)
 		p.disk.SetBasis(logdir.Basis{Epoch: a.Epoch, Offset: offset}, next)
 	}
-}
-
-// unconfirmed returns the basis of a partial copy, and true, if the leader of an epoch has yet to confirm it.
-func (p follower) unconfirmed(epoch int32) (logdir.Basis, bool) {
-	if p.electable() {
-		return logdir.Basis{}, false
-	}
-	b := p.disk.Basis()
-	return b, b.Epoch < epoch && p.log.EndOffset() < b.Offset
-}
-
-// confirmBasis applies the answer to a fetch at replication.ProbeOffset.
-func (p follower) confirmBasis(answer *fetcher.Answer) error {
-	basis, asked := p.unconfirmed(answer.Epoch)
-	if !asked {
-		return nil
-	}
-	switch do := replication.Confirm(fetchAnswer(answer), replication.EpochEnd(basis)); do.Step {
-	case replication.StepFetch:
-		p.disk.SetBasis(logdir.Basis{Epoch: answer.Epoch, Offset: basis.Offset}, 0)
-	case replication.StepRestart:
-		return p.restart(answer.Epoch, do.To)
-	default:
-		answer.Later = true
-	}
-	return nil
 }
 
 // compactedTo returns the offset below which this replica, or a leader that it has copied from, may have compacted the log. It

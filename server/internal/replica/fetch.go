@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
-	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
 // fetchState is what a FetchRequest keeps between its parts.
@@ -323,7 +321,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 			}
 			r.HighWatermark, r.LastStableOffset, r.LogStartOffset = -1, -1, -1
 			if p != nil && req.ReplicaID >= 0 && kafka.CodeOf(r.Err) == kafka.OffsetOutOfRange {
-				r.LogStartOffset = p.log.StartOffset() // where the follower restarts (replication.Follow)
+				r.LogStartOffset = p.log.StartOffset() // where the follower restarts (replication.Follower)
 			}
 			if r.Err != errMayBeBehind { // else this broker's metadata may be the stale one
 				r.Leader = m.hint(r.Topic, r.Partition, r.Err)
@@ -368,221 +366,4 @@ func (m *Manager) readable(req *FetchRequest, r *FetchedPartition) (*Partition, 
 		return nil, nil
 	}
 	return t.partition(r.Partition), nil
-}
-
-// read reads one partition.
-func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
-	if req.ReplicaID == consumerReplica {
-		return p.readAsClient(req, it, r, maxBytes, first, wake)
-	}
-	return p.readLog(req, it, r, maxBytes, first, wake)
-}
-
-// readLog answers for one partition from what this replica has.
-func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
-	if !it.TopicID.IsZero() && it.TopicID != p.topic.id {
-		return kafka.InconsistentTopicID
-	}
-	role := p.currentRole()
-	if err := p.checkReader(role, max(it.CurrentLeaderEpoch, -1), req.leaderOnly()); err != nil {
-		return err
-	}
-	if err := p.checkHistory(role, req.ReplicaID, it.FetchOffset); err != nil {
-		return err
-	}
-	if it.FetchOffset > 0 {
-		if err := p.awaitTier(role); err != nil {
-			return err
-		}
-	}
-	if req.ReplicaID >= 0 && !slices.Contains(role.replicas, req.ReplicaID) {
-		code := kafka.NotLeaderOrFollower
-		if it.CurrentLeaderEpoch >= 0 { // it may be one already in an image that this leader does not have yet
-			code = kafka.UnknownLeaderEpoch
-		}
-		return code.Errorf("node %d is no replica of %s", req.ReplicaID, p.tp())
-	}
-	remote, err := p.tieringFor(role, req.ReplicaID)
-	if err != nil {
-		return err
-	}
-	r.LogStartOffset = p.log.StartOffset()
-	epochEnd := p.epochEnd
-	if remote != nil {
-		r.LogStartOffset, epochEnd = remote.Start(), p.epochEndFor
-	}
-	if r.Nearest = p.nearest(req, role, it.FetchOffset); r.Nearest != kafka.NoNode {
-		r.HighWatermark = p.high.Load()
-		r.LastStableOffset = p.lastStable(r.HighWatermark)
-		return nil
-	}
-	if it.LastFetchedEpoch >= 0 {
-		end, err := epochEnd(role, it.LastFetchedEpoch)
-		if err != nil {
-			return err
-		}
-		if end.Epoch < 0 || end.Offset < 0 {
-			return kafka.OffsetOutOfRange.Errorf("no end is known of the epoch %d that was fetched last from %s", it.LastFetchedEpoch, p.tp())
-		}
-		if it.FetchOffset < r.LogStartOffset { // whatever the epochs say, there is nothing left to agree on
-			return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", it.FetchOffset, p.tp(), r.LogStartOffset)
-		}
-		switch { // the cases in which a follower copies the log anew
-		case req.ReplicaID < 0 || role.electable(req.ReplicaID):
-		case p.endsInGap(it.FetchOffset, end.Offset):
-			end.Offset = r.LogStartOffset
-		case end.Offset == r.LogStartOffset && end.Offset > 0 && it.LastFetchedEpoch < role.epoch:
-			// Its last epoch may have ended anywhere before this log's start, so its last records may not be the leader's.
-			end.Offset--
-		}
-		if end.Epoch < it.LastFetchedEpoch || end.Offset < it.FetchOffset {
-			r.HighWatermark = p.high.Load()
-			r.LastStableOffset = p.lastStable(r.HighWatermark)
-			r.Diverging = end
-			return nil
-		}
-	}
-	from := it.FetchOffset
-	if seam := p.seamBytes(req, it); seam > 0 {
-		from, maxBytes = from-1, min(maxBytes, seam)
-	} else if req.ReplicaID >= 0 && wake != nil && it.FetchOffset >= r.LogStartOffset && it.FetchOffset <= p.log.EndOffset() {
-		if err := p.fetched(req, it, wake); err != nil {
-			return err
-		}
-	}
-	r.FlushAwaited = req.ReplicaID >= 0 && it.FlushedOffset >= 0 && p.Durable()
-	// Read the watermark before the records, so that the records never lag behind it.
-	high := p.high.Load()
-	r.HighWatermark, r.LastStableOffset = high, p.lastStable(high)
-	limit := high
-	switch req.view() {
-	case viewStable:
-		limit = r.LastStableOffset
-	case viewAll:
-		limit = p.log.EndOffset()
-	}
-	if maxBytes < 0 && it.FetchOffset >= r.LogStartOffset && it.FetchOffset < limit {
-		return fmt.Errorf("read %s: at most %d bytes are asked for", p.tp(), maxBytes) // UNKNOWN_SERVER_ERROR, as in Kafka
-	}
-	throttled := req.ReplicaID >= 0 && p.sendsThrottled()
-	if throttled && p.mayHold(role, req.ReplicaID) {
-		throttle := &p.dir.manager.throttles.leader
-		if r.held = throttle.Delay(time.Now()); r.held > 0 {
-			return nil
-		}
-		maxBytes, first = min(maxBytes, throttle.Piece()), true
-	}
-	arriving := role.arrives(req.ReplicaID)
-	if arriving {
-		if piece := p.dir.manager.throttles.sending.Piece(); piece < maxBytes {
-			maxBytes, first = piece, true
-		}
-	}
-	p.disk.Touch()
-	if remote != nil && from < p.log.StartOffset() {
-		next, err := fetchTiered(remote, req, it, r, maxBytes, first, wake == nil)
-		if err != nil || r.Slice.Range != nil || next == from {
-			return err
-		}
-		from = next
-	}
-	slice, err := p.log.Read(from, maxBytes, limit, first)
-	if err != nil && remote != nil && p.isBelow(err, from) { // retention was faster
-		_, err := fetchTiered(remote, req, it, r, maxBytes, first, wake == nil)
-		return err
-	}
-	if err != nil {
-		return p.readFailed(err)
-	}
-	if arriving && slice.Range != nil {
-		if r.held = p.admitArrival(&slice, from, p.mayHold(role, req.ReplicaID)); r.held > 0 {
-			slice.Range.Release()
-			return nil
-		}
-	}
-	r.Slice = slice
-	if throttled && slice.Range != nil {
-		p.dir.manager.throttles.leader.Count(int(slice.Range.Len()), time.Now())
-	}
-	if req.Isolation == kafka.ReadCommitted {
-		r.Aborted = []commitlog.AbortedTxn{}
-		if slice.Range != nil {
-			aborted, err := p.log.AbortedTxns(it.FetchOffset, slice.NextOffset)
-			if err != nil {
-				slice.Range.Release()
-				r.Slice = commitlog.Slice{}
-				return p.readFailed(err)
-			}
-			r.Aborted = append(r.Aborted, aborted...)
-		}
-	}
-	return nil
-}
-
-// checkReader checks the role, the disk, and the leader epoch that a reader names, or -1.
-func (p *Partition) checkReader(role *role, currentEpoch int32, leaderOnly bool) error {
-	switch {
-	case role.moved:
-		return errMoved
-	case role.gone:
-		return kafka.UnknownTopicOrPartition
-	case !p.disk.Online():
-		return p.disk.OfflineError()
-	case currentEpoch != -1 && currentEpoch < role.epoch:
-		return kafka.FencedLeaderEpoch
-	case currentEpoch != -1 && currentEpoch > role.epoch:
-		return kafka.UnknownLeaderEpoch
-	case leaderOnly && !role.leading:
-		return kafka.NotLeaderOrFollower
-	}
-	return nil
-}
-
-// readFailed handles an error of the log. A disk failure takes the directory offline; damage does not.
-func (p *Partition) readFailed(err error) error {
-	switch r := p.currentRole(); { // the log was closed during the read, which is not a disk failure
-	case r.moved:
-		return errMoved
-	case r.gone:
-		return kafka.UnknownTopicOrPartition
-	}
-	if logdir.IsDiskFailure(err) {
-		p.dir.Fail(err)
-		return p.disk.OfflineError()
-	}
-	p.disk.ReportDamage(err)
-	if !p.dir.Offline() && p.flawed() {
-		p.dir.manager.damaged(p)
-	}
-	return err
-}
-
-// epochEnd says where an epoch ended in this log. The current epoch has not: its end is the log's.
-func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
-	if err := p.assignEpoch(role); err != nil {
-		return EpochEnd{-1, -1}, err
-	}
-	if role.leading && role.copies() {
-		if end, ok := p.linkedEpochEnd(role, epoch); ok {
-			return end, nil
-		}
-	}
-	found, end := p.log.EndOffsetForEpoch(epoch)
-	if found < 0 && role.leading && !role.copies() && epoch >= 0 && epoch < role.epoch {
-		// The log has forgotten the current epoch, which has no record yet: it was read from its files again, or emptied.
-		if _, err := p.log.BeginEpoch(role.epoch); err != nil {
-			return EpochEnd{-1, -1}, p.readError(err)
-		}
-		found, end = p.log.EndOffsetForEpoch(epoch)
-	}
-	return EpochEnd{found, end}, nil
-}
-
-// assignEpoch records the current leader epoch in the log, before the log is asked about epochs.
-func (p *Partition) assignEpoch(role *role) error {
-	if !role.leading {
-		return nil
-	}
-	err := p.ensureEpoch(role)
-	return p.readError(err)
 }

@@ -23,17 +23,37 @@ func (p follower) Throttled() bool { return p.fetchesThrottled() }
 func (p follower) InSync() bool    { return slices.Contains(p.currentRole().isr, p.dir.manager.nodeID) }
 func (p follower) Arriving() bool  { return p.currentRole().arrives(p.dir.manager.nodeID) }
 
+// standing returns what the controller may do with a replica.
+func (r *role) standing(node int32) replication.Standing {
+	switch {
+	case slices.Contains(r.isr, node):
+		return replication.InSync
+	case slices.Contains(r.elr, node):
+		return replication.Eligible
+	}
+	return replication.Behind
+}
+
+// facts describes the replica for the rules, in a leader epoch.
+func (p follower) facts(epoch int32) replication.Follower {
+	r := p.currentRole()
+	return replication.Follower{
+		Log: p.log, Epoch: epoch, Standing: r.standing(p.dir.manager.nodeID), Basis: replication.EpochEnd(p.disk.Basis()),
+		SeamDue: p.endsInCopy(r) && p.seamDue.Load() <= epoch,
+	}
+}
+
 func (p follower) Position() fetcher.Position {
-	at := fetcher.Position{LastEpoch: p.log.LastEpoch(), End: p.log.EndOffset(), Start: p.log.StartOffset(), Flushed: p.log.Flushed(), High: p.high.Load()}
+	f := p.facts(p.currentRole().epoch)
+	q := f.Ask()
+	at := fetcher.Position{LastEpoch: q.LastEpoch, Start: q.Start, End: q.End, Flushed: q.End, High: p.high.Load()}
+	if q.State() != replication.VerifyingBasis {
+		at.Flushed = p.log.Flushed()
+	}
 	at.MustFlush = !p.kept(at.End, at.Flushed) && !p.dir.manager.broken(CountsAppended)
 	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited()) && p.disk.Online()
 	if p.dir.manager.broken(HidesWatermark) {
 		at.High = math.MaxInt64
-	}
-	if basis, ask := p.unconfirmed(p.currentRole().epoch); ask {
-		at.LastEpoch, at.End, at.Flushed = basis.Epoch, replication.ProbeOffset, replication.ProbeOffset
-	} else if p.needsSeam() {
-		at.Start = askSeam
 	}
 	return at
 }
@@ -83,47 +103,53 @@ func (d *logDir) Store(answers []fetcher.Answer) {
 }
 
 // store applies one answer to the log.
-func (p follower) store(answer *fetcher.Answer, wake *wakes) (err error) {
-	if answer.FetchOffset == replication.ProbeOffset {
-		return p.confirmBasis(answer)
+func (p follower) store(answer *fetcher.Answer, wake *wakes) error {
+	a, epoch := answer.Response, answer.Epoch
+	got := replication.FetchAnswer{
+		Offset: answer.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, Records: len(a.Records) > 0,
+		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, CompactedTo: p.compactedTo(answer),
 	}
-	if taken, err := p.takeSeam(answer); taken {
+	var err error
+	if got.Seam, got.SeamAt, err = p.compareSeam(answer); err != nil {
 		return err
 	}
-	a, epoch, got := answer.Response, answer.Epoch, fetchAnswer(answer)
-	got.CompactedTo = p.compactedTo(answer)
-	got.Behind = got.Diverging.Epoch >= 0 && !p.electable()
-	if a.ErrorCode == kafka.None && got.Diverging.Epoch < 0 {
-		if was := p.leaderAwaits.Swap(a.FlushAwaited); a.FlushAwaited && !was && p.log.Flushed() < p.log.EndOffset() {
-			p.disk.QueueSync()
-		}
+	f := p.facts(epoch)
+	do := f.Take(&got)
+	switch do.Verified {
+	case replication.VerifyingBasis:
+		p.disk.SetBasis(logdir.Basis{Epoch: epoch, Offset: f.Basis.Offset}, 0)
+	case replication.VerifyingSeam:
+		p.seamDue.Store(epoch + 1)
 	}
-	do := replication.Follow(got, p.log)
+	if do.Agrees {
+		p.takeFlushAwaited(a.FlushAwaited)
+	}
 	switch do.Step {
 	case replication.StepWait:
 		answer.Later = true
-		return nil
 	case replication.StepTruncate:
 		err = p.truncate(epoch, do.To)
 	case replication.StepRestart:
+		if do.Cause == replication.AnotherSeam {
+			p.dir.log.Warn("a replica of a copy has other records than its leader, and is copied anew", "partition", p.tp(), "offset", got.SeamAt)
+		}
 		if err = p.saveBasis(got.CompactedTo); err == nil {
 			err = p.restart(epoch, do.To)
 		}
 	case replication.StepAppend:
 		err = p.appendFetched(epoch, a.Records)
 	}
-	if err == nil && a.DivergingEpoch.Epoch < 0 && a.ErrorCode == kafka.None {
+	if err == nil && do.Agrees {
 		p.takeOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
 	}
 	return err
 }
 
-func fetchAnswer(answer *fetcher.Answer) replication.FetchAnswer {
-	a := answer.Response
-	return replication.FetchAnswer{
-		Err: a.ErrorCode, LeaderEpoch: answer.Epoch,
-		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset},
-		Start:     a.LogStartOffset, High: a.HighWatermark, Records: len(a.Records) > 0,
+// takeFlushAwaited notes whether the leader waits for this replica's flushes, and starts one when it begins to.
+func (p follower) takeFlushAwaited(awaited bool) {
+	was := p.leaderAwaits.Swap(awaited)
+	if awaited && !was && p.log.Flushed() < p.log.EndOffset() {
+		p.disk.QueueSync()
 	}
 }
 
@@ -212,7 +238,8 @@ func (p *Partition) truncate(epoch int32, to int64) error {
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
 	return p.truncateLog(p.log.Follow(epoch), to, func() {
-		if p.cut(epoch); (follower{p}).electable() {
+		p.cut(epoch)
+		if (follower{p}).electable() {
 			p.limitBasis()
 		}
 		p.dir.log.Info("truncated a replica where it diverges from its leader",

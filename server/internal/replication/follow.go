@@ -12,23 +12,6 @@ type EpochEnd struct {
 	Offset int64
 }
 
-// FetchAnswer is what a leader has answered to a follower about one partition.
-type FetchAnswer struct {
-	Err kafka.ErrorCode
-	// LeaderEpoch is the epoch in which the leader was asked.
-	LeaderEpoch int32
-	// Diverging says where the epoch that the follower fetched last ends at the leader, when the follower has more of it.
-	Diverging EpochEnd
-	// Start is where the leader's log begins, High its high watermark; -1 when not said.
-	Start, High int64
-	// Records is whether there are any.
-	Records bool
-	// CompactedTo is the follower's own: the offset below which its log may be compacted, 0 if the topic is not.
-	CompactedTo int64
-	// Behind is the follower's own, too: it is neither in sync nor eligible, so it need not keep the committed records.
-	Behind bool
-}
-
 // Ends is the part of the follower's log that the rules read.
 type Ends interface {
 	StartOffset() int64
@@ -38,6 +21,128 @@ type Ends interface {
 	// none is known.
 	EndOffsetForEpoch(epoch int32) (found int32, end int64)
 }
+
+// Standing is what the controller may do with a replica.
+type Standing uint8
+
+// The standings. The controller may elect an Eligible or InSync replica at any moment, so these keep every committed record.
+const (
+	Behind   Standing = iota
+	Eligible          // in the ELR
+	InSync
+)
+
+// Follower has all that decides whether a replica may keep its log. Its State follows from these facts, so a crash or a new leader
+// cannot leave a stale one:
+//
+//	a new leader epoch ──► VerifyingBasis ──► VerifyingSeam ──► Fetching ◄──► StepTruncate
+//	                             │                  │               │
+//	                             └──────────────────┴───────────────┴──► StepRestart ──► Fetching
+//
+// A verification is skipped when there is nothing to verify. Until both have passed, the leader does not count the follower's position.
+type Follower struct {
+	Log Ends
+	// Epoch is the leader epoch.
+	Epoch    int32
+	Standing Standing
+	// Basis is what the gaps in the log rely on: later records, which the leader of an epoch had below an offset.
+	Basis EpochEnd
+	// SeamDue is true if the log may end with a batch from the source of a link, which was not compared in this epoch.
+	SeamDue bool
+}
+
+// FollowState says what a follower asks its leader.
+type FollowState uint8
+
+// The states.
+const (
+	// Fetching asks for records, and the leader compares the epochs (KIP-101).
+	Fetching FollowState = iota
+	// VerifyingBasis asks whether a later leader has the records that a partial copy of a compacted log relies on. The copy lacks
+	// values in their favour. If an unclean election has dropped them before the copy got that far, no epoch diverges.
+	VerifyingBasis
+	// VerifyingSeam asks for the follower's last batch. A source that was restored from a backup writes other records at the same
+	// offsets in the same epoch. The leader waits for its ISR before it copies (Lead.Agreed), so only other replicas ask.
+	VerifyingSeam
+)
+
+// State returns what the follower has to do first.
+func (f *Follower) State() FollowState {
+	switch {
+	case f.Standing == Behind && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
+		return VerifyingBasis
+	case f.Standing != InSync && f.SeamDue:
+		return VerifyingSeam
+	}
+	return Fetching
+}
+
+// Question is what a fetch says about a log.
+type Question struct {
+	LastEpoch  int32
+	Start, End int64
+}
+
+// A verification travels as a value that no log has, so that leaders of all releases answer it safely.
+const (
+	// ProbeOffset lies beyond every log. The leader answers that the logs diverge, and does not count it as a position.
+	ProbeOffset = math.MaxInt64
+	// seamStart takes the place of the log start. A leader that lacks the batch, or does not know the value, answers as usual.
+	seamStart = -2
+)
+
+// Ask returns the question of the follower's state.
+func (f *Follower) Ask() Question {
+	q := Question{LastEpoch: f.Log.LastEpoch(), Start: f.Log.StartOffset(), End: f.Log.EndOffset()}
+	switch f.State() {
+	case VerifyingBasis:
+		q.LastEpoch, q.End = f.Basis.Epoch, ProbeOffset
+	case VerifyingSeam:
+		q.Start = seamStart
+	}
+	return q
+}
+
+// State returns the state of the follower that has asked.
+func (q Question) State() FollowState {
+	switch {
+	case q.End == ProbeOffset:
+		return VerifyingBasis
+	case q.Start == seamStart:
+		return VerifyingSeam
+	}
+	return Fetching
+}
+
+// FetchAnswer is what a leader has answered to a follower about one partition.
+type FetchAnswer struct {
+	// Offset is the End of the question.
+	Offset int64
+	Err    kafka.ErrorCode
+	// Diverging says where the epoch that the follower fetched last ends at the leader, when the follower has more of it.
+	Diverging EpochEnd
+	// Start is where the leader's log begins; -1 when not said.
+	Start int64
+	// Records is whether there are any.
+	Records bool
+	// Seam compares the first of them with the follower's last batch, which begins at SeamAt.
+	Seam   SeamVerdict
+	SeamAt int64
+	// CompactedTo is the follower's own: the offset below which its log may be compacted, 0 if the topic is not.
+	CompactedTo int64
+}
+
+// SeamVerdict is the result of comparing the last batch of a copy with the leader's.
+type SeamVerdict uint8
+
+// The verdicts.
+const (
+	NoSeam      SeamVerdict = iota // there are no records, or the log is no copy
+	SeamAbsent                     // the records begin behind the log's end
+	SeamAgrees                     // or the batches cannot be compared
+	SeamReaches                    // it agrees and reaches beyond the log's end, so the next fetch gets it again
+	SeamDiffers
+)
 
 // Step is what a follower does next with its log.
 type Step uint8
@@ -51,79 +156,133 @@ const (
 	StepWait                 // the leader or this broker needs newer metadata: ask again later
 )
 
-// Action is a step with its offset.
+// Cause is why a follower gives up records.
+type Cause uint8
+
+// The causes.
+const (
+	NoCause     Cause = iota
+	Diverged          // the leader lacks them
+	Outrun            // the leader's log does not reach this one
+	FalseEpoch        // a batch has an epoch that no leader has had
+	LostBasis         // the log lacks values in favour of records that the leader lacks
+	AnotherSeam       // the last batch of a copy is not the leader's
+)
+
+func (c Cause) String() string {
+	return [...]string{
+		NoCause:     "",
+		Diverged:    "the leader has other records",
+		Outrun:      "the leader's log does not reach this one",
+		FalseEpoch:  "a batch has a damaged leader epoch",
+		LostBasis:   "compaction has removed values in favour of records that the leader lacks",
+		AnotherSeam: "the leader has copied other records from the link's source",
+	}[c]
+}
+
+// Action is what a follower does with an answer.
 type Action struct {
 	Step Step
-	To   int64
+	// To and Cause belong to StepTruncate and StepRestart.
+	To    int64
+	Cause Cause
+	// Verified is the verification that has passed, for this leader epoch; Fetching for none.
+	Verified FollowState
+	// Agrees says that the log is a beginning of the leader's, so that the leader's watermark and start apply to it.
+	Agrees bool
 }
 
-// Follow decides what a follower does with an answer.
-//
-// A follower never truncates its log at its own high watermark, which may lag behind the previous leader's (KIP-101). It truncates what the
-// leader does not have. The leader says where the last fetched epoch ends in its log, and the logs can agree at most up to the lower of the
-// two ends. The next fetch checks whether they do.
-func Follow(a FetchAnswer, log Ends) Action {
-	switch a.Err {
-	case kafka.None:
-	case kafka.OffsetOutOfRange:
-		if log.LastEpoch() > a.LeaderEpoch {
-			// The leader of this epoch has answered, so no later epoch exists. A bit has flipped in the epoch of a batch, which no checksum
-			// covers. The records from there on are fetched again.
-			_, to := log.EndOffsetForEpoch(a.LeaderEpoch)
-			return Action{StepTruncate, max(to, log.StartOffset())}
-		}
-		if a.Start > log.EndOffset() { // the leader has deleted what would come next
-			return Action{StepRestart, a.Start}
-		}
-		if a.Start >= 0 && log.StartOffset() == log.EndOffset() { // an unclean election: the leader's log ends before this one begins
-			return Action{StepRestart, a.Start}
-		}
-		return Action{Step: StepWait}
-	default:
-		return Action{Step: StepWait}
-	}
-	if a.Diverging.Epoch >= 0 {
-		to := a.Diverging.Offset
-		if found, end := log.EndOffsetForEpoch(a.Diverging.Epoch); found >= 0 {
-			to = min(to, end)
-		}
-		switch {
-		case a.Start >= 0 && to < a.CompactedTo:
-			// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
-			return Action{StepRestart, a.Start}
-		case to < log.StartOffset(), a.Behind && to == log.StartOffset() && 0 <= a.Start && a.Start < to:
-			// The logs may part anywhere below this one's start. In a tiered topic, object storage has the old records from there on,
-			// which only the leader's local ones replace.
-			if a.Start < 0 {
-				return Action{StepRestart, to}
-			}
-			return Action{StepRestart, a.Start}
-		case to <= a.Start && a.Start > log.StartOffset():
-			// The leader knows no epochs before its start, so the logs may part earlier. A transaction among those records would stay
-			// open here for ever.
-			return Action{StepRestart, a.Start}
-		}
-		return Action{StepTruncate, to}
-	}
-	if a.Records {
-		return Action{Step: StepAppend}
-	}
-	return Action{Step: StepFetch}
-}
+func truncate(to int64, c Cause) Action { return Action{Step: StepTruncate, To: to, Cause: c} }
+func restart(at int64, c Cause) Action  { return Action{Step: StepRestart, To: at, Cause: c} }
 
-// ProbeOffset is the offset of a fetch that only asks where an epoch ends. It lies beyond every log, so the leader answers that
-// the logs diverge, and does not count it as the follower's position.
-const ProbeOffset = math.MaxInt64
-
-// Confirm decides with the answer to such a fetch whether a follower keeps its partial copy of a compacted log. The copy relies
-// on the records that the leader of basis.Epoch had below basis.Offset. A leader that has no record of that epoch may have others
-// in their place, so the follower begins again then, too.
-func Confirm(a FetchAnswer, basis EpochEnd) Action {
+// Take decides what a follower does with an answer.
+func (f *Follower) Take(a *FetchAnswer) Action {
 	switch {
-	case a.Err == kafka.None && a.Diverging.Epoch == basis.Epoch && a.Diverging.Offset >= basis.Offset:
+	case a.Offset == ProbeOffset:
+		return f.takeBasis(a)
+	case a.Seam > SeamAbsent:
+		return f.takeSeam(a)
+	case a.Err == kafka.OffsetOutOfRange:
+		return f.takeOutOfRange(a)
+	case a.Err != kafka.None:
+		return Action{Step: StepWait}
+	case a.Diverging.Epoch >= 0:
+		return f.takeDiverging(a)
+	case !a.Records:
+		return Action{Step: StepFetch, Agrees: true}
+	}
+	do := Action{Step: StepAppend, Agrees: true}
+	if a.Seam == SeamAbsent {
+		do.Verified = VerifyingSeam
+	}
+	return do
+}
+
+// takeBasis keeps a partial copy if the leader has the records below its basis. A leader that has no record of that epoch may have
+// others in their place, so the follower begins again then, too.
+func (f *Follower) takeBasis(a *FetchAnswer) Action {
+	switch {
+	case f.State() != VerifyingBasis: // its standing has changed since it asked
 		return Action{Step: StepFetch}
+	case a.Err == kafka.None && a.Diverging.Epoch == f.Basis.Epoch && a.Diverging.Offset >= f.Basis.Offset:
+		return Action{Step: StepFetch, Verified: VerifyingBasis}
 	case a.Start >= 0 && (a.Err == kafka.OffsetOutOfRange || a.Err == kafka.None && a.Diverging.Epoch >= 0):
-		return Action{StepRestart, a.Start}
+		return restart(a.Start, LostBasis)
 	}
 	return Action{Step: StepWait}
+}
+
+// takeSeam has a log that differs copied anew. A replica that may be elected gives up one batch at a time.
+func (f *Follower) takeSeam(a *FetchAnswer) Action {
+	switch {
+	case a.Seam == SeamAgrees:
+		return Action{Step: StepFetch, Verified: VerifyingSeam}
+	case a.Seam == SeamReaches:
+		return Action{Step: StepWait, Verified: VerifyingSeam}
+	case f.Standing != Behind && a.SeamAt > f.Log.StartOffset():
+		return truncate(a.SeamAt, AnotherSeam)
+	}
+	return restart(a.Start, AnotherSeam)
+}
+
+func (f *Follower) takeOutOfRange(a *FetchAnswer) Action {
+	log := f.Log
+	switch {
+	case log.LastEpoch() > f.Epoch:
+		// The leader of this epoch has answered, so no later epoch exists. A bit has flipped in the epoch of a batch, which no checksum
+		// covers. The records from there on are fetched again.
+		_, to := log.EndOffsetForEpoch(f.Epoch)
+		return truncate(max(to, log.StartOffset()), FalseEpoch)
+	case a.Start > log.EndOffset(): // the leader has deleted what would come next
+		return restart(a.Start, Outrun)
+	case a.Start >= 0 && log.StartOffset() == log.EndOffset(): // an unclean election: the leader's log ends before this one begins
+		return restart(a.Start, Outrun)
+	}
+	return Action{Step: StepWait}
+}
+
+// takeDiverging truncates what the leader does not have. A follower never truncates at its own high watermark, which may lag behind the
+// previous leader's (KIP-101). The leader says where the last fetched epoch ends in its log, and the logs can agree at most up to the
+// lower of the two ends. The next fetch checks whether they do.
+func (f *Follower) takeDiverging(a *FetchAnswer) Action {
+	to, start := a.Diverging.Offset, f.Log.StartOffset()
+	if found, end := f.Log.EndOffsetForEpoch(a.Diverging.Epoch); found >= 0 {
+		to = min(to, end)
+	}
+	switch {
+	case f.Standing == Behind && a.Start >= 0 && to < a.CompactedTo:
+		// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
+		return restart(a.Start, LostBasis)
+	case to < start && a.Start < 0:
+		return restart(to, Diverged)
+	case to < start, f.Standing == Behind && to == start && 0 <= a.Start && a.Start < to:
+		// The logs may part anywhere below this one's start. In a tiered topic, object storage has the old records from there on,
+		// which only the leader's local ones replace.
+		return restart(a.Start, Diverged)
+	case to <= a.Start && a.Start > start:
+		// The leader knows no epochs before its start, so the logs may part earlier. A transaction among those records would stay
+		// open here for ever.
+		return restart(a.Start, Diverged)
+	}
+	return truncate(to, Diverged)
 }

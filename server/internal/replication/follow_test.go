@@ -1,42 +1,118 @@
 package replication
 
-import "testing"
+import (
+	"fmt"
+	"math"
+	"strings"
 
-// oneEpoch is a log whose records all have leader epoch 0.
-type oneEpoch struct{ start, end int64 }
+	"github.com/millrace-io/millrace/kafka"
+)
 
-func (l oneEpoch) StartOffset() int64                     { return l.start }
-func (l oneEpoch) EndOffset() int64                       { return l.end }
-func (l oneEpoch) LastEpoch() int32                       { return 0 }
-func (l oneEpoch) EndOffsetForEpoch(int32) (int32, int64) { return 0, l.end }
-
-func TestAFollowerKeepsOnlyWhatItCanTrust(t *testing.T) {
-	for _, c := range []struct {
-		name                           string
-		ownStart, start, compacted, at int64
-		want                           Action
-	}{
-		{"the logs part after the leader's start", 0, 10, 0, 20, Action{StepTruncate, 20}},
-		{"they part at the leader's start, or before", 0, 20, 0, 20, Action{StepRestart, 20}},
-		{"they part before the follower's start", 30, 10, 0, 20, Action{StepRestart, 10}},
-		{"they part where both begin", 20, 20, 0, 20, Action{StepTruncate, 20}},
-		{"they part after the compacted part", 0, 0, 20, 20, Action{StepTruncate, 20}},
-		{"they part within the compacted part", 0, 0, 21, 20, Action{StepRestart, 0}},
-	} {
-		a := FetchAnswer{LeaderEpoch: 1, Diverging: EpochEnd{0, c.at}, Start: c.start, CompactedTo: c.compacted}
-		if got := Follow(a, oneEpoch{c.ownStart, 50}); got != c.want {
-			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
-		}
-	}
+// fakeEnds is a log.
+type fakeEnds struct {
+	start, end int64
+	epochs     []EpochEnd // where each begins
 }
 
-// A follower knows no epochs before its start, so logs that seem to part there may part earlier. In a tiered topic it would then take
-// object storage's records of its old branch for the leader's.
-func TestLogsThatPartAtTheFollowersStart(t *testing.T) {
-	for behind, want := range map[bool]Action{true: {StepRestart, 10}, false: {StepTruncate, 20}} {
-		a := FetchAnswer{LeaderEpoch: 1, Diverging: EpochEnd{0, 20}, Start: 10, Behind: behind}
-		if got := Follow(a, oneEpoch{20, 50}); got != want {
-			t.Errorf("behind: %t: %+v, want %+v", behind, got, want)
+func (l fakeEnds) StartOffset() int64 { return l.start }
+func (l fakeEnds) EndOffset() int64   { return l.end }
+func (l fakeEnds) LastEpoch() int32 {
+	last, _ := l.EndOffsetForEpoch(math.MaxInt32)
+	return last
+}
+
+func (l fakeEnds) EndOffsetForEpoch(epoch int32) (int32, int64) {
+	found, end := int32(-1), int64(-1)
+	for i, e := range l.epochs {
+		if e.Epoch <= epoch {
+			found, end = e.Epoch, l.end
+			if i+1 < len(l.epochs) {
+				end = l.epochs[i+1].Offset
+			}
 		}
 	}
+	return found, end
+}
+
+// at parses epoch@offset.
+func (c command) at(text string) EpochEnd {
+	epoch, offset, _ := strings.Cut(text, "@")
+	return EpochEnd{int32(c.number(epoch)), c.number(offset)}
+}
+
+var stateNames = [...]string{Fetching: "fetching", VerifyingBasis: "verifying the basis", VerifyingSeam: "verifying the seam"}
+
+// follow runs the commands about followers:
+//
+//	log start=0 end=20 epochs=1@0,3@12 [basis=3@50] [copy]   the log of a follower; a copy has a seam
+//	follow epoch=4 [eligible | insync]                       its leader's epoch, and its standing
+//	told [error=CODE | diverging=3@15 | records] [start=0]   what the leader answers, and what the follower does
+//	     [seam=absent | agrees | reaches | differs] [at=18] [compacted=20]
+//	compare asked=3@20 end=3@15 epoch=4 [start=0] [behind] [gap]   what a leader answers
+func (c command) follow(f *Follower) string {
+	switch c.words[0] {
+	case "log":
+		log := fakeEnds{start: c.given("start", 0), end: c.given("end", 0)}
+		for s := range strings.SplitSeq(c.set["epochs"], ",") {
+			log.epochs = append(log.epochs, c.at(s))
+		}
+		*f = Follower{Log: log, Epoch: log.LastEpoch(), SeamDue: c.has("copy")}
+		if c.has("basis") {
+			f.Basis = c.at(c.set["basis"])
+		}
+	case "follow":
+		f.Epoch, f.Standing = int32(c.given("epoch", 0)), Behind
+		if c.has("eligible") {
+			f.Standing = Eligible
+		}
+		if c.has("insync") {
+			f.Standing = InSync
+		}
+	case "told":
+		return c.told(f)
+	case "compare":
+		asked := c.at(c.set["asked"])
+		leader := Comparison{
+			Epoch: int32(c.given("epoch", 0)), Start: c.given("start", 0), End: c.at(c.set["end"]), Behind: c.has("behind"), InGap: c.has("gap"),
+		}
+		if at, diverges := leader.Diverges(Question{LastEpoch: asked.Epoch, End: asked.Offset}); diverges {
+			return fmt.Sprintf("diverging=%d@%d", at.Epoch, at.Offset)
+		}
+		return "the logs agree"
+	default:
+		c.t.Fatalf("no such command: %q", c.words)
+	}
+	q := f.Ask()
+	if q.State() != f.State() {
+		c.t.Errorf("%q: the leader takes %+v for %s", c.words, q, stateNames[q.State()])
+	}
+	return fmt.Sprintf("%s: last epoch %d, start %d, end %d", stateNames[f.State()], q.LastEpoch, q.Start, q.End)
+}
+
+func (c command) told(f *Follower) string {
+	seams := map[string]SeamVerdict{"absent": SeamAbsent, "agrees": SeamAgrees, "reaches": SeamReaches, "differs": SeamDiffers}
+	a := FetchAnswer{
+		Offset: f.Ask().End, Diverging: EpochEnd{-1, -1}, Start: c.given("start", 0), Records: c.has("records"),
+		Seam: seams[c.set["seam"]], SeamAt: c.given("at", 0), CompactedTo: c.given("compacted", 0),
+	}
+	if c.has("diverging") {
+		a.Diverging = c.at(c.set["diverging"])
+	}
+	for _, code := range []kafka.ErrorCode{kafka.OffsetOutOfRange, kafka.FencedLeaderEpoch, kafka.NotLeaderOrFollower} {
+		if code.Error() == c.set["error"] {
+			a.Err = code
+		}
+	}
+	do := f.Take(&a)
+	said := [...]string{StepFetch: "fetch", StepAppend: "append", StepWait: "wait", StepTruncate: "truncate to", StepRestart: "restart at"}[do.Step]
+	if do.Cause != NoCause {
+		said += fmt.Sprintf(" %d: %s", do.To, do.Cause)
+	}
+	if do.Verified != Fetching {
+		said += "; done " + stateNames[do.Verified]
+	}
+	if do.Agrees {
+		said += "; take the leader's watermark"
+	}
+	return said
 }

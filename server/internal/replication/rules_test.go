@@ -3,7 +3,6 @@ package replication
 import (
 	"flag"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -28,8 +27,8 @@ var update = flag.Bool("update", false, "write what the rules say into the trans
 //	propose                                     what it asks of the controller
 //	answer CODE                                 what the controller says to that
 //	image isr=1,2,3 [min=2] [recovering]        what the controller has committed, in the next partition epoch
-//	log start=0 end=20 epochs=1@0,3@12          the log of a follower
-//	told error=CODE | diverging=3@15 | records [start=0] [epoch=3]   what the leader answers, and what the follower does
+//
+// The commands for followers are in follow_test.go.
 func TestTranscripts(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	if len(files) == 0 {
@@ -72,40 +71,43 @@ func TestTranscripts(t *testing.T) {
 
 // board is what the commands of a transcript act on.
 type board struct {
-	t     *testing.T
-	lead  *Lead
-	state State
-	now   time.Duration
-	log   fakeEnds
+	t        *testing.T
+	lead     *Lead
+	state    State
+	now      time.Duration
+	follower Follower
 	// fenced is a broker that the image has fenced.
 	fenced int32
 }
 
-type fakeEnds struct {
-	start, end int64
-	epochs     []EpochEnd // where each begins
-}
-
-func (l fakeEnds) StartOffset() int64 { return l.start }
-func (l fakeEnds) EndOffset() int64   { return l.end }
-func (l fakeEnds) LastEpoch() int32 {
-	last, _ := l.EndOffsetForEpoch(math.MaxInt32)
-	return last
-}
-
-func (l fakeEnds) EndOffsetForEpoch(epoch int32) (int32, int64) {
-	found, end := int32(-1), int64(-1)
-	for i, e := range l.epochs {
-		if e.Epoch <= epoch {
-			if found, end = e.Epoch, l.end; i+1 < len(l.epochs) {
-				end = l.epochs[i+1].Offset
-			}
-		}
-	}
-	return found, end
-}
-
 func (b *board) current(m Member) bool { return m.Node != b.fenced }
+
+// command is a line of a transcript.
+type command struct {
+	t     *testing.T
+	words []string
+	set   map[string]string
+}
+
+func (c command) has(key string) bool {
+	_, ok := c.set[key]
+	return ok
+}
+
+func (c command) number(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		c.t.Fatalf("%q: %v", c.words, err)
+	}
+	return n
+}
+
+func (c command) given(key string, otherwise int64) int64 {
+	if c.has(key) {
+		return c.number(c.set[key])
+	}
+	return otherwise
+}
 
 func (b *board) run(words []string) string {
 	set := map[string]string{}
@@ -113,19 +115,8 @@ func (b *board) run(words []string) string {
 		key, value, _ := strings.Cut(w, "=")
 		set[key] = value
 	}
-	number := func(text string) int64 {
-		n, err := strconv.ParseInt(text, 10, 64)
-		if err != nil {
-			b.t.Fatalf("%q: %v", words, err)
-		}
-		return n
-	}
-	given := func(key string, otherwise int64) int64 {
-		if text, ok := set[key]; ok {
-			return number(text)
-		}
-		return otherwise
-	}
+	c := command{b.t, words, set}
+	number, given := c.number, c.given
 	nodes := func(text string) (list []int32) {
 		for s := range strings.SplitSeq(text, ",") {
 			if s != "" {
@@ -133,10 +124,6 @@ func (b *board) run(words []string) string {
 			}
 		}
 		return list
-	}
-	at := func(text string) EpochEnd {
-		epoch, offset, _ := strings.Cut(text, "@")
-		return EpochEnd{int32(number(epoch)), number(offset)}
 	}
 	switch words[0] {
 	case "lead":
@@ -191,33 +178,8 @@ func (b *board) run(words []string) string {
 		_, b.state.Recovering = set["recovering"]
 		b.state.MinISR = int(given("min", int64(b.state.MinISR)))
 		b.lead.Image(&b.state, b.now)
-	case "log":
-		b.log = fakeEnds{start: given("start", 0), end: given("end", 0)}
-		for s := range strings.SplitSeq(set["epochs"], ",") {
-			b.log.epochs = append(b.log.epochs, at(s))
-		}
-		return "ok"
-	case "told":
-		a := FetchAnswer{LeaderEpoch: int32(given("epoch", math.MaxInt32)), Diverging: EpochEnd{-1, -1}, Start: given("start", 0)}
-		if text, ok := set["diverging"]; ok {
-			a.Diverging = at(text)
-		}
-		_, a.Records = set["records"]
-		for _, c := range []kafka.ErrorCode{kafka.OffsetOutOfRange, kafka.FencedLeaderEpoch, kafka.UnknownLeaderEpoch, kafka.NotLeaderOrFollower} {
-			if c.Error() == set["error"] {
-				a.Err = c
-			}
-		}
-		do := Follow(a, b.log)
-		switch do.Step {
-		case StepTruncate:
-			return fmt.Sprint("truncate to ", do.To)
-		case StepRestart:
-			return fmt.Sprint("restart at ", do.To)
-		}
-		return [...]string{StepFetch: "fetch", StepAppend: "append", StepWait: "wait"}[do.Step]
 	default:
-		b.t.Fatalf("no such command: %q", words)
+		return c.follow(&b.follower)
 	}
 	knows := ""
 	if !b.lead.Knows() {

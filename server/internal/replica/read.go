@@ -1,0 +1,308 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/replication"
+	"github.com/millrace-io/millrace/server/internal/tiering"
+)
+
+// How a replica answers for one partition of a fetch: it checks the reader, compares the logs, and reads.
+
+// read reads one partition.
+func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+	if req.ReplicaID == consumerReplica {
+		return p.readAsClient(req, it, r, maxBytes, first, wake)
+	}
+	return p.readLog(req, it, r, maxBytes, first, wake)
+}
+
+// reading is the work on one partition of a fetch.
+type reading struct {
+	*Partition
+	req *FetchRequest
+	it  *FetchPartition
+	out *FetchedPartition
+	// as is the role that the whole answer is given in. remote is nil unless the reader may get records from object storage.
+	as     *role
+	remote *tiering.Partition
+	// from is the first offset to read. first says that the first batch is returned even if it exceeds maxBytes.
+	from     int64
+	maxBytes int
+	first    bool
+	// wake is nil for a fetch that has waited.
+	wake *wakes
+}
+
+// questionOf returns what a fetch says about the reader's log.
+func questionOf(it *FetchPartition) replication.Question {
+	return replication.Question{LastEpoch: it.LastFetchedEpoch, Start: it.LogStartOffset, End: it.FetchOffset}
+}
+
+// readLog answers for one partition from what this replica has.
+func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+	x := reading{Partition: p, req: req, it: it, out: r, as: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, first: first, wake: wake}
+	if err := x.check(); err != nil {
+		return err
+	}
+	r.Nearest = p.nearest(req, x.as, it.FetchOffset)
+	if r.Nearest == kafka.NoNode {
+		if err := x.compare(); err != nil {
+			return err
+		}
+	}
+	if r.Nearest != kafka.NoNode || r.Diverging.Epoch >= 0 {
+		x.watermarks()
+		return nil
+	}
+	if err := x.hear(); err != nil {
+		return err
+	}
+	return x.records()
+}
+
+// check returns an error unless this replica may answer the reader. It finds where the partition begins for that reader.
+func (x *reading) check() (err error) {
+	it, reader := x.it, x.req.ReplicaID
+	if !it.TopicID.IsZero() && it.TopicID != x.topic.id {
+		return kafka.InconsistentTopicID
+	}
+	if err := x.checkReader(x.as, max(it.CurrentLeaderEpoch, -1), x.req.leaderOnly()); err != nil {
+		return err
+	}
+	if err := x.checkHistory(x.as, reader, it.FetchOffset); err != nil {
+		return err
+	}
+	if it.FetchOffset > 0 {
+		if err := x.awaitTier(x.as); err != nil {
+			return err
+		}
+	}
+	if reader >= 0 && !slices.Contains(x.as.replicas, reader) {
+		code := kafka.NotLeaderOrFollower
+		if it.CurrentLeaderEpoch >= 0 { // it may be one already in an image that this leader does not have yet
+			code = kafka.UnknownLeaderEpoch
+		}
+		return code.Errorf("node %d is no replica of %s", reader, x.tp())
+	}
+	if x.remote, err = x.tieringFor(x.as, reader); err != nil {
+		return err
+	}
+	x.out.LogStartOffset = x.log.StartOffset()
+	if x.remote != nil {
+		x.out.LogStartOffset = x.remote.Start()
+	}
+	return nil
+}
+
+// compare sets the diverging epoch of the answer, unless the reader's log is a beginning of this one (KIP-595).
+func (x *reading) compare() error {
+	q, start := questionOf(x.it), x.out.LogStartOffset
+	if q.LastEpoch < 0 {
+		return nil
+	}
+	epochEnd := x.epochEnd
+	if x.remote != nil {
+		epochEnd = x.epochEndFor
+	}
+	end, err := epochEnd(x.as, q.LastEpoch)
+	switch {
+	case err != nil:
+		return err
+	case end.Epoch < 0 || end.Offset < 0:
+		return kafka.OffsetOutOfRange.Errorf("no end is known of the epoch %d that was fetched last from %s", q.LastEpoch, x.tp())
+	case q.End < start: // whatever the epochs say, there is nothing left to agree on
+		return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", q.End, x.tp(), start)
+	}
+	c := replication.Comparison{Epoch: x.as.epoch, Start: start, End: replication.EpochEnd(end)}
+	c.Behind = x.req.ReplicaID >= 0 && !x.as.electable(x.req.ReplicaID)
+	c.InGap = c.Behind && x.endsInGap(q.End, end.Offset)
+	if at, diverges := c.Diverges(q); diverges {
+		x.out.Diverging = EpochEnd(at)
+	}
+	return nil
+}
+
+// hear records the position of a follower whose log agrees with this one. One that verifies its seam has no position yet, and gets that
+// batch alone.
+func (x *reading) hear() error {
+	it := x.it
+	if x.req.ReplicaID < 0 {
+		return nil
+	}
+	if seam := x.seamBytes(x.req, it); seam > 0 {
+		x.from, x.maxBytes = x.from-1, min(x.maxBytes, seam)
+	} else if x.wake != nil && it.FetchOffset >= x.out.LogStartOffset && it.FetchOffset <= x.log.EndOffset() {
+		if err := x.fetched(x.req, it, x.wake); err != nil {
+			return err
+		}
+	}
+	x.out.FlushAwaited = it.FlushedOffset >= 0 && x.Durable()
+	return nil
+}
+
+// watermarks puts them into the answer, and returns how far the reader sees.
+func (x *reading) watermarks() (limit int64) {
+	high := x.high.Load()
+	x.out.HighWatermark, x.out.LastStableOffset = high, x.lastStable(high)
+	switch x.req.view() {
+	case viewStable:
+		return x.out.LastStableOffset
+	case viewAll:
+		return x.log.EndOffset()
+	}
+	return high
+}
+
+// records reads the batches, as far as the throttles allow.
+func (x *reading) records() error {
+	r, reader, throttles := x.out, x.req.ReplicaID, &x.dir.manager.throttles
+	limit := x.watermarks() // before the records, so that the records never lag behind the watermark
+	if x.maxBytes < 0 && x.it.FetchOffset >= r.LogStartOffset && x.it.FetchOffset < limit {
+		return fmt.Errorf("read %s: at most %d bytes are asked for", x.tp(), x.maxBytes) // UNKNOWN_SERVER_ERROR, as in Kafka
+	}
+	throttled := reader >= 0 && x.sendsThrottled()
+	if throttled && x.mayHold(x.as, reader) {
+		r.held = throttles.leader.Delay(time.Now())
+		if r.held > 0 {
+			return nil
+		}
+		x.maxBytes, x.first = min(x.maxBytes, throttles.leader.Piece()), true
+	}
+	arriving := x.as.arrives(reader)
+	if arriving {
+		if piece := throttles.sending.Piece(); piece < x.maxBytes {
+			x.maxBytes, x.first = piece, true
+		}
+	}
+	slice, tiered, err := x.slice(limit)
+	if err != nil || tiered {
+		return err
+	}
+	if arriving && slice.Range != nil {
+		r.held = x.admitArrival(&slice, x.from, x.mayHold(x.as, reader))
+		if r.held > 0 {
+			slice.Range.Release()
+			return nil
+		}
+	}
+	r.Slice = slice
+	if throttled && slice.Range != nil {
+		throttles.leader.Count(int(slice.Range.Len()), time.Now())
+	}
+	if x.req.Isolation == kafka.ReadCommitted {
+		return x.aborted()
+	}
+	return nil
+}
+
+// slice reads from the local log. tiered says that object storage has filled in the answer instead.
+func (x *reading) slice(limit int64) (s commitlog.Slice, tiered bool, err error) {
+	x.disk.Touch()
+	if x.remote != nil && x.from < x.log.StartOffset() {
+		next, err := fetchTiered(x.remote, x.req, x.it, x.out, x.maxBytes, x.first, x.wake == nil)
+		if err != nil || x.out.Slice.Range != nil || next == x.from {
+			return s, true, err
+		}
+		x.from = next
+	}
+	s, err = x.log.Read(x.from, x.maxBytes, limit, x.first)
+	switch {
+	case err == nil:
+		return s, false, nil
+	case x.remote != nil && x.isBelow(err, x.from): // retention was faster
+		_, err = fetchTiered(x.remote, x.req, x.it, x.out, x.maxBytes, x.first, x.wake == nil)
+		return s, true, err
+	}
+	return s, false, x.readFailed(err)
+}
+
+// aborted lists the aborted transactions among the batches.
+func (x *reading) aborted() error {
+	r := x.out
+	r.Aborted = []commitlog.AbortedTxn{}
+	if r.Slice.Range == nil {
+		return nil
+	}
+	aborted, err := x.log.AbortedTxns(x.it.FetchOffset, r.Slice.NextOffset)
+	if err != nil {
+		r.Slice.Range.Release()
+		r.Slice = commitlog.Slice{}
+		return x.readFailed(err)
+	}
+	r.Aborted = append(r.Aborted, aborted...)
+	return nil
+}
+
+// checkReader checks the role, the disk, and the leader epoch that a reader names, or -1.
+func (p *Partition) checkReader(role *role, currentEpoch int32, leaderOnly bool) error {
+	switch {
+	case role.moved:
+		return errMoved
+	case role.gone:
+		return kafka.UnknownTopicOrPartition
+	case !p.disk.Online():
+		return p.disk.OfflineError()
+	case currentEpoch != -1 && currentEpoch < role.epoch:
+		return kafka.FencedLeaderEpoch
+	case currentEpoch != -1 && currentEpoch > role.epoch:
+		return kafka.UnknownLeaderEpoch
+	case leaderOnly && !role.leading:
+		return kafka.NotLeaderOrFollower
+	}
+	return nil
+}
+
+// readFailed handles an error of the log. A disk failure takes the directory offline; damage does not.
+func (p *Partition) readFailed(err error) error {
+	switch r := p.currentRole(); { // the log was closed during the read, which is not a disk failure
+	case r.moved:
+		return errMoved
+	case r.gone:
+		return kafka.UnknownTopicOrPartition
+	}
+	if logdir.IsDiskFailure(err) {
+		p.dir.Fail(err)
+		return p.disk.OfflineError()
+	}
+	p.disk.ReportDamage(err)
+	if !p.dir.Offline() && p.flawed() {
+		p.dir.manager.damaged(p)
+	}
+	return err
+}
+
+// epochEnd says where an epoch ended in this log. The current epoch has not: its end is the log's.
+func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
+	if err := p.assignEpoch(role); err != nil {
+		return EpochEnd{-1, -1}, err
+	}
+	if role.leading && role.copies() {
+		if end, ok := p.linkedEpochEnd(role, epoch); ok {
+			return end, nil
+		}
+	}
+	found, end := p.log.EndOffsetForEpoch(epoch)
+	if found < 0 && role.leading && !role.copies() && epoch >= 0 && epoch < role.epoch {
+		// The log has forgotten the current epoch, which has no record yet: it was read from its files again, or emptied.
+		if _, err := p.log.BeginEpoch(role.epoch); err != nil {
+			return EpochEnd{-1, -1}, p.readError(err)
+		}
+		found, end = p.log.EndOffsetForEpoch(epoch)
+	}
+	return EpochEnd{found, end}, nil
+}
+
+// assignEpoch records the current leader epoch in the log, before the log is asked about epochs.
+func (p *Partition) assignEpoch(role *role) error {
+	if !role.leading {
+		return nil
+	}
+	err := p.ensureEpoch(role)
+	return p.readError(err)
+}
