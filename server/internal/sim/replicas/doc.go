@@ -10,6 +10,7 @@
 //	balancer.go    brokers drain and are filled, by the real balancer, during all of this
 //	mix.go         the seed draws the kind of the topic, the acks, and the files of brokers
 //	operator.go    an operator adds, drains, restarts, reassigns and changes settings, also with mistakes
+//	slow.go        the table of events that are rare, or take days
 //	promises.go    what clients may rely on in each of these combinations
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both
 //	link_moves.go  a topic moves between two clusters and back, planned or by force; its copy is paused, drained, restarted and cut

@@ -22,6 +22,8 @@ import (
 type mix struct {
 	factor, minISR                                   int
 	compacted, tiered, transactional, unclean, cache bool
+	// slow is true if the run has slow events (slow.go).
+	slow bool
 	// acksOne is how many of four records are written with acks=1.
 	acksOne int
 	// calm stretches the pauses between faults, so that some runs are mostly about the operator.
@@ -52,6 +54,7 @@ func (w *world) drawMix() {
 	if w.one(6) {
 		m.old = 1
 	}
+	m.slow = w.side.IntN(2) == 0
 	w.mix, w.Brokers = m, m.factor+w.dice.IntN(2)
 	w.report.Mix = m.String()
 	w.note("the seed draws: %s", w.report.Mix)
@@ -62,7 +65,7 @@ func (m *mix) String() string {
 		fmt.Sprintf("acks1=%d/4", m.acksOne)}
 	for word, drawn := range map[string]bool{
 		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache,
-		"mixed": m.old != 0,
+		"mixed": m.old != 0, "slow": m.slow,
 	} {
 		if drawn {
 			words = append(words, word)
@@ -85,7 +88,12 @@ func (w *world) drawnStory() {
 	w.head.spread()
 	w.after(w.between(100*time.Millisecond, 2*time.Second), w.operate)
 	w.after(w.between(0, w.mix.calm*300*time.Millisecond), w.harm)
-	w.run(chaosFor)
+	if w.mix.slow {
+		w.after(w.sideBetween(200*time.Millisecond, 2*time.Second), w.slowly)
+		w.run(slowChaosFor)
+	} else {
+		w.run(chaosFor)
+	}
 	w.endFaults()
 	w.correctFile()
 	w.await(w.converged)

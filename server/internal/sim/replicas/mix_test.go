@@ -34,6 +34,9 @@ func TestDrawnSeeds(t *testing.T) {
 		for i, n := range r.Actions {
 			drawn[actions[i].name] += n
 		}
+		for i, e := range slowEvents {
+			drawn[e.name] += r.Slow[i]
+		}
 		sum.Acked += r.Acked
 		sum.Moves += r.Moves
 		sum.Compacted += r.Compacted
@@ -52,6 +55,9 @@ func TestDrawnSeeds(t *testing.T) {
 	wanted := strings.Fields("replicas=1 replicas=3 acks1=0/4 acks1=4/4 compacted tiered transactional unclean cache mixed")
 	for _, a := range actions {
 		wanted = append(wanted, a.name)
+	}
+	for _, e := range slowEvents {
+		wanted = append(wanted, e.name)
 	}
 	for _, word := range wanted {
 		if drawn[word] == 0 {

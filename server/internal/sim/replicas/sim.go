@@ -53,14 +53,15 @@ const (
 // of a copy, Raises the leader epochs that it asked for, and Reopened the partitions that a later leader opened again.
 // Restarts counts how often a copy began anew, and Stale how often that was because it had stopped. Swaps and Forced count the promotions
 // in a planned swap and by force, and Diverged how often a copy needed link.cut.
-// Mix names the combination of a drawn run, Actions counts what its operator did, Compacted the records that compaction has
-// removed, and Tiered those that local logs no longer have.
+// Mix names the combination of a drawn run, Actions counts what its operator did, Slow its slow events, Compacted the records that
+// compaction has removed, and Tiered those that local logs no longer have.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
 	Copied, Raises, Reopened, Stale, Restarts, Swaps, Forced, Diverged            int
 	Mix                                                                           string
 	Actions                                                                       [actionKinds]int
+	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered                                                             int
 	Hash                                                                          uint64
 }
