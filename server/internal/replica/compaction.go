@@ -55,3 +55,7 @@ func (p *Partition) compaction() *Compaction {
 	}
 	return c
 }
+
+func (m *Manager) newCleaner() *cleaner.Cleaner {
+	return cleaner.New(cleaner.Options{Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now})
+}
