@@ -44,6 +44,9 @@ const (
 	ForgetsLag                              // the new leader of a copy counts as complete
 	CutsCompactedCopy                       // link.cut shortens a compacted log, and does not empty it
 	TrustsWayBack                           // a topic that is linked back counts as complete
+	MissesTombstones                        // a follower does not check whether its leader lacks tombstones or markers that it needs
+	DropsOldLog                             // a replica that copies its log anew does not take the old one back when it is elected
+	KeepsNothingAside                       // committed records that a follower cuts are deleted at once
 )
 
 // Turn hands the manager to the simulator. Call it before Load.

@@ -107,7 +107,7 @@ func New(o Options) *Manager {
 	}
 	m.Offsets, m.witnesses = m.Given(Confirmed{}), map[int32]*witness{}
 	m.cleanerConfig = m.cachedCleanerConfig(o.Cleaner)
-	m.cleaner = cleaner.New(cleaner.Options{Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now})
+	m.cleaner = m.newCleaner()
 	m.expiration.of = o.ProducerExpiration
 	m.expiration.now.Store(int64(o.Broker.ProducerIDExpiration))
 	m.fetchers = fetcher.New(fetcher.Options{
