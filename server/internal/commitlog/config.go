@@ -44,6 +44,8 @@ type Config struct {
 	CompactionRequested int64
 	// Linked says that the log copies a partition of another cluster, whose cleanup.policy may differ from this one.
 	Linked bool
+	// Tiered says that object storage has the records below the log's start, so the log keeps their leader epochs.
+	Tiered bool
 }
 
 // DefaultConfig returns Kafka's defaults.

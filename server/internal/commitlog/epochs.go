@@ -3,6 +3,7 @@ package commitlog
 import (
 	"errors"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -12,6 +13,9 @@ import (
 // Entries are changed under Log.mu and Log.view and read under either; the others belong to Log.view.
 type epochs struct {
 	entries []EpochEntry
+	// past are the epochs of the records below the log's start. After an unclean election, only they tell which segments in object storage
+	// lead up to this log. The file has them before the entries, as that of a tiered log of Apache Kafka does.
+	past []EpochEntry
 	// changed says that the file is out of date; saved is the latest epoch in the file.
 	changed bool
 	saved   int32
@@ -102,16 +106,64 @@ func (e *epochs) truncateEnd(end int64) {
 	if n < len(e.entries) {
 		e.entries, e.changed = e.entries[:n:n], true
 	}
+	if n == 0 { // no epoch is left by which a leader could see that the past is of another branch
+		e.forgetPast()
+	}
 }
 
-// truncateStart forgets what ended before the log's start; the epoch that the start lies in begins there now.
+// maxPastEpochs bounds the epoch file of a tiered log.
+const maxPastEpochs = 1000
+
+// truncateStart moves what began before the log's start to the past; the epoch that the start lies in begins there now.
 func (e *epochs) truncateStart(start int64) {
 	i := sort.Search(len(e.entries), func(i int) bool { return e.entries[i].Start > start })
 	if i == 0 || i == 1 && e.entries[0].Start == start {
 		return
 	}
-	kept := append([]EpochEntry{{e.entries[i-1].Epoch, start}}, e.entries[i:]...)
-	e.entries, e.changed = kept, true
+	past := slices.DeleteFunc(e.history(), func(entry EpochEntry) bool { return entry.Start >= start })
+	e.past = past[max(0, len(past)-maxPastEpochs):]
+	e.entries = append([]EpochEntry{{e.entries[i-1].Epoch, start}}, e.entries[i:]...)
+}
+
+func (e *epochs) forgetPast() {
+	if len(e.past) > 0 {
+		e.past, e.changed = nil, true
+	}
+}
+
+// history returns the past and the entries as one new list.
+func (e *epochs) history() []EpochEntry {
+	all := slices.Clone(e.past)
+	for _, entry := range e.entries {
+		n := len(all)
+		for n > 0 && (all[n-1].Epoch > entry.Epoch || all[n-1].Start >= entry.Start) {
+			n--
+		}
+		if all = all[:n]; n == 0 || all[n-1].Epoch < entry.Epoch {
+			all = append(all, entry)
+		}
+	}
+	return all
+}
+
+// moveStart moves the log's start up. mu and view are held.
+func (l *Log) moveStart(h *hot, start int64, c *Config) {
+	l.start.Store(start)
+	h.epochs.truncateStart(start)
+	if !c.Tiered {
+		h.epochs.forgetPast()
+	}
+}
+
+// History returns where the leader epochs began. That of a tiered log reaches below its start, as far as this replica had the records.
+func (l *Log) History() ([]EpochEntry, error) {
+	h, err := l.wakePatiently()
+	if err != nil {
+		return nil, ioError(err)
+	}
+	l.view.Lock()
+	defer l.view.Unlock()
+	return h.epochs.history(), nil
 }
 
 // epochsByVote returns the epochs that the batches from one offset to another have, and whether the epoch file is wrong. The
@@ -179,6 +231,7 @@ func (l *Log) correctEpochs(h *hot, generation uint32, right []EpochEntry, below
 		}
 	}
 	all.truncateStart(l.start.Load())
+	all.forgetPast()
 	all.changed = true
 	h.epochs = all
 	l.logger.Warn("the epoch file contradicts the batches and is made anew from them", "partition", l.tp, "dir", l.dir)

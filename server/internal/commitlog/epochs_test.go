@@ -30,12 +30,12 @@ func TestEpochs(t *testing.T) {
 		{"the start behind all", func(e *epochs) { e.truncateStart(99) }, "[{7 99}]"},
 	} {
 		e := known()
-		before := fmt.Sprint(e.entries)
+		before := fmt.Sprint(e.history())
 		c.do(e)
 		if have := fmt.Sprint(e.entries); have != c.want {
 			t.Errorf("%s: %s, want %s", c.name, have, c.want)
 		}
-		if changed := fmt.Sprint(e.entries) != before; changed != e.changed {
+		if changed := fmt.Sprint(e.history()) != before; changed != e.changed {
 			t.Errorf("%s: changed is %v", c.name, e.changed)
 		}
 	}

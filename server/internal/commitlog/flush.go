@@ -168,7 +168,7 @@ func (l *Log) saveEpochs() (right int64, err error) {
 	if h == nil || !h.epochs.changed {
 		return math.MaxInt64, nil
 	}
-	text, latest, dir := appendEpochs(nil, h.epochs.entries), h.epochs.latest(), l.dir
+	text, latest, dir := appendEpochs(nil, h.epochs.history()), h.epochs.latest(), l.dir
 	h.epochs.changed, h.epochs.saving = false, true
 	l.view.Unlock()
 	err = vfs.WriteFileAtomic(l.fs(), path.Join(dir, EpochFile), text)

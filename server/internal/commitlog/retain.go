@@ -57,8 +57,7 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	base := h.segs[n].Base
 	l.view.Lock()
 	if base > l.start.Load() {
-		l.start.Store(base)
-		h.epochs.truncateStart(base)
+		l.moveStart(h, base, &c)
 	}
 	l.view.Unlock()
 	return l.retire(h, min(n, l.deserted(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())

@@ -228,6 +228,7 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	if len(h.epochs.entries) > 0 {
 		h.epochs.entries, h.epochs.changed = nil, true
 	}
+	h.epochs.forgetPast()
 	l.cutTo(h, offset)
 	for _, o := range []interface{ Store(int64) }{&l.start, &l.flushed, &l.recovery} {
 		o.Store(offset)
@@ -292,9 +293,9 @@ func (l *Log) AdvanceStart(offset int64) error {
 	if offset <= l.start.Load() {
 		return nil
 	}
+	c := l.Config()
 	l.view.Lock()
-	l.start.Store(offset)
-	h.epochs.truncateStart(offset)
+	l.moveStart(h, offset, &c)
 	l.view.Unlock()
 	_, err = l.retire(h, l.deserted(h), 0)
 	return err

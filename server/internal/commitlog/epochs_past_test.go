@@ -1,0 +1,46 @@
+package commitlog
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+func TestATieredLogKeepsTheEpochsBelowItsStart(t *testing.T) {
+	for tiered, want := range map[bool]string{true: "[{1 0} {3 2} {6 4}]", false: "[{6 4}]"} {
+		disk, c, now := vfs.NewMem(), testConfig(func(c *Config) { c.Tiered = tiered }), time.Now()
+		l := newTestLog(t, disk, c)
+		check := func(when, want string) {
+			t.Helper()
+			if got, err := l.History(); fmt.Sprint(got) != want || err != nil {
+				t.Errorf("tiered=%t, %s: %v, %v, want %s", tiered, when, got, err, want)
+			}
+		}
+		mustAppend(t, l, plain(1, "a", "b"), 1, now)
+		mustAppend(t, l, plain(1, "c", "d"), 3, now)
+		if err := l.AdvanceStart(4); err != nil {
+			t.Fatal(err)
+		}
+		mustAppend(t, l, plain(1, "e"), 6, now)
+		check("at first", want)
+		if epoch := l.EpochAt(3); epoch != -1 {
+			t.Errorf("followers would be told of epoch %d below the start", epoch)
+		}
+		mustClose(t, l)
+		o := testOptions(disk, c)
+		o.StartOffset, o.RecoveryPoint = 4, 5
+		var err error
+		l, err = Open(o, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		check("after a restart", want)
+		if err := l.TruncateFullyAndStartAt(9); err != nil {
+			t.Fatal(err)
+		}
+		check("after it has begun anew", "[]")
+		mustClose(t, l)
+	}
+}
