@@ -3964,6 +3964,7 @@ type DescribeLogDirsResponse struct {
 	ThrottleTimeMs int32
 	ErrorCode      kafka.ErrorCode
 	Results        []DescribeLogDirsResponseResults
+	TierHoles      []DescribeLogDirsResponseTierHoles
 }
 
 func NewDescribeLogDirsResponse() *DescribeLogDirsResponse {
@@ -3987,7 +3988,16 @@ func (m *DescribeLogDirsResponse) Decode(r *Reader, version int16) {
 	}
 	m.Results = decodeArray[DescribeLogDirsResponseResults](r, version, flex, never, 5)
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20010:
+				m.TierHoles = decodeArray[DescribeLogDirsResponseTierHoles](r, version, true, never, 22)
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -3999,7 +4009,18 @@ func (m *DescribeLogDirsResponse) AppendTo(dst []byte, version int16) []byte {
 	}
 	dst = appendArray(dst, m.Results, version, flex, false)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasTierHoles := len(m.TierHoles) > 0
+		if hasTierHoles {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasTierHoles {
+			dst = openTag(dst, 20010)
+			at := len(dst)
+			dst = appendArray(dst, m.TierHoles, version, true, false)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -4257,6 +4278,31 @@ func (m *DescribeLogDirsResponseLink) appendTo(dst []byte, version int16) []byte
 	dst = appendInt64(dst, m.HeardMs)
 	dst = appendInt64(dst, m.Missed)
 	dst = appendInt64(dst, m.Cut)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeLogDirsResponseTierHoles is tier_holes of DescribeLogDirsResponse.
+type DescribeLogDirsResponseTierHoles struct {
+	Topic     string
+	Partition int32
+	From      int64
+	To        int64
+}
+
+func (m *DescribeLogDirsResponseTierHoles) decode(r *Reader, version int16) {
+	m.Topic = r.String(true)
+	m.Partition = r.Int32()
+	m.From = r.Int64()
+	m.To = r.Int64()
+	r.SkipTags()
+}
+
+func (m *DescribeLogDirsResponseTierHoles) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.Topic, true)
+	dst = appendInt32(dst, m.Partition)
+	dst = appendInt64(dst, m.From)
+	dst = appendInt64(dst, m.To)
 	dst = append(dst, 0)
 	return dst
 }
