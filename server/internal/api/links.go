@@ -80,7 +80,7 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 		return err
 	}
 	if config.IsTrue(wanted[controller.LinkTiered]) && !config.IsTrue(old[controller.LinkTiered]) {
-		if err := c.checkTieredVoters(c.t.voters()); err != nil {
+		if err := c.checkVoters(c.t.voters(), tieredCopies); err != nil {
 			return err
 		}
 	}
@@ -126,28 +126,48 @@ func (c *call) checkControllers() error {
 	return nil
 }
 
-// checkTieredCopy checks a setting of a topic that may make it the first tiered copy.
-func (c *call) checkTieredCopy(kind int8, name, key string, value *string) error {
-	tiers := kafka.ResourceType(kind) == kafka.ResourceTopic && key == "remote.storage.enable" && value != nil && config.IsTrue(*value)
-	if !tiers || c.image.LinkOf(name) == "" || !c.allowedConfigs(OpAlterConfigs, kafka.ResourceTopic, name) { // the controller refuses that
-		return nil
-	}
-	return c.checkTieredVoters(c.t.voters())
+// levelNeed is a change that finalizes a level of metadata.LinkFeature, with the words for its refusal.
+type levelNeed struct {
+	level        int16
+	change, harm string
 }
 
-// checkTieredVoters refuses a change that finalizes metadata.TieredLevel while a voter could not replay that record, and would stop. The
+var (
+	tieredCopies = levelNeed{metadata.TieredLevel, "the first tiered copy", "without tiered copies"}
+	tierPeriods  = levelNeed{metadata.SafeguardsLevel, "the first topic that is tiered again", "that cannot read the metadata of such a topic"}
+)
+
+// checkTiering checks a setting that may make a topic the first tiered copy, or the first that is tiered again.
+func (c *call) checkTiering(kind int8, name, key string, value *string) error {
+	tiers := kafka.ResourceType(kind) == kafka.ResourceTopic && key == "remote.storage.enable" && value != nil && config.IsTrue(*value)
+	if !tiers {
+		return nil
+	}
+	need := tieredCopies
+	if metadata.WasTiered(c.image.Config(kafka.ResourceTopic, name)) {
+		need = tierPeriods
+	} else if c.image.LinkOf(name) == "" {
+		return nil
+	}
+	if !c.allowedConfigs(OpAlterConfigs, kafka.ResourceTopic, name) { // the controller refuses that
+		return nil
+	}
+	return c.checkVoters(c.t.voters(), need)
+}
+
+// checkVoters refuses a change that finalizes a level while a voter could not replay that record, and would stop. The
 // controller checks the voters that are brokers too.
-func (c *call) checkTieredVoters(voters []int32) error {
-	if c.image.Feature(metadata.LinkFeature) >= metadata.TieredLevel {
+func (c *call) checkVoters(voters []int32, need levelNeed) error {
+	if c.image.Feature(metadata.LinkFeature) >= need.level {
 		return nil
 	}
 	if c.t.o.AskController == nil {
-		return kafka.InvalidRequest.Errorf("the first copy is tiered through a broker, which checks the controllers")
+		return kafka.InvalidRequest.Errorf("send this to a broker: it checks the controllers for %s", need.change)
 	}
 	request := wire.NewApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = featureProbe, "1"
 	supports := func(f wire.ApiVersionsResponseSupportedFeatures) bool {
-		return f.Name == metadata.LinkFeature && f.MaxVersion >= metadata.TieredLevel
+		return f.Name == metadata.LinkFeature && f.MaxVersion >= need.level
 	}
 	ctx, cancel := context.WithTimeout(c.Context, checkTimeout)
 	defer cancel()
@@ -157,10 +177,10 @@ func (c *call) checkTieredVoters(voters []int32) error {
 		}
 		response, err := c.t.o.AskController(ctx, id, request)
 		if err != nil {
-			return kafka.UnsupportedVersion.Errorf("the first tiered copy needs all controllers, and node %d does not answer: %v", id, err)
+			return kafka.UnsupportedVersion.Errorf("%s needs all controllers, and node %d does not answer: %v", need.change, id, err)
 		}
 		if !slices.ContainsFunc(response.(*wire.ApiVersionsResponse).SupportedFeatures, supports) {
-			return kafka.UnsupportedVersion.Errorf("node %d runs a release without tiered copies; upgrade it first", id)
+			return kafka.UnsupportedVersion.Errorf("node %d runs a release %s; upgrade it first", id, need.harm)
 		}
 	}
 	return nil

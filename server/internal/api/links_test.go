@@ -25,12 +25,12 @@ func TestTheFirstTieredCopyNeedsAllVoters(t *testing.T) {
 		return apiVersions(g.call(asked.Info().MaxVersion), &asked), nil
 	}
 	for voter, want := range map[int32]string{current: "<nil>", earlier: "node 8 runs a release without", away: "node 9 does not answer"} {
-		if got := fmt.Sprint(g.call(1).checkTieredVoters([]int32{current, voter})); !strings.Contains(got, want) {
+		if got := fmt.Sprint(g.call(1).checkVoters([]int32{current, voter}, tieredCopies)); !strings.Contains(got, want) {
 			t.Errorf("voter %d: got %q, want %q in it", voter, got, want)
 		}
 	}
 	g.apply(&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: metadata.TieredLevel})
-	if err := g.call(1).checkTieredVoters([]int32{away}); err != nil {
+	if err := g.call(1).checkVoters([]int32{away}, tieredCopies); err != nil {
 		t.Errorf("a further copy: %v", err)
 	}
 }

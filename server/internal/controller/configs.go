@@ -302,7 +302,7 @@ func (v *view) alter(caller Caller, who resource, wanted map[string]string, name
 	err := v.checkConfigs(caller, who, old, wanted, named)
 	var records, after []record
 	if err == nil && who.kind == kafka.ResourceTopic {
-		records, after, err = v.relink(v.image.Topic(who.name), old, wanted)
+		records, after, err = v.alterTopic(v.image.Topic(who.name), old, wanted)
 	}
 	if err != nil {
 		return nil, err
@@ -343,6 +343,20 @@ func (v *view) alter(caller Caller, who resource, wanted map[string]string, name
 		}
 	}
 	return records, nil
+}
+
+// alterTopic completes the wanted settings of a topic, and returns the records that must come before theirs, and after them.
+func (v *view) alterTopic(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
+	level, err := v.countTierPeriod(t.Name, old, wanted)
+	if err != nil {
+		return nil, nil, err
+	}
+	raised := *v
+	if len(level) > 0 { // the link must not finalize a lower level after it
+		raised.image = v.imageWith(level)
+	}
+	before, after, err = raised.relink(t, old, wanted)
+	return append(level, before...), after, err
 }
 
 // keepEligible makes the records that undo a ClearElrRecord for the partitions of a topic that have no leader. Nothing is
@@ -395,6 +409,9 @@ func (v *view) checkConfigs(caller Caller, who resource, old, wanted map[string]
 // checkTopicConfigs judges all configs that a topic will have; old are those it has, nil for a new topic.
 func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 	for key, value := range sorted(wanted) {
+		if before, counted := old[key]; key == metadata.TierPeriodKey && counted && value == before {
+			continue
+		}
 		k, ok := v.topic.Lookup(key)
 		if !ok {
 			return kafka.InvalidConfig.Errorf("a topic has no such setting: %v", v.topic.Unknown(key))

@@ -99,6 +99,20 @@ func (v *view) level(feature string) int16 {
 	return v.image.Feature(feature)
 }
 
+// finalize returns the record that raises metadata.LinkFeature to a level, unless it is there. harm says what is wrong with a release
+// that lacks the level. A broker has checked the voters that are no brokers.
+func (v *view) finalize(level int16, harm string) ([]record, error) {
+	if v.image.Feature(metadata.LinkFeature) >= level {
+		return nil, nil
+	}
+	for b := range v.image.Brokers() {
+		if b.Features[metadata.LinkFeature].Max < level {
+			return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release %s; upgrade it first", b.ID, harm)
+		}
+	}
+	return []record{{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: level}, 0}}, nil
+}
+
 // checkUpdate checks one update. release is the metadata.version that the cluster will have.
 func (v *view) checkUpdate(name string, level int16, kind int8, release int16) error {
 	invalid := func(format string, args ...any) error {
@@ -117,6 +131,8 @@ func (v *view) checkUpdate(name string, level int16, kind int8, release int16) e
 		return invalid("the cluster has links; delete them first")
 	case name == metadata.LinkFeature && level < current && v.tieredAsCopy() != "":
 		return invalid("%s was tiered as a copy, and earlier releases would not find its objects", v.tieredAsCopy())
+	case name == metadata.LinkFeature && level < current && v.tieredAgain() != "":
+		return invalid("%s was tiered again, and earlier releases would not find its objects", v.tieredAgain())
 	case !known && level == 0 && current > 0: // it came from Apache Kafka, and may be turned off
 		return nil
 	case !known:

@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/linkproto"
-	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
@@ -57,15 +56,7 @@ func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
 
 // allowTieredCopies returns the record that finalizes metadata.TieredLevel, unless that has been done.
 func (v *view) allowTieredCopies() ([]record, error) {
-	if v.image.Feature(metadata.LinkFeature) >= metadata.TieredLevel {
-		return nil, nil
-	}
-	for b := range v.image.Brokers() {
-		if b.Features[metadata.LinkFeature].Max < metadata.TieredLevel {
-			return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release without tiered copies; upgrade it first", b.ID)
-		}
-	}
-	return []record{{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: metadata.TieredLevel}, 0}}, nil
+	return v.finalize(metadata.TieredLevel, "without tiered copies")
 }
 
 // tierIfAsked turns tiered storage on in the settings of a new copy, if its link asks for that and the settings allow it.

@@ -14,6 +14,8 @@ type Config struct {
 	CopyDisabled bool
 	// DeleteOnDisable is remote.log.delete.on.disable.
 	DeleteOnDisable bool
+	// Period counts how often tiered storage was turned on again. It is no setting, so ParseConfig leaves it 0.
+	Period int64
 	// RetentionMs and RetentionBytes are those of the whole partition, LocalMs and LocalBytes those of the local log; -1: no limit.
 	RetentionMs, RetentionBytes int64
 	LocalMs, LocalBytes         int64
@@ -69,7 +71,7 @@ func ParseConfig(get func(topicKey string) string) (c Config, err error) {
 // OfCopy returns the settings for a copy of another cluster's topic. Its start follows the source's, so only local retention applies.
 func (c Config) OfCopy() Config {
 	if !c.Enabled {
-		return Config{}
+		return Config{Period: c.Period}
 	}
 	if c.RetentionMs, c.RetentionBytes = -1, -1; c.CopyDisabled {
 		c.LocalMs, c.LocalBytes = -1, -1

@@ -1,0 +1,37 @@
+package controller
+
+import (
+	"strconv"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// countTierPeriod completes the wanted settings of a topic with metadata.TierPeriodKey, and returns the records that must come first.
+// Turning tiered storage off stores nothing, so the cluster can still be rolled back then.
+//
+// The key sorts before those of tiered storage, so its record comes first too if the change is cut short between batches.
+func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]record, error) {
+	if period, counted := old[metadata.TierPeriodKey]; counted {
+		wanted[metadata.TierPeriodKey] = period
+	}
+	switch {
+	case !metadata.WasTiered(old):
+	case isTiered(wanted):
+		wanted[metadata.TierPeriodKey] = strconv.FormatInt(metadata.TierPeriod(old)+1, 10)
+		return v.finalize(metadata.SafeguardsLevel, "that would lose records if "+topic+" were tiered again")
+	case !metadata.WasTiered(wanted):
+		wanted[metadata.TierPeriodKey] = "0"
+	}
+	return nil, nil
+}
+
+// tieredAgain returns the name of a topic whose period needs metadata.SafeguardsLevel, or "".
+func (v *view) tieredAgain() string {
+	for t := range v.image.Topics() {
+		if settings := v.image.Config(kafka.ResourceTopic, t.Name); isTiered(settings) && metadata.TierPeriod(settings) > 0 {
+			return t.Name
+		}
+	}
+	return ""
+}

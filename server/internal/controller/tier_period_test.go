@@ -1,0 +1,70 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+const (
+	tierEnable      = "remote.storage.enable"
+	deleteOnDisable = "remote.log.delete.on.disable"
+)
+
+// onceTiered has the topic orders, whose tiered storage was turned on and off.
+func onceTiered(t *testing.T) tierCluster {
+	k := tierCluster{newCluster(t, 1, map[string]string{"remote.log.storage.system.enable": "true"})}
+	k.joinAt(1, metadata.SafeguardsLevel)
+	k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: "orders", NumPartitions: 1, ReplicationFactor: 1}}})
+	k.set(tierEnable, "true")
+	k.set(deleteOnDisable, "true")
+	k.set(tierEnable, "false")
+	return k
+}
+
+func (k tierCluster) inPeriod(period string, level int16) {
+	k.t.Helper()
+	image := k.log.committed
+	got := image.Config(kafka.ResourceTopic, "orders")[metadata.TierPeriodKey]
+	if got != period || image.Feature(metadata.LinkFeature) != level {
+		k.t.Errorf("period %q at level %d, want %q at level %d", got, image.Feature(metadata.LinkFeature), period, level)
+	}
+}
+
+func TestEachTimeATopicIsTieredAgainBeginsAPeriod(t *testing.T) {
+	k := onceTiered(t)
+	k.inPeriod("", 0) // an earlier release can still take over
+	k.set(tierEnable, "true")
+	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.set("retention.ms", "5")
+	k.says(k.set(metadata.TierPeriodKey, "0"), "no such setting")
+	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.says(k.answer(&wire.UpdateFeaturesRequest{FeatureUpdates: []wire.UpdateFeaturesRequestFeatureUpdates{
+		{Feature: metadata.LinkFeature, UpgradeType: safeDowngrade}}}), "orders was tiered again")
+	k.says(k.joinAt(2, metadata.TieredLevel), "UNSUPPORTED_VERSION")
+
+	k.set(tierEnable, "false")
+	k.answer(&wire.AlterConfigsRequest{Resources: []wire.AlterConfigsRequestResources{
+		{ResourceType: int8(kafka.ResourceTopic), ResourceName: "orders"}}}) // it replaces all settings
+	k.inPeriod("1", metadata.SafeguardsLevel)
+	k.set(tierEnable, "true")
+	k.inPeriod("2", metadata.SafeguardsLevel)
+}
+
+func TestTheControllerRemembersThatATopicWasTiered(t *testing.T) {
+	k := onceTiered(t)
+	k.set(deleteOnDisable, "false")
+	k.inPeriod("0", 0)
+	k.set(tierEnable, "true")
+	k.inPeriod("1", metadata.SafeguardsLevel)
+}
+
+// An earlier release supports the level of tiered copies, and would look for the objects in the directory of the first period.
+func TestATopicIsNotTieredAgainBesideAnEarlierRelease(t *testing.T) {
+	k := onceTiered(t)
+	k.joinAt(2, metadata.TieredLevel)
+	k.says(k.set(tierEnable, "true"), "broker 2 runs a release that would lose records if orders were tiered again")
+	k.inPeriod("", 0)
+}
