@@ -48,6 +48,7 @@ var floors = map[string]int{
 	"server/internal/listener": 7, "server/internal/api": 7,
 
 	"server/internal/broker": 8, "server/internal/sim": 8, "server/internal/sim/cluster": 8, "server/internal/sim/replicas": 8, "server/internal/sim/events": 7,
+	"server/internal/sim/tiers": 8,
 
 	"server": 9, "server/offline": 9, "server/simulate": 9,
 

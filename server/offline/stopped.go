@@ -298,7 +298,7 @@ func (s *stopped) kafkaRecords(moved map[kafka.DirectoryID]kafka.DirectoryID) (r
 		for r := range metadata.SnapshotRecords(s.image) {
 			switch m := r.Message.(type) {
 			case *wire.ConfigRecord:
-				if ownKey(m.Name) || ofLink(m) {
+				if ownKey(m.Name) || ofLink(m) || m.Name == metadata.TierPeriodKey {
 					continue
 				}
 			case *wire.FeatureLevelRecord:

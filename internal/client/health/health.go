@@ -35,6 +35,7 @@ type Status struct {
 	Leaderless      []Partition `json:"leaderless"`
 	Unreachable     []Partition `json:"unreachable"` // their leader does not answer
 	OfflineDirs     []Dir       `json:"offlineDirs"`
+	TierHoles       []Hole      `json:"tierHoles"`
 }
 
 // The states of a node; the help of `cluster status` explains them.
@@ -91,7 +92,7 @@ func (all nodeSet) get(id int32, state string) *Node {
 // twice as long. If only the quorum cannot be described, Read returns the rest together with the error.
 func Read(ctx context.Context, client *kgo.Client, metadata kadm.Metadata, patience time.Duration) (*Status, error) {
 	s := &Status{ID: metadata.Cluster, Leader: -1, Nodes: []Node{},
-		UnderReplicated: []Partition{}, Leaderless: []Partition{}, Unreachable: []Partition{}, OfflineDirs: []Dir{}}
+		UnderReplicated: []Partition{}, Leaderless: []Partition{}, Unreachable: []Partition{}, OfflineDirs: []Dir{}, TierHoles: []Hole{}}
 	nodes, err := s.readBrokers(ctx, client, patience)
 	if err != nil {
 		return nil, err
@@ -142,6 +143,7 @@ func (s *Status) readBrokers(ctx context.Context, client *kgo.Client, patience t
 			}
 			mu.Lock()
 			defer mu.Unlock()
+			s.addHoles(response)
 			for _, d := range response.Dirs {
 				if err := kerr.ErrorForCode(d.ErrorCode); err == kerr.KafkaStorageError || err == kerr.LogDirNotFound {
 					s.OfflineDirs = append(s.OfflineDirs, Dir{n.ID, d.Dir, err.Error()})
@@ -151,6 +153,7 @@ func (s *Status) readBrokers(ctx context.Context, client *kgo.Client, patience t
 	}
 	asking.Wait()
 	slices.SortFunc(s.OfflineDirs, func(a, b Dir) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Dir, b.Dir)) })
+	slices.SortFunc(s.TierHoles, Hole.compare)
 	return nodes, ctx.Err()
 }
 

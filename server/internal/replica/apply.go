@@ -126,8 +126,9 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 			"records that are only there: set remote.log.storage.system.enable=true as on the other brokers", "topic", name)
 	}
 	if m.tiers != nil && s.Tier.Enabled { // retention.* are for the whole partition
-		s.log.RetentionMs, s.log.RetentionBytes = s.Tier.LocalMs, s.Tier.LocalBytes
+		s.log.Tiered, s.log.RetentionMs, s.log.RetentionBytes = true, s.Tier.LocalMs, s.Tier.LocalBytes
 	}
+	s.Tier.Period = metadata.TierPeriod(image.Config(kafka.ResourceTopic, name))
 	if m.defaults != nil && *s == *m.defaults {
 		return m.defaults
 	}

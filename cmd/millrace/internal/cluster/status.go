@@ -26,7 +26,8 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the nodes of a cluster, and what is wrong with their data",
 		Long: `Status shows every node with its roles and its state, whether it leads the metadata quorum, and how many metadata records it lacks.
-Then it shows the partitions that have no leader or have replicas that are behind, and the log directories that are offline.
+Then it shows the partitions that have no leader or have replicas that are behind, the log directories that are offline, and
+the records that object storage lacks.
 
   up           the broker answers, or the quorum's leader hears from the controller
   fenced       the controller has taken the broker out of service
@@ -143,6 +144,7 @@ func (s *Status) print(w io.Writer) {
 	for _, d := range s.OfflineDirs {
 		fmt.Fprintf(w, "\nNode %d: %s is offline: %s\n", d.Node, d.Dir, d.Reason)
 	}
+	s.printHoles(w)
 }
 
 // Clock prints a time of today without its date, and nil as a dash.
