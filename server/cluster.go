@@ -91,8 +91,8 @@ func (l leaders) Fetch(ctx context.Context, node int32, fetcher, lane int, reque
 }
 
 // sendFrames sends Raft messages to another voter, or drops them.
-func (s *Server) sendFrames(n *node, to int32, messages []quorum.Message) {
-	frame, err := quorum.Frames(s.clusterID, s.cfg.NodeID, n.dirs.metadata, to, messages)
+func (s *Server) sendFrames(n *node, from quorum.Sender, to int32, messages []quorum.Message) {
+	frame, err := quorum.Frames(s.clusterID, from, to, messages)
 	if err != nil {
 		s.log.Error("messages to another voter cannot be written", "to", to, "err", err)
 		return

@@ -165,7 +165,7 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 			s.fail(fmt.Errorf("the metadata log failed: %w", err))
 		}}
 	if s.cfg.Controller {
-		o.Send = func(to int32, messages []quorum.Message) { s.sendFrames(n, to, messages) }
+		o.Send = func(from quorum.Sender, to int32, messages []quorum.Message) { s.sendFrames(n, from, to, messages) }
 	}
 	begun, err := quorum.Begun(s.fs, s.cfg.MetadataLogDir)
 	if err != nil {
@@ -191,19 +191,21 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 // announce tells the leader where this node listens as a controller, when the metadata log says something else, and asks for a vote when
 // the node is to give itself one.
 func (c *controllers) announce(ctx context.Context, n *node) {
-	ticker := time.NewTicker(announceEvery)
-	defer ticker.Stop()
-	for {
+	for begun := time.Now(); ; {
+		pause := announceEvery
 		if n.quorum.KRaftVersion() >= 1 {
 			if request := c.outdated(n); request != nil {
 				c.update(ctx, n, request)
 			}
-			if c.s.cfg.values.bool(autoJoinKey) && !n.retiring.Load() {
-				c.join(ctx, n)
+		}
+		if c.s.seeksVote(n) {
+			c.join(ctx, n)
+			if time.Since(begun) < voteTimeout {
+				pause = joinEvery
 			}
 		}
 		select {
-		case <-ticker.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}

@@ -159,10 +159,9 @@ func TestControllersBeginACluster(t *testing.T) {
 	case <-time.After(1500 * time.Millisecond): // longer than an election takes
 	}
 	f.wait(f.start(1), zero)
-	await(t, "the vote of the new directory", func() bool {
-		now := voterDirectory(t, client, 0)
-		return now != old && now != [16]byte{}
-	})
+	if now := voterDirectory(t, client, 0); now == old || now == [16]byte{} {
+		t.Fatal("the node serves before its new directory has a vote")
+	}
 	f.stop(2) // the two others are a majority when both vote
 	create(t, client, "after")
 	await(t, "the topic from before", func() bool {

@@ -2,12 +2,49 @@ package server
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
 
 const autoJoinKey = "controller.quorum.auto.join.enable"
+
+const (
+	// voteTimeout is how long a start waits for the vote that the controller gives itself. Meanwhile it asks every joinEvery.
+	voteTimeout = 15 * time.Second
+	joinEvery   = 100 * time.Millisecond
+)
+
+// seeksVote reports whether this controller is to give itself a vote, and has none.
+func (s *Server) seeksVote(n *node) bool {
+	return s.cfg.values.bool(autoJoinKey) && !n.retiring.Load() && n.quorum.KRaftVersion() >= 1 &&
+		n.quorum.DirectoryOf(s.cfg.NodeID) != n.dirs.metadata
+}
+
+// lostVote says that the vote of this controller belongs to another directory, or returns "".
+func (s *Server) lostVote(n *node) string {
+	voting := n.quorum.DirectoryOf(s.cfg.NodeID)
+	if !s.cfg.Controller || voting.IsZero() || voting == n.dirs.metadata || n.quorum.Alone() {
+		return ""
+	}
+	return fmt.Sprintf("this controller has no vote in the metadata quorum: its vote belongs to the directory %s, which it had before", voting)
+}
+
+// awaitVote holds a start until the controller has given itself a vote. A script that replaces one node after the other goes on when
+// the node serves, and a second disk without a vote would cost three voters their majority for good.
+func (s *Server) awaitVote(ctx context.Context, n *node) {
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
+	for s.seeksVote(n) && ctx.Err() == nil {
+		s.at("this controller gives itself a vote in the metadata quorum")
+		time.Sleep(joinEvery / 10)
+	}
+	if lost := s.lostVote(n); lost != "" {
+		s.log.Warn(lost + ". Replace no other controller until `millrace cluster status` shows it as a voter")
+	}
+}
 
 // join asks the leader for the next step towards a vote of this controller (KIP-853): to remove the vote of a disk that the node had
 // before, then to add its own. What is refused is asked for again with the next announcement.
@@ -51,7 +88,7 @@ func (c *controllers) join(ctx context.Context, n *node) {
 	if err != nil {
 		if now := err.Error(); now != c.refused {
 			c.refused = now
-			c.s.log.Info("this controller has no vote in the metadata quorum yet, and asks for it again", "every", announceEvery, "err", err)
+			c.s.log.Info("this controller has no vote in the metadata quorum yet, and asks for it again", "err", err)
 		}
 		return
 	}

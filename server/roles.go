@@ -137,11 +137,13 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	}
 	s.contract.watchCluster(n)
 	if !s.cfg.Broker {
+		s.awaitVote(ctx, n)
 		return nil
 	}
 	if err := s.startBroker(ctx, n); err != nil {
 		return err
 	}
+	s.awaitVote(ctx, n)
 	s.auditAtClose(n, "the last decisions", func() bool { return s.othersTakeNotes(n) }) // after the connections of clients
 	s.serve(n, false)
 	s.contract.serves(n)
@@ -684,8 +686,10 @@ func (s *Server) behind(shows func(topic string) bool) (what []string) {
 		return nil // which Unready says
 	}
 	n, me := s.node, s.cfg.NodeID
-	if s.cfg.Controller && s.cfg.values.bool(autoJoinKey) && n.quorum.KRaftVersion() >= 1 && n.quorum.DirectoryOf(me) != n.dirs.metadata {
+	if s.seeksVote(n) {
 		what = append(what, "this controller has no vote in the metadata quorum yet")
+	} else if lost := s.lostVote(n); lost != "" {
+		what = append(what, lost)
 	}
 	if !s.cfg.Broker {
 		return what

@@ -6,12 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/server"
 )
 
 // voterChange asks for a change of the voters until it is done: the one before may still be on its way.
@@ -151,4 +155,19 @@ func TestAControllerGivesItselfAVote(t *testing.T) {
 	create(t, client, "before") // then the vote is known to be committed beyond the leader, which may be the one that goes
 	c.KillNode(1)               // the two that are left are a majority only when both vote
 	create(t, c.Client(kgo.SeedBrokers(c.Addrs()[1:]...)), "afterwards")
+}
+
+func TestANewDiskDoesNotPassForTheVoterThatItReplaces(t *testing.T) {
+	t.Parallel()
+	f := newFounders(t, "controlled.shutdown.enable", "false")
+	f.wait(f.start(0), f.start(1), f.start(2))
+	old := kafka.UUID(f.servers[0].MetadataDirectory()).String()
+	f.stop(0)
+	f.disks[0] = server.NewMemoryDisk()
+	f.wait(f.start(0))
+	client := f.client()
+	await(t, "a status that names the lost vote", func() bool {
+		s, err := health.Read(t.Context(), client, kadm.Metadata{}, time.Second)
+		return err == nil && s.Nodes[0].LostVote == old && !s.Nodes[0].Voter && s.Nodes[0].State == health.Up && s.Nodes[1].Voter
+	})
 }

@@ -59,6 +59,8 @@ type Node struct {
 	Lag       int64      `json:"lag"`      // metadata records that it lacks; -1 if unknown
 	Leads     int        `json:"leads"`    // partitions
 	Copies    int        `json:"replicas"` // of partitions
+	// LostVote is the id of a former metadata directory of the node, which the quorum still counts as a voter. The node does not vote.
+	LostVote string `json:"lostVote,omitempty"`
 }
 
 // Partition is a partition that lacks a leader or replicas.
@@ -198,6 +200,10 @@ func (s *Status) addQuorum(q Quorum, nodes nodeSet) {
 	}
 	for i, r := range slices.Concat(q.CurrentVoters, q.Observers) {
 		voter, state := i < len(q.CurrentVoters), Up
+		if !voter && nodes[r.ReplicaID] != nil && nodes[r.ReplicaID].Voter {
+			nodes[r.ReplicaID].addOtherDisk(q, r, end, now)
+			continue
+		}
 		switch {
 		case now < 0 && r.LastFetchTimestamp < 0:
 			state = Unknown
@@ -224,6 +230,31 @@ func (s *Status) addQuorum(q Quorum, nodes nodeSet) {
 	s.Stale = s.whyStale(q, nodes)
 }
 
+// addOtherDisk takes an observer that has the id of this voter. If the observer runs in the voter's place, the disk was replaced.
+// Otherwise it is a second process, or one that has ended.
+func (n *Node) addOtherDisk(q Quorum, observer kmsg.DescribeQuorumResponseTopicPartitionReplicaState, end, now int64) {
+	for _, v := range q.CurrentVoters {
+		silent := now-v.LastFetchTimestamp > voterSilence.Milliseconds()
+		if v.ReplicaID != n.ID || !silent || now-observer.LastFetchTimestamp > Silence.Milliseconds() {
+			continue
+		}
+		n.Voter, n.LostVote = false, kafka.UUID(v.ReplicaDirectoryID).String()
+		n.Lag = max(0, end-observer.LogEndOffset)
+		if n.State == Down {
+			n.State, n.LastHeard = Up, nil
+		}
+	}
+}
+
+// voterSilence is ten heartbeats of the quorum's leader, each of which a voter answers.
+const voterSilence = time.Second
+
+// VoteAdvice says how a node with a LostVote gets a vote again. tool is kafka-metadata-quorum with the cluster's address.
+func (n *Node) VoteAdvice(tool string) string {
+	return fmt.Sprintf("restart node %d with controller.quorum.auto.join.enable=true. Or run `%s remove-controller --controller-id %[1]d "+
+		"--controller-directory-id %[3]s`, and then on that node `%[2]s --command-config FILE add-controller`", n.ID, tool, n.LostVote)
+}
+
 // whyStale explains why the metadata may be out of date, or returns "".
 func (s *Status) whyStale(q Quorum, nodes nodeSet) string {
 	voters, lost, unknown := len(q.CurrentVoters), 0, 0
@@ -231,6 +262,8 @@ func (s *Status) whyStale(q Quorum, nodes nodeSet) string {
 		switch n := nodes[v.ReplicaID]; {
 		case n.State == Unknown:
 			unknown++
+		case n.LostVote != "":
+			lost++
 		case n.State != Up && (q.LeaderID < 0 || v.LastFetchTimestamp < 0 || n.State == Down): // else the leader hears it, though we may not
 			lost++
 		}

@@ -28,8 +28,7 @@ func quorumFrames(c *call, request *wire.QuorumFramesRequest) wire.Message {
 			c.t.complain("messages of another voter cannot be read", "from", c.Conn.Remote, "err", err)
 			return response
 		}
-		c.t.o.Quorum.Met(request.FromNode, request.FromDirectory)
-		c.t.o.Quorum.Receive(messages)
+		c.t.o.Quorum.Receive(quorum.SenderOf(request), messages)
 		return response
 	}
 	c.t.complain("a voter of another quorum takes this node for one of its own: see controller.quorum.voters and the cluster id of its directories",

@@ -15,9 +15,23 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// Sender is what a node says of itself with its Raft messages.
+type Sender struct {
+	Node      int32
+	Directory kafka.DirectoryID
+}
+
+// Sender returns what this node says of itself now.
+func (s *Step) Sender() Sender { return Sender{Node: s.o.NodeID, Directory: s.o.DirectoryID} }
+
+// SenderOf returns the sender of a frame.
+func SenderOf(r *wire.QuorumFramesRequest) Sender {
+	return Sender{Node: r.FromNode, Directory: r.FromDirectory}
+}
+
 // Frames are messages to another voter as they travel: see definitions/quorum_frames.def.
-func Frames(clusterID string, from int32, directory kafka.DirectoryID, to int32, messages []Message) (*wire.QuorumFramesRequest, error) {
-	r := &wire.QuorumFramesRequest{ClusterID: clusterID, FromNode: from, FromDirectory: directory, ToNode: to}
+func Frames(clusterID string, from Sender, to int32, messages []Message) (*wire.QuorumFramesRequest, error) {
+	r := &wire.QuorumFramesRequest{ClusterID: clusterID, FromNode: from.Node, FromDirectory: from.Directory, ToNode: to}
 	for _, m := range messages {
 		b, err := proto.Marshal(m)
 		if err != nil {

@@ -97,7 +97,7 @@ func FuzzSnapshotData(f *testing.F) {
 func FuzzFrames(f *testing.F) {
 	batch := record.AppendControl(nil, 5, 3, record.ControlLeaderChange, []byte{0, 0}, 1)
 	m := &pb.Message{Type: pb.MsgApp.Enum(), From: ptr(raftID(1)), To: ptr(raftID(2)), Term: ptr(uint64(3)), Entries: []*pb.Entry{{Index: ptr(uint64(2)), Term: ptr(uint64(3)), Data: batch}}}
-	frames, err := Frames("c", 1, directory, 2, []Message{m})
+	frames, err := Frames("c", Sender{Node: 1, Directory: directory}, 2, []Message{m})
 	if err != nil {
 		f.Fatal(err)
 	}

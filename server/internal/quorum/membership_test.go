@@ -25,7 +25,7 @@ func TestTheOnlyVoterIgnoresTheLeaderOfAnotherQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startStatic(t, vfs.NewMem())
 		defer n.Close()
-		n.Receive([]Message{{Type: pb.MsgHeartbeat.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(9))}})
+		n.Receive(Sender{Node: 2}, []Message{{Type: pb.MsgHeartbeat.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(9))}})
 		synctest.Wait()
 		if leader, epoch := n.Leader(); leader != 1 || epoch != 1 {
 			t.Errorf("node %d leads epoch %d", leader, epoch)

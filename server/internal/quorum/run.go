@@ -45,7 +45,7 @@ type Options struct {
 	// StateMachine takes what is committed.
 	StateMachine StateMachine
 	// Send sends a message to another voter, or drops it. It must not block.
-	Send func(to int32, messages []Message)
+	Send func(from Sender, to int32, messages []Message)
 	// Ask sends a request to another controller, and returns the response.
 	Ask Ask
 	// Contacts are the controllers that a node without a vote asks for the leader.
@@ -70,7 +70,7 @@ type Node struct {
 	mu       sync.Mutex
 	changed  sync.Cond // for Close and Start: leadership, proposals or failure have changed
 	step     *Step
-	inbox    []Message
+	inbox    []received
 	leader   Leadership
 	accept   bool // this node leads, and all earlier records are applied
 	stopping bool
@@ -106,6 +106,12 @@ type Node struct {
 
 	observed
 	snapshots
+}
+
+// received is a message that waits for the stepper.
+type received struct {
+	from Sender
+	m    Message
 }
 
 // proposal is a batch on its way.
@@ -258,12 +264,12 @@ func (n *Node) stepper() {
 		case <-timer.C:
 		}
 		n.mu.Lock()
-		for _, m := range n.inbox { // before the clock: see Tick
-			n.step.Receive(m)
+		for _, r := range n.inbox { // before the clock: see Tick
+			n.step.Receive(r.from, r.m)
 		}
 		n.inbox = nil
 		n.step.Tick(n.now(), time.Now().UnixMilli())
-		out := n.step.Output()
+		out, me := n.step.Output(), n.step.Sender()
 		n.countWrites(out.Write)
 		voters := n.step.latest().voters
 		if fetches := n.step.Fetches(); fetches != n.fetches {
@@ -274,13 +280,13 @@ func (n *Node) stepper() {
 		if voters != n.told.Load() {
 			n.tellVoters(voters)
 		}
-		n.act(&out)
+		n.act(me, &out)
 		timer.Reset(max(0, out.Wake-n.now()))
 	}
 }
 
 // act passes the step's output to the network, the writer and the applier. Only the stepper calls it, which keeps the order.
-func (n *Node) act(out *Output) {
+func (n *Node) act(me Sender, out *Output) {
 	for len(out.Send) > 0 {
 		to := nodeOf(out.Send[0].GetTo())
 		var messages []Message
@@ -292,7 +298,7 @@ func (n *Node) act(out *Output) {
 			return mine
 		})
 		if n.o.Send != nil {
-			n.o.Send(to, messages)
+			n.o.Send(me, to, messages)
 		}
 	}
 	for _, w := range out.Write {
@@ -527,8 +533,9 @@ func (n *Node) fail(err error) {
 
 // Receive takes messages of another voter. The only static voter drops them: they come from another quorum with the same cluster id,
 // whose leader would overwrite this log.
-func (n *Node) Receive(messages []Message) {
+func (n *Node) Receive(from Sender, messages []Message) {
 	n.mu.Lock()
+	n.met(from.Node, from.Directory)
 	if len(messages) > 0 && n.step.alone() && !n.step.dynamic() {
 		n.mu.Unlock()
 		n.strangers.Do(func() {
@@ -539,7 +546,9 @@ func (n *Node) Receive(messages []Message) {
 	}
 	// A node that does not keep up is sent everything again: more than this is not worth keeping.
 	if n.failure == nil && len(n.inbox) < 4096 {
-		n.inbox = append(n.inbox, messages...)
+		for _, m := range messages {
+			n.inbox = append(n.inbox, received{from, m})
+		}
 	}
 	n.mu.Unlock()
 	n.poke()

@@ -146,10 +146,8 @@ func (n *Node) read(f Fetch, newest SnapshotID, answer *Fetched) (err error) {
 	return err
 }
 
-// Met notes the directory of a voter that has sent a message. It ignores other nodes.
-func (n *Node) Met(node int32, directory kafka.DirectoryID) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+// met notes the directory of a voter that has sent a message. It ignores other nodes. mu is held.
+func (n *Node) met(node int32, directory kafka.DirectoryID) {
 	if voter(n.step.latest().voters, node) == nil {
 		return
 	}
@@ -162,7 +160,8 @@ func (n *Node) Met(node int32, directory kafka.DirectoryID) {
 // describeObservers lists the observers that have fetched recently. mu is held.
 func (n *Node) describeObservers(now time.Time) (all []Replica) {
 	for id, o := range n.observers {
-		if now.Sub(o.heard) > observerSession || voter(n.step.latest().voters, id) != nil {
+		v := voter(n.step.latest().voters, id)
+		if now.Sub(o.heard) > observerSession || v != nil && !otherDisk(v, o.directory) {
 			delete(n.observers, id)
 			continue
 		}

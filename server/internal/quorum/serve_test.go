@@ -29,7 +29,7 @@ func TestUnknownNodeIDsTakeBoundedMemory(t *testing.T) {
 				fetch(steady)
 			}
 			fetch(100 + id)
-			n.Met(100+id, kafka.DirectoryID{1})
+			n.Receive(Sender{Node: 100 + id, Directory: kafka.DirectoryID{1}}, nil)
 		}
 		if got := n.Describe().Observers; len(got) != maxObservers || got[0].ID != steady {
 			t.Errorf("%d observers, the first is node %d", len(got), got[0].ID)

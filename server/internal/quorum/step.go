@@ -384,10 +384,14 @@ func (s *Step) Suspect(node int32) {
 }
 
 // Receive takes a message of another voter.
-func (s *Step) Receive(m Message) {
+func (s *Step) Receive(sender Sender, m Message) {
 	from := nodeOf(m.GetFrom())
 	// It may be a voter that this node's log does not name yet.
 	if m.GetTo() != raftID(s.o.NodeID) || raft.IsLocalMsg(m.GetType()) {
+		return
+	}
+	// A disk that has replaced a voter's acknowledges what it fetches, under the same node id. Requests pass: this log may be the older one.
+	if raft.IsResponseMsg(m.GetType()) && otherDisk(voter(s.latest().voters, from), sender.Directory) {
 		return
 	}
 	switch m.GetType() {

@@ -48,7 +48,7 @@ func TestACandidateAsksForVotesWhenItsOwnIsDurable(t *testing.T) {
 	var before Output
 	for _, m := range s.Output().Send {
 		if m.GetType() == pb.MsgPreVote && m.GetTo() == raftID(2) {
-			s.Receive(&pb.Message{Type: pb.MsgPreVoteResp.Enum(), From: m.To, To: m.From, Term: m.Term})
+			s.Receive(Sender{}, &pb.Message{Type: pb.MsgPreVoteResp.Enum(), From: m.To, To: m.From, Term: m.Term})
 			before = s.Output()
 		}
 	}
@@ -65,7 +65,7 @@ func TestACandidateAsksForVotesWhenItsOwnIsDurable(t *testing.T) {
 func TestAHeartbeatForALostLogCommitsNothing(t *testing.T) {
 	s := voting(t, 3)
 	s.Tick(time.Millisecond, 0)
-	s.Receive(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(2)), Commit: ptr(uint64(9))})
+	s.Receive(Sender{}, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(2)), Commit: ptr(uint64(9))})
 	if out := s.Output(); len(out.Commit) > 0 {
 		t.Errorf("%d batches were committed", len(out.Commit))
 	}
@@ -80,7 +80,7 @@ func TestTheSnapshotOfTheNextLeaderIsFetched(t *testing.T) {
 	s := voting(t, 0)
 	s.Tick(time.Millisecond, 0)
 	offer := func(from int32, id SnapshotID) *Install {
-		s.Receive(&pb.Message{Type: pb.MsgSnap.Enum(), From: ptr(raftID(from)), To: ptr(raftID(1)), Term: ptr(uint64(from)),
+		s.Receive(Sender{}, &pb.Message{Type: pb.MsgSnap.Enum(), From: ptr(raftID(from)), To: ptr(raftID(1)), Term: ptr(uint64(from)),
 			Snapshot: &pb.Snapshot{Data: id.data(), Metadata: &pb.SnapshotMetadata{Index: ptr(uint64(id.end)), Term: ptr(uint64(id.epoch))}}})
 		return s.Output().Install
 	}
@@ -116,7 +116,7 @@ func TestANewerSnapshotIsOfferedAtOnce(t *testing.T) {
 	answer := func(m Message, kind pb.MessageType, set func(*pb.Message)) {
 		r := &pb.Message{Type: kind.Enum(), From: m.To, To: m.From, Term: m.Term}
 		set(r)
-		s.Receive(r)
+		s.Receive(Sender{}, r)
 	}
 	// turn lets a beat pass. Node 2 answers, but for snapshots.
 	turn := func() {
@@ -153,11 +153,30 @@ func TestANewerSnapshotIsOfferedAtOnce(t *testing.T) {
 	}
 	s.Snapshotted(SnapshotPosition{SnapshotID{end: 21, epoch: 1}, 21})
 	_, _, term := s.state()
-	s.Receive(&pb.Message{Type: pb.MsgAppResp.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(term), Index: ptr(uint64(11))})
+	s.Receive(Sender{}, &pb.Message{Type: pb.MsgAppResp.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(term), Index: ptr(uint64(11))})
 	for range 3 {
 		turn()
 	}
 	if offered != 21 {
 		t.Errorf("the newest snapshot that was offered is that of index %d, want 21", offered)
+	}
+}
+
+// The disk that has replaced a voter's fetches the log and acknowledges it. It is no copy that the quorum can count on.
+func TestOnlyTheDiskOfAVoterAnswersForIt(t *testing.T) {
+	voters := VotersOf(Voter{ID: 1}, Voter{ID: 2, DirectoryID: kafka.DirectoryID{2}}, Voter{ID: 3})
+	for disk, want := range map[kafka.DirectoryID]int{{2}: 2, {9}: 0} {
+		s := voting(t, 1)
+		s.sets[0].voters = voters
+		s.Tick(time.Second, 0)
+		s.Output()
+		s.Receive(Sender{Node: 2, Directory: disk},
+			&pb.Message{Type: pb.MsgPreVoteResp.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(2))})
+		for _, w := range s.Output().Write {
+			s.Persisted(w.Number)
+		}
+		if got := asked(s.Output().Send); got != want {
+			t.Errorf("after an answer of the directory %s, %d voters are asked; want %d", disk, got, want)
+		}
 	}
 }

@@ -113,8 +113,12 @@ const (
 // are lost. The only voter of a quorum is this node in any directory, unless the node has joined: its first snapshot may be older than
 // the other voters.
 func (s *Step) formerDisk(v *wire.VotersRecordVoters, alone bool) bool {
-	other := !v.VoterDirectoryID.IsZero() && !s.o.DirectoryID.IsZero() && v.VoterDirectoryID != s.o.DirectoryID
-	return v.VoterID == s.o.NodeID && other && (!alone || s.o.Joined)
+	return v.VoterID == s.o.NodeID && otherDisk(v, s.o.DirectoryID) && (!alone || s.o.Joined)
+}
+
+// otherDisk reports whether a voter is known to vote with another directory than this one.
+func otherDisk(v *wire.VotersRecordVoters, directory kafka.DirectoryID) bool {
+	return v != nil && !v.VoterDirectoryID.IsZero() && !directory.IsZero() && v.VoterDirectoryID != directory
 }
 
 // peerID is the Raft id of a voter. A node does not use the vote of its former disk, and an observer uses none.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -35,7 +36,9 @@ the records that object storage lacks.
   down         the quorum's leader does not hear from the node
   unknown      the quorum has no leader that could tell
 
-Without a majority of the controllers the metadata does not change, so status says that the leaders and replicas it shows may be out of date.`,
+Without a majority of the controllers the metadata does not change, so status says that the leaders and replicas it shows may be out of date.
+
+A controller whose disk was replaced serves, but has lost its vote until it is given one. Status then exits with 1.`,
 		Example: `  millrace cluster status
   millrace cluster status --json | jq .underReplicated`,
 		Args: command.Arguments(0, 0, "no argument"),
@@ -56,12 +59,29 @@ Without a majority of the controllers the metadata does not change, so status sa
 			})
 		}
 		if out.JSON {
-			return command.PrintJSON(cmd.OutOrStdout(), status)
+			return errors.Join(command.PrintJSON(cmd.OutOrStdout(), status), status.lostVotes(cl))
 		}
 		status.print(cmd.OutOrStdout())
-		return nil
+		return status.lostVotes(cl)
 	})
 	return cmd
+}
+
+// QuorumTool is the command line of kafka-metadata-quorum for a cluster, for advice.
+func QuorumTool(called, address string) string {
+	return fmt.Sprintf("%s kafka-metadata-quorum --bootstrap-server %s", called, command.Quoted(address))
+}
+
+// lostVotes names the controllers that have lost their vote. Nothing else shows that fault: they are up, and have no lag.
+func (s *Status) lostVotes(cl *command.Cluster) error {
+	var lost []error
+	for _, n := range s.Nodes {
+		if n.LostVote != "" {
+			lost = append(lost, fmt.Errorf("node %d has a new disk and no vote, so the metadata quorum counts it as lost. To give it one, %s",
+				n.ID, n.VoteAdvice(QuorumTool(cl.From.Called, cl.From.Address))))
+		}
+	}
+	return errors.Join(lost...)
 }
 
 // fetchPoll is the time between two looks at the observers of the quorum.
@@ -73,7 +93,7 @@ const fetchPoll = 100 * time.Millisecond
 func (s *Status) dropDeparted(ctx context.Context, describe func(context.Context) (QuorumState, error)) {
 	fetches := make(map[int32][]int64) // the times of the doubtful observers
 	for _, n := range s.Nodes {
-		if !n.Voter && !slices.Contains(n.Roles, "broker") {
+		if !n.Voter && n.LostVote == "" && !slices.Contains(n.Roles, "broker") {
 			fetches[n.ID] = nil
 		}
 	}
@@ -122,6 +142,8 @@ func (s *Status) print(w io.Writer) {
 			vote = "leader"
 		case n.Voter:
 			vote = "voter"
+		case n.LostVote != "":
+			vote = "vote lost"
 		}
 		if n.Lag >= 0 {
 			lag = strconv.FormatInt(n.Lag, 10)

@@ -61,6 +61,17 @@ func judgeReleases(releases map[string][]int32, called string) []finding {
 	return []finding{{isRisky, "releases", text, fmt.Sprintf("`%s cluster roll` finishes an upgrade", called)}}
 }
 
+// judgeLostVotes reports controllers that run on a new disk without a vote.
+func judgeLostVotes(s *cluster.Status, called, address string) (findings []finding) {
+	for _, n := range s.Nodes {
+		if n.LostVote != "" {
+			text := fmt.Sprintf("node %d has a new disk and no vote, so the metadata quorum counts it as lost", n.ID)
+			findings = append(findings, finding{isBroken, "controllers", text, n.VoteAdvice(cluster.QuorumTool(called, address))})
+		}
+	}
+	return findings
+}
+
 // judgeVoters reports dead voters that leave the quorum without a margin, where it would have one without them.
 func judgeVoters(q cluster.QuorumState, called, address string) (findings []finding) {
 	dead := slices.DeleteFunc(slices.Clone(q.CurrentVoters), func(v cluster.VoterState) bool {
@@ -72,6 +83,9 @@ func judgeVoters(q cluster.QuorumState, called, address string) (findings []find
 		return nil
 	}
 	for _, v := range dead {
+		if slices.ContainsFunc(q.Observers, func(o cluster.VoterState) bool { return o.ReplicaID == v.ReplicaID }) {
+			continue // it runs on another disk: see judgeLostVotes
+		}
 		advice := fmt.Sprintf("start node %d", v.ReplicaID)
 		if directory := kafka.UUID(v.ReplicaDirectoryID); !directory.IsZero() { // else the voters are those of controller.quorum.voters
 			advice += fmt.Sprintf(", or if it has left for good: %s kafka-metadata-quorum --bootstrap-server %s remove-controller --controller-id %d --controller-directory-id %s",

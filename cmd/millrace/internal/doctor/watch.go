@@ -109,10 +109,10 @@ func (e *examination) readNodes(ctx context.Context) {
 	if status == nil {
 		return
 	}
-	e.status, e.voters = status, nil
+	e.status, e.voters = status, judgeLostVotes(status, e.From.Called, e.From.Address)
 	if e.quorate() {
 		if q, err := cluster.DescribeQuorum(ctx, e.Cluster); err == nil {
-			e.voters = judgeVoters(q, e.From.Called, e.From.Address)
+			e.voters = append(e.voters, judgeVoters(q, e.From.Called, e.From.Address)...)
 		}
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -388,7 +387,7 @@ func (w *world) send(n *node, m quorum.Message) {
 	if w.cut[link] || w.chaos && w.one(50) {
 		return
 	}
-	frames, err := quorum.Frames("c", n.id, kafka.DirectoryID{}, to.id, []quorum.Message{m})
+	frames, err := quorum.Frames("c", n.step.Sender(), to.id, []quorum.Message{m})
 	if err != nil {
 		w.fail("a message cannot be written: %v", err)
 		return
@@ -409,7 +408,7 @@ func (w *world) send(n *node, m quorum.Message) {
 				w.fail("a message cannot be read: %v", err)
 				return
 			}
-			to.step.Receive(messages[0])
+			to.step.Receive(quorum.SenderOf(frames), messages[0])
 			w.turn(to)
 		})
 	}

@@ -17,6 +17,7 @@ import (
 const (
 	votersKey    = "controller.quorum.voters"
 	bootstrapKey = "controller.quorum.bootstrap.servers"
+	autoJoinKey  = "controller.quorum.auto.join.enable"
 
 	// singleNode says that a broker without KRaft settings is the only one of its cluster.
 	singleNode = "MILLRACE_SINGLE_NODE"
@@ -177,9 +178,17 @@ var ownHost = regexp.MustCompile(`://(|localhost|127\.0\.0\.1):`)
 // foundTogether lets several voters begin a cluster on empty directories. Formatting each for controller.quorum.voters would let a
 // node that has lost its disk vote without its log; controllers that find each other by their addresses notice that case.
 // The change stays out of the properties: a start script may run kafka-storage format on them, which needs the voters.
+//
+// The metadata of such a cluster ties each vote to a disk. The variable says that these nodes vote, so a new disk takes the vote over.
 func (t *translation) foundTogether() {
 	voters, own := t.list(votersKey), t.ownVoter()
-	if len(voters) < 2 || own == "" || t.hasMetadata() {
+	if len(voters) < 2 || own == "" {
+		return
+	}
+	if slices.Contains(t.list("process.roles"), "controller") {
+		t.setDefault(autoJoinKey, "true")
+	}
+	if t.hasMetadata() {
 		return
 	}
 	var addresses []string

@@ -88,6 +88,10 @@ var translated = []struct {
 	{name: "voters begin together", env: three + "KAFKA_ADVERTISED_LISTENERS=IN://b:7000", says: "all 3 of KAFKA_CONTROLLER_QUORUM_VOTERS",
 		want: "controller.quorum.voters= controller.quorum.bootstrap.servers=a:7001,b:7002,c:7003 " +
 			"advertised.listeners=IN://b:7000,RAFT://b:7002"},
+	{name: "a voter on a new disk takes its vote over", env: three, want: "controller.quorum.auto.join.enable=true"},
+	{name: "a voter that was restarted before it had its vote", env: three, files: files{dataDirs[0] + "/__cluster_metadata-0/0.log": ""},
+		want: "controller.quorum.auto.join.enable=true"},
+	{name: "votes by hand", env: three + "KAFKA_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=false", want: "controller.quorum.auto.join.enable=false"},
 	{name: "voters hide no listener", env: three, want: "advertised.listeners=IN://:7000,RAFT://b:7002"},
 	{name: "voters after an interrupted start", env: three, files: files{dataDirs[0] + "/meta.properties": ""},
 		want: "controller.quorum.voters="},
