@@ -1804,6 +1804,7 @@ func (m *RemoveUserScramCredentialRecord) AppendTo(dst []byte, version int16) []
 type TopicRecord struct {
 	Name    string
 	TopicID kafka.UUID
+	Born    int64
 }
 
 func NewTopicRecord() *TopicRecord { m := new(TopicRecord); m.SetDefaults(); return m }
@@ -1816,13 +1817,33 @@ func (m *TopicRecord) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	m.Name = r.String(true)
 	m.TopicID = r.UUID()
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.Born = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *TopicRecord) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
 	dst = appendUUID(dst, m.TopicID)
-	dst = append(dst, 0)
+	tags := 0
+	hasBorn := m.Born != 0
+	if hasBorn {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasBorn {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.Born)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -2941,6 +2962,7 @@ type OffsetCommitValue struct {
 	CommitTimestamp int64
 	TopicID         kafka.UUID
 	Linked          bool
+	TopicStamp      int64
 	ExpireTimestamp int64
 }
 
@@ -2976,6 +2998,8 @@ func (m *OffsetCommitValue) Decode(r *Reader, version int16) {
 				m.TopicID = r.UUID()
 			case tag == 20000:
 				m.Linked = r.Bool()
+			case tag == 20001:
+				m.TopicStamp = r.Int64()
 			default:
 				r.skipTag()
 			}
@@ -3005,6 +3029,10 @@ func (m *OffsetCommitValue) AppendTo(dst []byte, version int16) []byte {
 		if hasLinked {
 			tags++
 		}
+		hasTopicStamp := m.TopicStamp != 0
+		if hasTopicStamp {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasTopicID {
 			dst = openTag(dst, 0)
@@ -3016,6 +3044,12 @@ func (m *OffsetCommitValue) AppendTo(dst []byte, version int16) []byte {
 			dst = openTag(dst, 20000)
 			at := len(dst)
 			dst = appendBool(dst, m.Linked)
+			dst = closeTag(dst, at)
+		}
+		if hasTopicStamp {
+			dst = openTag(dst, 20001)
+			at := len(dst)
+			dst = appendInt64(dst, m.TopicStamp)
 			dst = closeTag(dst, at)
 		}
 	}
@@ -3311,20 +3345,41 @@ type ShareGroupStatePartitionMetadataValueInitializingTopics struct {
 	TopicID    kafka.UUID
 	TopicName  string
 	Partitions []int32
+	TopicStamp int64
 }
 
 func (m *ShareGroupStatePartitionMetadataValueInitializingTopics) decode(r *Reader, version int16) {
 	m.TopicID = r.UUID()
 	m.TopicName = r.String(true)
 	m.Partitions = r.int32s(true, never)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.TopicStamp = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ShareGroupStatePartitionMetadataValueInitializingTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendString(dst, m.TopicName, true)
 	dst = appendInt32s(dst, m.Partitions, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasTopicStamp := m.TopicStamp != 0
+	if hasTopicStamp {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasTopicStamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -3333,20 +3388,41 @@ type ShareGroupStatePartitionMetadataValueInitializedTopics struct {
 	TopicID    kafka.UUID
 	TopicName  string
 	Partitions []int32
+	TopicStamp int64
 }
 
 func (m *ShareGroupStatePartitionMetadataValueInitializedTopics) decode(r *Reader, version int16) {
 	m.TopicID = r.UUID()
 	m.TopicName = r.String(true)
 	m.Partitions = r.int32s(true, never)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.TopicStamp = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ShareGroupStatePartitionMetadataValueInitializedTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendString(dst, m.TopicName, true)
 	dst = appendInt32s(dst, m.Partitions, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasTopicStamp := m.TopicStamp != 0
+	if hasTopicStamp {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasTopicStamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -4982,6 +5058,7 @@ type ShareSnapshotValue struct {
 	WriteTimestamp        int64
 	StateBatches          []ShareSnapshotValueStateBatches
 	DeliveryCompleteCount int32
+	TopicStamp            int64
 }
 
 func NewShareSnapshotValue() *ShareSnapshotValue {
@@ -5010,6 +5087,8 @@ func (m *ShareSnapshotValue) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 0:
 			m.DeliveryCompleteCount = r.Int32()
+		case tag == 20000:
+			m.TopicStamp = r.Int64()
 		default:
 			r.skipTag()
 		}
@@ -5030,11 +5109,21 @@ func (m *ShareSnapshotValue) AppendTo(dst []byte, version int16) []byte {
 	if hasDeliveryCompleteCount {
 		tags++
 	}
+	hasTopicStamp := m.TopicStamp != 0
+	if hasTopicStamp {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasDeliveryCompleteCount {
 		dst = openTag(dst, 0)
 		at := len(dst)
 		dst = appendInt32(dst, m.DeliveryCompleteCount)
+		dst = closeTag(dst, at)
+	}
+	if hasTopicStamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.TopicStamp)
 		dst = closeTag(dst, at)
 	}
 	return dst

@@ -6934,20 +6934,41 @@ type InitializeShareGroupStateRequestPartitions struct {
 	Partition   int32
 	StateEpoch  int32
 	StartOffset int64
+	TopicStamp  int64
 }
 
 func (m *InitializeShareGroupStateRequestPartitions) decode(r *Reader, version int16) {
 	m.Partition = r.Int32()
 	m.StateEpoch = r.Int32()
 	m.StartOffset = r.Int64()
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.TopicStamp = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *InitializeShareGroupStateRequestPartitions) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.Partition)
 	dst = appendInt32(dst, m.StateEpoch)
 	dst = appendInt64(dst, m.StartOffset)
-	dst = append(dst, 0)
+	tags := 0
+	hasTopicStamp := m.TopicStamp != 0
+	if hasTopicStamp {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasTopicStamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -7006,18 +7027,39 @@ func (m *ReadShareGroupStateRequestTopics) appendTo(dst []byte, version int16) [
 type ReadShareGroupStateRequestPartitions struct {
 	Partition   int32
 	LeaderEpoch int32
+	TopicStamp  int64
 }
 
 func (m *ReadShareGroupStateRequestPartitions) decode(r *Reader, version int16) {
 	m.Partition = r.Int32()
 	m.LeaderEpoch = r.Int32()
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.TopicStamp = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *ReadShareGroupStateRequestPartitions) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.Partition)
 	dst = appendInt32(dst, m.LeaderEpoch)
-	dst = append(dst, 0)
+	tags := 0
+	hasTopicStamp := m.TopicStamp != 0
+	if hasTopicStamp {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasTopicStamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 
@@ -7080,6 +7122,7 @@ type WriteShareGroupStateRequestPartitions struct {
 	StartOffset           int64
 	DeliveryCompleteCount int32
 	StateBatches          []WriteShareGroupStateRequestStateBatches
+	TopicStamp            int64
 }
 
 func NewWriteShareGroupStateRequestPartitions() WriteShareGroupStateRequestPartitions {
@@ -7096,7 +7139,16 @@ func (m *WriteShareGroupStateRequestPartitions) decode(r *Reader, version int16)
 		m.DeliveryCompleteCount = r.Int32()
 	}
 	m.StateBatches = decodeArray[WriteShareGroupStateRequestStateBatches](r, version, true, never, 20)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 20000:
+			m.TopicStamp = r.Int64()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *WriteShareGroupStateRequestPartitions) appendTo(dst []byte, version int16) []byte {
@@ -7108,7 +7160,18 @@ func (m *WriteShareGroupStateRequestPartitions) appendTo(dst []byte, version int
 		dst = appendInt32(dst, m.DeliveryCompleteCount)
 	}
 	dst = appendArray(dst, m.StateBatches, version, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasTopicStamp := m.TopicStamp != 0
+	if hasTopicStamp {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasTopicStamp {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendInt64(dst, m.TopicStamp)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

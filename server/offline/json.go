@@ -42,7 +42,8 @@ func (w *jsonWriter) fields(structure string, fields []*definitions.Field, v ref
 	first := true
 	for _, f := range shownOrder(structure, fields) {
 		value := v.FieldByName(f.GoName)
-		if !f.Versions.Contains(w.version) || f.Tag >= 0 && isDefault(f, value) {
+		// Every offset has a stamp, and programs that read this output of Kafka's tools do not know it.
+		if !f.Versions.Contains(w.version) || f.Tag >= 0 && isDefault(f, value) || f.Name == "topic_stamp" {
 			continue
 		}
 		if !first {

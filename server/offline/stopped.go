@@ -305,6 +305,8 @@ func (s *stopped) kafkaRecords(moved map[kafka.DirectoryID]kafka.DirectoryID) (r
 				if m.Name == metadata.LinkFeature {
 					continue
 				}
+			case *wire.TopicRecord:
+				m.Born = 0
 			case *wire.PartitionRecord:
 				m.Directories = renamed(m.Directories, moved)
 				metadata.Copy{}.Put(m)

@@ -187,16 +187,6 @@ func (d *Delta) ChangedTopics() iter.Seq2[*Topic, *Topic] {
 	}
 }
 
-// RemovedTopics returns the ids of the topics that ChangedTopics reports as removed. The image may have a copy with such an id.
-func (d *Delta) RemovedTopics() (ids []kafka.TopicID) {
-	for before, after := range d.ChangedTopics() {
-		if after == nil {
-			ids = append(ids, before.ID)
-		}
-	}
-	return ids
-}
-
 func presence(t *Topic) int {
 	if t == nil {
 		return 0

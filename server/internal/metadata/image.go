@@ -196,6 +196,8 @@ type Topic struct {
 	Name       string
 	ID         kafka.TopicID
 	Partitions []*Partition // the index is the partition; none is nil
+	// Born is when a link created this copy, in milliseconds since 1970. It is 0 for other topics, and where it is unknown (life.go).
+	Born int64
 
 	// ahead holds partitions whose record came before that of a lower one (Kafka writes a topic's partitions of a
 	// snapshot in hash order). They are invisible until the gap is closed.

@@ -81,7 +81,7 @@ func (i *Image) emitTopics(emit func(wire.Message) bool) bool {
 		return emit(&m)
 	}
 	for t := range i.Topics() {
-		if !emit(&wire.TopicRecord{Name: t.Name, TopicID: t.ID}) {
+		if !emit(&wire.TopicRecord{Name: t.Name, TopicID: t.ID, Born: t.Born}) {
 			return false
 		}
 		for number, p := range t.Partitions {

@@ -32,7 +32,7 @@ func (d *Delta) editTopic(id kafka.TopicID) *Topic {
 	if old == nil {
 		return nil
 	}
-	t := &Topic{Name: old.Name, ID: old.ID, Partitions: slices.Clone(old.Partitions), ahead: maps.Clone(old.ahead)}
+	t := &Topic{Name: old.Name, ID: old.ID, Born: old.Born, Partitions: slices.Clone(old.Partitions), ahead: maps.Clone(old.ahead)}
 	d.setTopic(t)
 	return t
 }
@@ -51,7 +51,7 @@ func (d *Delta) replayTopic(m *wire.TopicRecord) error {
 	if old := d.next.TopicByID(m.TopicID); old != nil {
 		return refuse(m, "the id %s is that of topic %s", m.TopicID, old.Name)
 	}
-	d.setTopic(&Topic{Name: m.Name, ID: m.TopicID})
+	d.setTopic(&Topic{Name: m.Name, ID: m.TopicID, Born: m.Born})
 	return nil
 }
 
@@ -94,6 +94,9 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 	}
 	if c := (Copy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered}); c != (Copy{}) {
 		p.copy = new(c)
+	}
+	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.Born == 0 { // the partition has never changed, so this is its first generation
+		t.Born = m.LinkGeneration
 	}
 	switch at, n := int(m.PartitionID), len(t.Partitions); {
 	case at < n:

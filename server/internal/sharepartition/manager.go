@@ -134,7 +134,7 @@ func (m *Manager) Publish(image *metadata.Image, delta *metadata.Delta) {
 				}
 				if at := after.Partition(k.partition); at == nil {
 					lost[p] = kafka.UnknownTopicOrPartition
-				} else if at.Leader != m.o.NodeID {
+				} else if at.Leader != m.o.NodeID || metadata.EndsLife(before, after) {
 					lost[p] = kafka.NotLeaderOrFollower
 				}
 			}
@@ -215,7 +215,7 @@ func (m *Manager) partition(k key) (*partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &partition{key: k, m: m, log: log, timerAt: never, seen: -1}
+	p := &partition{key: k, m: m, log: log, stamp: m.image.Load().TopicByID(k.topic).Stamp(), timerAt: never, seen: -1}
 	g.partitions[k] = p
 	m.topics[k.topic]++
 	return p, nil

@@ -31,6 +31,8 @@ type partition struct {
 	key
 	m   *Manager
 	log *replica.Led
+	// stamp is that of the topic. It keeps a late write out of the state of a copy with the same id.
+	stamp int64
 
 	// mu guards memory alone. No callback is called and nothing is sent while it is held.
 	mu sync.Mutex
@@ -108,7 +110,7 @@ func (p *partition) load(then *calls) {
 	}
 	p.loading, p.retryAt, p.loadBegan = true, 0, p.m.now()
 	request := &wire.ReadShareGroupStateRequest{GroupID: p.group, Topics: []wire.ReadShareGroupStateRequestTopics{{TopicID: p.topic,
-		Partitions: []wire.ReadShareGroupStateRequestPartitions{{Partition: p.partition, LeaderEpoch: p.log.Epoch()}}}}}
+		Partitions: []wire.ReadShareGroupStateRequestPartitions{{Partition: p.partition, LeaderEpoch: p.log.Epoch(), TopicStamp: p.stamp}}}}}
 	then.add(func() {
 		p.m.o.Persister.Read(request, func(r *wire.ReadShareGroupStateResponse) {
 			p.m.spawn(func() { p.loaded(r) }) // it may search the log for an offset
@@ -276,7 +278,8 @@ func (p *partition) write(then *calls) {
 	if p.writing || p.state == nil || p.err != nil {
 		return
 	}
-	part := wire.WriteShareGroupStateRequestPartitions{Partition: p.partition, StateEpoch: p.stateEpoch, LeaderEpoch: p.log.Epoch()}
+	part := wire.WriteShareGroupStateRequestPartitions{Partition: p.partition, StateEpoch: p.stateEpoch, LeaderEpoch: p.log.Epoch(),
+		TopicStamp: p.stamp}
 	if !p.state.Write(&part) {
 		return
 	}

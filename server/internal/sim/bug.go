@@ -19,6 +19,8 @@ const (
 	ForgetsEarly
 	// KeepsOffsets hides the deletion of a topic from the coordinator.
 	KeepsOffsets
+	// HidesBirths gives a copy no generation, so that it cannot be told from the deleted topic with its id.
+	HidesBirths
 	// HidesTopics hides a topic when regular expressions are resolved.
 	HidesTopics
 	// LosesStates lets share coordinators acknowledge a state without storing it.

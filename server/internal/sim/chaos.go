@@ -22,7 +22,7 @@ const healsWithin = 2 * time.Minute
 func (w *world) begin() {
 	w.config = w.settings()
 	w.segmentBytes = pick(w, []int64{16 << 10, 64 << 10, 1 << 20})
-	w.topics, w.asked = map[string]kafka.TopicID{}, map[string]time.Duration{}
+	w.catalog, w.asked = newCatalog(), map[string]time.Duration{}
 	w.records = []wire.Message{&wire.TopicRecord{Name: group.Topic, TopicID: groupsID}}
 	onDisk := w.chance(0.5) || w.bug == LeavesUnsynced
 	for i := range 1 + w.dice.IntN(3) {
@@ -163,6 +163,9 @@ func (w *world) disturb() {
 			w.fetch(&client{w: w, name: "admin", in: g})
 		}
 	}
+	if w.now >= w.asleepUntil && w.chance(0.06) {
+		w.linkTopics()
+	}
 	if w.chance(0.2) {
 		w.checkReload()
 	}
@@ -174,26 +177,6 @@ func (w *world) refuse(s *shard) {
 	w.say("appends to partition %d are refused: %v", s.index, why)
 	s.log.Refuse = why
 	w.after(w.between(100*time.Millisecond, 5*time.Second), func() { s.log.Refuse = nil })
-}
-
-func (w *world) changeTopics() {
-	if slices.Contains(w.protocols, streams) && w.chance(0.5) { // without all of its topics an application does nothing
-		w.repair(pick(w, w.groups))
-		return
-	}
-	name := pick(w, []string{"t0", "t1", "t2"})
-	_, there := w.topics[name]
-	switch {
-	case !there:
-		w.createTopic(name, 1+w.dice.IntN(4))
-		for _, g := range w.groups { // a member that discovers the topic asks where to begin
-			w.fetchByID(&client{w: w, name: "admin", in: g})
-		}
-	case w.partitionsOf(name) < 8 && w.chance(0.6):
-		w.createTopic(name, 1+w.dice.IntN(2))
-	default:
-		w.deleteTopic(name)
-	}
 }
 
 // heal ends the chaos; from then on it is looked again and again whether all is stable.
@@ -245,8 +228,8 @@ func (w *world) unstable() string {
 		}
 		for where, offset := range v.offsets {
 			topic, _ := parsePlace(where)
-			if id, there := w.topics[topic]; there && w.ledger.topicOf[offset] != id {
-				return fmt.Sprintf("%s is at %d of %s, which is of a topic that had the name before", g.name, offset, where)
+			if _, there := w.topics[topic]; there && w.outlived(topic, offset) {
+				w.fail(ownOffsets, "%s is at %d of %s, which is of a topic that had the name before", g.name, offset, where)
 			}
 		}
 		var have, want []string
@@ -270,6 +253,9 @@ func (w *world) unstable() string {
 		if g.protocol == shares {
 			if uneven := w.uneven(g); uneven != "" {
 				return uneven
+			}
+			if stateless := w.states.stateless(g); stateless != "" {
+				return stateless
 			}
 			have = slices.Compact(have)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/coordinator/memlog"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // check judges after every event.
@@ -132,7 +131,7 @@ func (w *world) checkFetched(group string, floor map[place]commit, r *wire.Offse
 		}
 	}
 	for where, f := range floor {
-		if w.topics[where.topic] != w.ledger.topicOf[f.offset] {
+		if w.outlived(where.topic, f.offset) {
 			continue // its topic is deleted
 		}
 		if erased, was := w.ledger.erased[where]; !fetched[where] && !(was && erased > f.at) {
@@ -141,20 +140,22 @@ func (w *world) checkFetched(group string, floor map[place]commit, r *wire.Offse
 	}
 }
 
-// checkAsked checks the response to a request for offsets by topic id: no offset may belong to an earlier topic of the same name.
-func (w *world) checkAsked(asked []wire.OffsetFetchRequestGroupsTopics, r *wire.OffsetFetchResponseGroups) {
-	w.ledger.catchUp()
-	for i, t := range r.Topics {
+// ownOffsets is the invariant that a position in a topic never counts in a later life of it, whichever id that has.
+const ownOffsets = "an offset belongs to one life of a topic"
+
+// checkAsked checks the response to a request for offsets that arrived when the topics had these lives.
+func (w *world) checkAsked(lives map[string]byte, r *wire.OffsetFetchResponseGroups) {
+	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
-			if p.CommittedOffset != kafka.NoOffset && w.ledger.topicOf[p.CommittedOffset] != asked[i].TopicID {
-				w.fail("a topic has its own offsets", "%d was fetched of %s %x, and is of %x", p.CommittedOffset, t.Name, asked[i].TopicID[15], w.ledger.topicOf[p.CommittedOffset][15])
+			if at := p.CommittedOffset; at != kafka.NoOffset && w.lifeOf[at] != lives[t.Name] {
+				w.fail(ownOffsets, "%d was fetched in the life %d of %s, and is of the life %d", at, lives[t.Name], t.Name, w.lifeOf[at])
 			}
 		}
 	}
 }
 
 // checkForgotten: when a topic is deleted, so are its offsets, wherever the coordinator can write that.
-func (w *world) checkForgotten(id kafka.TopicID) {
+func (w *world) checkForgotten(life byte) {
 	if !w.up {
 		return
 	}
@@ -169,7 +170,7 @@ func (w *world) checkForgotten(id kafka.TopicID) {
 			w.ledger.catchUp()
 			for _, t := range r.Topics {
 				for _, p := range t.Partitions {
-					if w.ledger.topicOf[p.CommittedOffset] == id {
+					if w.lifeOf[p.CommittedOffset] == life {
 						w.fail("a deleted topic has no offsets", "%s is still at %d of %s/%d", g.name, p.CommittedOffset, t.Name, p.PartitionIndex)
 					}
 				}
@@ -208,9 +209,8 @@ func (w *world) checkReload() {
 		}
 		return log, nil
 	}, func(load func()) { load() })
-	delta := metadata.NewDelta(metadata.Empty())
-	w.replay(delta, w.records)
-	second.Publish(delta.Apply(int64(len(w.records)), 1, 0), delta)
+	delta := w.wholeDelta()
+	second.Publish(delta.Image(), delta)
 	defer second.End()
 	compared := false
 	for _, g := range w.groups {
@@ -234,10 +234,15 @@ func (w *world) checkReload() {
 		}
 		want := map[string]int64{}
 		for where, c := range w.ledger.positions(g.name) {
-			if now, there := w.topics[where.topic]; there && now != w.ledger.topicOf[c.offset] {
+			if _, there := w.topics[where.topic]; there && w.outlived(where.topic, c.offset) {
 				continue // it is of a topic that had the name before, and is yet to be deleted
 			}
 			want[fmt.Sprintf("%s/%d", where.topic, where.partition)] = c.offset
+		}
+		for where, offset := range before.offsets {
+			if topic, _ := parsePlace(where); w.partitionsOf(topic) > 0 && w.outlived(topic, offset) {
+				w.fail(ownOffsets, "%s is at %d of %s, which is of the life %d", g.name, offset, where, w.lifeOf[offset])
+			}
 		}
 		if !maps.Equal(want, before.offsets) {
 			w.fail("an acknowledged commit is never lost", "%s: committed are %v, and the coordinator knows %v", g.name, want, before.offsets)

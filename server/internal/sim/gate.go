@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -47,10 +48,11 @@ func (c *client) commit(memberID string, epoch int32, of string, hear func(error
 	offset, text := w.serial, fmt.Sprintf("%s@%d", memberID, epoch)
 	c.ask(fmt.Sprintf("commit %d of %s in epoch %d", offset, of, epoch), 0, writeTimeout+3*time.Second, func(answer answer) {
 		id, known := w.topics[topic]
-		if !known {
+		if sent, again := w.lifeOf[offset]; !known || again && sent != w.lives[topic] { // lifeOf has one life for each offset
 			answer(func() { hear(kafka.UnknownTopicOrPartition) })
 			return
 		}
+		w.lifeOf[offset] = w.lives[topic]
 		request := &wire.OffsetCommitRequest{GroupID: c.in.name, MemberID: memberID, GroupInstanceID: c.instance, GenerationIDOrMemberEpoch: epoch, RetentionTimeMs: -1}
 		if w.bug == TakesOldCommits && c.in.newestID != "" {
 			request.MemberID, request.GenerationIDOrMemberEpoch, request.GroupInstanceID = c.in.newestID, c.in.newestEpoch, nil
@@ -100,9 +102,10 @@ func (w *world) fetchByID(c *client) {
 			}
 			request.Topics = append(request.Topics, t)
 		}
+		lives := maps.Clone(w.lives)
 		w.c.OffsetFetch(request, false, func(r *wire.OffsetFetchResponseGroups, err error) {
 			if err == nil {
-				w.checkAsked(request.Topics, r)
+				w.checkAsked(lives, r)
 			}
 			answer(func() {})
 		})

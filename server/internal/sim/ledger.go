@@ -36,10 +36,9 @@ type ledger struct {
 	// group that was the newest then: a group that was deleted counts from the beginning again.
 	reached map[string]int64
 	commits map[place]commit
-	at      map[int64]int64         // the record of a commit, by the offset that it commits
-	topicOf map[int64]kafka.TopicID // of a commit, by the offset that it commits
-	erased  map[place]int64         // the newest tombstone
-	deleted map[string]int64        // the newest tombstone of a group
+	at      map[int64]int64  // the record of a commit, by the offset that it commits
+	erased  map[place]int64  // the newest tombstone
+	deleted map[string]int64 // the newest tombstone of a group
 }
 
 type commit struct {
@@ -58,7 +57,7 @@ func newLedger(w *world) ledger {
 	return ledger{
 		w: w, generations: map[string]int32{}, epochs: map[string]int32{}, members: map[string]int32{}, since: map[string]map[owned]int32{}, reached: map[string]int64{},
 		commits: map[place]commit{}, at: map[int64]int64{}, erased: map[place]int64{}, joined: map[string]map[string]bool{}, leaderless: map[string]bool{}, statics: map[string]string{}, away: map[string]bool{},
-		left: map[string]*leftForNow{}, topicOf: map[int64]kafka.TopicID{}, deleted: map[string]int64{},
+		left: map[string]*leftForNow{}, deleted: map[string]int64{},
 	}
 }
 
@@ -283,7 +282,7 @@ func (l *ledger) erase(where place) {
 	}
 	delete(l.commits, where)
 	switch w := l.w; {
-	case w.topics[where.topic] != l.topicOf[c.offset]: // it is gone
+	case w.outlived(where.topic, c.offset): // it is gone
 	case w.asked[where.group] > 0 && begun.Add(w.asked[where.group]).UnixMilli() >= c.ms: // a client asked for it
 	case w.clock().UnixMilli()-c.ms >= w.retention.Milliseconds():
 	default:
@@ -330,7 +329,7 @@ func (l *ledger) commit(where place, v *wire.OffsetCommitValue, at int64) {
 		}
 	}
 	l.commits[where] = commit{v.Offset, at, v.CommitTimestamp}
-	l.at[v.Offset], l.topicOf[v.Offset] = at, v.TopicID
+	l.at[v.Offset] = at
 }
 
 // positions are the commits of a group.

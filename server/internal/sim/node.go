@@ -36,8 +36,7 @@ type node struct {
 
 	image   *metadata.Image
 	records []wire.Message // all that the metadata is made of
-	topics  map[string]kafka.TopicID
-	made    byte // topics so far
+	catalog
 }
 
 // shard is one partition of the groups' topic, and its log.
@@ -93,11 +92,18 @@ func (w *world) start() {
 			}
 		})
 	})
-	delta := metadata.NewDelta(metadata.Empty())
-	w.replay(delta, w.records)
-	w.image = delta.Apply(int64(len(w.records)), 1, 0)
+	delta := w.wholeDelta()
+	w.image = delta.Image()
 	w.c.Publish(w.image, delta)
 	w.turn()
+}
+
+// wholeDelta returns an applied delta with all the metadata.
+func (w *world) wholeDelta() *metadata.Delta {
+	delta := metadata.NewDelta(metadata.Empty())
+	w.replay(delta, w.records)
+	delta.Apply(int64(len(w.records)), 1, 0)
+	return delta
 }
 
 func (w *world) coordinator(open func(int32, int32) (coordinator.Log, error), load func(func())) *group.Coordinator {
@@ -380,62 +386,17 @@ func (w *world) change(records ...wire.Message) {
 	w.publish(records...)
 }
 
-// publish tells the coordinator of records, if it runs.
+// publish makes the next image, and gives it to the coordinator if that runs.
 func (w *world) publish(records ...wire.Message) {
-	if !w.up {
-		return
-	}
 	d := metadata.NewDelta(w.image)
 	w.replay(d, records)
 	w.image = d.Apply(int64(len(w.records)), 1, 0)
-	if _, removal := records[0].(*wire.RemoveTopicRecord); removal && w.bug == KeepsOffsets {
+	if !w.up {
+		return
+	}
+	if _, removal := records[0].(*wire.RemoveTopicRecord); removal && len(records) == 1 && w.bug == KeepsOffsets {
 		d = metadata.NewDelta(w.image) // the coordinator does not see the change
 	}
 	w.c.Publish(w.image, d)
 	w.turn()
-}
-
-// createTopic makes a topic, or lets it grow.
-func (w *world) createTopic(name string, partitions int) {
-	id, there := w.topics[name]
-	var records []wire.Message
-	have := 0
-	if there {
-		have = len(w.image.Topic(name).Partitions)
-	} else {
-		w.made++
-		id = kafka.TopicID{0: 1, 15: w.made}
-		w.topics[name] = id
-		records = append(records, &wire.TopicRecord{Name: name, TopicID: id})
-	}
-	for p := have; p < have+partitions; p++ {
-		records = append(records, partitionRecord(id, int32(p), 1, 0))
-	}
-	w.say("topic %s has %d partitions", name, have+partitions)
-	w.change(records...)
-}
-
-func (w *world) deleteTopic(name string) {
-	w.say("topic %s is deleted", name)
-	id := w.topics[name]
-	delete(w.topics, name)
-	w.change(&wire.RemoveTopicRecord{TopicID: id})
-	w.checkForgotten(id)
-}
-
-// partitionsOf counts the partitions of a topic, 0 for an unknown topic.
-func (w *world) partitionsOf(name string) int32 {
-	if t := w.image.Topic(name); t != nil {
-		return int32(len(t.Partitions))
-	}
-	return 0
-}
-
-func (w *world) sortedTopics() []string {
-	var names []string
-	for name := range w.topics {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -108,10 +109,40 @@ type shareStates struct {
 	// at has the start offsets of groups in the partitions that have a state, set those that were acknowledged to an administrator.
 	at, set   map[string]map[owned]int64
 	deletions map[string]int // of states of a group
+	// lives has the life of the topic in which each state was initialized.
+	lives map[string]map[owned]byte
 }
 
 func newShareStates(w *world) *shareStates {
-	return &shareStates{w: w, at: map[string]map[owned]int64{}, set: map[string]map[owned]int64{}, deletions: map[string]int{}}
+	return &shareStates{
+		w: w, at: map[string]map[owned]int64{}, set: map[string]map[owned]int64{}, deletions: map[string]int{},
+		lives: map[string]map[owned]byte{},
+	}
+}
+
+// topicBorn forgets what administrators have set in an earlier topic with the same id.
+func (s *shareStates) topicBorn(id kafka.TopicID) {
+	for _, set := range s.set {
+		maps.DeleteFunc(set, func(o owned, _ int64) bool { return o.topic == id })
+	}
+}
+
+// current reports whether a group's state in a partition was initialized in the life that the topic has now.
+func (s *shareStates) current(group string, o owned) bool {
+	life, exists := s.w.lives[s.w.nameOf(o.topic)]
+	return exists && s.lives[group][o] == life
+}
+
+// stateless names a partition that a member has, although the group has not initialized it since its topic was created.
+func (s *shareStates) stateless(g *theGroup) string {
+	for _, m := range s.w.living(g) {
+		for _, o := range m.(*shareMember).has {
+			if name := s.w.nameOf(o.topic); s.w.partitionsOf(name) > 0 && !s.current(g.name, o) {
+				return fmt.Sprintf("%s has no state in this life of %s/%d", g.name, name, o.index)
+			}
+		}
+	}
+	return ""
 }
 
 // longestWay is how long a request to a share coordinator is on its way and back at the longest.
@@ -146,6 +177,10 @@ func (s *shareStates) Initialize(r *wire.InitializeShareGroupStateRequest, done 
 		for _, t := range r.Topics {
 			topic := wire.InitializeShareGroupStateResponseResults{TopicID: t.TopicID}
 			for _, p := range t.Partitions {
+				refusal := refusal
+				if s.w.image.TopicByID(t.TopicID).BornAfter(p.TopicStamp) {
+					refusal = kafka.UnknownTopicOrPartition
+				}
 				if refusal == kafka.None && s.w.bug != LosesStates {
 					s.begin(r.GroupID, owned{t.TopicID, p.Partition}, p.StartOffset)
 				}
@@ -161,10 +196,14 @@ func (s *shareStates) begin(group string, o owned, at int64) {
 	if set, told := s.set[group][o]; told && at == kafka.NoOffset {
 		s.w.fail("an acknowledged offset is never lost", "%s was set to %d in %s/%d, and is to begin anew", group, set, s.w.nameOf(o.topic), o.index)
 	}
-	if s.at[group] == nil {
-		s.at[group], s.set[group] = map[owned]int64{}, map[owned]int64{}
+	name := s.w.nameOf(o.topic)
+	if at != kafka.NoOffset && s.w.partitionsOf(name) > 0 && s.w.outlived(name, at) {
+		s.w.fail(ownOffsets, "%s begins %s/%d at %d, which is of the life %d", group, name, o.index, at, s.w.lifeOf[at])
 	}
-	s.at[group][o] = at
+	if s.at[group] == nil {
+		s.at[group], s.set[group], s.lives[group] = map[owned]int64{}, map[owned]int64{}, map[owned]byte{}
+	}
+	s.at[group][o], s.lives[group][o] = at, s.w.lives[name]
 }
 
 // Delete implements group.ShareState.
@@ -217,7 +256,7 @@ func (s *shareStates) mayBeGone(group string, err error) {
 // checkDeleted: when the deletion of a group is answered, the share coordinators have deleted its states.
 func (s *shareStates) checkDeleted(group string) {
 	for o := range s.at[group] {
-		if name := s.w.nameOf(o.topic); s.w.partitionsOf(name) > 0 { // they delete those of deleted topics by themselves
+		if name := s.w.nameOf(o.topic); s.current(group, o) { // they delete those of deleted topics by themselves
 			s.w.fail("a deleted group has no states", "%s still has one of %s/%d", group, name, o.index)
 		}
 	}
@@ -239,11 +278,17 @@ func (s *shareStates) changeOffsets(c *client) {
 	w.serial++
 	offset, partition := w.serial, int32(w.dice.IntN(4))
 	c.ask(fmt.Sprintf("offset %d of %s/%d", offset, topic, partition), longestWay, writeTimeout+longestWay, func(answer answer) {
+		if sent, again := w.lifeOf[offset]; again && sent != w.lives[topic] { // lifeOf has one life for each offset
+			answer(func() {})
+			return
+		}
+		w.lifeOf[offset] = w.lives[topic]
 		o, deletions := owned{w.topics[topic], partition}, s.deletions[c.in.name]
 		request := &wire.AlterShareGroupOffsetsRequest{GroupID: c.in.name, Topics: []wire.AlterShareGroupOffsetsRequestTopics{
 			{TopicName: topic, Partitions: []wire.AlterShareGroupOffsetsRequestPartitions{{PartitionIndex: partition, StartOffset: offset}}}}}
 		w.c.AlterShareGroupOffsets(request, func(r *wire.AlterShareGroupOffsetsResponse, err error) {
-			if err == nil && r.Responses[0].Partitions[0].ErrorCode == kafka.None && s.deletions[c.in.name] == deletions {
+			kept := s.deletions[c.in.name] == deletions && !w.outlived(topic, offset)
+			if err == nil && r.Responses[0].Partitions[0].ErrorCode == kafka.None && kept {
 				w.report.Commits++
 				if at, known := s.at[c.in.name][o]; !known || at == kafka.NoOffset { // it may be another one that came later
 					w.fail("an acknowledged offset is never lost", "%s was set to %d in %s/%d, and begins anew", c.in.name, offset, topic, partition)

@@ -152,6 +152,7 @@ func TestPlantedBugs(t *testing.T) {
 		{"a replaced static member commits", TakesReplaced, 60, "only members commit"},
 		{"offsets expire too early", ForgetsEarly, 60, "an acknowledged commit is never lost"},
 		{"the offsets of a deleted topic stay", KeepsOffsets, 20, "a deleted topic has no offsets"},
+		{"a copy looks like the deleted topic", HidesBirths, 20, ownOffsets},
 		{"a regular expression misses a topic", HidesTopics, 120, "when everything has healed, every group is stable"},
 		{"a share coordinator loses a state", LosesStates, 3, "a partition is assigned when it has a state"},
 		{"a member says that it has closed tasks which it runs", StopsEarly, 20, "a partition has one owner"},

@@ -32,13 +32,15 @@ func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version in
 		response, res := &wire.OffsetCommitResponse{}, coordinator.Result{}
 		for _, t := range request.Topics {
 			topic := wire.OffsetCommitResponseTopics{TopicID: t.TopicID, Name: t.Name}
+			id, stamp := c.life(t.Name)
 			for _, p := range t.Partitions {
 				where := place{request.GroupID, t.Name, p.PartitionIndex}
 				one := wire.OffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex}
-				if one.ErrorCode = s.checkOffset(where, t.TopicID, p.CommittedMetadata); one.ErrorCode == kafka.None {
+				one.ErrorCode = c.checkOffset(t.TopicID, id, p.CommittedMetadata)
+				if one.ErrorCode == kafka.None {
 					res.Records = append(res.Records, where.record(Offset{
 						Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
-						CommitMs: now.UnixMilli(), ExpireMs: expireMs, TopicID: t.TopicID,
+						CommitMs: now.UnixMilli(), ExpireMs: expireMs, TopicID: id, TopicStamp: stamp,
 					}))
 				}
 				topic.Partitions = append(topic.Partitions, one)
@@ -50,15 +52,13 @@ func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version in
 	}, func(err error) { done(nil, err) })
 }
 
-// checkOffset returns the code that refuses one offset of a commit. topic is the id that its topic had when the request came, if known.
-func (s *Shard) checkOffset(where place, topic kafka.TopicID, metadata *string) kafka.ErrorCode {
+// checkOffset returns the code that refuses one offset of a commit. asked is the id that its topic had when the request came, if known.
+func (c *Coordinator) checkOffset(asked, present kafka.TopicID, metadata *string) kafka.ErrorCode {
 	switch {
-	case topic != kafka.TopicID{} && topic != s.c.topicID(where.topic):
+	case !asked.IsZero() && asked != present:
 		return kafka.UnknownTopicOrPartition
-	case s.c.tooLong(metadata):
+	case c.tooLong(metadata):
 		return kafka.OffsetMetadataTooLarge
-	case s.awaitsTombstone(where, topic):
-		return kafka.CoordinatorNotAvailable
 	}
 	return kafka.None
 }

@@ -84,35 +84,18 @@ func (c *Coordinator) Tick(now time.Time) time.Time { return c.runtime.Tick(now)
 // deleted topics (forget.go). The replicas already have the image.
 func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 	c.image.Store(image)
-	var gone, copied []*metadata.Topic // deleted topics; a link has copied the latter back with their ids
-	for before, after := range delta.ChangedTopics() {
-		switch {
-		case after != nil:
-		case c.topicID(before.Name) == before.ID:
-			copied = append(copied, before)
-		default:
-			gone = append(gone, before)
-		}
-	}
-	// A shard that this delta loads is left out: the former coordinator may have stored states and offsets for such a copy.
-	if removed := delta.RemovedTopics(); len(removed) > 0 {
-		c.runtime.All(func(s *Shard, _ time.Time) {
-			s.removed.Add(removed)
-			s.suspects.deleted(copied)
-		})
-	}
-	var born []string
+	ended := false
 	for before, after := range delta.ChangedTopics() {
 		if before == nil {
 			c.newTopics.Store(image.Offset())
-			born = append(born, after.Name)
 		}
 		if name := nameOf(before, after); name == Topic {
 			c.runtime.Follow(c.o.NodeID, before, after)
 		}
+		ended = ended || metadata.EndsLife(before, after)
 	}
-	if len(gone)+len(born) > 0 {
-		c.runtime.All(func(s *Shard, now time.Time) { s.topicsChanged(gone, born, now) })
+	if ended {
+		c.runtime.All((*Shard).forgetSoon)
 	}
 }
 
@@ -129,12 +112,18 @@ func randomID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
+// life returns the id and the stamp of a topic, both zero if the topic does not exist.
+func (c *Coordinator) life(name string) (id kafka.TopicID, stamp int64) {
+	if t := c.image.Load().Topic(name); t != nil {
+		return t.ID, t.Stamp()
+	}
+	return id, 0
+}
+
 // topicID is the id of a topic, zero if the topic does not exist.
 func (c *Coordinator) topicID(name string) kafka.TopicID {
-	if t := c.image.Load().Topic(name); t != nil {
-		return t.ID
-	}
-	return kafka.TopicID{}
+	id, _ := c.life(name)
+	return id
 }
 
 // PartitionOf is the partition of Topic that a group belongs to, given the number of partitions.

@@ -11,6 +11,7 @@ import (
 func (s *Shard) expireOffsets(t coordinator.Timer, now time.Time) coordinator.Result {
 	s.timers.Set(t, now.Add(s.c.o.Config.OffsetsRetentionCheckInterval))
 	s.forgetHistories()
+	s.forgetSoon(now) // for what it has spared because of a transaction
 	res := coordinator.Result{Split: true}
 	for _, id := range s.sortedGroups() {
 		g := s.find(id)

@@ -6,6 +6,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // OffsetFetch returns the committed offsets of a group in the requested partitions or, without topics, in all of them. With stable, an
@@ -34,12 +35,12 @@ func (s *Shard) fetchOffsets(request *wire.OffsetFetchRequestGroups, stable bool
 		return response, nil
 	}
 	for _, t := range request.Topics {
-		topic, id := wire.OffsetFetchResponseGroupsTopics{TopicID: t.TopicID, Name: t.Name}, t.TopicID
-		if id == (kafka.TopicID{}) {
-			id = s.c.topicID(t.Name)
+		topic, asked := wire.OffsetFetchResponseGroupsTopics{TopicID: t.TopicID, Name: t.Name}, s.c.image.Load().Topic(t.Name)
+		if !t.TopicID.IsZero() && (asked == nil || asked.ID != t.TopicID) { // it was deleted since the request came
+			asked = &metadata.Topic{Name: t.Name, ID: t.TopicID}
 		}
 		for _, p := range t.PartitionIndexes {
-			topic.Partitions = append(topic.Partitions, s.fetchOffset(place{request.GroupID, t.Name, p}, id, stable))
+			topic.Partitions = append(topic.Partitions, s.fetchOffset(place{request.GroupID, t.Name, p}, asked, stable))
 		}
 		response.Topics = append(response.Topics, topic)
 	}
@@ -49,33 +50,33 @@ func (s *Shard) fetchOffsets(request *wire.OffsetFetchRequestGroups, stable bool
 // fetchAll lists the partitions in which a group has committed an offset.
 func (s *Shard) fetchAll(group string, stable bool) (topics []wire.OffsetFetchResponseGroupsTopics) {
 	var name string
-	var id kafka.TopicID
+	var present *metadata.Topic
 	for where, committed := range s.offsets.of(group) {
 		if where.topic != name {
-			name, id = where.topic, s.c.topicID(where.topic)
+			name, present = where.topic, s.c.image.Load().Topic(where.topic)
 		}
-		if committed.superseded(id) {
+		if s.superseded(committed, present) {
 			continue
 		}
 		if n := len(topics); n == 0 || topics[n-1].Name != name {
 			topics = append(topics, wire.OffsetFetchResponseGroupsTopics{Name: name})
 		}
 		topic := &topics[len(topics)-1]
-		topic.Partitions = append(topic.Partitions, s.fetchOffset(where, id, stable))
+		topic.Partitions = append(topic.Partitions, s.fetchOffset(where, present, stable))
 	}
 	return topics
 }
 
-// fetchOffset is the answer for one partition of a topic; the id is zero if the topic does not exist. It never returns an offset of an
+// fetchOffset is the answer for one partition of a topic, which is nil if it does not exist. It never returns an offset of an
 // earlier topic with the same name.
-func (s *Shard) fetchOffset(where place, topic kafka.TopicID, stable bool) wire.OffsetFetchResponseGroupsTopicsPartitions {
+func (s *Shard) fetchOffset(where place, topic *metadata.Topic, stable bool) wire.OffsetFetchResponseGroupsTopicsPartitions {
 	none := ""
 	one := wire.OffsetFetchResponseGroupsTopicsPartitions{PartitionIndex: where.partition, CommittedOffset: kafka.NoOffset, CommittedLeaderEpoch: kafka.NoEpoch, Metadata: &none}
 	committed, ok := s.offsets.get(where)
 	switch {
 	case stable && s.offsets.unstable(where):
 		one.ErrorCode = kafka.UnstableOffsetCommit
-	case ok && !committed.superseded(topic):
+	case ok && !s.superseded(committed, topic):
 		one.CommittedOffset, one.CommittedLeaderEpoch, one.Metadata = committed.Offset, committed.LeaderEpoch, &committed.Metadata
 	}
 	return one

@@ -86,9 +86,9 @@ func (c *Coordinator) EachCommitted(f func(Committed)) {
 		c.runtime.Do(p, func(s *Shard, _ time.Time) coordinator.Result {
 			for group, t := range s.offsets.groups.All() {
 				for topic, ps := range t.All() {
-					id := c.topicID(topic)
+					present := c.image.Load().Topic(topic)
 					for partition, k := range ps.All() {
-						if o := k.offset(); !o.superseded(id) {
+						if o := k.offset(); !s.superseded(o, present) {
 							list = append(list, Committed{group, topic, partition, o.Offset})
 						}
 					}

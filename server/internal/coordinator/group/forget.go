@@ -1,118 +1,87 @@
 package group
 
 import (
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group/share"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Deleting a topic deletes the offsets that were committed for it and its state in share groups, but not those of a newer topic with
-// the same name. The deletion waits while the log takes no records. If a coordinator ends first, the next one finds the remaining
-// offsets by their topic id, so that no consumer starts the new topic at its position in the old one.
+// An offset belongs to one life of a topic. It is stored with the topic's id and stamp, so that the image alone shows whether it counts.
+// Deleting the others is a cleanup, which may come late or from another coordinator.
 
-// suspects are topics, by name, that may have committed offsets to be deleted. The ids are those of deleted topics of that
-// name.
-type suspects map[string]map[kafka.TopicID]bool
-
-func (s suspects) name(topic string) map[kafka.TopicID]bool {
-	if s[topic] == nil {
-		s[topic] = map[kafka.TopicID]bool{}
+// superseded reports whether an offset is of an earlier topic than t, which has its name now or is nil. It then counts as not committed.
+func (s *Shard) superseded(o Offset, t *metadata.Topic) bool {
+	if t == nil {
+		return false
 	}
-	return s[topic]
+	if o.TopicID.IsZero() {
+		o.TopicID = s.presumed[t.Name]
+	}
+	return o.TopicID != t.ID || t.BornAfter(metadata.StampOr(o.TopicStamp, o.CommitMs))
 }
 
-func (s suspects) deleted(topics []*metadata.Topic) {
-	for _, t := range topics {
-		s.name(t.Name)[t.ID] = true
-	}
-}
-
-// topicsChanged notes topics that were deleted and names that were given to new ones. A timer does the rest, because a timer
-// is tried again when its records cannot be stored.
-func (s *Shard) topicsChanged(gone []*metadata.Topic, born []string, now time.Time) {
-	s.suspects.deleted(gone)
-	for _, name := range born {
-		s.suspects.name(name)
-	}
-	s.timers.Set(coordinator.Timer{Kind: timerForget}, now)
-}
-
-// suspectAll suspects every topic that has offsets here: it may have been deleted while this partition had no coordinator.
-func (s *Shard) suspectAll(now time.Time) {
-	for _, topics := range s.offsets.groups.All() {
-		for name := range topics.Keys() {
-			s.suspects.name(name)
+// presumeIDs takes the offsets without a topic id for those of the present topics.
+func (s *Shard) presumeIDs() {
+	for where, o := range s.offsets.all() {
+		if o.TopicID.IsZero() {
+			s.presumed[where.topic] = s.c.topicID(where.topic)
 		}
 	}
-	for where := range s.offsets.pendingIn.Keys() {
-		s.suspects.name(where.topic)
-	}
-	if len(s.suspects) > 0 {
-		s.timers.Set(coordinator.Timer{Kind: timerForget}, now)
-	}
 }
 
-// awaitsTombstone reports whether a commit must wait for forget, which would delete it. forget cannot separate the offsets of the
-// present topic from those of a deleted one if these have no id, or if a link has copied the topic back with its id.
-func (s *Shard) awaitsTombstone(where place, present kafka.TopicID) bool {
-	gone := s.suspects[where.topic]
-	return gone[present] || len(gone) > 0 && s.offsets.holds(where, kafka.TopicID{})
-}
+// forgetSoon has a timer call forget, because a timer is tried again when its records cannot be stored.
+func (s *Shard) forgetSoon(now time.Time) { s.timers.Set(coordinator.Timer{Kind: timerForget}, now) }
 
-// forget deletes the offsets of topics that are gone.
+// forget deletes the offsets and share states of deleted topics, and stores the presumed ids.
 func (s *Shard) forget() coordinator.Result {
-	suspects, image := s.suspects, s.c.image.Load()
-	s.suspects = map[string]map[kafka.TopicID]bool{}
-	removed, undo := s.removed.Take()
-	res := coordinator.Result{Split: true, Undo: func() { // others may have come since
-		undo()
-		for name, gone := range suspects {
-			maps.Copy(s.suspects.name(name), gone)
+	image, res := s.c.image.Load(), coordinator.Result{Split: true}
+	var t *metadata.Topic
+	var due []place
+	current := map[place]bool{} // of the places with pending offsets: only these can have offsets of several lives
+	for where, o := range s.offsets.all() {
+		if t == nil || t.Name != where.topic {
+			t = image.Topic(where.topic)
 		}
-	}}
-	here := make(map[string]kafka.TopicID, len(suspects))
-	for name := range suspects {
-		if t := image.Topic(name); t != nil {
-			here[name] = t.ID
+		counts := t != nil && !s.superseded(o, t)
+		if !counts || o.TopicID.IsZero() {
+			due = append(due, where)
+		}
+		if counts && s.offsets.unstable(where) {
+			current[where] = true
 		}
 	}
-	for _, where := range s.offsets.find(suspects, func(name string, of kafka.TopicID) bool {
-		gone := suspects[name]
-		switch {
-		case gone[of]:
-			return true
-		case of == kafka.TopicID{}: // what older versions have stored has no id
-			return len(gone) > 0
+	slices.SortFunc(due, comparePlaces)
+	for _, where := range slices.Compact(due) {
+		o, committed := s.offsets.get(where)
+		switch t := image.Topic(where.topic); {
+		case current[where]:
+			// A tombstone would delete the current offset too. An offset that is written again would lie behind a pending one, and so
+			// prevail over it. A later call finds the transaction ended.
+		case committed && t != nil && !s.superseded(o, t):
+			o.TopicID, o.TopicStamp = t.ID, t.Stamp()
+			res.Records = append(res.Records, where.record(o))
+		default:
+			res.Records = append(res.Records, where.tombstone())
 		}
-		return here[name] != of
-	}) {
-		if id, there := here[where.topic]; there && !suspects[where.topic][id] && s.offsets.holds(where, id) {
-			continue // a tombstone would delete the new topic's offset too; the old one is superseded, and never fetched
-		}
-		res.Records = append(res.Records, where.tombstone())
 	}
-	res.Records = append(res.Records, s.forgetStates(removed)...)
+	res.Records = append(res.Records, s.forgetStates()...)
 	return res
 }
 
-// forgetStates is the records of share groups that have read topics which are gone.
-func (s *Shard) forgetStates(removed map[kafka.TopicID]bool) []coordinator.Record {
-	found := map[string][]coordinator.Record{}
+// forgetStates returns the records of the share groups whose states are outdated.
+func (s *Shard) forgetStates() (records []coordinator.Record) {
+	var ids []string
 	for id, g := range s.groups.All() {
-		if g, ok := g.(*share.Group); ok {
-			if records := g.TopicsGone(removed); records != nil {
-				found[id] = records
-			}
+		if g.Kind() == Share {
+			ids = append(ids, id)
 		}
 	}
-	var records []coordinator.Record
-	for _, id := range slices.Sorted(maps.Keys(found)) {
-		records = append(records, found[id]...)
+	slices.Sort(ids)
+	for _, id := range ids {
+		records = append(records, s.find(id).(*share.Group).Tidy()...)
 	}
 	return records
 }

@@ -78,36 +78,3 @@ func TestALateCommitLeavesTheNewTopicAlone(t *testing.T) {
 		t.Errorf("the commit got %v, and then: %s", code, got)
 	}
 }
-
-func TestACommitWaitsForATombstoneThatWouldDeleteIt(t *testing.T) {
-	for name, c := range map[string]struct {
-		withID bool
-		create string
-	}{
-		"the old offset has no id": {false, "topic t life=1"},
-		"the topic has its old id": {true, "topic t"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, nil)
-			w.run("topic t")
-			var id kafka.TopicID
-			if c.withID {
-				id = w.image.Topic("t").ID
-			}
-			w.commitWithID(id)
-			for _, command := range []string{"log refuse", "droptopic t", c.create, "log accept"} {
-				w.run(command)
-			}
-			const commit = "commit - g t/0=2 producer=7"
-			if got := w.run(commit); !strings.Contains(got, "COORDINATOR_NOT_AVAILABLE") {
-				t.Errorf("before the tombstone: %s", got)
-			}
-			for _, command := range []string{"advance 10s", commit, "end 7 commit"} {
-				w.run(command)
-			}
-			if got := w.run("fetch g t/0"); !strings.Contains(got, "is at 2 ") {
-				t.Error(got)
-			}
-		})
-	}
-}

@@ -80,28 +80,6 @@ func TestAStoredOffsetKeepsItsTopicID(t *testing.T) {
 	}
 }
 
-// A link copies a deleted topic back with its id. The share coordinator deletes the states when it sees the deletion alone.
-func TestAShareGroupInitializesACopyWithTheIDOfADeletedTopic(t *testing.T) {
-	for name, elected := range map[string]bool{"the coordinator stays": false, "the former coordinator has done that": true} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, map[string]string{})
-			w.run("topic t")
-			w.run("sharebeat a g")
-			w.run("sharebeat a g")
-			id := w.image.Topic("t").ID
-			records := []wire.Message{&wire.RemoveTopicRecord{TopicID: id}, &wire.TopicRecord{Name: "t", TopicID: id}, w.partition(id, 0)}
-			if elected {
-				w.log, w.epoch = w.log.Next(), w.epoch+1
-				records = append(records, w.partition(w.image.Topic(Topic).ID, 0))
-			}
-			w.apply(records...)
-			if got := w.run("sharebeat a g"); strings.Contains(got, "share coordinator: initialize t[0]") == elected {
-				t.Errorf("want an initialization: %t, got:\n%s", !elected, got)
-			}
-		})
-	}
-}
-
 // A tombstone deletes both the committed and the pending offsets of a partition, and only one of them may be of the deleted topic.
 func TestALateDeletionSparesTheNewTopic(t *testing.T) {
 	for name, c := range map[string]struct{ old, new, end, want string }{

@@ -50,18 +50,18 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 		return kafka.UnknownTopicID
 	}
 	where := place{r.GroupID, t.Name, p.PartitionIndex}
-	if code := s.checkOffset(where, id, p.CommittedMetadata); code != kafka.None {
-		return code
+	if s.c.tooLong(p.CommittedMetadata) {
+		return kafka.OffsetMetadataTooLarge
 	}
 	theirs := Offset{Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
-		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, Linked: true}
+		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, TopicStamp: t.Stamp(), Linked: true}
 	ours, has := s.offsets.get(where)
 	replaceable := replaces(theirs, ours, image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince])
 	same := ours.Offset == theirs.Offset && ours.LeaderEpoch == theirs.LeaderEpoch && ours.Metadata == theirs.Metadata
 	switch {
 	case s.offsets.unstable(where):
 		return kafka.PolicyViolation
-	case !has || !ours.isOf(id):
+	case !has || s.superseded(ours, t):
 	case same && theirs.CommitMs-ours.CommitMs < s.c.o.Config.OffsetsRetention.Milliseconds()/2: // else it would expire while the source has it
 		return kafka.None
 	case !same && !replaceable:
@@ -83,7 +83,7 @@ func (s *Shard) lacksOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wir
 	where, theirs := place{r.GroupID, t.Name, p.PartitionIndex}, Offset{Offset: p.CommittedOffset}
 	ours, has := s.offsets.get(where)
 	since := image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince]
-	return !s.offsets.unstable(where) && (!has || !ours.isOf(id) || ours.Offset != theirs.Offset && replaces(theirs, ours, since))
+	return !s.offsets.unstable(where) && (!has || s.superseded(ours, t) || ours.Offset != theirs.Offset && replaces(theirs, ours, since))
 }
 
 // replaces reports whether the offset of the source replaces ours. A topic that was linked back at the time since has commits of clients

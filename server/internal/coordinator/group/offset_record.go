@@ -1,6 +1,8 @@
 package group
 
 import (
+	"encoding/binary"
+
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -14,20 +16,26 @@ const (
 	expiringCommitVersion = 1
 )
 
-// topicIDHeader names the record header with the topic id of an offset in expiringCommitVersion. Kafka and older releases ignore it.
-const topicIDHeader = "millrace.topic.id"
+// The record headers with the topic's id and stamp, for an offset in expiringCommitVersion. Kafka ignores them.
+const (
+	topicIDHeader    = "millrace.topic.id"
+	topicStampHeader = "millrace.topic.stamp"
+)
 
 // record is a commit as it is stored.
 func (p place) record(committed Offset) coordinator.Record {
 	v := wire.NewOffsetCommitValue()
 	v.Offset, v.LeaderEpoch, v.Metadata = committed.Offset, committed.LeaderEpoch, committed.Metadata
 	v.CommitTimestamp, v.ExpireTimestamp, v.TopicID = committed.CommitMs, committed.ExpireMs, committed.TopicID
-	v.Linked = committed.Linked
+	v.Linked, v.TopicStamp = committed.Linked, committed.TopicStamp
 	r := p.tombstone()
 	r.Value, r.Version = v, commitVersion
 	if committed.ExpireMs >= 0 {
 		r.Version = expiringCommitVersion
-		r.Headers = []record.RecordHeader{{Key: []byte(topicIDHeader), Value: v.TopicID[:]}}
+		r.Headers = []record.RecordHeader{
+			{Key: []byte(topicIDHeader), Value: v.TopicID[:]},
+			{Key: []byte(topicStampHeader), Value: binary.BigEndian.AppendUint64(nil, uint64(v.TopicStamp))},
+		}
 	}
 	return r
 }
@@ -37,12 +45,15 @@ func (p place) tombstone() coordinator.Record {
 	return coordinator.Record{Key: &wire.OffsetCommitKey{Group: p.group, Topic: p.topic, Partition: p.partition}}
 }
 
-// topicIDIn returns the id in topicIDHeader, or zero.
-func topicIDIn(headers []record.RecordHeader) kafka.TopicID {
+// topicIn returns the id and the stamp in the headers, or zero for each that is missing.
+func topicIn(headers []record.RecordHeader) (id kafka.TopicID, stamp int64) {
 	for _, h := range headers {
-		if string(h.Key) == topicIDHeader && len(h.Value) == len(kafka.TopicID{}) {
-			return kafka.TopicID(h.Value)
+		switch {
+		case string(h.Key) == topicIDHeader && len(h.Value) == len(id):
+			id = kafka.TopicID(h.Value)
+		case string(h.Key) == topicStampHeader && len(h.Value) == 8:
+			stamp = int64(binary.BigEndian.Uint64(h.Value))
 		}
 	}
-	return kafka.TopicID{}
+	return id, stamp
 }

@@ -19,26 +19,17 @@ type Offset struct {
 	CommitMs    int64
 	ExpireMs    int64 // -1: when the group's retention says so
 	TopicID     kafka.TopicID
-	Linked      bool // a link has copied it from another cluster
+	TopicStamp  int64 // 0 if Kafka or an earlier release has stored it
+	Linked      bool  // a link has copied it from another cluster
 	// at is the offset of the record: of two commits the one behind the other holds, also when the one before was
 	// part of a transaction that ended later.
 	at int64
 }
 
-// isOf reports whether an offset is of a topic, as far as it is known: what older versions have stored has no id.
-func (o *Offset) isOf(topic kafka.TopicID) bool {
-	return o.TopicID == topic || o.TopicID == kafka.TopicID{}
-}
-
-// superseded reports whether an offset is of an earlier topic than the one that has its name now; the id is zero if none has.
-// Such an offset is about to be deleted, and counts as not committed.
-func (o *Offset) superseded(now kafka.TopicID) bool {
-	return now != kafka.TopicID{} && !o.isOf(now)
-}
-
 // kept is an Offset in less room: there may be a million of them, and few have metadata or a time of their own to expire.
 type kept struct {
 	Offset, CommitMs, at int64
+	stamp                int64
 	TopicID              kafka.TopicID
 	LeaderEpoch          int32
 	linked               bool
@@ -51,7 +42,10 @@ type more struct {
 }
 
 func (o *Offset) keep() kept {
-	k := kept{Offset: o.Offset, CommitMs: o.CommitMs, at: o.at, TopicID: o.TopicID, LeaderEpoch: o.LeaderEpoch, linked: o.Linked}
+	k := kept{
+		Offset: o.Offset, CommitMs: o.CommitMs, at: o.at, TopicID: o.TopicID, stamp: o.TopicStamp, LeaderEpoch: o.LeaderEpoch,
+		linked: o.Linked,
+	}
 	if o.Metadata != "" || o.ExpireMs != -1 {
 		k.more = &more{o.Metadata, o.ExpireMs}
 	}
@@ -59,7 +53,10 @@ func (o *Offset) keep() kept {
 }
 
 func (k *kept) offset() Offset {
-	o := Offset{Offset: k.Offset, CommitMs: k.CommitMs, at: k.at, TopicID: k.TopicID, LeaderEpoch: k.LeaderEpoch, Linked: k.linked, ExpireMs: -1}
+	o := Offset{
+		Offset: k.Offset, CommitMs: k.CommitMs, at: k.at, TopicID: k.TopicID, TopicStamp: k.stamp, LeaderEpoch: k.LeaderEpoch,
+		Linked: k.linked, ExpireMs: -1,
+	}
 	if k.more != nil {
 		o.Metadata, o.ExpireMs = k.more.metadata, k.more.expireMs
 	}
@@ -109,7 +106,7 @@ func (o *offsets) put(at int64, by coordinator.Producer, key *wire.OffsetCommitK
 	where := place{key.Group, key.Topic, key.Partition}
 	committed := Offset{
 		Offset: v.Offset, LeaderEpoch: v.LeaderEpoch, Metadata: v.Metadata, CommitMs: v.CommitTimestamp,
-		ExpireMs: v.ExpireTimestamp, TopicID: v.TopicID, Linked: v.Linked, at: at,
+		ExpireMs: v.ExpireTimestamp, TopicID: v.TopicID, TopicStamp: v.TopicStamp, Linked: v.Linked, at: at,
 	}
 	if by == coordinator.NoProducer {
 		o.set(where, committed)
@@ -158,21 +155,6 @@ func (o *offsets) settle(where place) {
 func (o *offsets) unstable(where place) bool {
 	_, open := o.pendingIn.Get(where)
 	return open
-}
-
-// holds reports whether a place has a committed or pending offset that was stored with a topic id, which may be zero.
-func (o *offsets) holds(where place, topic kafka.TopicID) bool {
-	if committed, ok := o.get(where); ok && committed.TopicID == topic {
-		return true
-	}
-	if o.unstable(where) {
-		for _, p := range o.open.All() {
-			if sent, ok := p.Get(where); ok && sent.TopicID == topic {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // unstableGroup reports whether an open transaction has sent any offset of a group.
@@ -271,41 +253,24 @@ func (o *offsets) places(group string) []place {
 	return slices.SortedFunc(maps.Keys(all), comparePlaces)
 }
 
-// find lists where any group has committed an offset of some topics, or an open transaction has sent one, that is of such
-// a topic. There may be a million of them, of which few or none are found.
-func (o *offsets) find(topics suspects, such func(name string, of kafka.TopicID) bool) []place {
-	var found []place
-	look := func(group, topic string, p *partitions) {
-		for partition, committed := range p.All() {
-			if such(topic, committed.TopicID) {
-				found = append(found, place{group, topic, partition})
-			}
-		}
-	}
-	for group, read := range o.groups.All() {
-		if len(topics) < read.Len() {
-			for topic := range topics {
-				if p, _ := read.Get(topic); p != nil {
-					look(group, topic, p)
+// all lists the committed and the pending offsets, in no order. Those that a group has committed in a topic follow each other.
+func (o *offsets) all() iter.Seq2[place, Offset] {
+	return func(yield func(place, Offset) bool) {
+		for group := range o.groups.Keys() {
+			for where, committed := range o.of(group) {
+				if !yield(where, committed) {
+					return
 				}
 			}
-			continue
 		}
-		for topic, p := range read.All() {
-			if topics[topic] != nil {
-				look(group, topic, p)
+		for _, p := range o.open.All() {
+			for where, sent := range p.All() {
+				if !yield(where, sent) {
+					return
+				}
 			}
 		}
 	}
-	for _, p := range o.open.All() {
-		for where, sent := range p.All() {
-			if topics[where.topic] != nil && such(where.topic, sent.TopicID) {
-				found = append(found, where)
-			}
-		}
-	}
-	slices.SortFunc(found, comparePlaces)
-	return slices.Compact(found)
 }
 
 func comparePlaces(a, b place) int {

@@ -34,10 +34,9 @@ type Shard struct {
 	// histories are of groups in which something happened since the shard was loaded.
 	histories map[string]*history.Ring
 	loaded    time.Time
-	// suspects are topics of which offsets may have to go (forget.go).
-	suspects suspects
-	// removed are the deleted topics that share groups may still have states of.
-	removed coordinator.Removed
+	// presumed has the ids that topics had at the load, by name, for the offsets that were stored without one. They are zero for topics
+	// that did not exist.
+	presumed map[string]kafka.TopicID
 }
 
 // The kinds of timers of a shard. Those of the kinds of groups begin at theirs.
@@ -53,7 +52,8 @@ const (
 
 func newShard(c *Coordinator, s coordinator.Shard) *Shard {
 	shard := &Shard{
-		c: c, histories: map[string]*history.Ring{}, suspects: suspects{}, partition: s.Partition, journal: s.Journal, timers: s.Timers, admissions: admissions{},
+		c: c, histories: map[string]*history.Ring{}, presumed: map[string]kafka.TopicID{},
+		partition: s.Partition, journal: s.Journal, timers: s.Timers, admissions: admissions{},
 		groups: coordinator.NewMap[string, Group](s.Journal), offsets: newOffsets(s.Journal),
 		classic:  classic.Env{Config: &c.o.Config.Classic, Timers: s.Timers, NewID: c.o.NewID, TimerKinds: timerClassic, Image: c.image.Load},
 		consumer: consumer.Env{Config: &c.o.Config.Consumer, NewTopics: c.newTopics.Load},
@@ -99,7 +99,7 @@ func (s *Shard) Replay(offset int64, by coordinator.Producer, r coordinator.Reco
 			return err
 		}
 		if value != nil && r.Version == expiringCommitVersion {
-			value.TopicID = topicIDIn(r.Headers)
+			value.TopicID, value.TopicStamp = topicIn(r.Headers)
 		}
 		return s.replayOffset(offset, by, key, value)
 	case *wire.GroupMetadataKey:
@@ -172,7 +172,8 @@ func (s *Shard) EndTxn(_ int64, by coordinator.Producer, commit bool) error {
 func (s *Shard) Loaded(now time.Time) {
 	s.loaded = now
 	s.timers.Set(coordinator.Timer{Kind: timerExpireOffsets}, now.Add(s.c.o.Config.OffsetsRetentionCheckInterval))
-	s.suspectAll(now)
+	s.presumeIDs()
+	s.forgetSoon(now)
 	for _, id := range s.sortedGroups() {
 		switch g := s.find(id).(type) {
 		case *classic.Group:
@@ -183,9 +184,6 @@ func (s *Shard) Loaded(now time.Time) {
 			g.Loaded(now)
 		case *share.Group:
 			g.Loaded(now)
-			if g.TopicsGone(nil) != nil {
-				s.timers.Set(coordinator.Timer{Kind: timerForget}, now)
-			}
 		}
 	}
 }

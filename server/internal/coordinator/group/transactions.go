@@ -109,13 +109,15 @@ func (s *Shard) commitInTxn(request *wire.TxnOffsetCommitRequest, version int16,
 	response, res := &wire.TxnOffsetCommitResponse{}, coordinator.Result{Producer: &by}
 	for _, t := range request.Topics {
 		topic := wire.TxnOffsetCommitResponseTopics{TopicID: t.TopicID, Name: t.Name}
+		id, stamp := c.life(t.Name)
 		for _, p := range t.Partitions {
 			where := place{request.GroupID, t.Name, p.PartitionIndex}
 			one := wire.TxnOffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex}
-			if one.ErrorCode = s.checkOffset(where, t.TopicID, p.CommittedMetadata); one.ErrorCode == kafka.None {
+			one.ErrorCode = c.checkOffset(t.TopicID, id, p.CommittedMetadata)
+			if one.ErrorCode == kafka.None {
 				res.Records = append(res.Records, where.record(Offset{
 					Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
-					CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: t.TopicID,
+					CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, TopicStamp: stamp,
 				}))
 			}
 			topic.Partitions = append(topic.Partitions, one)

@@ -77,17 +77,15 @@ func (c *Coordinator) Tick(now time.Time) time.Time { return c.runtime.Tick(now)
 // deleted topics. The replicas already have the image.
 func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 	c.image.Store(image)
-	// A shard that this delta loads is left out: the former coordinator may have stored states for a copy with one of these ids.
-	if removed := delta.RemovedTopics(); len(removed) > 0 {
-		c.runtime.All(func(s *Shard, now time.Time) {
-			s.removed.Add(removed)
-			s.timers.Set(coordinator.Timer{Kind: timerTopics}, now)
-		})
-	}
+	ended := false
 	for before, after := range delta.ChangedTopics() {
 		if before != nil && before.Name == Topic || after != nil && after.Name == Topic {
 			c.runtime.Follow(c.o.NodeID, before, after)
 		}
+		ended = ended || metadata.EndsLife(before, after)
+	}
+	if ended {
+		c.runtime.All(func(s *Shard, now time.Time) { s.timers.Set(coordinator.Timer{Kind: timerTopics}, now) })
 	}
 }
 

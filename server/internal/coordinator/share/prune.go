@@ -79,16 +79,17 @@ func (s *Shard) snapshotCold(now time.Time) coordinator.Result {
 }
 
 // forgetTopics deletes the states of topics that are gone. If a copy has the id of such a topic by now, an empty state replaces the old
-// one, since the group may already have initialized it for the copy. The tombstone before it drops the old leader epoch.
+// one, since a group whose record has no stamps takes it for initialized. The tombstone before it drops the old leader epoch.
 func (s *Shard) forgetTopics(now time.Time) coordinator.Result {
-	removed, undo := s.removed.Take()
-	res, image := coordinator.Result{Split: true, Undo: undo}, s.c.image.Load()
-	empty := state{start: unknown, complete: unknown, createdMs: now.UnixMilli(), writtenMs: now.UnixMilli()}
+	res, image := coordinator.Result{Split: true}, s.c.image.Load()
 	for _, k := range s.sorted() {
-		if removed[k.Topic] || image.TopicByID(k.Topic) == nil {
-			res.Records = append(res.Records, tombstone(k))
+		topic := image.TopicByID(k.Topic)
+		if topic != nil && !s.find(k).superseded(topic) {
+			continue
 		}
-		if removed[k.Topic] && image.Partition(k.Topic, k.Partition) != nil {
+		res.Records = append(res.Records, tombstone(k))
+		if topic.Partition(k.Partition) != nil {
+			empty := state{start: unknown, complete: unknown, createdMs: now.UnixMilli(), writtenMs: now.UnixMilli(), stamp: topic.Stamp()}
 			res.Records = append(res.Records, empty.snapshot(k))
 		}
 	}

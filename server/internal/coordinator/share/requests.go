@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
@@ -16,6 +17,10 @@ import (
 // initialize begins a state epoch: what was known of the share partition is dropped.
 func (s *Shard) initialize(k Key, q *wire.InitializeShareGroupStateRequestPartitions, now time.Time) (a wire.InitializeShareGroupStateResponsePartitions, records []coordinator.Record, err error) {
 	a.Partition = k.Partition
+	err = s.checkLife(k, q.TopicStamp)
+	if err != nil {
+		return a, nil, err
+	}
 	t := s.find(k)
 	switch {
 	case k.Partition < 0:
@@ -28,7 +33,7 @@ func (s *Shard) initialize(k Key, q *wire.InitializeShareGroupStateRequestPartit
 		return a, nil, missing(k)
 	}
 	ms := now.UnixMilli()
-	next := state{stateEpoch: q.StateEpoch, start: q.StartOffset, complete: unknown, createdMs: ms, writtenMs: ms}
+	next := state{stateEpoch: q.StateEpoch, start: q.StartOffset, complete: unknown, createdMs: ms, writtenMs: ms, stamp: s.topic(k).Stamp()}
 	if q.StartOffset != unknown { // nothing behind it is done with
 		next.complete = 0
 	}
@@ -41,6 +46,10 @@ func (s *Shard) initialize(k Key, q *wire.InitializeShareGroupStateRequestPartit
 // read returns the state to the leader of the partition, whose epoch fences the leaders before it.
 func (s *Shard) read(k Key, q *wire.ReadShareGroupStateRequestPartitions, now time.Time) (a wire.ReadShareGroupStateResponsePartitions, records []coordinator.Record, err error) {
 	a.Partition = k.Partition
+	err = s.checkLife(k, q.TopicStamp)
+	if err != nil {
+		return a, nil, err
+	}
 	t := s.find(k)
 	switch {
 	case k.Partition < 0:
@@ -64,6 +73,10 @@ func (s *Shard) read(k Key, q *wire.ReadShareGroupStateRequestPartitions, now ti
 // write stores the state that the leader of the partition sends.
 func (s *Shard) write(k Key, q *wire.WriteShareGroupStateRequestPartitions, now time.Time) (a wire.WriteShareGroupStateResponsePartitions, records []coordinator.Record, err error) {
 	a.Partition = k.Partition
+	err = s.checkLife(k, q.TopicStamp)
+	if err != nil {
+		return a, nil, err
+	}
 	t := s.find(k)
 	switch {
 	case k.Partition < 0:
@@ -97,6 +110,7 @@ func (s *Shard) changed(k Key, t *state, leaderEpoch int32, start int64, complet
 	}
 	next := t.merged(update)
 	next.snapshotEpoch++
+	next.stamp = cmp.Or(t.stamp, s.topic(k).Stamp())
 	next.createdMs, next.writtenMs = now.UnixMilli(), now.UnixMilli()
 	return next.snapshot(k)
 }
@@ -111,7 +125,7 @@ func (s *Shard) summary(k Key, _ *wire.ReadShareGroupStateSummaryRequestPartitio
 		return a, nil, missing(k)
 	}
 	a.StartOffset, a.DeliveryCompleteCount = unknown, unknown
-	if t := s.find(k); t != nil {
+	if t := s.find(k); t != nil && !t.superseded(s.topic(k)) {
 		a.StateEpoch, a.LeaderEpoch, a.StartOffset, a.DeliveryCompleteCount = t.stateEpoch, t.leaderEpoch, t.start, t.complete
 		if backoff, _ := config.ParseInt64(s.c.image.Load().Config(kafka.ResourceGroup, k.Group)[metadata.ShareBackoff]); backoff > 0 {
 			a.Waiting = count(t.batches, (*batch).failed)
@@ -132,6 +146,22 @@ func (s *Shard) delete(k Key, _ *wire.DeleteShareGroupStateRequestPartitions, _ 
 		return a, nil, nil
 	}
 	return a, []coordinator.Record{tombstone(k)}, nil
+}
+
+func (s *Shard) topic(k Key) *metadata.Topic { return s.c.image.Load().TopicByID(k.Topic) }
+
+// checkLife refuses a request unless the caller, this node and the stored state mean the same life of the topic. stamp is the caller's.
+func (s *Shard) checkLife(k Key, stamp int64) error {
+	switch topic := s.topic(k); {
+	case topic == nil:
+	case topic.BornAfter(stamp):
+		return missing(k)
+	case stamp > topic.MaxStamp():
+		return kafka.CoordinatorNotAvailable.Errorf("the metadata of the topic %s is older here than at the caller", k.Topic)
+	case s.find(k).superseded(topic):
+		return kafka.CoordinatorNotAvailable.Errorf("the state of a deleted topic with the id %s has yet to be deleted", k.Topic)
+	}
+	return nil
 }
 
 // exists reports whether the cluster has the partition.

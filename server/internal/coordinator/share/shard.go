@@ -20,8 +20,6 @@ type Shard struct {
 
 	// pruned is up to where the log was deleted, or is being.
 	pruned int64
-	// removed are the deleted topics whose states may still be here.
-	removed coordinator.Removed
 }
 
 // The kinds of timers of a shard. The first two are set while there are states, the last one when topics are deleted.

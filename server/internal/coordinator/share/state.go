@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // state is how far a group has come in a partition. It is replaced as a whole and never changed.
@@ -22,6 +23,8 @@ type state struct {
 	batches []batch
 	// writtenMs is the time of the snapshot, createdMs that of the last one which was made for a write.
 	createdMs, writtenMs int64
+	// stamp is that of the topic; 0 if Kafka or an earlier release has written the snapshot.
+	stamp int64
 
 	// updates is how many records have come since the snapshot, at the offset of that.
 	updates int
@@ -30,6 +33,11 @@ type state struct {
 
 // unknown is the value of a start offset or a number of records that is not known.
 const unknown = -1
+
+// superseded reports whether the state is of a deleted topic whose id a copy has now. Both may be nil.
+func (t *state) superseded(topic *metadata.Topic) bool {
+	return t != nil && topic.BornAfter(metadata.StampOr(t.stamp, t.createdMs))
+}
 
 // merged is the state after an update.
 //
@@ -56,6 +64,7 @@ func restored(v *wire.ShareSnapshotValue, before *state, offset int64) *state {
 	t := &state{
 		snapshotEpoch: v.SnapshotEpoch, stateEpoch: v.StateEpoch, leaderEpoch: v.LeaderEpoch, fence: v.LeaderEpoch, start: v.StartOffset,
 		complete: v.DeliveryCompleteCount, batches: converted[batch](v.StateBatches), createdMs: v.CreateTimestamp, writtenMs: v.WriteTimestamp, at: offset,
+		stamp: v.TopicStamp,
 	}
 	if before != nil {
 		t.fence = max(t.fence, before.fence)
@@ -70,6 +79,7 @@ func (t *state) snapshot(k Key) coordinator.Record {
 		Value: &wire.ShareSnapshotValue{
 			SnapshotEpoch: t.snapshotEpoch, StateEpoch: t.stateEpoch, LeaderEpoch: t.leaderEpoch, StartOffset: t.start, DeliveryCompleteCount: t.complete,
 			CreateTimestamp: t.createdMs, WriteTimestamp: t.writtenMs, StateBatches: converted[wire.ShareSnapshotValueStateBatches](t.batches),
+			TopicStamp: t.stamp,
 		},
 	}
 }

@@ -23,6 +23,13 @@ func Led(topic kafka.TopicID, partition, epoch int32) wire.Message {
 	return p
 }
 
+// Copied is the record with which a link creates a partition that node 1 leads.
+func Copied(topic kafka.TopicID, partition int32, generation int64) wire.Message {
+	p := Led(topic, partition, 0).(*wire.PartitionRecord)
+	p.PartitionEpoch, p.LinkGeneration = 0, generation
+	return p
+}
+
 // Change returns an image after some more records, and how it differs.
 func Change(t testing.TB, image *metadata.Image, records ...wire.Message) (*metadata.Image, *metadata.Delta) {
 	t.Helper()

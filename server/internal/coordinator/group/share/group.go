@@ -27,7 +27,7 @@ type Env struct {
 	asks map[string]*ask
 	// altered are the offsets that administrators set, by group, until the share coordinator has stored them. Meanwhile a member may
 	// come, and ask for the same states.
-	altered map[string]map[partition]int64
+	altered map[string]map[partition]start
 }
 
 // Forget drops the requests that were sent for a deleted group.
@@ -42,7 +42,13 @@ type Group struct {
 	env *Env
 
 	members coordinator.Sorted[string, *Member]
-	states  *states
+	// stored are the states as their record has them. Decisions use the method states.
+	stored *states
+	// checked are the last states that had no earlier life of a topic, and the offset of the image that showed it.
+	checked struct {
+		states *states
+		offset int64
+	}
 	// asked counts the records that ask for states, including those that were rolled back.
 	asked int
 	// complete is the look at which every partition that the group reads had a state and was assigned. While nothing has changed
@@ -60,9 +66,9 @@ type look struct {
 // New returns an empty group.
 func New(env *Env, id string) *Group {
 	if env.asks == nil {
-		env.asks, env.altered = map[string]*ask{}, map[string]map[partition]int64{}
+		env.asks, env.altered = map[string]*ask{}, map[string]map[partition]start{}
 	}
-	return &Group{Course: rebalance.New[assign.Partitions](&env.Env, id), env: env, members: coordinator.NewSorted[string, *Member](env.Journal, cmp.Compare[string]), states: &states{}}
+	return &Group{Course: rebalance.New[assign.Partitions](&env.Env, id), env: env, members: coordinator.NewSorted[string, *Member](env.Journal, cmp.Compare[string]), stored: &states{}}
 }
 
 // Kind implements group.Group.

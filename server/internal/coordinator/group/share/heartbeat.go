@@ -88,7 +88,7 @@ func (g *Group) Heartbeat(h *Heartbeat, now time.Time) (*Step, error) {
 	}
 	step := &Step{Response: wire.NewShareGroupHeartbeatResponse()}
 	if missing := g.missing(before, m.Topics, now); missing != nil {
-		records = append(records, g.statesRecord(g.states.ask(missing)))
+		records = append(records, g.statesRecord(g.states().ask(missing)))
 		step.Initialize = g.initialize(missing, epoch, now)
 	}
 	step.Records = records

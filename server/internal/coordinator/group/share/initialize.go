@@ -31,6 +31,18 @@ type partition struct {
 	index int32
 }
 
+// start is a start offset that an administrator has set, and the stamp of its topic.
+type start struct{ offset, stamp int64 }
+
+// altered returns the start offset that an administrator has set in this life of the topic, if the share coordinator has yet to store it.
+func (g *Group) altered(p partition) (offset int64, set bool) {
+	s, set := g.env.altered[g.ID][p]
+	if !set || g.env.Image().TopicByID(p.topic).BornAfter(s.stamp) {
+		return kafka.NoOffset, false
+	}
+	return s.offset, true
+}
+
 // missing lists the partitions that need a state before they can be assigned, when a member that reads before reads after
 // instead. Those for which an answer is still awaited are not among them.
 func (g *Group) missing(before, after []string, now time.Time) assign.Partitions {
@@ -44,13 +56,13 @@ func (g *Group) missing(before, after []string, now time.Time) assign.Partitions
 			return nil
 		}
 		if since < g.env.Config.InitializeRetry {
-			awaited = g.states.initializing
+			awaited = g.states().initializing
 		}
 	}
 	set := assign.Set{}
 	for _, t := range rebalance.Existing(g.env.Image(), g.Topics.With(before, after)) {
 		for p := range int32(len(t.Partitions)) {
-			if !g.states.initialized.Has(t.ID, p) && !awaited.Has(t.ID, p) {
+			if !g.states().initialized.Has(t.ID, p) && !awaited.Has(t.ID, p) {
 				set.Add(t.ID, p)
 			}
 		}
@@ -58,7 +70,7 @@ func (g *Group) missing(before, after []string, now time.Time) assign.Partitions
 	return set.Partitions()
 }
 
-func (g *Group) look() look { return look{g.env.Image(), g.states, g.Epoch, g.TargetEpoch} }
+func (g *Group) look() look { return look{g.env.Image(), g.states(), g.Epoch, g.TargetEpoch} }
 
 // initialize asks the share coordinator to begin a state for partitions. Where the group begins to read, the leader of
 // the partition finds out, unless an administrator has set it.
@@ -72,12 +84,12 @@ func (g *Group) initialize(p assign.Partitions, epoch int32, now time.Time) *Ini
 	r := &Initialization{&wire.InitializeShareGroupStateRequest{GroupID: g.ID}, asked, g.env}
 	for _, t := range p {
 		topic := wire.InitializeShareGroupStateRequestTopics{TopicID: t.Topic}
+		stamp := g.env.Image().TopicByID(t.Topic).Stamp()
 		for _, n := range t.Partitions {
-			start, set := g.env.altered[g.ID][partition{t.Topic, n}]
-			if !set {
-				start = kafka.NoOffset
-			}
-			topic.Partitions = append(topic.Partitions, wire.InitializeShareGroupStateRequestPartitions{Partition: n, StateEpoch: epoch, StartOffset: start})
+			offset, _ := g.altered(partition{t.Topic, n})
+			topic.Partitions = append(topic.Partitions, wire.InitializeShareGroupStateRequestPartitions{
+				Partition: n, StateEpoch: epoch, StartOffset: offset, TopicStamp: stamp,
+			})
 		}
 		r.Topics = append(r.Topics, topic)
 	}
@@ -90,11 +102,15 @@ func (g *Group) Initialized(request *Initialization, response *wire.InitializeSh
 	if now := g.env.asks[g.ID]; now != request.of && (now != nil || request.env == g.env) {
 		return nil, false
 	}
+	image, before := g.env.Image(), g.states()
 	asked, altered, ready := assign.Set{}, assign.Set{}, assign.Set{}
 	for _, t := range request.Topics {
 		for _, p := range t.Partitions {
+			if image.TopicByID(t.TopicID).BornAfter(p.TopicStamp) {
+				continue // the answer says nothing about the copy that has the id now
+			}
 			asked.Add(t.TopicID, p.Partition)
-			if offset, set := g.env.altered[g.ID][partition{t.TopicID, p.Partition}]; set && offset == p.StartOffset {
+			if offset, set := g.altered(partition{t.TopicID, p.Partition}); set && offset == p.StartOffset {
 				altered.Add(t.TopicID, p.Partition)
 			}
 		}
@@ -106,15 +122,14 @@ func (g *Group) Initialized(request *Initialization, response *wire.InitializeSh
 			}
 		}
 	}
-	initialized := ready.Partitions()
+	initialized := ready.Partitions().Intersect(asked.Partitions())
 	refused := asked.Partitions().Minus(initialized)
 	// The states of other partitions were deleted meanwhile. Those with an offset of an administrator count also when a later request
 	// for them was refused.
 	set := initialized.Intersect(altered.Partitions())
-	initialized = initialized.Intersect(g.states.initializing).Union(set)
+	initialized = initialized.Intersect(before.initializing).Union(set)
 	g.forgetAltered(set.Has)
-	image := g.env.Image()
-	next := g.states.answered(initialized, refused, func(id kafka.TopicID) int {
+	next := before.answered(initialized, refused, func(id kafka.TopicID) int {
 		if t := image.TopicByID(id); t != nil {
 			return len(t.Partitions)
 		}
@@ -125,29 +140,30 @@ func (g *Group) Initialized(request *Initialization, response *wire.InitializeSh
 	} else if next.initializing == nil { // no other answer is awaited
 		delete(g.env.asks, g.ID)
 	}
-	if next.initializing.Equal(g.states.initializing) && next.initialized.Equal(g.states.initialized) && slices.Equal(next.deleting, g.states.deleting) {
+	if next.initializing.Equal(before.initializing) && next.initialized.Equal(before.initialized) &&
+		slices.Equal(next.deleting, before.deleting) {
 		return nil, true
 	}
 	return []coordinator.Record{g.statesRecord(next)}, true
 }
 
 func (g *Group) forgetAltered(which func(topic kafka.TopicID, index int32) bool) {
-	maps.DeleteFunc(g.env.altered[g.ID], func(p partition, _ int64) bool { return which(p.topic, p.index) })
+	maps.DeleteFunc(g.env.altered[g.ID], func(p partition, _ start) bool { return which(p.topic, p.index) })
 }
 
 // Alter returns the records that begin a change of the start offsets in some existing partitions, and the request that makes the share
 // coordinator change them. Pass its answer to Initialized. The group must be empty.
 func (g *Group) Alter(offsets map[kafka.TopicID]map[int32]int64, now time.Time) ([]coordinator.Record, *Initialization) {
 	if g.env.altered[g.ID] == nil {
-		g.env.altered[g.ID] = map[partition]int64{}
+		g.env.altered[g.ID] = map[partition]start{}
 	}
 	set := assign.Set{}
 	for topic, partitions := range offsets {
-		for p, start := range partitions {
+		for p, offset := range partitions {
 			set.Add(topic, p)
-			g.env.altered[g.ID][partition{topic, p}] = start
+			g.env.altered[g.ID][partition{topic, p}] = start{offset, g.env.Image().TopicByID(topic).Stamp()}
 		}
 	}
 	p := set.Partitions()
-	return []coordinator.Record{g.statesRecord(g.states.ask(p))}, g.initialize(p, g.Epoch, now)
+	return []coordinator.Record{g.statesRecord(g.states().ask(p))}, g.initialize(p, g.Epoch, now)
 }

@@ -1,6 +1,8 @@
 package share
 
 import (
+	"cmp"
+
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
@@ -52,17 +54,24 @@ func (g *Group) statesRecord(s *states) coordinator.Record {
 		if t := g.env.Image().TopicByID(id); t != nil {
 			return t.Name
 		}
-		if name, known := g.states.names[id]; known {
+		if name, known := g.states().names[id]; known {
 			return name
 		}
 		return unnamed
 	}
+	stamp := func(id kafka.TopicID) int64 { // a deleted topic keeps its own
+		return cmp.Or(g.env.Image().TopicByID(id).Stamp(), s.stamps[id])
+	}
 	v := &wire.ShareGroupStatePartitionMetadataValue{}
 	for _, t := range s.initializing {
-		v.InitializingTopics = append(v.InitializingTopics, wire.ShareGroupStatePartitionMetadataValueInitializingTopics{TopicID: t.Topic, TopicName: name(t.Topic), Partitions: t.Partitions})
+		v.InitializingTopics = append(v.InitializingTopics, wire.ShareGroupStatePartitionMetadataValueInitializingTopics{
+			TopicID: t.Topic, TopicName: name(t.Topic), Partitions: t.Partitions, TopicStamp: stamp(t.Topic),
+		})
 	}
 	for _, t := range s.initialized {
-		v.InitializedTopics = append(v.InitializedTopics, wire.ShareGroupStatePartitionMetadataValueInitializedTopics{TopicID: t.Topic, TopicName: name(t.Topic), Partitions: t.Partitions})
+		v.InitializedTopics = append(v.InitializedTopics, wire.ShareGroupStatePartitionMetadataValueInitializedTopics{
+			TopicID: t.Topic, TopicName: name(t.Topic), Partitions: t.Partitions, TopicStamp: stamp(t.Topic),
+		})
 	}
 	for _, id := range s.deleting {
 		v.DeletingTopics = append(v.DeletingTopics, wire.ShareGroupStatePartitionMetadataValueDeletingTopics{TopicID: id, TopicName: name(id)})

@@ -58,12 +58,12 @@ func (g *Group) Replay(r coordinator.Record) {
 		g.replayCurrent(k.MemberID, v)
 	case *wire.ShareGroupStatePartitionMetadataKey:
 		v, _ := r.Value.(*wire.ShareGroupStatePartitionMetadataValue)
-		before := g.states
-		g.states = statesOf(v)
-		if g.states.initializing != nil {
+		before := g.stored
+		g.stored = statesOf(v)
+		if g.stored.initializing != nil {
 			g.asked++
 		}
-		g.env.Journal.Did(func() { g.states = before })
+		g.env.Journal.Did(func() { g.stored = before })
 	}
 }
 
@@ -114,18 +114,18 @@ func (g *Group) replayCurrent(id string, v *wire.ShareGroupCurrentMemberAssignme
 
 // statesOf reads the states out of their record, nil for none.
 func statesOf(v *wire.ShareGroupStatePartitionMetadataValue) *states {
-	s := &states{names: map[kafka.TopicID]string{}}
+	s := &states{names: map[kafka.TopicID]string{}, stamps: map[kafka.TopicID]int64{}}
 	if v == nil {
 		return s
 	}
 	initializing, initialized := assign.Set{}, assign.Set{}
 	for _, t := range v.InitializingTopics {
 		add(initializing, t.TopicID, t.Partitions)
-		s.names[t.TopicID] = strings.Clone(t.TopicName)
+		s.names[t.TopicID], s.stamps[t.TopicID] = strings.Clone(t.TopicName), t.TopicStamp
 	}
 	for _, t := range v.InitializedTopics {
 		add(initialized, t.TopicID, t.Partitions)
-		s.names[t.TopicID] = strings.Clone(t.TopicName)
+		s.names[t.TopicID], s.stamps[t.TopicID] = strings.Clone(t.TopicName), t.TopicStamp
 	}
 	for _, t := range v.DeletingTopics {
 		s.deleting = append(s.deleting, t.TopicID)

@@ -20,6 +20,22 @@ type states struct {
 	deleting []kafka.TopicID
 	// names are the names of all these topics, which the records need after a topic was deleted.
 	names map[kafka.TopicID]string
+	// stamps are those of the initializing and initialized topics; 0 if Kafka or an earlier release has written the record.
+	stamps map[kafka.TopicID]int64
+}
+
+// states returns the stored states without those of deleted topics whose id a copy has now. The group initializes the copy anew.
+func (g *Group) states() *states {
+	image := g.env.Image()
+	if g.checked.offset == image.Offset() && g.checked.states == g.stored {
+		return g.stored
+	}
+	outlived := func(id kafka.TopicID) bool { return image.TopicByID(id).BornAfter(g.stored.stamps[id]) }
+	if slices.ContainsFunc(g.stored.topics(), outlived) {
+		return g.stored.drop(outlived)
+	}
+	g.checked.offset, g.checked.states = image.Offset(), g.stored
+	return g.stored
 }
 
 // ask returns the states when some partitions are to be initialized.
@@ -67,7 +83,9 @@ func (s *states) drop(gone func(kafka.TopicID) bool) *states {
 	rest := func(p assign.Partitions) assign.Partitions {
 		return slices.DeleteFunc(slices.Clone(p), func(t assign.TopicPartitions) bool { return gone(t.Topic) })
 	}
-	return &states{initializing: rest(s.initializing), initialized: rest(s.initialized), deleting: without(s.deleting, gone), names: s.names}
+	next := *s
+	next.initializing, next.initialized, next.deleting = rest(s.initializing), rest(s.initialized), without(s.deleting, gone)
+	return &next
 }
 
 func without(topics []kafka.TopicID, gone func(kafka.TopicID) bool) []kafka.TopicID {
@@ -80,7 +98,7 @@ func (s *states) topics() []kafka.TopicID {
 }
 
 // InitializedPartitions are the partitions that have a state.
-func (g *Group) InitializedPartitions() assign.Partitions { return g.states.initialized }
+func (g *Group) InitializedPartitions() assign.Partitions { return g.states().initialized }
 
 // Asked changes whenever the group asks the share coordinator for a state, and when the group is loaded.
 type Asked struct {
@@ -95,23 +113,23 @@ func (g *Group) Asked() Asked { return Asked{g, g.asked} }
 // without a state are not in it; when none has one there are no records and no request. The group must be empty.
 func (g *Group) DeleteStates(topics []kafka.TopicID) ([]coordinator.Record, *wire.DeleteShareGroupStateRequest) {
 	return g.deleteStates(without(topics, func(t kafka.TopicID) bool {
-		return g.states.initialized.Of(t) == nil && !slices.Contains(g.states.deleting, t)
+		return g.states().initialized.Of(t) == nil && !slices.Contains(g.states().deleting, t)
 	}))
 }
 
 // DeleteAllStates is DeleteStates for all topics, those that are being initialized too.
 func (g *Group) DeleteAllStates() ([]coordinator.Record, *wire.DeleteShareGroupStateRequest) {
-	return g.deleteStates(merge(g.states.topics(), nil))
+	return g.deleteStates(merge(g.states().topics(), nil))
 }
 
 // deleteStates deletes the states of topics. An answer to a request to initialize one of them that comes later does not count. A
 // deletion that was begun before is repeated for all partitions of the topic, since some of them may have failed.
 func (g *Group) deleteStates(topics []kafka.TopicID) ([]coordinator.Record, *wire.DeleteShareGroupStateRequest) {
-	request, stored := &wire.DeleteShareGroupStateRequest{GroupID: g.ID}, g.states.initialized.Union(g.states.initializing)
+	request, stored := &wire.DeleteShareGroupStateRequest{GroupID: g.ID}, g.states().initialized.Union(g.states().initializing)
 	var deleted []kafka.TopicID
 	for _, id := range topics {
 		partitions := stored.Of(id)
-		if t := g.env.Image().TopicByID(id); t != nil && slices.Contains(g.states.deleting, id) {
+		if t := g.env.Image().TopicByID(id); t != nil && slices.Contains(g.states().deleting, id) {
 			partitions = nil
 			for p := range int32(len(t.Partitions)) {
 				partitions = append(partitions, p)
@@ -131,25 +149,28 @@ func (g *Group) deleteStates(topics []kafka.TopicID) ([]coordinator.Record, *wir
 	}
 	delete(g.env.asks, g.ID) // an answer that is on its way does not count any more
 	g.forgetAltered(func(topic kafka.TopicID, _ int32) bool { return slices.Contains(deleted, topic) })
-	return []coordinator.Record{g.statesRecord(g.states.forget(deleted))}, request
+	return []coordinator.Record{g.statesRecord(g.states().forget(deleted))}, request
 }
 
 // StatesDeleted is the records that say that the share coordinator has deleted the states of topics.
 func (g *Group) StatesDeleted(topics []kafka.TopicID) []coordinator.Record {
-	next := g.states.forgotten(topics)
-	if len(next.deleting) == len(g.states.deleting) {
+	next := g.states().forgotten(topics)
+	if len(next.deleting) == len(g.states().deleting) {
 		return nil
 	}
 	return []coordinator.Record{g.statesRecord(next)}
 }
 
-// TopicsGone is the record that removes the states of deleted topics, nil if there are none. The topics in removed count as deleted even if
-// a copy has their id by now.
-func (g *Group) TopicsGone(removed map[kafka.TopicID]bool) []coordinator.Record {
+// Tidy returns the record that removes the states of deleted topics and stamps the others, or nil if that changes nothing.
+func (g *Group) Tidy() []coordinator.Record {
 	image := g.env.Image()
-	gone := func(t kafka.TopicID) bool { return removed[t] || image.TopicByID(t) == nil }
-	if !slices.ContainsFunc(g.states.topics(), gone) {
+	gone := func(id kafka.TopicID) bool { return image.TopicByID(id) == nil }
+	outdated := func(id kafka.TopicID) bool {
+		stamp, stamped := g.stored.stamps[id]
+		return gone(id) || stamped && stamp == 0 || image.TopicByID(id).BornAfter(stamp)
+	}
+	if !slices.ContainsFunc(g.stored.topics(), outdated) {
 		return nil
 	}
-	return []coordinator.Record{g.statesRecord(g.states.drop(gone))}
+	return []coordinator.Record{g.statesRecord(g.states().drop(gone))}
 }

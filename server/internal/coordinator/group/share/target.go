@@ -43,13 +43,13 @@ func (g *Group) hashWith(before, after []string) int64 {
 // assignable are the partitions that have a state and exist.
 func (g *Group) assignable() assign.Partitions {
 	image := g.env.Image()
-	return slices.DeleteFunc(slices.Clone(g.states.initialized), func(t assign.TopicPartitions) bool { return image.TopicByID(t.Topic) == nil })
+	return slices.DeleteFunc(slices.Clone(g.states().initialized), func(t assign.TopicPartitions) bool { return image.TopicByID(t.Topic) == nil })
 }
 
 // unassigned reports whether partitions that a member reads could be assigned and are not, because their state was initialized
 // after the target was made. It is false while another target is to be made anyway.
 func (g *Group) unassigned() bool {
-	if g.Empty() || g.Epoch > g.TargetEpoch || g.states.initialized == nil || g.complete == g.look() {
+	if g.Empty() || g.Epoch > g.TargetEpoch || g.states().initialized == nil || g.complete == g.look() {
 		return false
 	}
 	assigned := assign.Set{}
