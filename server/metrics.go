@@ -73,6 +73,7 @@ var (
 	logStartOffset = desc("kafka_log_log_logstartoffset", "Offset of the first record.", "topic", "partition")
 	logSize        = desc("kafka_log_log_size", "Bytes of the log's segments.", "topic", "partition")
 	logSegments    = desc("kafka_log_log_numlogsegments", "Segments of the log.", "topic", "partition")
+	logProducers   = desc("millrace_log_producer_ids", "Producer ids that the log remembers; 0 while it is idle.", "topic", "partition")
 	highWatermark  = desc("kafka_cluster_partition_highwatermark", "Offset up to which consumers may read.", "topic", "partition")
 	underMinISR    = desc("kafka_cluster_partition_underminisr", "1 when the partition has fewer in-sync replicas than min.insync.replicas.", "topic", "partition")
 	atMinISR       = desc("kafka_cluster_partition_atminisr", "1 when the partition has exactly min.insync.replicas in-sync replicas.", "topic", "partition")
@@ -84,6 +85,8 @@ var (
 	underMinISRCount  = desc("kafka_server_replicamanager_underminisrpartitioncount", "Partitions led here with fewer in-sync replicas than min.insync.replicas.")
 	atMinISRCount     = desc("kafka_server_replicamanager_atminisrpartitioncount", "Partitions led here with exactly min.insync.replicas in-sync replicas.")
 	underReplicated   = desc("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here with fewer in-sync replicas than replicas.")
+	producerIDs       = desc("kafka_server_replicamanager_produceridcount", "Producer ids that the logs in use remember, summed over them.")
+	spillBytes        = desc("millrace_log_producer_spill_bytes", "Bytes of disk for producer ids beyond 512 a log. No size of a log includes them.")
 	offlineDirs       = desc("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that are offline.")
 	logBytes          = desc("kafka_log_logmanager_size", "Bytes of all logs on this node.")
 	brokerState       = desc("kafka_server_kafkaserver_brokerstate", "State of the broker as Kafka numbers it: 1 starting, 2 recovery, 3 running, 6 pending controlled shutdown, 7 shutting down.")
@@ -185,8 +188,8 @@ func (f *figures) replicas() *replica.Manager {
 // collectReplicas reads the replicas of this node, and returns how many are online.
 func (f *figures) collectReplicas(out chan<- prometheus.Metric) (online int) {
 	_, gauge := into(out)
-	var replicas, leaders, atMin, underMin, under, sessions, cached int
-	var size int64
+	var replicas, leaders, atMin, underMin, under, sessions, cached, producers int
+	var size, spilled int64
 	offline := len(f.node.dirs.lost)
 	if r := f.replicas(); r != nil {
 		collectTopics(out, r)
@@ -204,6 +207,8 @@ func (f *figures) collectReplicas(out chan<- prometheus.Metric) (online int) {
 				online++
 			}
 			size += p.Size
+			producers += p.ProducerIDs
+			spilled += p.SpillBytes
 			if p.Leader && p.Online { // as with Kafka, one whose log is gone is not led, whatever the metadata says
 				leaders++
 				if p.AtMinISR {
@@ -227,6 +232,8 @@ func (f *figures) collectReplicas(out chan<- prometheus.Metric) (online int) {
 	gauge(underMinISRCount, float64(underMin))
 	gauge(underReplicated, float64(under))
 	gauge(logBytes, float64(size))
+	gauge(producerIDs, float64(producers))
+	gauge(spillBytes, float64(spilled))
 	gauge(offlineDirs, float64(offline))
 	gauge(sessionCount, float64(sessions))
 	gauge(sessionPartitions, float64(cached))
@@ -265,6 +272,7 @@ func collectPartition(out chan<- prometheus.Metric, p *replica.PartitionStats) {
 	gauge(logStartOffset, float64(p.Start))
 	gauge(logSize, float64(p.Size))
 	gauge(logSegments, float64(p.Segments))
+	gauge(logProducers, float64(p.ProducerIDs))
 	if p.Uncompacted >= 0 {
 		gauge(uncompacted, float64(p.Uncompacted))
 	}

@@ -244,6 +244,11 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 		}
 		seg = h.active()
 	}
+	if h.pending != nil {
+		if err := l.advanceSnapshot(h, batches); err != nil {
+			return l.fail("write a producer snapshot", err)
+		}
+	}
 	if producer {
 		release, err := l.openForProducers(h, seg, batches)
 		defer release()
@@ -297,11 +302,12 @@ func (l *Log) broken(doing string, err error) error {
 // afterwards for lack of a descriptor. Usually there are no such files. release is never nil.
 func (l *Log) openForProducers(h *hot, seg *segment.Segment, batches []byte) (release func(), err error) {
 	release = func() {}
-	if s := h.producers.spill; s != nil && s.used > 0 {
-		if _, err := s.h.AcquireOrCreate(); err != nil {
+	if h.producers.spilled() {
+		file := h.producers.spill.h
+		if _, err := file.Acquire(); err != nil {
 			return release, err
 		}
-		release = s.h.Release
+		release = file.Release
 	}
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)

@@ -420,20 +420,10 @@ type lastBatch struct {
 
 // lastBatches returns, for each known producer, the last batch, which compaction must keep.
 func (l *Log) lastBatches() (map[int64]lastBatch, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	h, err := l.wakeLocked()
-	if err != nil {
-		return nil, err
+	entries, err := l.producerEntries()
+	all := make(map[int64]lastBatch, len(entries))
+	for _, e := range entries {
+		all[e.ProducerID] = lastBatch{e.LastOffset, e.Epoch}
 	}
-	all := make(map[int64]lastBatch, h.producers.count())
-	err = h.producers.each(func(p *producer) error {
-		b := lastBatch{-1, p.epoch}
-		if m := p.last(); m != nil {
-			b.offset = m.lastOffset
-		}
-		all[p.id] = b
-		return nil
-	})
 	return all, err
 }

@@ -348,11 +348,10 @@ func (l *Log) checkpoint() error {
 		l.mu.Unlock()
 		return err
 	}
-	target := l.flushed.Load()
 	l.view.Lock()
 	saved := !h.epochs.changed && h.dirSeq == h.dirSynced && !h.created
 	l.view.Unlock()
-	if saved && target == l.recovery.Load() && len(h.unindexed) == 0 && len(h.unsynced) == 0 {
+	if saved && l.flushed.Load() == l.recovery.Load() && len(h.unindexed) == 0 && len(h.unsynced) == 0 {
 		l.mu.Unlock()
 		return nil
 	}
@@ -366,7 +365,15 @@ func (l *Log) checkpoint() error {
 		h.dirSeq++
 		l.view.Unlock()
 	}
-	active := h.active()
+	if err := l.awaitSnapshot(h); err != nil {
+		l.mu.Unlock()
+		return l.fail("write a producer snapshot", err)
+	}
+	if err := l.Err(); err != nil || l.hot != h || h.rewind { // it happened while the snapshot was written
+		l.mu.Unlock()
+		return err
+	}
+	target, active := l.flushed.Load(), h.active()
 	if err := active.StoreIndexes(); err != nil {
 		l.mu.Unlock()
 		return l.fail("write an index", err)

@@ -13,7 +13,7 @@ import (
 func TestSnapshotBytes(t *testing.T) {
 	disk := vfs.NewMem()
 	want := SnapshotEntry{ProducerID: 4711, Epoch: 3, LastSequence: 9, LastOffset: 1234, OffsetDelta: 4, Timestamp: 1_700_000_000_000, CoordinatorEpoch: 7, TxnFirstOffset: -1}
-	if err := writeSnapshot(disk, "/s", 1, func(yield func(*SnapshotEntry) error) error { e := want; return yield(&e) }); err != nil {
+	if err := writeEntries(disk, "/s", want); err != nil {
 		t.Fatal(err)
 	}
 	data, err := vfs.ReadFile(disk, "/s")

@@ -65,7 +65,7 @@ func FuzzPartitionMetadata(f *testing.F) {
 // FuzzSnapshot takes any bytes for a .snapshot. The input's CRC is put right, so that what lies behind it is reached.
 func FuzzSnapshot(f *testing.F) {
 	disk := vfs.NewMem()
-	if err := writeSnapshot(disk, "/s", 1, func(yield func(*SnapshotEntry) error) error { return yield(&SnapshotEntry{ProducerID: 7}) }); err != nil {
+	if err := writeEntries(disk, "/s", SnapshotEntry{ProducerID: 7}); err != nil {
 		f.Fatal(err)
 	}
 	seed, err := vfs.ReadFile(disk, "/s")

@@ -98,6 +98,8 @@ type Log struct {
 	undecided atomic.Int64
 	lastEpoch atomic.Int32
 	segments  atomic.Int32
+	// producerFigures are set by hot.producers.
+	producerFigures producerFigures
 	// cuts counts the beginnings and the ends of truncations inside a segment: what a reader found before another one may
 	// be other bytes by now.
 	cuts atomic.Uint32
@@ -142,6 +144,7 @@ type hot struct {
 	unindexed []*segment.Segment // with index entries that are not durable
 	snapshots []int64            // offsets of the .snapshot files, ascending
 	unsynced  []int64            // of them, those that are not durable
+	pending   *pendingSnapshot   // the last of them while it is being written; nil otherwise
 	between   int64              // the snapshot that no segment begins with, -1 none: the next one replaces it
 	sinceSnap int64              // bytes appended since the last snapshot
 	doomed    []doomed           // segments waiting to be unlinked
@@ -508,7 +511,7 @@ func (l *Log) jitter(base int64, c *Config) time.Duration {
 }
 
 func (l *Log) newProducers() *producers {
-	return newProducers(producersInMemory, func() *spill { return newSpill(l.handles, l.path(spillFile)) })
+	return newProducers(producersInMemory, func() *spill { return newSpill(l.handles, l.path(spillFile)) }, &l.producerFigures)
 }
 
 // roll seals the active segment and begins one at the log's end. mu is held.
@@ -601,50 +604,6 @@ func (h *hot) noteDirty(seg *segment.Segment) {
 	h.dirty = append(h.dirty, seg)
 }
 
-// snapshot writes the producers as they are at the end of the log. mu is held.
-func (l *Log) snapshot(h *hot, offset int64) error {
-	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
-		return nil
-	}
-	name := l.path(segment.FileName(offset, segment.SnapshotSuffix))
-	err := writeSnapshot(l.fs(), name, h.producers.count(), func(yield func(*SnapshotEntry) error) error {
-		return h.producers.each(func(p *producer) error {
-			e := p.entry()
-			return yield(&e)
-		})
-	})
-	if err != nil {
-		l.fs().Remove(name)
-		return err
-	}
-	if h.between >= 0 {
-		l.dropSnapshots(h, func(o int64) bool { return o == h.between })
-		h.between = -1
-	}
-	h.snapshots = append(h.snapshots, offset)
-	h.unsynced = append(h.unsynced, offset)
-	h.producers.changed = false
-	h.sinceSnap = 0
-	return nil
-}
-
-// dropSnapshots removes the .snapshot files that which says yes to.
-func (l *Log) dropSnapshots(h *hot, which func(offset int64) bool) {
-	drop := func(offsets []int64, remove bool) []int64 {
-		kept := offsets[:0]
-		for _, o := range offsets {
-			if !which(o) {
-				kept = append(kept, o)
-			} else if remove {
-				l.fs().Remove(l.path(segment.FileName(o, segment.SnapshotSuffix))) // one that stays does no harm
-			}
-		}
-		return kept
-	}
-	h.snapshots = drop(h.snapshots, true)
-	h.unsynced = drop(h.unsynced, false)
-}
-
 // summary describes the log. view is held.
 func (l *Log) summary() Summary {
 	s := Summary{
@@ -728,6 +687,7 @@ func (l *Log) settle(h *hot) error {
 
 // drop makes the log cold. mu and view are held.
 func (l *Log) drop(h *hot) {
+	h.abandonSnapshot()
 	h.producers.close()
 	for _, s := range h.segs {
 		s.Close()

@@ -123,53 +123,55 @@ func ReadSnapshot(fsys vfs.FS, name string, fn func(SnapshotEntry) error) error 
 	return nil
 }
 
-// writeSnapshot makes a .snapshot of the entries that each yields, count in number. Nothing of it is durable.
-func writeSnapshot(fsys vfs.FS, name string, count int, each func(yield func(*SnapshotEntry) error) error) error {
-	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
+// snapshotWriter makes a .snapshot of a known number of entries. Nothing of it is durable.
+type snapshotWriter struct {
+	count int
+	sum   uint32
+	at    int64  // where buf goes in the file
+	buf   []byte // entries that are not written yet
+}
+
+func newSnapshotWriter(count int) *snapshotWriter {
+	sum := crc32.Update(0, castagnoli, binary.BigEndian.AppendUint32(nil, uint32(count)))
+	buf := make([]byte, 0, min(count, producersInMemory)*snapshotEntryBytes)
+	return &snapshotWriter{count: count, sum: sum, at: snapshotHeaderBytes, buf: buf}
+}
+
+// size is the length of the whole file.
+func (w *snapshotWriter) size() int64 { return snapshotHeaderBytes + int64(w.count)*snapshotEntryBytes }
+
+func (w *snapshotWriter) add(e SnapshotEntry) {
+	var raw [snapshotEntryBytes]byte
+	e.put(raw[:])
+	w.buf = append(w.buf, raw[:]...)
+}
+
+// flush writes the entries that were added. After an error it may be called again.
+func (w *snapshotWriter) flush(f io.WriterAt) error {
+	if len(w.buf) == 0 {
+		return nil
+	}
+	if _, err := f.WriteAt(w.buf, w.at); err != nil {
 		return err
 	}
-	defer f.Close()
+	w.sum = crc32.Update(w.sum, castagnoli, w.buf)
+	w.at += int64(len(w.buf))
+	w.buf = w.buf[:0]
+	return nil
+}
+
+// finish writes the last entries and the header.
+func (w *snapshotWriter) finish(f io.WriterAt) error {
+	if err := w.flush(f); err != nil {
+		return err
+	}
+	if w.at != w.size() {
+		panic(fmt.Sprintf("commitlog: %d producers became %d while they were written", w.count, w.at/snapshotEntryBytes))
+	}
 	var head [snapshotHeaderBytes]byte
 	binary.BigEndian.PutUint16(head[:], snapshotVersion)
-	binary.BigEndian.PutUint32(head[6:], uint32(count))
-	sum := crc32.Update(0, castagnoli, head[6:])
-	page := make([]byte, 0, min(count*snapshotEntryBytes, 64<<10))
-	at, n := int64(snapshotHeaderBytes), 0
-	flush := func() error {
-		if len(page) == 0 {
-			return nil
-		}
-		sum = crc32.Update(sum, castagnoli, page)
-		if _, err := f.WriteAt(page, at); err != nil {
-			return err
-		}
-		at += int64(len(page))
-		page = page[:0]
-		return nil
-	}
-	err = each(func(e *SnapshotEntry) error {
-		var raw [snapshotEntryBytes]byte
-		e.put(raw[:])
-		if len(page)+len(raw) > cap(page) {
-			if err := flush(); err != nil {
-				return err
-			}
-		}
-		page = append(page, raw[:]...)
-		n++
-		return nil
-	})
-	if err == nil {
-		err = flush()
-	}
-	if err == nil && n != count {
-		panic(fmt.Sprintf("commitlog: %d producers became %d while they were written", count, n))
-	}
-	if err != nil {
-		return err
-	}
-	binary.BigEndian.PutUint32(head[2:], sum)
-	_, err = f.WriteAt(head[:], 0)
+	binary.BigEndian.PutUint32(head[2:], w.sum)
+	binary.BigEndian.PutUint32(head[6:], uint32(w.count))
+	_, err := f.WriteAt(head[:], 0)
 	return err
 }

@@ -1,10 +1,10 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
-	"sort"
-	"time"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
@@ -62,6 +62,9 @@ func (p *producer) add(m batchMark) {
 	p.n++
 }
 
+// expired reports whether the producer has not written after limit, in ms. A transaction under way keeps its producer.
+func (p *producer) expired(limit int64) bool { return p.txnFirst < 0 && p.timestamp <= limit }
+
 func (p *producer) entry() SnapshotEntry {
 	e := SnapshotEntry{
 		ProducerID: p.id, Epoch: p.epoch, LastSequence: record.NoSequence, LastOffset: -1,
@@ -78,6 +81,8 @@ type txn struct {
 	producerID  int64
 	first, last int64 // last is its marker's offset; -1 while it is under way
 }
+
+func byFirstOffset(a, b txn) int { return cmp.Compare(a.first, b.first) }
 
 // endMarker is the content of the control record that ends a transaction.
 type endMarker struct {
@@ -96,17 +101,17 @@ type producers struct {
 	ring     producer // sentinel
 	spill    *spill   // nil until the first one had to leave memory
 	newSpill func() *spill
+	figures  *producerFigures
 
 	ongoing []txn // transactions under way; ascending by first
-	oldest  int64 // no producer's timestamp is below
 	changed bool  // since the last snapshot
 	forgot  bool  // an opened record has emptied the table
 
 	verifying verifications
 }
 
-func newProducers(limit int, newSpill func() *spill) *producers {
-	p := &producers{limit: limit, newSpill: newSpill, oldest: math.MaxInt64}
+func newProducers(limit int, newSpill func() *spill, figures *producerFigures) *producers {
+	p := &producers{limit: limit, newSpill: newSpill, figures: figures}
 	p.ring.prev, p.ring.next = &p.ring, &p.ring
 	return p
 }
@@ -119,10 +124,21 @@ func (ps *producers) count() int {
 	return n
 }
 
+// spilled reports whether some producers are in the file.
+func (ps *producers) spilled() bool { return ps.spill != nil && ps.spill.used > 0 }
+
+// report publishes the size of the table.
+func (ps *producers) report() {
+	ps.figures.ids.Store(int32(ps.count()))
+	if ps.spill != nil {
+		ps.figures.spillPages.Store(int32(len(ps.spill.pages)))
+	}
+}
+
 // forgetAll empties the table at an opened record. The ids before it were given out by another cluster, and this one gives out the same.
 func (ps *producers) forgetAll() {
 	ps.close()
-	*ps = producers{limit: ps.limit, newSpill: ps.newSpill, oldest: math.MaxInt64, changed: true, forgot: true}
+	*ps = producers{limit: ps.limit, newSpill: ps.newSpill, figures: ps.figures, changed: true, forgot: true}
 	ps.ring.prev, ps.ring.next = &ps.ring, &ps.ring
 }
 
@@ -146,7 +162,7 @@ func (ps *producers) get(id int64) (*producer, error) {
 		}
 		return p, nil
 	}
-	if ps.spill == nil || ps.spill.used == 0 {
+	if !ps.spilled() {
 		return nil, nil
 	}
 	p, err := ps.spill.take(id)
@@ -163,21 +179,29 @@ func (ps *producers) insert(p *producer) error {
 	}
 	for len(ps.resident) >= ps.limit {
 		cold := ps.ring.prev
-		if ps.spill == nil {
-			ps.spill = ps.newSpill()
-		}
-		err := ps.spill.put(cold)
+		err := ps.toSpill(cold)
 		if passes(err) {
 			break // it stays in memory: there are not many more to come while that lasts
 		}
 		if err != nil {
-			return fmt.Errorf("spill producer %d: %w", cold.id, err)
+			return err
 		}
 		cold.unlink()
 		delete(ps.resident, cold.id)
 	}
 	ps.resident[p.id] = p
 	ps.pushFront(p)
+	ps.report()
+	return nil
+}
+
+func (ps *producers) toSpill(p *producer) error {
+	if ps.spill == nil {
+		ps.spill = ps.newSpill()
+	}
+	if err := ps.spill.put(p); err != nil {
+		return fmt.Errorf("spill producer %d: %w", p.id, err)
+	}
 	return nil
 }
 
@@ -276,7 +300,6 @@ func (ps *producers) apply(h *record.Header, m endMarker) (ended, error) {
 		p.epoch, p.n = h.ProducerEpoch, 0
 	}
 	p.timestamp = h.MaxTimestamp
-	ps.oldest = min(ps.oldest, p.timestamp)
 	if !h.Control() {
 		p.add(markOf(h))
 		if h.Transactional() && p.txnFirst < 0 {
@@ -291,11 +314,10 @@ func (ps *producers) apply(h *record.Header, m endMarker) (ended, error) {
 	}
 	e := ended{txn: txn{h.ProducerID, p.txnFirst, h.BaseOffset}, aborted: !m.commit, stable: h.BaseOffset + 1}
 	p.txnFirst = -1
-	for i := range ps.ongoing {
-		if ps.ongoing[i].first == e.first {
-			ps.ongoing = append(ps.ongoing[:i], ps.ongoing[i+1:]...)
-			break
-		}
+	if i, found := slices.BinarySearchFunc(ps.ongoing, e.txn, byFirstOffset); found && i == 0 {
+		ps.ongoing = ps.ongoing[1:] // the usual case, without moving the others
+	} else if found {
+		ps.ongoing = slices.Delete(ps.ongoing, i, i+1)
 	}
 	if len(ps.ongoing) > 0 {
 		e.stable = ps.ongoing[0].first
@@ -311,103 +333,69 @@ func (ps *producers) firstOngoing() int64 {
 	return ps.ongoing[0].first
 }
 
-// restore puts a producer of a snapshot in the table.
+// restore puts a producer of a snapshot in the table. The first ones stay in memory: a snapshot begins with those that were used last.
+// restored must follow.
 func (ps *producers) restore(e SnapshotEntry) error {
-	p := &producer{id: e.ProducerID, epoch: e.Epoch, coordinatorEpoch: e.CoordinatorEpoch, timestamp: e.Timestamp, txnFirst: e.TxnFirstOffset}
+	p := producer{
+		id: e.ProducerID, epoch: e.Epoch, coordinatorEpoch: e.CoordinatorEpoch, timestamp: e.Timestamp, txnFirst: e.TxnFirstOffset,
+	}
 	if e.LastOffset >= 0 {
 		p.add(batchMark{lastSequence: e.LastSequence, offsetDelta: e.OffsetDelta, lastOffset: e.LastOffset, timestamp: e.Timestamp})
 	}
+	if ps.resident[p.id] != nil {
+		return fmt.Errorf("%w: it has producer %d more than once", ErrSnapshotCorrupt, p.id)
+	}
 	if p.txnFirst >= 0 {
-		at := sort.Search(len(ps.ongoing), func(i int) bool { return ps.ongoing[i].first > p.txnFirst })
-		ps.ongoing = append(ps.ongoing, txn{})
-		copy(ps.ongoing[at+1:], ps.ongoing[at:])
-		ps.ongoing[at] = txn{e.ProducerID, p.txnFirst, -1}
+		ps.ongoing = append(ps.ongoing, txn{p.id, p.txnFirst, -1})
 	}
-	ps.oldest = min(ps.oldest, p.timestamp)
-	return ps.insert(p)
-}
-
-// expire forgets producers that were idle for too long.
-func (ps *producers) expire(now time.Time, after time.Duration) error {
-	limit := now.UnixMilli() - after.Milliseconds()
-	ps.expireVerifications(limit)
-	if ps.oldest > limit {
-		return nil
-	}
-	ps.oldest = math.MaxInt64
-	for p := ps.ring.next; p != &ps.ring; {
-		next := p.next
-		if p.txnFirst < 0 && p.timestamp <= limit {
-			p.unlink()
-			delete(ps.resident, p.id)
-			ps.changed = true
-		} else if p.txnFirst < 0 {
-			ps.oldest = min(ps.oldest, p.timestamp)
-		}
-		p = next
-	}
-	if ps.spill == nil {
-		return nil
-	}
-	return ps.spill.filter(func(p *producer) bool {
-		if p.txnFirst < 0 && p.timestamp <= limit {
-			ps.changed = true
-			return false
-		}
-		if p.txnFirst < 0 {
-			ps.oldest = min(ps.oldest, p.timestamp)
-		}
-		return true
-	})
-}
-
-// each calls fn for every producer: those in memory by id, then those in the file.
-func (ps *producers) each(fn func(*producer) error) error {
-	ids := make([]int64, 0, len(ps.resident))
-	for id := range ps.resident {
-		ids = append(ids, id)
-	}
-	sort.Slice(ids, func(i, j int) bool { return ids[i] < ids[j] })
-	for _, id := range ids {
-		if err := fn(ps.resident[id]); err != nil {
+	if len(ps.resident) >= ps.limit {
+		if err := ps.toSpill(&p); !passes(err) {
 			return err
 		}
 	}
-	if ps.spill == nil {
-		return nil
+	return ps.insert(new(p))
+}
+
+// restored ends the loading of a snapshot.
+func (ps *producers) restored() {
+	slices.SortFunc(ps.ongoing, byFirstOffset)
+	ps.report()
+}
+
+// expire takes one step of a pass that forgets the producers that have not written after limit, in ms. The pass begins with
+// math.MinInt64, and goes on at next until it is done.
+func (ps *producers) expire(from, limit int64) (next int64, done bool, err error) {
+	before := ps.count()
+	if from == math.MinInt64 {
+		ps.expireVerifications(limit)
 	}
-	return ps.spill.each(fn)
+	next, done = 0, true
+	if ps.spill != nil {
+		next, done, err = ps.spill.expire(from, limit)
+	}
+	for p := ps.ring.next; p != &ps.ring; p = p.next { // in every step, since producers move between memory and the file
+		if p.expired(limit) {
+			p.unlink()
+			delete(ps.resident, p.id)
+		}
+	}
+	ps.changed = ps.changed || ps.count() < before
+	ps.report()
+	return next, done, err
+}
+
+// expireAll is a whole pass of expire.
+func (ps *producers) expireAll(limit int64) (err error) {
+	for from, done := int64(math.MinInt64), false; !done && err == nil; {
+		from, done, err = ps.expire(from, limit)
+	}
+	return err
 }
 
 func (ps *producers) close() {
 	if ps.spill != nil {
 		ps.spill.close()
 	}
-}
-
-// ProducerInfo is a producer as DescribeProducers shows it.
-type ProducerInfo struct {
-	ProducerID       int64
-	Epoch            int16
-	LastSequence     int32
-	LastTimestamp    int64 // ms
-	CoordinatorEpoch int32 // -1: no transaction of it ended here
-	TxnFirstOffset   int64 // -1: none under way
-}
-
-// Producers lists the producers that the log knows, by id as far as they are in memory.
-func (l *Log) Producers() []ProducerInfo {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	h, err := l.wakeLocked()
-	if err != nil {
-		return nil
-	}
-	infos := make([]ProducerInfo, 0, h.producers.count())
-	h.producers.each(func(p *producer) error {
-		e := p.entry()
-		infos = append(infos, ProducerInfo{e.ProducerID, e.Epoch, e.LastSequence, e.Timestamp, e.CoordinatorEpoch, e.TxnFirstOffset})
-		return nil
-	})
-	return infos
+	ps.figures.ids.Store(0)
+	ps.figures.spillPages.Store(0)
 }

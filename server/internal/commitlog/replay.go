@@ -179,20 +179,22 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 		return err
 	}
 	h.producers.changed = false
-	return h.producers.expire(now, l.expiration())
+	return h.producers.expireAll(now.UnixMilli() - l.expiration().Milliseconds())
 }
 
 // restoreProducers loads the newest readable snapshot, and returns the offset from which the batches must be replayed.
 func (l *Log) restoreProducers(h *hot, now time.Time) (from int64, err error) {
+	limit := now.UnixMilli() - l.expiration().Milliseconds()
 	for n := len(h.snapshots); n > 0; n = len(h.snapshots) {
 		newest := h.snapshots[n-1]
 		err := l.readSnapshot(newest, func(e SnapshotEntry) error {
-			if e.TxnFirstOffset < 0 && now.UnixMilli()-e.Timestamp >= l.expiration().Milliseconds() {
+			if e.TxnFirstOffset < 0 && e.Timestamp <= limit {
 				return nil
 			}
 			return h.producers.restore(e)
 		})
 		if err == nil {
+			h.producers.restored()
 			return max(h.segs[0].Base, newest), nil
 		}
 		if !errors.Is(err, ErrSnapshotCorrupt) {
@@ -207,7 +209,7 @@ func (l *Log) restoreProducers(h *hot, now time.Time) (from int64, err error) {
 }
 
 func (l *Log) readSnapshot(offset int64, fn func(SnapshotEntry) error) error {
-	return ReadSnapshot(l.fs(), l.path(segment.FileName(offset, segment.SnapshotSuffix)), fn)
+	return ReadSnapshot(l.fs(), l.snapshotPath(offset), fn)
 }
 
 // trustTxns makes the transaction indexes complete up to an offset and empty after it, where replay continues. A corrupt index is
@@ -275,7 +277,12 @@ func (l *Log) replay(h *hot, from, to, unindexed int64) error {
 	for i := find(h.segs, from); i < len(h.segs) && from < to; i++ {
 		seg := h.segs[i]
 		if n := len(h.snapshots); (seg.Base > from || i > 0 && seg.Base == from) && (n == 0 || h.snapshots[n-1] < seg.Base) {
-			if err := l.snapshot(h, seg.Base); err != nil {
+			err := l.snapshot(h, seg.Base)
+			if err == nil {
+				err = l.completeSnapshot(h)
+			}
+			if err != nil {
+				l.dropSnapshots(h, func(o int64) bool { return o == seg.Base })
 				return l.fail("write a producer snapshot", err)
 			}
 		}

@@ -21,7 +21,14 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	if !l.Hot() && !l.retentionDue(&c, now) {
 		return 0, nil
 	}
-	if err := l.syncNames(); err != nil {
+	_, err = l.wake()
+	if err == nil {
+		err = l.ExpireProducers(now)
+	}
+	if err == nil {
+		err = l.syncNames()
+	}
+	if err != nil {
 		return 0, err
 	}
 	l.mu.Lock()
@@ -38,9 +45,6 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	l.view.Unlock()
 	if err := l.unlinkDue(h, now, c.FileDeleteDelay); err != nil {
 		return 0, err
-	}
-	if err := h.producers.expire(now, l.expiration()); err != nil {
-		return 0, l.fail("expire producers", err)
 	}
 	n, err := l.deletable(h, &c, now, highWatermark)
 	if err != nil || n == 0 {
@@ -61,22 +65,6 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	}
 	l.view.Unlock()
 	return l.retire(h, min(n, l.deserted(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
-}
-
-// ExpireProducers forgets the producers that were idle for too long. A cold log is not touched.
-func (l *Log) ExpireProducers(now time.Time) error {
-	if !l.Hot() {
-		return nil
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.hot == nil || l.isClosed() || l.Err() != nil {
-		return nil
-	}
-	if err := l.hot.producers.expire(now, l.expiration()); err != nil {
-		return l.fail("expire producers", err)
-	}
-	return nil
 }
 
 // StartSaved says that a start of the log was saved durably: the segments that lie wholly below it go now, as with Retain.
@@ -198,6 +186,11 @@ func (l *Log) retire(h *hot, n int, at int64) (freed int64, err error) {
 func (l *Log) secureSnapshots(h *hot, base int64) error {
 	if !slices.ContainsFunc(h.unsynced, func(o int64) bool { return o <= base }) {
 		return nil
+	}
+	if h.pending != nil && h.pending.offset <= base {
+		if err := l.completeSnapshot(h); err != nil {
+			return err
+		}
 	}
 	for _, o := range h.unsynced {
 		if o > base {

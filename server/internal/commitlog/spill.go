@@ -3,54 +3,87 @@ package commitlog
 import (
 	"encoding/binary"
 	"fmt"
-	"io"
+	"iter"
+	"math"
 	"math/bits"
+	"slices"
+	"sort"
 
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// spillFile holds producers that do not fit in memory. It is a hash table with linear probing and slots of 160 bytes. It is never
-// synced, and is rebuilt at every start from the snapshot and the log.
+// spillFile holds producers that do not fit in memory. It is never synced, and is rebuilt at every start from the snapshot and the log.
 //
-//	0       1   2       4             8             16          24           32                               152    160
-//	+-------+---+-------+-------------+-------------+-----------+------------+--------------------------------+-------+
-//	| state | n | epoch | coordinator | producer id | timestamp | txn first  | 5 batches of 24: last sequence,|       |
-//	|       |   |       | epoch       |             |           |            | delta, last offset, timestamp  |       |
-//	+-------+---+-------+-------------+-------------+-----------+------------+--------------------------------+-------+
+// The file is a row of pages of 64 slots. Each page has a range of producer ids. Memory has the ranges and knows which slots are in
+// use, so a lookup reads one page, an insertion writes one slot, and a full page is split by itself. No operation copies the table,
+// and the order of insertions does not matter. A slot:
 //
-// state: 0 never used, 1 used, 2 deleted: a search continues after it.
+//	0   2       4             8             16          24          32                                152
+//	+---+-------+-------------+-------------+-----------+-----------+---------------------------------+
+//	| n | epoch | coordinator | producer id | timestamp | txn first | 5 batches of 24: last sequence, |
+//	|   |       | epoch       |             |           |           | delta, last offset, timestamp   |
+//	+---+-------+-------------+-------------+-----------+-----------+---------------------------------+
 const (
 	spillFile      = "producers.spill"
-	spillSlotBytes = 160
-	spillMinSlots  = 1024
+	spillSlotBytes = 152
+	spillPageSlots = 64
+	spillPageBytes = spillPageSlots * spillSlotBytes
 
-	slotEmpty = 0
-	slotUsed  = 1
-	slotGone  = 2
+	// spillStepPages is how many pages a pass over the table reads before it lets appends go on.
+	spillStepPages = 64
 )
 
-// spill is the table. Invariant: used + gone <= slots/2, so that every search ends.
+// spill is the table. Memory changes only after a write has succeeded, and no write changes a slot in use: a full disk loses nothing.
 type spill struct {
-	handles *segment.Handles
-	path    string
-	h       *segment.Handle
-	slots   int
-	used    int
-	gone    int
+	h     *segment.Handle
+	pages []spillPage // in the order of the file
+	order []int32     // indexes of pages, ascending by low. The first has the lowest id there is
+	holes []int32     // indexes of pages that are not in order; they outlast a step of expiry only if the disk is full
+	used  int
+	walks []*walk
+	buf   [2][spillPageBytes]byte
+}
+
+// spillPage has the ids from low up to the low of the next page.
+type spillPage struct {
+	low    int64
+	oldest int64  // no producer of the page that can expire has a lower timestamp
+	used   uint64 // a bit for each slot
+}
+
+func (g *spillPage) count() int { return bits.OnesCount64(g.used) }
+
+// freeSlot is spillPageSlots if the page is full.
+func (g *spillPage) freeSlot() int { return bits.TrailingZeros64(^g.used) }
+
+// note records that a slot has a producer now.
+func (g *spillPage) note(slot int, p *producer) {
+	g.used |= 1 << slot
+	if p.txnFirst < 0 {
+		g.oldest = min(g.oldest, p.timestamp)
+	}
+}
+
+// slots yields the slots in use of a page's bytes.
+func (g *spillPage) slots(page []byte) iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		for rest := g.used; rest != 0; rest &= rest - 1 {
+			i := bits.TrailingZeros64(rest)
+			if !yield(i, page[i*spillSlotBytes:][:spillSlotBytes]) {
+				return
+			}
+		}
+	}
 }
 
 func newSpill(handles *segment.Handles, path string) *spill {
-	return &spill{handles: handles, path: path}
-}
-
-func spillHash(id int64, slots int) int {
-	hi, _ := bits.Mul64(uint64(id)*0x9e3779b97f4a7c15, uint64(slots))
-	return int(hi)
+	return &spill{h: handles.NewHandle(path)}
 }
 
 func putSlot(b []byte, p *producer) {
 	be := binary.BigEndian
-	b[0], b[1] = slotUsed, byte(p.n)
+	be.PutUint16(b, uint16(p.n))
 	be.PutUint16(b[2:], uint16(p.epoch))
 	be.PutUint32(b[4:], uint32(p.coordinatorEpoch))
 	be.PutUint64(b[8:], uint64(p.id))
@@ -65,10 +98,12 @@ func putSlot(b []byte, p *producer) {
 	}
 }
 
-func getSlot(b []byte) *producer {
+func slotID(b []byte) int64 { return int64(binary.BigEndian.Uint64(b[8:])) }
+
+func getSlot(b []byte) producer {
 	be := binary.BigEndian
-	p := &producer{
-		n: int8(b[1]), epoch: int16(be.Uint16(b[2:])), coordinatorEpoch: int32(be.Uint32(b[4:])), id: int64(be.Uint64(b[8:])),
+	p := producer{
+		n: int8(be.Uint16(b)), epoch: int16(be.Uint16(b[2:])), coordinatorEpoch: int32(be.Uint32(b[4:])), id: slotID(b),
 		timestamp: int64(be.Uint64(b[16:])), txnFirst: int64(be.Uint64(b[24:])),
 	}
 	for i := range p.batches {
@@ -78,165 +113,142 @@ func getSlot(b []byte) *producer {
 	return p
 }
 
-// find probes for an id. It returns its slot, or -1, and the first slot that is free for it. The last slot probed is
-// left in b.
-func (s *spill) find(f io.ReaderAt, id int64, b []byte) (at, free int, err error) {
-	free = -1
-	for i := spillHash(id, s.slots); ; i = (i + 1) % s.slots {
-		if _, err := f.ReadAt(b, int64(i)*spillSlotBytes); err != nil {
-			return -1, -1, fmt.Errorf("read %s: %w", s.path, err)
-		}
-		switch b[0] {
-		case slotEmpty:
-			if free < 0 {
-				free = i
-			}
-			return -1, free, nil
-		case slotGone:
-			if free < 0 {
-				free = i
-			}
-		case slotUsed:
-			if int64(binary.BigEndian.Uint64(b[8:])) == id {
-				return i, free, nil
-			}
-		}
+// rank returns the index in order of the page that an id belongs to. The table has pages.
+func (s *spill) rank(id int64) int {
+	return sort.Search(len(s.order), func(i int) bool { return s.pages[s.order[i]].low > id }) - 1
+}
+
+// read reads a page up to its last slot in use.
+func (s *spill) read(f vfs.File, at int32, into *[spillPageBytes]byte) ([]byte, error) {
+	page := into[:bits.Len64(s.pages[at].used)*spillSlotBytes]
+	if len(page) == 0 {
+		return page, nil
 	}
+	if _, err := f.ReadAt(page, int64(at)*spillPageBytes); err != nil {
+		return nil, fmt.Errorf("read %s: %w", s.h.Path(), err)
+	}
+	return page, nil
+}
+
+func (s *spill) write(f vfs.File, at int32, slot int, b []byte) error {
+	if _, err := f.WriteAt(b, int64(at)*spillPageBytes+int64(slot)*spillSlotBytes); err != nil {
+		return fmt.Errorf("write %s: %w", s.h.Path(), err)
+	}
+	return nil
 }
 
 // take returns a producer and forgets it; nil when it is not there.
 func (s *spill) take(id int64) (*producer, error) {
-	f, err := s.h.AcquireOrCreate()
+	if s.used == 0 {
+		return nil, nil
+	}
+	f, err := s.h.Acquire()
 	if err != nil {
 		return nil, err
 	}
 	defer s.h.Release()
-	b := make([]byte, spillSlotBytes)
-	at, _, err := s.find(f, id, b)
-	if err != nil || at < 0 {
+	at := s.order[s.rank(id)]
+	page, err := s.read(f, at, &s.buf[0])
+	if err != nil {
 		return nil, err
 	}
-	p := getSlot(b)
-	if _, err := f.WriteAt([]byte{slotGone}, int64(at)*spillSlotBytes); err != nil {
-		return nil, fmt.Errorf("write %s: %w", s.path, err)
+	for i, slot := range s.pages[at].slots(page) {
+		if slotID(slot) == id {
+			p := getSlot(slot)
+			s.forget(at, i, &p)
+			return &p, nil
+		}
 	}
+	return nil, nil
+}
+
+// forget frees the slot of a producer.
+func (s *spill) forget(at int32, slot int, p *producer) {
+	for _, w := range s.walks {
+		w.leaves(p)
+	}
+	s.pages[at].used &^= 1 << slot
 	s.used--
-	s.gone++
-	return p, nil
 }
 
 // put stores a producer that is not there.
 func (s *spill) put(p *producer) error {
-	if s.h == nil || (s.used+s.gone+1)*2 > s.slots {
-		if err := s.rehash(max(spillMinSlots, (s.used+1)*4)); err != nil {
-			return err
-		}
-	}
 	f, err := s.h.AcquireOrCreate()
 	if err != nil {
 		return err
 	}
 	defer s.h.Release()
-	b := make([]byte, spillSlotBytes)
-	at, free, err := s.find(f, p.id, b)
-	if err != nil {
-		return err
+	if len(s.pages) == 0 {
+		s.insertPage(0, spillPage{low: math.MinInt64, oldest: math.MaxInt64})
 	}
-	if at >= 0 {
-		panic(fmt.Sprintf("commitlog: producer %d is in memory and in its file", p.id))
+	rank := s.rank(p.id)
+	if s.pages[s.order[rank]].count() == spillPageSlots {
+		if err := s.split(f, rank, p.id); err != nil {
+			return err
+		}
+		rank = s.rank(p.id)
 	}
+	at := s.order[rank]
+	slot, b := s.pages[at].freeSlot(), s.buf[0][:spillSlotBytes]
 	putSlot(b, p)
-	var was [1]byte
-	if _, err := f.ReadAt(was[:], int64(free)*spillSlotBytes); err != nil {
+	if err := s.write(f, at, slot, b); err != nil {
 		return err
 	}
-	if _, err := f.WriteAt(b, int64(free)*spillSlotBytes); err != nil {
-		f.WriteAt(was[:], int64(free)*spillSlotBytes) // a part of the slot may be there
-		return fmt.Errorf("write %s: %w", s.path, err)
-	}
-	if was[0] == slotGone {
-		s.gone--
-	}
+	s.pages[at].note(slot, p)
 	s.used++
-	return nil
-}
-
-// rehash moves everything to a table of another size, which takes the old one's place.
-func (s *spill) rehash(slots int) error {
-	old := *s
-	s.slots, s.used, s.gone = slots, 0, 0
-	s.h = s.handles.NewHandle(s.path + ".new")
-	f, err := s.h.AcquireOrCreate()
-	if err == nil {
-		if err = f.Truncate(0); err == nil {
-			err = f.Truncate(int64(slots) * spillSlotBytes)
-		}
-		s.h.Release()
-	}
-	if err == nil && old.h != nil {
-		err = old.each(s.put)
-	}
-	if err != nil {
-		s.h.Remove()
-		*s = old
-		return err
-	}
-	if old.h != nil {
-		old.h.Close()
-	}
-	return s.h.Rename(s.path)
-}
-
-// each calls fn for every producer in the order of the slots.
-func (s *spill) each(fn func(*producer) error) error {
-	return s.scan(func(_ int64, p *producer, _ io.WriterAt) error { return fn(p) })
-}
-
-// filter forgets the producers that keep says no to.
-func (s *spill) filter(keep func(*producer) bool) error {
-	return s.scan(func(at int64, p *producer, w io.WriterAt) error {
-		if keep(p) {
-			return nil
-		}
-		if _, err := w.WriteAt([]byte{slotGone}, at); err != nil {
-			return err
-		}
-		s.used--
-		s.gone++
-		return nil
-	})
-}
-
-func (s *spill) scan(fn func(at int64, p *producer, w io.WriterAt) error) error {
-	if s.h == nil || s.used == 0 {
-		return nil
-	}
-	f, err := s.h.AcquireOrCreate()
-	if err != nil {
-		return err
-	}
-	defer s.h.Release()
-	const perRead = 256
-	b := make([]byte, perRead*spillSlotBytes)
-	for i := 0; i < s.slots; i += perRead {
-		n := min(perRead, s.slots-i)
-		if _, err := f.ReadAt(b[:n*spillSlotBytes], int64(i)*spillSlotBytes); err != nil {
-			return fmt.Errorf("read %s: %w", s.path, err)
-		}
-		for j := range n {
-			if slot := b[j*spillSlotBytes:]; slot[0] == slotUsed {
-				if err := fn(int64(i+j)*spillSlotBytes, getSlot(slot), f); err != nil {
-					return err
-				}
-			}
-		}
+	for _, w := range s.walks {
+		w.enters(p.id)
 	}
 	return nil
 }
 
-// close removes the file.
+// insertPage adds a page at the end of the file.
+func (s *spill) insertPage(rank int, g spillPage) {
+	s.order = slices.Insert(s.order, rank, int32(len(s.pages)))
+	s.pages = append(s.pages, g)
+}
+
+// split makes room for an id in a full page. The upper half moves to a new page. Ids mostly ascend, so an id above all others
+// begins an empty page and leaves the old one full.
+func (s *spill) split(f vfs.File, rank int, id int64) error {
+	at := s.order[rank]
+	page, err := s.read(f, at, &s.buf[0])
+	if err != nil {
+		return err
+	}
+	var ids [spillPageSlots]int64
+	for i, slot := range s.pages[at].slots(page) {
+		ids[i] = slotID(slot)
+	}
+	slices.Sort(ids[:])
+	upper := spillPage{low: ids[spillPageSlots/2], oldest: s.pages[at].oldest}
+	if highest := ids[spillPageSlots-1]; id > highest {
+		s.insertPage(rank+1, spillPage{low: highest + 1, oldest: math.MaxInt64})
+		return nil
+	}
+	if upper.low == ids[0] {
+		return fmt.Errorf("%w: it has producer %d more than once", ErrSnapshotCorrupt, upper.low)
+	}
+	moved, left := s.buf[1][:0], s.pages[at].used
+	for i, slot := range s.pages[at].slots(page) {
+		if slotID(slot) >= upper.low {
+			moved = append(moved, slot...)
+			upper.used = upper.used<<1 | 1
+			left &^= 1 << i
+		}
+	}
+	if err := s.write(f, int32(len(s.pages)), 0, moved); err != nil {
+		return err
+	}
+	s.pages[at].used = left
+	s.insertPage(rank+1, upper)
+	return nil
+}
+
+// size is the length of the file, with all of its last page.
+func (s *spill) size() int64 { return int64(len(s.pages)) * spillPageBytes }
+
+// close removes the file. Walks that are under way cannot go on.
 func (s *spill) close() {
-	if s.h != nil {
-		s.h.Remove()
-	}
+	s.h.Remove()
 }

@@ -173,6 +173,9 @@ func (l *Log) rewindProducers(h *hot, end int64) error {
 		h.between = -1
 	}
 	l.dropSnapshots(h, behind)
+	if err := l.completeSnapshot(h); err != nil {
+		return l.fail("write a producer snapshot", err)
+	}
 	h.producers.close()
 	h.producers = l.newProducers()
 	// The recovery point may lie above the remaining snapshots, so the index entries of aborted transactions are kept.

@@ -89,6 +89,7 @@ func (p *Partition) stats() PartitionStats {
 	if p.log != nil {
 		s.Start, s.End, s.Flushed = p.logStart(), p.log.EndOffset(), p.log.Flushed()
 		s.Size, s.Segments, s.Uncompacted = p.log.Size(), p.log.NumSegments(), -1
+		s.ProducerIDs, s.SpillBytes = p.log.ProducerIDs()
 		if c := p.compaction(); c != nil {
 			s.Uncompacted = c.Uncompacted
 		}

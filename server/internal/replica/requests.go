@@ -233,6 +233,8 @@ type PartitionStats struct {
 	HighWatermark   int64
 	Size            int64
 	Segments        int
+	ProducerIDs     int   // 0 while the log is cold
+	SpillBytes      int64 // of disk, for the producer ids that do not fit in memory
 	Uncompacted     int64 // bytes; -1: the topic is not compacted
 	// Link is nil unless the replica leads a linked partition.
 	Link *LinkStatus

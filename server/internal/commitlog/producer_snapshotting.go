@@ -1,0 +1,189 @@
+package commitlog
+
+import (
+	"os"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+)
+
+// pendingFile is the snapshot that is being written. A start removes one that a crash left.
+const pendingFile = "snapshot.tmp"
+
+// pendingSnapshot is a snapshot of a table that has spilled. Such a table may have millions of producers, and an append must not
+// wait for all of them: each append writes a part, and a checkpoint the rest.
+//
+// Its offset is in hot.snapshots and hot.unsynced from the beginning, but its file has its name only when it is complete. The recovery
+// point stays where it is until then, so a start after a crash would not have trusted the file anyway.
+type pendingSnapshot struct {
+	offset int64
+	file   *segment.Handle
+	writer *snapshotWriter
+	walk   *walk
+}
+
+func (l *Log) snapshotPath(offset int64) string {
+	return l.path(segment.FileName(offset, segment.SnapshotSuffix))
+}
+
+// snapshot writes the producers as they are at the end of the log, or begins to. mu is held.
+func (l *Log) snapshot(h *hot, offset int64) error {
+	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
+		return nil
+	}
+	if h.pending != nil && h.pending.offset == h.between { // this one replaces it
+		l.dropBetween(h)
+	}
+	if err := l.completeSnapshot(h); err != nil {
+		return err
+	}
+	write := l.writeSnapshot
+	if h.producers.spilled() {
+		write = l.beginSnapshot
+	}
+	if err := write(h, offset); err != nil {
+		return err
+	}
+	l.dropBetween(h)
+	h.snapshots = append(h.snapshots, offset)
+	h.unsynced = append(h.unsynced, offset)
+	h.producers.changed = false
+	h.sinceSnap = 0
+	return nil
+}
+
+func (l *Log) dropBetween(h *hot) {
+	if h.between >= 0 {
+		l.dropSnapshots(h, func(o int64) bool { return o == h.between })
+		h.between = -1
+	}
+}
+
+// writeSnapshot writes a table that is all in memory.
+func (l *Log) writeSnapshot(h *hot, offset int64) error {
+	name := l.snapshotPath(offset)
+	f, err := l.fs().OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err == nil {
+		w := newSnapshotWriter(h.producers.count())
+		h.producers.walk(w.add)
+		err = w.finish(f)
+		f.Close()
+	}
+	if err != nil {
+		l.fs().Remove(name)
+	}
+	return err
+}
+
+// beginSnapshot reserves the whole file, so that a full disk refuses the snapshot now and not halfway.
+func (l *Log) beginSnapshot(h *hot, offset int64) error {
+	p := &pendingSnapshot{offset: offset, file: l.handles.NewHandle(l.path(pendingFile)), writer: newSnapshotWriter(h.producers.count())}
+	f, err := p.file.AcquireOrCreate()
+	if err != nil {
+		return err
+	}
+	err = f.Truncate(0)
+	if err == nil {
+		err = f.Preallocate(0, p.writer.size())
+	}
+	p.file.Release()
+	if err != nil {
+		p.file.Remove()
+		return err
+	}
+	p.walk = h.producers.walk(p.writer.add)
+	h.pending = p
+	return nil
+}
+
+// continueSnapshot writes the next part of the pending snapshot. After an error it may be called again. mu is held.
+func (l *Log) continueSnapshot(h *hot) error {
+	p := h.pending
+	f, err := p.file.Acquire()
+	if err != nil {
+		return err
+	}
+	defer p.file.Release()
+	if err := p.writer.flush(f); err != nil { // first, so that entries do not pile up in memory while writes fail
+		return err
+	}
+	if err := p.walk.step(); err != nil || !p.walk.done() {
+		return err
+	}
+	if err := p.writer.finish(f); err != nil {
+		return err
+	}
+	if err := p.file.Rename(l.snapshotPath(p.offset)); err != nil {
+		return err
+	}
+	p.file.Close()
+	h.pending = nil
+	return nil
+}
+
+// completeSnapshot writes the rest of the pending snapshot, if there is one. mu is held.
+func (l *Log) completeSnapshot(h *hot) error {
+	for h.pending != nil {
+		if err := l.continueSnapshot(h); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitSnapshot is completeSnapshot for a caller that can let appends go on. mu is held, and is released between the steps.
+func (l *Log) awaitSnapshot(h *hot) error {
+	for p := h.pending; p != nil && h.pending == p; l.yield() {
+		if err := l.continueSnapshot(h); err != nil {
+			return err
+		}
+	}
+	return l.completeSnapshot(h) // of a roll meanwhile: a log that rolls all the time must not keep the caller for ever
+}
+
+// advanceSnapshot is an append's share of the pending snapshot. An opened record discards the table, so it takes all. mu is held.
+func (l *Log) advanceSnapshot(h *hot, batches []byte) error {
+	for rest := batches; len(rest) > 0; {
+		header, after, err := record.Split(rest)
+		if err != nil {
+			return err
+		}
+		if header.ProducerID < 0 && header.Control() && record.Batch(rest[:header.Length]).IsOpened() {
+			return l.completeSnapshot(h)
+		}
+		rest = after
+	}
+	if err := l.continueSnapshot(h); !passes(err) {
+		return err
+	}
+	return nil
+}
+
+// abandonSnapshot gives up the pending snapshot, if there is one. mu is held.
+func (h *hot) abandonSnapshot() {
+	if p := h.pending; p != nil {
+		p.walk.end()
+		p.file.Remove()
+		h.pending = nil
+	}
+}
+
+// dropSnapshots removes the .snapshot files that which says yes to.
+func (l *Log) dropSnapshots(h *hot, which func(offset int64) bool) {
+	if h.pending != nil && which(h.pending.offset) {
+		h.abandonSnapshot()
+	}
+	drop := func(offsets []int64, remove bool) []int64 {
+		kept := offsets[:0]
+		for _, o := range offsets {
+			if !which(o) {
+				kept = append(kept, o)
+			} else if remove {
+				l.fs().Remove(l.snapshotPath(o)) // one that stays does no harm
+			}
+		}
+		return kept
+	}
+	h.snapshots = drop(h.snapshots, true)
+	h.unsynced = drop(h.unsynced, false)
+}
