@@ -207,6 +207,10 @@ func (f *Fetch) tags(r *Reader, version int16) {
 			f.ReplicaID = r.Int32()
 			f.ReplicaEpoch = r.Int64()
 			r.SkipTags()
+		case tag == 20010 && version >= 17: // only the metadata log reads these two
+			r.UUID()
+		case tag == 20011 && version >= 17:
+			r.Int64()
 		default:
 			r.skipTag()
 		}

@@ -200,6 +200,7 @@ func TestHotFetchResponse(t *testing.T) {
 	for version := schema.Versions.Min; version <= schema.Versions.Max; version++ {
 		for seed := range uint64(100) {
 			cold := filled(schema, version, seed).(*wire.FetchResponse)
+			cold.HistoryID = kafka.UUID{} // the metadata log does not use the hot codec
 			for i := range cold.Responses {
 				for j := range cold.Responses[i].Partitions {
 					if p := &cold.Responses[i].Partitions[j]; p.Records == nil {
