@@ -731,6 +731,7 @@ type BrokerRegistrationChangeRecord struct {
 	InControlledShutdown int8
 	LogDirs              []kafka.UUID
 	CordonedLogDirs      []kafka.UUID
+	Stamps               []BrokerRegistrationChangeRecordStamps
 }
 
 func NewBrokerRegistrationChangeRecord() *BrokerRegistrationChangeRecord {
@@ -760,6 +761,8 @@ func (m *BrokerRegistrationChangeRecord) Decode(r *Reader, version int16) {
 			m.LogDirs = r.uuids(true, never)
 		case tag == 3 && version == 3:
 			m.CordonedLogDirs = r.uuids(true, allowed)
+		case tag == 20000:
+			m.Stamps = decodeArray[BrokerRegistrationChangeRecordStamps](r, version, true, never, 25)
 		default:
 			r.skipTag()
 		}
@@ -787,6 +790,10 @@ func (m *BrokerRegistrationChangeRecord) AppendTo(dst []byte, version int16) []b
 	if hasCordonedLogDirs {
 		tags++
 	}
+	hasStamps := len(m.Stamps) > 0
+	if hasStamps {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasFenced {
 		dst = openTag(dst, 0)
@@ -812,6 +819,31 @@ func (m *BrokerRegistrationChangeRecord) AppendTo(dst []byte, version int16) []b
 		dst = appendUUIDs(dst, m.CordonedLogDirs, true, true)
 		dst = closeTag(dst, at)
 	}
+	if hasStamps {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendArray(dst, m.Stamps, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	return dst
+}
+
+// BrokerRegistrationChangeRecordStamps is stamps of BrokerRegistrationChangeRecord.
+type BrokerRegistrationChangeRecordStamps struct {
+	Directory kafka.UUID
+	Stamp     int64
+}
+
+func (m *BrokerRegistrationChangeRecordStamps) decode(r *Reader, version int16) {
+	m.Directory = r.UUID()
+	m.Stamp = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerRegistrationChangeRecordStamps) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.Directory)
+	dst = appendInt64(dst, m.Stamp)
+	dst = append(dst, 0)
 	return dst
 }
 
@@ -1466,6 +1498,7 @@ type RegisterBrokerRecord struct {
 	InControlledShutdown bool
 	LogDirs              []kafka.UUID
 	CordonedLogDirs      []kafka.UUID
+	Stamps               []RegisterBrokerRecordStamps
 }
 
 func NewRegisterBrokerRecord() *RegisterBrokerRecord {
@@ -1502,6 +1535,8 @@ func (m *RegisterBrokerRecord) Decode(r *Reader, version int16) {
 			m.LogDirs = r.uuids(true, never)
 		case tag == 1 && version == 4:
 			m.CordonedLogDirs = r.uuids(true, allowed)
+		case tag == 20000:
+			m.Stamps = decodeArray[RegisterBrokerRecordStamps](r, version, true, never, 25)
 		default:
 			r.skipTag()
 		}
@@ -1532,6 +1567,10 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasCordonedLogDirs {
 		tags++
 	}
+	hasStamps := len(m.Stamps) > 0
+	if hasStamps {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLogDirs {
 		dst = openTag(dst, 0)
@@ -1543,6 +1582,12 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 1)
 		at := len(dst)
 		dst = appendUUIDs(dst, m.CordonedLogDirs, true, true)
+		dst = closeTag(dst, at)
+	}
+	if hasStamps {
+		dst = openTag(dst, 20000)
+		at := len(dst)
+		dst = appendArray(dst, m.Stamps, version, true, false)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -1591,6 +1636,25 @@ func (m *RegisterBrokerRecordFeatures) appendTo(dst []byte, version int16) []byt
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt16(dst, m.MinSupportedVersion)
 	dst = appendInt16(dst, m.MaxSupportedVersion)
+	dst = append(dst, 0)
+	return dst
+}
+
+// RegisterBrokerRecordStamps is stamps of RegisterBrokerRecord.
+type RegisterBrokerRecordStamps struct {
+	Directory kafka.UUID
+	Stamp     int64
+}
+
+func (m *RegisterBrokerRecordStamps) decode(r *Reader, version int16) {
+	m.Directory = r.UUID()
+	m.Stamp = r.Int64()
+	r.SkipTags()
+}
+
+func (m *RegisterBrokerRecordStamps) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.Directory)
+	dst = appendInt64(dst, m.Stamp)
 	dst = append(dst, 0)
 	return dst
 }

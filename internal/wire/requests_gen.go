@@ -5488,6 +5488,7 @@ type BrokerRegistrationRequest struct {
 	LogDirs             []kafka.UUID
 	PreviousBrokerEpoch int64
 	Tailless            []BrokerRegistrationRequestTailless
+	Stamps              []BrokerRegistrationRequestStamps
 }
 
 func NewBrokerRegistrationRequest() *BrokerRegistrationRequest {
@@ -5526,6 +5527,8 @@ func (m *BrokerRegistrationRequest) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 20000:
 			m.Tailless = decodeArray[BrokerRegistrationRequestTailless](r, version, true, never, 18)
+		case tag == 20001:
+			m.Stamps = decodeArray[BrokerRegistrationRequestStamps](r, version, true, never, 25)
 		default:
 			r.skipTag()
 		}
@@ -5554,11 +5557,21 @@ func (m *BrokerRegistrationRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasTailless {
 		tags++
 	}
+	hasStamps := len(m.Stamps) > 0
+	if hasStamps {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasTailless {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendArray(dst, m.Tailless, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasStamps {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendArray(dst, m.Stamps, version, true, false)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -5630,6 +5643,25 @@ func (m *BrokerRegistrationRequestTailless) appendTo(dst []byte, version int16) 
 	return dst
 }
 
+// BrokerRegistrationRequestStamps is stamps of BrokerRegistrationRequest.
+type BrokerRegistrationRequestStamps struct {
+	Directory kafka.UUID
+	Stamp     int64
+}
+
+func (m *BrokerRegistrationRequestStamps) decode(r *Reader, version int16) {
+	m.Directory = r.UUID()
+	m.Stamp = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerRegistrationRequestStamps) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.Directory)
+	dst = appendInt64(dst, m.Stamp)
+	dst = append(dst, 0)
+	return dst
+}
+
 // BrokerHeartbeatRequest is a request of API key 63, versions 0-2.
 type BrokerHeartbeatRequest struct {
 	BrokerID              int32
@@ -5640,6 +5672,9 @@ type BrokerHeartbeatRequest struct {
 	OfflineLogDirs        []kafka.UUID
 	CordonedLogDirs       []kafka.UUID
 	HandsOver             bool
+	Stamps                []BrokerHeartbeatRequestStamps
+	LogEnds               []BrokerHeartbeatRequestLogEnds
+	Objections            []BrokerHeartbeatRequestObjections
 }
 
 func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
@@ -5670,6 +5705,12 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.CordonedLogDirs = r.uuids(true, allowed)
 		case tag == 20010:
 			m.HandsOver = r.Bool()
+		case tag == 20011:
+			m.Stamps = decodeArray[BrokerHeartbeatRequestStamps](r, version, true, never, 25)
+		case tag == 20012:
+			m.LogEnds = decodeArray[BrokerHeartbeatRequestLogEnds](r, version, true, never, 37)
+		case tag == 20013:
+			m.Objections = decodeArray[BrokerHeartbeatRequestObjections](r, version, true, never, 25)
 		default:
 			r.skipTag()
 		}
@@ -5696,6 +5737,18 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasHandsOver {
 		tags++
 	}
+	hasStamps := len(m.Stamps) > 0
+	if hasStamps {
+		tags++
+	}
+	hasLogEnds := len(m.LogEnds) > 0
+	if hasLogEnds {
+		tags++
+	}
+	hasObjections := len(m.Objections) > 0
+	if hasObjections {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasOfflineLogDirs {
 		dst = openTag(dst, 0)
@@ -5715,6 +5768,93 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = appendBool(dst, m.HandsOver)
 		dst = closeTag(dst, at)
 	}
+	if hasStamps {
+		dst = openTag(dst, 20011)
+		at := len(dst)
+		dst = appendArray(dst, m.Stamps, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasLogEnds {
+		dst = openTag(dst, 20012)
+		at := len(dst)
+		dst = appendArray(dst, m.LogEnds, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasObjections {
+		dst = openTag(dst, 20013)
+		at := len(dst)
+		dst = appendArray(dst, m.Objections, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	return dst
+}
+
+// BrokerHeartbeatRequestStamps is stamps of BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestStamps struct {
+	Directory kafka.UUID
+	Stamp     int64
+}
+
+func (m *BrokerHeartbeatRequestStamps) decode(r *Reader, version int16) {
+	m.Directory = r.UUID()
+	m.Stamp = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatRequestStamps) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.Directory)
+	dst = appendInt64(dst, m.Stamp)
+	dst = append(dst, 0)
+	return dst
+}
+
+// BrokerHeartbeatRequestLogEnds is log_ends of BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestLogEnds struct {
+	TopicID        kafka.UUID
+	PartitionIndex int32
+	LeaderEpoch    int32
+	LastEpoch      int32
+	EndOffset      int64
+}
+
+func (m *BrokerHeartbeatRequestLogEnds) decode(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.PartitionIndex = r.Int32()
+	m.LeaderEpoch = r.Int32()
+	m.LastEpoch = r.Int32()
+	m.EndOffset = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatRequestLogEnds) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt32(dst, m.PartitionIndex)
+	dst = appendInt32(dst, m.LeaderEpoch)
+	dst = appendInt32(dst, m.LastEpoch)
+	dst = appendInt64(dst, m.EndOffset)
+	dst = append(dst, 0)
+	return dst
+}
+
+// BrokerHeartbeatRequestObjections is objections of BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestObjections struct {
+	TopicID        kafka.UUID
+	PartitionIndex int32
+	LeaderEpoch    int32
+}
+
+func (m *BrokerHeartbeatRequestObjections) decode(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.PartitionIndex = r.Int32()
+	m.LeaderEpoch = r.Int32()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatRequestObjections) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt32(dst, m.PartitionIndex)
+	dst = appendInt32(dst, m.LeaderEpoch)
+	dst = append(dst, 0)
 	return dst
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // DeleteRecords, versions 0 to 2 (KIP-107): moves the start of logs to an offset, -1 for the high watermark. The answer
-// comes when the new starts are saved.
+// comes when every replica that could be elected has saved the new start.
 func deleteRecords(c *call, request *wire.DeleteRecordsRequest) wire.Message {
 	response := wire.NewDeleteRecordsResponse()
 	var waiting sync.WaitGroup

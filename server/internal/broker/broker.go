@@ -161,7 +161,11 @@ func (b *Broker) live(ctx context.Context) {
 			_, heartbeat.HandsOver = b.replicas.(Leaders)
 			b.beforeHeartbeat(heartbeat, now)
 		}
+		logs, reports := b.replicas.(Logs)
 		b.mu.Unlock()
+		if isHeartbeat && reports {
+			logs.FillHeartbeat(heartbeat)
+		}
 		if request != nil {
 			response, offset, err := b.ask(ctx, request)
 			if ctx.Err() != nil {

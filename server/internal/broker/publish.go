@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
 // publisher hands images on. The rooms get nothing while the replicas are being loaded, and nothing older than this broker's
@@ -50,6 +51,18 @@ func (b *Broker) begin() {
 	}
 }
 
+// Logs is the part of replica.Manager that tells the controller which records the replicas have. No method waits for a disk.
+type Logs interface {
+	// Tailless returns the replicas that may lack acknowledged records, sorted.
+	Tailless() []kafka.TopicIDPartition
+	// Stamps returns the stamps of the log directories.
+	Stamps() []metadata.Stamp
+	// FillHeartbeat adds what a heartbeat says of the logs.
+	FillHeartbeat(*wire.BrokerHeartbeatRequest)
+}
+
+var _ Logs = (*replica.Manager)(nil)
+
 // Recovered is what came of loading the replicas.
 type Recovered struct {
 	Replicas     Replicas
@@ -71,10 +84,9 @@ func (b *Broker) Loaded(r Recovered) {
 	b.replicas, b.coordinators, b.reporter.load = r.Replicas, r.Coordinators, r.Load
 	b.mu.Lock()
 	b.life.registration.LogDirs, b.life.registration.PreviousBrokerEpoch = r.Online, r.PreviousEpoch
-	if t, ok := r.Replicas.(interface {
-		Tailless() []kafka.TopicIDPartition
-	}); ok {
-		b.life.registration.Tailless = tailless(t.Tailless())
+	if logs, ok := r.Replicas.(Logs); ok {
+		b.life.registration.Tailless = tailless(logs.Tailless())
+		b.life.registration.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](logs.Stamps())
 	}
 	b.mu.Unlock()
 	p.loaded = true

@@ -86,12 +86,15 @@ func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 // StartUnsaved reports whether the log's start is above the one that was saved last.
 func (l *Log) StartUnsaved() bool { return l.start.Load() > l.saved.Load() }
 
+// SavedStart is the start that the log would have after a crash.
+func (l *Log) SavedStart() int64 { return min(l.start.Load(), l.saved.Load()) }
+
 // passed counts the segments that lie wholly below the log's start.
 func (l *Log) passed(h *hot) int { return h.below(l.start.Load()) }
 
 // deserted counts the segments that can be deleted: they lie below the log's start and below the start that was saved last, so they
 // are not needed even after a crash.
-func (l *Log) deserted(h *hot) int { return h.below(min(l.start.Load(), l.saved.Load())) }
+func (l *Log) deserted(h *hot) int { return h.below(l.SavedStart()) }
 
 // below counts the segments that lie wholly below an offset; the last one never does.
 func (h *hot) below(offset int64) (n int) {

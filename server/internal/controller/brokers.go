@@ -29,7 +29,7 @@ const (
 // What the incarnation before it led is taken from it here. Whether it keeps its seat among the in-sync
 // replicas: after a clean stop, which it proves with the epoch it had, always; after a crash in topics of class
 // disk, when the replica's directory is still there and the broker does not name it as one that may lack its tail, as after a change
-// of the class; otherwise not.
+// of the class; otherwise not. A directory from an earlier moment keeps no seat (restored.go).
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (change, error) {
 	fail := func(err error) (change, error) {
 		v.log.Warn("a broker was not registered", "broker", r.BrokerID, "reason", err)
@@ -60,6 +60,7 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	registration := &wire.RegisterBrokerRecord{
 		BrokerID: r.BrokerID, IncarnationID: r.IncarnationID, Rack: r.Rack, Fenced: true,
 		LogDirs: slices.SortedFunc(slices.Values(r.LogDirs), compareIDs),
+		Stamps:  metadata.ConvertStamps[wire.RegisterBrokerRecordStamps](r.Stamps),
 	}
 	for _, l := range r.Listeners {
 		registration.EndPoints = append(registration.EndPoints, wire.RegisterBrokerRecordEndPoints(l))
@@ -72,6 +73,7 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	case old != nil && old.Incarnation == r.IncarnationID:
 		// The answer to its first try was lost, or a disk that hung answers again: the same incarnation keeps its epoch and its state.
 		registration.BrokerEpoch, registration.Fenced, registration.InControlledShutdown = old.Epoch, old.Fenced, old.InControlledShutdown
+		registration.Stamps = metadata.ConvertStamps[wire.RegisterBrokerRecordStamps](old.Stamps)
 		records = v.directoriesReturned(old, r.LogDirs)
 	default: // also of a broker that was unregistered: its replicas are still assigned, and it may come back with other disks
 		records = v.endIncarnation(old, r)
@@ -151,17 +153,20 @@ func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRe
 			tailless[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p}] = true
 		}
 	}
+	restored := v.restoredDirs(old, r)
 	return v.partitionsOf(id, func(c *partitionChange, rules topicRules) bool {
 		dir, known := c.Directory(id)
-		keeps := clean || !rules.cache && !tailless[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]
-		if known && !kafka.IsReservedDirectory(dir) && !slices.Contains(r.LogDirs, dir) {
-			keeps, c.emptied = false, true // the directory is gone, and the replica with it
-		}
-		if !keeps {
-			c.lost = []int32{id}
+		placed := known && !kafka.IsReservedDirectory(dir)
+		switch {
+		case placed && !slices.Contains(r.LogDirs, dir):
+			c.lose(id, lostLog)
+		case len(c.Replicas) > 1 && len(restored) > 0 && (!placed || slices.Contains(restored, dir)):
+			c.lose(id, lostRecent)
+		case !clean && (rules.cache || tailless[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]):
+			c.lose(id, lostTail)
 		}
 		c.mayLead = v.mayLeadBut(c.Partition, id, kafka.NoNode)
-		return c.Leader == id || !keeps && (slices.Contains(c.ISR, id) || slices.Contains(c.ELR, id)) || c.emptied && slices.Contains(c.LastKnownELR, id)
+		return c.Leader == id || c.loss != lostNothing && electable(c.Partition, id) || c.forgets(id) && slices.Contains(c.LastKnownELR, id)
 	})
 }
 
@@ -171,6 +176,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 		return respond(&wire.BrokerHeartbeatResponse{ErrorCode: kafka.CodeOf(err), IsFenced: true})
 	}
 	b := v.image.Broker(r.BrokerID)
+	v.sessions.takeReports(r)
 	caughtUp := r.CurrentMetadataOffset >= b.Epoch
 	fenced, leaving, mayStop := b.Fenced, b.InControlledShutdown, false
 	var records []record
@@ -231,6 +237,9 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 	if changed {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
+	if len(records) == 0 && !fenced { // two changes of one partition cannot be decided on one image
+		records = slices.Concat(v.deposeLeaders(r), v.electLongest(r))
+	}
 	entered := leaving && !b.InControlledShutdown
 	return change{
 		records:  records,
@@ -265,7 +274,7 @@ func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (change, error)
 
 // fence takes a broker out of service: it leads nothing and is in sync nowhere.
 func (v *view) fence(id int32) change {
-	records := v.handOver(id)
+	records := append(v.handOver(id), v.saveStamps(id, 1)...)
 	return change{records: append(records, record{&wire.FenceBrokerRecord{ID: id, Epoch: v.image.Broker(id).Epoch}, 0})}
 }
 
@@ -398,6 +407,9 @@ type session struct {
 	leavesAt int64         // offset of the records that began its controlled shutdown, 0 for none
 	// inherited is when this controller took the session over from the previous one; zero if the session began here.
 	inherited time.Time
+	// stamps and logEnds are those of the last heartbeat (restored.go).
+	stamps  []metadata.Stamp
+	logEnds map[kafka.TopicIDPartition]logEnd
 }
 
 func newSessions(image *metadata.Image, now time.Time) sessions {

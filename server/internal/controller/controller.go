@@ -66,6 +66,8 @@ type Options struct {
 	Reach func(broker int32) error
 	// ElectsArriving plants a bug in a build with the tag "planted": unclean elections take replicas that are being added.
 	ElectsArriving bool
+	// TrustsRestored plants another: an older copy of a log directory is taken for the directory itself.
+	TrustsRestored bool
 	// MaxBatchRecords bounds the records of one proposed batch; 0 means 10,000. Longer changes are cut into several batches, each of which leaves
 	// the cluster in a state from which the next controller can continue.
 	MaxBatchRecords int
@@ -95,6 +97,7 @@ type settings struct {
 	balanceInterval time.Duration
 	balancesNew     bool // Options.BalanceNewCluster
 	electsArriving  bool
+	trustsRestored  bool
 	reach           func(broker int32) error
 	log             *slog.Logger
 }

@@ -62,7 +62,7 @@ func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadat
 	here, mayLead := v.active(broker) && v.online(broker, dir), v.mayLeadBut(p, broker, kafka.NoNode)
 	c.mayLead = func(id int32) bool { return id == broker && here || mayLead(id) }
 	if dir == kafka.LostDirectory && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), func(other int32) bool { return other != broker }) {
-		c.lost, c.emptied = []int32{broker}, true // what it had is damaged, and others have it; the last seat is not taken
+		c.lose(broker, lostLog) // what it had is damaged, and others have it; the last seat is not taken
 	}
 	if !v.online(broker, dir) {
 		c.isr = notNil(without(slices.Clone(p.ISR), broker))

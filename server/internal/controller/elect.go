@@ -76,6 +76,7 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
 	if kind == electionUnclean {
 		c.election, c.arriving = electUnclean, true // the operator has given up on the replicas that are down
+		c.longest, _ = v.longestLog(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
 	}
 	changed, ok := c.record()
 	at := kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}

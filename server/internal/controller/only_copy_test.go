@@ -18,7 +18,7 @@ func TestTheEndOfALeadershipElectsNoStaleCopyOfAMove(t *testing.T) {
 		"it is fenced":                    {partitionChange{isr: []int32{}}, kafka.NoNode},
 		"it registers again":              {partitionChange{}, kafka.NoNode},
 		"it registers without its tail":   {partitionChange{lost: []int32{3}}, kafka.NoNode},
-		"it registers with an empty disk": {partitionChange{lost: []int32{3}, emptied: true}, 1},
+		"it registers with an empty disk": {partitionChange{lost: []int32{3}, loss: lostLog}, 1},
 	} {
 		for _, elr := range []bool{true, false} {
 			change := c.change

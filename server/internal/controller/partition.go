@@ -27,6 +27,19 @@ const (
 	electSuccessor                 // the leader has handed over: the successor, when it is in sync; else as electOnline
 )
 
+// loss says what a replica has lost. With any loss it is neither in sync nor eligible.
+type loss int8
+
+const (
+	lostNothing loss = iota
+	// lostTail is what a crash takes from the page cache. The replica still counts as the last known leader.
+	lostTail
+	// lostRecent is all that came after an earlier moment, whose copy the replica has now.
+	lostRecent
+	// lostLog is the whole log: it is damaged, or gone with its directory. A directory may only be unmounted.
+	lostLog
+)
+
 // partitionChange makes the record that brings a partition from its state to a wanted one: it chooses the
 // leader, keeps ISR and ELR true (KIP-966), and says nothing that does not change.
 //
@@ -50,11 +63,11 @@ type partitionChange struct {
 	minISR  int
 	elr     bool
 	version int16
-	// lost are brokers that may have lost the tail of this partition; they are neither in sync nor eligible.
+	// lost are the brokers whose replicas have had the loss.
 	lost []int32
-	// emptied says that the replicas in lost are gone with their directories. Their successors are empty, and do not count as the last known
-	// leader either.
-	emptied bool
+	loss loss
+	// longest is the replica that an unclean election prefers, or empty.
+	longest []int32
 	// bump asks for a new leader epoch even when the leader stays.
 	bump bool
 
@@ -65,6 +78,19 @@ type partitionChange struct {
 	assignment  *assignment
 	// place is where a replica goes that has no directory yet.
 	place func(broker int32) kafka.DirectoryID
+}
+
+// lose says that the replica of a broker has lost records.
+func (c *partitionChange) lose(broker int32, what loss) { c.lost, c.loss = []int32{broker}, what }
+
+// forgets reports whether a replica has lost so much that it does not count as the last known leader.
+func (c *partitionChange) forgets(broker int32) bool {
+	return c.loss > lostTail && slices.Contains(c.lost, broker)
+}
+
+// electable reports whether a replica may be elected as one that has all committed records.
+func electable(p *metadata.Partition, broker int32) bool {
+	return slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker)
 }
 
 // record returns the record, false when nothing changes.
@@ -119,15 +145,21 @@ func (c *partitionChange) record() (record, bool) {
 	}
 	if len(isr) == 0 && !c.elr {
 		isr = to.keep(c.ISR) // without ELR the last members stay, as the record of which replicas may lead
+		if len(to.replicas) > 1 {
+			isr = slices.DeleteFunc(isr, c.forgets)
+		}
 	}
+	lastKnown := c.nextLastKnown(to, leader, isr)
 	recovery := c.RecoveryState
 	if c.recovery >= 0 {
 		recovery = c.recovery
 	}
-	if unclean {
+	// No replica is left that could be elected. The logs are compared (restored.go), unless the last one may return with its directory.
+	compares := leader == kafka.NoNode && len(isr)+len(elr)+len(lastKnown) == 0 && (c.loss == lostTail || c.loss == lostRecent)
+	if unclean || compares {
 		recovery = recovering
 	}
-	if recovery != c.RecoveryState {
+	if recovery != c.RecoveryState || unclean {
 		change.LeaderRecoveryState = recovery
 		empty = false
 	}
@@ -140,18 +172,8 @@ func (c *partitionChange) record() (record, bool) {
 			change.EligibleLeaderReplicas = notNil(elr)
 			empty = false
 		}
-		// The last known leader is kept from the day the ISR became empty until there is a leader again.
-		switch {
-		case c.lastKnown() == nil && leader == kafka.NoNode && len(c.LastKnownELR) > 0:
-			change.LastKnownElr = []int32{}
-			empty = false
-		case len(isr) == 0 && c.Leader != kafka.NoNode && leader == kafka.NoNode && slices.Contains(to.replicas, c.Leader) && !(c.emptied && slices.Contains(c.lost, c.Leader)):
-			if !slices.Equal(c.LastKnownELR, []int32{c.Leader}) {
-				change.LastKnownElr = []int32{c.Leader}
-				empty = false
-			}
-		case leader != kafka.NoNode && len(c.LastKnownELR) > 0:
-			change.LastKnownElr = []int32{}
+		if !slices.Equal(lastKnown, c.LastKnownELR) {
+			change.LastKnownElr = notNil(lastKnown)
 			empty = false
 		}
 	}
@@ -163,6 +185,17 @@ func (c *partitionChange) record() (record, bool) {
 		empty = false
 	}
 	return record{change, c.version}, !empty
+}
+
+// nextLastKnown returns the last known leader after the change. It is kept from the day the ISR became empty until there is a leader again.
+func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int32) []int32 {
+	switch {
+	case !c.elr || leader != kafka.NoNode:
+		return nil
+	case len(isr) == 0 && slices.Contains(to.replicas, c.Leader) && !c.forgets(c.Leader):
+		return []int32{c.Leader}
+	}
+	return c.lastKnown()
 }
 
 // elect chooses the leader.
@@ -194,7 +227,7 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 		}
 	}
 	if c.election == electUnclean && (c.arriving || !c.awaitsOnlyCopy(to)) {
-		candidates := to.original()
+		candidates := slices.Concat(c.longest, to.original())
 		if c.arriving {
 			candidates = append(candidates, to.adding...)
 		}
@@ -210,16 +243,13 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 // awaitsOnlyCopy reports whether a partition with one replica is moving, and the replica that led last may return. Without the move the
 // partition would wait for that replica, too, so the copy that the move has left behind is no reason to lose records.
 func (c *partitionChange) awaitsOnlyCopy(to *assignment) bool {
-	latest := to.keep(slices.Concat(c.ISR, c.ELR, c.LastKnownELR))
-	if c.emptied {
-		latest = without(latest, c.lost...)
-	}
+	latest := slices.DeleteFunc(to.keep(slices.Concat(c.ISR, c.ELR, c.LastKnownELR)), c.forgets)
 	return to.moving() && len(to.original()) == 1 && len(to.target()) == 1 && len(latest) > 0
 }
 
 // lastKnown is the last known leader, unless it has lost its log.
 func (c *partitionChange) lastKnown() []int32 {
-	if c.emptied && slices.ContainsFunc(c.LastKnownELR, func(r int32) bool { return slices.Contains(c.lost, r) }) {
+	if slices.ContainsFunc(c.LastKnownELR, c.forgets) {
 		return nil
 	}
 	return c.LastKnownELR

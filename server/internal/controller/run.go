@@ -91,7 +91,7 @@ func New(o Options) *Controller {
 		settings: settings{
 			nodeID: o.NodeID, clusterID: o.ClusterID, topic: o.TopicConfigs, broker: o.BrokerConfigs,
 			group: o.GroupConfigs, telemetry: o.ClientMetricsConfigs, link: o.LinkConfigs, static: o.Static, features: o.Features, log: o.Log,
-			balancesNew: o.BalanceNewCluster, reach: o.Reach, electsArriving: o.ElectsArriving,
+			balancesNew: o.BalanceNewCluster, reach: o.Reach, electsArriving: o.ElectsArriving, trustsRestored: o.TrustsRestored,
 		},
 		quorum: o.Quorum, rand: o.Rand, clock: o.Now, maxBatch: o.MaxBatchRecords,
 		committed: metadata.Empty(), refused: make(map[int32]bool), leader: kafka.NoNode, former: kafka.NoNode, epoch: kafka.NoEpoch,
@@ -229,6 +229,7 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		l.wakeAt = soon
 	}
 	c.electUnclean(l, now)
+	c.saveStamps(l, now)
 	if c.lead != l || l.broken {
 		return c.idle(now)
 	}

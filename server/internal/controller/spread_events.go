@@ -38,7 +38,11 @@ func (c *Controller) notice(s *spreading, m wire.Message) {
 	case *wire.UnregisterBrokerRecord:
 		delete(s.away, r.BrokerID)
 		delete(s.reports.newest, r.BrokerID)
-	case *wire.UnfenceBrokerRecord, *wire.BrokerRegistrationChangeRecord:
+	case *wire.BrokerRegistrationChangeRecord:
+		if len(r.Stamps) > 0 { // such a record changes nothing else
+			return
+		}
+	case *wire.UnfenceBrokerRecord:
 	default:
 		return
 	}

@@ -140,11 +140,13 @@ func (d *Dir) StartMoved() { d.starts.moved(d) }
 
 func (d *Dir) pointMoved() { d.points.moved(d) }
 
-// saveHighs writes replication-offset-checkpoint.
+// saveHighs writes replication-offset-checkpoint, and a new stamp.
 func (d *Dir) saveHighs() {
 	if err := d.saveHighsNow(); err != nil {
 		d.notSaved(&d.highs, err)
+		return
 	}
+	d.RaiseStamp()
 }
 
 func (d *Dir) saveHighsNow(also ...*Log) error {
@@ -172,8 +174,8 @@ func (d *Dir) SaveStartsThen(done func(error)) {
 	running := d.savingStarts
 	d.savingStarts = true
 	d.startsMu.Unlock()
-	if !running {
-		go d.saveStartsForWaiters()
+	if !running && !d.Go(d.saveStartsForWaiters) {
+		go d.saveStartsForWaiters() // it answers with an error
 	}
 }
 

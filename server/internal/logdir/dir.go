@@ -105,6 +105,7 @@ type Dir struct {
 	highs, points, starts checkpoint
 	cleaned               cleaned
 	bases                 bases
+	stamp                 stamp
 
 	// startWaiters are the callers of SaveStartsThen that share the next save.
 	startsMu     sync.Mutex
@@ -133,6 +134,7 @@ func New(o Options) *Dir {
 		d.log.Error("no file descriptor is left: what needs one is refused, or waits, until others are closed; nothing is lost. Raise the limit of the process (ulimit -n), or that of the machine (fs.file-max) if the error speaks of the system", "dir", d.Path, "err", err)
 	})
 	d.producerExpiration = o.Host.ProducerExpiration
+	d.stamp.now = time.Now
 	d.tasks.init()
 	d.sync.init(d)
 	d.journal.init(d)

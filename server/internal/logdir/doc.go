@@ -63,6 +63,7 @@
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go)
 //	millrace-manifest          a summary of every log at a clean stop, so that a start opens none of them (manifest.go)
 //	millrace-reserve           space that is given up when the disk is full (reserve.go)
+//	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
 //
 // # Locks
 //

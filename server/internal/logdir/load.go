@@ -53,6 +53,9 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	if err := d.room.prepare(); err != nil {
 		return nil, err
 	}
+	if err := d.loadStamp(); err != nil {
+		return nil, err
+	}
 	floor, floors, bad, err := openFloor(d.fs, d.Path)
 	if err != nil {
 		return nil, fmt.Errorf("read the durable floor of %s: %w", d.Path, err)

@@ -10,7 +10,7 @@ import (
 type Simulation struct {
 	// After takes the place of timers and goroutines, except that of Queue. It runs f after a delay, never before it has returned.
 	After func(delay time.Duration, f func())
-	// Now takes the place of the clock that decides when a log returns to the journal.
+	// Now takes the place of the clock that decides when a log returns to the journal, and gives stamps.
 	Now func() time.Time
 	// JournalBytes is the size of a half of the journal. A small one makes the journal switch halves often.
 	JournalBytes int64
@@ -26,7 +26,7 @@ func (d *Dir) Simulate(s Simulation) {
 		d.tasks.crank = s.After
 	}
 	if s.Now != nil {
-		d.journal.now = s.Now
+		d.journal.now, d.stamp.now = s.Now, s.Now
 	}
 	if s.JournalBytes > 0 {
 		d.journal.limit = s.JournalBytes

@@ -4,7 +4,30 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 )
+
+// Stamp is the stamp of a log directory: a time in milliseconds that only rises while the directory is in use (logdir/stamp.go).
+type Stamp struct {
+	Directory kafka.DirectoryID
+	Stamp     int64
+}
+
+// stampForm is the type of a stamp in any request or record.
+type stampForm interface {
+	~struct {
+		Directory kafka.DirectoryID
+		Stamp     int64
+	}
+}
+
+// ConvertStamps copies stamps from one of their types to another.
+func ConvertStamps[To, From stampForm](from []From) (to []To) {
+	for _, s := range from {
+		to = append(to, To(s))
+	}
+	return to
+}
 
 func (d *Delta) setBroker(b *Broker) {
 	d.ownBrokers()
@@ -24,7 +47,7 @@ func (d *Delta) replayRegisterBroker(m *wire.RegisterBrokerRecord) error {
 		ID: m.BrokerID, Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID, Rack: m.Rack, Fenced: m.Fenced,
 		InControlledShutdown: m.InControlledShutdown, LogDirs: slices.Clip(m.LogDirs), CordonedDirs: m.CordonedLogDirs,
 		Endpoints: make([]Endpoint, len(m.EndPoints)), Features: make(map[string]FeatureRange, len(m.Features)),
-		migratingZk: m.IsMigratingZkBroker,
+		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[Stamp](m.Stamps),
 	}
 	for i, e := range m.EndPoints {
 		b.Endpoints[i] = Endpoint{e.Name, e.Host, e.Port, e.SecurityProtocol}
@@ -69,6 +92,9 @@ func (d *Delta) replayBrokerChange(m *wire.BrokerRegistrationChangeRecord) error
 		}
 		if m.CordonedLogDirs != nil {
 			b.CordonedDirs = slices.Clip(m.CordonedLogDirs)
+		}
+		if len(m.Stamps) > 0 {
+			b.Stamps = ConvertStamps[Stamp](m.Stamps)
 		}
 	})
 }

@@ -286,6 +286,8 @@ type Broker struct {
 	LogDirs              []kafka.DirectoryID // online directories (KIP-858)
 	CordonedDirs         []kafka.DirectoryID // directories that take no new replicas (KIP-1066); nil: not told
 	Features             map[string]FeatureRange
+	// Stamps are the stamps that its log directories are known to have reached. A snapshot of an earlier release has none.
+	Stamps []Stamp
 
 	migratingZk bool // kept so that a snapshot loses nothing
 }

@@ -47,6 +47,8 @@ const (
 	MissesTombstones                        // a follower does not check whether its leader lacks tombstones or markers that it needs
 	DropsOldLog                             // a replica that copies its log anew does not take the old one back when it is elected
 	KeepsNothingAside                       // committed records that a follower cuts are deleted at once
+	DeletesAlone                            // DeleteRecords does not wait for followers
+	BelievesLeader                          // an electable follower cuts committed records that its leader lacks
 )
 
 // Turn hands the manager to the simulator. Call it before Load.

@@ -112,7 +112,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 			return
 		}
 		f.watchers = append(f.watchers, watcher{
-			fetch: f, partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes,
+			fetch: f, partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes, start: it.LogStartOffset,
 			epoch: p.currentRole().epoch, view: req.view(), held: r.held > 0,
 		})
 		if r.held > 0 && (held == 0 || r.held < held) {
@@ -173,6 +173,9 @@ func (m *Manager) fetchable(f *parkedFetch) bool {
 			if t := p.tiering.Load(); t != nil && !f.follower && !w.tiered(t) {
 				continue
 			}
+			return true
+		}
+		if f.follower && !w.held && p.awaitsStart(w.start) {
 			return true
 		}
 		limit := p.limit(w.view)

@@ -37,10 +37,14 @@ func (r *role) standing(node int32) replication.Standing {
 // facts describes the replica for the rules, in a leader epoch.
 func (p follower) facts(epoch int32) replication.Follower {
 	r := p.currentRole()
-	return replication.Follower{
+	f := replication.Follower{
 		Log: p.log, Epoch: epoch, Standing: r.standing(p.dir.manager.nodeID), Basis: replication.EpochEnd(p.disk.Basis()),
 		SeamDue: p.endsInCopy(r) && p.seamDue.Load() <= epoch,
 	}
+	if !r.linked() && r.epoch == epoch && !p.dir.manager.broken(BelievesLeader) {
+		f.Committed = p.high.Load()
+	}
+	return f
 }
 
 func (p follower) Position() fetcher.Position {
@@ -51,7 +55,10 @@ func (p follower) Position() fetcher.Position {
 		at.Flushed = p.log.Flushed()
 	}
 	at.MustFlush = !p.kept(at.End, at.Flushed) && !p.dir.manager.broken(CountsAppended)
-	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited()) && p.disk.Online()
+	if q.State() == replication.Fetching { // DeleteRecords waits for this start (delete.go)
+		at.Start = p.log.SavedStart()
+	}
+	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited() || at.Start < q.Start) && p.disk.Online()
 	if p.dir.manager.broken(HidesWatermark) {
 		at.High = math.MaxInt64
 	}
@@ -126,6 +133,9 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) error {
 	}
 	switch do.Step {
 	case replication.StepWait:
+		answer.Later = true
+	case replication.StepObject:
+		p.object(epoch, do.To)
 		answer.Later = true
 	case replication.StepTruncate:
 		err = p.truncate(epoch, do.To)
@@ -214,7 +224,9 @@ func (p *Partition) takeOffsets(epoch int32, high, start int64, wake *wakes) {
 		p.dir.HighWatermarkMoved()
 		p.collect(wake)
 	}
-	p.takeStart(start)
+	if p.takeStart(start) {
+		p.dir.SaveStartsThen(func(error) { p.following.Flushed() })
+	}
 }
 
 // takeStart moves the log's start to that of the log which it copies, or to the watermark if that is lower. It reports whether it has moved.

@@ -160,7 +160,7 @@ func (m *Manager) HandOver(asked []wire.BrokerHeartbeatResponseHandOvers) {
 }
 
 // HandOverAll takes step 1 for all partitions of a broker that is about to stop, whose controlled shutdown is step 3. The
-// function that it returns reports whether step 2 is done.
+// function that it returns reports whether step 2 is done, and the log directories have their last stamps.
 func (m *Manager) HandOverAll() (reached func() bool) {
 	m.leaving.Store(true)
 	ends := make(map[*Partition]int64)
@@ -173,12 +173,13 @@ func (m *Manager) HandOverAll() (reached func() bool) {
 			p.mu.Unlock()
 		}
 	}
+	stamped := m.raiseStamps()
 	return func() bool {
 		maps.DeleteFunc(ends, func(p *Partition, end int64) bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			return p.lead == nil || p.isrHas(end)
 		})
-		return len(ends) == 0
+		return len(ends) == 0 && stamped()
 	}
 }

@@ -79,6 +79,7 @@ func (p *Partition) resetLead(old, r *role) {
 	now := m.now()
 	if p.lead == nil || old.epoch != r.epoch {
 		p.lead = replication.NewLead(m.nodeID, r.epoch, r.replicas, p.high.Load(), now)
+		p.lead.RequireStart(p.log.StartOffset()) // an earlier leader may have acknowledged that deletion
 		if m.broken(CountsCommittedISR) {
 			p.lead.PlantCommittedOnly()
 		}
@@ -145,7 +146,7 @@ func (p *Partition) beginEpoch(r *role) (err error) {
 func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) error {
 	m := p.dir.manager
 	f := replication.Position{
-		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, Start: it.LogStartOffset,
+		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, Start: max(it.LogStartOffset, 0),
 		Appended: it.FetchOffset, Flushed: min(it.FlushedOffset, it.FetchOffset), MustFlush: it.MustFlush,
 	}
 	p.mu.Lock()
@@ -159,6 +160,7 @@ func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) 
 	moved := p.takeHigh()
 	if err == nil {
 		p.propose(now)
+		p.settleDeletions()
 	}
 	p.mu.Unlock()
 	if moved {

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"time"
-
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
@@ -132,95 +130,4 @@ func (o Offsets) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epo
 		return EpochEnd{-1, -1}, errMayBeBehind
 	}
 	return end, err
-}
-
-// DeleteRecords moves a log's start to the offset, or to the high watermark for -1. Earlier records become unreadable, and segments that
-// have only such records are deleted. done gets the new start once it is saved, so that no crash brings the records back. It may be called
-// before DeleteRecords returns.
-func (o Offsets) DeleteRecords(
-	topic string, partition int32, offset int64, timeout time.Duration, done func(lowWatermark int64, err error),
-) {
-	if kafka.IsInternalTopic(topic) {
-		done(-1, kafka.InvalidTopicException.Errorf("Cannot delete records of internal topic %s", topic))
-		return
-	}
-	p, err := o.m.find(topic, kafka.TopicID{}, partition)
-	if err != nil {
-		done(-1, err)
-		return
-	}
-	knew := p.knowsHigh() // before the watermark is read, which may only rise
-	if (offset == -1 || offset > p.high.Load()) && !(knew && p.checkLeader(p.currentRole(), o.confirmed) == nil) {
-		if err = p.mayDelete(&offset); err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange {
-			err = errMayBeBehind
-		}
-		done(-1, p.readFailed(err))
-		return
-	}
-	if t := p.tiering.Load(); t != nil {
-		p.deleteTiered(t, offset, timeout, done)
-		return
-	}
-	start, err := p.deleteRecords(offset)
-	if err != nil {
-		done(-1, err)
-		return
-	}
-	p.dir.saveStartsFor(start, done)
-}
-
-// mayDelete reports why the records before an offset cannot be deleted. It replaces -1 by the high watermark.
-func (p *Partition) mayDelete(offset *int64) error {
-	switch r := p.currentRole(); {
-	case r.gone:
-		return kafka.UnknownTopicOrPartition
-	case !p.disk.Online():
-		return p.disk.OfflineError()
-	case !r.leading:
-		return kafka.NotLeaderOrFollower
-	case r.linked():
-		return kafka.PolicyViolation.Errorf("%s is a copy of a partition in another cluster: delete the records there, and the copy follows", p.tp())
-	}
-	if c := &p.topic.settings.Load().log; c.Compact && !c.Delete {
-		return kafka.PolicyViolation.Errorf("records of partition %s can not be deleted due to the configured policy", p.tp())
-	}
-	if err := p.awaitTier(p.currentRole()); err != nil {
-		return err
-	}
-	if err := p.checkHistory(p.currentRole(), consumerReplica, 0); err != nil {
-		return err
-	}
-	high := p.high.Load()
-	if *offset == -1 {
-		*offset = high
-	}
-	if *offset < 0 || *offset > high {
-		return kafka.OffsetOutOfRange.Errorf("cannot delete the records of %s before offset %d: the high watermark is %d", p.tp(), *offset, high)
-	}
-	return nil
-}
-
-// deleteRecords moves the start of the log in memory.
-func (p *Partition) deleteRecords(offset int64) (start int64, err error) {
-	if err := p.mayDelete(&offset); err != nil {
-		return -1, p.readFailed(err)
-	}
-	if offset > p.log.StartOffset() {
-		if err := p.log.AdvanceStart(offset); err != nil {
-			return -1, p.readFailed(err)
-		}
-		p.disk.UnlinkLater()
-		p.wakeFetchesBelow(offset)
-	}
-	return p.log.StartOffset(), nil
-}
-
-// saveStartsFor calls done with a log's new start once that is saved.
-func (d *logDir) saveStartsFor(start int64, done func(int64, error)) {
-	d.SaveStartsThen(func(err error) {
-		if err != nil {
-			start = -1
-		}
-		done(start, err)
-	})
 }

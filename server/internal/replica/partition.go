@@ -38,6 +38,8 @@ type Partition struct {
 	following fetcher.Slot
 	// handover is set while this replica prepares to give its leadership away (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]
+	// deletions wait for followers to save a log start (delete.go). It changes under mu, and is nil while there are none.
+	deletions atomic.Pointer[[]*deletion]
 	// linked is set while this replica leads a linked partition (link_lead.go).
 	linked atomic.Pointer[linkLead]
 	// generation is that of the copy in the log, or 0 (link_generation.go). Guarded by Manager.shape.
@@ -162,6 +164,7 @@ func (p *Partition) setRole(r role, w *wakes) {
 		p.log.SetWriter(r.epoch, r.leading)
 	}
 	p.resetLead(old, &r)
+	p.settleDeletions()
 	p.retier(&r, !old.leading || old.epoch != r.epoch)
 	p.mu.Unlock()
 	switch {
@@ -175,6 +178,7 @@ func (p *Partition) setRole(r role, w *wakes) {
 	if r.leading && !old.leading && p.log != nil {
 		p.limitBasis()
 	}
+	p.dir.manager.reports.takeRole(p, &r)
 	p.dir.manager.follow(p, &r)
 	p.relink(&r)
 	p.advance(w)

@@ -192,6 +192,6 @@ func (p *Partition) deleteTiered(t *tiering.Partition, offset int64, timeout tim
 			return
 		}
 		t.Round()
-		p.dir.saveStartsFor(t.Start(), done)
+		p.confirmStart(t.Start(), timeout, done)
 	}()
 }

@@ -176,6 +176,8 @@ type watcher struct {
 	// offset is where the fetch wants to read next: it is woken when the limit of what it may see is past it.
 	offset   int64
 	maxBytes int32
+	// start is the log start that a follower has reported.
+	start int64
 	// epoch is the leader epoch that the fetch found: another one ends the wait.
 	epoch int32
 	view  view

@@ -45,6 +45,9 @@ type Follower struct {
 	// Epoch is the leader epoch.
 	Epoch    int32
 	Standing Standing
+	// Committed is the offset below which the follower knows that no leader may lack a record: its high watermark. It is 0 in a linked
+	// partition, whose leader may cut committed records on an operator's word.
+	Committed int64
 	// Basis is what the gaps in the log rely on: later records, which the leader of an epoch had below an offset.
 	Basis EpochEnd
 	// SeamDue is true if the log may end with a batch from the source of a link, which was not compared in this epoch.
@@ -154,6 +157,7 @@ const (
 	StepTruncate             // cut the log so that it ends at To
 	StepRestart              // drop everything, and continue at To
 	StepWait                 // the leader or this broker needs newer metadata: ask again later
+	StepObject               // the leader lacks committed records from To on: keep them, and ask the controller for another leader
 )
 
 // Cause is why a follower gives up records.
@@ -255,6 +259,8 @@ func (f *Follower) takeOutOfRange(a *FetchAnswer) Action {
 		return truncate(max(to, log.StartOffset()), FalseEpoch)
 	case a.Start > log.EndOffset(): // the leader has deleted what would come next
 		return restart(a.Start, Outrun)
+	case f.Standing != Behind && 0 <= a.Start && a.Start < f.Committed && log.StartOffset() == log.EndOffset():
+		return Action{Step: StepObject, To: a.Start} // as in takeDiverging, with a log that has no epoch left
 	case a.Start >= 0 && log.StartOffset() == log.EndOffset(): // an unclean election: the leader's log ends before this one begins
 		return restart(a.Start, Outrun)
 	}
@@ -270,6 +276,10 @@ func (f *Follower) takeDiverging(a *FetchAnswer) Action {
 		to = min(to, end)
 	}
 	switch {
+	case f.Standing != Behind && max(to, a.Start) < f.Committed:
+		// The leader has started on an older copy of its disk. A replica that is Behind proves nothing: its watermark may be from
+		// before an unclean election, which empties the ISR and the ELR.
+		return Action{Step: StepObject, To: to}
 	case f.Standing == Behind && a.Start >= 0 && to < a.CompactedTo:
 		// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
 		return restart(a.Start, LostBasis)

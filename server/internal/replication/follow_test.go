@@ -45,7 +45,7 @@ var stateNames = [...]string{Fetching: "fetching", VerifyingBasis: "verifying th
 // follow runs the commands about followers:
 //
 //	log start=0 end=20 epochs=1@0,3@12 [basis=3@50] [copy]   the log of a follower; a copy has a seam
-//	follow epoch=4 [eligible | insync]                       its leader's epoch, and its standing
+//	follow epoch=4 [eligible | insync] [committed=18]        its leader's epoch, its standing and its watermark
 //	told [error=CODE | diverging=3@15 | records] [start=0]   what the leader answers, and what the follower does
 //	     [seam=absent | agrees | reaches | differs] [at=18] [compacted=20]
 //	compare asked=3@20 end=3@15 epoch=4 [start=0] [behind] [gap]   what a leader answers
@@ -61,7 +61,7 @@ func (c command) follow(f *Follower) string {
 			f.Basis = c.at(c.set["basis"])
 		}
 	case "follow":
-		f.Epoch, f.Standing = int32(c.given("epoch", 0)), Behind
+		f.Epoch, f.Standing, f.Committed = int32(c.given("epoch", 0)), Behind, c.given("committed", 0)
 		if c.has("eligible") {
 			f.Standing = Eligible
 		}
@@ -104,6 +104,9 @@ func (c command) told(f *Follower) string {
 		}
 	}
 	do := f.Take(&a)
+	if do.Step == StepObject {
+		return fmt.Sprintf("object: the leader lacks committed records from %d on", do.To)
+	}
 	said := [...]string{StepFetch: "fetch", StepAppend: "append", StepWait: "wait", StepTruncate: "truncate to", StepRestart: "restart at"}[do.Step]
 	if do.Cause != NoCause {
 		said += fmt.Sprintf(" %d: %s", do.To, do.Cause)

@@ -26,6 +26,8 @@ type Lead struct {
 	own int64
 	// left is where the log ended when the broker began its controlled shutdown; 0 until then.
 	left int64
+	// minStart is the log start that a replica needs to join the ISR (start.go).
+	minStart int64
 
 	isr            []int32 // as committed by the controller
 	partitionEpoch int32
@@ -74,7 +76,7 @@ type Position struct {
 	BrokerEpoch int64
 	Appended    int64
 	Flushed     int64
-	Start       int64 // of its log
+	Start       int64 // of its log, as far as it is saved
 	// MustFlush makes the flushed position count in any class: the follower is in class disk, or has reached its flush.messages.
 	MustFlush bool
 }
@@ -121,7 +123,7 @@ func (l *Lead) Image(r *State, now time.Duration) {
 		for i := range l.others {
 			// A replica outside the ISR may have restarted empty, after damage or a reassignment. Its next fetch reports its position.
 			if p := &l.others[i]; !slices.Contains(r.ISR, p.node) {
-				p.position.Appended, p.position.Flushed = -1, -1
+				p.position.Appended, p.position.Flushed, p.position.Start = -1, -1, 0
 			}
 		}
 	}
@@ -152,7 +154,7 @@ func (l *Lead) Begun() bool { return l.start >= 0 }
 // reported no longer counts.
 func (l *Lead) Cut(end int64) {
 	l.start, l.high, l.own = min(l.start, end), min(l.high, end), min(l.own, end)
-	l.left = min(l.left, end)
+	l.left, l.minStart = min(l.left, end), 0
 	for i := range l.others {
 		l.others[i].position.Appended, l.others[i].position.Flushed = -1, -1
 	}
@@ -279,7 +281,7 @@ func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) 
 		// A replica that may have joined is proposed again even if it is silent. Only a new partition epoch guarantees that an older
 		// request, delayed in the network, is refused.
 		heard := now-p.fetched <= lags.Silent || slices.Contains(l.doubted, p.node)
-		joins := !in && !l.recovering && heard && l.position(p) >= max(l.high, l.start, l.left) && current(m)
+		joins := !in && !l.recovering && heard && l.position(p) >= max(l.high, l.start, l.left) && p.position.Start >= l.minStart && current(m)
 		if stays || joins {
 			isr = append(isr, m)
 		}

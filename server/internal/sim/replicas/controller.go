@@ -41,6 +41,7 @@ func newHead(w *world) *head {
 		NodeID: 100, ClusterID: w.id, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)),
 		Now:         h.clock,
 		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
+		TrustsRestored: w.Bug == TrustsRestored,
 	}
 	if w.mix != nil {
 		o.BrokerConfigs, o.Static = brokerKeys, controllerFile

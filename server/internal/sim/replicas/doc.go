@@ -12,6 +12,8 @@
 //	operator.go    an operator adds, drains, restarts, reassigns and changes settings, also with mistakes
 //	slow.go        the table of events that are rare, or take days
 //	promises.go    what clients may rely on in each of these combinations
+//	deletion.go    an operator deletes records, which stay deleted
+//	restore.go     a broker starts on an older copy of its disk
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both
 //	link_moves.go  a topic moves between two clusters and back, planned or by force; its copy is paused, drained, restarted and cut
 //	link_tables.go the producers of that topic, which never restart, and the table of keys that all replicas must give

@@ -175,6 +175,7 @@ func (n *node) beat() {
 		}
 		r.Features = append(r.Features,
 			wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.TieredLevel})
+		r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationRequestStamps](n.m.Stamps())
 		response, err := w.head.ask(r)
 		if err != nil || response.(*wire.BrokerRegistrationResponse).ErrorCode != kafka.None || w.lost(0, n.id) {
 			return
@@ -186,6 +187,7 @@ func (n *node) beat() {
 	}
 	r := &wire.BrokerHeartbeatRequest{BrokerID: n.id, BrokerEpoch: n.epoch, CurrentMetadataOffset: -1, OfflineLogDirs: n.offline}
 	r.HandsOver, r.WantShutDown = n.handsOver(), n.leaving
+	n.m.FillHeartbeat(r)
 	if n.image != nil {
 		r.CurrentMetadataOffset = n.image.Offset()
 	}

@@ -22,7 +22,8 @@ import (
 //   - With one replica in class disk that holds for acks=1, too, and no election excuses a loss: without moves there would be
 //     none.
 //   - With more replicas, acks=1 loses nothing when the leader changes without a failure or a reassignment by hand.
-//   - No broker says that the partition begins after its first record.
+//   - No broker says that the partition begins after its first record, and records do not return after DeleteRecords.
+//   - A broker on an older copy of its disk costs no record that another replica has.
 //   - A read_committed consumer sees no record of an aborted transaction.
 
 // promises are the parts of the ledger that only drawn runs have.
@@ -33,6 +34,8 @@ type promises struct {
 	// aborted are the numbers of the records whose transactions abort. open counts the transactions without an acknowledged marker.
 	aborted map[int]bool
 	open    int
+
+	deletions deletions
 }
 
 // term is the time for which one broker leads a partition without a break.
@@ -70,10 +73,15 @@ func (w *world) elected(before *metadata.Partition, r *wire.PartitionChangeRecor
 		}
 		l.terms[p] = append(l.terms[p], t)
 	}
-	if r.LeaderRecoveryState > 0 || before.RecoveryState > 0 && r.Leader > 0 && r.Leader != before.Leader {
+	switch {
+	case r.LeaderRecoveryState <= 0 || r.Leader <= 0:
+	case comparesLogs(before) && !w.mix.unclean:
+		w.note("the longest log of partition %d is elected", p)
+		w.report.Compared++
+	default:
 		w.note("the election of partition %d is unclean", p)
 		if !w.mix.losesNothing() {
-			l.since[p] = before.LeaderEpoch + 1
+			l.since[p], l.deletions.acknowledged[p] = before.LeaderEpoch+1, 0
 			l.known[p], l.end[p], l.read[p], l.epoch[p] = nil, 0, 0, l.since[p]
 		}
 	}
@@ -153,21 +161,6 @@ func (n *node) localStart(p int32) int64 {
 	return start
 }
 
-// probeStart asks the leaders where the partitions begin, again and again. No setting of the topic deletes a record.
-func (w *world) probeStart() {
-	if w.rest {
-		return
-	}
-	w.after(w.between(20*time.Millisecond, 200*time.Millisecond), w.probeStart)
-	p := int32(w.dice.IntN(partitions))
-	if n, epoch := w.leader(p); n != nil && w.ledger.since[p] == 0 {
-		if start, err := n.offsetAt(p, kafka.TimestampEarliest, consumer); err == nil && start > 0 {
-			w.fail("broker %d says in epoch %d that partition %d begins at offset %d, although no record was deleted", n.id, epoch, p,
-				start)
-		}
-	}
-}
-
 // endTransaction ends the transaction of a record after a while. It commits only if the record was acknowledged.
 func (w *world) endTransaction(p int32, number int, acknowledged func() bool) {
 	w.ledger.open++
@@ -202,6 +195,9 @@ func (w *world) settled() error {
 	}
 	if w.ledger.open > 0 {
 		return fmt.Errorf("%d transactions are open", w.ledger.open)
+	}
+	if w.ledger.deletions.pending > 0 {
+		return fmt.Errorf("%d deletions are not acknowledged", w.ledger.deletions.pending)
 	}
 	for p := range int32(partitions) {
 		leader := w.nodes[w.head.partition(p).Leader-1]
@@ -271,13 +267,14 @@ func (w *world) checkDrawn(p int32) {
 		compacted := !there && w.mix.compacted && (!isRecord || l.aborted[number] || last[number%keys] > offset)
 		if compacted {
 			w.report.Compacted++
-		} else if got != want {
+		} else if got != want && (there || offset >= l.deletions.asked[p]) {
 			w.fail("partition %d has %.12q at offset %d, where clients saw %.12q", p, got, offset, want)
 		}
 	}
 	for _, n := range w.holders(p) {
 		w.checkReplica(n, p, stored)
 	}
+	w.checkStarts(p)
 	w.note("partition %d ends with %d records", p, len(stored))
 }
 

@@ -46,6 +46,8 @@ const (
 	ElectsArriving
 	// SharesProducerIDs has linked clusters give out the same producer ids.
 	SharesProducerIDs
+	// TrustsRestored has the controller take an older copy of a disk for the disk itself. It needs the build tag "planted".
+	TrustsRestored
 )
 
 // Report says what a run did. Refused counts the questions about missing records that a leader would not answer, Late the forwarded
@@ -55,6 +57,7 @@ const (
 // in a planned swap and by force, and Diverged how often a copy needed link.cut.
 // Mix names the combination of a drawn run, Actions counts what its operator did, Slow its slow events, Compacted the records that
 // compaction has removed, and Tiered those that local logs no longer have.
+// Restores counts the disks that were replaced by older copies, and Compared the elections of the longest log.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -62,7 +65,7 @@ type Report struct {
 	Mix                                                                           string
 	Actions                                                                       [actionKinds]int
 	Slow                                                                          [maxSlowEvents]int
-	Compacted, Tiered                                                             int
+	Compacted, Tiered, Restores, Compared                                         int
 	Hash                                                                          uint64
 }
 

@@ -18,6 +18,8 @@ type slowEvent struct {
 var slowEvents = []slowEvent{
 	{"absence", (*world).absence},
 	{"relay", (*world).relay},
+	{"deletion", (*world).deleteRecords},
+	{"restore", (*world).restore},
 }
 
 const (

@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// What a broker reports so that the controller elects no replica from an older copy of a log directory (controller/restored.go).
+
+// reports are the replicas that heartbeats name. Its lock guards memory only, and no other lock is taken under it.
+type reports struct {
+	mu sync.Mutex
+	// leaderless are the replicas of partitions that have neither a leader nor an electable replica.
+	leaderless map[kafka.TopicIDPartition]*Partition
+	// objections has the leader epochs whose leaders lack committed records that a follower here has.
+	objections map[kafka.TopicIDPartition]int32
+}
+
+// takeRole notes the new role of a replica.
+func (s *reports) takeRole(p *Partition, r *role) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := p.key()
+	if s.objections[key] != r.epoch || r.gone || !r.electable(p.dir.manager.nodeID) {
+		delete(s.objections, key)
+	}
+	switch {
+	case !r.gone && r.leader == kafka.NoNode && len(r.isr)+len(r.elr) == 0:
+		s.leaderless[key] = p
+	case s.leaderless[key] == p:
+		delete(s.leaderless, key)
+	}
+}
+
+// object has heartbeats say that the leader of an epoch would have this follower cut committed records.
+func (p *Partition) object(epoch int32, cutAt int64) {
+	s := &p.dir.manager.reports
+	s.mu.Lock()
+	known, repeated := s.objections[p.key()]
+	s.objections[p.key()] = epoch
+	s.mu.Unlock()
+	if !repeated || known != epoch {
+		p.dir.log.Warn("the leader lacks committed records that this replica has; it keeps them, and asks the controller for another leader",
+			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", cutAt, "committed", p.high.Load())
+	}
+}
+
+// Stamps returns the stamps of the log directories that work.
+func (m *Manager) Stamps() (stamps []metadata.Stamp) {
+	for _, d := range m.dirs {
+		if !d.Offline() {
+			stamps = append(stamps, metadata.Stamp{Directory: d.ID, Stamp: d.Stamp()})
+		}
+	}
+	return stamps
+}
+
+// FillHeartbeat adds the stamps, the log ends and the objections to a heartbeat. It reads memory only.
+func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
+	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
+	s := &m.reports
+	s.mu.Lock()
+	for _, key := range sortedKeys(s.objections) {
+		r.Objections = append(r.Objections, wire.BrokerHeartbeatRequestObjections{
+			TopicID: key.TopicID, PartitionIndex: key.Partition, LeaderEpoch: s.objections[key],
+		})
+	}
+	var leaderless []*Partition
+	for _, key := range sortedKeys(s.leaderless) {
+		leaderless = append(leaderless, s.leaderless[key])
+	}
+	s.mu.Unlock()
+	for _, p := range leaderless {
+		if p.flawed() { // its end says nothing of what it can serve
+			continue
+		}
+		r.LogEnds = append(r.LogEnds, wire.BrokerHeartbeatRequestLogEnds{
+			TopicID: p.topic.id, PartitionIndex: p.index, LeaderEpoch: p.currentRole().epoch,
+			LastEpoch: p.log.LastEpoch(), EndOffset: p.log.EndOffset(),
+		})
+	}
+}
+
+// raiseStamps begins to write new stamps, so that the last heartbeat of a broker that stops has one that no earlier copy has. The
+// function that it returns reports whether they are written.
+func (m *Manager) raiseStamps() (raised func() bool) {
+	var writing atomic.Int32
+	for _, d := range m.dirs {
+		writing.Add(1)
+		begun := d.Go(func() {
+			d.RaiseStamp()
+			writing.Add(-1)
+		})
+		if !begun {
+			writing.Add(-1)
+		}
+	}
+	return func() bool { return writing.Load() == 0 }
+}
