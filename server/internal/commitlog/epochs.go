@@ -51,7 +51,10 @@ func (e *epochs) assign(epoch int32, start int64) bool {
 	for n > 0 && (e.entries[n-1].Epoch >= epoch || e.entries[n-1].Start >= start) {
 		n--
 	}
-	e.entries = append(e.entries[:n:n], EpochEntry{epoch, start})
+	if n < len(e.entries) {
+		e.entries = e.entries[:n:n] // readers may hold the entries that go
+	}
+	e.entries = append(e.entries, EpochEntry{epoch, start})
 	e.changed = true
 	return true
 }
