@@ -17,6 +17,7 @@ var (
 	tierLag         = desc("kafka_server_brokertopicmetrics_remotecopylagbytes", "Bytes of closed segments that object storage does not have yet.", "topic")
 	tierLagSegments = desc("kafka_server_brokertopicmetrics_remotecopylagsegments", "Closed segments that object storage does not have yet.", "topic")
 	tierSize        = desc("kafka_server_brokertopicmetrics_remotelogsizebytes", "Bytes of segments in object storage.", "topic")
+	tierMissing     = desc("millrace_tier_missing_offsets", "Offsets that object storage lacks although nothing has deleted them.", "topic")
 )
 
 func collectTiers(out chan<- prometheus.Metric, r *replica.Manager) {
@@ -31,5 +32,6 @@ func collectTiers(out chan<- prometheus.Metric, r *replica.Manager) {
 		gauge(tierLag, float64(t.LagBytes), t.Topic)
 		gauge(tierLagSegments, float64(t.LagSegments), t.Topic)
 		gauge(tierSize, float64(t.Size), t.Topic)
+		gauge(tierMissing, float64(t.Missing), t.Topic)
 	}
 }

@@ -9,14 +9,19 @@ import (
 
 // DescribeLogDirs, versions 1 to 5: the log directories of this broker with the sizes of their replicas. No topics at all
 // (null) means every one; total and usable bytes from version 4 on (KIP-827). Private tags say how far a log is compacted,
-// how far a copy has come, and on request how much is written to it and read from it.
+// how far a copy has come, what object storage lacks, and on request how much is written to it and read from it.
 func describeLogDirs(c *call, request *wire.DescribeLogDirsRequest) wire.Message {
 	// The coordinator of a link asks as a node, about the partitions that it names.
 	ofLink := request.Topics != nil && c.image.Feature(metadata.LinkFeature) > 0 && c.shows(OpClusterAction, ResCluster, clusterName)
 	if !ofLink && !c.allowed(OpDescribe, ResCluster, clusterName) {
 		return &wire.DescribeLogDirsResponse{ErrorCode: kafka.ClusterAuthorizationFailed}
 	}
-	return LogDirs(c.t.o.Replicas, request)
+	response := LogDirs(c.t.o.Replicas, request)
+	for tp, h := range c.t.o.Replicas.TierHoles() {
+		hole := wire.DescribeLogDirsResponseTierHoles{Topic: tp.Topic, Partition: tp.Partition, From: h.From, To: h.To}
+		response.TierHoles = append(response.TierHoles, hole)
+	}
+	return response
 }
 
 // LogDirs answers DescribeLogDirs for a caller that may ask.

@@ -3,6 +3,8 @@ package replica
 import (
 	"iter"
 
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
@@ -23,6 +25,8 @@ type TieredStats struct {
 	FetchedBytes, Fetches, FetchErrors int64
 	// LagBytes and LagSegments are closed and not copied yet. Size is what object storage has.
 	LagBytes, LagSegments, Size int64
+	// Missing is how many offsets lie in holes.
+	Missing int64
 }
 
 // TieredTopics yields the figures of every tiered topic by name, for metrics.
@@ -42,10 +46,33 @@ func (m *Manager) TieredTopics() iter.Seq[TieredStats] {
 				if x := p.tiering.Load(); x != nil {
 					bytes, segments, size := x.Sizes()
 					s.LagBytes, s.LagSegments, s.Size = s.LagBytes+bytes, s.LagSegments+segments, s.Size+size
+					for _, h := range x.Holes() {
+						s.Missing += h.To - h.From
+					}
 				}
 			}
 			if !yield(s) {
 				return
+			}
+		}
+	}
+}
+
+// TierHoles yields the offsets that object storage lacks, of the partitions that this node leads.
+func (m *Manager) TierHoles() iter.Seq2[kafka.TopicPartition, tier.Hole] {
+	return func(yield func(kafka.TopicPartition, tier.Hole) bool) {
+		if m.tiers == nil {
+			return
+		}
+		for p := range m.topics.replicas() {
+			t := p.tiering.Load()
+			if t == nil {
+				continue
+			}
+			for _, h := range t.Holes() {
+				if !yield(p.tp(), h) {
+					return
+				}
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func (p *Partition) retier(r *role, changed bool) {
 	}
 	c := &p.topic.settings.Load().Tier
 	leads := r.leading && !r.gone && p.log != nil
-	if now := p.tiering.Load(); now != nil && (!leads || !c.Enabled || now.Epoch() != r.epoch) {
+	if now := p.tiering.Load(); now != nil && (!leads || !c.Enabled || now.Epoch() != r.epoch || now.Period() != c.Period) {
 		now.End()
 		p.tiering.Store(nil)
 	}
@@ -55,7 +55,8 @@ func (p *Partition) retier(r *role, changed bool) {
 		p.tiering.Store(t)
 		t.Load()
 	case !c.Enabled && c.DeleteOnDisable && changed:
-		// If the topic is tiered again, this leadership waits for the deletion. Any other may have stored new objects.
+		// A controller of an earlier release may tier the topic again in the same period. This leadership then waits for the deletion,
+		// and any other may have stored new objects.
 		s.Remove(p.tierPlace(r), r.epoch, func() bool {
 			now := p.role.Load()
 			return now.leading && now.epoch == r.epoch || !p.topic.settings.Load().Tier.Enabled
@@ -64,7 +65,8 @@ func (p *Partition) retier(r *role, changed bool) {
 }
 
 func (p *Partition) tierPlace(r *role) tiering.Place {
-	return tiering.Place{Name: p.tp(), ID: p.topic.id, Generation: r.copy.TierGeneration()}
+	era := tier.Era{Period: p.topic.settings.Load().Tier.Period, Generation: r.copy.TierGeneration()}
+	return tiering.Place{Name: p.tp(), ID: p.topic.id, Era: era}
 }
 
 // mayTier is false for a copy that has no place of its own in object storage.

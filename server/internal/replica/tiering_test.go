@@ -223,7 +223,7 @@ func TestRetentionOfATieredTopic(t *testing.T) {
 		})
 		objects := 0
 		store.List(t.Context(), "cluster/", func(tier.Object) error { objects++; return nil })
-		check(t, "objects that are left", objects, 0)
+		check(t, "objects that are left, which is the start", objects, 1)
 		check(t, "what is left", n.consume("t", 20), []string{number(20)})
 	})
 }

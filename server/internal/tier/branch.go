@@ -1,62 +1,235 @@
 package tier
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sort"
-
-	"github.com/millrace-io/millrace/internal/record"
 )
 
 // An unclean election makes the log branch, and the store may hold segments of several branches for the same offsets. Leader epochs
-// tell them apart: two logs that have the same epoch at an offset are equal up to that offset.
+// tell them apart: two logs that have the same epoch at an offset are equal up to that offset. A leader reads only its own branch.
+// The others stay until the start passes them, because a replica of theirs may lead again.
 
-// floorOf returns the offset below which the starts in the store have deleted the records of a local log. A start of a dropped branch
-// does not apply to the local records, which reuse its offsets.
-func (p *Partition) floorOf(ctx context.Context, found listing, local Local) (floor int64, err error) {
-	for _, start := range found.starts {
-		applies := local.End == 0 || start <= local.Start
-		for _, s := range found.segments {
-			if !applies && s.base < start && start <= s.end {
-				to, err := p.agreed(ctx, piece{s, s.base, start}, local)
-				if err != nil {
-					return 0, err
-				}
-				applies = to == start && start <= local.End
+// rowBelow returns the row that leads up to the local log. It walks back from the log's start: the index of a segment that reaches an
+// offset has the epochs before it, and those say which segments belong to the branch. Usually the first index covers everything.
+func (l *loader) rowBelow(ctx context.Context) ([]piece, error) {
+	var stretches [][]piece
+	at, known, connected := l.local.Start, l.local.Epochs, true
+	for at > 0 {
+		s, epochs, err := l.witness(ctx, at, known)
+		if err != nil {
+			return nil, err
+		}
+		switch {
+		case s == nil && epochAt(known, at-1) < 0:
+			at, known = l.likelyEndBelow(at, known)
+			connected = false
+		case s == nil:
+			if at, err = l.ownEndBelow(ctx, at, known); err != nil {
+				return nil, err
+			}
+		case epochAt(epochs, at-1) < 0: // an old format
+			if s.complete() {
+				stretches = append(stretches, []piece{{s, s.base, at}})
+			}
+			at = s.base
+		default:
+			stretch, err := l.ownPieces(ctx, Local{Start: epochs[0].Start, End: at, Epochs: epochs})
+			if err != nil {
+				return nil, err
+			}
+			stretches, known, at = append(stretches, stretch), extended(known, epochs, at), epochs[0].Start
+			if connected {
+				l.local.Epochs = known
 			}
 		}
-		if !applies {
-			start = local.Start
-		}
-		floor = max(floor, start)
 	}
-	return floor, nil
+	slices.Reverse(stretches)
+	row := slices.Concat(stretches...)
+	if l.t.broken(FillsFromOtherBranches) {
+		others := resolve(slices.DeleteFunc(slices.Clone(l.indexed), func(s *segment) bool { return !s.complete() || s.end > l.local.Start }))
+		for _, own := range row {
+			others = overlay(others, own)
+		}
+		row = others
+	}
+	return row, nil
 }
 
-// align returns the row that the leader of a local log serves from floor on, and the epochs up to its end.
-func (p *Partition) align(ctx context.Context, segments []*segment, floor int64, local Local) ([]piece, []Epoch, error) {
-	row, err := p.ownBranch(ctx, segments, local)
-	if err != nil {
-		return nil, nil, err
+// extended returns the known epochs, with those before them that lead up to an offset.
+func extended(known, earlier []Epoch, at int64) []Epoch {
+	if len(known) > 0 {
+		at = min(at, known[0].Start)
 	}
-	row = from(row, floor)
-	for i, piece := range row {
-		to, err := p.agreed(ctx, piece, local)
+	return joined(earlier, at, known)
+}
+
+// latestBefore returns the latest epoch that a record before the known ones can have.
+func latestBefore(known []Epoch) int32 {
+	if len(known) == 0 {
+		return math.MaxInt32
+	}
+	return known[0].Epoch
+}
+
+// witness returns a segment of the branch that reaches an offset, with the epochs of its index, or nil.
+//
+// A replica that began its log at this offset knows no epoch before it. If an epoch begins there too, several branches may fit. The latest
+// copy then counts, unless a later leader has marked another branch.
+func (l *loader) witness(ctx context.Context, at int64, known []Epoch) (*segment, []Epoch, error) {
+	want, next, marked := epochAt(known, at-1), epochAt(known, at), l.branchAt(at)
+	var likely *segment
+	var likelyEpochs []Epoch
+	for _, s := range slices.Backward(l.indexed) {
+		if s.base > at || s.end < at {
+			continue
+		}
+		epochs, err := l.epochsOf(ctx, s)
+		if unreadable(err) {
+			continue
+		}
 		if err != nil {
 			return nil, nil, err
 		}
-		if to < piece.to {
-			row = cutAt(row, i, to, local)
-			break
+		last := epochAt(epochs, at-1)
+		switch {
+		case last < 0 && s.base == at:
+		case last >= 0 && (last == want || last == next), next >= 0 && s.end > at && epochAt(epochs, at) == next:
+			return s, epochs, nil
+		case want >= 0 || s.base == at || last > latestBefore(known):
+		case likely == nil, last == marked.epoch && marked.leader > likely.copied && epochAt(likelyEpochs, at-1) != last:
+			likely, likelyEpochs = s, epochs
 		}
 	}
-	return p.checkEnd(ctx, row, local)
+	return likely, likelyEpochs, nil
 }
 
-// cutAt ends a row within its piece i, at the first offset that contradicts the local log. The rest is copied again, also where it
-// agrees, so that the latest copy is of this branch.
+// branchAt returns the mark of a branch at an offset. Without one, its leader is -1.
+func (l *loader) branchAt(offset int64) mark {
+	none := mark{branchSuffix, offset, -1, -1}
+	if i := slices.IndexFunc(l.found.marks, none.sameObject); i >= 0 {
+		return l.found.marks[i]
+	}
+	return none
+}
+
+// markBranch says which branch leads up to the local log, if a follower that begins its log there would choose another one when it leads.
+func (l *loader) markBranch(ctx context.Context, v *view) error {
+	at := l.local.Start
+	i := find(v.row, at-1)
+	if i == len(v.row) || v.row[i].from >= at {
+		return nil
+	}
+	own, marked := mark{branchSuffix, at, l.local.LeaderEpoch, epochAt(l.local.Epochs, at-1)}, l.branchAt(at)
+	ours, theirs := v.row[i].copied, marked.leader
+	if marked.epoch == own.epoch {
+		ours, theirs = max(ours, marked.leader), -1
+	}
+	for _, s := range l.indexed {
+		if s.base < at && at <= s.end && s.complete() {
+			theirs = max(theirs, s.copied)
+		}
+	}
+	if theirs <= ours || theirs > own.leader {
+		return nil
+	}
+	l.found.marks = append(slices.DeleteFunc(l.found.marks, own.sameObject), own)
+	return l.writeMark(ctx, own)
+}
+
+// ownPieces returns the row of all segments that agree with a stretch of a log.
+func (l *loader) ownPieces(ctx context.Context, log Local) (row []piece, err error) {
+	for _, s := range l.indexed {
+		part := piece{s, max(s.base, log.Start), min(s.end, log.End)}
+		if !s.complete() || part.from >= part.to {
+			continue
+		}
+		if part.to, err = l.agreed(ctx, part, log); err != nil {
+			return nil, err
+		}
+		if part.from < part.to {
+			row = overlay(row, part)
+		}
+	}
+	return row, nil
+}
+
+// ownEndBelow returns where the store has the branch again, below a hole that ends at an offset. If the known epochs do not reach that
+// far, it returns where they begin.
+func (l *loader) ownEndBelow(ctx context.Context, at int64, known []Epoch) (int64, error) {
+	log := Local{Start: known[0].Start, End: at, Epochs: known}
+	end := log.Start
+	for _, s := range l.indexed {
+		if s.base >= at || s.end <= end {
+			continue
+		}
+		to, err := l.agreed(ctx, piece{s, s.base, min(s.end, at)}, log)
+		if err != nil {
+			return 0, err
+		}
+		if s.base < to && to < at {
+			end = max(end, to)
+		}
+	}
+	return end, nil
+}
+
+// likelyEndBelow returns the end of a segment below a hole whose epochs nothing tells, with the epoch of its last record; 0 if there
+// is none. A segment with the first known epoch is certainly of the branch. Without one, the latest copy that can precede it counts.
+func (l *loader) likelyEndBelow(at int64, known []Epoch) (int64, []Epoch) {
+	var likely *segment
+	for _, s := range l.indexed {
+		if s.end >= at || s.epoch > latestBefore(known) {
+			continue
+		}
+		if likely == nil || likely.epoch != latestBefore(known) || s.epoch == likely.epoch && s.end > likely.end {
+			likely = s
+		}
+	}
+	if likely == nil {
+		return 0, nil
+	}
+	return likely.end, []Epoch{{likely.epoch, likely.end - 1}}
+}
+
+// adoptLatestBranch takes an empty log for one that continues the branch of the latest copy, as far as the store has it. Earlier
+// leaders may have copied more, of a branch that was dropped.
+func (l *loader) adoptLatestBranch(ctx context.Context) error {
+	end, epoch, copied := int64(0), int32(-1), int32(-1)
+	if n := len(l.indexed); n > 0 {
+		end, epoch, copied = l.indexed[n-1].end, l.indexed[n-1].epoch, l.indexed[n-1].copied
+	}
+	for _, m := range l.found.marks {
+		if m.suffix == startSuffix && m.offset > end && (m.leader == unsigned || m.leader >= max(0, copied)) {
+			end, epoch = m.offset, m.epoch
+		}
+	}
+	for grown := true; grown; {
+		grown = false
+		for _, s := range slices.Backward(l.indexed) {
+			if s.base > end || s.end <= end {
+				continue
+			}
+			epochs, err := l.epochsOf(ctx, s)
+			if err != nil && !unreadable(err) {
+				return err
+			}
+			if theirs := epochAt(epochs, end-1); theirs < 0 || epoch < 0 || theirs == epoch {
+				end, epoch, grown = s.end, s.epoch, true
+				break
+			}
+		}
+	}
+	l.local.Start, l.local.End, l.local.Epochs = end, end, nil
+	if epoch >= 0 {
+		l.local.Epochs = []Epoch{{epoch, end - 1}}
+	}
+	return nil
+}
+
+// cutAt ends a row within its piece i, at the first offset that contradicts the local log.
 func cutAt(row []piece, i int, offset int64, local Local) []piece {
 	if offset == row[i].from && offset < local.End && i > 0 && row[i-1].end > offset {
 		// The other branch's segment may begin within a batch of this branch.
@@ -70,115 +243,27 @@ func cutAt(row []piece, i int, offset int64, local Local) []piece {
 	return row[:i+1]
 }
 
-// ownBranch makes a row of all segments. Below the local log it prefers those that lead up to the local log. Where these are deleted,
-// another branch fills in, because a hole would make all older records unreadable.
-func (p *Partition) ownBranch(ctx context.Context, segments []*segment, local Local) ([]piece, error) {
-	row := resolve(segments)
-	if len(row) == 0 {
-		return nil, nil
-	}
-	segments = byLeader(segments)
-	start, epoch := local.Start, int32(-1)
-	if local.End == 0 {
-		var err error
-		if row, err = p.latestBranch(ctx, row, segments[len(segments)-1]); err != nil {
-			return nil, err
-		}
-		start = row[len(row)-1].to
-	} else if start > 0 {
-		epoch = local.EpochAt(start)
-	}
-	epochs, err := p.epochsBefore(ctx, segments, start, epoch)
-	if err != nil || len(epochs) == 0 {
-		return row, err
-	}
-	branch := Local{End: start, EpochAt: func(offset int64) int32 { return epochAt(epochs, offset) }}
-	var own []piece
-	foreign := false
-	for _, s := range segments {
-		if s.base >= start {
-			continue
-		}
-		below := piece{s, s.base, min(s.end, start)}
-		to, err := p.agreed(ctx, below, branch)
-		if err != nil {
-			return nil, err
-		}
-		if foreign = foreign || to < below.to; to > s.base {
-			own = append(own, piece{s, s.base, to})
-		}
-	}
-	if foreign {
-		for _, piece := range own {
-			row = overlay(row, piece)
-		}
-	}
-	return row, nil
-}
-
-// latestBranch ends a row with the branch of the latest copy. Earlier leaders may have copied more, of a branch that was dropped.
-func (p *Partition) latestBranch(ctx context.Context, row []piece, latest *segment) ([]piece, error) {
-	for i := find(row, latest.end); i < len(row); i++ {
-		before := row[i-1]
-		if row[i].copied >= before.copied {
-			continue
-		}
-		epochs, err := p.epochsOf(ctx, row[i].segment)
-		if err != nil && !unreadable(err) {
-			return nil, err
-		}
-		if epoch := epochAt(epochs, before.to-1); row[i].from > before.to || epoch >= 0 && epoch != before.epoch {
-			return row[:i], nil
-		}
-	}
-	return row, nil
-}
-
-// epochsBefore returns the epochs of a log that begins at start with the given epoch (-1 if unknown), from the index of a segment that
-// reaches start. A segment with that epoch is certainly of the same branch. Without one, the latest copy that can precede it counts.
-func (p *Partition) epochsBefore(ctx context.Context, byLeader []*segment, start int64, epoch int32) ([]Epoch, error) {
-	var possible []Epoch
-	for _, s := range slices.Backward(byLeader) {
-		if start == 0 || s.base > start || s.end < start {
-			continue
-		}
-		epochs, err := p.epochsOf(ctx, s)
-		if unreadable(err) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		if epoch >= 0 && epochAt(epochs, start) == epoch {
-			return epochs, nil
-		}
-		if possible == nil && s.base < start && (epoch < 0 || epochAt(epochs, start-1) <= epoch) {
-			possible = epochs
-		}
-	}
-	return possible, nil
+// contradicts reports whether the name of a segment shows that it does not end on the branch with these epochs.
+func contradicts(s *segment, epochs []Epoch) bool {
+	epoch := epochAt(epochs, s.end-1)
+	return epoch >= 0 && epoch != s.epoch
 }
 
 // agreed returns the offset up to which a piece holds what a log holds. It reads the index only if the segment's name leaves a doubt.
 func (p *Partition) agreed(ctx context.Context, part piece, log Local) (int64, error) {
-	if log.End == 0 || part.to <= log.Start {
+	if part.end <= log.End && !contradicts(part.segment, log.Epochs) {
 		return part.to, nil
-	}
-	if part.end <= log.End {
-		if epoch := log.EpochAt(part.end - 1); epoch < 0 || epoch == part.epoch {
-			return part.to, nil
-		}
 	}
 	epochs, err := p.epochsOf(ctx, part.segment)
-	if unreadable(err) { // a read reports it
-		return part.to, nil
+	if unreadable(err) {
+		return part.from, nil
 	}
 	return agreedBy(part, epochs, log), err
 }
 
 // agreedBy is agreed for a piece whose epochs are known. Where there is nothing to compare, the piece is right.
 func agreedBy(p piece, epochs []Epoch, local Local) int64 {
-	if local.End == 0 || p.to <= local.Start {
+	if p.to <= local.Start {
 		return p.to
 	}
 	if local.End <= p.from {
@@ -186,101 +271,17 @@ func agreedBy(p piece, epochs []Epoch, local Local) int64 {
 	}
 	low, high := max(p.from, local.Start), min(p.to, local.End)
 	n := sort.Search(int(high-low), func(i int) bool {
-		here := local.EpochAt(low + int64(i))
+		here := epochAt(local.Epochs, low+int64(i))
 		return here >= 0 && here != epochAt(epochs, low+int64(i))
 	})
 	return low + int64(n)
-}
-
-// checkEnd cuts the end of a row where it contradicts the local log, and returns the epochs up to there.
-func (p *Partition) checkEnd(ctx context.Context, row []piece, local Local) ([]piece, []Epoch, error) {
-	end := len(row)
-	for n := len(row); n > 0; n-- {
-		last := &row[n-1]
-		epochs, err := p.epochsOf(ctx, last.segment)
-		if unreadable(err) {
-			p.t.options.Log.Error("the index of a tiered segment cannot be read", "partition", p.tp, "object", last.key(indexSuffix), "error", err)
-			if local.Start <= last.from && last.to <= local.End {
-				end = n - 1 // the local log has it still: it is copied again
-			}
-			continue
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		to := agreedBy(*last, epochs, local)
-		if to <= last.from {
-			end = n - 1
-			continue
-		}
-		if to < last.to {
-			last.to, end = to, n
-		}
-		return row[:end], epochs[:len(epochs)-countFrom(epochs, last.to)], nil
-	}
-	return row[:end], nil, nil
-}
-
-// checkLastBatch ends a row where the local log begins if that log has other bytes for the row's last batch. The epochs of a copy are its
-// source's, so an unclean election here begins no new one, and the source may have sent other records the second time.
-func (p *Partition) checkLastBatch(ctx context.Context, row []piece, epochs []Epoch, local Local) ([]piece, []Epoch, error) {
-	first := find(row, local.Start)
-	if first == len(row) || row[len(row)-1].to > local.End {
-		return row, epochs, nil
-	}
-	start, last := max(local.Start, row[first].from), row[len(row)-1].to-1
-	ours, at, err := local.soundBatch(start, last)
-	if ours == nil {
-		return row, epochs, err
-	}
-	in := row[find(row, at)]
-	switch same, err := p.hasBatch(ctx, in, at, ours); {
-	case same || err != nil && !unreadable(err):
-		return row, epochs, err
-	case at < last && (err != nil || at < in.from): // nothing contradicts the row, and it has the only sound bytes of the last batch
-		return row, epochs, nil
-	}
-	return p.checkEnd(ctx, cutAt(row, first, start, local), local)
-}
-
-// soundBatch returns the batch at the offset last or, if that is damaged, an earlier one from start on, with an offset in it. The steps
-// double, since a damaged batch does not say where it begins.
-func (l Local) soundBatch(start, last int64) (batch []byte, at int64, err error) {
-	for back := int64(0); ; back = max(1, 2*back) {
-		at = max(start, last-back)
-		if batch, err = l.BatchAt(at); batch != nil {
-			return batch, min(last, max(at, record.Batch(batch).BaseOffset())), err // it may follow a gap
-		}
-		if err != nil || at == start {
-			return nil, at, err
-		}
-	}
-}
-
-// hasBatch reports whether the chunk with an offset of a piece has a batch.
-func (p *Partition) hasBatch(ctx context.Context, in piece, offset int64, batch []byte) (bool, error) {
-	held, err := p.t.indexes.await(ctx, want{place: place{in.segment, indexPlace}, size: in.indexSize})
-	if err != nil {
-		return false, err
-	}
-	defer held.release()
-	x := held.value.(*index)
-	if len(x.chunks) == 0 {
-		return false, nil
-	}
-	it, err := p.t.chunks.await(ctx, x.want(in.segment, x.find(offset)))
-	if err != nil {
-		return false, err
-	}
-	defer it.release()
-	return bytes.Contains(it.value.(*chunk).bytes, batch), nil
 }
 
 // epochsOf reads the epochs of a segment's log, up to its end, from its index.
 func (p *Partition) epochsOf(ctx context.Context, s *segment) ([]Epoch, error) {
 	x, err := p.t.indexes.await(ctx, want{place: place{s, indexPlace}, size: s.indexSize})
 	if err != nil {
-		return nil, err
+		return nil, p.flaws.ofIndex(s, err)
 	}
 	defer x.release()
 	return x.value.(*index).epochs, nil

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 )
 
@@ -51,7 +52,7 @@ func TestAStartOfADroppedBranchHidesNoRecord(t *testing.T) {
 		store, dropped := NewMemory(), (&local{}).grow(1, 40)
 		p := load(t, open(t, store), dropped)
 		upload(t, p, dropped.segment(0, 40, 1))
-		if err := p.AdvanceStart(t.Context(), 30); err != nil {
+		if err := p.AdvanceStart(t.Context(), 30, 1); err != nil {
 			t.Fatal(err)
 		}
 		l := (&local{}).grow(1, 10).grow(2, c.end)
@@ -78,10 +79,66 @@ func TestAStartAboveTheLocalStartApplies(t *testing.T) {
 	store, l := NewMemory(), (&local{}).grow(1, 40)
 	p := load(t, open(t, store), l)
 	upload(t, p, l.segment(0, 40, 1))
-	if err := p.AdvanceStart(t.Context(), 30); err != nil {
+	if err := p.AdvanceStart(t.Context(), 30, 1); err != nil {
 		t.Fatal(err)
 	}
 	if p = load(t, open(t, store), l); p.Start() != 30 {
 		t.Errorf("the store begins at %d, want 30", p.Start())
+	}
+}
+
+// Retention writes the start 1,000, and an unclean leader continues at 600. The start stays in the store, or arrives only after that
+// leader has copied its records. Its successor applies the start to none of them, and the dropped branch keeps it.
+func TestALastingStartDeletesNoLaterBranch(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		dropped := (&local{}).grow(1, 1101)
+		store := tiered(t, dropped, 1100)
+		former := load(t, open(t, store), dropped)
+		if !late {
+			must(t, former.AdvanceStart(t.Context(), 1000, 1))
+		}
+		l := (&local{start: 500}).growFrom(dropped, 600).grow(2, 1201)
+		p := load(t, open(t, store), l)
+		upload(t, p, l.segment(500, 1200, 2))
+		if late {
+			must(t, former.AdvanceStart(t.Context(), 1000, 1))
+		} else if found := store.take(1000, startSuffix); len(found) > 0 {
+			t.Error("an earlier release would apply the dropped start")
+		}
+		l.start, l.leader = 1200, 3
+		p = load(t, open(t, store), l)
+		keepAll(t, p)
+		if p.Start() > 600 || len(p.Holes()) > 0 || !bytes.Equal(readAll(t, p, 600, 1<<20), l.bytes(600, 1200)) {
+			t.Errorf("late=%t: the successor has %d to %d, with the holes %v", late, p.Start(), p.End(), p.Holes())
+		}
+		dropped.leader = 4
+		wantRow(t, load(t, open(t, store), dropped), "1000 1100 []")
+	}
+}
+
+// growFrom takes the batches of another log, up to an offset.
+func (l *local) growFrom(other *local, end int64) *local {
+	l.batches = slices.Clone(other.batches[:end])
+	return l
+}
+
+// Both branches end at offset 40, and the replica of the first returns without a record on its disk.
+func TestAReturningLeaderAndItsFollowersReadTheirOwnBranch(t *testing.T) {
+	first := (&local{}).grow(1, 40)
+	store := tiered(t, first, 40)
+	second := (&local{}).growFrom(first, 10).grow(2, 40)
+	p := load(t, open(t, store), second)
+	upload(t, p, second.segment(10, 25, 2))
+	upload(t, p, second.segment(25, 40, 2))
+	must(t, p.AdvanceStart(t.Context(), 25, 2))
+	keepAll(t, p)
+
+	first.leader = 3
+	if p = load(t, open(t, store), first); p.Start() != 25 || !bytes.Equal(readAll(t, p, 25, 1<<20), first.bytes(25, 40)) {
+		t.Errorf("the leader that has returned begins at %d, or reads the other branch", p.Start())
+	}
+	follower := (&local{start: 40, began: 40, leader: 4}).growFrom(first, 40).grow(3, 41)
+	if p = load(t, open(t, store), follower); p.Start() != 25 || !bytes.Equal(readAll(t, p, 25, 1<<20), first.bytes(25, 40)) {
+		t.Errorf("its follower, which knows no earlier epoch, begins at %d, or reads the other branch", p.Start())
 	}
 }

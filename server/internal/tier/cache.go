@@ -311,7 +311,7 @@ func (w *want) ask(ctx context.Context, store Store) (any, error) {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
 		x, err := parseIndex(b)
-		if err == nil && (x.base != w.base || x.end != w.end || x.size != w.segment.size) {
+		if err == nil && (x.base != w.base || x.end != w.end || x.size != w.segment.size && w.segment.size != absent) {
 			err = fmt.Errorf("%w: it is the index of offsets %d to %d in %d bytes", ErrDamaged, x.base, x.end, x.size)
 		}
 		if err != nil {

@@ -64,7 +64,7 @@ func TestReadDoesNotWait(t *testing.T) {
 			t.Fatalf("after %d calls: %v", calls, err)
 		}
 		s.Range.Release()
-		if _, err := g.p.Read(10, 5000, true, nil); kafka.CodeOf(err) != kafka.OffsetOutOfRange {
+		if _, err := g.p.Read(10, 5000, true, nil); err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange { // a consumer would skip
 			t.Errorf("a read behind the end: %v", err)
 		}
 	})

@@ -145,7 +145,10 @@ func (d *Directory) List(ctx context.Context, prefix string, each func(Object) e
 	if err := d.present(); err != nil {
 		return err
 	}
-	return d.walk(ctx, strings.TrimSuffix(prefix, "/"), each)
+	if err := d.walk(ctx, strings.TrimSuffix(prefix, "/"), each); err != nil {
+		return err
+	}
+	return d.present() // a share that went away meanwhile looks empty
 }
 
 func (d *Directory) walk(ctx context.Context, dir string, each func(Object) error) error {
@@ -210,7 +213,7 @@ func (d *Directory) Delete(ctx context.Context, keys ...string) error {
 		for ; dir != d.root && d.fs.Remove(dir) == nil; dir = path.Dir(dir) { // fails where it is not empty
 		}
 	}
-	return nil
+	return d.present() // on a share that went away meanwhile, every object looks deleted
 }
 
 // sortedAsKeys sorts the entries of a directory in the order of object names, in which a slash follows the name of a directory.

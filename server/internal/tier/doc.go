@@ -11,13 +11,13 @@
 //	    |                    |                    leader epoch in which it was copied
 //	    |                    the offset behind it
 //	    its first offset
-//	    00000000000000005000.start                                           DeleteRecords moved the log's start here
+//	    00000000000000005000.start                                           the partition begins here (marks.go)
 //
-// A copy that begins anew has the same topic id and leader epochs as before. So a partition that is tiered as a copy has its objects in
-// <partition>.copy/<generation>/ instead, also after its promotion.
+// A partition gets another directory when its copy begins anew, or tiered storage is turned on again (era.go).
 //
-// No object changes. The .index is written last and deleted first, so that a crash between two requests leaves a segment that counts
-// and is whole, or one that does not count.
+// A segment's .log never changes. Its .index is written last and deleted first, and is made anew if it is lost (mend.go).
+//
+// Only a stored start deletes segments (retain.go). What a listing lacks is a hole: its reads fail, and nothing else follows (holes.go).
 //
 // Leaders cut a log into segments at different offsets, so segments overlap. A Partition joins pieces of them into one row
 // (row.go): at each offset it reads the segment of the latest leader, unless an unclean election has put that one on another branch

@@ -3,6 +3,7 @@ package tier
 import (
 	"bytes"
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -11,14 +12,21 @@ func FuzzNames(f *testing.F) {
 	f.Add("00000000000000004711.00000000000000009000.7.6.1700000000000.log")
 	f.Add("00000000000000004711.00000000000000009000.7.-1.1700000000000.index")
 	f.Add("00000000000000005000.start")
+	f.Add(".period/2.copy/1700000000000/00000000000000005000.dropped")
 	f.Add("orders-AQIDAAAAAAAAAAAAAAAAAA")
 	f.Fuzz(func(t *testing.T, name string) {
 		s, suffix, ok := parseKey("d/", name)
 		switch {
-		case ok && suffix == startSuffix && startKey("d/", s.base) != "d/"+name:
-			t.Errorf("%q is read as the start %d", name, s.base)
-		case ok && suffix != startSuffix && s.key(suffix) != "d/"+name:
+		case !ok:
+		case suffix != logSuffix && suffix != indexSuffix:
+			if markKey("d/", s.base, suffix) != "d/"+name {
+				t.Errorf("%q is read as a mark at %d", name, s.base)
+			}
+		case s.key(suffix) != "d/"+name:
 			t.Errorf("%q is read as %q", name, s.key(suffix))
+		}
+		if e, ok := parseEra(name); ok && (e.Period < 0 || e.Generation < 0 || !strings.HasPrefix(name, e.dir())) {
+			t.Errorf("%q is read as the era %+v", name, e)
 		}
 		if id, ok := parseTopicDir(name); ok && name[len(name)-22:] != id.String() {
 			t.Errorf("%q is read as the topic %v", name, id)

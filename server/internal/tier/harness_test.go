@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"sort"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -17,6 +18,8 @@ var ordersID = kafka.TopicID{1, 2, 3}
 // local is a log, as a replica has it: batches of a few records, with the epochs of their leaders.
 type local struct {
 	start   int64
+	began   int64 // it knows no epoch below
+	leader  int32
 	batches []batch
 }
 
@@ -60,15 +63,19 @@ func (l *local) segment(from, to int64, epoch int32) Segment {
 	return Segment{Base: from, End: to, LeaderEpoch: epoch, Log: bytes.NewReader(b), Size: int64(len(b))}
 }
 
+// view describes the log to the store. Its leader's epoch is that of its last batch, unless leader says otherwise.
 func (l *local) view() Local {
-	return Local{Start: l.start, End: l.end(), EpochAt: func(offset int64) int32 {
-		for _, b := range l.batches {
-			if offset < b.next {
-				return b.epoch
-			}
+	v := Local{Start: l.start, End: l.end(), LeaderEpoch: l.leader}
+	for _, b := range l.batches {
+		if n := len(v.Epochs); b.next > l.began && (n == 0 || v.Epochs[n-1].Epoch < b.epoch) {
+			v.Epochs = append(v.Epochs, Epoch{b.epoch, max(b.base, l.began)})
 		}
-		return -1
-	}}
+		v.LeaderEpoch = max(v.LeaderEpoch, b.epoch)
+	}
+	v.BatchAt = func(offset int64) ([]byte, error) {
+		return l.batches[sort.Search(len(l.batches), func(i int) bool { return l.batches[i].next > offset })].bytes, nil
+	}
+	return v
 }
 
 func open(t *testing.T, store Store) *Tier {
@@ -79,7 +86,7 @@ func open(t *testing.T, store Store) *Tier {
 
 func load(t *testing.T, tier *Tier, l *local) *Partition {
 	t.Helper()
-	p := tier.Partition(orders, ordersID, 0)
+	p := tier.Partition(orders, ordersID, Era{})
 	if err := p.Load(t.Context(), l.view()); err != nil {
 		t.Fatal(err)
 	}

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -121,10 +121,11 @@ func (m *model) lead() {
 		m.tier.Close()
 	}
 	m.epoch++
+	m.log.leader = m.epoch
 	m.cuts = m.rand.Uint64()
 	m.tier = New(Options{Store: &Fail{m.memory, m.rule}, ClusterID: "c"})
 	m.tier.chunkBytes = int64(100 + m.rand.IntN(1000))
-	m.p = m.tier.Partition(orders, ordersID, 0)
+	m.p = m.tier.Partition(orders, ordersID, Era{})
 	m.step("epoch %d leads with %d to %d", m.epoch, m.log.start, m.log.end())
 	m.persist("load", func() error { return m.p.Load(m.Context(), m.log.view()) })
 	m.step("the store has %d to %d", m.p.Start(), m.p.End())
@@ -260,35 +261,26 @@ func (m *model) retain() {
 		m.fail("retention moved the start from %d to %d, and returned %d", before, m.p.Start(), start)
 	}
 	m.step("retention: %v; the store has %d to %d", err, m.p.Start(), m.p.End())
-	if start < 0 && m.log.start < m.p.Floor() { // the oldest records go first, and these are on the disk
+	if m.p.End() < 0 && m.log.start < m.p.Floor() { // the oldest records go first, and these are on the disk
 		m.log.start = min(m.p.Floor(), m.log.end())
 	}
 }
 
-// clean lets a day go by, after which the store has no more than what is read.
+// clean lets a day go by, after which the store has one start, and no segment below it.
 func (m *model) clean() {
-	m.lost = nil
-	time.Sleep(litterAge + time.Hour)
-	if m.p.epoch < 0 { // this leader has copied nothing yet
-		return
-	}
+	time.Sleep(listEvery)
 	m.broken.Store(false)
-	for range 2 { // the first finds old starts, the second deletes them
-		m.persist("clean", func() error {
-			_, err := m.p.Retain(m.Context(), Retention{Now: time.Now(), Ms: -1, Bytes: -1})
-			return err
-		})
-	}
+	m.persist("list again", func() error { return m.p.Refresh(m.Context(), m.log.view()) })
+	m.persist("clean", func() error {
+		_, err := m.p.Retain(m.Context(), Retention{Now: time.Now(), Ms: -1, Bytes: -1})
+		return err
+	})
 	m.step("a day goes by; the store has %d to %d", m.p.Start(), m.p.End())
-	want := map[string]bool{}
-	for _, piece := range m.p.view.Load().row {
-		want[piece.key(logSuffix)], want[piece.key(indexSuffix)] = true, true
-		if piece.base < m.p.Start() {
-			want[startKey(m.p.dir, m.p.Start())] = true
+	for key := range m.memory.objects {
+		s, suffix, _ := parseKey(m.p.dir, strings.TrimPrefix(key, m.p.dir))
+		if suffix == startSuffix && s.base != m.p.Start() || s.end > 0 && s.end <= m.p.Floor() {
+			m.fail("the store begins at %d, and has %s", m.p.Start(), key)
 		}
-	}
-	if len(m.memory.objects) != len(want) {
-		m.fail("the store has %q, want %v", slices.Sorted(maps.Keys(m.memory.objects)), slices.Sorted(maps.Keys(want)))
 	}
 }
 
@@ -303,7 +295,7 @@ func (m *model) deleteRecords() {
 	}
 	offset := low + m.rand.Int64N(m.log.end()-low) + 1
 	m.log.start = max(m.log.start, offset)
-	m.persist("delete records", func() error { return m.p.AdvanceStart(m.Context(), offset) })
+	m.persist("delete records", func() error { return m.p.AdvanceStart(m.Context(), offset, m.log.view().EpochAt(offset-1)) })
 	m.deleted = max(m.deleted, offset)
 	m.step("records below %d are deleted; the store has %d to %d", offset, m.p.Start(), m.p.End())
 }
@@ -311,7 +303,7 @@ func (m *model) deleteRecords() {
 // check reads all that the store has.
 func (m *model) check() {
 	start, end := m.p.Start(), m.p.End()
-	if start < 0 {
+	if end < 0 {
 		if m.log.start > max(m.deleted, m.expired) {
 			m.fail("the store has nothing, and the disk begins at %d", m.log.start)
 		}

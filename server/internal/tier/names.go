@@ -12,9 +12,10 @@ import (
 const (
 	logSuffix   = ".log"
 	indexSuffix = ".index"
-	startSuffix = ".start"
-	// copiesSuffix follows the number of a partition, in the directory that has one directory for each generation of a copy.
-	copiesSuffix = ".copy"
+	// The kinds of marks.
+	startSuffix   = ".start"
+	droppedSuffix = ".dropped"
+	branchSuffix  = ".branch"
 )
 
 // maxTopicPart is how much of a topic's name goes into object names, so that it also fits the name of a directory. The topic id
@@ -49,6 +50,12 @@ type segment struct {
 	indexSize int64 // of the .index
 }
 
+// absent is the size of an object that the store lacks.
+const absent = -1
+
+// complete reports whether the store has both objects.
+func (s *segment) complete() bool { return s.size != absent && s.indexSize != absent }
+
 // key returns the name of one of the segment's objects.
 func (s *segment) key(suffix string) string {
 	return fmt.Sprintf("%s%020d.%020d.%d.%d.%d%s", s.dir, s.base, s.end, s.copied, s.epoch, s.newest, suffix)
@@ -59,12 +66,7 @@ func (s *segment) same(o *segment) bool {
 	return s.base == o.base && s.end == o.end && s.copied == o.copied && s.epoch == o.epoch && s.newest == o.newest
 }
 
-// startKey returns the name of the object that says where DeleteRecords moved the log's start.
-func startKey(dir string, offset int64) string {
-	return fmt.Sprintf("%s%020d%s", dir, offset, startSuffix)
-}
-
-// parseKey reads the name of an object of a partition, without its directory. For a start, s.base is the offset. ok is false for names
+// parseKey reads the name of an object of a partition, without its directory. For a mark, s.base is the offset. ok is false for names
 // that none of ours has.
 func parseKey(dir, name string) (s segment, suffix string, ok bool) {
 	s.dir = dir
@@ -84,8 +86,8 @@ func parseKey(dir, name string) (s segment, suffix string, ok bool) {
 	}
 	s.base, s.end, s.copied, s.epoch, s.newest = numbers[0], numbers[1], int32(numbers[2]), int32(numbers[3]), numbers[4]
 	switch {
-	case suffix == startSuffix:
-		return s, suffix, s.base >= 0 && startKey("", s.base) == name
+	case suffix == startSuffix, suffix == droppedSuffix, suffix == branchSuffix:
+		return s, suffix, s.base >= 0 && markKey("", s.base, suffix) == name
 	case suffix != logSuffix && suffix != indexSuffix || s.base < 0 || s.end <= s.base || s.copied < 0 || s.epoch < -1 || s.newest < 0:
 		return s, "", false
 	}

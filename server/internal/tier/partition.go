@@ -2,13 +2,11 @@ package tier
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,61 +19,21 @@ import (
 type Partition struct {
 	t   *Tier
 	tp  kafka.TopicPartition
-	dir string // of its objects, with a slash at the end
-	// generation is that of a tiered copy, and copies the directory of all its generations. Otherwise they are 0 and "".
-	generation int64
-	copies     string
+	era Era
+	// name is what the directories of all its eras begin with. dir is that of this era, with a slash at the end.
+	name, dir string
 
-	view atomic.Pointer[view] // nil before Load
+	view  atomic.Pointer[view] // nil before Load
+	flaws flaws
 
-	turn     chan struct{} // full while a call changes what follows, or the store
-	segments []*segment    // all that may count, those that nothing reads too
-	starts   []int64       // the .start objects that are there
-	epoch    int32         // in which this node copied last; -1
-	untidy   bool          // there may be objects below the start
-	cleaned  time.Time     // when the store was last looked through for what nothing reads
+	turn    chan struct{} // full while a call changes what follows, or the store
+	objects listing       // all that may be there, also those that nothing reads
+	epoch   int32         // in which this node leads
+	untidy  bool          // the start may not be stored, or there may be objects below it
 
 	reading sync.Mutex
 	streams [8]stream // those read last
 	oldest  int       // of streams
-}
-
-// view is what readers see; it does not change.
-type view struct {
-	row    []piece // ascending, without a hole
-	epochs []Epoch // from the beginning of the row, or before
-	size   int64
-	floor  int64 // what lies below was deleted and stays so. Invariant: the row begins there or behind it
-}
-
-func newView(row []piece, epochs []Epoch, floor int64) *view {
-	v := &view{row: from(row, floor), epochs: epochs, floor: floor}
-	for _, p := range row {
-		v.size += p.bytes()
-	}
-	return v
-}
-
-func (v *view) start() int64 {
-	if v == nil || len(v.row) == 0 {
-		return -1
-	}
-	return v.row[0].from
-}
-
-func (v *view) end() int64 {
-	if v == nil || len(v.row) == 0 {
-		return -1
-	}
-	return v.row[len(v.row)-1].to
-}
-
-// Local is what a replica has of the partition.
-type Local struct {
-	Start, End int64                    // End is 0 on a new disk: nothing in the store contradicts that
-	EpochAt    func(offset int64) int32 // of the record at an offset within it
-	// BatchAt returns the batch that has an offset, or none if it is damaged. The field is nil where leader epochs identify the records.
-	BatchAt func(offset int64) ([]byte, error)
 }
 
 // Segment is a closed segment to be copied.
@@ -107,96 +65,35 @@ func (p *Partition) fail(what string, err error) error {
 	return fmt.Errorf("%s %s: %w", what, p.tp, err)
 }
 
-// Load finds out what the store has, and changes nothing there. Where that contradicts the local log, after an unclean election, it
-// ends for readers, and is to be copied again from there on.
-func (p *Partition) Load(ctx context.Context, local Local) error {
-	if err := p.begin(ctx); err != nil {
-		return err
-	}
-	defer p.done()
-	found, err := p.list(ctx)
-	if err != nil {
-		return p.fail("list the tiered segments of", err)
-	}
-	floor, err := p.floorOf(ctx, found, local)
-	if err != nil {
-		return p.fail("load the tiered segments of", err)
-	}
-	row, epochs, err := p.align(ctx, found.segments, floor, local)
-	if err == nil && local.BatchAt != nil {
-		row, epochs, err = p.checkLastBatch(ctx, row, epochs, local)
-	}
-	if err != nil {
-		return p.fail("load the tiered segments of", err)
-	}
-	p.segments, p.starts, p.epoch, p.cleaned = found.segments, found.starts, -1, time.Now()
-	p.untidy = true
-	p.view.Store(newView(unbroken(row), epochs, floor))
-	return nil
-}
-
-// listing is the objects of a partition.
-type listing struct {
-	segments []*segment // with both objects
-	starts   []int64
-	halves   []Object // logs without an index, and the reverse
-}
-
-func (p *Partition) list(ctx context.Context) (found listing, err error) {
-	var objects []Object
-	err = p.t.options.Store.List(ctx, p.dir, func(o Object) error {
-		objects = append(objects, o)
-		return nil
-	})
-	if err != nil {
-		return found, err
-	}
-	slices.SortFunc(objects, func(a, b Object) int { return cmp.Compare(a.Key, b.Key) })
-	var last *segment // an index, whose log comes next
-	var lastObject Object
-	drop := func() {
-		if last != nil {
-			found.halves = append(found.halves, lastObject)
-		}
-		last = nil
-	}
-	for _, o := range objects {
-		s, suffix, ok := parseKey(p.dir, strings.TrimPrefix(o.Key, p.dir))
-		switch {
-		case !ok: // not ours
-		case suffix == startSuffix:
-			found.starts = append(found.starts, s.base)
-		case suffix == indexSuffix:
-			drop()
-			s.indexSize = o.Size
-			last, lastObject = &s, o
-		case last != nil && last.key(logSuffix) == o.Key:
-			last.size = o.Size
-			found.segments = append(found.segments, last)
-			last = nil
-		default:
-			drop()
-			found.halves = append(found.halves, o)
-		}
-	}
-	drop()
-	return found, nil
-}
-
 // Loaded reports whether Load has succeeded.
 func (p *Partition) Loaded() bool { return p.view.Load() != nil }
 
-// Start returns the first offset that can be read, or -1 without segments.
-func (p *Partition) Start() int64 { return p.view.Load().start() }
+// Start returns where the partition begins, or -1 if the store does not say.
+func (p *Partition) Start() int64 {
+	if v := p.view.Load(); v != nil {
+		return v.start
+	}
+	return -1
+}
 
-// End returns the offset after the last that can be read, or -1 without segments.
-func (p *Partition) End() int64 { return p.view.Load().end() }
+// End returns the offset after the last segment or hole, or -1 without either.
+func (p *Partition) End() int64 {
+	if v := p.view.Load(); v != nil && v.covers(v.start) {
+		return v.end
+	}
+	return -1
+}
 
-// Floor returns the offset below which retention and DeleteRecords have deleted all, as far as this node knows: also where nothing is
-// left, so that Start is -1.
+// Empty reports whether there is no segment to read.
+func (p *Partition) Empty() bool {
+	v := p.view.Load()
+	return v == nil || len(v.row) == 0
+}
+
+// Floor returns the offset below which retention and DeleteRecords have deleted all, as far as this node knows.
 func (p *Partition) Floor() int64 {
 	if v := p.view.Load(); v != nil {
-		return v.floor
+		return v.floor.offset
 	}
 	return 0
 }
@@ -234,7 +131,7 @@ func (p *Partition) EndOffsetForEpoch(epoch int32) (of int32, end int64, ok bool
 	if n == 0 {
 		return -1, -1, false
 	}
-	if end = v.end(); n < len(v.epochs) {
+	if end = v.end; n < len(v.epochs) {
 		end = v.epochs[n].Start
 	}
 	return v.epochs[n-1].Epoch, end, true
@@ -243,14 +140,14 @@ func (p *Partition) EndOffsetForEpoch(epoch int32) (of int32, end int64, ok bool
 // EpochAt returns the leader epoch of the record at an offset; -1 when it is not known.
 func (p *Partition) EpochAt(offset int64) int32 {
 	v := p.view.Load()
-	if v == nil || offset < v.start() || offset >= v.end() {
+	if !v.covers(offset) {
 		return -1
 	}
 	return epochAt(v.epochs, offset)
 }
 
 // Upload copies a segment, all of whose records are below the last stable offset. It may be called again after an error. A segment that
-// overlaps others takes their place; one behind a hole is the beginning of a new row.
+// overlaps others takes their place.
 func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	if err := p.begin(ctx); err != nil {
 		return err
@@ -263,58 +160,42 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	if s.Base >= s.End {
 		return nil
 	}
-	// A start above the floor is of a dropped branch. The next leader would apply it to the records that reuse its offsets.
-	if slices.ContainsFunc(p.starts, func(start int64) bool { return start > v.floor }) {
-		if err := p.advance(ctx, v.floor); err != nil {
-			return p.fail("copy a segment of", err)
-		}
-	}
-	x, newest, err := survey(ctx, &s, p.t.chunkBytes)
+	p.epoch = max(p.epoch, s.LeaderEpoch)
+	x, newest, err := survey(ctx, &s, p.t.chunkBytes, nil)
 	if err != nil {
 		return p.fail("copy a segment of", err)
 	}
 	if newest < 0 {
 		newest = time.Now().UnixMilli()
 	}
-	x.epochs = joined(v.epochs, s.Base, x.epochs)
+	next := *v
+	if next.start < 0 {
+		next.start = max(v.floor.offset, s.Base, min(s.Start, s.End))
+	}
+	if s.Base > v.end {
+		next.epochs = nil
+	}
+	next.epochs = joined(next.epochs, s.Base, x.epochs)
+	x.epochs = next.epochs
 	to := &segment{dir: p.dir, base: s.Base, end: s.End, copied: s.LeaderEpoch, epoch: epochAt(x.epochs, s.End-1), newest: newest, size: s.Size}
 	entries := x.append(nil)
 	to.indexSize = int64(len(entries))
+	// A leader of an earlier release would apply the start of a dropped branch to these records, which reuse its offsets.
+	if err := p.storeStart(ctx, &next); err != nil {
+		return p.fail("copy a segment of", err)
+	}
+	if err := p.removeMarks(ctx, &next); err != nil {
+		return p.fail("copy a segment of", err)
+	}
+	// The objects may be there even after an error, and then the next leader finds them.
+	p.objects.segments = append(slices.DeleteFunc(p.objects.segments, to.same), to)
 	if err := p.t.put(ctx, to.key(logSuffix), s.Log, s.Size); err != nil {
 		return p.fail("copy a segment of", err)
 	}
-	floor := max(v.floor, min(s.Start, s.End))
-	if floor > s.Base {
-		if err := p.keepStart(ctx, floor); err != nil {
-			return p.fail("copy a segment of", err)
-		}
-		v = newView(v.row, v.epochs, floor) // also if what follows fails, since then the segment may count all the same
-		p.view.Store(v)
-	}
-	// It may be there even after an error, and then the next leader finds it.
-	p.segments = append(slices.DeleteFunc(p.segments, to.same), to)
 	if err := p.t.put(ctx, to.key(indexSuffix), bytes.NewReader(entries), to.indexSize); err != nil {
 		return p.fail("copy a segment of", err)
 	}
-	if end := v.end(); end >= 0 && s.Base > end {
-		p.t.options.Log.Error("object storage lacks records: what lies before them is not read any more", "partition", p.tp, "from", end, "to", s.Base)
-	}
-	p.epoch = s.LeaderEpoch
-	p.view.Store(newView(unbroken(overlay(slices.Clone(v.row), to.whole())), x.epochs, floor))
-	return nil
-}
-
-// keepStart writes an object that says where the log starts, for segments that begin before.
-func (p *Partition) keepStart(ctx context.Context, offset int64) error {
-	known := slices.Contains(p.starts, offset)
-	if known && offset <= p.Floor() { // one above the floor may be gone, after a failed deletion
-		return nil
-	}
-	if err := p.t.options.Store.Put(ctx, startKey(p.dir, offset), bytes.NewReader(nil), 0); err != nil {
-		return err
-	}
-	if !known {
-		p.starts = append(p.starts, offset)
-	}
+	p.flaws.replaced(to)
+	p.publish(next.with(overlay(slices.Clone(v.row), to.whole())))
 	return nil
 }

@@ -64,7 +64,7 @@ func TestListingsWithoutOrder(t *testing.T) {
 	upload(t, p, l.segment(0, 3, 1))
 	p = load(t, open(t, store), l)
 	upload(t, p, l.segment(3, 6, 2))
-	if _, err := p.Retain(t.Context(), Retention{Now: time.Now().Add(2 * litterAge), Ms: -1, Bytes: -1}); err != nil {
+	if _, err := p.Retain(t.Context(), Retention{Now: time.Now().Add(2 * listEvery), Ms: -1, Bytes: -1}); err != nil {
 		t.Fatal(err)
 	}
 	if p = load(t, open(t, store), l); p.Start() != 0 || p.End() != 6 {
@@ -90,7 +90,7 @@ func TestEveryRequestIsTheLast(t *testing.T) {
 					return errStore
 				}
 				return nil
-			}}).Partition(orders, ordersID, 0)
+			}}).Partition(orders, ordersID, Era{})
 			copied, deleted := int64(-1), int64(0)
 			copySegment := func(from, to int64) error {
 				err := p.Upload(t.Context(), l.segment(from, to, 2))
@@ -105,7 +105,7 @@ func TestEveryRequestIsTheLast(t *testing.T) {
 				func() error { return copySegment(0, 6) },
 				func() error { return copySegment(6, 12) },
 				func() error {
-					err := p.AdvanceStart(t.Context(), 3)
+					err := p.AdvanceStart(t.Context(), 3, 0)
 					if err == nil {
 						deleted = 3
 					}

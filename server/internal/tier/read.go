@@ -28,24 +28,27 @@ type stream struct {
 
 // Read returns whole batches from the one that has offset on: at most maxBytes, but with first at least one. It does not wait. With
 // ErrComing the bytes are on their way, and ready, which may be nil, is called once, from any goroutine and perhaps before Read returns,
-// when it is worth asking again. An offset outside of Start to End is OFFSET_OUT_OF_RANGE.
+// when it is worth asking again. An offset below Start is OFFSET_OUT_OF_RANGE, and one in a hole CORRUPT_MESSAGE.
 //
 // Slices take room in the cache: a caller that waits for one holds no other.
 func (p *Partition) Read(offset int64, maxBytes int, first bool, ready func()) (Slice, error) {
 	v := p.view.Load()
-	if v == nil || offset < v.start() || offset >= v.end() {
-		return Slice{}, kafka.OffsetOutOfRange.Errorf("offset %d of %s is not in object storage, which has %d to %d", offset, p.tp, v.start(), v.end())
+	if v != nil && v.start >= 0 && offset >= max(v.start, v.end) {
+		return Slice{NextOffset: offset}, p.errBehindEnd(offset)
+	}
+	if !v.covers(offset) {
+		return Slice{}, kafka.OffsetOutOfRange.Errorf("offset %d of %s is not in object storage, which begins at %d", offset, p.tp, p.Start())
 	}
 	known := p.reader(offset)
 	asked := offset
-	for i := find(v.row, offset); i < len(v.row); i++ {
-		s, at, err := p.readPiece(v.row[i], max(offset, v.row[i].from), maxBytes, first, ready)
+	for i := find(v.row, offset); i < len(v.row) && v.row[i].from <= offset; i++ {
+		s, at, err := p.readPiece(v.row[i], offset, maxBytes, first, ready)
 		if errors.Is(err, ErrComing) && known != nil {
 			p.fetchAhead(v.row[i:], at, p.reachOf(known))
 		}
 		if err != nil {
 			if !errors.Is(err, ErrComing) {
-				err = p.fail("read tiered records of", err)
+				err = p.fail("read tiered records of", p.flaws.ofRead(err))
 			}
 			return Slice{NextOffset: asked}, err
 		}
@@ -58,7 +61,10 @@ func (p *Partition) Read(offset int64, maxBytes int, first bool, ready func()) (
 		}
 		offset = s.NextOffset // there are no batches up to there
 	}
-	return Slice{NextOffset: v.end()}, nil
+	if offset < v.end {
+		return Slice{NextOffset: asked}, p.errHole(v, offset)
+	}
+	return Slice{NextOffset: v.end}, nil
 }
 
 // readPiece is Read within a piece. at is the number of the next chunk that the reader will need. NextOffset is the piece's end when it
@@ -66,7 +72,7 @@ func (p *Partition) Read(offset int64, maxBytes int, first bool, ready func()) (
 func (p *Partition) readPiece(in piece, offset int64, maxBytes int, first bool, ready func()) (s Slice, at int, err error) {
 	held, err := p.t.indexes.get(want{place: place{in.segment, indexPlace}, size: in.indexSize}, ready)
 	if err != nil {
-		return s, 0, err
+		return s, 0, p.flaws.ofIndex(in.segment, err)
 	}
 	defer held.release()
 	x := held.value.(*index)
@@ -253,16 +259,25 @@ func (p *Partition) OffsetForTimestamp(ctx context.Context, ms int64) (at Timest
 	if v == nil {
 		return at, false, p.fail("search by time in", errNotLoaded)
 	}
+	// A hole may have the record, unless an older one follows it.
+	next := v.start
 	for _, in := range v.row {
-		if in.newest < ms {
-			continue
+		behindHole := in.from > next
+		if in.newest >= ms {
+			at, found, err = p.search(ctx, in, ms)
 		}
-		if at, found, err = p.search(ctx, in, ms); err != nil {
-			return at, false, p.fail("search by time in", err)
-		}
-		if found {
+		switch {
+		case err != nil:
+			return at, false, p.fail("search by time in", p.flaws.ofRead(err))
+		case found && behindHole && at.Offset == in.from:
+			return TimestampOffset{}, false, p.errHole(v, next)
+		case found:
 			return at, true, nil
 		}
+		next = in.to
+	}
+	if v.covers(next) {
+		return at, false, fmt.Errorf("%w: %w", ErrLastHole, p.errHole(v, next))
 	}
 	return at, false, nil
 }

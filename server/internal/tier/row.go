@@ -54,22 +54,16 @@ func resolve(segments []*segment) []piece {
 	return row
 }
 
-// unbroken returns what follows the last hole of a row. A reader that meets a hole would start over at what is before it, for ever.
-// Where what follows is of earlier leaders alone, it was lost in an unclean election and not covered yet.
-func unbroken(row []piece) []piece {
-	latest := func(row []piece) int32 {
-		return slices.MaxFunc(row, func(a, b piece) int { return cmp.Compare(a.copied, b.copied) }).copied
-	}
-	for i := len(row) - 1; i > 0; i-- {
-		if row[i-1].to == row[i].from {
-			continue
+// merged joins the neighbours in a row that are pieces of one segment.
+func merged(row []piece) (all []piece) {
+	for _, p := range row {
+		if n := len(all); n > 0 && all[n-1].segment == p.segment && all[n-1].to == p.from {
+			all[n-1].to = p.to
+		} else {
+			all = append(all, p)
 		}
-		if latest(row[i:]) >= latest(row[:i]) {
-			return row[i:]
-		}
-		row = row[:i]
 	}
-	return row
+	return all
 }
 
 // from returns the part of a row that begins at an offset.

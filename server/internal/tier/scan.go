@@ -12,9 +12,9 @@ import (
 // chunkBytes is about how many bytes are fetched at once. A larger batch is one chunk.
 const chunkBytes = 1 << 20
 
-// survey reads a segment of the local log from its beginning to its end, checks it, and makes its index. newest is its greatest
-// timestamp, -1 when it has none; of its epochs the index has those that begin in it.
-func survey(ctx context.Context, s *Segment, chunkBytes int64) (x *index, newest int64, err error) {
+// survey reads a segment from its beginning to its end, checks it, and makes its index. newest is its greatest
+// timestamp, -1 when it has none; of its epochs the index has those that begin in it. visit, which may be nil, sees every batch.
+func survey(ctx context.Context, s *Segment, chunkBytes int64, visit func(batch []byte) error) (x *index, newest int64, err error) {
 	x = &index{base: s.Base, end: s.End, size: s.Size, aborted: s.Aborted}
 	newest = -1
 	next := s.Base
@@ -44,6 +44,11 @@ func survey(ctx context.Context, s *Segment, chunkBytes int64) (x *index, newest
 			}
 			if err != nil {
 				return nil, 0, fmt.Errorf("%w: position %d: %w", ErrDamaged, at, err)
+			}
+			if visit != nil {
+				if err := visit(rest[:len(rest)-len(after)]); err != nil {
+					return nil, 0, err
+				}
 			}
 			if n := len(x.chunks); n == 0 || at+int64(h.Length)-x.chunks[n-1].position > chunkBytes {
 				x.chunks = append(x.chunks, chunkEntry{next, at, -1})

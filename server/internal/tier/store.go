@@ -17,6 +17,9 @@ var (
 	// ErrComing says that bytes are on their way from the store.
 	ErrComing = errors.New("on its way from object storage")
 
+	// ErrLastHole says that a search has found nothing up to a hole that the local log follows.
+	ErrLastHole = errors.New("the record may be missing")
+
 	// ErrDamaged says that bytes are not what was written. It is a CORRUPT_MESSAGE.
 	ErrDamaged = kafka.CorruptMessage.Errorf("damaged")
 )

@@ -26,6 +26,8 @@ type Options struct {
 	Log *slog.Logger // nil: none
 	// Stored is called after each object that was written; nil for none.
 	Stored func()
+	// Broken plants bugs. It acts only in a build with the tag "planted".
+	Broken Broken
 }
 
 const (
@@ -91,15 +93,13 @@ func (t *Tier) Close() error {
 	return nil
 }
 
-// Partition returns the handle of one partition. generation is that of a tiered copy, and otherwise 0. It sends no request to the store.
-func (t *Tier) Partition(tp kafka.TopicPartition, id kafka.TopicID, generation int64) *Partition {
-	p := &Partition{t: t, tp: tp, generation: generation, turn: make(chan struct{}, 1), epoch: -1}
-	name := t.root + topicDir(tp.Topic, id) + "/" + strconv.Itoa(int(tp.Partition))
-	if p.dir = name + "/"; generation != 0 {
-		p.copies = name + copiesSuffix + "/"
-		p.dir = p.copies + strconv.FormatInt(generation, 10) + "/"
+// Partition returns the handle of one partition. It sends no request to the store.
+func (t *Tier) Partition(tp kafka.TopicPartition, id kafka.TopicID, era Era) *Partition {
+	if t.broken(KeepsOneDirectory) {
+		era.Period = 0
 	}
-	return p
+	name := t.root + topicDir(tp.Topic, id) + "/" + strconv.Itoa(int(tp.Partition))
+	return &Partition{t: t, tp: tp, era: era, name: name, dir: name + era.dir(), turn: make(chan struct{}, 1)}
 }
 
 func (t *Tier) put(ctx context.Context, key string, body io.ReaderAt, size int64) error {

@@ -18,7 +18,7 @@ func TestSweep(t *testing.T) {
 	l.append(1, 3, 1000, nil)
 	ids := []kafka.TopicID{{1}, {2}}
 	for _, id := range ids {
-		p := tier.Partition(orders, id, 0)
+		p := tier.Partition(orders, id, Era{})
 		if err := p.Load(t.Context(), l.view()); err != nil {
 			t.Fatal(err)
 		}
@@ -47,8 +47,8 @@ func TestSweep(t *testing.T) {
 			t.Errorf("%s is left", key)
 		}
 	}
-	if len(store.objects) != 3 {
-		t.Errorf("%d objects are left, want 3", len(store.objects))
+	if len(store.objects) != 4 {
+		t.Errorf("%d objects are left, want 4", len(store.objects))
 	}
 }
 
@@ -58,7 +58,7 @@ func TestOnlyEarlierCopiesAreDeleted(t *testing.T) {
 	l.append(1, 3, 1000, nil)
 	ends := func() (all []int64) {
 		for _, generation := range []int64{0, 9, 10, 11} {
-			p := tier.Partition(orders, ordersID, generation)
+			p := tier.Partition(orders, ordersID, Era{Generation: generation})
 			if err := p.Load(t.Context(), l.view()); err != nil {
 				t.Fatal(err)
 			}
@@ -70,7 +70,7 @@ func TestOnlyEarlierCopiesAreDeleted(t *testing.T) {
 	if got := ends(); !slices.Equal(got, []int64{-1, -1, -1, -1}) {
 		t.Errorf("new generations end at %v", got)
 	}
-	if err := tier.Partition(orders, ordersID, 10).DeleteEarlierCopies(t.Context()); err != nil {
+	if err := tier.Partition(orders, ordersID, Era{Generation: 10}).DeleteEarlierEras(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := ends(); !slices.Equal(got, []int64{3, -1, 3, 3}) {
@@ -82,7 +82,7 @@ func TestASweepEndsWhenTheTopicIsCopiedAgain(t *testing.T) {
 	store, l := NewMemory(), &local{}
 	tier := open(t, store)
 	l.append(1, 3, 1000, nil)
-	p := tier.Partition(orders, ordersID, 7)
+	p := tier.Partition(orders, ordersID, Era{Generation: 7})
 	if err := p.Load(t.Context(), l.view()); err != nil {
 		t.Fatal(err)
 	}
@@ -92,8 +92,8 @@ func TestASweepEndsWhenTheTopicIsCopiedAgain(t *testing.T) {
 	for _, after := range []time.Duration{0, 2 * time.Hour} {
 		tier.Sweep(t.Context(), time.Now().Add(after), known)
 	}
-	if len(store.objects) != 2 {
-		t.Errorf("%d objects are left, want 2", len(store.objects))
+	if len(store.objects) != 3 {
+		t.Errorf("%d objects are left, want 3", len(store.objects))
 	}
 }
 
@@ -121,24 +121,6 @@ func TestRowByOffset(t *testing.T) {
 			if got != want {
 				t.Fatalf("seed %d: at %d %+v is read, want %+v", seed, offset, got, want)
 			}
-		}
-	}
-}
-
-// What an unclean election left behind a hole is not taken for the row, and what lies before a hole is.
-func TestRowEndsAtHoles(t *testing.T) {
-	make := func(base, end int64, copied int32) *segment { return &segment{base: base, end: end, copied: copied} }
-	for _, tc := range []struct {
-		segments   []*segment
-		start, end int64
-	}{
-		{[]*segment{make(0, 10, 1), make(10, 20, 1)}, 0, 20},
-		{[]*segment{make(0, 10, 1), make(11, 20, 1)}, 11, 20},
-		{[]*segment{make(0, 10, 2), make(11, 20, 1)}, 0, 10},
-		{[]*segment{make(0, 3, 1), make(5, 10, 3), make(11, 20, 1), make(25, 30, 2)}, 5, 10},
-	} {
-		if v := newView(unbroken(resolve(tc.segments)), nil, 0); v.start() != tc.start || v.end() != tc.end {
-			t.Errorf("the row is %d to %d, want %d to %d", v.start(), v.end(), tc.start, tc.end)
 		}
 	}
 }

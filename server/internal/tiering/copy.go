@@ -37,19 +37,22 @@ type settings struct {
 
 // round copies the segments that are due, and applies retention to object storage.
 func (t *Partition) round() {
-	if t.ctx.Err() != nil || !t.stored.Loaded() {
+	if t.ctx.Err() != nil || !t.Settled() {
 		return
 	}
 	s := settings{t.replica.TierConfig(), t.replica.LogConfig()}
 	doing, err := "delete what the source has deleted", t.takeStart()
-	if err == nil && !s.tier.CopyDisabled {
+	if err == nil {
+		doing, err = "look for missing objects", t.mend()
+	}
+	if err == nil {
 		doing, err = "copy a segment", t.copy(s)
 	}
 	if err == nil {
 		doing, err = "delete old segments", t.expire(s)
 	}
 	if err == nil && !t.alone {
-		doing, err = "delete an earlier copy", t.stored.DeleteEarlierCopies(t.ctx)
+		doing, err = "delete the objects of an earlier copy or period", t.stored.DeleteEarlierEras(t.ctx)
 		t.alone = err == nil
 	}
 	var local logError
@@ -66,9 +69,38 @@ func (t *Partition) round() {
 // takeStart carries out FollowStart.
 func (t *Partition) takeStart() error {
 	if start := t.sourceStart.Load(); start > t.stored.Floor() {
-		return t.stored.AdvanceStart(t.ctx, start)
+		return t.advanceStart(t.ctx, start)
 	}
 	return nil
+}
+
+// mend lists the objects again when that is due, and makes missing indexes anew.
+func (t *Partition) mend() error {
+	if t.stored.ListingDue(time.Now()) {
+		if err := t.refresh(); err != nil {
+			return err
+		}
+	}
+	if !t.stored.Mendable() {
+		return nil
+	}
+	ours, err := t.local()
+	if err != nil {
+		return err
+	}
+	if err := t.stored.Mend(t.ctx, ours); err != nil {
+		return err
+	}
+	return t.refresh()
+}
+
+func (t *Partition) refresh() error {
+	ours, err := t.begun()
+	if err != nil {
+		return err
+	}
+	t.quiet = quiet{} // what the store has lost is copied again
+	return t.stored.Refresh(t.ctx, ours)
 }
 
 // logError is an error of the local log.
@@ -84,13 +116,13 @@ func (t *Partition) logFailed(err error) {
 // Copied is the offset below which nothing has to be copied: object storage has it, or had it until retention deleted it.
 func (t *Partition) Copied() int64 { return max(t.stored.End(), t.stored.Floor()) }
 
-// copy copies the closed segments that are due, in order.
+// copy copies the closed segments that are due, in order. It moves the start past those that expire before they are copied.
 //
 // Only records below the last stable offset are copied, so every electable replica has the same ones. They must also be flushed, so that no
 // crash leaves a log that ends before its copy.
 func (t *Partition) copy(s settings) error {
 	log := t.log
-	for t.ctx.Err() == nil {
+	for t.ctx.Err() == nil && (!s.tier.CopyDisabled || t.stored.Empty()) {
 		now, state := time.Now().UnixMilli(), logState{s, log.StartOffset(), log.EndOffset(), log.NumSegments()}
 		if t.quiet.lasts(state, time.Since(t.tiers.begun), now) {
 			return nil
@@ -99,7 +131,9 @@ func (t *Partition) copy(s settings) error {
 		if err != nil {
 			return logError{err}
 		}
-		t.measure(closed)
+		if !s.tier.CopyDisabled {
+			t.measure(closed)
+		}
 		if len(closed) == 0 {
 			t.quiet = quiet{state: state, due: unlimited}
 			return nil
@@ -108,11 +142,18 @@ func (t *Partition) copy(s settings) error {
 		if c.End > min(log.LastStable(t.replica.HighWatermark()), log.Flushed()) {
 			return nil
 		}
-		if t.stored.End() < 0 && s.expires(c, now) { // it would be deleted as soon as it is there
-			if err := t.stored.AdvanceStart(t.ctx, c.End); err != nil {
+		if t.stored.Empty() && s.expires(c, now) { // it would be deleted as soon as it is there
+			if err := t.advanceStart(t.ctx, c.End); err != nil {
 				return err
 			}
 			continue
+		}
+		if s.tier.CopyDisabled {
+			t.quiet = quiet{state: state, due: unlimited}
+			if ms := s.tier.RetentionMs; ms >= 0 && ms < unlimited-c.Newest {
+				t.quiet.due = c.Newest + ms
+			}
+			return nil
 		}
 		if !s.tier.copyDue(c.Newest, c.Behind, now) {
 			t.quiet = quiet{state: state, due: unlimited}
@@ -190,22 +231,15 @@ func (t *Partition) expire(s settings) error {
 	return err
 }
 
-// Retainable returns the offset below which retention may delete local segments: only what object storage has may go.
+// Retainable returns the offset below which retention may delete local segments: only what object storage has, or has a start behind.
 func (t *Partition) Retainable() int64 {
-	high := t.replica.HighWatermark()
-	switch {
-	case !t.stored.Loaded():
-		return 0
-	case t.replica.TierConfig().CopyDisabled && t.stored.End() < 0:
-		return high
-	}
-	return min(high, t.Copied())
+	return min(t.replica.HighWatermark(), t.Copied())
 }
 
 // RollIfExpired closes the active segment if local retention would delete it, because only closed segments are copied.
 func (t *Partition) RollIfExpired(now time.Time) error {
 	c := t.replica.TierConfig()
-	if c.CopyDisabled || c.LocalMs < 0 || !t.replica.LogConfig().Delete {
+	if c.LocalMs < 0 || !t.replica.LogConfig().Delete {
 		return nil
 	}
 	return t.log.CloseOlder(now.UnixMilli()-c.LocalMs, t.replica.HighWatermark(), now)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ type Partition struct {
 
 	pause time.Duration // after load has failed; only load touches it
 	quiet quiet         // only rounds touch it
-	alone bool          // the objects of earlier copies are deleted; only rounds touch it
+	alone bool          // the objects of earlier eras are deleted; only rounds touch it
 
 	sourceStart atomic.Int64 // see FollowStart
 
@@ -48,7 +49,7 @@ type Partition struct {
 // Lead starts tiering for a leader epoch. It does not wait for object storage.
 func (s *Tiers) Lead(r Replica, at Place, log *commitlog.Log, epoch int32) *Partition {
 	t := &Partition{tiers: s, replica: r, name: at.Name, place: at, log: log, epoch: epoch}
-	t.stored = s.tier.Partition(at.Name, at.ID, at.Generation)
+	t.stored = s.tier.Partition(at.Name, at.ID, at.Era)
 	t.ctx, t.end = context.WithCancel(s.ctx)
 	s.mu.Lock()
 	s.led[t] = struct{}{}
@@ -69,6 +70,14 @@ func (t *Partition) End() {
 
 // Epoch returns the leader epoch.
 func (t *Partition) Epoch() int32 { return t.epoch }
+
+// Period returns how often tiered storage had been turned on again when t began.
+func (t *Partition) Period() int64 { return t.place.Period }
+
+// Holes returns the offsets that object storage lacks. Those that the source of a copy has deleted are left out.
+func (t *Partition) Holes() []tier.Hole {
+	return slices.DeleteFunc(t.stored.Holes(), func(h tier.Hole) bool { return h.To <= t.sourceStart.Load() })
+}
 
 // Loaded reports whether it is known what object storage has.
 func (t *Partition) Loaded() bool { return t.stored.Loaded() }
@@ -113,18 +122,7 @@ func (t *Partition) load() {
 		s.later(removePause, &s.loads, t.load)
 		return
 	}
-	ours := tier.Local{Start: t.log.StartOffset(), End: t.log.EndOffset(), EpochAt: t.log.EpochAt}
-	if t.place.Generation != 0 {
-		ours.BatchAt = t.batchAt
-	}
-	err := t.stored.Load(t.ctx, ours)
-	if err == nil && t.epoch > 0 && t.log.EndOffset() == 0 && t.Copied() > 0 {
-		err = t.restore(t.Copied())
-	}
-	if end := t.log.EndOffset(); err == nil && t.Copied() > end {
-		// The log was empty, and new records have taken these offsets. The objects from here on no longer match it.
-		err = t.stored.Load(t.ctx, tier.Local{Start: end, End: end + 1, EpochAt: func(int64) int32 { return math.MaxInt32 }})
-	}
+	err := t.firstLoad()
 	if local := (logError{}); errors.As(err, &local) {
 		t.logFailed(local.error)
 	} else {
@@ -147,6 +145,58 @@ func (t *Partition) load() {
 	t.replica.Loaded()
 	t.Round()
 	s.arm()
+}
+
+func (t *Partition) firstLoad() error {
+	ours, err := t.local()
+	if err != nil {
+		return err
+	}
+	if err := t.stored.Load(t.ctx, ours); err != nil || ours.End > 0 || t.Copied() == 0 {
+		return err
+	}
+	if t.epoch > 0 && t.log.EndOffset() == 0 {
+		if err := t.restore(t.Copied()); err != nil || t.log.StartOffset() > 0 {
+			return err
+		}
+	}
+	// The log was empty, and new records take these offsets. The objects no longer match it.
+	if ours, err = t.begun(); err != nil {
+		return err
+	}
+	return t.stored.Load(t.ctx, ours)
+}
+
+// local describes the local log.
+func (t *Partition) local() (tier.Local, error) {
+	ours := tier.Local{LeaderEpoch: t.epoch, BatchAt: t.batchAt}
+	ours.Start, ours.End = t.log.Bounds()
+	history, err := t.log.History()
+	if err != nil {
+		return ours, logError{err}
+	}
+	for _, e := range history {
+		ours.Epochs = append(ours.Epochs, tier.Epoch{Epoch: e.Epoch, Start: e.Start})
+	}
+	return ours, nil
+}
+
+// begun is local for a log that takes appends. If that is empty, all objects contradict it.
+func (t *Partition) begun() (tier.Local, error) {
+	ours, err := t.local()
+	if ours.End == 0 {
+		ours.End, ours.Epochs = 1, []tier.Epoch{{Epoch: math.MaxInt32}}
+	}
+	return ours, err
+}
+
+// advanceStart deletes the records below an offset in object storage.
+func (t *Partition) advanceStart(ctx context.Context, offset int64) error {
+	ours, err := t.local()
+	if err != nil {
+		return err
+	}
+	return t.stored.AdvanceStart(ctx, offset, ours.EpochAt(offset-1))
 }
 
 // batchAt reads the batch of the local log that has an offset. It returns none for a damaged one: object storage may have its only

@@ -19,8 +19,8 @@ func (t *Partition) Start() int64 {
 	if !t.stored.Loaded() {
 		return -1
 	}
-	if start := t.stored.Start(); start >= 0 && t.stored.End() >= local {
-		return min(start, local)
+	if start := t.stored.Start(); start >= 0 {
+		return min(max(start, t.sourceStart.Load()), local)
 	}
 	return local
 }
@@ -122,6 +122,9 @@ func (t *Partition) ListOffset(ctx context.Context, timestamp int64) (found comm
 		defer cancel()
 	}
 	hit, there, err := t.stored.OffsetForTimestamp(ctx, timestamp)
+	if errors.Is(err, tier.ErrLastHole) && t.olderAtStart(timestamp) {
+		return none, false, nil
+	}
 	if err != nil {
 		return none, true, t.readFailed(err)
 	}
@@ -129,6 +132,13 @@ func (t *Partition) ListOffset(ctx context.Context, timestamp int64) (found comm
 		return none, false, nil
 	}
 	return commitlog.TimestampOffset{Offset: hit.Offset, Timestamp: hit.Timestamp, Epoch: hit.Epoch}, true, nil
+}
+
+// olderAtStart reports whether the local log begins with a record that is older than a timestamp.
+func (t *Partition) olderAtStart(timestamp int64) bool {
+	start, high := t.log.StartOffset(), t.replica.HighWatermark()
+	at, found, err := t.log.OffsetForTimestamp(timestamp, high)
+	return err == nil && start < high && (!found || at.Offset > start)
 }
 
 // EndOffsetForEpoch says where a leader epoch ended that is older than the local log. It returns known=false if the local log has to answer.
@@ -158,7 +168,7 @@ func (t *Partition) DeleteRecords(offset int64, timeout time.Duration) error {
 		}
 	}
 	if offset > t.Start() {
-		if err := t.stored.AdvanceStart(ctx, offset); err != nil {
+		if err := t.advanceStart(ctx, offset); err != nil {
 			return t.deleteFailed(err)
 		}
 	}

@@ -34,8 +34,7 @@ type Replica interface {
 type Place struct {
 	Name kafka.TopicPartition
 	ID   kafka.TopicID
-	// Generation is that of a partition that was tiered as a copy, and otherwise 0.
-	Generation int64
+	tier.Era
 }
 
 // Counts are a topic's counters of tiered storage.
@@ -224,7 +223,7 @@ func (s *Tiers) Remove(key Place, epoch int32, wanted func() bool) {
 	if known {
 		return
 	}
-	stored, pause, begun := s.tier.Partition(key.Name, key.ID, key.Generation), removePause, time.Now()
+	stored, pause, begun := s.tier.Partition(key.Name, key.ID, key.Era), removePause, time.Now()
 	var try func()
 	try = func() {
 		s.mu.Lock()

@@ -1,0 +1,140 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A leader lists its objects again after listEvery, and after listAgainEvery while something is missing.
+	listEvery      = 24 * time.Hour
+	listAgainEvery = time.Minute
+	// mendEvery is how long a segment is left alone whose index could not be made. Each attempt downloads it.
+	mendEvery = time.Hour
+)
+
+// flaws is what a partition has found wrong with its objects.
+type flaws struct {
+	suspect atomic.Bool // the store may differ from the last listing
+
+	mu       sync.Mutex
+	listedAt time.Time
+	holes    []Hole               // those of the view
+	bad      map[string]bool      // the indexes that could not be read, by their names
+	tried    map[string]time.Time // when an index could not be made
+}
+
+// ofRead notes an error of a read, and returns it.
+func (f *flaws) ofRead(err error) error {
+	if errors.Is(err, ErrMissing) {
+		f.suspect.Store(true)
+	}
+	return err
+}
+
+// ofIndex notes an error of a segment's index, and returns it.
+func (f *flaws) ofIndex(s *segment, err error) error {
+	if !unreadable(err) {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.bad == nil {
+		f.bad = make(map[string]bool)
+	}
+	f.bad[s.key(indexSuffix)] = true
+	f.suspect.Store(true)
+	return err
+}
+
+func (f *flaws) hasBadIndex(s *segment) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.bad) > 0 && f.bad[s.key(indexSuffix)]
+}
+
+// replaced notes that a segment has a sound index.
+func (f *flaws) replaced(s *segment) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.bad, s.key(indexSuffix))
+}
+
+// giveUp leaves a segment alone for a while.
+func (f *flaws) giveUp(s *segment, now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.tried == nil {
+		f.tried = make(map[string]time.Time)
+	}
+	f.tried[s.key(indexSuffix)] = now
+}
+
+func (f *flaws) mayMend(s *segment, now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at, tried := f.tried[s.key(indexSuffix)]
+	return !tried || now.Sub(at) >= mendEvery
+}
+
+func (f *flaws) listed(now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.listedAt = now
+}
+
+// ListingDue reports whether it is time for Refresh.
+func (p *Partition) ListingDue(now time.Time) bool {
+	f := &p.flaws
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	age := now.Sub(f.listedAt)
+	return age >= listEvery || age >= listAgainEvery && (len(f.holes) > 0 || f.suspect.Load())
+}
+
+// Holes returns the holes in ascending order.
+func (p *Partition) Holes() []Hole {
+	p.flaws.mu.Lock()
+	defer p.flaws.mu.Unlock()
+	return slices.Clone(p.flaws.holes)
+}
+
+// publish shows a view to readers, and logs the holes that are new. The caller has the turn.
+func (p *Partition) publish(v *view) {
+	holes, before := v.holes(), p.Holes()
+	p.flaws.mu.Lock()
+	p.flaws.holes = holes
+	p.flaws.mu.Unlock()
+	p.view.Store(v)
+	for _, h := range holes {
+		if !slices.Contains(before, h) {
+			p.t.options.Log.Error("object storage lacks records that nothing has deleted; consumers get an error for them "+
+				"until their objects are back", "partition", p.tp, "from", h.From, "to", h.To, "directory", p.dir)
+		}
+	}
+	if len(holes) == 0 && len(before) > 0 {
+		p.t.options.Log.Info("object storage lacks no records any more", "partition", p.tp)
+	}
+}
+
+// errHole is the error for an offset in a hole. It passes while an index is being made, so that consumers wait for that.
+func (p *Partition) errHole(v *view, offset int64) error {
+	if slices.ContainsFunc(v.mendable, func(s *segment) bool { return s.base <= offset && offset < s.end }) {
+		return fmt.Errorf("the index of offset %d of %s is being made anew", offset, p.tp)
+	}
+	next := v.end
+	if i := find(v.row, offset); i < len(v.row) {
+		next = v.row[i].from
+	}
+	return fmt.Errorf("%w: object storage lacks the offsets %d to %d of %s", ErrDamaged, offset, next-1, p.tp)
+}
+
+// errBehindEnd is the error for an offset that the local log has given up since the last listing, although the row lacks it.
+func (p *Partition) errBehindEnd(offset int64) error {
+	p.flaws.suspect.Store(true)
+	return fmt.Errorf("it is not known yet whether object storage has offset %d of %s", offset, p.tp)
+}

@@ -1,0 +1,75 @@
+package tier
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// listing is the objects of a partition.
+type listing struct {
+	segments []*segment // also those that lack one of their two objects
+	marks    []mark
+}
+
+// list asks the store for the objects of a log that begins at an offset. Without a start object, nothing shows that a listing lacks
+// the oldest segments, and consumers would skip them. So the store is then asked twice.
+func (p *Partition) list(ctx context.Context, localStart int64) (found listing, err error) {
+	sizes := make(map[string]int64)
+	hasStart := false
+	note := func(o Object) error {
+		sizes[o.Key] = o.Size
+		hasStart = hasStart || strings.HasSuffix(o.Key, startSuffix)
+		return nil
+	}
+	err = p.t.options.Store.List(ctx, p.dir, note)
+	if err == nil && !hasStart && localStart > 0 {
+		err = p.t.options.Store.List(ctx, p.dir, note)
+	}
+	if err != nil {
+		return found, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(sizes)) {
+		s, suffix, ok := parseKey(p.dir, strings.TrimPrefix(key, p.dir))
+		if !ok { // not ours
+			continue
+		}
+		if suffix != logSuffix && suffix != indexSuffix {
+			m, err := p.readMark(ctx, mark{suffix: suffix, offset: s.base}, sizes[key])
+			if err != nil {
+				return found, err
+			}
+			found.marks = append(found.marks, m)
+			continue
+		}
+		if n := len(found.segments); n == 0 || !found.segments[n-1].same(&s) {
+			s.size, s.indexSize = absent, absent
+			found.segments = append(found.segments, &s)
+		}
+		if last := found.segments[len(found.segments)-1]; suffix == logSuffix {
+			last.size = sizes[key]
+		} else {
+			last.indexSize = sizes[key]
+		}
+	}
+	p.reuse(found.segments)
+	return found, nil
+}
+
+// reuse replaces segments by those of the last listing that are equal, because the cache knows a segment by its address. An index that
+// could not be read counts as absent.
+func (p *Partition) reuse(segments []*segment) {
+	before := make(map[segment]*segment, len(p.objects.segments))
+	for _, s := range p.objects.segments {
+		before[*s] = s
+	}
+	for i, s := range segments {
+		if p.flaws.hasBadIndex(s) {
+			s.indexSize = absent
+		}
+		if known := before[*s]; known != nil {
+			segments[i] = known
+		}
+	}
+}

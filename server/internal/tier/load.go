@@ -1,0 +1,240 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sort"
+	"time"
+)
+
+// Local is what a replica has of the partition.
+type Local struct {
+	Start, End  int64 // End is 0 on a new disk: nothing in the store contradicts that
+	LeaderEpoch int32 // in which it leads
+	// Epochs are those of its records, and of the records below Start as far as it knows them.
+	Epochs []Epoch
+	// BatchAt returns the batch that has an offset, or none if it is damaged.
+	BatchAt func(offset int64) ([]byte, error)
+}
+
+// EpochAt returns the leader epoch of the record at an offset, or -1 if it is unknown.
+func (l Local) EpochAt(offset int64) int32 { return epochAt(l.Epochs, offset) }
+
+// Load finds out what the store has of a log. Where that contradicts the local log, after an unclean election, it ends for readers,
+// and is to be copied again from there on. Load deletes nothing.
+func (p *Partition) Load(ctx context.Context, local Local) error { return p.load(ctx, local, false) }
+
+// Refresh is Load for a partition that has readers. Whatever the listing lacks, the start moves only by a decision.
+func (p *Partition) Refresh(ctx context.Context, local Local) error { return p.load(ctx, local, true) }
+
+func (p *Partition) load(ctx context.Context, local Local, again bool) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	defer p.done()
+	p.flaws.suspect.Store(false)
+	found, err := p.list(ctx, local.Start)
+	if err != nil {
+		return p.fail("list the tiered segments of", err)
+	}
+	l := &loader{Partition: p, local: local, found: found}
+	l.indexed = slices.DeleteFunc(byLeader(found.segments), func(s *segment) bool { return s.indexSize == absent })
+	if again {
+		l.before = p.view.Load()
+	}
+	v, err := l.build(ctx)
+	if err == nil {
+		err = l.markBranch(ctx, v)
+	}
+	if err != nil {
+		return p.fail("load the tiered segments of", err)
+	}
+	p.objects, p.epoch, p.untidy = l.found, local.LeaderEpoch, true
+	p.publish(v)
+	p.flaws.listed(time.Now())
+	return nil
+}
+
+// loader makes a view of one listing.
+type loader struct {
+	*Partition
+	local   Local // its epochs grow backwards by what indexes tell
+	found   listing
+	indexed []*segment // those with an index, in the order in which they were copied
+	before  *view      // nil unless readers have seen one
+}
+
+func (l *loader) build(ctx context.Context) (*view, error) {
+	if l.local.End == 0 {
+		if err := l.adoptLatestBranch(ctx); err != nil {
+			return nil, err
+		}
+	}
+	below, err := l.rowBelow(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := &view{}
+	stored, err := l.findFloor(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	within, err := l.rowWithin(ctx, max(l.local.Start, v.floor.offset))
+	if err != nil {
+		return nil, err
+	}
+	row := merged(append(below, within...))
+	if v.start = v.floor.offset; !stored {
+		v.start = l.firstOffset(from(row, v.floor.offset), v.floor.offset)
+	}
+	if l.before != nil && l.before.start >= 0 && (v.start < 0 || v.start > l.before.start) {
+		v.start = max(l.before.start, v.floor.offset)
+	}
+	if v.start < 0 {
+		return v, nil
+	}
+	v.end = l.local.Start
+	v = v.with(row)
+	if holes := v.holes(); len(holes) > 0 && l.t.broken(BeginsBehindHoles) {
+		v = v.raised(floor{holes[len(holes)-1].To, -1, l.local.LeaderEpoch})
+	}
+	v.epochs = l.local.Epochs[:len(l.local.Epochs)-countFrom(l.local.Epochs, v.end)]
+	v.mendable = l.mendable(v.holes())
+	return v, nil
+}
+
+// findFloor sets the floor of a view. stored says that the partition begins exactly there.
+func (l *loader) findFloor(ctx context.Context, v *view) (stored bool, err error) {
+	if l.before != nil {
+		v.floor, stored = l.before.floor, l.before.floor.offset > 0 && l.before.start == l.before.floor.offset
+	}
+	for _, m := range l.found.marks {
+		to, err := l.deletedBy(ctx, m)
+		if err != nil {
+			return false, err
+		}
+		if to == 0 || to < v.floor.offset {
+			continue
+		}
+		if to > v.floor.offset {
+			v.floor, stored = floor{to, l.local.EpochAt(to - 1), 0}, false
+		}
+		if to == m.offset && v.floor.epoch < 0 {
+			v.floor.epoch = m.epoch
+		}
+		if m.leader == unsigned {
+			v.floor.leader = l.local.LeaderEpoch
+		} else {
+			v.floor.leader, stored = max(v.floor.leader, min(m.leader, l.local.LeaderEpoch)), true
+		}
+	}
+	return stored, nil
+}
+
+// deletedBy returns the offset below which a mark has deleted the records of the local log's branch.
+//
+// A start of another branch has deleted this branch's segments too, as far as its leader could know them. It does not apply to what the
+// local log still has, nor to the records of later leaders, which reuse its offsets.
+func (l *loader) deletedBy(ctx context.Context, m mark) (int64, error) {
+	local := l.local
+	switch {
+	case !m.deletes():
+		return 0, nil
+	case m.offset <= local.End && m.epoch >= 0 && m.epoch == epochAt(local.Epochs, m.offset-1):
+		return m.offset, nil
+	case m.suffix == droppedSuffix:
+		return 0, nil
+	case l.t.broken(AppliesEveryStart):
+		return min(m.offset, local.End), nil
+	case m.leader != unsigned:
+		later := sort.Search(len(local.Epochs), func(i int) bool { return local.Epochs[i].Epoch > m.leader })
+		if later < len(local.Epochs) {
+			return min(m.offset, local.Start, local.Epochs[later].Start), nil
+		}
+	case local.Start < m.offset && m.offset <= local.End: // only a segment can tell its branch
+		for _, s := range l.indexed {
+			if s.base >= m.offset || s.end < m.offset {
+				continue
+			}
+			if to, err := l.agreed(ctx, piece{s, s.base, m.offset}, local); err != nil || to == m.offset {
+				return m.offset, err
+			}
+		}
+	}
+	return min(m.offset, local.Start), nil
+}
+
+// firstOffset returns where a partition begins whose start no leader has decided, or -1 if the store has no trace of it.
+func (l *loader) firstOffset(row []piece, floor int64) int64 {
+	first := int64(-1)
+	for _, m := range l.found.marks {
+		if m.suffix == startSuffix && m.leader == undecided && (first < 0 || m.offset < first) {
+			first = m.offset
+		}
+	}
+	// A segment may have records below the start that were deleted before it was copied.
+	if len(row) > 0 && (first < 0 || row[0].to <= first) {
+		first = row[0].from
+	}
+	// An earlier release leaves no start, and its interrupted deletions leave segments without an index. So only those count that
+	// lead up to the rest.
+	at := l.local.Start
+	if first >= 0 {
+		at = min(at, first)
+	}
+	halves := slices.DeleteFunc(slices.Clone(l.found.segments), (*segment).complete)
+	slices.SortFunc(halves, func(a, b *segment) int { return cmp.Compare(b.end, a.end) })
+	for _, s := range halves {
+		if s.base < at && at <= s.end && (s.end == at || first < 0) && !contradicts(s, l.local.Epochs) {
+			at, first = s.base, s.base
+		}
+	}
+	if first < 0 {
+		return -1
+	}
+	return max(at, floor)
+}
+
+// rowWithin returns the row from an offset of the local log on. It ends before the first offset that the store lacks, or has of another
+// branch. The rest is copied again, also where it agrees, so that the latest copy is of this branch.
+func (l *loader) rowWithin(ctx context.Context, at int64) ([]piece, error) {
+	row := from(resolve(slices.DeleteFunc(slices.Clone(l.indexed), func(s *segment) bool { return !s.complete() || s.end <= at })), at)
+	for i, piece := range row {
+		if piece.from > at {
+			row = row[:i]
+			break
+		}
+		to, err := l.agreed(ctx, piece, l.local)
+		if err != nil {
+			return nil, err
+		}
+		if l.doomed(piece.segment) {
+			to = piece.from
+		}
+		if to < piece.to {
+			row = cutAt(row, i, to, l.local)
+			break
+		}
+		at = piece.to
+	}
+	for n := len(row); n > 0; n = len(row) { // a segment with a bad index is copied again
+		_, err := l.epochsOf(ctx, row[n-1].segment)
+		if err == nil {
+			break
+		}
+		if !unreadable(err) {
+			return nil, err
+		}
+		row = cutAt(row, n-1, row[n-1].from, l.local)
+	}
+	if l.era.Generation != 0 {
+		return l.checkLastBatch(ctx, row, l.local)
+	}
+	return row, nil
+}
+
+// doomed reports whether the leader of another branch may still be deleting a segment.
+func (l *loader) doomed(s *segment) bool {
+	return slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.deletes() && s.end <= m.offset && s.copied <= m.leader })
+}

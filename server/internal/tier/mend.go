@@ -1,0 +1,202 @@
+package tier
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+)
+
+// mendable returns the segments in holes that have a log and no sound index, the last one first.
+func (l *loader) mendable(holes []Hole) (all []*segment) {
+	now := time.Now()
+	for _, s := range l.found.segments {
+		if s.size == absent || s.indexSize != absent && !l.flaws.hasBadIndex(s) || !l.flaws.mayMend(s, now) {
+			continue
+		}
+		if slices.ContainsFunc(holes, func(h Hole) bool { return s.base < h.To && h.From < s.end }) {
+			all = append(all, s)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *segment) int { return cmp.Compare(b.end, a.end) })
+	return all
+}
+
+// Mendable reports whether Mend has something to do.
+func (p *Partition) Mendable() bool {
+	v := p.view.Load()
+	return v != nil && len(v.mendable) > 0
+}
+
+// Mend makes the missing indexes anew from their segments. Readers get the segments after the next Refresh.
+func (p *Partition) Mend(ctx context.Context, local Local) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	defer p.done()
+	v := *p.view.Load()
+	for _, s := range v.mendable {
+		switch err := p.mend(ctx, s, &v, local); {
+		case unreadable(err):
+			p.t.options.Log.Error("the index of a tiered segment cannot be made anew", "partition", p.tp, "object", s.key(logSuffix), "err", err)
+			p.flaws.giveUp(s, time.Now())
+		case err != nil:
+			return p.fail("make an index of", err)
+		default:
+			p.flaws.replaced(s)
+			if !contradicts(s, v.epochs) { // the transactions of the segment before may end in it
+				v.row = overlay(slices.Clone(v.row), s.whole())
+			}
+		}
+	}
+	return nil
+}
+
+func (p *Partition) mend(ctx context.Context, s *segment, v *view, local Local) error {
+	// A listing may have been wrong, and the leader that copied the segment knew more of its epochs.
+	if b, err := p.t.options.Store.Get(ctx, s.key(indexSuffix), 0, maxProbeBytes); err == nil {
+		if x, err := parseIndex(b); err == nil && x.base == s.base && x.end == s.end && x.size == s.size {
+			return nil
+		}
+	} else if !errors.Is(err, ErrMissing) {
+		return err
+	}
+	txns := &transactions{end: s.end, open: make(map[int64]int64)}
+	x, err := p.scan(ctx, s, txns.take)
+	if err != nil {
+		return err
+	}
+	if txns.next != s.end { // consumers would skip what a segment lacks that was cut short
+		return fmt.Errorf("%w: its records end at offset %d", ErrDamaged, txns.next)
+	}
+	if len(txns.open) > 0 && contradicts(s, v.epochs) {
+		return fmt.Errorf("%w: its transactions end on another branch of the log", ErrMissing)
+	}
+	if err := p.findMarkers(ctx, txns, v.row, local); err != nil {
+		return err
+	}
+	x.aborted = txns.aborted
+	if len(x.epochs) > 0 && epochAt(v.epochs, x.epochs[0].Start) == x.epochs[0].Epoch {
+		x.epochs = joined(v.epochs, s.base, x.epochs)
+	}
+	entries := x.append(nil)
+	if err := p.t.put(ctx, s.key(indexSuffix), bytes.NewReader(entries), int64(len(entries))); err != nil {
+		return err
+	}
+	p.t.options.Log.Warn("made the index of a tiered segment anew", "partition", p.tp, "object", s.key(indexSuffix))
+	return nil
+}
+
+// maxProbeBytes is how much is read of an index whose size is unknown. That is room for 170,000 aborted transactions.
+const maxProbeBytes = 4 << 20
+
+// scan reads a segment in the store from its beginning, past the cache.
+func (p *Partition) scan(ctx context.Context, s *segment, visit func(batch []byte) error) (*index, error) {
+	log := &Segment{Base: s.base, End: s.end, Size: s.size, Log: objectReader{ctx, p.t, s.key(logSuffix)}}
+	x, _, err := survey(ctx, log, p.t.chunkBytes, visit)
+	return x, err
+}
+
+type objectReader struct {
+	ctx context.Context
+	t   *Tier
+	key string
+}
+
+func (r objectReader) ReadAt(p []byte, at int64) (int, error) {
+	if err := r.t.chunks.fetches.spend(r.ctx, int64(len(p))); err != nil {
+		return 0, err
+	}
+	b, err := r.t.options.Store.Get(r.ctx, r.key, at, int64(len(p)))
+	if err == nil && len(b) < len(p) {
+		err = fmt.Errorf("%w: %w", ErrDamaged, io.ErrUnexpectedEOF)
+	}
+	return copy(p, b), err
+}
+
+// transactions finds the aborted transactions that have records in a segment.
+type transactions struct {
+	end     int64           // of the segment
+	next    int64           // the offset behind the last batch
+	open    map[int64]int64 // the first offset in the segment, by producer id
+	aborted []AbortedTxn
+}
+
+// take takes the next batch, of the segment or behind it.
+func (t *transactions) take(batch []byte) error {
+	h, _, err := record.SplitChecked(batch)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	t.next = h.NextOffset()
+	if !h.Transactional() {
+		return nil
+	}
+	first, open := t.open[h.ProducerID]
+	if !h.Control() {
+		if !open && h.BaseOffset < t.end {
+			t.open[h.ProducerID] = h.BaseOffset
+		}
+		return nil
+	}
+	d := decompressors.Get()
+	defer decompressors.Put(d)
+	marker, ends, err := record.Batch(batch).Marker(d)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if ends && open {
+		delete(t.open, h.ProducerID)
+		if !marker.Commit {
+			t.aborted = append(t.aborted, AbortedTxn{h.ProducerID, first, h.BaseOffset})
+		}
+	}
+	return nil
+}
+
+// errEnough ends a scan.
+var errEnough = errors.New("enough is read")
+
+// findMarkers reads on behind a segment, in the row and then in the local log, until its transactions have ended. Without their markers
+// an index would show aborted records as committed.
+func (p *Partition) findMarkers(ctx context.Context, txns *transactions, row []piece, local Local) error {
+	at := txns.end
+	for i := find(row, at); len(txns.open) > 0 && at < local.Start && i < len(row) && row[i].from <= at; i++ {
+		_, err := p.scan(ctx, row[i].segment, func(batch []byte) error {
+			switch base := record.Batch(batch).BaseOffset(); {
+			case len(txns.open) == 0 || base >= row[i].to:
+				return errEnough
+			case base < at:
+				return nil
+			}
+			return txns.take(batch)
+		})
+		if err != nil && !errors.Is(err, errEnough) {
+			return err
+		}
+		at = row[i].to
+	}
+	for len(txns.open) > 0 && local.Start <= at && at < local.End {
+		batch, err := local.BatchAt(at)
+		if err != nil {
+			return err
+		}
+		if batch == nil {
+			break
+		}
+		if err := txns.take(batch); err != nil {
+			return err
+		}
+		at = txns.next
+	}
+	if len(txns.open) > 0 {
+		return fmt.Errorf("%w: its transactions end at offset %d or later, which cannot be read", ErrMissing, at)
+	}
+	return nil
+}
