@@ -1,0 +1,94 @@
+package tiers
+
+import (
+	"os"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/server/internal/tier"
+)
+
+func number(key string, otherwise uint64) uint64 {
+	if n, err := strconv.ParseUint(os.Getenv(key), 10, 64); err == nil {
+		return n
+	}
+	return otherwise
+}
+
+func run(t *testing.T, seed uint64, broken tier.Broken) (r Report, err error) {
+	synctest.Test(t, func(t *testing.T) {
+		o := Options{Wait: synctest.Wait, Broken: broken}
+		if number("SIM_SEEDS", 0) == 1 {
+			o.Trace = t.Logf
+		}
+		r, err = Run(seed, o)
+	})
+	return r, err
+}
+
+// TestSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
+func TestSeeds(t *testing.T) {
+	const enough, maxFailures = 150, 10
+	first, seeds, failures := number("SIM_SEED", 1), number("SIM_SEEDS", enough), 0
+	var total Report
+	sum := reflect.ValueOf(&total).Elem()
+	counts := sum.NumField() - 1 // all but the hash
+	for seed := first; seed < first+seeds && failures < maxFailures; seed++ {
+		r, err := run(t, seed, 0)
+		if err != nil {
+			failures++
+			t.Errorf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestSeeds ./server/internal/sim/tiers", err, seed)
+		}
+		for i := range counts {
+			sum.Field(i).SetInt(sum.Field(i).Int() + reflect.ValueOf(r).Field(i).Int())
+		}
+	}
+	t.Logf("%d seeds: %+v", seeds, total)
+	for i := range counts {
+		if seeds >= enough && failures == 0 && sum.Field(i).IsZero() {
+			t.Errorf("the runs did not do enough: %s is 0", sum.Type().Field(i).Name)
+		}
+	}
+}
+
+func TestASeedRepeatsItself(t *testing.T) {
+	for seed := range uint64(10) {
+		a, _ := run(t, seed, 0)
+		if b, _ := run(t, seed, 0); a != b || a.Hash == 0 {
+			t.Errorf("seed %d: %+v, then %+v", seed, a, b)
+		}
+	}
+}
+
+// Each bug is found within 5,000 seeds, by each of the invariants that are meant for it.
+func TestPlantedBugsAreFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
+	for _, bug := range []struct {
+		name   string
+		broken tier.Broken
+		says   string
+	}{
+		{"a missing object moves the start", tier.BeginsBehindHoles, "although nothing has deleted"},
+		{"a missing object deletes the older ones", tier.BeginsBehindHoles, "has deleted the last copy"},
+		{"a start deletes a dropped branch beyond it", tier.FillsFromOtherBranches, "has deleted the last copy"},
+		{"another branch fills a hole", tier.FillsFromOtherBranches, "which is of another branch"},
+		{"a former leader deletes the next period", tier.KeepsOneDirectory, "has deleted the last copy"},
+		{"a dropped start deletes later records", tier.AppliesEveryStart, "although nothing has deleted"},
+	} {
+		t.Run(bug.name, func(t *testing.T) {
+			for seed := range uint64(5000) {
+				if _, err := run(t, seed, bug.broken); err != nil && strings.Contains(err.Error(), bug.says) {
+					t.Logf("found by %v", err)
+					return
+				}
+			}
+			t.Error("not found within 5,000 seeds")
+		})
+	}
+}
