@@ -59,6 +59,7 @@ func (b bug) is(which bug) bool { return planted.Enabled && b == which }
 type broker struct {
 	Broker
 	at, rack  int32
+	rackless  bool // it has no rack in a cluster with racks
 	dirs      []dir
 	has, fair load    // parts of the total; fair is 0 unless the broker shares
 	u         load    // has / fair
@@ -169,20 +170,6 @@ func (m *model) expectLeader(p *partition) {
 	if first := p.places[0]; p.leader < 0 || !m.KeepLeaders && !first.behind && m.brokers[first.broker].Presence == Up {
 		p.leader = first.broker
 	}
-}
-
-func (m *model) numberRacks() {
-	numbers, open := make(map[string]int32), make(map[int32]bool)
-	for i := range m.brokers {
-		b := &m.brokers[i]
-		if _, known := numbers[b.Rack]; !known {
-			numbers[b.Rack] = int32(len(numbers))
-		}
-		if b.rack = numbers[b.Rack]; b.State != Drain && i < len(m.Brokers) {
-			open[b.rack] = true
-		}
-	}
-	m.racks, m.open = len(numbers), len(open)
 }
 
 // weigh computes what part of each resource a replica is, and what the brokers have.

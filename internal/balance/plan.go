@@ -49,6 +49,11 @@ func Plan(c Cluster) Proposal {
 		s.run()
 		s.explain()
 		m.evenLeaders(s.running)
+		for i := range m.brokers {
+			if b := &m.brokers[i]; b.rackless && b.Unfit != "" {
+				m.wait(-1, b, Why{Reason: Misfit, Broker: b.ID, Text: b.Unfit})
+			}
+		}
 	}
 	p := Proposal{Moves: m.merged(), Waits: m.waits}
 	for _, move := range p.Moves {

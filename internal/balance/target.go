@@ -57,11 +57,6 @@ func (m *model) racksGained(places []place, s step) (n int) {
 	return n
 }
 
-// keepsRacks reports whether a step leaves the partition in as many racks as before, or in all that remain after the drains.
-func (m *model) keepsRacks(places []place, s step) bool {
-	return m.racksGained(places, s) >= 0 || m.racksOf(places) > m.open
-}
-
 // stuck returns why a partition cannot be reassigned now, if the replicas for which leaves is true go.
 func (m *model) stuck(p *partition, leaves func(*broker) bool) Why {
 	if p.fixed != 0 {

@@ -13,12 +13,15 @@ import (
 //   - racks are taken in turn, each partition one rack further than the one before, so that leaders and
 //     replicas are even over racks;
 //   - inside a rack brokers are taken in turn; fenced ones come last, as do those that are held for their settings;
-//   - a partition never has two replicas on one broker, nor two in one rack while another rack is free.
+//   - a partition never has two replicas on one broker, nor two in one rack while another rack is free;
+//   - where there are several racks, a broker without one may stand in any of them, so it comes after all of them.
 //
 // It begins at a random place. Brokers whose directories are all cordoned take nothing (KIP-1066), nor do those that drain.
 type placer struct {
 	racks []*rack
-	total int
+	// rackless are the brokers without a rack. It is nil if there are none, or if they count as one of the racks.
+	rackless *rack
+	total    int
 	// at is the rack where the next partition begins; epoch counts the partitions, and with it shifts the order
 	// in which the racks follow each other.
 	at, epoch int
@@ -49,7 +52,7 @@ func (v *view) newPlacer() *placer {
 		}
 		name := ""
 		if b.Rack != nil {
-			name = "r" + *b.Rack
+			name = *b.Rack
 		}
 		r := byRack[name]
 		if r == nil {
@@ -67,6 +70,10 @@ func (v *view) newPlacer() *placer {
 		r.live.shuffle(v.rand)
 		r.fenced.shuffle(v.rand)
 		p.racks = append(p.racks, r)
+	}
+	leads := func(r *rack) bool { return len(r.live.brokers) > 0 }
+	if byRack[""] != nil && len(p.racks) > 2 && slices.ContainsFunc(p.racks[1:], leads) {
+		p.rackless, p.racks = p.racks[0], p.racks[1:]
 	}
 	if len(p.racks) > 0 {
 		p.at = v.rand.IntN(len(p.racks))
@@ -144,16 +151,24 @@ func (p *placer) place(factor int) ([]int32, error) {
 				n = start + round*len(p.racks)
 			}
 		}
-		r := p.racks[n%len(p.racks)]
-		b := r.live.next(p.epoch, replicas)
-		if b == kafka.NoNode {
-			b = r.fenced.next(p.epoch, replicas)
-		}
-		if b != kafka.NoNode {
-			replicas = append(replicas, b)
+		replicas = p.racks[n%len(p.racks)].add(p.epoch, replicas)
+		if p.rackless != nil && (step+1)%len(p.racks) == 0 && len(replicas) < factor {
+			replicas = p.rackless.add(p.epoch, replicas)
 		}
 	}
 	return replicas, nil
+}
+
+// add appends the rack's next broker to the replicas, unless they have all of its brokers.
+func (r *rack) add(epoch int, replicas []int32) []int32 {
+	b := r.live.next(epoch, replicas)
+	if b == kafka.NoNode {
+		b = r.fenced.next(epoch, replicas)
+	}
+	if b == kafka.NoNode {
+		return replicas
+	}
+	return append(replicas, b)
 }
 
 // directory is where a new replica goes as far as the controller can say: into the only directory that is free,

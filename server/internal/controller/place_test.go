@@ -1,6 +1,11 @@
 package controller
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/wire"
+)
 
 // Where every broker has a replica of every partition, each leads as many as the others.
 func TestLeadersAreEvenWhereAllHaveReplicas(t *testing.T) {
@@ -24,6 +29,24 @@ func TestLeadersAreEvenWhereAllHaveReplicas(t *testing.T) {
 				if leaders[id+1] != 10 || held[id+1] != 10*int(replicas) {
 					t.Errorf("%d brokers, %d replicas: broker %d leads %d and holds %d", brokers, replicas, id+1, leaders[id+1], held[id+1])
 				}
+			}
+		}
+	}
+}
+
+func TestABrokerWithoutARackComesAfterAllRacks(t *testing.T) {
+	k := newCluster(t, 1, nil)
+	for id, rack := range []string{"", "a", "b", "c"} {
+		k.join(int32(id), 1, rack)
+	}
+	for factor := int16(1); factor <= 4; factor++ {
+		name := string('a' + rune(factor))
+		k.answer(createRequest(name, 6, factor))
+		k.answer(&wire.CreatePartitionsRequest{Topics: []wire.CreatePartitionsRequestTopics{{Name: name, Count: 12}}})
+		partitions := k.log.committed.Topic(name).Partitions
+		for _, p := range partitions {
+			if len(partitions) != 12 || len(p.Replicas) != int(factor) || slices.Contains(p.Replicas[:min(factor, 3)], 0) {
+				t.Fatalf("one of %d partitions is on %v", len(partitions), p.Replicas)
 			}
 		}
 	}

@@ -114,12 +114,13 @@ func assignments(c balance.Cluster, names []kafka.TopicPartition, topic string, 
 
 // surplus chooses the replicas that go.
 type surplus struct {
-	racks map[int32]string
-	load  map[int32]int // replicas of each broker
+	racks  map[int32]string
+	load   map[int32]int // replicas of each broker
+	racked bool          // the cluster has racks
 }
 
 func newSurplus(c balance.Cluster) surplus {
-	s := surplus{make(map[int32]string), make(map[int32]int)}
+	s := surplus{make(map[int32]string), make(map[int32]int), balance.HasRacks(c.Brokers)}
 	for _, b := range c.Brokers {
 		s.racks[b.ID] = b.Rack
 	}
@@ -132,7 +133,7 @@ func newSurplus(c balance.Cluster) surplus {
 }
 
 // drop returns the replicas that a partition keeps, in their order. The leader stays. Replicas that are behind go first, then those that
-// share a rack, then those of the broker with the most replicas.
+// share a rack or have none, then those of the broker with the most replicas.
 func (s surplus) drop(p *balance.Partition, factor int) (kept []int32) {
 	left := slices.Clone(p.Replicas)
 	rank := func(r balance.Replica) int {
@@ -141,6 +142,8 @@ func (s surplus) drop(p *balance.Partition, factor int) (kept []int32) {
 			return 0
 		case r.Behind:
 			return 3
+		case s.racked && s.racks[r.Broker] == "":
+			return 2
 		case slices.ContainsFunc(left, func(o balance.Replica) bool { return o.Broker != r.Broker && s.racks[o.Broker] == s.racks[r.Broker] }):
 			return 2
 		}
