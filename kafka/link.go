@@ -32,7 +32,12 @@ const (
 	LinkClusterID = "link.cluster.id"
 	// LinkLeft followed by the name of a topic says that the topic was promoted or deleted here, and is not to be copied again.
 	LinkLeft = "link.left."
+	// LinkSourceID followed by the id of a copy has the id of the topic at the source where that differs, or NoSourceID.
+	LinkSourceID = "link.source.id."
 )
+
+// NoSourceID says that a topic had no id when the link last saw it at the source. The link adopts the next one that it sees.
+const NoSourceID = "none"
 
 // SomeOf lists names of topics or groups for a message: the first ten, and how many more there are.
 func SomeOf(names []string) string {

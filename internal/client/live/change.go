@@ -21,10 +21,10 @@ const changeInterval = 2 * time.Second
 // IDs are the ids of topics by their names. They are for an owner that starts again with new clients when one of its topics is deleted.
 type IDs map[string]kadm.TopicID
 
-// Replaced returns an error if one of the topics has another id now.
+// Replaced returns an error if one of the topics has another id now. A cluster that gains or loses topic ids keeps its topics.
 func (ids IDs) Replaced(now map[string]Topic) error {
 	for name, t := range now {
-		if was := ids[name]; t.Err == nil && t.ID != was && was != (kadm.TopicID{}) {
+		if was := ids[name]; t.Err == nil && t.ID != was && was != (kadm.TopicID{}) && t.ID != (kadm.TopicID{}) {
 			return fmt.Errorf("%s was deleted and created again", name)
 		}
 	}

@@ -186,6 +186,9 @@ func (m *Manager) Metadata(ctx context.Context, link string, topics []string) (*
 		return nil, err
 	}
 	response, _, err := s.metadata(ctx, peer.Requests, append([]string{}, topics...))
+	if err == nil {
+		s.aliases.learn(m.o.Image(), link, response)
+	}
 	return response, err
 }
 
@@ -195,7 +198,9 @@ func (m *Manager) Call(ctx context.Context, link string, node int32, lane int, r
 	if err != nil {
 		return nil, err
 	}
-	return s.pool.Call(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(request))
+	response, err := s.pool.Call(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(s.aliases.outgoing(request)))
+	s.aliases.incoming(response)
+	return response, err
 }
 
 // Borrow implements replica.Sources.
@@ -204,7 +209,9 @@ func (m *Manager) Borrow(ctx context.Context, link string, node int32, lane int,
 	if err != nil {
 		return nil, nil, err
 	}
-	return s.pool.Borrow(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(request))
+	response, release, err := s.pool.Borrow(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(s.aliases.outgoing(request)))
+	s.aliases.incoming(response)
+	return response, release, err
 }
 
 // Reports returns the last reports of the links that this broker coordinates.

@@ -27,6 +27,9 @@ const (
 	recordsAtOnce = 5000
 )
 
+// The operations of IncrementalAlterConfigs.
+const opSet, opDelete = 0, 1
+
 // Report is what a round has found.
 type Report struct {
 	// Ended is when the last round ended well; zero if none has.
@@ -158,6 +161,7 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 		}
 	}
 	s.image = r.m.o.Image()
+	err = errors.Join(err, r.noteSourceIDs(ctx, s))
 	var groups []*sourceGroup
 	var unlisted error
 	if wanted := linkproto.PatternsOf(settings, kafka.LinkGroups); len(wanted) > 0 {
@@ -205,7 +209,6 @@ func messageOf(code kafka.ErrorCode, message *string) string {
 
 // endCuts removes link.cut from the topics that do not need it any more.
 func (r *runner) endCuts(ctx context.Context, s *step) error {
-	const opDelete = 1
 	request := wire.NewIncrementalAlterConfigsRequest()
 	for t := range s.image.LinkedTopics(r.name) {
 		_, cuts := s.image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkCut]

@@ -40,6 +40,7 @@ type source struct {
 	pool     *peer.Pool
 	// withoutIDs is set once the source has described a topic without an id.
 	withoutIDs atomic.Bool
+	aliases    aliases
 
 	mu      sync.Mutex
 	brokers map[int32]peer.Endpoint

@@ -65,7 +65,7 @@ func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopic
 		return nil, "the source denies the link DESCRIBE_CONFIGS on it"
 	case theirs.settingsCode != kafka.None:
 		return nil, fmt.Sprintf("the source does not describe its settings: %s", theirs.settingsCode)
-	case ours != nil && !restart && !theirs.sameAs(ours):
+	case ours != nil && !restart && !s.same(theirs, ours):
 		return nil, "the topic of this name at the source is another one; a restart replaces the copy"
 	}
 	wanted, note := s.settings(theirs)
@@ -76,8 +76,12 @@ func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopic
 	if ours != nil && !restart && !differs && len(theirs.partitions) <= len(ours.Partitions) {
 		return nil, note
 	}
+	id := theirs.id
+	if !restart { // a new copy gets the source's id
+		id = localID(s.image.Link(s.link), ours, id)
+	}
 	change = &wire.CreateTopicsRequestTopics{Name: theirs.name, NumPartitions: int32(len(theirs.partitions)),
-		ReplicationFactor: int16(theirs.replicas()), Link: &wire.CreateTopicsRequestLink{Name: s.link, TopicID: theirs.id, Restart: restart}}
+		ReplicationFactor: int16(theirs.replicas()), Link: &wire.CreateTopicsRequestLink{Name: s.link, TopicID: id, Restart: restart}}
 	for _, key := range metadata.SourceKeys() {
 		if value, set := wanted[key]; set {
 			change.Configs = append(change.Configs, wire.CreateTopicsRequestConfigs{Name: key, Value: &value})
@@ -96,14 +100,6 @@ func (t *sourceTopic) replicas() int {
 		least = min(least, len(p.ReplicaNodes))
 	}
 	return least
-}
-
-// sameAs reports whether ours can be a copy of the topic. Without ids, only fewer partitions show that it is not.
-func (t *sourceTopic) sameAs(ours *metadata.Topic) bool {
-	if t.id.IsZero() {
-		return len(t.partitions) >= len(ours.Partitions)
-	}
-	return t.id == ours.ID
 }
 
 // decisive are the settings that decide which records a topic takes and keeps. A copy gets their values also where the source has them
@@ -143,7 +139,7 @@ func (s *step) isAhead(theirs *sourceTopic) bool {
 // takesOffsets reports whether the offsets that groups have in a topic of the source are offsets in our copy.
 func (s *step) takesOffsets(topic string) bool {
 	theirs, ours := s.source.topics[topic], s.image.Topic(topic)
-	return theirs != nil && ours != nil && s.image.LinkOf(topic) == s.link && theirs.sameAs(ours) && !s.isAhead(theirs)
+	return theirs != nil && ours != nil && s.image.LinkOf(topic) == s.link && s.same(theirs, ours) && !s.isAhead(theirs)
 }
 
 // commit is what a round does about one group.

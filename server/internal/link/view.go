@@ -48,9 +48,15 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 		}
 	}
 	byLeader := layOut(v, view)
-	for _, t := range view.SourceTopics {
+	for n := range view.SourceTopics {
+		t := &view.SourceTopics[n]
+		ours := image.Topic(t.Name)
+		t.TopicID = localID(image.Link(link), ours, t.TopicID) // the commands compare it with ours
+		if ours != nil && !t.TopicID.IsZero() && t.TopicID != ours.ID {
+			ours = nil
+		}
 		for i, p := range t.SourcePartitions {
-			t.SourcePartitions[i].PromotedAt = v.topics[t.Name].promotedAt(image.Topic(t.Name), p.PartitionIndex, p.LeaderEpoch)
+			t.SourcePartitions[i].PromotedAt = v.topics[t.Name].promotedAt(ours, p.PartitionIndex, p.LeaderEpoch)
 		}
 	}
 	leaders := slices.Sorted(maps.Keys(byLeader))
@@ -111,7 +117,7 @@ func layOut(v *survey, view *wire.DescribeConfigsResponseSource) map[int32]viewe
 // source may have followed ours since: it is a copy, or its leader epoch has reached the range of the promotion.
 func (t *sourceTopic) promotedAt(ours *metadata.Topic, partition, theirEpoch int32) int64 {
 	p := ours.Partition(partition)
-	if p == nil || p.Link != metadata.LinkNone || p.Copy().CompleteMs == 0 || !t.id.IsZero() && t.id != ours.ID ||
+	if p == nil || p.Link != metadata.LinkNone || p.Copy().CompleteMs == 0 ||
 		t.settings[kafka.TopicLink] != "" || theirEpoch/linkproto.PromotedEpoch >= p.LeaderEpoch/linkproto.PromotedEpoch {
 		return kafka.NoOffset
 	}
