@@ -189,7 +189,9 @@ func (c *call) checkVoters(voters []int32, need levelNeed) error {
 // ofLink resolves the keys of a link, with those that exclude topics, and without the marks of rules.
 func (c *call) ofLink(name string) []config.Entry {
 	own := config.Layer{Source: config.SourceTopic, Values: maps.Clone(c.image.Link(name))}
-	maps.DeleteFunc(own.Values, func(key, _ string) bool { return strings.HasPrefix(key, metadata.LinkRuleMark) })
+	maps.DeleteFunc(own.Values, func(key, _ string) bool {
+		return strings.HasPrefix(key, metadata.LinkRuleMark) || strings.HasPrefix(key, kafka.LinkSourceID)
+	})
 	declare := func(key string) config.Key { // one of a later release may be a secret
 		return config.Key{Name: key, Type: config.String, Sensitive: !strings.HasPrefix(key, kafka.LinkLeft)}
 	}

@@ -110,6 +110,8 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		case strings.HasPrefix(key, metadata.LinkRuleMark):
 			err = kafka.InvalidConfig.Errorf("%s is set by the controller and cannot be changed", key)
 		case !set:
+		case strings.HasPrefix(key, kafka.LinkSourceID):
+			err = checkSourceID(key, value)
 		case len(value) > math.MaxInt16:
 			err = kafka.InvalidConfig.Errorf("%s is longer than a value can be, %d bytes", key, math.MaxInt16)
 		default:
@@ -133,6 +135,17 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		return kafka.InvalidConfig.Errorf("the source has the id of this cluster, %s: a cluster cannot copy itself", v.clusterID)
 	}
 	return v.checkSecrets(old, wanted, named)
+}
+
+// checkSourceID checks a setting that says which id the source of a copy has.
+func checkSourceID(key, value string) error {
+	_, badKey := kafka.ParseUUID(strings.TrimPrefix(key, kafka.LinkSourceID))
+	_, badValue := kafka.ParseUUID(value)
+	if badKey != nil || badValue != nil && value != kafka.NoSourceID {
+		return kafka.InvalidConfig.Errorf("%s is followed by the id of a copy, and its value is the id at the source or %s",
+			kafka.LinkSourceID, kafka.NoSourceID)
+	}
+	return nil
 }
 
 // checkLeft checks a change of the key that excludes a topic. A new copy has the id of the deleted one, so every broker must have
