@@ -1,7 +1,9 @@
 package offline
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -59,6 +62,9 @@ func (t *transfer) dir(from, to string) error {
 
 func (t *transfer) take(from, to string) error {
 	if _, err := t.fs.Stat(to); err == nil { // an earlier run came so far
+		if err := t.checkArrived(from, to); err != nil {
+			return err
+		}
 		return t.drop(from)
 	}
 	if t.move {
@@ -102,6 +108,59 @@ func (t *transfer) take(from, to string) error {
 		return err
 	}
 	return t.drop(from)
+}
+
+// checkArrived makes sure that a directory that an earlier run has moved has no records that its target lacks. Kafka may have run
+// since: it creates a missing log anew, and takes writes.
+func (t *transfer) checkArrived(from, to string) error {
+	if !t.move {
+		return nil
+	}
+	entries, err := t.fs.ReadDir(from)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Name(), segment.LogSuffix) {
+			continue
+		}
+		arrived, err := t.begins(path.Join(to, e.Name()), path.Join(from, e.Name()))
+		if err != nil {
+			return err
+		}
+		if !arrived {
+			return fmt.Errorf("an earlier run moved this log to %s, but %s has other records now, so Kafka has run in between; "+
+				"move the directory that you do not want out of the way, and import again", to, from)
+		}
+	}
+	return nil
+}
+
+// begins reports whether a file begins with all the bytes of another. A missing file is empty.
+func (t *transfer) begins(name, with string) (bool, error) {
+	prefix, err := t.fs.OpenFile(with, os.O_RDONLY, 0)
+	if err != nil {
+		return false, err
+	}
+	defer prefix.Close()
+	size, err := prefix.Size()
+	if err != nil || size == 0 {
+		return true, err
+	}
+	file, err := t.fs.OpenFile(name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	want, got := sha256.New(), sha256.New()
+	if _, err := io.Copy(want, io.NewSectionReader(prefix, 0, size)); err != nil {
+		return false, err
+	}
+	_, err = io.Copy(got, io.NewSectionReader(file, 0, size))
+	return bytes.Equal(got.Sum(nil), want.Sum(nil)), err
 }
 
 // drop removes what was moved.
