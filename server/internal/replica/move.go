@@ -205,8 +205,14 @@ func (x *dirMove) run(ctx context.Context) {
 	}
 }
 
+// discard ends the copy. If the original has gone offline, the copy may be all that is left, and is kept.
 func (x *dirMove) discard() {
-	if c := x.copy.Swap(nil); c != nil {
+	original := x.partition.disk
+	switch c := x.copy.Swap(nil); {
+	case c == nil:
+	case !original.Online() && !original.Removed():
+		c.SetAside()
+	default:
 		c.Discard()
 	}
 }

@@ -1,0 +1,32 @@
+package logdir
+
+import (
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+)
+
+// What a move between directories leaves behind when it does not complete. Operators move replicas away from failing disks, so a
+// partial copy may be all that is left of a log. It is deleted only while its original is there.
+
+// partialCopy is the directory of a copy that a stop interrupted.
+type partialCopy struct {
+	name      string
+	partition kafka.TopicPartition
+}
+
+const keptCopyWarning = "the log that was being moved to another log directory is gone or offline, and its partial copy was set aside; " +
+	"delete the directory when nothing in it is needed"
+
+// SetAside ends a copy whose original has gone offline, and keeps it as a stray.
+func (c *Copy) SetAside() {
+	d := c.dir
+	defer d.copies.setGrowing(c.name, false)
+	if c.Flush() != nil {
+		return // the next start finds the copy
+	}
+	renamed, err := c.Records().Leave(commitlog.StrayDirName(c.from.name))
+	if c.check(err) == nil && renamed != "" {
+		d.sync.dirChanged()
+		d.log.Warn(keptCopyWarning, "partition", c.from.name, "dir", renamed)
+	}
+}
