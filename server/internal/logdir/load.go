@@ -365,7 +365,7 @@ func (d *Dir) tornMetadata(tp kafka.TopicPartition) bool {
 	return err == nil && len(bytes.TrimRight(data, "\x00")) < whole
 }
 
-// list returns the partitions that have a directory here. It discards deleted logs and partial copies.
+// list returns the partitions that have a directory here. It discards deleted logs, and notes partial copies.
 func (d *Dir) list() ([]kafka.TopicPartition, error) {
 	entries, err := d.fs.ReadDir(d.Path)
 	if err != nil {
@@ -382,7 +382,7 @@ func (d *Dir) list() ([]kafka.TopicPartition, error) {
 			d.host.Discard(d.File(name), 0)
 		case strings.HasSuffix(name, commitlog.FutureDirSuffix):
 			if tp, ok := commitlog.ParseFutureDirName(name); ok && d.copies.interrupt(name, tp) {
-				d.host.Discard(d.File(name), 0)
+				d.partialCopies = append(d.partialCopies, partialCopy{name, tp})
 			}
 		case ok && tp.Topic != kafka.MetadataTopic:
 			tps = append(tps, tp)

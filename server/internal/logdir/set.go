@@ -31,6 +31,8 @@ type startup struct {
 	startsSaved bool
 	// tailless are the replicas that were marked at an unclean stop (tail.go).
 	tailless []kafka.TopicIDPartition
+	// partialCopies are those that the last listing found.
+	partialCopies []partialCopy
 
 	// The rest lasts until Start. found are the logs that no replica has claimed yet. missing are the logs that have a floor and no
 	// directory. startsFound are the saved log starts.
@@ -65,7 +67,7 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 			d.Fail(err)
 		}
 		for tp, older := range d.found {
-			newer := s[:i].find(tp)
+			newer := s[:i].find(tp, older.id)
 			if newer == nil {
 				continue
 			}
@@ -79,13 +81,34 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 	if online == 0 && len(s) > 0 {
 		return errors.Join(append([]error{errors.New("no log directory could be opened")}, errs...)...)
 	}
+	s.settleCopies()
 	return nil
 }
 
-// find returns the unclaimed log of a partition, or nil.
-func (s Set) find(tp kafka.TopicPartition) *Log {
+// settleCopies deletes the partial copies that Load found, and sets those aside whose original it could not open.
+func (s Set) settleCopies() {
 	for _, d := range s {
-		if l := d.found[tp]; l != nil {
+		for _, c := range d.partialCopies {
+			if original := s.find(c.partition, kafka.TopicID{}); original != nil && original.log != nil {
+				d.host.Discard(d.File(c.name), 0)
+				continue
+			}
+			to := d.File(commitlog.StrayDirName(c.partition))
+			if err := d.fs.Rename(d.File(c.name), to); err != nil {
+				d.log.Warn("a partial copy of a log could not be set aside; the next start tries again", "dir", d.File(c.name), "err", err)
+				continue
+			}
+			d.log.Warn(keptCopyWarning, "partition", c.partition, "dir", to)
+		}
+		d.partialCopies = nil
+	}
+}
+
+// find returns the unclaimed log of a partition, or nil. It passes over a log with another topic id: a disk that was out of use may
+// bring back that of a deleted topic. The zero id matches any.
+func (s Set) find(tp kafka.TopicPartition, id kafka.TopicID) *Log {
+	for _, d := range s {
+		if l := d.found[tp]; l != nil && (l.id == id || l.id.IsZero() || id.IsZero()) {
 			return l
 		}
 	}
@@ -126,7 +149,7 @@ func (s Set) Tailless() (all []kafka.TopicIDPartition) {
 // acknowledged records. A log whose directory has vanished is returned offline, so that the replica does not silently start empty.
 func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.Config) (l *Log, damaged bool) {
 	key := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
-	if l = s.find(tp); l != nil && l.id.IsZero() && !l.unreadableID {
+	if l = s.find(tp, id); l != nil && l.id.IsZero() && !l.unreadableID {
 		if floor := l.dir.missing[key]; l.log != nil && floor > l.log.EndOffset() { // its records went with its partition.metadata
 			delete(l.dir.found, tp)
 			return l.dir.vanished(tp, id, floor), true
@@ -140,6 +163,12 @@ func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.C
 			}
 		}
 		return nil, false
+	}
+	for _, d := range s {
+		// The operator has moved the log after an unclean stop, and its last records were only in the journal that stayed behind.
+		if floor := d.missing[key]; d != l.dir && l.log != nil && floor > l.log.EndOffset() {
+			return d.vanished(tp, id, floor), true
+		}
 	}
 	delete(l.dir.found, tp)
 	for _, d := range s {
@@ -259,6 +288,9 @@ const never = 100 * 365 * 24 * time.Hour
 func (d *Dir) sweep() {
 	if _, err := d.list(); err != nil {
 		d.log.Warn("the log directory could not be listed", "dir", d.Path, "err", err)
+	}
+	for _, c := range d.partialCopies { // a stop that interrupts a move writes no manifest, so these are of moves that had ended
+		d.host.Discard(d.File(c.name), 0)
 	}
 }
 
