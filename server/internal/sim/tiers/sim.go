@@ -47,6 +47,7 @@ type world struct {
 	// The seed draws these.
 	retention      time.Duration // 0 for none
 	unclean, flips bool
+	pace           int // more than the calls that the store answers in a step
 
 	nodes  []*node
 	leader *node
@@ -71,6 +72,7 @@ type deletion struct {
 func Run(seed uint64, o Options) (Report, error) {
 	w := &world{Options: o, dice: rand.New(rand.NewPCG(seed, 1)), begun: time.Now(), epoch: -1, tiered: true}
 	w.unclean, w.flips = w.one(2), w.one(3)
+	w.pace = []int{3, 8, 24}[w.dice.IntN(3)]
 	if w.one(3) {
 		w.retention = time.Duration(20+w.dice.IntN(100)) * time.Second
 	}
@@ -158,7 +160,10 @@ func (w *world) step() {
 	default:
 		w.pass([]time.Duration{time.Minute, time.Minute, 25 * time.Hour}[w.dice.IntN(3)])
 	}
-	w.work(w.dice.IntN(16))
+	if !w.tiered && w.one(4) {
+		w.flip()
+	}
+	w.work(w.dice.IntN(w.pace))
 	if w.one(2) {
 		w.consume()
 	}

@@ -32,7 +32,7 @@ func run(t *testing.T, seed uint64, broken tier.Broken) (r Report, err error) {
 
 // TestSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
 func TestSeeds(t *testing.T) {
-	const enough, maxFailures = 150, 10
+	const enough, maxFailures = 200, 10
 	first, seeds, failures := number("SIM_SEED", 1), number("SIM_SEEDS", enough), 0
 	var total Report
 	sum := reflect.ValueOf(&total).Elem()
@@ -64,7 +64,7 @@ func TestASeedRepeatsItself(t *testing.T) {
 	}
 }
 
-// Each bug is found within 5,000 seeds, by each of the invariants that are meant for it.
+// Each bug is found within 2,000 seeds, by each of the invariants that are meant for it.
 func TestPlantedBugsAreFound(t *testing.T) {
 	if !planted.Enabled {
 		t.Skip("needs the build tag planted")
@@ -82,13 +82,13 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		{"a dropped start deletes later records", tier.AppliesEveryStart, "although nothing has deleted"},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
-			for seed := range uint64(5000) {
+			for seed := range uint64(2000) {
 				if _, err := run(t, seed, bug.broken); err != nil && strings.Contains(err.Error(), bug.says) {
 					t.Logf("found by %v", err)
 					return
 				}
 			}
-			t.Error("not found within 5,000 seeds")
+			t.Error("not found within 2,000 seeds")
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
@@ -46,6 +47,7 @@ type call struct {
 	what, key string
 	do        func()
 	done      chan error
+	due       time.Duration // set once its broker does not lead
 }
 
 var errStore = errors.New("the store fails")
@@ -63,7 +65,7 @@ type gate struct {
 
 // send waits until the seed answers a call. A call that was sent may be carried out after its context has ended.
 func (g gate) send(ctx context.Context, what, key string, do func()) error {
-	c := &call{g.node, g.w.epoch, what, key, do, make(chan error)}
+	c := &call{node: g.node, epoch: g.w.epoch, what: what, key: key, do: do, done: make(chan error)}
 	g.mu.Lock()
 	if g.closed || ctx.Err() != nil {
 		g.mu.Unlock()
@@ -176,7 +178,10 @@ func (s *store) serve() bool {
 	slices.SortStableFunc(s.waiting, func(a, b *call) int { return cmp.Or(cmp.Compare(a.node.id, b.node.id), cmp.Compare(a.key, b.key)) })
 	i := w.dice.IntN(len(s.waiting))
 	c := s.waiting[i]
-	if c.node != w.leader && !w.one(25) {
+	if c.node != w.leader && c.due == 0 {
+		c.due = w.now() + time.Duration(w.dice.IntN(2)*w.dice.IntN(40))*time.Second
+	}
+	if w.now() < c.due {
 		return true
 	}
 	s.waiting = slices.Delete(s.waiting, i, i+1)
