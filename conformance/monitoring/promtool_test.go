@@ -66,6 +66,8 @@ var incidents = map[string]incident{
 	"MillraceUncleanElection": {[]string{"kafka_controller_controllerstats_uncleanleaderelections_total{" + nodeA + "} 2x29 3x30"},
 		nodeA, "Cluster m had an unclean leader election"},
 	"MillraceReplicasOffline": {[]string{replicas + "offlinereplicacount{" + nodeA + becomes1}, nodeA, "Node a has offline replicas"},
+	"MillraceTieredRecordsMissing": {[]string{`millrace_tier_missing_offsets{topic="t",` + nodeA + becomes1},
+		`topic="t",` + nodeA, "Topic t lacks records in object storage"},
 	"MillraceDiskFailed": {[]string{"kafka_log_logmanager_offlinelogdirectorycount{" + nodeA + becomes1},
 		nodeA, "Node a has an offline log directory"},
 	"MillraceDiskFull": {[]string{disk + "full{" + directory + becomes1}, directory, "Directory /data on a is full"},

@@ -74,6 +74,14 @@ groups:
           summary: Node {{ $labels.instance }} has offline replicas
           description: >-
             Replicas on this node are damaged, or their directory is offline.
+      - alert: MillraceTieredRecordsMissing
+        expr: millrace_tier_missing_offsets > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Topic {{ $labels.topic }} lacks records in object storage
+          description: >-
+            Object storage lacks records of a topic, and consumers get an error for them. `millrace cluster status` names the offsets.
       - alert: MillraceDiskFailed
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: {severity: critical}

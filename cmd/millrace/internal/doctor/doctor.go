@@ -140,7 +140,7 @@ func examine(ctx context.Context, c *command.Cluster, properties dial.Properties
 	if err := e.watch(ctx); err != nil {
 		return nil, faults.Explain(err)
 	}
-	findings := e.findings()
+	findings := append(e.findings(), judgeHoles(e.status)...)
 	if !e.allAnswer() { // any further request could go to a broker that does not answer
 		return findings, nil
 	}
