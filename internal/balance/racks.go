@@ -33,7 +33,7 @@ func (m *model) numberRacks() {
 			open[b.rack] = true
 		}
 		if b.rackless && b.Unfit == "" && b.Presence == Up && b.State <= Fill {
-			b.Unfit = fmt.Sprintf("held, because broker %d has no broker.rack, and other brokers have one; set it and restart the broker", b.ID)
+			b.Unfit = fmt.Sprintf("held, because broker %d has no broker.rack in a cluster with racks; set it and restart the broker", b.ID)
 		}
 	}
 	m.racks, m.open = len(numbers), len(open)

@@ -21,7 +21,9 @@ type catalog struct {
 }
 
 func newCatalog() catalog {
-	return catalog{topics: map[string]kafka.TopicID{}, lives: map[string]byte{}, former: map[string]kafka.TopicID{}, lifeOf: map[int64]byte{}}
+	return catalog{
+		topics: map[string]kafka.TopicID{}, lives: map[string]byte{}, former: map[string]kafka.TopicID{}, lifeOf: map[int64]byte{},
+	}
 }
 
 // outlived reports whether an offset is of another life than the one that its topic has now, if it has any.

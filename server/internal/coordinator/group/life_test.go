@@ -37,6 +37,8 @@ func init() {
 func TestAnOffsetBelongsToOneLife(t *testing.T) {
 	const unseen = "log refuse; %s; reload; log accept"
 	copied, recreated := fmt.Sprintf(unseen, "replace t"), fmt.Sprintf(unseen, "replace t life=1")
+	pending := "commit - g t/0=100; " + copied + "; commit - g t/0=2 producer=7; advance 1m"
+	const early = "idless; log refuse; reload; replace t life=1; log accept"
 	for name, c := range map[string]struct {
 		history string
 		want    int
@@ -48,15 +50,15 @@ func TestAnOffsetBelongsToOneLife(t *testing.T) {
 		"the controller's clock is behind":    {"commit - g t/0=100; " + fmt.Sprintf(unseen, "replace t skew=-1h"), -1},
 		"the controller's clock is ahead":     {"replace t skew=1h; commit - g t/0=2", 2},
 		"the copy's own offset":               {"commit - g t/0=100; " + copied + "; commit - g t/0=2", 2},
-		"the copy's offset is pending":        {"commit - g t/0=100; " + copied + "; commit - g t/0=2 producer=7; advance 1m; end 7 commit", 2},
-		"the copy's offset is aborted":        {"commit - g t/0=100; " + copied + "; commit - g t/0=2 producer=7; advance 1m; end 7 abort", -1},
+		"the copy's offset is pending":        {pending + "; end 7 commit", 2},
+		"the copy's offset is aborted":        {pending + "; end 7 abort", -1},
 		"no stamp, from before the copy":      {"earlier; advance 2m; " + copied, -1},
 		"no stamp, from the copy":             {"replace t skew=30s; earlier", 100},
 		"no id, the topic stays":              {"idless; reload", 100},
 		"no id, a new topic later":            {"idless; reload; " + recreated, -1},
 		"no id, the topic is gone at a load":  {"idless; " + fmt.Sprintf(unseen, "droptopic t") + "; topic t life=1", -1},
-		"no id, a new topic before the write": {"idless; log refuse; reload; replace t life=1; log accept", -1},
-		"no id, and the new topic's offset":   {"idless; log refuse; reload; replace t life=1; log accept; commit - g t/0=2 producer=7; end 7 commit", 2},
+		"no id, a new topic before the write": {early, -1},
+		"no id, and the new topic's offset":   {early + "; commit - g t/0=2 producer=7; end 7 commit", 2},
 		// An offset that is written again lies behind the pending one. It would prevail, and the application would repeat its input.
 		"no id, and a transaction commits": {"idless; commit - g t/0=200 producer=7; reload; advance 1m; end 7 commit", 200},
 		"no id, and a transaction aborts":  {"idless; commit - g t/0=200 producer=7; reload; advance 1m; end 7 abort", 100},

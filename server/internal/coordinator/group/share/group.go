@@ -68,7 +68,10 @@ func New(env *Env, id string) *Group {
 	if env.asks == nil {
 		env.asks, env.altered = map[string]*ask{}, map[string]map[partition]start{}
 	}
-	return &Group{Course: rebalance.New[assign.Partitions](&env.Env, id), env: env, members: coordinator.NewSorted[string, *Member](env.Journal, cmp.Compare[string]), stored: &states{}}
+	return &Group{
+		Course: rebalance.New[assign.Partitions](&env.Env, id), env: env, stored: &states{},
+		members: coordinator.NewSorted[string, *Member](env.Journal, cmp.Compare[string]),
+	}
 }
 
 // Kind implements group.Group.

@@ -43,7 +43,8 @@ func (g *Group) hashWith(before, after []string) int64 {
 // assignable are the partitions that have a state and exist.
 func (g *Group) assignable() assign.Partitions {
 	image := g.env.Image()
-	return slices.DeleteFunc(slices.Clone(g.states().initialized), func(t assign.TopicPartitions) bool { return image.TopicByID(t.Topic) == nil })
+	gone := func(t assign.TopicPartitions) bool { return image.TopicByID(t.Topic) == nil }
+	return slices.DeleteFunc(slices.Clone(g.states().initialized), gone)
 }
 
 // unassigned reports whether partitions that a member reads could be assigned and are not, because their state was initialized
