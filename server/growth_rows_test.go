@@ -144,6 +144,9 @@ var growthRows = []growthRow{
 	send(wire.KeyProduce, growthProduce),
 	{text: "the follower stops", action: func(c *growthCluster) { c.StopNode(2); c.awaitISR(1) }},
 	{text: "the follower returns", action: func(c *growthCluster) { c.StartNode(2); c.awaitISR(2) }},
+	send(wire.KeyProduce, growthProduce),
+	{text: "the follower is killed", action: func(c *growthCluster) { c.KillNode(2); c.awaitISR(1) }},
+	{text: "the follower recovers", action: func(c *growthCluster) { c.StartNode(2); c.awaitISR(2) }},
 	{text: "the nodes are idle", action: func(*growthCluster) { time.Sleep(15 * time.Second) }},
 
 	send(wire.KeyDeleteRecords, `"TimeoutMs":30000,"Topics":[<<{"Name":"$name","Partitions":[{"Offset":1}]}>>]`),

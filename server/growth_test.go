@@ -35,33 +35,35 @@ func TestRequestsGrowInProportion(t *testing.T) {
 	if testrun.Long() {
 		few = 1_000
 	}
+	checkGrowth(t, few, measureGrowth, growthCost.allocatesInProportionTo)
+}
+
+// checkGrowth measures rows with few items and with ten times as many, and fails those whose larger cost is out of proportion.
+func checkGrowth(t *testing.T, few int, measure func(t *testing.T, n int) []growthCost, inProportion func(large, small growthCost) bool) {
+	excessGrowth := func() map[int]string {
+		var small, large []growthCost
+		synctest.Test(t, func(t *testing.T) { small = measure(t, few) })
+		synctest.Test(t, func(t *testing.T) { large = measure(t, 10*few) })
+		excess := map[int]string{}
+		for i := range min(len(small), len(large)) {
+			s, l := small[i], large[i]
+			t.Logf("%-45s %v | %v", s.name, s, l)
+			if !inProportion(l, s) {
+				excess[i] = fmt.Sprintf("%s takes\n%v for %d items, and\n%v for %d", s.name, s, few, l, 10*few)
+			}
+		}
+		return excess
+	}
 	// The order of goroutines adds work to some rows: it decides how many saves of a checkpoint the partitions of DeleteRecords share.
 	// A quadratic loop costs the same every time, so a row fails if it is too large in every measurement.
-	excess := excessGrowth(t, few)
+	excess := excessGrowth()
 	for again := 0; again < 3 && len(excess) > 0 && !t.Failed(); again++ {
-		next := excessGrowth(t, few)
+		next := excessGrowth()
 		maps.DeleteFunc(excess, func(row int, _ string) bool { return next[row] == "" })
 	}
 	for _, row := range slices.Sorted(maps.Keys(excess)) {
 		t.Error(excess[row])
 	}
-}
-
-// excessGrowth measures both clusters once, and describes the rows that grow faster than their items, by index.
-func excessGrowth(t *testing.T, few int) map[int]string {
-	var small, large []growthCost
-	synctest.Test(t, func(t *testing.T) { small = measureGrowth(t, few) })
-	synctest.Test(t, func(t *testing.T) { large = measureGrowth(t, 10*few) })
-	excess := map[int]string{}
-	for i := range min(len(small), len(large)) {
-		s, l := small[i], large[i]
-		t.Logf("%-45s %7d KiB %7d KiB %8v %8v", s.name, s.bytes>>10, l.bytes>>10, s.cpu, l.cpu)
-		// Slices and maps that double can take twice as much for an item at one size as at another. A square takes ten times as much.
-		if l.bytes > 25*s.bytes+1<<20 {
-			excess[i] = fmt.Sprintf("%s allocates %d KiB for %d items, and %d KiB for %d", s.name, s.bytes>>10, few, l.bytes>>10, 10*few)
-		}
-	}
-	return excess
 }
 
 // TestEveryRequestWithAListHasARowOfGrowth keeps a new request type from being left out.
@@ -88,6 +90,17 @@ type growthCost struct {
 	name  string
 	bytes uint64
 	cpu   time.Duration
+	calls int // of the disk or the object store; only loads count them
+}
+
+func (c growthCost) String() string {
+	return fmt.Sprintf("%7d KiB %7d calls %7v", c.bytes>>10, c.calls, c.cpu)
+}
+
+// allocatesInProportionTo compares with the cost of a tenth of the items. Slices and maps that double can take twice as much for an
+// item at one size as at another. A square takes ten times as much.
+func (c growthCost) allocatesInProportionTo(tenth growthCost) bool {
+	return c.bytes <= 25*tenth.bytes+1<<20
 }
 
 // growthCluster is a cluster with n topics, and what the responses so far have said.
