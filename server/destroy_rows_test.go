@@ -1,0 +1,205 @@
+package server_test
+
+// authority is what allows a function to destroy stored bytes. One node's view is none, and neither is that something was not found.
+type authority int
+
+const (
+	itsCallers      authority = iota + 1 // the function is a mechanism, and each of its callers needs a row
+	metadataRecord                       // a committed record of the metadata demands it
+	storedStart                          // the bytes lie below a start that is durable
+	topicSettings                        // retention or compaction, as the user has set them
+	electedLeader                        // the leader that the controller has elected for this epoch has other records, or none
+	raftQuorum                           // a majority of the voters has agreed on something else
+	operatorCommand                      // a request or an offline command asks for it
+	durableFloor                         // the bytes lie above the floor, so no acknowledgement rests on them
+	anotherCopy                          // the same records are durable elsewhere, and the function or its caller has made sure
+	derivedData                          // it can be made again from the records
+	newerVersion                         // a file of state gives way to its successor in one step
+	noRecords                            // a marker, a reserve, or output that was never in use
+	keptAside                            // the bytes stay, under another name
+	onlyInMemory                         // the call merely has the name of one that destroys
+	// absence marks the exceptions, which should become fewer: the owner of the bytes was not found.
+	absence
+)
+
+type destruction struct {
+	by  authority
+	why string
+}
+
+// destructions are the functions of the node that delete, cut or replace stored bytes, by package.
+var destructions = map[string]destruction{
+	"segment.Handle.Remove":              {itsCallers, "unlinks one file"},
+	"segment.Handle.Rename":              {itsCallers, "renames one file"},
+	"segment.frugal.RemoveAll":           {itsCallers, "RemoveAll with a descriptor"},
+	"segment.Segment.Remove":             {itsCallers, "unlinks the files of a segment"},
+	"segment.Segment.Restate":            {itsCallers, "renames the output of compaction"},
+	"segment.Segment.Retire":             {itsCallers, "renames a segment to .deleted"},
+	"segment.Segment.TruncateToPosition": {itsCallers, "cuts a segment"},
+	"segment.Segment.write":              {durableFloor, "takes back the part of a write that failed"},
+	"segment.Create":                     {noRecords, "the name is at the log's end, so a file of that name is of an attempt that failed"},
+	"segment.CreateCleaned":              {noRecords, "empties the output of an earlier attempt"},
+	"segment.TxnIndex.cut":               {derivedData, "an index"},
+	"segment.index.reset":                {derivedData, "an index"},
+	"segment.index.seal":                 {derivedData, "an index"},
+	"segment.index.truncate":             {derivedData, "an index"},
+
+	"commitlog.Follower.RestartAt":          {itsCallers, "empties a log"},
+	"commitlog.Follower.TruncateTo":         {itsCallers, "cuts the end of a log"},
+	"commitlog.Log.AdvanceStart":            {itsCallers, "cuts the beginning of a log"},
+	"commitlog.Log.Delete":                  {itsCallers, "renames a log's directory for deletion"},
+	"commitlog.Log.Leave":                   {itsCallers, "renames a log's directory"},
+	"commitlog.Log.TruncateFullyAndStartAt": {itsCallers, "empties a log"},
+	"commitlog.Log.TruncateTo":              {itsCallers, "cuts the end of a log"},
+	"commitlog.Log.remove":                  {itsCallers, "unlinks files by name"},
+	"commitlog.Log.replaceAll":              {itsCallers, "empties a log"},
+	"commitlog.Log.restartAt":               {itsCallers, "empties a log"},
+	"commitlog.Log.retire":                  {itsCallers, "takes the first segments out"},
+	"commitlog.Log.truncateFully":           {itsCallers, "empties a log"},
+	"commitlog.Log.truncateTo":              {itsCallers, "cuts the end of a log"},
+	"commitlog.Log.Retain":                  {topicSettings, "only below the watermark, and segments only below the saved start"},
+	"commitlog.Log.StartSaved":              {storedStart, "the checkpoint of starts is durable"},
+	"commitlog.Log.unlinkDue":               {storedStart, "only segments that were retired, once their new names are durable"},
+	"commitlog.Log.open":                    {storedStart, "the whole log lies below its saved start, and reaches its floor"},
+	"commitlog.scan.drop":                   {storedStart, "segments below the saved start that a crash brought back"},
+	"commitlog.scan.cut":                    {durableFloor, "a torn tail; below the floor it is damage, and nothing is cut"},
+	"commitlog.Log.Judge":                   {durableFloor, "a gap that a crash left; below the floor it is damage"},
+	"commitlog.scan.settle":                 {noRecords, "empty segments"},
+	"commitlog.Log.list":                    {noRecords, "temporary files, segments that were retired, and indexes without a segment"},
+	"commitlog.Log.takeOver":                {topicSettings, "compaction: the segment that replaces them is durable as .swap"},
+	"commitlog.Log.swapIn":                  {topicSettings, "completes a swap of compaction that a crash interrupted"},
+	"commitlog.Log.inPlace":                 {topicSettings, "compaction: the old segment of that name was retired"},
+	"commitlog.Log.replace":                 {noRecords, "output of compaction that is not used, or gets its next name"},
+	"commitlog.pass.clean":                  {noRecords, "output of compaction that failed"},
+	"commitlog.Create":                      {noRecords, "the topic id of a new log"},
+	"commitlog.Log.restoreMetadata":         {noRecords, "a partition.metadata that is missing or torn"},
+	"commitlog.Log.MarkGeneration":          {noRecords, "a marker"},
+	"commitlog.Log.allowGaps":               {noRecords, "a marker gives way to a higher one"},
+	"commitlog.Log.makeFile":                {noRecords, "a temporary file"},
+	"commitlog.Log.markUnflushed":           {noRecords, "a marker"},
+	"commitlog.Log.unmarkUnflushed":         {noRecords, "a marker, once all is flushed"},
+	"commitlog.RemoveCleanShutdown":         {noRecords, "a marker; without it the next start recovers"},
+	"commitlog.WriteCleanShutdown":          {noRecords, "a marker"},
+	"commitlog.WriteCheckpoint":             {newerVersion, "a checkpoint of offsets"},
+	"commitlog.WritePartitionMetadata":      {metadataRecord, "the topic id, for a log that has none"},
+	"commitlog.Log.saveEpochs":              {newerVersion, "the leader epochs"},
+	"commitlog.Log.syncSnapshot":            {newerVersion, "the same bytes again, after a sync that failed"},
+	"commitlog.Log.trustTxns":               {derivedData, "an index; the replay adds the rest"},
+	"commitlog.Log.writeSnapshot":           {derivedData, "a snapshot of producers"},
+	"commitlog.Log.beginSnapshot":           {derivedData, "a snapshot of producers"},
+	"commitlog.Log.continueSnapshot":        {derivedData, "a snapshot of producers"},
+	"commitlog.hot.abandonSnapshot":         {derivedData, "a snapshot of producers"},
+	"commitlog.Log.dropSnapshots":           {derivedData, "another snapshot and the batches after it say the same"},
+	"commitlog.spill.close":                 {derivedData, "the snapshot and the log have its producers"},
+	"commitlog.spill.expire":                {topicSettings, "producer.id.expiration.ms"},
+	"commitlog.spill.shrink":                {derivedData, "the pages at the end were moved"},
+
+	"logdir.Log.Delete":           {itsCallers, "deletes a log's directory"},
+	"logdir.Log.Rename":           {itsCallers, "renames a log's directory"},
+	"logdir.Copy.Discard":         {itsCallers, "deletes the copy of a move"},
+	"logdir.Copy.Step":            {storedStart, "the copy ends below the start of its original"},
+	"logdir.appendCopied":         {storedStart, "an empty copy takes the start of its original"},
+	"logdir.Copy.Finish":          {storedStart, "the copy takes the start of its original; the rename fails on a directory with files"},
+	"logdir.Copy.SetAside":        {keptAside, "the original of the move is offline"},
+	"logdir.Set.settleCopies":     {anotherCopy, "the original of the move was opened; otherwise the copy is set aside"},
+	"logdir.Dir.sweep":            {anotherCopy, "copies of moves that had ended before a clean stop"},
+	"logdir.Dir.list":             {metadataRecord, "the name says that an earlier run has decided the deletion"},
+	"logdir.Log.setAside":         {keptAside, "no replica claims the log, or another directory has a newer one of the same topic id"},
+	"logdir.Log.SaveTail":         {noRecords, "its own copy that failed; the log is not cut yet"},
+	"logdir.Log.saveSlice":        {noRecords, "a file in a new directory"},
+	"logdir.journal.open":         {anotherCopy, "the start has written the journal into the logs, and synced them"},
+	"logdir.removeJournal":        {absence, "logs that were found have its bytes; for a log that was not, only the floor stays"},
+	"logdir.floor.rewrite":        {newerVersion, "the durable floors"},
+	"logdir.Dir.saveBasesNow":     {newerVersion, "the bases of compacted copies"},
+	"logdir.Dir.RaiseStamp":       {newerVersion, "the stamp of the directory"},
+	"logdir.Dir.markClean":        {derivedData, "the manifest; without it every log is opened"},
+	"logdir.Dir.takeManifest":     {derivedData, "the manifest; without it every log is opened"},
+	"logdir.room.give":            {noRecords, "the reserve"},
+	"retention.Janitor.DeleteDue": {noRecords, "only what a caller of Discard has given up"},
+
+	"replica.Manager.deleteLog":       {itsCallers, "deletes the log of a replica"},
+	"replica.Manager.remove":          {itsCallers, "deletes a replica"},
+	"replica.Partition.truncateLog":   {itsCallers, "cuts the end of a log"},
+	"replica.Partition.restartLog":    {itsCallers, "empties a log"},
+	"replica.Manager.removeLog":       {onlyInMemory, "checkpoints forget the log; what becomes of its files is the caller's argument"},
+	"replica.linkLead.restartAt":      {itsCallers, "empties the log of a linked partition"},
+	"replica.linkLead.cut":            {keptAside, "the source of a link lacks the records, and SaveTail has copied them"},
+	"replica.Partition.restart":       {electedLeader, "the log ends below the leader's start, or must be copied anew"},
+	"replica.linkLead.perform":        {metadataRecord, "the link begins a new generation; or the source's start has passed the whole log"},
+	"replica.linkLead.store":          {noRecords, "an empty log begins where the source's first batch does"},
+	"replica.Partition.takeStart":     {electedLeader, "the start of the log that it copies, and at most the watermark"},
+	"replica.Partition.truncate":      {electedLeader, "the epochs diverge (KIP-101)"},
+	"replica.Partition.deleteRecords": {operatorCommand, "DeleteRecords, below the watermark"},
+	"replica.Partition.beginAt":       {noRecords, "the log is empty"},
+	"replica.linkLead.lookUp":         {noRecords, "the cut is at the end, so only an epoch without records goes"},
+	"replica.Manager.applyTopic":      {metadataRecord, "the partition's replicas no longer include this node"},
+	"replica.Manager.deleteTopic":     {metadataRecord, "the topic was removed since the last image"},
+	"replica.Manager.appear":          {metadataRecord, "the replica was removed while its empty log was created"},
+	"replica.Manager.replaceLog":      {metadataRecord, "the log is of an earlier generation of a link; one in doubt is set aside"},
+	"replica.Partition.retier":        {metadataRecord, "tiering is off with remote.log.delete.on.disable; a later period has other names"},
+	"replica.Partition.replaceBy":     {anotherCopy, "the copy of the move is durable under the partition's name, and has the same end"},
+	"replica.dirMove.discard":         {anotherCopy, "the original is online, or its replica was removed"},
+	"replica.logDir.setDamagedAside":  {keptAside, "until the replica is in sync again"},
+	"replica.logDir.endAside":         {anotherCopy, "the replica is in sync and has its records, or the metadata places it elsewhere"},
+	"replica.logDir.changeAside":      {newerVersion, "the list of logs that are set aside"},
+	"replica.Manager.HandOverAll":     {onlyInMemory, "a leader's state"},
+	"replica.AppendRequest.expire":    {onlyInMemory, "a list of waiting requests"},
+	"replica.Partition.collect":       {onlyInMemory, "a list of waiting requests"},
+	"replica.Partition.fail":          {onlyInMemory, "a list of waiting requests"},
+	"replica.parkedFetch.end":         {onlyInMemory, "a list of waiting requests"},
+
+	"quorum.Store.beginAnew":     {itsCallers, "empties the metadata log"},
+	"quorum.Store.truncate":      {raftQuorum, "the leader's entries conflict; it refuses to cut what it knows as committed"},
+	"quorum.Store.restart":       {raftQuorum, "the leader's snapshot is in place"},
+	"quorum.Store.openLog":       {raftQuorum, "a snapshot holds only what was committed, and the log ends before it or contradicts it"},
+	"quorum.Store.deleteBefore":  {anotherCopy, "a snapshot has the records, and was read whole just before"},
+	"quorum.Store.retain":        {anotherCopy, "the next snapshot was read whole just before"},
+	"quorum.Store.PlaceSnapshot": {noRecords, "a partial file"},
+	"quorum.TakeSnapshot":        {noRecords, "a partial file"},
+	"quorum.fetchSnapshot":       {noRecords, "a partial file"},
+	"quorum.placeSnapshot":       {raftQuorum, "a snapshot of the same offset and epoch has the same content, and this one was read whole"},
+	"quorum.writeSnapshot":       {raftQuorum, "a snapshot of the same offset and epoch has the same content"},
+	"quorum.Join":                {noRecords, "a marker"},
+	"quorum.join":                {newerVersion, "Raft's position"},
+	"quorum.writeElection":       {newerVersion, "the epoch and the vote"},
+	"quorum.writeElectors":       {newerVersion, "the voters"},
+	"quorum.room.give":           {noRecords, "the reserve"},
+	"quorum.room.prepare":        {noRecords, "the reserve"},
+
+	"tier.Directory.Delete":            {itsCallers, "deletes objects"},
+	"tier.Fail.Delete":                 {itsCallers, "deletes objects"},
+	"tier.Tier.deleteKeys":             {itsCallers, "deletes objects"},
+	"tier.Tier.deleteAll":              {itsCallers, "deletes the objects with a prefix"},
+	"tier.Partition.Delete":            {itsCallers, "deletes the objects of a partition"},
+	"tier.Partition.AdvanceStart":      {itsCallers, "cuts the beginning of a row"},
+	"tier.Partition.advance":           {itsCallers, "stores a start, and then deletes the segments that end at or below it"},
+	"tier.Partition.Retain":            {topicSettings, "retention.ms and retention.bytes, or a start that is stored already"},
+	"tier.Partition.removeMarks":       {storedStart, "marks that the stored start has outdated"},
+	"tier.Partition.DeleteEarlierEras": {metadataRecord, "the topic has a later period or generation"},
+	"tier.Tier.Sweep":                  {absence, "the topic id was in no current image for an hour"},
+	"tier.Directory.Put":               {noRecords, "a temporary file; an object of the same name has the same records"},
+	"tier.Directory.walk":              {noRecords, "a temporary file that has grown old"},
+	"tier.cache.unlist":                {onlyInMemory, "a list"},
+
+	"tiering.Tiers.Remove":            {itsCallers, "deletes the objects of a partition"},
+	"tiering.Partition.advanceStart":  {itsCallers, "cuts the beginning of a row"},
+	"tiering.Partition.DeleteRecords": {operatorCommand, "DeleteRecords"},
+	"tiering.Partition.takeStart":     {electedLeader, "the start of a link's source"},
+	"tiering.Partition.copy":          {topicSettings, "segments that expire before they are copied"},
+
+	"offline.transfer.drop":   {itsCallers, "deletes a directory that was moved"},
+	"offline.transfer.take":   {anotherCopy, "import --move: the target is durable, and has all the records of the source"},
+	"offline.transfer.file":   {noRecords, "a file in a directory that is not complete"},
+	"offline.importer.resume": {anotherCopy, "the targets were empty when the copy began, and the source is untouched"},
+	"offline.importer.clear":  {operatorCommand, "import --move, after all has arrived"},
+	"offline.importer.run":    {noRecords, "a marker"},
+	"offline.importer.unmark": {noRecords, "a marker"},
+	"offline.WriteProperties": {operatorCommand, "the identity of a directory"},
+
+	"server.tierLocation.forget": {derivedData, "the name of a place where no topic has records"},
+	"server.tierLocation.note":   {newerVersion, "the name of the object storage"},
+	"server.Server.leaveFirst":   {onlyInMemory, "the broker leaves the cluster"},
+	"api.deleteShareGroupState":  {operatorCommand, "a request; the coordinator appends tombstones"},
+	"broker.NewShareState":       {operatorCommand, "passes on the deletion of a share group's state"},
+	"coordinator.Timers.Cancel":  {onlyInMemory, "a heap"},
+}
