@@ -32,7 +32,8 @@ func TestNamesAreInMetrics(t *testing.T) {
 	}
 	address := process.FreeAddr(t)
 	n := node.Start(t, map[string]string{"http.listeners": "http://" + address, "offsets.topic.num.partitions": "1",
-		"share.coordinator.state.topic.num.partitions": "1"})
+		"share.coordinator.state.topic.num.partitions": "1", "remote.log.storage.system.enable": "true",
+		"rsm.config.storage.root": t.TempDir()})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	use(ctx, t, n.Addr)
@@ -64,7 +65,7 @@ func TestNamesAreInMetrics(t *testing.T) {
 	}
 }
 
-// use does what makes the metrics of topics, groups and share groups appear.
+// use does what makes the metrics of tiered topics, groups and share groups appear.
 func use(ctx context.Context, t *testing.T, address string) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic("t"), kgo.ConsumeTopics("t"), kgo.ShareGroup("workers"),
@@ -74,7 +75,7 @@ func use(ctx context.Context, t *testing.T, address string) {
 	}
 	t.Cleanup(client.Close)
 	admin := kadm.NewClient(client)
-	if _, err := admin.CreateTopic(ctx, 1, 1, nil, "t"); err != nil {
+	if _, err := admin.CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "t"); err != nil {
 		t.Fatal(err)
 	}
 	// A share group begins at the end of the topic.
