@@ -22,7 +22,7 @@ func TestObjectStorageIsSwept(t *testing.T) {
 	there := s.node.loader.Image().Topic(topic).ID
 	store := tier.NewMemory()
 	for _, id := range []kafka.TopicID{there, kafka.NewUUID()} {
-		if err := store.Put(t.Context(), s.clusterID+"/orders-"+id.String()+"/0/x", strings.NewReader(""), 0); err != nil {
+		if err := store.Put(t.Context(), s.clusterID+"/orders-"+id.String()+"/deleted", strings.NewReader(""), 0); err != nil {
 			t.Fatal(err)
 		}
 	}

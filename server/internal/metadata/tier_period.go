@@ -1,6 +1,9 @@
 package metadata
 
-import "github.com/millrace-io/millrace/config"
+import (
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/kafka"
+)
 
 // TierPeriodKey counts how often tiered storage was turned on again for a topic. Each period has its own directory in object storage,
 // so a former leader that still deletes the objects of one period cannot name those of the next.
@@ -20,4 +23,10 @@ func TierPeriod(settings map[string]string) int64 {
 func WasTiered(settings map[string]string) bool {
 	_, counted := settings[TierPeriodKey]
 	return !config.IsTrue(settings["remote.storage.enable"]) && (counted || config.IsTrue(settings["remote.log.delete.on.disable"]))
+}
+
+// HadObjects reports whether object storage may have had objects of a topic before the delta.
+func (d *Delta) HadObjects(topic string) bool {
+	settings := d.base.Config(kafka.ResourceTopic, topic)
+	return config.IsTrue(settings["remote.storage.enable"]) || WasTiered(settings)
 }

@@ -2,7 +2,6 @@ package tier
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"strconv"
@@ -125,55 +124,4 @@ type Stats struct {
 func (t *Tier) Stats() Stats {
 	x, c := t.indexes.stats(), t.chunks.stats()
 	return Stats{Copied: t.copied.Load(), Fetched: x.Fetched + c.Fetched, Failures: x.Failures + c.Failures, Cached: x.Cached + c.Cached}
-}
-
-// Sweep deletes what the store has of topics that were deleted while their leaders were away: those that known has not known for an
-// hour, in which Sweep was called at least twice. known must speak of a current image of the cluster; where that is in doubt, Forget
-// begins the hour anew.
-func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicID) bool) (deleted int, err error) {
-	const patience = time.Hour
-	t.sweeping.Lock()
-	defer t.sweeping.Unlock()
-	seen := make(map[kafka.TopicID]time.Time)
-	dirs := make(map[kafka.TopicID]string)
-	last := ""
-	err = t.options.Store.List(ctx, t.root, func(o Object) error {
-		dir, _, ok := strings.Cut(strings.TrimPrefix(o.Key, t.root), "/")
-		if !ok || dir == last {
-			return nil
-		}
-		last = dir
-		if id, ours := parseTopicDir(dir); ours && !known(id) {
-			seen[id], dirs[id] = now, dir
-			if since, before := t.unknown[id]; before {
-				seen[id] = since
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return 0, err
-	}
-	t.unknown = seen
-	for id, since := range seen {
-		if now.Sub(since) < patience || known(id) {
-			continue
-		}
-		// A link may copy the topic again meanwhile, with the same id.
-		if failed := t.deleteAll(ctx, t.root+dirs[id]+"/", func(string) bool { return !known(id) }); failed != nil {
-			err = errors.Join(err, failed)
-			continue
-		}
-		t.options.Log.Info("deleted what object storage had of a deleted topic", "topic", dirs[id])
-		delete(t.unknown, id)
-		deleted++
-	}
-	return deleted, err
-}
-
-// Forget forgets which topics Sweep has not known.
-func (t *Tier) Forget() {
-	t.sweeping.Lock()
-	defer t.sweeping.Unlock()
-	clear(t.unknown)
 }

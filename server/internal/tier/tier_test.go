@@ -10,19 +10,22 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Topics that are unknown for an hour lose their objects, and others nothing.
+// Topics that were deleted, and are unknown for an hour, lose their objects. One that is only unknown keeps them.
 func TestSweep(t *testing.T) {
 	store := NewMemory()
 	tier := open(t, store)
 	l := &local{}
 	l.append(1, 3, 1000, nil)
-	ids := []kafka.TopicID{{1}, {2}}
+	ids := []kafka.TopicID{{1}, {2}, {3}}
 	for _, id := range ids {
 		p := tier.Partition(orders, id, Era{})
 		if err := p.Load(t.Context(), l.view()); err != nil {
 			t.Fatal(err)
 		}
 		upload(t, p, l.segment(0, 3, 1))
+	}
+	for _, id := range []kafka.TopicID{ids[0], ids[1], {4}} { // a link has copied the first one again, and the last one has no objects
+		must(t, tier.MarkDeleted(t.Context(), orders.Topic, id))
 	}
 	other := "kafka/another cluster/x-" + ids[1].String() + "/0/x"
 	if err := store.Put(t.Context(), other, strings.NewReader(""), 0); err != nil {
@@ -43,12 +46,12 @@ func TestSweep(t *testing.T) {
 		}
 	}
 	for key := range store.objects {
-		if key != other && !strings.Contains(key, ids[0].String()) {
+		if key != other && strings.Contains(key, ids[1].String()) {
 			t.Errorf("%s is left", key)
 		}
 	}
-	if len(store.objects) != 4 {
-		t.Errorf("%d objects are left, want 4", len(store.objects))
+	if len(store.objects) != 8 {
+		t.Errorf("%d objects are left, want 8", len(store.objects))
 	}
 }
 
@@ -87,6 +90,7 @@ func TestASweepEndsWhenTheTopicIsCopiedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	upload(t, p, l.segment(0, 3, 1))
+	must(t, tier.MarkDeleted(t.Context(), orders.Topic, ordersID))
 	asked := 0
 	known := func(kafka.TopicID) bool { asked++; return asked > 3 } // once for each listing, and once before the deletion
 	for _, after := range []time.Duration{0, 2 * time.Hour} {

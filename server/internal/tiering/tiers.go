@@ -249,3 +249,17 @@ func (s *Tiers) Remove(key Place, epoch int32, wanted func() bool) {
 	}
 	s.do(&s.loads, try)
 }
+
+// markPause gives the leaders of a deleted topic time to delete its objects.
+const markPause = 10 * time.Second
+
+// TopicDeleted notes in object storage that a topic was deleted, so that tier.Sweep may delete what its leaders leave. It does not wait.
+func (s *Tiers) TopicDeleted(topic string, id kafka.TopicID) {
+	var try func()
+	try = func() {
+		if s.tier.MarkDeleted(s.ctx, topic, id) != nil { // the leaders log that object storage fails
+			s.later(time.Minute, &s.loads, try)
+		}
+	}
+	s.later(markPause, &s.loads, try)
+}
