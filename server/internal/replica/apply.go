@@ -69,6 +69,9 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 	for old, now := range delta.ChangedTopics() {
 		if old != nil && (now == nil || now.ID != old.ID) {
 			m.deleteTopic(old.ID, wake)
+			if m.tiers != nil && delta.HadObjects(old.Name) {
+				m.tiers.TopicDeleted(old.Name, old.ID)
+			}
 		}
 		if now != nil {
 			m.applyTopic(image, now, wake)
