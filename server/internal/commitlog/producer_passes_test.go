@@ -6,6 +6,7 @@ import (
 	"path"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -217,6 +218,17 @@ func TestNoAppendWaitsForAllProducers(t *testing.T) {
 	}
 	if l.NumSegments() < 4 {
 		t.Error("the appends did not roll the log")
+	}
+}
+
+func TestLargeAppendsCompleteASnapshotBeforeTheNextRoll(t *testing.T) {
+	l := logOfManyProducers(t, vfs.NewMem())
+	rollNow(t, l)
+	for range 2 {
+		mustAppend(t, l, at(0, strings.Repeat("x", int(l.Config().SegmentBytes/4))), 1, t0)
+	}
+	if l.hot.pending != nil {
+		t.Error("the segment is half full, and its snapshot is pending")
 	}
 }
 

@@ -141,7 +141,9 @@ func (l *Log) awaitSnapshot(h *hot) error {
 	return l.completeSnapshot(h) // of a roll meanwhile: a log that rolls all the time must not keep the caller for ever
 }
 
-// advanceSnapshot is an append's share of the pending snapshot. An opened record discards the table, so it takes all. mu is held.
+// advanceSnapshot is an append's share of the pending snapshot. The share grows with the append, so that the snapshot is complete
+// when the segment is half full, and the next roll does not wait for it. An opened record discards the table, so it takes all.
+// mu is held.
 func (l *Log) advanceSnapshot(h *hot, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
@@ -153,8 +155,15 @@ func (l *Log) advanceSnapshot(h *hot, batches []byte) error {
 		}
 		rest = after
 	}
-	if err := l.continueSnapshot(h); !passes(err) {
-		return err
+	steps := int64(len(h.producers.spill.pages) / spillStepPages)
+	for range 1 + 2*steps*int64(len(batches))/l.Config().SegmentBytes {
+		err := l.continueSnapshot(h)
+		if passes(err) {
+			return nil
+		}
+		if err != nil || h.pending == nil {
+			return err
+		}
 	}
 	return nil
 }
