@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,6 +20,9 @@ const (
 	ChunkMost  = 1 << 20
 	// fetchMost is the size of what one broker sends at a time, unless a single batch is larger.
 	fetchMost = 8 << 20
+	// firstWithStable and firstWithIDs are the versions of Fetch that brought the last stable offset, and ids in place of topics' names.
+	firstWithStable = 4
+	firstWithIDs    = 13
 )
 
 // Ask is what is wanted of a partition.
@@ -26,6 +30,7 @@ type Ask struct {
 	Partition int32
 	Offset    int64
 	Bytes     int32
+	epoch     *int32 // of the record just before Offset, for the leader to compare with its log; nil: not known
 }
 
 // Chunk is what came of an Ask.
@@ -36,6 +41,8 @@ type Chunk struct {
 	Gone      int64  // the start of the log, where the offset is no longer in it; else -1
 	End       int64  // the end of what the reader may see
 	aborted   []aborted
+	diverged  bool  // the leader's log does not have the record before the offset with the epoch of the Ask
+	version   int16 // of the request
 }
 
 // Fetch asks for each partition once, and again where its leader has moved. A broker that throttles the client leaves partitions out.
@@ -89,6 +96,9 @@ func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, most int32) ([]Chunk,
 		}
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = a.Partition, a.Offset, a.Bytes
+		if a.epoch != nil {
+			partition.LastFetchedEpoch = *a.epoch
+		}
 		topic := &requests[leader].Topics[0]
 		topic.Partitions = append(topic.Partitions, partition)
 	}
@@ -113,6 +123,9 @@ func (t *Topic) fetchOnce(ctx context.Context, asks []Ask, most int32) ([]Chunk,
 func (t *Topic) fetchRequest(most int32) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = 0, 0, most
+	if t.maxWait > 0 {
+		request.MaxWaitMillis, request.MinBytes = int32(t.maxWait.Milliseconds()), 1
+	}
 	if t.Committed {
 		request.IsolationLevel = 1
 	}
@@ -122,9 +135,18 @@ func (t *Topic) fetchRequest(most int32) *kmsg.FetchRequest {
 	return request
 }
 
+// byName is a request for a topic without an id. Brokers with an inter.broker.protocol.version before 2.8 offer versions that need one.
+type byName struct{ *kmsg.FetchRequest }
+
+func (byName) MaxVersion() int16 { return firstWithIDs - 1 }
+
 func (t *Topic) ask(ctx context.Context, leader int32, request *kmsg.FetchRequest) ([]Chunk, error) {
 	first := request.Topics[0].Partitions[0].Partition
-	answer, err := t.Client.Broker(int(leader)).Request(ctx, request)
+	var sent kmsg.Request = request
+	if t.Detail.ID == (kadm.TopicID{}) {
+		sent = byName{request}
+	}
+	answer, err := t.Client.Broker(int(leader)).Request(ctx, sent)
 	if err != nil {
 		return nil, t.failed(first, err)
 	}
@@ -137,8 +159,12 @@ func (t *Topic) ask(ctx context.Context, leader int32, request *kmsg.FetchReques
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
 			one := Chunk{Partition: p.Partition, First: p.Partition == first, Batches: p.RecordBatches, Gone: -1, End: p.HighWatermark}
-			if t.Committed {
+			one.diverged, one.version = p.DivergingEpoch.EndOffset >= 0, response.Version
+			if t.Committed && response.Version >= firstWithStable {
 				one.End = p.LastStableOffset
+			}
+			if len(one.Batches) == 0 && response.ThrottleMillis > 0 {
+				one.First = false
 			}
 			if p.ErrorCode == kerr.OffsetOutOfRange.Code {
 				one.Gone = 0 // Fetch asks for the start

@@ -22,8 +22,10 @@ const (
 	growthPause = 5 * time.Second
 )
 
-// ErrSkipPartition is returned by the function of Run to skip the rest of the record's partition.
+// ErrSkipPartition is returned by the function of Scan.Run or Tail.Read to skip the rest of the record's partition.
 var ErrSkipPartition = errors.New("skip the rest of the partition")
+
+var errTorn = errors.New("its leader sends only a part of a batch")
 
 // Scan reads ranges of a topic from the oldest record on. The records of one partition come in order.
 type Scan struct {
@@ -108,7 +110,7 @@ func (s *Scan) round(ctx context.Context, round int, each func(*Record) error) (
 		most = min(most, (m.Bytes-m.Fetched)/int64(len(s.open))+1)
 	}
 	for i, p := range s.open {
-		asks[i], places[p.Partition] = Ask{p.Partition, p.From, min(p.bytes, int32(most))}, p
+		asks[i], places[p.Partition] = Ask{Partition: p.Partition, Offset: p.From, Bytes: min(p.bytes, int32(most))}, p
 		p.bytes = min(2*p.bytes, ChunkMost)
 	}
 	chunks, err := s.topic.fetchInTurn(ctx, asks)
@@ -167,7 +169,7 @@ func (s *Scan) take(ctx context.Context, p *place, c Chunk, each func(*Record) e
 	case failure == ErrSkipPartition:
 		next, failure = p.To, nil
 	case next == p.From && c.First && err == nil: // a broker always sends the first batch whole
-		err = s.topic.failed(p.Partition, errors.New("its leader sends only a part of a batch"))
+		err = s.topic.failed(p.Partition, errTorn)
 	}
 	p.From = next
 	return cmp.Or(failure, err)

@@ -1,7 +1,8 @@
-// Package scan reads the records between two points of a topic, within a budget.
+// Package scan reads the records between two points of a topic. A [Scan] searches within a budget, and passes over damaged batches.
+// A [Tail] reads for an owner that needs every record up to the end.
 //
-// It sends plain fetch requests that do not wait for records, so many scans share the connections of one client. It holds one response of
-// each broker at a time, and never a whole batch decompressed unless one record needs that.
+// A scan sends plain fetch requests that do not wait for records, so many scans share the connections of one client. It holds one
+// response of each broker at a time, and never a whole batch decompressed unless one record needs that.
 package scan
 
 import (
@@ -10,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -28,10 +30,16 @@ type Topic struct {
 	Detail    kadm.TopicDetail
 	Committed bool          // read_committed
 	Patience  time.Duration // how long a request is repeated while a leader is missing; 0: patienceUsual
+
+	maxWait time.Duration // how long a leader may hold a fetch that finds no records
 }
 
-// patienceUsual is enough for an election.
-const patienceUsual = 3 * time.Second
+const (
+	// patienceUsual is enough for an election.
+	patienceUsual = 3 * time.Second
+	// noPatience is for a caller that repeats requests itself.
+	noPatience = -1
+)
 
 // Missing is the error of a topic that does not exist, or was deleted while it was read.
 type Missing struct {
@@ -122,5 +130,6 @@ func passing(err error) bool {
 	}
 	_, network := errors.AsType[net.Error](err)
 	_, early := errors.AsType[*kgo.ErrFirstReadEOF](err)
-	return network || early || errors.Is(err, io.EOF) || kgo.IsRetryableBrokerErr(err)
+	unlisted := strings.HasSuffix(err.Error(), "unknown broker") // kgo does not export the error for a leader that has just left
+	return network || early || unlisted || errors.Is(err, io.EOF) || kgo.IsRetryableBrokerErr(err)
 }

@@ -1,0 +1,75 @@
+package scan
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Find is that of leaders, but it counts records for a position before the end. Markers and gaps of compaction have offsets, too.
+func Find(ctx context.Context, leaders offsets.Leaders, at offsets.Position,
+	spans map[kafka.TopicPartition]offsets.Span) (offsets.Map, error) {
+	if at.Kind != offsets.BeforeEnd {
+		return leaders.Find(ctx, at, spans)
+	}
+	ranges := map[string][]Range{}
+	for tp, s := range spans {
+		ranges[tp.Topic] = append(ranges[tp.Topic], Range{tp.Partition, s.Start, s.End})
+	}
+	found := make(offsets.Map, len(spans))
+	for _, topic := range slices.Sorted(maps.Keys(ranges)) {
+		tail := Tail{Client: leaders.Client, Topic: topic, Isolation: IsolationOf(leaders.Committed)}
+		first, err := tail.last(ctx, ranges[topic], at.N)
+		if err != nil {
+			return nil, fmt.Errorf("counting the last %d records: %w", at.N, err)
+		}
+		for p, offset := range first {
+			found[kafka.TopicPartition{Topic: topic, Partition: p}] = offset
+		}
+	}
+	return found, nil
+}
+
+// last returns for each range the offset of its nth record from the end, or its From if it has fewer. It reads backwards in windows
+// that double, and keeps only counts.
+func (t *Tail) last(ctx context.Context, ranges []Range, n int64) (map[int32]int64, error) {
+	first, lacking := make(map[int32]int64, len(ranges)), make(map[int32]int64, len(ranges))
+	for _, r := range ranges {
+		first[r.Partition], lacking[r.Partition] = r.To, n
+	}
+	var final []Range // the windows that have the first record
+	for width := n; ; width += min(width, Endless-width) {
+		var windows []Range
+		for _, r := range ranges {
+			if to := first[r.Partition]; lacking[r.Partition] > 0 && to > r.From {
+				first[r.Partition] = to - min(width, to-r.From)
+				windows = append(windows, Range{r.Partition, first[r.Partition], to})
+			}
+		}
+		if len(windows) == 0 {
+			break
+		}
+		err := t.Read(ctx, windows, func(p Part) error {
+			lacking[p.Partition] -= int64(len(p.Records))
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		final = append(final, slices.DeleteFunc(windows, func(w Range) bool { return lacking[w.Partition] > 0 })...)
+	}
+	return first, t.Read(ctx, final, func(p Part) error {
+		surplus := -lacking[p.Partition]
+		if surplus < int64(len(p.Records)) {
+			first[p.Partition] = p.Records[surplus].Offset
+			return ErrSkipPartition
+		}
+		first[p.Partition] = p.Next
+		lacking[p.Partition] += int64(len(p.Records))
+		return nil
+	})
+}
