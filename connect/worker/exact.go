@@ -83,8 +83,8 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 	}
 	topic := keyOffsetTopic.Get(w.settings)
 	batches.Learn(topic, live.UsualLimit)
-	if err := w.readOffsets(r.life); err != nil {
-		return err
+	if err := w.topics.Settle(r.life, topic); err != nil {
+		return fmt.Errorf("reading the positions: %w", err)
 	}
 	if err := r.stillDue(); err != nil {
 		return err

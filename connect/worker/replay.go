@@ -17,12 +17,14 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // A request replays for a while, and says where the next one ends: a long queue must not hold a request for long.
 const (
 	replayTime    = 5 * time.Second
 	replayRecords = 10_000
+	replayStep    = 1000             // records between two commits
 	replayStuck   = 30 * time.Second // without an answer of Kafka
 )
 
@@ -87,19 +89,18 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 	if err != nil {
 		return out, err
 	}
-	client, err := kgo.NewClient(append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.queue: from}),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())...) // the markers of transactions may be the last below the end
+	client, err := kgo.NewClient(opts...)
 	if err != nil {
 		return out, err
 	}
 	defer client.Close()
-	return out, r.run(ctx, client, len(from), &out)
+	return out, r.run(ctx, client, from, &out)
 }
 
 func (r *replay) group() string { return "millrace-replay-" + r.connector }
 
 // positions returns where to resume in the unfinished partitions, and notes the ends of the queue at the first request.
-func (r *replay) positions(ctx context.Context, out *rest.Replayed) (map[int32]kgo.Offset, error) {
+func (r *replay) positions(ctx context.Context, out *rest.Replayed) ([]scan.Range, error) {
 	ends, err := r.admin.ListCommittedOffsets(ctx, r.queue)
 	if err == nil {
 		err = ends.Error()
@@ -125,7 +126,7 @@ func (r *replay) positions(ctx context.Context, out *rest.Replayed) (map[int32]k
 	if first {
 		out.Until = map[int32]int64{}
 	}
-	from := map[int32]kgo.Offset{}
+	var from []scan.Range
 	ends.Each(func(end kadm.ListedOffset) {
 		if first {
 			out.Until[end.Partition] = end.Offset
@@ -137,67 +138,72 @@ func (r *replay) positions(ctx context.Context, out *rest.Replayed) (map[int32]k
 		if start, found := starts.Lookup(r.queue, end.Partition); found {
 			at = max(at, start.Offset)
 		}
-		if at < out.Until[end.Partition] {
-			from[end.Partition] = kgo.NewOffset().At(at)
+		if until := min(out.Until[end.Partition], end.Offset); at < until {
+			from = append(from, scan.Range{Partition: end.Partition, From: at, To: until})
 		}
 	})
 	return from, nil
 }
 
-// run replays until no partition is open, or the time of the request is over.
-func (r *replay) run(ctx context.Context, client *kgo.Client, open int, out *rest.Replayed) error {
-	through := map[int32]bool{}
-	for began, n := time.Now(), 0; len(through) < open; {
-		if time.Since(began) > replayTime || n >= replayRecords {
-			out.More = true
-			return nil
-		}
-		fetches := client.PollRecords(ctx, 1000)
-		if err := fetches.Err(); err != nil {
-			return fmt.Errorf("reading the dead-letter queue %s: %w", r.queue, err)
-		}
-		var records []*kgo.Record
-		next := kadm.Offsets{}
-		var wrong error
-		fetches.EachRecord(func(dead *kgo.Record) {
-			until := out.Until[dead.Partition]
-			if dead.Offset+1 >= until {
-				through[dead.Partition] = true
+// errMore ends the reading of a request that has used its time or its records.
+var errMore = errors.New("the next request continues")
+
+// run replays the ranges, or as much of them as one request may.
+func (r *replay) run(ctx context.Context, client *kgo.Client, ranges []scan.Range, out *rest.Replayed) error {
+	began, replayed := time.Now(), 0
+	tail := scan.Tail{Client: client, Topic: r.queue}
+	err := tail.Read(ctx, ranges, func(p scan.Part) error {
+		for {
+			if time.Since(began) > replayTime || replayed >= replayRecords {
+				return errMore
 			}
-			if dead.Offset >= until || wrong != nil {
-				return
+			step, next := p.Records, p.Next
+			if len(step) > replayStep {
+				step, next = step[:replayStep], step[replayStep].Offset
 			}
-			next.AddOffset(r.queue, dead.Partition, dead.Offset+1, -1)
-			if dead.Attrs.IsControl() {
-				return
+			n, err := r.putBack(ctx, step, out)
+			if err == nil {
+				err = r.commit(ctx, p.Partition, next)
 			}
-			back, ours, err := r.original(ctx, dead)
-			if err != nil {
-				wrong = err
-			} else if ours {
-				records = append(records, back)
+			replayed, p.Records = replayed+n, p.Records[len(step):]
+			if err != nil || len(p.Records) == 0 {
+				return err
 			}
-		})
-		if wrong != nil {
-			return wrong
 		}
-		if err := r.producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
-			return fmt.Errorf("putting records back: %w", err)
-		}
-		for _, back := range records {
-			out.Topics[back.Topic]++
-		}
-		n += len(records)
-		if len(next) == 0 {
-			continue
-		}
-		committed, err := r.admin.CommitOffsets(ctx, r.group(), next)
-		if err == nil {
-			err = committed.Error()
-		}
+	})
+	if err == errMore {
+		out.More = true
+		return nil
+	}
+	return err
+}
+
+// putBack writes those of the records that the connector has refused, and returns their number.
+func (r *replay) putBack(ctx context.Context, dead []*kgo.Record, out *rest.Replayed) (int, error) {
+	var records []*kgo.Record
+	for _, record := range dead {
+		back, ours, err := r.original(ctx, record)
 		if err != nil {
-			return fmt.Errorf("noting in the group %s how far the replay came: %w", r.group(), err)
+			return 0, err
 		}
+		if ours {
+			records = append(records, back)
+		}
+	}
+	if err := r.producer.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return 0, fmt.Errorf("putting records back: %w", err)
+	}
+	for _, back := range records {
+		out.Topics[back.Topic]++
+	}
+	return len(records), nil
+}
+
+func (r *replay) commit(ctx context.Context, partition int32, next int64) error {
+	offsets := kadm.Offsets{}
+	offsets.AddOffset(r.queue, partition, next, -1)
+	if err := r.admin.CommitAllOffsets(ctx, r.group(), offsets); err != nil {
+		return fmt.Errorf("noting in the group %s how far the replay came: %w", r.group(), err)
 	}
 	return nil
 }

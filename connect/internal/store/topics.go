@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // Topic is one of the compacted topics that workers share.
@@ -26,13 +27,15 @@ type Topic struct {
 	// Apply takes over each record, in the order of its partition.
 	Apply func(r *kgo.Record)
 
-	replicasKey string // the setting that Replicas comes from
+	replicasKey string       // the setting that Replicas comes from
+	id          kadm.TopicID // of the topic that is read; zero until it is known
 }
 
-// Topics reads the shared topics with one client, and writes to them.
+// Topics reads the shared topics, and writes to them.
 type Topics struct {
 	Client *kgo.Client
 	reader *live.Reader // of Client
+	tails  *kgo.Client  // for Sync, whose fetches must not queue behind those of the reader
 	log    *slog.Logger
 	topics map[string]*Topic
 	cancel context.CancelFunc
@@ -47,14 +50,19 @@ type Topics struct {
 // OpenTopics creates what is missing of the topics, and returns when all that is in them was applied. try runs each step that
 // needs the cluster, and may repeat it.
 func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.Logger, try func(context.Context, func() error) error, topics ...*Topic) (*Topics, error) {
+	tails, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, err
+	}
 	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
+		tails.Close()
 		return nil, err
 	}
-	t := &Topics{Client: reader.Client(), reader: reader, log: log, topics: map[string]*Topic{}, next: map[string]map[int32]int64{},
-		moved: make(chan struct{}), done: make(chan struct{})}
+	t := &Topics{Client: reader.Client(), reader: reader, tails: tails, log: log, topics: map[string]*Topic{},
+		next: map[string]map[int32]int64{}, moved: make(chan struct{}), done: make(chan struct{})}
 	reading, cancel := context.WithCancel(context.Background())
 	t.cancel = cancel
 	begin := map[string]map[int32]kgo.Offset{}
@@ -66,6 +74,7 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 		})
 		if err != nil {
 			reader.Close()
+			tails.Close()
 			return nil, fmt.Errorf("the topic %s: %w", topic.Name, err)
 		}
 		t.topics[topic.Name], t.next[topic.Name], begin[topic.Name] = topic, map[int32]int64{}, map[int32]kgo.Offset{}
@@ -131,6 +140,7 @@ func (t *Topics) ensure(ctx context.Context, topic *Topic, create bool) (int32, 
 				}
 			}
 		}
+		topic.id = d.ID
 		return int32(len(d.Partitions)), nil
 	}
 }
@@ -166,29 +176,38 @@ func (t *Topics) read(ctx context.Context) {
 	}
 }
 
-// Sync returns when all is applied that was in a topic when it was called.
+// Position implements scan.Follower.
+func (t *Topics) Position(topic string, partition int32) (int64, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.next[topic][partition], t.moved
+}
+
+// Sync returns when all is applied that was in a topic when it was called, up to the first open transaction.
 func (t *Topics) Sync(ctx context.Context, topic string) error {
-	ends, err := kadm.NewClient(t.Client).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
+	return t.sync(ctx, topic, scan.Committed)
+}
+
+// Settle is Sync that also waits for the open transactions. One of another task would hide the records that were committed behind it.
+func (t *Topics) Settle(ctx context.Context, topic string) error {
+	return t.sync(ctx, topic, scan.Settled)
+}
+
+func (t *Topics) sync(ctx context.Context, topic string, isolation scan.Isolation) error {
+	tail := scan.Tail{Client: t.tails, Topic: topic, ID: t.topics[topic].id, Isolation: isolation}
+	applied, err := tail.Sync(ctx, t)
+	if missing, is := errors.AsType[*scan.Missing](err); is && missing.Deleted { // not wrapped: waiting does not bring it back
+		return fmt.Errorf("%v; save the configurations and offsets of the connectors, and restart the workers", err)
 	}
 	if err != nil {
 		return err
 	}
-	for {
-		t.mu.Lock()
-		behind, moved := false, t.moved
-		ends.Each(func(o kadm.ListedOffset) { behind = behind || t.next[topic][o.Partition] < o.Offset })
-		t.mu.Unlock()
-		if !behind {
-			return nil
-		}
-		select {
-		case <-moved:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range applied { // so that the next call does not wait at the same gap
+		t.next[topic][r.Partition] = max(t.next[topic][r.Partition], r.To)
 	}
+	return nil
 }
 
 // Write writes records of one topic, and returns the offset of the last when all are durable.
@@ -213,6 +232,7 @@ func (t *Topics) Close() {
 		t.cancel()
 		<-t.done
 		t.reader.Close()
+		t.tails.Close()
 	})
 }
 
@@ -230,5 +250,6 @@ func settingsUnder(props map[string]string, prefix string) map[string]string {
 
 // SharedTopic describes a topic by a worker's settings under a prefix such as "config.storage.".
 func SharedTopic(props map[string]string, prefix, name string, partitions int32, replicas int16, apply func(*kgo.Record)) *Topic {
-	return &Topic{name, partitions, replicas, settingsUnder(props, prefix), apply, prefix + "replication.factor"}
+	return &Topic{Name: name, Partitions: partitions, Replicas: replicas, Config: settingsUnder(props, prefix), Apply: apply,
+		replicasKey: prefix + "replication.factor"}
 }
