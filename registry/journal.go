@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
 
@@ -28,6 +30,7 @@ const (
 type journal struct {
 	client    *kgo.Client
 	reader    *live.Reader // of client
+	tails     *kgo.Client  // for catchUp, whose fetches must not queue behind those of the reader
 	topic     string
 	clusterID string
 	log       *slog.Logger
@@ -62,15 +65,20 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.AllowIdempotentProduceCancellation(), // a write ends in time while brokers are away; the next term fences its records
 	}, cfg.Kafka...)
-	// A promoted topic ends with a marker, and catchUp must see it.
+	tails, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, err
+	}
+	// A promoted topic ends with a marker. With it, catchUp need not ask whether a record is left.
 	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
+		tails.Close()
 		return nil, err
 	}
 	reader.Assign(fromStart(cfg.Topic))
-	j := &journal{client: reader.Client(), reader: reader, options: options, replacements: make(chan struct{}, 1),
+	j := &journal{client: reader.Client(), reader: reader, tails: tails, options: options, replacements: make(chan struct{}, 1),
 		topic: cfg.Topic, clusterID: clusterID, log: cfg.Log, machine: state.NewMachine(), moved: make(chan struct{}), refused: make(map[int64]error)}
 	j.snapshot.Store(j.machine.Snapshot())
 	j.linked.Store(&knownLink{})
@@ -199,12 +207,20 @@ func (j *journal) position() int64 {
 	return j.next
 }
 
-// wait returns when all records before an offset are applied.
+// Position implements scan.Follower. The registry reads only partition 0, so it lacks nothing of another.
+func (j *journal) Position(_ string, partition int32) (int64, <-chan struct{}) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if partition != 0 {
+		return scan.Endless, j.moved
+	}
+	return j.next, j.moved
+}
+
+// wait returns when the record before an offset is applied.
 func (j *journal) wait(ctx context.Context, next int64) error {
 	for {
-		j.mu.Lock()
-		at, moved := j.next, j.moved
-		j.mu.Unlock()
+		at, moved := j.Position(j.topic, 0)
 		if at >= next {
 			return nil
 		}
@@ -216,40 +232,16 @@ func (j *journal) wait(ctx context.Context, next int64) error {
 	}
 }
 
-// quiet is how long a topic may say nothing before its end counts as reached: compaction may have removed its last records.
-const quiet = 3 * time.Second
-
-// catchUp returns when everything that stands in the topic now is applied.
+// catchUp returns when everything that stands in the topic now is applied. It waits for a topic that is missing or has no leader.
 func (j *journal) catchUp(ctx context.Context) error {
-	var end kadm.ListedOffset
 	for {
-		ends, err := kadm.NewClient(j.client).ListEndOffsets(ctx, j.topic)
+		tail := scan.Tail{Client: j.tails, Topic: j.topic, Isolation: scan.Uncommitted}
+		_, err := tail.Sync(ctx, j)
 		if err == nil {
-			err = ends.Error()
-		}
-		if err == nil {
-			end, _ = ends.Lookup(j.topic, 0)
-			break
-		}
-		if ctx.Err() != nil || !kerr.IsRetriable(err) {
-			return fmt.Errorf("topic %s: %w", j.topic, err)
-		}
-		select { // a topic that was just made is not known everywhere yet
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-	for at := int64(-1); ; {
-		next := j.position()
-		if next >= end.Offset || next > 0 && next == at {
 			return nil
 		}
-		at = next
-		patience, cancel := context.WithTimeout(ctx, quiet)
-		j.wait(patience, end.Offset)
-		cancel()
-		if ctx.Err() != nil {
-			return fmt.Errorf("topic %s was read to offset %d of %d: %w", j.topic, next, end.Offset, ctx.Err())
+		if !kerr.IsRetriable(err) || retry.Sleep(ctx, 100*time.Millisecond) != nil {
+			return fmt.Errorf("topic %s: %w", j.topic, err)
 		}
 	}
 }
@@ -314,6 +306,7 @@ func (j *journal) closeProducer() {
 func (j *journal) close() {
 	j.closeProducer()
 	j.reader.Close()
+	j.tails.Close()
 }
 
 func (j *journal) record(r state.Record) *kgo.Record {
