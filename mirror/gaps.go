@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // Gap is a range of offsets whose records the target does not have, and that the flow will not copy.
@@ -154,11 +155,11 @@ func (r *Runner) gaps(ctx context.Context, f Flow, u *upstream, p progress, star
 
 // compactedAway reports whether the source is known to have no record in a gap behind its start.
 func (r *Runner) compactedAway(ctx context.Context, f Flow, g Gap) bool {
-	from := map[string]map[int32]kgo.Offset{g.Topic: {g.Partition: kgo.NewOffset().At(g.First)}}
+	gap := map[string][]scan.Range{g.Topic: {{Partition: g.Partition, From: g.First, To: g.Last + 1}}}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	rest := Status{Flow: f}
-	return r.oldest(ctx, &rest, from, map[connect.TopicPartition]int64{g.TopicPartition: g.Last + 1}) == nil && rest.Records <= 0
+	return r.oldest(ctx, &rest, gap) == nil && rest.Records == 0
 }
 
 // copyBounds lists where the copies of an upstream's topics begin and end. It leaves out those that do not exist.

@@ -215,33 +215,21 @@ type step struct {
 // sharpen moves a step to the first record that the group has not read, by looking at the log. The index knows it only as far as the other regions
 // have read this one.
 func (f *following) sharpen(ctx context.Context, s *step) error {
-	if s.at >= s.end {
-		return nil
-	}
-	client, err := f.mesh.runner.open(f.mesh.target, "admin", kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: {s.Partition: kgo.NewOffset().At(s.at)}}))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	l := provenance.Log{Source: f.regions[f.mesh.target].key(s.Topic), Topic: s.Topic, Partition: s.Partition}
-	for s.at < s.end {
-		fetches := client.PollFetches(ctx)
-		if err := errors.Join(ctx.Err(), fetches.Err()); err != nil {
-			return fmt.Errorf("reading the topic %s of %s: %w", s.Topic, f.mesh.target, err)
+	unread := max(s.at, s.end)
+	err := f.mesh.runner.readRange(ctx, f.mesh.target, s.TopicPartition, s.at, s.end, func(r *kgo.Record) bool {
+		o, _ := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
+		if read, is := s.covered[o.Source]; !is || o.After(read) {
+			unread = r.Offset
+			return false
 		}
-		for _, r := range fetches.Records() {
-			if !r.Attrs.IsControl() {
-				o, _ := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
-				if read, is := s.covered[o.Source]; !is || o.After(read) {
-					s.at = r.Offset
-					return nil
-				}
-			}
-			s.at = r.Offset + 1
-		}
+		s.at = r.Offset + 1
+		return true
+	})
+	if err == nil {
+		s.at = unread
 	}
-	return nil
+	return err
 }
 
 // look finds out where the groups of the upstreams resume in the region. It does not ask the upstreams in except. err names the

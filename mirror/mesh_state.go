@@ -294,26 +294,7 @@ func (w *writer) load(ctx context.Context, ups []*upstream) error {
 
 // scan reads committed records of a partition of the target from an offset until f returns false, or to the end.
 func (w *writer) scan(ctx context.Context, tp connect.TopicPartition, from, end int64, f func(*kgo.Record) bool) error {
-	if from >= end {
-		return nil
-	}
-	client, err := w.mesh.runner.open(w.mesh.target, "admin", kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{tp.Topic: {tp.Partition: kgo.NewOffset().At(from)}}))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	for next := from; next < end; {
-		fetches := client.PollFetches(ctx)
-		if err := errors.Join(ctx.Err(), fetches.Err()); err != nil {
-			return fmt.Errorf("reading the topic %s of %s: %w", tp.Topic, w.mesh.target, err)
-		}
-		for _, r := range fetches.Records() {
-			if next = r.Offset + 1; !r.Attrs.IsControl() && !f(r) {
-				return nil
-			}
-		}
-	}
-	return nil
+	return w.mesh.runner.readRange(ctx, w.mesh.target, tp, from, end, f)
 }
 
 // fits reports whether the last copy is where the state says. It is not after an unclean election that has cut the log.

@@ -101,7 +101,7 @@ func CheckATranslationKnowsATopicThatWasJustCreatedAgain(t *testing.T, c Cluster
 }
 
 func CheckATailForgetsTheIndexOfADeletedTopic(t *testing.T, c Cluster) {
-	x, reading := index{}, &tail{client: c.Client(tailOptions...), topic: indexTopic}
+	x, reading := index{}, &tail{client: c.Client(), topic: indexTopic}
 	for _, topic := range []string{"old", "new"} { // both indexes end at the same offset
 		c.CreateTopic(indexTopic, 1)
 		at := place{TopicPartition: connect.TopicPartition{Topic: topic}}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // Status is how far a flow is.
@@ -103,21 +105,15 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 	if s.Gaps, err = r.gaps(ctx, s.Flow, u, stored, starts); err != nil {
 		return err
 	}
-	begin, until := map[string]map[int32]kgo.Offset{}, map[connect.TopicPartition]int64{}
+	behind := map[string][]scan.Range{}
 	ends.Each(func(end kadm.ListedOffset) {
-		tp := connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}
-		start, _ := starts.Lookup(tp.Topic, tp.Partition)
-		at := max(stored.next[tp], start.Offset)
-		if at >= end.Offset {
-			return
+		start, _ := starts.Lookup(end.Topic, end.Partition)
+		at := max(stored.next[connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}], start.Offset)
+		if at < end.Offset {
+			behind[end.Topic] = append(behind[end.Topic], scan.Range{Partition: end.Partition, From: at, To: end.Offset})
 		}
-		until[tp] = end.Offset
-		if begin[tp.Topic] == nil {
-			begin[tp.Topic] = map[int32]kgo.Offset{}
-		}
-		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
 	})
-	return r.oldest(ctx, s, begin, until)
+	return r.oldest(ctx, s, behind)
 }
 
 // hidden returns the topics that a flow has read and may not describe now. A list of all topics leaves them out without an error.
@@ -263,39 +259,44 @@ func (r *Runner) Groups(ctx context.Context) (out []GroupStatus, err error) {
 	return out, errors.Join(errs...)
 }
 
-// oldest finds the first record of each partition that is behind. A rest of markers of transactions is nothing to copy.
-func (r *Runner) oldest(ctx context.Context, s *Status, begin map[string]map[int32]kgo.Offset,
-	until map[connect.TopicPartition]int64) error {
-	if len(until) == 0 {
-		return nil
-	}
-	client, err := r.open(s.Source, "admin", kgo.ConsumePartitions(begin), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(1<<10))
+// maxOldestTopics is how many topics oldest reads at once. Each costs two round trips to another region.
+const maxOldestTopics = 16
+
+// oldest finds the first record of each partition that is behind. A rest of offsets without records is nothing to copy.
+func (r *Runner) oldest(ctx context.Context, s *Status, behind map[string][]scan.Range) error {
+	client, err := r.open(s.Source, "admin", kgo.FetchMaxPartitionBytes(1<<10))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	now := time.Now()
-	for len(until) > 0 {
-		fetches := client.PollFetches(ctx)
-		if err := errors.Join(ctx.Err(), fetches.Err()); err != nil {
-			return err
-		}
-		fetches.EachRecord(func(rec *kgo.Record) {
-			tp := connect.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
-			end, open := until[tp]
-			if !open {
-				return
-			}
-			if !rec.Attrs.IsControl() {
-				s.Records += end - rec.Offset
-				s.Behind = max(s.Behind, now.Sub(rec.Timestamp))
-				delete(until, tp)
-			} else if rec.Offset+1 >= end {
-				delete(until, tp)
-			}
+	var (
+		mu      sync.Mutex // of s and err
+		reading sync.WaitGroup
+	)
+	now, turns := time.Now(), make(chan struct{}, maxOldestTopics)
+	for topic, ranges := range behind {
+		turns <- struct{}{}
+		reading.Go(func() {
+			defer func() { <-turns }()
+			log := scan.Tail{Client: client, Topic: topic}
+			failed := log.Read(ctx, ranges, func(p scan.Part) error {
+				if len(p.Records) == 0 {
+					return nil
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				end := ranges[slices.IndexFunc(ranges, func(r scan.Range) bool { return r.Partition == p.Partition })].To
+				s.Records += end - p.Records[0].Offset
+				s.Behind = max(s.Behind, now.Sub(p.Records[0].Timestamp))
+				return scan.ErrSkipPartition
+			})
+			mu.Lock()
+			defer mu.Unlock()
+			err = cmp.Or(err, failed)
 		})
 	}
-	return nil
+	reading.Wait()
+	return err
 }
 
 // positionOf reads the key of a position of the source connector: ["MirrorSourceConnector",{"cluster":"A","partition":0,"topic":"t"}].
@@ -319,46 +320,17 @@ var errUnstarted = errors.New("the flow has stored nothing yet; `millrace mirror
 
 // scan reads a topic of a cluster from its start to its end.
 func (r *Runner) scan(ctx context.Context, alias, topic string, f func(*kgo.Record)) error {
-	client, err := r.open(alias, "admin")
+	t, err := r.tail(alias, topic)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	admin := kadm.NewClient(client)
-	starts, ends, err := bounds(ctx, admin, topic)
+	defer t.client.Close()
+	err = t.read(ctx, f)
+	if absent(err) {
+		err = errUnstarted
+	}
 	if err != nil {
-		if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			err = errUnstarted
-		}
 		return fmt.Errorf("topic %s of %s: %w", topic, alias, err)
-	}
-	left, begin := map[int32]int64{}, map[int32]kgo.Offset{}
-	ends.Each(func(end kadm.ListedOffset) {
-		if start, _ := starts.Lookup(topic, end.Partition); start.Offset < end.Offset {
-			left[end.Partition], begin[end.Partition] = end.Offset, kgo.NewOffset().AtStart()
-		}
-	})
-	if len(left) == 0 {
-		return nil
-	}
-	reader, err := r.open(alias, "admin", kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: begin}), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err != nil {
-		return err
-	}
-	defer reader.Close()
-	for len(left) > 0 {
-		fetches := reader.PollFetches(ctx)
-		if err := errors.Join(ctx.Err(), fetches.Err()); err != nil {
-			return fmt.Errorf("reading the topic %s of %s: %w", topic, alias, err)
-		}
-		for _, rec := range slices.Collect(fetches.RecordsAll()) {
-			if !rec.Attrs.IsControl() {
-				f(rec)
-			}
-			if rec.Offset+1 >= left[rec.Partition] {
-				delete(left, rec.Partition)
-			}
-		}
 	}
 	return nil
 }

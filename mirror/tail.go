@@ -1,91 +1,74 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
-// tail reads a compacted topic of one partition, each time up to its end.
+// tail reads a topic of the mirror's state, each time up to its end.
 type tail struct {
 	client   *kgo.Client
 	topic    string
-	next     int64
 	optional bool // a topic that is not there has no records
-	// forget drops what the owner has read, when the topic was created again and is read from its start. It may be nil.
+	// forget drops what the owner has read, when the topic was created again or truncated, and is read from its start. It may be nil.
 	forget func()
-	id     *kadm.TopicID // of the topic that is read; nil before the first
+	log    scan.Tail
 }
 
-// tailOptions are those of the client of a tail.
-var tailOptions = []kgo.Opt{kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted())}
-
 func (client Client) tail(c connect.Config, side, topic string) (*tail, error) {
-	cl, err := client.connect(c, side, "admin", tailOptions...)
+	cl, err := client.connect(c, side, "admin")
 	return &tail{client: cl, topic: topic}, err
 }
 
-// tail reads a topic of a region that has one partition.
+// tail reads a topic of a region.
 func (r *Runner) tail(alias, topic string) (*tail, error) {
-	client, err := r.open(alias, "admin", tailOptions...)
+	client, err := r.open(alias, "admin")
 	return &tail{client: client, topic: topic}, err
 }
 
-// begin reads from the start the topic that has the name now, unless it is read already. A live.Reader would report a new topic only
-// in a later poll, and until then the old position would pass for its end.
-func (t *tail) begin(ctx context.Context) error {
-	found, err := live.Describe(ctx, t.client, t.topic)
-	now := found[t.topic]
-	if err = cmp.Or(err, now.Err); err != nil || t.id != nil && *t.id == now.ID {
-		return err
+func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
+	t.log.Client, t.log.Topic = t.client, t.topic
+	err := t.log.ReadNew(ctx, t.forget, f)
+	if t.optional && absent(err) {
+		return nil
 	}
-	if t.id != nil {
-		t.client.PurgeTopicsFromClient(t.topic)
-		if t.forget != nil {
-			t.forget()
-		}
-	}
-	t.id, t.next = &now.ID, 0
-	t.client.AddConsumePartitions(live.Offsets{t.topic: {0: kgo.NewOffset().AtStart()}})
-	return nil
+	return err
 }
 
-func (t *tail) read(ctx context.Context, f func(*kgo.Record)) error {
-	if err := t.begin(ctx); t.optional && errors.Is(err, kerr.UnknownTopicOrPartition) {
+// absent reports whether an error is that of a topic that was not there when a reading began.
+func absent(err error) bool {
+	missing, is := errors.AsType[*scan.Missing](err)
+	return is && !missing.Deleted
+}
+
+// readRange reads committed records of a partition of a region from one offset up to another, until f returns false.
+func (r *Runner) readRange(ctx context.Context, alias string, tp connect.TopicPartition, from, to int64, f func(*kgo.Record) bool) error {
+	if from >= to {
 		return nil
-	} else if err != nil {
-		return fmt.Errorf("the end of the topic %s is not known: %w", t.topic, err)
 	}
-	ends, err := kadm.NewClient(t.client).ListCommittedOffsets(ctx, t.topic)
+	client, err := r.open(alias, "admin")
 	if err != nil {
 		return err
 	}
-	end, is := ends.Lookup(t.topic, 0)
-	if t.optional && (!is || errors.Is(end.Err, kerr.UnknownTopicOrPartition)) {
-		return nil
-	}
-	if !is || end.Err != nil {
-		return fmt.Errorf("the end of the topic %s is not known: %w", t.topic, cmp.Or[error](end.Err, kerr.UnknownTopicOrPartition))
-	}
-	for t.next < end.Offset {
-		fetches := t.client.PollFetches(ctx)
-		fetches.EachRecord(func(r *kgo.Record) {
-			t.next = r.Offset + 1
-			if !r.Attrs.IsControl() {
-				f(r)
+	defer client.Close()
+	log := scan.Tail{Client: client, Topic: tp.Topic}
+	err = log.Read(ctx, []scan.Range{{Partition: tp.Partition, From: from, To: to}}, func(p scan.Part) error {
+		for _, record := range p.Records {
+			if !f(record) {
+				return scan.ErrSkipPartition
 			}
-		})
-		if err := cmp.Or(ctx.Err(), fetches.Err()); err != nil { // after the records, since the client has moved past them
-			return err
 		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("reading the topic %s of %s: %w", tp.Topic, alias, err)
 	}
 	return nil
 }
