@@ -144,17 +144,26 @@ func (i *instance) follow(polled live.Polled, held map[taskID]*standby) error {
 			logs[topic][s.id.partition] = s
 		}
 	}
+	var err error
+	touched := map[state.DB]bool{}
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		if s := logs[f.Topic][f.Partition]; s != nil {
-			s.logs[f.Topic].end = max(s.logs[f.Topic].end, f.HighWatermark)
+		s := logs[f.Topic][f.Partition]
+		if s == nil {
+			return
+		}
+		p := s.logs[f.Topic]
+		p.end = max(p.end, f.HighWatermark)
+		if n := len(f.Records); n > 0 && err == nil {
+			err = i.restore(s.db, s.id, p, f.Records, f.Records[n-1].Offset+1)
+			touched[s.db] = true
 		}
 	})
-	return i.restore(fetches, func(topic string, partition int32) (*placement, taskID, state.DB) {
-		if s := logs[topic][partition]; s != nil {
-			return s.logs[topic], s.id, s.db
+	for db := range touched {
+		if err == nil {
+			err = db.Commit()
 		}
-		return nil, taskID{}, nil
-	}, nil)
+	}
+	return err
 }
 
 // tellWarm asks for a new assignment when copies are ready whose tasks shall move here.

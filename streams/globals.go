@@ -1,13 +1,12 @@
 package streams
 
 import (
-	"cmp"
 	"context"
-	"errors"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -27,73 +26,50 @@ func (i *instance) openGlobals(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var topics []string
-		for topic := range t.sources {
-			topics = append(topics, topic)
-		}
-		reader, err := i.newReader(kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+		reader, err := i.newReader(kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		if err != nil {
 			return err
 		}
-		i.globals = append(i.globals, &globalTask{t, reader})
-		ends, err := i.admin.ListEndOffsets(ctx, topics...)
-		if err = errors.Join(err, ends.Error()); err != nil {
-			return err
-		}
-		starts, err := i.admin.ListStartOffsets(ctx, topics...)
-		if err = errors.Join(err, starts.Error()); err != nil {
-			return err
-		}
-		type part struct {
-			topic     string
-			partition int32
-		}
-		left, next := map[part]int64{}, map[part]int64{}
-		for topic, partitions := range ends {
-			for p, end := range partitions {
-				if start, _ := starts.Lookup(topic, p); end.Offset > start.Offset {
-					left[part{topic, p}] = end.Offset
-				}
-			}
-		}
-		for len(left) > 0 {
-			short, cancel := context.WithTimeout(ctx, quiet)
-			fetches, err := i.read(short, reader, 0)
-			cancel()
-			if err = cmp.Or(err, ctx.Err()); err != nil {
-				return err
-			}
-			if err := t.fill(fetches); err != nil {
-				return err
-			}
-			fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-				id := part{p.Topic, p.Partition}
-				if n := len(p.Records); n > 0 {
-					next[id] = p.Records[n-1].Offset + 1
-				}
-				if next[id] >= left[id] {
-					delete(left, id)
-				}
-			})
-			if fetches.NumRecords() == 0 {
-				for id, end := range left {
-					if i.vacant(ctx, id.topic, id.partition, next[id], end) {
-						delete(left, id)
-					}
-				}
+		g := &globalTask{t, reader}
+		i.globals = append(i.globals, g)
+		for topic := range t.sources {
+			if err := i.load(ctx, g, topic); err != nil {
+				return restartIfChanged(err)
 			}
 		}
 	}
 	return nil
 }
 
-func (t *Task) fill(fetches kgo.Fetches) (err error) {
-	fetches.EachRecord(func(r *kgo.Record) {
-		if err == nil && !r.Attrs.IsControl() {
-			err = t.step(received(r, r.Topic))
+// load reads a topic of a global task to its end, and has the task's reader continue there.
+func (i *instance) load(ctx context.Context, g *globalTask, topic string) error {
+	tail := i.tail(i.client, topic)
+	ranges, err := tail.Ranges(ctx)
+	if err != nil {
+		return err
+	}
+	if err := tail.Read(ctx, ranges, func(p scan.Part) error { return g.fill(p.Records) }); err != nil {
+		return err
+	}
+	ends := make(map[int32]kgo.Offset, len(ranges))
+	for _, r := range ranges {
+		ends[r.Partition] = kgo.NewOffset().At(r.To)
+	}
+	g.reader.Assign(live.Offsets{topic: ends})
+	g.reader.Follow(topic, int32(len(ranges)))
+	return nil
+}
+
+func (t *Task) fill(records []*kgo.Record) error {
+	for _, r := range records {
+		if r.Attrs.IsControl() {
+			continue
 		}
-	})
-	return err
+		if err := t.step(received(r, r.Topic)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // followGlobal takes what is new in the topics of a task until the context ends.
@@ -103,7 +79,7 @@ func (i *instance) followGlobal(ctx context.Context, g *globalTask) error {
 		if err != nil {
 			return err
 		}
-		if err := g.fill(fetches); err != nil {
+		if err := g.fill(fetches.Records()); err != nil {
 			return err
 		}
 	}

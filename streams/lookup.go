@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -160,11 +161,19 @@ func (i *instance) measure(ctx context.Context, spans []span) error {
 		}
 		s.next = max(s.next, starts[s.TopicPartition])
 		waited := s.next < s.end // since the last lookup
-		if s.end = ends[s.TopicPartition]; waited && s.next < s.end && i.vacant(ctx, s.Topic, s.Partition, s.next, s.end) {
+		s.end = ends[s.TopicPartition]
+		if waited && s.next < s.end && i.vacant(ctx, *s) {
 			s.next = s.end
 		}
 	}
 	return nil
+}
+
+// vacant reports whether a span has no record. After an error it may have one; the worker's own fetches report the error.
+func (i *instance) vacant(ctx context.Context, s span) bool {
+	tail := scan.Tail{Client: i.client, Topic: s.Topic, ID: i.topicIDs[s.Topic]}
+	left := []scan.Range{{Partition: s.Partition, From: s.next, To: s.end}}
+	return tail.Skip(ctx, left) == nil && scan.Size(left) == 0
 }
 
 // askTimeout is how long a lookup waits for one answer. A broker that is gone may leave its connections open.

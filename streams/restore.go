@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -127,50 +128,23 @@ func (w *worker) catchUp(ctx context.Context, id taskID, t *Task, db state.DB) e
 			delete(w.restores, p)
 		}
 	}()
-	from, left := map[string]map[int32]kgo.Offset{}, map[string]bool{}
+	var behind []string
 	for topic, p := range all {
 		if p.next < p.end {
 			p.began, p.told = time.Now(), time.Now()
-			from[topic], left[topic] = map[int32]kgo.Offset{id.partition: kgo.NewOffset().At(p.next)}, true
+			behind = append(behind, topic)
 			w.restoring(topic, id, p, false)
 		}
 	}
-	if len(left) > 0 {
-		client, err := kgo.NewClient(append(w.options, kgo.ConsumePartitions(from), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())...)
+	if len(behind) > 0 {
+		client, err := kgo.NewClient(w.options...) // the fetches of one client queue behind each other
 		if err != nil {
 			return err
 		}
 		defer client.Close()
-		told := time.Now()
-		for len(left) > 0 {
-			short, cancel := context.WithTimeout(ctx, quiet)
-			fetches := client.PollRecords(short, 50_000)
-			cancel()
-			if err := fetches.Err(); err != nil && (ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded)) {
-				return err
-			}
-			if fetches.NumRecords() == 0 {
-				for topic := range left {
-					if p := all[topic]; w.vacant(ctx, topic, id.partition, p.next, p.end) {
-						p.next = p.end
-					}
-				}
-			}
-			if err := w.restore(fetches, func(string, int32) (*placement, taskID, state.DB) { return nil, id, db }, all); err != nil {
-				return err
-			}
-			tell := time.Since(told) > time.Second
-			for topic := range left {
-				p := all[topic]
-				if p.next >= p.end {
-					delete(left, topic)
-					w.restoring(topic, id, p, true)
-				} else if tell {
-					w.restoring(topic, id, p, false)
-				}
-			}
-			if tell {
-				told = time.Now()
+		for _, topic := range behind {
+			if err := w.readChangelog(ctx, w.tail(client, topic), id, all[topic], db); err != nil {
+				return restartIfChanged(err)
 			}
 		}
 	}
@@ -182,39 +156,41 @@ func (w *worker) catchUp(ctx context.Context, id taskID, t *Task, db state.DB) e
 	return db.Commit()
 }
 
-// restore takes fetched records of changelogs into their stores, and commits.
-func (i *instance) restore(fetches kgo.Fetches, find func(topic string, partition int32) (*placement, taskID, state.DB), all map[string]*placement) error {
-	var err error
-	touched := map[state.DB]bool{}
-	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		if len(f.Records) == 0 || err != nil {
-			return
+// readChangelog brings one store to the end of its changelog.
+func (i *instance) readChangelog(ctx context.Context, tail *scan.Tail, id taskID, p *placement, db state.DB) error {
+	told := time.Now()
+	err := tail.Read(ctx, []scan.Range{{Partition: id.partition, From: p.next, To: p.end}}, func(part scan.Part) error {
+		if err := i.restore(db, id, p, part.Records, part.Next); err != nil {
+			return err
 		}
-		p, id, db := find(f.Topic, f.Partition)
-		if p == nil {
-			p = all[f.Topic]
+		if err := db.Commit(); err != nil {
+			return err
 		}
-		if p == nil || db == nil {
-			return
+		if ended := p.next >= p.end; ended || time.Since(told) > time.Second {
+			told = time.Now()
+			i.restoring(tail.Topic, id, p, ended)
 		}
-		for _, r := range f.Records {
-			if !r.Attrs.IsControl() {
-				if err = p.store.Restore(r.Key, r.Value, r.Timestamp.UnixMilli()); err != nil {
-					return
-				}
-			}
-		}
-		i.app.counts.restored.Add(int64(len(f.Records)))
-		p.next = f.Records[len(f.Records)-1].Offset + 1
-		err = i.savePosition(db, id, p.name, p.next)
-		touched[db] = true
+		return nil
 	})
-	for db := range touched {
-		if err == nil {
-			err = db.Commit()
-		}
+	if errors.Is(err, scan.ErrTruncated) { // the store may have records that the changelog has lost
+		return errors.Join(err, p.store.Clear(), db.Delete(i.positionKey(p.name, id.partition)), db.Commit())
 	}
 	return err
+}
+
+// restore takes records of a changelog into its store, and saves the position after them. The caller commits.
+func (i *instance) restore(db state.DB, id taskID, p *placement, records []*kgo.Record, next int64) error {
+	for _, r := range records {
+		if r.Attrs.IsControl() {
+			continue
+		}
+		if err := p.store.Restore(r.Key, r.Value, r.Timestamp.UnixMilli()); err != nil {
+			return err
+		}
+	}
+	i.app.counts.restored.Add(int64(len(records)))
+	p.next = next
+	return i.savePosition(db, id, p.name, p.next)
 }
 
 func (i *instance) restoring(topic string, id taskID, p *placement, ended bool) {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 // errTopicChanged asks for a restart, whose new clients see the topics as they are now.
@@ -30,6 +31,22 @@ func (i *instance) newReader(own ...kgo.Opt) (*live.Reader, error) {
 		codecs := kgo.ProducerBatchCompression(kgo.NoCompression())
 		return kgo.NewClient(append(slices.Concat(i.options, own, more), kgo.FetchIsolationLevel(kgo.ReadCommitted()), codecs)...)
 	}})
+}
+
+// tail returns a reader of the committed records of a topic, for a store that needs all of them. It waits for open transactions.
+func (i *instance) tail(client *kgo.Client, topic string) *scan.Tail {
+	return &scan.Tail{Client: client, Topic: topic, ID: i.topicIDs[topic], Isolation: scan.Settled, Deleted: func(r scan.Range) {
+		n := live.Notice{Kind: live.Skipped, Topic: topic, Partition: r.Partition, From: r.From, To: r.To}
+		i.config.log().Warn("streams: " + n.String())
+	}}
+}
+
+// restartIfChanged makes the error of a tail ask for a restart if its topic was deleted, replaced or truncated.
+func restartIfChanged(err error) error {
+	if _, missing := errors.AsType[*scan.Missing](err); missing || errors.Is(err, scan.ErrTruncated) {
+		return fmt.Errorf("%w: %w", errTopicChanged, err)
+	}
+	return err
 }
 
 // read polls a reader, and logs the events of its topics. It returns the errors that do not pass by themselves.
