@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -66,7 +67,7 @@ func (g *Group) PlanReset(ctx context.Context, leaders offsets.Leaders, partitio
 	if err != nil {
 		return nil, err
 	}
-	found, err := leaders.Find(ctx, *cmp.Or(target.Uncommitted, &target.To), spans)
+	found, err := scan.Find(ctx, leaders, *cmp.Or(target.Uncommitted, &target.To), spans)
 	if err != nil {
 		return nil, err
 	}

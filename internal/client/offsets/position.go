@@ -42,7 +42,7 @@ const (
 	Start     Kind = iota // the oldest record
 	End                   // the next record to be written
 	Offset                // the offset N
-	BeforeEnd             // N offsets before the end
+	BeforeEnd             // N records before the end; only scan.Find counts them, and Leaders.Find takes offsets for records
 	Time                  // the first record from N milliseconds since 1970 on, or else the end
 )
 

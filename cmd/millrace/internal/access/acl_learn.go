@@ -13,10 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
-	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
 )
 
 func aclLearnCommand() *cobra.Command {
@@ -39,9 +38,7 @@ Then run the commands, and take authorizer.learning away.`,
 	c.Flags(cmd)
 	cmd.Flags().StringVar(&topic, "topic", "audit", "the topic that audit.topic names")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, err := c.Open(cmd, func(dial.Properties) ([]kgo.Opt, error) {
-			return []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})}, nil
-		})
+		cl, err := c.Open(cmd, nil)
 		if err != nil {
 			return err
 		}
@@ -81,39 +78,28 @@ Then run the commands, and take authorizer.learning away.`,
 
 // decisions reads the log of decisions to its end.
 func decisions(ctx context.Context, c *command.Cluster, topic string) (seen []access.Rule, err error) {
-	only := offsets.Partitions(topic, 0)
-	spans, err := c.Leaders(false).Spans(ctx, only)
-	if err != nil {
-		return nil, err
-	}
-	for next := spans[only[0]].Start; next < spans[only[0]].End; {
-		fetches := c.Client.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			return nil, faults.Explain(err)
+	tail := scan.Tail{Client: c.Client, Topic: topic, Isolation: scan.Uncommitted}
+	err = tail.ReadNew(ctx, nil, func(r *kgo.Record) {
+		var d struct {
+			Principal, Host, Operation, Resource, Name string
+			Super, All                                 bool
 		}
-		for _, r := range fetches.Records() {
-			next = r.Offset + 1
-			var d struct {
-				Principal, Host, Operation, Resource, Name string
-				Super, All                                 bool
-			}
-			if json.Unmarshal(r.Value, &d) != nil || d.Super { // a super user needs no entries
-				continue
-			}
-			one := access.Rule{Resource: access.Resource{Name: d.Name, Pattern: kmsg.ACLResourcePatternTypeLiteral}, Principal: d.Principal, Host: "*", Permission: kmsg.ACLPermissionTypeAllow}
-			if d.All {
-				one.Pattern = kmsg.ACLResourcePatternTypePrefixed // every name begins with nothing
-			}
-			var bad error
-			if one.Operation, err = kmsg.ParseACLOperation(d.Operation); err == nil {
-				one.Kind, bad = kmsg.ParseACLResourceType(d.Resource)
-			}
-			if err == nil && bad == nil {
-				seen = append(seen, one)
-			}
+		if json.Unmarshal(r.Value, &d) != nil || d.Super { // a super user needs no entries
+			return
 		}
-	}
-	return seen, nil
+		one := access.Rule{Resource: access.Resource{Name: d.Name, Pattern: kmsg.ACLResourcePatternTypeLiteral}, Principal: d.Principal, Host: "*", Permission: kmsg.ACLPermissionTypeAllow}
+		if d.All {
+			one.Pattern = kmsg.ACLResourcePatternTypePrefixed // every name begins with nothing
+		}
+		var err, bad error
+		if one.Operation, err = kmsg.ParseACLOperation(d.Operation); err == nil {
+			one.Kind, bad = kmsg.ParseACLResourceType(d.Resource)
+		}
+		if err == nil && bad == nil {
+			seen = append(seen, one)
+		}
+	})
+	return seen, faults.Explain(err)
 }
 
 // leastRules are the entries that allow what was seen, each once and without those that another implies. A client that lists all topics needs to

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 )
 
-const PositionHelp = "start, end, an offset, -N for the last N records, or @TIME: milliseconds since 1970, 2026-11-25T10:00:00Z, 2026-11-25, or -1h for an hour ago"
+const PositionHelp = "start, end, an offset, -N for the last N records of each partition, " +
+	"or @TIME: milliseconds since 1970, 2026-11-25T10:00:00Z, 2026-11-25, or -1h for an hour ago"
 
 // ParsePosition reads a place; now is what relative times count from.
 func ParsePosition(flag, text string, now time.Time) (offsets.Position, error) {

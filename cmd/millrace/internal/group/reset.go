@@ -28,7 +28,8 @@ type resetOptions struct {
 	share        bool
 }
 
-const resetTargetHelp = "earliest, latest, an offset, -N for the last N records, or a time: 2026-11-25T10:00:00Z, 2026-11-25, or @ and milliseconds since 1970"
+const resetTargetHelp = "earliest, latest, an offset, -N for the last N records of each partition, " +
+	"or a time: 2026-11-25T10:00:00Z, 2026-11-25, or @ and milliseconds since 1970"
 
 func resetCommand() *cobra.Command {
 	var o resetOptions

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
@@ -167,7 +166,9 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		_, err = r.Cluster.Topic(cmd.Context(), topic)
 	case o.group != "":
 		member.reader, read = r, member.read
-		_, err = r.Cluster.Topic(cmd.Context(), topic)
+		var detail kadm.TopicDetail
+		detail, err = r.Cluster.Topic(cmd.Context(), topic)
+		r.id = detail.ID
 	default:
 		err = r.assign(cmd, o.partitions, from, to, o.follow || from.Kind == offsets.End)
 	}
@@ -186,6 +187,7 @@ type reader struct {
 	*command.Cluster // of the source's present client
 	source           *live.Reader
 	topic            string
+	id               kadm.TopicID // of the topic whose ends are in last
 	out              *bufio.Writer
 	print            func(*kgo.Record) error
 	committed        bool
@@ -193,6 +195,7 @@ type reader struct {
 	warn             func(format string, args ...any)
 	outages          *outages
 
+	follows  bool   // it waits for records, so an offset in last may lie beyond the end of its log
 	endless  bool   // it reads partitions without an end
 	whole    bool   // and all that the topic has or gets
 	reported string // the last warning about a fetch
@@ -226,6 +229,7 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 	if err != nil {
 		return err
 	}
+	r.id = detail.ID
 	partitions, err := command.ParsePartitions("--partition", list, detail.Partitions.Numbers())
 	if err != nil {
 		return err
@@ -235,11 +239,11 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 	if err != nil {
 		return err
 	}
-	first, err := leaders.Find(ctx, from, spans)
+	first, err := scan.Find(ctx, leaders, from, spans)
 	if err != nil {
 		return err
 	}
-	last, err := leaders.Find(ctx, to, spans)
+	last, err := scan.Find(ctx, leaders, to, spans)
 	if err != nil {
 		return err
 	}
@@ -268,7 +272,7 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 		assignment[p] = kgo.NewOffset().At(r.next[p])
 	}
 	r.source.Assign(live.Offsets{r.topic: assignment})
-	r.endless = follow && to.Kind == offsets.End
+	r.follows, r.endless = follow, follow && to.Kind == offsets.End
 	if r.whole = r.endless && list == ""; r.whole {
 		r.source.Follow(r.topic, int32(len(partitions)))
 	}
@@ -318,6 +322,11 @@ func (r *reader) read(ctx context.Context) error {
 			continue
 		}
 		err = r.skipGaps(ctx)
+		for p, next := range r.next {
+			if next >= r.last[p] {
+				r.end(p)
+			}
+		}
 		if _, deleted := errors.AsType[*command.UnknownTopic](err); err != nil && !(deleted && r.endless) && !r.outages.explains(err) {
 			return err
 		}
@@ -334,12 +343,16 @@ func (r *reader) poll(ctx context.Context, most int, follow bool) (live.Polled, 
 	for _, n := range polled.Notices {
 		switch {
 		case n.Kind == live.Replaced && !follow:
-			return polled, fmt.Errorf("topic %s was deleted and created again while it was read", r.topic)
+			return polled, r.replaced()
 		case n.Kind != live.Failing, follow && errors.Is(n.Err, kerr.UnknownTopicID): // fatal judges the other errors
 			r.warn("%v", n)
 		}
 	}
 	return polled, ctx.Err()
+}
+
+func (r *reader) replaced() error {
+	return fmt.Errorf("topic %s was deleted and created again while it was read", r.topic)
 }
 
 // fatal returns the fetch error that retrying does not fix; the client would retry at damaged records, too, in silence. Of the other
@@ -366,70 +379,32 @@ func (r *reader) end(p int32) {
 	r.Client.PauseFetchPartitions(map[string][]int32{r.topic: {p}})
 }
 
-// skipGaps ends partitions whose last offsets have no records: compaction has removed them, or DeleteRecords
+// skipGaps moves partitions to their ends if their last offsets have no records: compaction has removed them, or DeleteRecords
 // has while we read. The client would wait for them for ever.
 func (r *reader) skipGaps(ctx context.Context) error {
 	detail, err := r.Cluster.Topic(ctx, r.topic)
-	if err != nil {
+	if err != nil || r.endless {
 		return err
 	}
+	if detail.ID != r.id {
+		return r.replaced()
+	}
+	var left []scan.Range
 	for p, next := range r.next {
-		if r.last[p] == math.MaxInt64 {
-			continue
+		left = append(left, scan.Range{Partition: p, From: next, To: r.last[p]})
+	}
+	deleted := map[int32]scan.Range{}
+	tail := scan.Tail{Client: r.Client, Topic: r.topic, ID: r.id, Isolation: scan.IsolationOf(r.committed),
+		Deleted: func(gone scan.Range) { deleted[gone.Partition] = gone }}
+	err = tail.Skip(ctx, left)
+	for _, l := range left {
+		r.next[l.Partition] = l.From
+		if gone, is := deleted[l.Partition]; is && l.From >= l.To { // otherwise the client reports it with the next record
+			r.warn("%v", live.Notice{Kind: live.Skipped, Topic: r.topic, Partition: l.Partition, From: gone.From, To: gone.To})
 		}
-		after, err := r.afterGap(ctx, detail, p, next)
-		if err != nil {
-			return err
-		}
-		if r.next[p] = after; after >= r.last[p] {
-			r.end(p)
-		}
 	}
-	return nil
-}
-
-// afterGap fetches at an offset and returns the next offset that may have a record. That is the offset
-// itself if it has one, or if the broker cannot answer now.
-func (r *reader) afterGap(ctx context.Context, detail kadm.TopicDetail, p int32, offset int64) (int64, error) {
-	request := kmsg.NewPtrFetchRequest()
-	request.MaxBytes = 1 << 20
-	if r.committed {
-		request.IsolationLevel = 1
+	if r.follows && errors.Is(err, scan.ErrTruncated) {
+		return nil
 	}
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = r.topic, detail.ID
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = p, offset, 1<<20
-	topic.Partitions = append(topic.Partitions, partition)
-	request.Topics = append(request.Topics, topic)
-	raw, err := r.Client.Broker(int(detail.Partitions[p].Leader)).RetriableRequest(ctx, request)
-	if err != nil {
-		return offset, ctx.Err() // the outage has been reported, and the client retries
-	}
-	response := raw.(*kmsg.FetchResponse)
-	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return offset, nil
-	}
-	got := response.Topics[0].Partitions[0]
-	switch {
-	case got.ErrorCode == kerr.OffsetOutOfRange.Code:
-		return max(offset, got.LogStartOffset), nil
-	case got.ErrorCode != 0:
-		return offset, nil
-	case len(got.RecordBatches) > 0:
-		// A batch covers the offsets of records that were compacted away, and may have none left.
-		options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: offset, Topic: r.topic, Partition: p}
-		fetched, next := kgo.ProcessFetchPartition(options, &got, kgo.DefaultDecompressor(), nil)
-		if fetched.Err != nil || len(fetched.Records) > 0 {
-			return offset, nil // the client will fetch the same
-		}
-		return max(offset, next), nil
-	}
-	if tiered, err := (&scan.Topic{Client: r.Client, Detail: detail}).Tiered(ctx, p, offset); tiered || err != nil {
-		return offset, ctx.Err()
-	}
-	if r.committed {
-		return max(offset, got.LastStableOffset), nil
-	}
-	return max(offset, got.HighWatermark), nil
+	return err
 }

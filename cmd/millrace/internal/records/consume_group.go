@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -153,23 +154,12 @@ func (g *groupReader) atEnds(ctx context.Context, nothing bool) (bool, error) {
 	if err := g.learn(ctx, mine); err != nil {
 		return false, err
 	}
-	done := true
-	for _, p := range mine {
-		if g.next[p] >= g.last[p] {
-			continue
+	if nothing {
+		if err := g.skipGaps(ctx); err != nil {
+			return false, err
 		}
-		if nothing {
-			detail, err := g.Cluster.Topic(ctx, g.topic)
-			if err != nil {
-				return false, err
-			}
-			if g.next[p], err = g.afterGap(ctx, detail, p, g.next[p]); err != nil {
-				return false, err
-			}
-		}
-		done = done && g.next[p] >= g.last[p]
 	}
-	return done, nil
+	return !slices.ContainsFunc(mine, func(p int32) bool { return g.next[p] < g.last[p] }), nil
 }
 
 // learn looks up the first and the last offset of newly assigned partitions. It forgets revoked ones, because
