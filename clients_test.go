@@ -17,26 +17,22 @@ import (
 // cmd/millrace/internal/lifetest. A plain client of kgo does not survive a topic that is deleted and created again.
 // These tables have the number of places in each file that open or poll a plain client.
 
-// harmlessClients end with their request, send only administrative requests, are opened for a live.Reader, or are
-// replaced with their topic.
+// harmlessClients end with their request, send only administrative requests, are opened for a live.Reader or a
+// scan.Tail, or are replaced with their topic.
 var harmlessClients = map[string]int{
-	"cmd/millrace/internal/access/acl_learn.go":                    1,
 	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
+	"connect/internal/store/topics.go":                             1,
 	"connect/worker/clients.go":                                    4,
-	"connect/worker/replay.go":                                     2,
+	"connect/worker/replay.go":                                     1,
 	"console/console.go":                                           1,
 	"console/group_explain.go":                                     1,
 	"mirror/keys.go":                                               1,
 	"mirror/maker.go":                                              2,
 	"mirror/mesh.go":                                               1,
-	"mirror/mesh_groups.go":                                        1,
-	"mirror/mesh_state.go":                                         1,
-	"mirror/status.go":                                             2,
-	"mirror/tail.go":                                               1,
-	"registry/journal.go":                                          2,
+	"registry/journal.go":                                          3,
 	"restproxy/restproxy.go":                                       1,
 	"streams/instance.go":                                          1,
-	"streams/restore.go":                                           2,
+	"streams/restore.go":                                           1,
 }
 
 // transactionalClients cannot be replaced within a transaction, so they are no live.Writer. Their owners open another after an error.
@@ -45,17 +41,19 @@ var transactionalClients = map[string]int{
 	"connect/worker/leader.go": 1,
 }
 
-func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
-	found := map[string]int{}
-	for _, dir := range []string{"client", "cmd", "connect", "console", "mirror", "registry", "restproxy", "sql", "streams"} {
+// services are the directories of the programs that are clients.
+var services = []string{"client", "cmd", "connect", "console", "mirror", "registry", "restproxy", "sql", "streams"}
+
+// eachFile parses the Go files under some directories, except tests.
+func eachFile(t *testing.T, dirs []string, do func(path string, file *ast.File)) {
+	for _, dir := range dirs {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 			if err == nil {
-				// Commands open many clients for one request each; those that last also poll.
-				found[filepath.ToSlash(path)] = plainClients(file, dir != "cmd")
+				do(filepath.ToSlash(path), file)
 			}
 			return err
 		})
@@ -63,6 +61,14 @@ func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
+	found := map[string]int{}
+	eachFile(t, services, func(path string, file *ast.File) {
+		// Commands open many clients for one request each; those that last also poll.
+		found[path] = plainClients(file, !strings.HasPrefix(path, "cmd/"))
+	})
 	all := maps.Clone(found)
 	maps.Copy(all, harmlessClients)
 	maps.Copy(all, transactionalClients)
@@ -91,4 +97,60 @@ func plainClients(file *ast.File, opens bool) (n int) {
 		return true
 	})
 	return n
+}
+
+// A loop that polls until a record's offset reaches an end waits for ever if the last offsets have no record. Such a loop has one of
+// three signs: it keeps markers, it polls in a file that asks for ends, or it sends fetches of its own.
+
+// withoutTail says why a file with such a sign does not read through scan.Tail.
+var withoutTail = map[string]string{
+	"cmd/millrace/internal/records/consume.go": "Tail.Skip finds its ends",
+	"connect/internal/store/topics.go":         "Tail.Sync finds its ends",
+	"internal/backup/cluster_logs.go":          "it copies the bytes of batches, of many topics in one request",
+	"internal/client/groups/age.go":            "it wants one timestamp of each partition, and does without it after a timeout",
+	"internal/client/live/reader.go":           "it has no end",
+	"internal/client/scan/fetch.go":            "it fetches for Tail",
+	"internal/client/scan/tail_round.go":       "it is Tail",
+	"mirror/mesh.go":                           "it has no end",
+	"mirror/source.go":                         "it has no end",
+	"registry/journal.go":                      "Tail.Sync finds its ends",
+	"restproxy/instance.go":                    "it has no end",
+	"streams/commit.go":                        "Tail.Skip finds its ends",
+	"streams/topics.go":                        "it has no end",
+}
+
+func TestOnlyTailReadsUpToAnEnd(t *testing.T) {
+	unused := maps.Clone(withoutTail)
+	eachFile(t, append(slices.Clone(services), "internal"), func(path string, file *ast.File) {
+		if !mayReadUpToAnEnd(file) {
+			return
+		}
+		delete(unused, path)
+		if withoutTail[path] == "" {
+			t.Errorf("%s seems to read a partition up to its end: use scan.Tail, or give the reason in withoutTail", path)
+		}
+	})
+	for path := range unused {
+		t.Errorf("withoutTail names %s, which needs no reason", path)
+	}
+}
+
+func mayReadUpToAnEnd(file *ast.File) bool {
+	used := map[string]bool{}
+	ast.Inspect(file, func(node ast.Node) bool {
+		switch node := node.(type) {
+		case *ast.SelectorExpr:
+			used[node.Sel.Name], used[types.ExprString(node)] = true, true
+		case *ast.KeyValueExpr:
+			used[types.ExprString(node.Key)+":"] = true
+		}
+		return true
+	})
+	uses := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return used[name] })
+	}
+	keepsMarkers := uses("kgo.KeepControlRecords") || uses("live.ReaderConfig") && uses("Markers:")
+	pollsToEnds := uses("Poll", "PollFetches", "PollRecords") && uses("ListEndOffsets", "ListCommittedOffsets", "Spans", "TimestampLatest")
+	fetches := uses("kmsg.FetchRequest", "kmsg.NewPtrFetchRequest", "kmsg.NewFetchRequest", "kgo.ProcessFetchPartition")
+	return keepsMarkers || pollsToEnds || fetches
 }

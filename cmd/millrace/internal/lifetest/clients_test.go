@@ -35,6 +35,8 @@ var rows = []row{
 	{name: "tolerant source", class: "FileStreamSource", writes: true, start: source("file", settings{"errors.tolerance": "all"}, nil)},
 	{name: "source, exactly once", class: "FileStreamSource", writes: true, realTime: true, heavy: true,
 		start: source("file", nil, settings{"exactly.once.source.support": "enabled"})},
+	{name: "source in a group of workers", class: "FileStreamSource", writes: true, realTime: true, start: source("file", nil, inGroup),
+		spared: settings{"cluster replaced": "the configuration of its connector is lost with the cluster"}},
 	{name: "log file source", class: "LogFileSource", writes: true, start: source("paths", nil, nil)},
 	{name: "Beats source", class: "BeatsSource", writes: true, realTime: true, start: beatsSource},
 	{name: "HTTP source", class: "ListenSource", writes: true, realTime: true, start: httpSource},
@@ -76,6 +78,11 @@ var rows = []row{
 type settings = map[string]string
 
 var input, output = []string{"input"}, []string{"output"}
+
+// inGroup makes a worker keep its state in topics.
+var inGroup = settings{"group.id": "workers", "config.storage.topic": "configs", "offset.storage.topic": "offsets",
+	"status.storage.topic": "statuses", "offset.storage.partitions": "2", "status.storage.partitions": "2",
+	"config.storage.replication.factor": "-1", "offset.storage.replication.factor": "-1", "status.storage.replication.factor": "-1"}
 
 var withoutOffsets = settings{"offsets deleted": "it stores no offsets"}
 

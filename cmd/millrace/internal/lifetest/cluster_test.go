@@ -58,6 +58,7 @@ func (s *scene) startCluster() {
 	properties := settings{
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
 		"auto.create.topics.enable": "true", "offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
+		"log.cleaner.backoff.ms": "1000",
 	}
 	for _, of := range []string{"default", "offsets.topic", "share.coordinator.state.topic", "transaction.state.log"} {
 		properties[of+".replication.factor"] = strconv.Itoa(brokers)

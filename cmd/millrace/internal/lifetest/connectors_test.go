@@ -53,7 +53,7 @@ func TestEachConnectorHasARowOrAReason(t *testing.T) {
 	}
 }
 
-// worker starts a worker with the plugins of the binary. It has the offsets of sources only in memory.
+// worker starts a worker with the plugins of the binary. Without inGroup, it has the offsets of sources only in memory.
 func (s *scene) worker(more settings) *worker.Worker {
 	props := s.properties()
 	props["offset.flush.interval.ms"], props["key.converter"], props["value.converter"] = "1000", "StringConverter", "StringConverter"
@@ -70,7 +70,8 @@ func (s *scene) connector(config, ofWorker settings) {
 	config["connector.class"] = s.row.class
 	s.run(func() func() {
 		w := s.worker(ofWorker)
-		if s.call(w.Handler(), "PUT", "/connectors/c/config", "application/json", config, nil) != http.StatusCreated {
+		status := s.call(w.Handler(), "PUT", "/connectors/c/config", "application/json", config, nil)
+		if status != http.StatusCreated && status != http.StatusOK { // a group of workers keeps the connector over a restart
 			w.Close()
 			s.FailNow()
 		}

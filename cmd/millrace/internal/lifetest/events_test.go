@@ -2,11 +2,13 @@ package lifetest_test
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/client/scan/scantest"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -66,6 +68,16 @@ var columns = []column{
 			s.send(20)
 			s.trim()
 		})
+	}},
+	{name: "the end is compacted away", quick: true, repeats: true, happen: func(s *scene) {
+		if s.row.writes {
+			s.remember()
+		}
+		if s.restart == nil {
+			s.compactEnds()
+		} else {
+			s.restart(s.compactEnds) // a client reads its state to the end when it starts
+		}
 	}},
 	{name: "cluster restarted", repeats: true, happen: func(s *scene) { s.cluster.Load().Restart() }},
 	{name: "new leader", brokers: 3, repeats: true, happen: func(s *scene) {
@@ -152,6 +164,21 @@ func (s *scene) trim() {
 	s.must(cmp.Or(err, deleted.Error()))
 }
 
+// compactEnds leaves the last offset without a record in the topic, and in the compacted topics of the client.
+func (s *scene) compactEnds() {
+	topics, err := s.admin.ListTopics(s.Context())
+	s.must(err)
+	described, err := s.admin.DescribeTopicConfigs(s.Context(), topics.Names()...)
+	s.must(err)
+	compacted := func(c kadm.Config) bool { return c.Key == "cleanup.policy" && c.MaybeValue() == "compact" }
+	for _, t := range described {
+		if t.Name == topic || slices.ContainsFunc(t.Configs, compacted) {
+			scantest.CompactEndAway(s, s.open, t.Name)
+		}
+	}
+	s.configure("cleanup.policy", "delete") // the next records have no keys
+}
+
 func (s *scene) delete() {
 	if s.row.writes {
 		s.remember()
@@ -161,8 +188,10 @@ func (s *scene) delete() {
 	s.agree(topic, 0)
 }
 
-func (s *scene) limit(bytes string) {
-	altered, err := s.admin.AlterTopicConfigs(s.Context(), []kadm.AlterConfig{{Name: "max.message.bytes", Value: &bytes}}, topic)
+func (s *scene) limit(bytes string) { s.configure("max.message.bytes", bytes) }
+
+func (s *scene) configure(key, value string) {
+	altered, err := s.admin.AlterTopicConfigs(s.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
 	s.must(err)
 	s.must(altered[0].Err)
 	s.idle(time.Second) // until all brokers have it

@@ -26,6 +26,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -262,21 +263,8 @@ func (s *scene) ledger() map[int]int {
 func (s *scene) contents() (values []string) {
 	ctx, cancel := context.WithTimeout(s.Context(), 10*time.Second)
 	defer cancel()
-	client := s.open(kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	defer client.Close()
-	starts, _ := kadm.NewClient(client).ListStartOffsets(ctx, topic)
-	ends, _ := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
-	left := ends[topic]
-	maps.DeleteFunc(left, func(p int32, end kadm.ListedOffset) bool { return end.Offset <= max(starts[topic][p].Offset, 0) })
-	for len(left) > 0 && ctx.Err() == nil {
-		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-			if r.Offset+1 >= left[r.Partition].Offset {
-				delete(left, r.Partition)
-			}
-			if !r.Attrs.IsControl() {
-				values = append(values, string(r.Value))
-			}
-		})
-	}
+	tail := scan.Tail{Client: s.open(), Topic: topic}
+	defer tail.Client.Close()
+	tail.ReadNew(ctx, nil, func(r *kgo.Record) { values = append(values, string(r.Value)) })
 	return values
 }
