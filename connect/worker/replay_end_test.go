@@ -33,7 +33,9 @@ func TestAReplayInSeveralRequestsReachesAnEndThatIsCompactedAway(t *testing.T) {
 	}
 	scantest.CompactEndAway(t, c.Client, "dead")
 	class := connect.Sink{Class: "test.DiscardingSink", Version: "1",
-		Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return discarding{}, nil }}
+		Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) {
+			return discarding{}, nil
+		}}
 	n := start(t, c, map[string]string{"offset.storage.file.filename": filepath.Join(t.TempDir(), "offsets")}, class)
 	n.put("sink", map[string]string{"connector.class": class.Class, "topics": "t", "errors.tolerance": "all",
 		"errors.deadletterqueue.topic.name": "dead"})

@@ -52,7 +52,8 @@ func (w *Worker) startShared(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxConcurrentFetches(4), kgo.FetchMaxWait(5*time.Second))
+	options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.MaxConcurrentFetches(4), kgo.FetchMaxWait(5*time.Second))
 	options = append(options, w.config.Kafka...)
 	configTopic, offsetTopic, statusTopic := keyConfigTopic.Get(w.settings), keyOffsetTopic.Get(w.settings), keyStatusTopic.Get(w.settings)
 	topics, err := store.OpenTopics(ctx, options, keyInternalTopics.Get(w.settings), w.log, w.awaitCluster,

@@ -41,7 +41,8 @@ type log struct {
 func inBubble(t *testing.T, name string, test func(log), options ...kafkatest.Option) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			c := kafkatest.Start(t, append(options, kafkatest.InMemory(), kafkatest.Property("transaction.state.log.num.partitions", "1"))...)
+			small := kafkatest.Property("transaction.state.log.num.partitions", "1")
+			c := kafkatest.Start(t, append(options, kafkatest.InMemory(), small)...)
 			test(log{t, c, kadm.NewClient(c.Client())})
 		})
 	})

@@ -87,7 +87,8 @@ func decisions(ctx context.Context, c *command.Cluster, topic string) (seen []ac
 		if json.Unmarshal(r.Value, &d) != nil || d.Super { // a super user needs no entries
 			return
 		}
-		one := access.Rule{Resource: access.Resource{Name: d.Name, Pattern: kmsg.ACLResourcePatternTypeLiteral}, Principal: d.Principal, Host: "*", Permission: kmsg.ACLPermissionTypeAllow}
+		one := access.Rule{Resource: access.Resource{Name: d.Name, Pattern: kmsg.ACLResourcePatternTypeLiteral},
+			Principal: d.Principal, Host: "*", Permission: kmsg.ACLPermissionTypeAllow}
 		if d.All {
 			one.Pattern = kmsg.ACLResourcePatternTypePrefixed // every name begins with nothing
 		}
