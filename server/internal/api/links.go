@@ -134,7 +134,7 @@ type levelNeed struct {
 
 var (
 	tieredCopies = levelNeed{metadata.TieredLevel, "the first tiered copy", "without tiered copies"}
-	tierPeriods  = levelNeed{metadata.SafeguardsLevel, "the first topic that is tiered again", "that cannot read the metadata of such a topic"}
+	tierPeriods  = levelNeed{metadata.SafeguardsLevel, "the first topic that is tiered again", "that cannot read its metadata"}
 )
 
 // checkTiering checks a setting that may make a topic the first tiered copy, or the first that is tiered again.

@@ -49,7 +49,8 @@ func (l *loader) rowBelow(ctx context.Context) ([]piece, error) {
 	slices.Reverse(stretches)
 	row := slices.Concat(stretches...)
 	if l.t.broken(FillsFromOtherBranches) {
-		others := resolve(slices.DeleteFunc(slices.Clone(l.indexed), func(s *segment) bool { return !s.complete() || s.end > l.local.Start }))
+		unfit := func(s *segment) bool { return !s.complete() || s.end > l.local.Start }
+		others := resolve(slices.DeleteFunc(slices.Clone(l.indexed), unfit))
 		for _, own := range row {
 			others = overlay(others, own)
 		}
@@ -198,8 +199,9 @@ func (l *loader) likelyEndBelow(at int64, known []Epoch) (int64, []Epoch) {
 // leaders may have copied more, of a branch that was dropped.
 func (l *loader) adoptLatestBranch(ctx context.Context) error {
 	end, epoch, copied := int64(0), int32(-1), int32(-1)
-	if n := len(l.indexed); n > 0 {
-		end, epoch, copied = l.indexed[n-1].end, l.indexed[n-1].epoch, l.indexed[n-1].copied
+	if all := byLeader(l.found.segments); len(all) > 0 { // also one that lacks an object: its offsets must not be used again
+		latest := all[len(all)-1]
+		end, epoch, copied = latest.end, latest.epoch, latest.copied
 	}
 	for _, m := range l.found.marks {
 		if m.suffix == startSuffix && m.offset > end && (m.leader == unsigned || m.leader >= max(0, copied)) {

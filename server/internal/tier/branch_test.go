@@ -142,3 +142,15 @@ func TestAReturningLeaderAndItsFollowersReadTheirOwnBranch(t *testing.T) {
 		t.Errorf("its follower, which knows no earlier epoch, begins at %d, or reads the other branch", p.Start())
 	}
 }
+
+// An unclean leader renames a start, and its deletion of the old name arrives after the dropped branch has returned.
+func TestALateRenamingCostsAReturningBranchNotItsStart(t *testing.T) {
+	l := (&local{}).grow(1, 41)
+	store := tiered(t, l, 40)
+	must(t, load(t, open(t, store), l).AdvanceStart(t.Context(), 25, 1))
+	keepAll(t, load(t, open(t, store), (&local{start: 5}).growFrom(l, 10).grow(2, 11)))
+	l.leader = 3
+	keepAll(t, load(t, open(t, store), l))
+	store.take(25, startSuffix)
+	wantRow(t, load(t, open(t, store), l), "25 40 []")
+}

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -260,4 +261,29 @@ func TestBucketsOfEarlierReleasesHaveNoFalseHole(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A leader on a new disk continues behind the last segment, whichever of its objects is left, and also if one listing is empty.
+func TestAnEmptyLogReusesNoOffsetOfAMissingObject(t *testing.T) {
+	for lost, want := range map[string]string{indexSuffix: "0 40 []", logSuffix: "0 40 [{30 40}]"} {
+		store := tiered(t, (&local{}).grow(1, 40), 40)
+		store.take(30, lost)
+		p := load(t, open(t, &emptyOnce{Store: store}), &local{leader: 2})
+		mend(t, p, &local{start: p.End(), leader: 2})
+		wantRow(t, p, want)
+	}
+}
+
+// emptyOnce is a store whose first listing has no objects.
+type emptyOnce struct {
+	Store
+	listed bool
+}
+
+func (e *emptyOnce) List(ctx context.Context, prefix string, each func(Object) error) error {
+	if !e.listed {
+		e.listed = true
+		return nil
+	}
+	return e.Store.List(ctx, prefix, each)
 }

@@ -13,9 +13,9 @@ type listing struct {
 	marks    []mark
 }
 
-// list asks the store for the objects of a log that begins at an offset. Without a start object, nothing shows that a listing lacks
-// the oldest segments, and consumers would skip them. So the store is then asked twice.
-func (p *Partition) list(ctx context.Context, localStart int64) (found listing, err error) {
+// list asks the store for the objects of a log. Without a start object, nothing shows that a listing lacks the oldest segments, or all:
+// consumers would skip them, and an empty log would reuse their offsets. So the store is then asked twice.
+func (p *Partition) list(ctx context.Context, local Local) (found listing, err error) {
 	sizes := make(map[string]int64)
 	hasStart := false
 	note := func(o Object) error {
@@ -24,7 +24,7 @@ func (p *Partition) list(ctx context.Context, localStart int64) (found listing, 
 		return nil
 	}
 	err = p.t.options.Store.List(ctx, p.dir, note)
-	if err == nil && !hasStart && localStart > 0 {
+	if err == nil && !hasStart && (local.Start > 0 || local.End == 0 && local.LeaderEpoch > 0) {
 		err = p.t.options.Store.List(ctx, p.dir, note)
 	}
 	if err != nil {

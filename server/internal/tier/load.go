@@ -34,7 +34,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	}
 	defer p.done()
 	p.flaws.suspect.Store(false)
-	found, err := p.list(ctx, local.Start)
+	found, err := p.list(ctx, local)
 	if err != nil {
 		return p.fail("list the tiered segments of", err)
 	}

@@ -44,7 +44,8 @@ func (p *Partition) Mend(ctx context.Context, local Local) error {
 	for _, s := range v.mendable {
 		switch err := p.mend(ctx, s, &v, local); {
 		case unreadable(err):
-			p.t.options.Log.Error("the index of a tiered segment cannot be made anew", "partition", p.tp, "object", s.key(logSuffix), "err", err)
+			p.t.options.Log.Error("the index of a tiered segment cannot be made anew", "partition", p.tp,
+				"object", s.key(logSuffix), "err", err)
 			p.flaws.giveUp(s, time.Now())
 		case err != nil:
 			return p.fail("make an index of", err)

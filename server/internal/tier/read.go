@@ -37,7 +37,8 @@ func (p *Partition) Read(offset int64, maxBytes int, first bool, ready func()) (
 		return Slice{NextOffset: offset}, p.errBehindEnd(offset)
 	}
 	if !v.covers(offset) {
-		return Slice{}, kafka.OffsetOutOfRange.Errorf("offset %d of %s is not in object storage, which begins at %d", offset, p.tp, p.Start())
+		return Slice{}, kafka.OffsetOutOfRange.Errorf("offset %d of %s is not in object storage, which begins at %d",
+			offset, p.tp, p.Start())
 	}
 	known := p.reader(offset)
 	asked := offset

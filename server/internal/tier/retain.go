@@ -127,10 +127,11 @@ func (p *Partition) storeStart(ctx context.Context, v *view) error {
 }
 
 // removeMarks deletes the marks that the stored start of a view has outdated. A higher start is of a dropped branch, and is renamed.
+// When that branch returns, both names stay, because the leader that renames may still delete the start.
 func (p *Partition) removeMarks(ctx context.Context, v *view) error {
 	for _, m := range slices.Clone(p.objects.marks) {
 		switch {
-		case m.leader > p.epoch, m.suffix == startSuffix && m.offset == v.start, m.suffix != startSuffix && m.offset > v.start:
+		case m.leader > p.epoch, m.offset == v.start, m.suffix != startSuffix && m.offset > v.start:
 			continue
 		case m.offset > v.start && m.leader >= 0:
 			dropped := mark{droppedSuffix, m.offset, m.leader, m.epoch}
