@@ -240,9 +240,10 @@ func (w *world) checkError(r *entry, err error) {
 	}
 }
 
-// checkLitter fails if the store keeps, at rest, a segment that lies below the start.
+// checkLitter fails if the store keeps, at rest, a segment that lies below the start. A branch that returns brings its earlier start
+// back, and leaves the segments of the leaders in between to its next decision.
 func (w *world) checkLitter() {
-	if !w.leader.settled() || w.ledger.markHidden || w.ledger.unsure > 0 {
+	if !w.leader.settled() || w.ledger.markHidden || w.ledger.unsure > 0 || w.report.Unclean > 1 {
 		return
 	}
 	for key, o := range w.store.objects {
