@@ -120,3 +120,17 @@ func TestRetentionWithoutCopyingLeavesNoHole(t *testing.T) {
 		check(t, "earliest", n.offsetFor("t", kafka.TimestampEarliest).Offset, int64(40))
 	})
 }
+
+// The leader of a topic is away while the topic is deleted. A broker without a replica of it lets the sweep delete its objects.
+func TestAnyBrokerMarksADeletedTieredTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := tier.NewMemory()
+		tierElsewhere(t, store, 0)
+		n := tieredNode(t, vfs.NewMem(), store, nil)
+		defer n.close()
+		n.apply(append(topicRecords("t", idT, 0, tieredSettings...), partitionRecord(idT, 0, 0, 2))...)
+		n.apply(removeTopic(idT))
+		time.Sleep(time.Minute)
+		check(t, "marks", len(keysWith(t, store, "/deleted")), 1)
+	})
+}
