@@ -154,3 +154,15 @@ func TestALateRenamingCostsAReturningBranchNotItsStart(t *testing.T) {
 	store.take(25, startSuffix)
 	wantRow(t, load(t, open(t, store), l), "25 40 []")
 }
+
+// The records below 2 were deleted before the topic was tiered. After an unclean election, only those are left of the first segment.
+func TestRecordsBelowTheFirstStartStayHidden(t *testing.T) {
+	store, dropped := NewMemory(), (&local{}).grow(1, 8)
+	dropped.start = 2
+	first := dropped.segment(0, 8, 1)
+	first.Start = 2
+	upload(t, load(t, open(t, store), dropped), first)
+	l := (&local{start: 2}).growFrom(dropped, 5).grow(2, 9)
+	upload(t, load(t, open(t, store), l), l.segment(2, 6, 2))
+	wantRow(t, load(t, open(t, store), l), "2 6 []")
+}

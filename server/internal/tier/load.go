@@ -166,7 +166,7 @@ func (l *loader) deletedBy(ctx context.Context, m mark) (int64, error) {
 }
 
 // firstOffset returns where a partition begins whose start no leader has decided, or -1 if the store has no trace of it.
-func (l *loader) firstOffset(row []piece, floor int64) int64 {
+func (l *loader) firstOffset(row []piece, least int64) int64 {
 	first := int64(-1)
 	for _, m := range l.found.marks {
 		if m.suffix == startSuffix && m.leader == undecided && (first < 0 || m.offset < first) {
@@ -174,7 +174,7 @@ func (l *loader) firstOffset(row []piece, floor int64) int64 {
 		}
 	}
 	// A segment may have records below the start that were deleted before it was copied.
-	if len(row) > 0 && (first < 0 || row[0].to <= first) {
+	if len(row) > 0 && (first < 0 || row[0].end <= first) {
 		first = row[0].from
 	}
 	// An earlier release leaves no start, and its interrupted deletions leave segments without an index. So only those count that
@@ -193,7 +193,7 @@ func (l *loader) firstOffset(row []piece, floor int64) int64 {
 	if first < 0 {
 		return -1
 	}
-	return max(at, floor)
+	return max(at, least)
 }
 
 // rowWithin returns the row from an offset of the local log on. It ends before the first offset that the store lacks, or has of another

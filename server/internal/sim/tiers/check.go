@@ -19,7 +19,6 @@ type entry struct {
 	written time.Time
 	before  *entry // in its branch
 	batch   []byte
-	stored  bool // it has been in the store
 }
 
 // ledger has all records, and what was decided about them.

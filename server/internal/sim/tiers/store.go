@@ -88,9 +88,6 @@ func (g gate) Put(ctx context.Context, key string, body io.ReaderAt, size int64)
 	return g.send(ctx, "puts", key, func() {
 		if strings.HasSuffix(key, ".log") {
 			o.records = g.w.ledger.parse(o.body)
-			for _, r := range o.records {
-				r.stored = true
-			}
 		} else if g.missing[key] != nil && strings.HasSuffix(key, ".index") {
 			g.w.report.Mended++
 		}
