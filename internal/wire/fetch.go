@@ -270,6 +270,7 @@ type FetchResult struct {
 	CurrentLeader        FetchResponseCurrentLeader         // -1, -1 when it is not said. From version 12 on
 	SnapshotID           FetchResponseSnapshotID            // -1, -1 for none. From version 12 on
 	FlushAwaited         bool                               // private, for a follower of Millrace. From version 17 on
+	Basis                FetchResponseBasis                 // the same
 }
 
 // NewFetchResult returns a result in which everything that a field can leave out is left out.
@@ -352,7 +353,7 @@ func (e *FetchEncoder) Partition(p *FetchResult) {
 }
 
 // appendFetchTags appends the tags of a partition: 0 diverging_epoch, 1 current_leader, 2 snapshot_id, each a struct of
-// fixed size without tags of its own, and 20000 flush_awaited.
+// fixed size without tags of its own, 20000 flush_awaited, and 20001 basis, another such struct.
 func appendFetchTags(dst []byte, p *FetchResult, version int16) []byte {
 	at := len(dst)
 	dst = append(dst, 0)
@@ -373,6 +374,11 @@ func appendFetchTags(dst []byte, p *FetchResult, version int16) []byte {
 	if p.FlushAwaited && version >= 17 {
 		dst[at]++
 		dst = append(appendUvarint(dst, 20000), 1, 1)
+	}
+	if b := &p.Basis; *b != (FetchResponseBasis{}) && version >= 17 {
+		dst[at]++
+		dst = appendInt32(append(appendUvarint(dst, 20001), 29), b.Epoch)
+		dst = append(appendInt64(appendInt64(appendInt64(dst, b.Offset), b.Clean), b.Purged), 0)
 	}
 	return dst
 }

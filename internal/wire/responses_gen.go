@@ -375,6 +375,7 @@ type FetchResponsePartitions struct {
 	CurrentLeader        FetchResponseCurrentLeader
 	SnapshotID           FetchResponseSnapshotID
 	FlushAwaited         bool
+	Basis                FetchResponseBasis
 }
 
 func NewFetchResponsePartitions() FetchResponsePartitions {
@@ -408,6 +409,8 @@ func (m *FetchResponsePartitions) decode(r *Reader, version int16) {
 				m.SnapshotID.decode(r, version)
 			case tag == 20000 && version >= 17:
 				m.FlushAwaited = r.Bool()
+			case tag == 20001 && version >= 17:
+				m.Basis.decode(r, version)
 			default:
 				r.skipTag()
 			}
@@ -448,6 +451,10 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 		if hasFlushAwaited {
 			tags++
 		}
+		hasBasis := version >= 17 && m.Basis != (FetchResponseBasis{})
+		if hasBasis {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasDivergingEpoch {
 			dst = openTag(dst, 0)
@@ -471,6 +478,12 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 			dst = openTag(dst, 20000)
 			at := len(dst)
 			dst = appendBool(dst, m.FlushAwaited)
+			dst = closeTag(dst, at)
+		}
+		if hasBasis {
+			dst = openTag(dst, 20001)
+			at := len(dst)
+			dst = m.Basis.appendTo(dst, version)
 			dst = closeTag(dst, at)
 		}
 	}
@@ -570,6 +583,31 @@ func (m *FetchResponseSnapshotID) decode(r *Reader, version int16) {
 func (m *FetchResponseSnapshotID) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt64(dst, m.EndOffset)
 	dst = appendInt32(dst, m.Epoch)
+	dst = append(dst, 0)
+	return dst
+}
+
+// FetchResponseBasis is basis of FetchResponse.
+type FetchResponseBasis struct {
+	Epoch  int32
+	Offset int64
+	Clean  int64
+	Purged int64
+}
+
+func (m *FetchResponseBasis) decode(r *Reader, version int16) {
+	m.Epoch = r.Int32()
+	m.Offset = r.Int64()
+	m.Clean = r.Int64()
+	m.Purged = r.Int64()
+	r.SkipTags()
+}
+
+func (m *FetchResponseBasis) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt32(dst, m.Epoch)
+	dst = appendInt64(dst, m.Offset)
+	dst = appendInt64(dst, m.Clean)
+	dst = appendInt64(dst, m.Purged)
 	dst = append(dst, 0)
 	return dst
 }

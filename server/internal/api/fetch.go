@@ -219,7 +219,7 @@ func sameTopic(a, b *replica.FetchedPartition) bool {
 func (c *fetchCall) partition(p *replica.FetchedPartition, leaders []int32) []int32 {
 	result := wire.NewFetchResult()
 	result.Partition, result.HighWatermark, result.LastStableOffset, result.LogStartOffset = p.Partition, p.HighWatermark, p.LastStableOffset, p.LogStartOffset
-	result.FlushAwaited = p.FlushAwaited
+	result.FlushAwaited, result.Basis = p.FlushAwaited, p.Basis
 	if p.Err != nil {
 		result.Err = kafka.CodeOf(p.Err)
 		if result.Err == kafka.UnknownServerError {

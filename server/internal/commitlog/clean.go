@@ -45,6 +45,12 @@ type CleanOptions struct {
 	// Settle is called before segments are replaced: from then until release nothing may be written into the log's files by
 	// their names after a crash. May be nil.
 	Settle func() (release func(), err error)
+	// Purges reports whether the tombstones or the marker of a batch may go, given its last offset and its delete horizon, which has
+	// passed. nil means that all may.
+	Purges func(lastOffset, horizon int64) bool
+	// Announce is called before segments are replaced. They lose records in favour of those below covered. purged says that a tombstone
+	// or a marker has gone with its horizon in this pass. May be nil.
+	Announce func(covered int64, purged bool) error
 	// Progress hears how many bytes were gone through. May be nil.
 	Progress func(bytes int64)
 }
@@ -215,7 +221,9 @@ type pass struct {
 	bound      int64              // where they end
 	keys       *KeyMap
 	// covered is the offset up to which the map has every key of the dirty part: a record from there on stays.
-	covered   int64
+	covered int64
+	// purged is true once a tombstone or a marker was dropped.
+	purged    bool
 	producers map[int64]lastBatch
 	txns      cleanTxns
 	done      *Cleaned

@@ -31,11 +31,11 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 	if b.Magic < 2 {
 		return p.judgeOld(dst, b, bytes)
 	}
-	now := p.Now.UnixMilli()
 	horizon := int64(0) // the one that it has
 	if b.HasDeleteHorizon() && b.BaseTimestamp != overflowedHorizon {
 		horizon = b.BaseTimestamp
 	}
+	gone := horizon > 0 && horizon <= p.Now.UnixMilli() && (p.Purges == nil || p.Purges(b.LastOffset(), horizon))
 	var m endMarker
 	if b.Control() {
 		m = markerOf(bytes, &b.Header)
@@ -43,7 +43,8 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 	idle := p.txns.batch(b, m)
 	marksNothing := idle && b.Control()
 	if marksNothing { // readers that are behind may still need it to see where the transaction ended
-		idle = b.Count == 0 || horizon > 0 && horizon <= now
+		idle = b.Count == 0 || gone
+		p.purged = p.purged || b.Count > 0 && gone
 	}
 
 	staying, tombstones := 0, false
@@ -56,7 +57,6 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 		}
 		staying = int(b.Count)
 	default:
-		gone := horizon > 0 && horizon <= now
 		err := p.records(b, bytes, func(r *record.Record) bool {
 			stays := p.stays(r, gone)
 			if p.keep = append(p.keep, stays); stays {
@@ -103,7 +103,9 @@ func (p *pass) stays(r *record.Record, gone bool) bool {
 	case r.Offset < p.keys.last(r.Key):
 		return false
 	}
-	return r.Value != nil || !gone
+	purges := r.Value == nil && gone
+	p.purged = p.purged || purges
+	return !purges
 }
 
 // lastOf reports whether a batch holds the last sequence of a producer that the log knows, or its epoch.

@@ -207,6 +207,11 @@ func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, en
 		l.fs().SyncDir(l.Dir()) // a crash that brings it back does no harm: it has what the log has
 		return err
 	}
+	if p.Announce != nil {
+		if err := p.Announce(p.covered, p.purged); err != nil {
+			return giveUp(err)
+		}
+	}
 	if p.Settle != nil {
 		release, err := p.Settle()
 		if err != nil {

@@ -13,11 +13,18 @@ import (
 // SaveTail copies the batches from an offset to the log's end into a new stray directory, durably, before they are cut. It returns the
 // directory's path. The directory belongs to the operator. It has files like a log's segments, without indexes.
 func (l *Log) SaveTail(from int64) (dir string, err error) {
-	d := l.dir
-	dir = d.File(commitlog.StrayDirName(l.name))
-	if err := d.fs.MkdirAll(dir, 0o755); err != nil {
+	name := commitlog.StrayDirName(l.name)
+	if err := l.SaveTailAs(name, from); err != nil {
 		return "", err
 	}
+	return l.dir.File(name), nil
+}
+
+// SaveTailAs is SaveTail into a subdirectory of that name.
+func (l *Log) SaveTailAs(name string, from int64) error {
+	d := l.dir
+	dir := d.File(name)
+	err := d.fs.MkdirAll(dir, 0o755)
 	from = max(from, l.log.StartOffset())
 	for more := true; more && err == nil; {
 		from, more, err = l.saveSlice(dir, from)
@@ -27,9 +34,8 @@ func (l *Log) SaveTail(from int64) (dir string, err error) {
 	}
 	if err != nil {
 		d.host.Discard(dir, 0)
-		return "", err
 	}
-	return dir, nil
+	return err
 }
 
 // savedAtOnce bounds a file of SaveTail.

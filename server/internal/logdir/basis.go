@@ -12,15 +12,17 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// basisFile has a line `topic-id partition epoch offset` for each log with a Basis. It exists once a log has had one.
+// basisFile has a line `topic-id partition epoch offset clean purged` for each log with a Basis. It exists once a log has had one.
+// Earlier releases read and write the first four fields.
 const basisFile = "millrace-compaction-basis"
 
-// Basis is what the gaps in a copied log rely on: values are missing in favour of later records, which the leader of Epoch had
-// below Offset. If an unclean election drops those records, the log lacks values that the new leader has. The zero value means no
-// such gaps.
+// Basis says what compaction has removed from a log, here or on the replicas that it was copied from. replication.Basis explains it.
+// The zero value means nothing.
 type Basis struct {
-	Epoch  int32
-	Offset int64
+	Epoch  int32 `json:"epoch"`
+	Offset int64 `json:"offset"`
+	Clean  int64 `json:"clean"`
+	Purged int64 `json:"purged"`
 }
 
 // bases are those of a directory's logs.
@@ -28,52 +30,87 @@ type bases struct {
 	saving sync.Mutex // held while the file is written; taken before mu
 
 	mu sync.Mutex
-	// now is what applies, and saved what the file has. changed says that they differ, and urgent that SaveBases must write.
-	now, saved      map[kafka.TopicIDPartition]Basis
-	changed, urgent bool
+	// now is what applies. changes counts what SaveBases must write, and saved what it has written.
+	now            map[kafka.TopicIDPartition]*Basis
+	changes, saved uint64
 }
 
-// Basis returns the basis of the log. It reads memory only.
+// Basis returns the basis of the log. It takes no lock.
 func (l *Log) Basis() Basis {
+	if b := l.basis.Load(); b != nil {
+		return *b
+	}
+	return Basis{}
+}
+
+// ChangeBasis changes the basis in memory. SaveBases must precede the change of the log that it describes. change must read memory only.
+func (l *Log) ChangeBasis(change func(Basis) Basis) {
 	b := &l.dir.bases
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.now[l.key()]
-}
-
-// SetBasis changes the basis in memory. It is saved with the high watermarks. SaveBases saves it at once if the saved offset lies
-// below covering, or above the new offset.
-func (l *Log) SetBasis(basis Basis, covering int64) {
-	if l.dir.bases.set(l.key(), basis, covering) {
+	old := l.Basis()
+	now := change(old)
+	if now == old || l.Removed() {
+		return
+	}
+	if now.Offset == 0 {
+		b.put(l, nil)
+	} else {
+		b.put(l, &now)
+	}
+	old.Clean = max(old.Clean, now.Clean)
+	if now != old { // a Clean that is too low only has a follower begin again, and FirstDirty restores it
+		b.changes++
 		l.dir.HighWatermarkMoved()
 	}
 }
 
-func (b *bases) set(log kafka.TopicIDPartition, basis Basis, covering int64) (changed bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	saved := b.saved[log].Offset
-	b.urgent = b.urgent || saved < covering || saved > basis.Offset
-	if b.now[log] == basis {
-		return false
+// put gives a log a basis, or none. The caller holds mu.
+func (b *bases) put(l *Log, basis *Basis) {
+	l.basis.Store(basis)
+	if basis == nil {
+		delete(b.now, l.key())
+		return
 	}
 	if b.now == nil {
-		b.now = map[kafka.TopicIDPartition]Basis{}
+		b.now = map[kafka.TopicIDPartition]*Basis{}
 	}
-	if b.now[log], b.changed = basis, true; basis.Offset == 0 {
-		delete(b.now, log)
-	}
-	return true
+	b.now[l.key()] = basis
 }
 
-// SaveBases makes the urgent changes of all logs durable, in one write. It must precede the appends that rely on them.
-func (d *Dir) SaveBases() error {
-	d.bases.mu.Lock()
-	urgent := d.bases.urgent
-	d.bases.mu.Unlock()
-	if !urgent {
-		return nil
+// claimBasis gives a log that Load found its basis. This release raises the basis before it compacts. So if the log is compacted
+// further, an earlier release or Apache Kafka has done that, and any tombstone may be gone.
+func (l *Log) claimBasis() {
+	b, firstDirty := &l.dir.bases, l.FirstDirty()
+	b.mu.Lock()
+	l.basis.Store(b.now[l.key()])
+	b.mu.Unlock()
+	if l.log == nil || firstDirty > l.log.EndOffset() {
+		return
 	}
+	l.ChangeBasis(func(basis Basis) Basis {
+		if firstDirty > basis.Offset {
+			return Basis{Epoch: max(l.log.LastEpoch(), 0), Offset: firstDirty, Clean: firstDirty, Purged: firstDirty}
+		}
+		basis.Clean = max(basis.Clean, firstDirty)
+		return basis
+	})
+}
+
+// forgetBasis follows the renaming of a log's directory: until then a crash brings the log back. The next log of the replica may have a
+// basis already. unclaimed says that there is none.
+func (l *Log) forgetBasis(unclaimed bool) {
+	b := &l.dir.bases
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known := b.now[l.key()]; known != nil && (unclaimed || known == l.basis.Load()) {
+		delete(b.now, l.key())
+		b.changes++
+	}
+}
+
+// SaveBases makes the changes of all logs durable, in one write.
+func (d *Dir) SaveBases() error {
 	err := d.saveBasesNow()
 	if err != nil {
 		d.notSaved(&d.highs, err)
@@ -81,31 +118,38 @@ func (d *Dir) SaveBases() error {
 	return err
 }
 
-func (d *Dir) saveBasesNow() error {
-	b := &d.bases
-	b.saving.Lock()
-	defer b.saving.Unlock()
-	b.mu.Lock()
-	if !b.changed || d.Offline() {
-		b.urgent = false
-		b.mu.Unlock()
-		return nil
-	}
-	now := maps.Clone(b.now)
-	b.changed = false
-	b.mu.Unlock()
-	var text []byte
-	for _, log := range sortedKeys(now) {
-		text = fmt.Appendf(text, "%s %d %d %d\n", log.TopicID, log.Partition, now[log].Epoch, now[log].Offset)
-	}
-	err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(basisFile), text) })
+// unsaved returns the bases and the count of their changes, or false if the file has them.
+func (b *bases) unsaved(clone bool) (now map[kafka.TopicIDPartition]*Basis, changes uint64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if err != nil {
-		b.changed = true
+	if ok = b.changes != b.saved; ok && clone {
+		now = maps.Clone(b.now)
+	}
+	return now, b.changes, ok
+}
+
+func (d *Dir) saveBasesNow() error {
+	b := &d.bases
+	if _, _, due := b.unsaved(false); !due {
+		return nil
+	}
+	b.saving.Lock()
+	defer b.saving.Unlock()
+	now, changes, due := b.unsaved(true)
+	if !due || d.Offline() {
+		return nil
+	}
+	var text []byte
+	for _, log := range sortedKeys(now) {
+		x := now[log]
+		text = fmt.Appendf(text, "%s %d %d %d %d %d\n", log.TopicID, log.Partition, x.Epoch, x.Offset, x.Clean, x.Purged)
+	}
+	if err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(basisFile), text) }); err != nil {
 		return fmt.Errorf("write %s: %w", basisFile, err)
 	}
-	b.saved, b.urgent = now, b.urgent && b.changed
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.saved = changes
 	return nil
 }
 
@@ -115,21 +159,30 @@ func (d *Dir) loadBases() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	saved := map[kafka.TopicIDPartition]Basis{}
+	d.bases.now = map[kafka.TopicIDPartition]*Basis{}
 	for line := range strings.Lines(string(text)) {
-		var id string
-		var log kafka.TopicIDPartition
-		var basis Basis
-		_, bad := fmt.Sscan(line, &id, &log.Partition, &basis.Epoch, &basis.Offset)
-		if bad == nil {
-			log.TopicID, bad = kafka.ParseUUID(id)
-		}
-		if bad != nil || basis.Epoch < 0 || basis.Offset <= 0 {
+		log, basis, ok := parseBasis(line)
+		if !ok {
 			d.log.Warn("a line cannot be read and is left out", "file", d.File(basisFile), "line", line)
 			continue
 		}
-		saved[log] = basis
+		d.bases.now[log] = &basis
 	}
-	d.bases.now, d.bases.saved = maps.Clone(saved), saved
 	return err
+}
+
+// parseBasis reads a line. One of an earlier release does not say which tombstones are gone, so any may be.
+func parseBasis(line string) (log kafka.TopicIDPartition, b Basis, ok bool) {
+	var id string
+	n, _ := fmt.Sscan(line, &id, &log.Partition, &b.Epoch, &b.Offset, &b.Clean, &b.Purged)
+	if n < 4 {
+		return log, b, false
+	}
+	if n < 6 {
+		b.Clean, b.Purged = b.Offset, b.Offset
+	}
+	b.Clean = max(b.Clean, b.Purged)
+	var err error
+	log.TopicID, err = kafka.ParseUUID(id)
+	return log, b, err == nil && b.Epoch >= 0 && b.Offset > 0 && b.Purged >= 0 && b.Clean <= b.Offset
 }

@@ -109,6 +109,7 @@ func (d *Dir) freeNames(logs []*Log) error {
 		if older := d.found[l.name]; older != nil {
 			older.setAside()
 		}
+		l.forgetBasis(true)
 		points = points || d.points.mayHave(l.name)
 		starts = starts || d.starts.mayHave(l.name)
 	}

@@ -24,6 +24,8 @@ type Copy struct {
 	name       string
 	log        atomic.Pointer[commitlog.Log]
 	buf        []byte
+	// firstDirty and clean say how far the original was compacted when the copy began. Its first part has what later passes remove.
+	firstDirty, clean int64
 }
 
 // copies tracks the partial copies in a directory.
@@ -78,6 +80,8 @@ const copyAtOnce = 1 << 20
 // BeginCopy starts an empty copy of a log. readFailed handles the errors from reading the original.
 func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*Copy, error) {
 	c := &Copy{dir: d, from: from, readFailed: readFailed, name: commitlog.FutureDirName(from.name), buf: make([]byte, copyAtOnce)}
+	c.firstDirty = from.FirstDirty()
+	c.clean = max(from.Basis().Clean, from.log.StartOffset())
 	d.copies.setGrowing(c.name, true)
 	log, err := d.create(from, c.name, *from.owner.LogConfig())
 	if err != nil {
@@ -169,37 +173,20 @@ func (c *Copy) Finish() (*Log, error) {
 			return nil, c.check(err)
 		}
 	}
-	// The checkpoints forget any older log of this name, and learn how far this one is compacted.
-	if err := d.Patiently(func() error { return d.freeNames([]*Log{next}) }); err != nil {
-		return nil, c.check(err)
+	s := Shelved{High: from.highWatermark(), FirstDirty: c.firstDirty, Basis: from.Basis()}
+	s.Basis.Clean = min(s.Basis.Clean, c.clean)
+	if s.Basis.Purged > s.Basis.Clean {
+		return nil, fmt.Errorf("compaction has removed tombstones of %s that its copy may need; move it again", from.name)
 	}
-	if compacted := from.FirstDirty(); compacted > 0 {
-		if err := d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { offsets[next.name] = compacted }); err != nil {
-			return nil, c.check(err)
-		}
-	}
-	basis := from.Basis()
-	next.SetBasis(basis, basis.Offset)
-	if err := d.SaveBases(); err != nil {
-		return nil, err
-	}
-	summary, err := future.Close(time.Now())
-	if err == nil {
-		err = errors.New("the broker is stopping")
+	err := next.adopt(future, s, *from.owner.LogConfig(), func() error {
+		err := errStopping
 		// Queued, so that it follows the removal of a replica that has just left this directory.
 		d.Queue(func() { err = d.fs.Rename(d.File(c.name), d.File(next.name.String())) }).Wait()
-	}
-	if err != nil {
-		return nil, c.check(fmt.Errorf("finish the copy of %s: %w", next.name, err))
-	}
-	d.copies.setGrowing(c.name, false)
-	o := d.options(next.name, next.id)
-	o.Config, o.Clean = *from.owner.LogConfig(), true
-	next.log = commitlog.OpenCold(o, summary)
-	next.savedHigh = min(from.highWatermark(), next.log.EndOffset())
-	c.log.Store(next.log)
-	if err = d.fs.SyncDir(d.Path); err == nil {
-		err = errors.Join(d.saveStartsNow(next), d.savePointsNow(next), d.saveHighsNow(next))
+		return err
+	})
+	if next.log != nil {
+		d.copies.setGrowing(c.name, false)
+		c.log.Store(next.log)
 	}
 	if err != nil {
 		return nil, c.check(err)

@@ -58,9 +58,9 @@
 //
 // Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. Kafka ignores ours:
 //
-//	millrace-compaction-basis  how far the leader may have compacted what a follower has copied (basis.go)
 //	millrace-durable-floor     how far each log was flushed (floor.go)
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go)
+//	millrace-compaction-basis  what compaction has removed from each log (basis.go)
 //	millrace-manifest          a summary of every log at a clean stop, so that a start opens none of them (manifest.go)
 //	millrace-reserve           space that is given up when the disk is full (reserve.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)

@@ -170,11 +170,11 @@ func (l *Log) Remove(dispose func()) *Job {
 		return nil
 	}
 	d.forgetName(l.name)
-	d.bases.set(l.key(), Basis{}, 0)
 	d.sync.end(l.key(), l)
 	d.filer.removals.Add(1)
 	return d.Queue(func() {
 		dispose()
+		l.forgetBasis(false)
 		d.filer.removals.Add(-1)
 	})
 }

@@ -30,6 +30,9 @@ type Log struct {
 	owner     Owner
 	savedHigh int64
 
+	// basis is nil unless compaction has removed records (basis.go).
+	basis atomic.Pointer[Basis]
+
 	// pointSize is the size of the log when its recovery point last moved.
 	pointSize atomic.Int64
 	// flushedAt is the time of the last flush, in milliseconds since New; for flush.ms.

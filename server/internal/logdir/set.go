@@ -202,6 +202,7 @@ func (l *Log) takeID(id kafka.TopicID) {
 // vanished returns an offline log in the place of one that was removed while the node was down.
 func (d *Dir) vanished(tp kafka.TopicPartition, id kafka.TopicID, floor int64) *Log {
 	l := d.NewLog(tp, id)
+	l.claimBasis()
 	delete(d.missing, l.key())
 	d.noteUnopened(l.key(), floor)
 	if start, known := d.startsFound[tp]; known {
@@ -219,6 +220,7 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 		l.log.SetConfig(config)
 		l.judgeGaps()
 	}
+	l.claimBasis()
 	l.cached.Store(d.floor != nil && d.floor.isMarked(l.key()))
 	if l.log == nil {
 		d.highs.keep(l.name, l.savedHigh)
@@ -317,7 +319,7 @@ func (l *Log) setAside() {
 		return // the directory was gone already
 	}
 	if !l.id.IsZero() {
-		d.bases.set(l.key(), Basis{}, 0)
+		l.forgetBasis(true)
 		d.sync.end(l.key(), nil)
 	}
 	d.sync.dirChanged()

@@ -26,7 +26,7 @@ import (
 // errChanging says that the files of a log are being changed.
 var errChanging = errors.New("the files of the log are being changed")
 
-// settling is a log that waits for the syncer to settle it.
+// settling is a log that waits for the syncer to settle it. Without a log it waits for the ends of removed ones.
 type settling struct {
 	log  *Log
 	keep int64
@@ -121,6 +121,10 @@ func (s *syncer) settleAll(logs []settling) {
 	s.dir.stall.start()
 	defer s.dir.stall.stop()
 	for _, x := range logs {
+		if x.log == nil {
+			x.done <- nil
+			continue
+		}
 		x.done <- s.dir.settleNow(x.log, x.keep)
 	}
 }

@@ -11,15 +11,20 @@ import (
 // aside as strays the loaded logs that it does not place here. Later calls take only locks that guard memory. They wait while logs are
 // created or deleted, but not for a hung disk or for the deletion of a large topic.
 func (m *Manager) Apply(image *metadata.Image, delta *metadata.Delta) {
+	logdir.Await(m.shaping(func(wake *wakes) { m.apply(image, delta, wake) }))
+}
+
+// shaping runs a change under shape, and returns the jobs that it has queued.
+func (m *Manager) shaping(change func(*wakes)) []*logdir.Job {
 	wake, release := newWakes(), m.holdJobs()
 	m.shape.Lock()
-	m.apply(image, delta, wake)
+	change(wake)
 	jobs := m.jobs
 	m.jobs = nil
 	m.shape.Unlock()
 	m.answer(wake)
 	release()
-	logdir.Await(jobs)
+	return jobs
 }
 
 // answer answers requests on another goroutine, because answering a fetch reads from the disk.
@@ -199,6 +204,9 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 		case p != nil && (m.outdated(p, part) || p.becameCopy(part)):
 			m.retire(p, wake)
 			fresh = append(fresh, m.replaceLog(p, part))
+		case p != nil && m.mustTakeBack(p, part):
+			m.retire(p, wake)
+			m.takeBack(p, now)
 		case p != nil:
 			p.markGeneration(part.Copy().Generation)
 			if r := p.currentRole(); r.partitionEpoch != part.PartitionEpoch || r.epoch != part.LeaderEpoch {

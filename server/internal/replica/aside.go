@@ -6,23 +6,36 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// asideFile lists the damaged logs that heal.go has set aside in a log directory, so that a restart finds them again:
+// asideFile lists the logs that were set aside in a log directory, so that a restart finds them again: damaged ones (heal.go), and
+// committed records that a follower has given up (cut.go).
 //
 //	{"version":0,"logs":[{"directory":"t-0.5f…c1-stray","topic":"t","topicId":"dPqR…","partition":0,"epoch":5,"committed":120}]}
 //
 // An entry is durable before the log's directory is renamed, and is ignored while there is no directory of that name. Strays that the
-// file does not list belong to the operator.
+// file does not list belong to the operator. Earlier releases take every entry for a damaged log.
 const asideFile = "millrace-set-aside"
 
-// asideLog is a damaged log that was set aside.
+// asideKind says why a log was set aside, and so when it goes.
+type asideKind string
+
+const (
+	asideDamaged asideKind = ""        // it goes when the replica has all its records again
+	asideStandby asideKind = "standby" // the replica copies it anew, and takes it back if it is elected before
+	asideCut     asideKind = "cut"     // it goes at UntilMs
+)
+
+// asideLog is a log that was set aside.
 type asideLog struct {
 	Directory string        `json:"directory"` // its name in the log directory
 	Topic     string        `json:"topic"`
@@ -32,8 +45,18 @@ type asideLog struct {
 	Epoch     int32 `json:"epoch"`
 	Committed int64 `json:"committed"`
 
+	Kind    asideKind `json:"kind,omitempty"`
+	UntilMs int64     `json:"untilMs,omitempty"`
+	// Log is nil for a damaged log. Generation is that of a standby's partition (link_generation.go).
+	Log        *logdir.Shelved `json:"log,omitempty"`
+	Generation int64           `json:"generation,omitempty"`
+
 	// placed is true once an image has had this replica on this node.
 	placed bool
+}
+
+func (a *asideLog) key() kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: a.TopicID, Partition: a.Partition}
 }
 
 type asideLogs struct {
@@ -41,10 +64,20 @@ type asideLogs struct {
 	Logs    []asideLog `json:"logs"`
 }
 
-// aside lists the damaged logs of a directory. Load and the directory's queued jobs change it.
+// aside lists the logs that were set aside in a directory.
 type aside struct {
-	mu   sync.Mutex
-	logs []asideLog
+	saving sync.Mutex // held while the file is written; taken before mu
+	mu     sync.Mutex
+	logs   []asideLog
+	// cuts counts how often a follower has given up committed records.
+	cuts atomic.Int64
+}
+
+// asideLogs returns a copy of the list.
+func (d *logDir) asideLogs() []asideLog {
+	d.aside.mu.Lock()
+	defer d.aside.mu.Unlock()
+	return slices.Clone(d.aside.logs)
 }
 
 // loadAside reads which logs were set aside before the node started.
@@ -58,20 +91,24 @@ func (d *logDir) loadAside() {
 		err = json.Unmarshal(text, &found)
 	}
 	if err != nil || found.Version != 0 {
-		d.log.Warn("the list of damaged logs that were set aside cannot be read; delete their directories, which end with "+commitlog.StrayDirSuffix+", when nothing in them is needed", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of logs that were set aside cannot be read; delete their directories, which end with "+
+			commitlog.StrayDirSuffix+", when nothing in them is needed", "file", d.File(asideFile), "err", err)
 		return
 	}
 	d.aside.logs = slices.DeleteFunc(found.Logs, func(a asideLog) bool {
-		_, err := d.FS().Stat(d.File(path.Base(a.Directory)))
-		return err != nil
+		_, err := d.FS().Stat(d.File(a.Directory))
+		return err != nil || path.Base(a.Directory) != a.Directory || !strings.HasSuffix(a.Directory, commitlog.StrayDirSuffix) ||
+			a.Kind != asideDamaged && a.Log == nil
 	})
 }
 
 // changeAside replaces the list, durably.
 func (d *logDir) changeAside(change func([]asideLog) []asideLog) error {
+	d.aside.saving.Lock()
+	defer d.aside.saving.Unlock()
 	d.aside.mu.Lock()
 	logs := change(slices.Clone(d.aside.logs))
-	d.aside.logs = logs
+	d.aside.logs = slices.Clone(logs)
 	d.aside.mu.Unlock()
 	if len(logs) == 0 {
 		if err := d.FS().Remove(d.File(asideFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -92,22 +129,53 @@ func (d *logDir) forgetAside(directory string) {
 		return slices.DeleteFunc(logs, func(a asideLog) bool { return a.Directory == directory })
 	})
 	if err != nil {
-		d.log.Warn("the list of damaged logs that were set aside could not be written", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of logs that were set aside could not be written", "file", d.File(asideFile), "err", err)
 	}
+}
+
+func (d *logDir) addAside(a asideLog) error {
+	return d.changeAside(func(logs []asideLog) []asideLog { return append(logs, a) })
+}
+
+// updateAside changes one entry. If the file cannot be written, the change lasts until the node stops.
+func (d *logDir) updateAside(directory string, change func(*asideLog)) {
+	err := d.changeAside(func(logs []asideLog) []asideLog {
+		if i := slices.IndexFunc(logs, func(a asideLog) bool { return a.Directory == directory }); i >= 0 {
+			change(&logs[i])
+		}
+		return logs
+	})
+	if err != nil {
+		d.log.Warn("the list of logs that were set aside could not be written", "file", d.File(asideFile), "err", err)
+	}
+}
+
+// asideEntry returns an entry for the log of this replica, with a new directory.
+func (p *Partition) asideEntry() asideLog {
+	a := asideLog{Directory: commitlog.StrayDirName(p.tp()), Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, placed: true}
+	a.Epoch, a.Committed = p.lastCommitted()
+	return a
+}
+
+// renameAside lists a removed log, and renames its directory. It returns false if there is none.
+func (d *logDir) renameAside(p *Partition, a asideLog) bool {
+	if err := d.addAside(a); err != nil {
+		d.log.Warn("a log is set aside, and a restart will not remember that: delete its directory when the partition has all its "+
+			"replicas in sync", "partition", p.tp(), "dir", d.File(a.Directory), "err", err)
+	}
+	_, ok := p.disk.Rename(a.Directory)
+	if !ok {
+		d.forgetAside(a.Directory)
+	}
+	return ok
 }
 
 // setDamagedAside renames the directory of a damaged log, which stays until the new one is in sync.
 func (d *logDir) setDamagedAside(p *Partition) {
-	a := asideLog{Directory: commitlog.StrayDirName(p.tp()), Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, placed: true}
-	a.Epoch, a.Committed = p.lastCommitted()
-	if err := d.changeAside(func(logs []asideLog) []asideLog { return append(logs, a) }); err != nil {
-		d.log.Warn("a damaged log is set aside, and a restart will not remember that: delete its directory when the partition has all its replicas in sync", "partition", p.tp(), "dir", d.File(a.Directory), "err", err)
+	if a := p.asideEntry(); d.renameAside(p, a) {
+		d.log.Warn("a damaged log was set aside, and the replica is rebuilt from its leader; the directory is deleted once the replica is "+
+			"in sync", "partition", p.tp(), "dir", d.File(a.Directory))
 	}
-	if _, ok := p.disk.Rename(a.Directory); !ok {
-		d.forgetAside(a.Directory)
-		return
-	}
-	d.log.Warn("a damaged log was set aside, and the replica is rebuilt from its leader; the directory is deleted once the replica is in sync", "partition", p.tp(), "dir", d.File(a.Directory))
 }
 
 // lastCommitted returns the high watermark, and the leader epoch of the record before it; -1 when that is not known.
@@ -126,18 +194,21 @@ func (p *Partition) lastCommitted() (epoch int32, high int64) {
 	return epoch, high
 }
 
-// asideFate is what becomes of a damaged log that was set aside.
+// asideFate is what becomes of a log that was set aside.
 type asideFate uint8
 
 const (
-	asideStays   asideFate = iota // for now: it may be the only copy
-	asideEnds                     // the replica is in sync again, or was removed
-	asideIsStray                  // the cluster has not placed it here since the node started, so it is left to the operator
+	asideStays    asideFate = iota // for now: it may be the only copy
+	asideEnds                      // the replica is in sync again, or was removed
+	asideIsStray                   // the cluster has not placed it here since the node started, so it is left to the operator
+	asideReleased                  // a standby is not taken back any more
 )
 
 // fate decides by the newest image. While the partition has no leader, it is unknown which replicas will survive.
 func (a *asideLog) fate(part *metadata.Partition, self int32) asideFate {
 	switch {
+	case a.Kind != asideDamaged:
+		return a.cutFate(part, self)
 	case part != nil && part.Leader == kafka.NoNode:
 		return asideStays
 	case part != nil && part.HasReplica(self):
@@ -179,38 +250,52 @@ func (m *Manager) lookAside(image *metadata.Image) {
 
 // endAside deletes the logs that were set aside and are not needed any more.
 func (d *logDir) endAside() {
-	d.aside.mu.Lock()
-	logs := slices.Clone(d.aside.logs)
-	d.aside.mu.Unlock()
 	m := d.manager
-	for _, a := range logs {
-		part := m.image.Load().TopicByID(a.TopicID).Partition(a.Partition)
-		fate, why := a.fate(part, m.nodeID), "the replica is no longer on this node"
-		if fate == asideEnds && part != nil && part.HasReplica(m.nodeID) {
-			p, err := m.find("", a.TopicID, a.Partition)
-			switch {
-			case err != nil || p.flawed():
-				fate = asideStays
-			case !a.isIn(p.log):
-				fate = asideIsStray
-			}
-			why = "the replica is in sync again"
+	for _, a := range d.asideLogs() {
+		fate, why := d.judgeAside(&a)
+		tp, what := kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "a log that was set aside"
+		if a.Kind == asideDamaged {
+			what = "a damaged log that was set aside"
 		}
-		tp := kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}
 		switch fate {
 		case asideEnds:
 			doomed := d.File(commitlog.DeleteDirName(tp)) // a crash may leave half of it
 			if err := d.FS().Rename(d.File(a.Directory), doomed); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				d.log.Warn("a damaged log that was set aside could not be deleted; will retry", "partition", tp, "dir", d.File(a.Directory), "err", err)
+				d.log.Warn(what+" could not be deleted; will retry", "partition", tp, "dir", d.File(a.Directory), "err", err)
 				continue
 			}
-			d.log.Info("a damaged log that was set aside is deleted", "partition", tp, "dir", d.File(a.Directory), "why", why)
+			d.log.Info(what+" is deleted", "partition", tp, "dir", d.File(a.Directory), "why", why)
 			d.Discard(doomed, 0)
+			d.forgetAside(a.Directory)
 		case asideIsStray:
-			d.log.Warn("a damaged log that was set aside may have records that its partition lacks, and stays; delete the directory when nothing in it is needed", "partition", tp, "dir", d.File(a.Directory), "committed", a.Committed)
-		case asideStays:
-			continue
+			d.log.Warn(what+" may have records that its partition lacks, and stays; delete the directory when nothing in it is needed",
+				"partition", tp, "dir", d.File(a.Directory), "committed", a.Committed)
+			d.forgetAside(a.Directory)
+		case asideReleased:
+			d.updateAside(a.Directory, func(a *asideLog) { a.release(m.wall()) })
 		}
-		d.forgetAside(a.Directory)
 	}
+}
+
+// judgeAside adds to the fate by the image what only the disk and the replica can tell. why belongs to asideEnds.
+func (d *logDir) judgeAside(a *asideLog) (fate asideFate, why string) {
+	m := d.manager
+	part := m.image.Load().TopicByID(a.TopicID).Partition(a.Partition)
+	fate = a.fate(part, m.nodeID)
+	if fate == asideStays && a.Kind != asideDamaged {
+		if why = d.overdue(a); why != "" {
+			return asideEnds, why
+		}
+	}
+	if fate != asideEnds || part == nil || !part.HasReplica(m.nodeID) {
+		return fate, "the replica is no longer on this node"
+	}
+	p, err := m.find("", a.TopicID, a.Partition)
+	switch {
+	case err != nil || p.flawed():
+		return asideStays, ""
+	case !a.isIn(p.log):
+		return asideIsStray, ""
+	}
+	return asideEnds, "the replica is in sync again"
 }

@@ -2,18 +2,18 @@ package replica
 
 import (
 	"encoding/binary"
+	"math"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/fetcher"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A follower that copies a compacted log lacks the values that later records have replaced. An unclean election may drop those
-// records. If the follower has them, its log diverges, and it copies the log anew. If it has not got that far, nothing diverges.
-// So it notes how far the leader may have compacted (logdir.Basis), and asks every later leader whether it has those records,
-// before it reports its position.
+// A replica of a compacted topic knows what its log lacks (replication.Basis). The cleaner raises the basis before it removes records, a
+// leader sends it with the records that it concerns, and a follower joins it with its own before it appends them.
 
 // electable reports whether the controller may elect a replica as one that has all committed records. It must keep them.
 func (r *role) electable(node int32) bool { return r.standing(node) != replication.Behind }
@@ -44,52 +44,92 @@ func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 	return n == len(base) && int64(binary.BigEndian.Uint64(base[:])) >= nextEpoch
 }
 
-// noteGaps raises the basis if an answer brings records from a compacted part of the leader's log. Compaction stays below the
-// watermark.
-func (p follower) noteGaps(a *fetcher.Answer) {
-	if len(a.Response.Records) == 0 || p.InSync() {
-		return
+// basis returns what compaction has removed from the log.
+func (p *Partition) basis() replication.Basis { return replication.Basis(p.disk.Basis()) }
+
+func (p *Partition) changeBasis(change func(replication.Basis) replication.Basis) {
+	p.disk.ChangeBasis(func(b logdir.Basis) logdir.Basis { return logdir.Basis(change(replication.Basis(b))) })
+}
+
+// limitBasis lowers the basis of a replica that is complete by definition.
+func (p *Partition) limitBasis() {
+	if p.basis().Offset > p.log.EndOffset() {
+		p.changeBasis(func(b replication.Basis) replication.Basis { return b.Limited(p.log) })
 	}
-	next, gaps := a.FetchOffset, false
+}
+
+// tellBasis puts the basis into an answer to a follower, if the batches come from the compacted part. A pass may have ended during the
+// read, so Clean is that from before it. It returns false if the next pass has got further too, so that no basis fits the batches.
+func (x *reading) tellBasis(before replication.Basis) bool {
+	b := x.basis()
+	if x.req.ReplicaID < 0 || x.it.FetchOffset >= b.Offset {
+		return true
+	}
+	b.Clean = min(b.Clean, before.Clean)
+	x.out.Basis = wire.FetchResponseBasis(b)
+	return b.Purged <= b.Clean
+}
+
+// leadersBasis returns the basis of the records in an answer. A leader of an earlier release tells none, and that of a linked partition
+// does not know the source's. Their gaps rely on records below the watermark.
+func (p follower) leadersBasis(a *fetcher.Answer) replication.Basis {
+	b := replication.Basis(a.Response.Basis)
+	if p.dir.manager.broken(MissesTombstones) {
+		b.Clean, b.Purged = 0, 0
+	}
+	if len(a.Response.Records) == 0 || p.InSync() {
+		return b
+	}
+	next, gapsTo := a.FetchOffset, int64(0)
 	for rest := a.Response.Records; len(rest) > 0; {
-		b, after, err := record.Split(rest)
+		batch, after, err := record.Split(rest)
 		if err != nil {
 			break
 		}
-		gaps = gaps || b.Magic == 2 && (b.BaseOffset > next || b.Count <= b.LastOffsetDelta)
-		next, rest = b.NextOffset(), after
+		if batch.Magic == 2 && (batch.BaseOffset > next || batch.Count <= batch.LastOffsetDelta) {
+			gapsTo = batch.NextOffset()
+		}
+		next, rest = batch.NextOffset(), after
 	}
-	if gaps {
-		offset := max(p.disk.Basis().Offset, a.Response.HighWatermark, next)
-		p.disk.SetBasis(logdir.Basis{Epoch: a.Epoch, Offset: offset}, next)
+	if gapsTo > b.Offset || gapsTo > 0 && p.currentRole().copies() {
+		b.Epoch, b.Offset = a.Epoch, max(b.Offset, a.Response.HighWatermark, gapsTo)
 	}
+	return b
 }
 
-// compactedTo returns the offset below which this replica, or a leader that it has copied from, may have compacted the log. It
-// matters only when the logs diverge.
-func (p follower) compactedTo(a *fetcher.Answer) int64 {
-	if a.Response.ErrorCode != kafka.None || a.Response.DivergingEpoch.Epoch < 0 || p.electable() {
+// joinBasis precedes the append of records with a basis.
+func (p follower) joinBasis(epoch int32, leader replication.Basis) {
+	if own := p.basis(); own.Joined(p.log, leader) != own {
+		p.changeBasis(func(b replication.Basis) replication.Basis { return b.Joined(p.log, leader) })
+	}
+	p.basisDue.Store(epoch + 1)
+}
+
+const (
+	// forEver is a hold without an end.
+	forEver = time.Duration(math.MaxInt64)
+	// copyTimeout is how long a replica counts as copying after its log has last grown. A throttle may hold it back for minutes.
+	copyTimeout = 10 * time.Minute
+)
+
+// hold returns for how long tombstones and markers stay beyond delete.retention.ms. A replica that misses one must copy the log anew, so
+// they wait for those that are out of sync. Only a copy that advances holds them without a limit: it would otherwise never end.
+func (p *Partition) hold(limit time.Duration) time.Duration {
+	if p.dir.manager.moves.of(p) != nil { // to another directory
+		return forEver
+	}
+	r := p.currentRole()
+	if len(r.isr) >= len(r.replicas) {
 		return 0
 	}
-	if !p.LogConfig().Compact {
-		return p.disk.Basis().Offset
+	p.mu.Lock()
+	copying := p.lead != nil && p.lead.Copying(p.basis().Offset, min(limit, copyTimeout), p.dir.manager.now())
+	p.mu.Unlock()
+	switch {
+	case copying:
+		return forEver
+	case !p.dir.hasRoom(0):
+		return 0
 	}
-	return max(p.disk.Basis().Offset, p.disk.FirstDirty(), p.high.Load())
-}
-
-// saveBasis precedes the restart of a log that may be compacted below an offset. A crash may leave its first segments, which no
-// longer diverge.
-func (p follower) saveBasis(compactedTo int64) error {
-	if epoch := p.log.LastEpoch(); epoch >= 0 && compactedTo > p.disk.Basis().Offset {
-		p.disk.SetBasis(logdir.Basis{Epoch: epoch, Offset: compactedTo}, compactedTo)
-	}
-	return p.dir.SaveBases()
-}
-
-// limitBasis lowers the basis of a replica that is complete by definition: it leads, if only by an unclean election, or is
-// electable.
-func (p *Partition) limitBasis() {
-	if b, end := p.disk.Basis(), p.log.EndOffset(); b.Offset > end {
-		p.disk.SetBasis(logdir.Basis{Epoch: b.Epoch, Offset: end}, 0)
-	}
+	return limit
 }

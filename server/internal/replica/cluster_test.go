@@ -125,6 +125,7 @@ func (c *clique) alter(_ context.Context, r *wire.AlterPartitionRequest) (*wire.
 			default:
 				change := wire.NewPartitionChangeRecord()
 				change.TopicID, change.PartitionID, change.Isr = t.TopicID, p.PartitionIndex, nil
+				change.LeaderRecoveryState = p.LeaderRecoveryState
 				for _, m := range p.NewIsrWithEpochs {
 					change.Isr = append(change.Isr, m.BrokerID)
 				}
@@ -214,7 +215,7 @@ func (n *node) serve(ctx context.Context, r *wire.FetchRequest) *wire.FetchRespo
 		a := wire.NewFetchResponsePartitions()
 		a.PartitionIndex, a.ErrorCode, a.HighWatermark, a.LogStartOffset = x.Partition, kafka.CodeOf(x.Err), x.HighWatermark, x.LogStartOffset
 		a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset = x.Diverging.Epoch, x.Diverging.Offset
-		a.FlushAwaited = x.FlushAwaited
+		a.FlushAwaited, a.Basis = x.FlushAwaited, x.Basis
 		if x.Leader.Known {
 			a.CurrentLeader.LeaderID, a.CurrentLeader.LeaderEpoch = x.Leader.Leader, x.Leader.Epoch
 		}

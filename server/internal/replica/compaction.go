@@ -2,6 +2,7 @@ package replica
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
@@ -57,5 +58,8 @@ func (p *Partition) compaction() *Compaction {
 }
 
 func (m *Manager) newCleaner() *cleaner.Cleaner {
-	return cleaner.New(cleaner.Options{Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now})
+	return cleaner.New(cleaner.Options{
+		Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now, Wall: m.wall,
+		Hold: func(l *logdir.Log) time.Duration { return partitionOf(l).hold(m.cleanerConfig().MaxHold) },
+	})
 }

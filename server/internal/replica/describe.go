@@ -133,6 +133,8 @@ type DirStats struct {
 	Replicas int
 	// Scrubbed counts the bytes that the scrubber has checked.
 	Scrubbed int64
+	// CommittedCuts counts how often a follower has given up records below its own watermark.
+	CommittedCuts int64
 }
 
 // Dirs returns the metrics of every directory, in the order of the configuration.
@@ -140,6 +142,7 @@ func (m *Manager) Dirs() []DirStats {
 	stats := make([]DirStats, len(m.dirs))
 	for i, d := range m.dirs {
 		stats[i] = DirStats{Stats: d.Stats(), Replicas: int(d.replicas.Load()), Scrubbed: d.scrubber.Checked()}
+		stats[i].CommittedCuts = d.aside.cuts.Load()
 	}
 	return stats
 }

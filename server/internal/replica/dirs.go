@@ -62,6 +62,7 @@ func (d *logDir) start() {
 	d.scrubber.Start(b.ScrubBytesPerSecond, b.ScrubInterval)
 	d.manager.cleaner.Start(d.Dir)
 	d.After(b.ProducerExpirationCheck, d.expireProducers)
+	d.After(asideCheck, d.watchAside)
 	if len(d.manager.dirs) > 1 {
 		d.After(0, d.watchSpace)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/fetcher"
-	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
@@ -38,8 +37,8 @@ func (r *role) standing(node int32) replication.Standing {
 func (p follower) facts(epoch int32) replication.Follower {
 	r := p.currentRole()
 	f := replication.Follower{
-		Log: p.log, Epoch: epoch, Standing: r.standing(p.dir.manager.nodeID), Basis: replication.EpochEnd(p.disk.Basis()),
-		SeamDue: p.endsInCopy(r) && p.seamDue.Load() <= epoch,
+		Log: p.log, Epoch: epoch, Standing: r.standing(p.dir.manager.nodeID),
+		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, SeamDue: p.endsInCopy(r) && p.seamDue.Load() <= epoch,
 	}
 	if !r.linked() && r.epoch == epoch && !p.dir.manager.broken(BelievesLeader) {
 		f.Committed = p.high.Load()
@@ -80,54 +79,85 @@ func (m *Manager) follow(p *Partition, r *role) {
 // Unreachable reports whether a leader did not answer this broker's last fetch. Its leaderships are then about to move.
 func (m *Manager) Unreachable(node int32) bool { return m.fetchers.Unreachable(node) }
 
-// Store implements fetcher.Directory.
+// decision is an answer with what the rules make of it.
+type decision struct {
+	replication.Action
+	// due is false for an answer that is stale, or that has failed already.
+	due bool
+}
+
+// Store implements fetcher.Directory. It decides about all answers first, so that one write saves the bases that the appends need.
 func (d *logDir) Store(answers []fetcher.Answer) {
-	for i := range answers {
-		a := &answers[i]
-		if p := a.Replica.(follower); p.disk.Online() && p.log.EndOffset() == a.FetchOffset {
-			p.noteGaps(a)
-		}
-	}
-	unsaved := d.SaveBases() != nil
-	wake := newWakes()
+	var few [16]decision
+	decided := few[:0]
 	for i := range answers {
 		a := &answers[i]
 		p := a.Replica.(follower)
-		a.Later = !p.disk.Online() || unsaved && !p.InSync()
-		if a.Later || p.log.EndOffset() != a.FetchOffset && a.FetchOffset != replication.ProbeOffset {
-			continue
+		var do decision
+		a.Later = !p.disk.Online()
+		if !a.Later && (p.log.EndOffset() == a.FetchOffset || a.FetchOffset == replication.ProbeOffset) {
+			action, err := p.decide(a)
+			p.storeFailed(a, err)
+			do = decision{action, err == nil}
 		}
-		err := p.store(a, wake)
-		if err == nil || errors.Is(err, commitlog.ErrWriter) { // the role has changed, and follow was called for that
-			continue
-		}
-		if a.Later = true; p.disk.WriteFailed(err) == nil {
-			d.log.Warn("a replica could not take what its leader sent; it asks again", "partition", p.tp(), "leader", p.currentRole().leader, "err", err)
+		decided = append(decided, do)
+	}
+	unsaved := d.SaveBases() != nil
+	wake := newWakes()
+	for i, do := range decided {
+		a := &answers[i]
+		p := a.Replica.(follower)
+		a.Later = a.Later || unsaved && !p.InSync()
+		if do.due && !a.Later {
+			p.storeFailed(a, p.perform(a, do.Action, wake))
 		}
 	}
 	wake.run()
 	d.StartSync()
 }
 
-// store applies one answer to the log.
-func (p follower) store(answer *fetcher.Answer, wake *wakes) error {
+// storeFailed handles an error of the log. err may be nil.
+func (p follower) storeFailed(a *fetcher.Answer, err error) {
+	if err == nil || errors.Is(err, commitlog.ErrWriter) { // the role has changed, and follow was called for that
+		return
+	}
+	a.Later = true
+	if p.disk.WriteFailed(err) == nil {
+		p.dir.log.Warn("a replica could not take what its leader sent; it asks again",
+			"partition", p.tp(), "leader", p.currentRole().leader, "err", err)
+	}
+}
+
+// decide gives an answer to the rules, and notes what they have found.
+func (p follower) decide(answer *fetcher.Answer) (do replication.Action, err error) {
 	a, epoch := answer.Response, answer.Epoch
+	if r := p.currentRole(); r.epoch != epoch || r.leading || r.gone {
+		return do, commitlog.ErrWriter
+	}
 	got := replication.FetchAnswer{
 		Offset: answer.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, Records: len(a.Records) > 0,
-		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, CompactedTo: p.compactedTo(answer),
+		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, Basis: p.leadersBasis(answer),
 	}
-	var err error
 	if got.Seam, got.SeamAt, err = p.compareSeam(answer); err != nil {
-		return err
+		return do, err
 	}
 	f := p.facts(epoch)
-	do := f.Take(&got)
+	do = f.Take(&got)
 	switch do.Verified {
 	case replication.VerifyingBasis:
-		p.disk.SetBasis(logdir.Basis{Epoch: epoch, Offset: f.Basis.Offset}, 0)
+		p.basisDue.Store(epoch + 1)
 	case replication.VerifyingSeam:
 		p.seamDue.Store(epoch + 1)
 	}
+	if do.Step == replication.StepAppend {
+		p.joinBasis(epoch, got.Basis)
+	}
+	return do, nil
+}
+
+// perform applies an answer to the log.
+func (p follower) perform(answer *fetcher.Answer, do replication.Action, wake *wakes) (err error) {
+	a, epoch := answer.Response, answer.Epoch
 	if do.Agrees {
 		p.takeFlushAwaited(a.FlushAwaited)
 	}
@@ -137,15 +167,8 @@ func (p follower) store(answer *fetcher.Answer, wake *wakes) error {
 	case replication.StepObject:
 		p.object(epoch, do.To)
 		answer.Later = true
-	case replication.StepTruncate:
-		err = p.truncate(epoch, do.To)
-	case replication.StepRestart:
-		if do.Cause == replication.AnotherSeam {
-			p.dir.log.Warn("a replica of a copy has other records than its leader, and is copied anew", "partition", p.tp(), "offset", got.SeamAt)
-		}
-		if err = p.saveBasis(got.CompactedTo); err == nil {
-			err = p.restart(epoch, do.To)
-		}
+	case replication.StepTruncate, replication.StepRestart:
+		err = p.giveUp(epoch, do, a.LogStartOffset)
 	case replication.StepAppend:
 		err = p.appendFetched(epoch, a.Records)
 	}
@@ -294,7 +317,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 		return err
 	}
 	cut()
-	p.disk.SetBasis(logdir.Basis{}, 0)
+	p.changeBasis(func(replication.Basis) replication.Basis { return replication.Basis{} })
 	if _, err = p.dir.SaveStarts(); err != nil {
 		return err
 	}
@@ -325,7 +348,12 @@ func (p *Partition) beginWithin(epoch int32, batches []byte) error {
 	if err != nil {
 		return err
 	}
+	basis := p.basis() // of these batches
 	if err := p.restart(epoch, first.BaseOffset()); err != nil {
+		return err
+	}
+	p.changeBasis(func(replication.Basis) replication.Basis { return basis })
+	if err := p.dir.SaveBases(); err != nil {
 		return err
 	}
 	_, err = p.log.Follow(epoch).Append(batches, time.Now())

@@ -65,6 +65,11 @@ func (m *Manager) hostNow(fresh []*Partition, now *metadata.Topic, wake *wakes) 
 			p.attach()
 		}
 	})
+	for _, p := range fresh {
+		if m.mustTakeBack(p, now.Partitions[p.index]) && !slices.Contains(m.earlier[known:], p) {
+			m.earlier = append(m.earlier, p)
+		}
+	}
 	fresh = slices.DeleteFunc(fresh, func(p *Partition) bool { return slices.Contains(m.earlier[known:], p) })
 	if len(fresh) > 0 {
 		m.publish(fresh, now, wake)
@@ -111,10 +116,13 @@ func (m *Manager) appear(parts []*Partition) {
 			m.deleteLog(p)
 			continue
 		}
-		if p.attach(); p.log != nil {
+		p.attach()
+		if p.log != nil {
 			p.log.SetConfig(*p.LogConfig())
 		}
-		here = append(here, p)
+		if m.stopping.Load() || !p.dir.Active() || !m.takeBack(p, now) {
+			here = append(here, p)
+		}
 	}
 	if len(here) > 0 {
 		m.publish(here, now, wake)

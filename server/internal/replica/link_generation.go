@@ -36,10 +36,13 @@ func (p *Partition) predatesCopy(part *metadata.Partition) bool {
 	return copies && p.generation == 0 && p.log.CreatedBefore(time.UnixMilli(part.Copy().Generation))
 }
 
-// replaceClaimed replaces the outdated logs of the first image. The directories must have started.
+// replaceClaimed replaces the logs of the first image that are outdated, or have a standby (cut.go). The directories must have started.
 func (m *Manager) replaceClaimed(image *metadata.Image) {
 	for _, p := range m.earlier {
 		now := image.TopicByID(p.topic.id)
+		if m.takeBack(p, now) {
+			continue
+		}
 		m.healed(p)
 		m.hostLater([]*Partition{m.replaceLog(p, now.Partitions[p.index])}, now)
 	}

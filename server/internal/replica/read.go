@@ -180,6 +180,7 @@ func (x *reading) records() error {
 			x.maxBytes, x.first = piece, true
 		}
 	}
+	basis := x.basis()
 	slice, tiered, err := x.slice(limit)
 	if err != nil || tiered {
 		return err
@@ -190,6 +191,10 @@ func (x *reading) records() error {
 			slice.Range.Release()
 			return nil
 		}
+	}
+	if slice.Range != nil && !x.tellBasis(basis) {
+		slice.Range.Release()
+		return nil
 	}
 	r.Slice = slice
 	if throttled && slice.Range != nil {

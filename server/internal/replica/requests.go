@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
@@ -144,6 +145,8 @@ type FetchedPartition struct {
 	Nearest int32
 	// FlushAwaited tells a follower that only its flushed position counts. It cannot know: log.durability may differ between brokers.
 	FlushAwaited bool
+	// Basis tells a follower what compaction has removed around the batches (replication.Basis); zero if nothing.
+	Basis wire.FetchResponseBasis
 
 	held    time.Duration // for how long a throttle of the leader holds the records back
 	coming  bool          // the records are on their way from object storage

@@ -48,8 +48,9 @@ type Follower struct {
 	// Committed is the offset below which the follower knows that no leader may lack a record: its high watermark. It is 0 in a linked
 	// partition, whose leader may cut committed records on an operator's word.
 	Committed int64
-	// Basis is what the gaps in the log rely on: later records, which the leader of an epoch had below an offset.
-	Basis EpochEnd
+	Basis     Basis
+	// BasisDue is true until the leader of this epoch has confirmed the basis, or has sent records.
+	BasisDue bool
 	// SeamDue is true if the log may end with a batch from the source of a link, which was not compared in this epoch.
 	SeamDue bool
 }
@@ -72,7 +73,7 @@ const (
 // State returns what the follower has to do first.
 func (f *Follower) State() FollowState {
 	switch {
-	case f.Standing == Behind && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
+	case f.Standing == Behind && f.BasisDue && f.Basis.Epoch < f.Epoch && f.Log.EndOffset() < f.Basis.Offset:
 		return VerifyingBasis
 	case f.Standing != InSync && f.SeamDue:
 		return VerifyingSeam
@@ -131,8 +132,8 @@ type FetchAnswer struct {
 	// Seam compares the first of them with the follower's last batch, which begins at SeamAt.
 	Seam   SeamVerdict
 	SeamAt int64
-	// CompactedTo is the follower's own: the offset below which its log may be compacted, 0 if the topic is not.
-	CompactedTo int64
+	// Basis is that of the records.
+	Basis Basis
 }
 
 // SeamVerdict is the result of comparing the last batch of a copy with the leader's.
@@ -165,22 +166,24 @@ type Cause uint8
 
 // The causes.
 const (
-	NoCause     Cause = iota
-	Diverged          // the leader lacks them
-	Outrun            // the leader's log does not reach this one
-	FalseEpoch        // a batch has an epoch that no leader has had
-	LostBasis         // the log lacks values in favour of records that the leader lacks
-	AnotherSeam       // the last batch of a copy is not the leader's
+	NoCause          Cause = iota
+	Diverged               // the leader lacks them
+	Outrun                 // the leader's log does not reach this one
+	FalseEpoch             // a batch has an epoch that no leader has had
+	LostBasis              // the log lacks values in favour of records that the leader lacks
+	MissedTombstones       // the leader may lack tombstones or markers for records of this log
+	AnotherSeam            // the last batch of a copy is not the leader's
 )
 
 func (c Cause) String() string {
 	return [...]string{
-		NoCause:     "",
-		Diverged:    "the leader has other records",
-		Outrun:      "the leader's log does not reach this one",
-		FalseEpoch:  "a batch has a damaged leader epoch",
-		LostBasis:   "compaction has removed values in favour of records that the leader lacks",
-		AnotherSeam: "the leader has copied other records from the link's source",
+		NoCause:          "",
+		Diverged:         "the leader has other records",
+		Outrun:           "the leader's log does not reach this one",
+		FalseEpoch:       "a batch has a damaged leader epoch",
+		LostBasis:        "compaction has removed values in favour of records that the leader lacks",
+		MissedTombstones: "compaction has removed tombstones or markers that this replica may need",
+		AnotherSeam:      "the leader has copied other records from the link's source",
 	}[c]
 }
 
@@ -214,6 +217,9 @@ func (f *Follower) Take(a *FetchAnswer) Action {
 		return f.takeDiverging(a)
 	case !a.Records:
 		return Action{Step: StepFetch, Agrees: true}
+	case f.Log.StartOffset() < f.Log.EndOffset() && !f.Basis.continues(f.Log.EndOffset(), a.Basis):
+		// Whatever its standing says, this replica is not complete: compaction stays below what is committed.
+		return restart(a.Start, MissedTombstones)
 	}
 	do := Action{Step: StepAppend, Agrees: true}
 	if a.Seam == SeamAbsent {
@@ -280,7 +286,7 @@ func (f *Follower) takeDiverging(a *FetchAnswer) Action {
 		// The leader has started on an older copy of its disk. A replica that is Behind proves nothing: its watermark may be from
 		// before an unclean election, which empties the ISR and the ELR.
 		return Action{Step: StepObject, To: to}
-	case f.Standing == Behind && a.Start >= 0 && to < a.CompactedTo:
+	case f.Standing == Behind && a.Start >= 0 && to < f.Basis.Offset:
 		// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.
 		return restart(a.Start, LostBasis)
 	case to < start && a.Start < 0:
@@ -288,6 +294,8 @@ func (f *Follower) takeDiverging(a *FetchAnswer) Action {
 	case to < start, f.Standing == Behind && to == start && 0 <= a.Start && a.Start < to:
 		// The logs may part anywhere below this one's start. In a tiered topic, object storage has the old records from there on,
 		// which only the leader's local ones replace.
+		return restart(a.Start, Diverged)
+	case f.Standing == Behind && to == start && a.Start == to && to < f.Log.EndOffset(): // nothing would be left
 		return restart(a.Start, Diverged)
 	case to <= a.Start && a.Start > start:
 		// The leader knows no epochs before its start, so the logs may part earlier. A transaction among those records would stay

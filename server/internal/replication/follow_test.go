@@ -42,12 +42,26 @@ func (c command) at(text string) EpochEnd {
 
 var stateNames = [...]string{Fetching: "fetching", VerifyingBasis: "verifying the basis", VerifyingSeam: "verifying the seam"}
 
-// follow runs the commands about followers:
+// basis parses [purged/clean/]epoch@offset.
+func (c command) basis() (b Basis) {
+	if !c.has("basis") {
+		return b
+	}
+	parts := strings.Split(c.set["basis"], "/")
+	at := c.at(parts[len(parts)-1])
+	b.Epoch, b.Offset = at.Epoch, at.Offset
+	if len(parts) == 3 {
+		b.Purged, b.Clean = c.number(parts[0]), c.number(parts[1])
+	}
+	return b
+}
+
+// follow runs the commands about followers. A basis is purged/clean/epoch@offset.
 //
-//	log start=0 end=20 epochs=1@0,3@12 [basis=3@50] [copy]   the log of a follower; a copy has a seam
+//	log start=0 end=20 epochs=1@0,3@12 [basis=20/40/3@50] [copy]   the log of a follower; a copy has a seam
 //	follow epoch=4 [eligible | insync] [committed=18]        its leader's epoch, its standing and its watermark
 //	told [error=CODE | diverging=3@15 | records] [start=0]   what the leader answers, and what the follower does
-//	     [seam=absent | agrees | reaches | differs] [at=18] [compacted=20]
+//	     [seam=absent | agrees | reaches | differs] [at=18] [basis=…]
 //	compare asked=3@20 end=3@15 epoch=4 [start=0] [behind] [gap]   what a leader answers
 func (c command) follow(f *Follower) string {
 	switch c.words[0] {
@@ -56,10 +70,7 @@ func (c command) follow(f *Follower) string {
 		for s := range strings.SplitSeq(c.set["epochs"], ",") {
 			log.epochs = append(log.epochs, c.at(s))
 		}
-		*f = Follower{Log: log, Epoch: log.LastEpoch(), SeamDue: c.has("copy")}
-		if c.has("basis") {
-			f.Basis = c.at(c.set["basis"])
-		}
+		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisDue: true, SeamDue: c.has("copy")}
 	case "follow":
 		f.Epoch, f.Standing, f.Committed = int32(c.given("epoch", 0)), Behind, c.given("committed", 0)
 		if c.has("eligible") {
@@ -93,7 +104,7 @@ func (c command) told(f *Follower) string {
 	seams := map[string]SeamVerdict{"absent": SeamAbsent, "agrees": SeamAgrees, "reaches": SeamReaches, "differs": SeamDiffers}
 	a := FetchAnswer{
 		Offset: f.Ask().End, Diverging: EpochEnd{-1, -1}, Start: c.given("start", 0), Records: c.has("records"),
-		Seam: seams[c.set["seam"]], SeamAt: c.given("at", 0), CompactedTo: c.given("compacted", 0),
+		Seam: seams[c.set["seam"]], SeamAt: c.given("at", 0), Basis: c.basis(),
 	}
 	if c.has("diverging") {
 		a.Diverging = c.at(c.set["diverging"])
@@ -110,6 +121,9 @@ func (c command) told(f *Follower) string {
 	said := [...]string{StepFetch: "fetch", StepAppend: "append", StepWait: "wait", StepTruncate: "truncate to", StepRestart: "restart at"}[do.Step]
 	if do.Cause != NoCause {
 		said += fmt.Sprintf(" %d: %s", do.To, do.Cause)
+	}
+	if b := f.Basis.Joined(f.Log, a.Basis); do.Step == StepAppend && b != f.Basis {
+		said += fmt.Sprintf(" with the basis %d/%d/%d@%d", b.Purged, b.Clean, b.Epoch, b.Offset)
 	}
 	if do.Verified != Fetching {
 		said += "; done " + stateNames[do.Verified]

@@ -57,6 +57,9 @@ type followerState struct {
 	fetched, caughtUp time.Duration
 	end               int64
 	chase             chase
+	// reached is the last end that it has reported, or -1, and advanced when that changed. Unlike position, they outlast images.
+	reached  int64
+	advanced time.Duration
 }
 
 // State is what the controller has committed about a partition, with the topic's settings.
@@ -110,7 +113,10 @@ func (l *Lead) setReplicas(replicas []int32, now time.Duration) {
 	l.others = slices.DeleteFunc(l.others, func(p followerState) bool { return !slices.Contains(replicas, p.node) })
 	for _, node := range replicas {
 		if node != l.self && l.of(node) == nil {
-			l.others = append(l.others, followerState{node: node, brokerEpoch: -1, position: Position{Node: node, Appended: -1, Flushed: -1}, fetched: now, caughtUp: now, end: -1})
+			l.others = append(l.others, followerState{
+				node: node, brokerEpoch: -1, position: Position{Node: node, Appended: -1, Flushed: -1},
+				fetched: now, caughtUp: now, end: -1, reached: -1,
+			})
 		}
 	}
 }
@@ -191,6 +197,9 @@ func (l *Lead) Fetched(f Position, end int64, now time.Duration) error {
 		p.caughtUp = now
 	case p.end >= 0 && f.Appended >= p.end:
 		p.caughtUp = max(p.caughtUp, p.fetched)
+	}
+	if f.Appended != p.reached {
+		p.reached, p.advanced = f.Appended, now
 	}
 	p.brokerEpoch, p.position, p.fetched, p.end = f.BrokerEpoch, f, now, end
 	l.raise()

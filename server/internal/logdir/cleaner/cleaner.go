@@ -28,6 +28,10 @@ type Options struct {
 	Logs iter.Seq2[*logdir.Log, *Slot]
 	// Now is a monotonic clock, for pauses.
 	Now func() time.Duration
+	// Wall is the wall clock, for the ages of records.
+	Wall func() time.Time
+	// Hold returns for how long the tombstones and markers of a log stay beyond their horizon, for the sake of other replicas.
+	Hold func(*logdir.Log) time.Duration
 }
 
 // Cleaner compacts the logs of a broker.
@@ -135,7 +139,7 @@ func (c *Cleaner) Run(d *logdir.Dir) {
 			c.threads.Add(-1)
 			return
 		}
-		j, more := c.dirtiest(d, time.Now())
+		j, more := c.dirtiest(d, c.o.Wall())
 		if more {
 			d.Go(func() { c.Run(d) })
 		}

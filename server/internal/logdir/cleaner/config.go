@@ -18,7 +18,12 @@ type Config struct {
 	LoadFactor               float64 // how much of the memory for keys is used
 	BytesPerSecond           float64 // read and written, by all threads together
 	Backoff                  time.Duration
+	// MaxHold bounds how long tombstones and markers wait for a replica that is away. It is no setting.
+	MaxHold time.Duration
 }
+
+// maxHold lets a broker be down for a week without copying its compacted logs anew. The keys of deleted records stay for as long.
+const maxHold = 7 * 24 * time.Hour
 
 // DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config {
@@ -39,6 +44,7 @@ func ParseConfig(get func(brokerKey string) string) (Config, error) {
 	}
 	c := Config{
 		Threads: int(v.Int64("log.cleaner.threads")), Backoff: v.Millis("log.cleaner.backoff.ms"),
+		MaxHold:     maxHold,
 		DedupeBytes: v.Int64("log.cleaner.dedupe.buffer.size"), BufferBytes: v.Int64("log.cleaner.io.buffer.size"),
 	}
 	var wrong []error

@@ -30,7 +30,7 @@ func (t *thread) keysFor(most int64) *commitlog.KeyMap {
 
 // clean makes one pass over a log, or as many as compaction.requested.ms needs.
 func (t *thread) clean(j *job) {
-	owner := j.log.Owner()
+	owner, wall := j.log.Owner(), j.cleaner.o.Wall
 	for {
 		err := t.pass(j)
 		j.end = -1 // the next scan measures it
@@ -39,14 +39,14 @@ func (t *thread) clean(j *job) {
 			if old := j.state.Load(); old != nil { // nil if the topic is no longer compacted
 				*s = *old
 			}
-			j.failed(s, err, time.Now())
+			j.failed(s, err, wall())
 			j.state.Store(s)
 			if j.again > 0 {
 				j.end, j.high = j.log.Records().EndOffset(), owner.HighWatermark()
 			}
 			return
 		}
-		s := j.measure(owner.LogConfig(), time.Now())
+		s := j.measure(owner.LogConfig(), wall())
 		s.Err, s.FailedAt = nil, time.Time{}
 		j.state.Store(s)
 		if asked := owner.LogConfig().CompactionRequested; !s.due || asked == 0 || asked == j.asked {
@@ -65,8 +65,12 @@ func (t *thread) pass(j *job) error {
 	}
 	generation := log.Generation() // read before first: a truncation lowers first, and then changes the generation
 	first := l.FirstDirty()
+	c := &claims{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
+	c.hold = j.cleaner.o.Hold(l)
+	c.mayPurge = c.clean >= l.Basis().Offset
 	done, err := log.Clean(d.Context(), commitlog.CleanOptions{
-		FirstDirty: first, Limit: log.LastStable(l.Owner().HighWatermark()), Now: begun, Keys: t.keysFor,
+		FirstDirty: first, Limit: log.LastStable(l.Owner().HighWatermark()), Now: c.now, Keys: t.keysFor,
+		Purges: c.purges, Announce: c.announce,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
 		Limiter:     j.cleaner, Admit: func(bytes int64) error { return d.Admit(int(bytes)) },
 		Settle: func() (func(), error) { return l.Settle(logdir.KeepAll) }, Progress: func(bytes int64) { j.done.Add(bytes) },
@@ -75,7 +79,7 @@ func (t *thread) pass(j *job) error {
 	j.cleaner.count(&done, time.Since(begun))
 	l.UnlinkLater()
 	if err == nil && done.FirstDirty != first {
-		err = l.SaveFirstDirty(done.FirstDirty, generation)
+		err = c.finish(done.FirstDirty)
 	}
 	if err != nil {
 		return err

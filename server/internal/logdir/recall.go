@@ -1,0 +1,97 @@
+package logdir
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+)
+
+// Shelved is what the checkpoints had of a log that was set aside whole. With it, Recall makes that log the replica's again.
+type Shelved struct {
+	Start      int64 `json:"start"`
+	End        int64 `json:"end"`
+	High       int64 `json:"high"`
+	FirstDirty int64 `json:"firstDirty"`
+	Basis      Basis `json:"basis"`
+}
+
+// Shelve closes a removed log durably, so that Rename leaves a whole one.
+func (l *Log) Shelve(firstDirty int64) (Shelved, error) {
+	summary, err := l.log.Close(time.Now())
+	s := Shelved{Start: summary.StartOffset, End: summary.EndOffset, High: l.highWatermark(), FirstDirty: firstDirty, Basis: l.Basis()}
+	return s, err
+}
+
+// Recall takes the place of Create: the log gets the files of a subdirectory that was shelved. It must run as a job of Queue, after the
+// one that has removed the replica's last log.
+func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) error {
+	d := l.dir
+	if err := l.awaitEnd(); err != nil {
+		return err
+	}
+	o := d.options(l.name, l.id)
+	o.Dir, o.Config, o.Clean, o.Compacted = d.File(subdirectory), config, true, max(s.FirstDirty, s.Basis.Offset)
+	o.StartOffset, o.RecoveryPoint = s.Start, s.End
+	var log *commitlog.Log
+	err := d.Patiently(func() (err error) {
+		log, err = commitlog.Open(o, time.Now())
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return l.adopt(log, s, config, func() error { return d.fs.Rename(o.Dir, d.File(l.name.String())) })
+}
+
+// awaitEnd waits until the floor and the journal have forgotten the replica's last log. A crash would replay its bytes into the next.
+func (l *Log) awaitEnd() error {
+	d, s := l.dir, settling{done: make(chan error, 1)}
+	if !d.sync.settle(s) {
+		return errStopping
+	}
+	if d.tasks.crank != nil {
+		d.sync.runNow()
+	}
+	<-s.done
+	if d.Offline() || d.floor.isEnding(l.key()) {
+		return fmt.Errorf("the durable floor of %s cannot be written: %w", d.Path, kafka.KafkaStorageError)
+	}
+	return nil
+}
+
+var errStopping = errors.New("the broker is stopping")
+
+// adopt closes a commit log that lies under another name, has rename give it the partition's, and adds it to the checkpoints.
+func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rename func() error) error {
+	d := l.dir
+	// The checkpoints forget any older log of this name, and learn how far this one is compacted.
+	if err := d.Patiently(func() error { return d.freeNames([]*Log{l}) }); err != nil {
+		return err
+	}
+	l.ChangeBasis(func(Basis) Basis { return s.Basis })
+	err := d.saveBasesNow()
+	if err == nil && s.FirstDirty > 0 {
+		err = d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { offsets[l.name] = s.FirstDirty })
+	}
+	if err != nil {
+		return err
+	}
+	summary, err := log.Close(time.Now())
+	if err == nil {
+		err = rename()
+	}
+	if err != nil {
+		return fmt.Errorf("give the log of %s its name: %w", l.name, err)
+	}
+	o := d.options(l.name, l.id)
+	o.Config, o.Clean = config, true
+	l.log = commitlog.OpenCold(o, summary)
+	l.savedHigh = min(max(s.High, summary.StartOffset), summary.EndOffset)
+	if err := d.fs.SyncDir(d.Path); err != nil {
+		return err
+	}
+	return errors.Join(d.saveStartsNow(l), d.savePointsNow(l), d.saveHighsNow(l))
+}

@@ -1,0 +1,277 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replication"
+)
+
+// A follower gives up records on its leader's word. Below its own watermark they were committed, and it may have the last copy. So it
+// sets them aside (aside.go), unless the leader has deleted them or the disk lacks space:
+//
+//	StepTruncate   the end is copied into a directory of its own                                           asideCut
+//	StepRestart    the log's directory is renamed, and the replica gets an empty log                       asideStandby
+//	               elected uncleanly before the new log is as long: the replica takes the old one back
+//	               in sync again                                                                           asideCut
+
+// scarce is the used part of a disk from which nothing is kept for safety's sake. The balancer begins to relieve a disk there.
+const scarce = 0.85
+
+// hasRoom measures the disk, and reports whether that many more bytes leave it below scarce.
+func (d *logDir) hasRoom(bytes int64) bool {
+	d.measureSpace()
+	u := d.space.get()
+	return !d.Full() && (u.Total == 0 || float64(u.Total-u.Free+bytes) < scarce*float64(u.Total))
+}
+
+// giveUp carries out StepTruncate or StepRestart. The leader has deleted the records below leaderStart.
+func (p follower) giveUp(epoch int32, do replication.Action, leaderStart int64) error {
+	from, whole := max(p.log.StartOffset(), leaderStart), do.Step == replication.StepRestart
+	if !whole {
+		from = max(from, do.To)
+	}
+	high := p.high.Load()
+	// A replica gives up a seam one batch at a time, which the leader has saved (link.cut).
+	if from < high && (whole || do.Cause != replication.AnotherSeam) {
+		room := p.dir.hasRoom(p.bytesFrom(from)) && !p.dir.manager.broken(KeepsNothingAside)
+		if room && whole && !p.electable() {
+			return p.beginAnew(epoch, do, from)
+		}
+		kept := "no: the disk lacks space"
+		if room {
+			kept = p.setTailAside(from)
+		}
+		p.warnOfCut(do, from, high, kept)
+	}
+	if whole {
+		return p.restart(epoch, do.To)
+	}
+	return p.truncate(epoch, do.To)
+}
+
+// bytesFrom estimates the size of the records from an offset on.
+func (p *Partition) bytesFrom(from int64) int64 {
+	start, end := p.log.Bounds()
+	return int64(float64(p.log.Size()) * float64(end-from) / float64(max(end-start, 1)))
+}
+
+func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept string) {
+	what := "cut committed records from a replica"
+	if do.Step == replication.StepRestart {
+		what = "emptied a replica that had committed records; it is copied anew"
+	}
+	p.dir.aside.cuts.Add(1)
+	p.dir.log.Warn(what, "partition", p.tp(), "leader", p.currentRole().leader, "why", do.Cause.String(), "from", from, "committed", high,
+		"set_aside", kept)
+}
+
+// newAside describes records of this replica that stay for keptFor.
+func (p *Partition) newAside() asideLog {
+	a := p.asideEntry()
+	a.Kind, a.UntilMs = asideCut, p.dir.manager.wall().Add(keptFor).UnixMilli()
+	return a
+}
+
+// setTailAside copies the records from an offset on, and returns their directory or the reason why there is none.
+func (p *Partition) setTailAside(from int64) string {
+	a, d := p.newAside(), p.dir
+	a.Log = &logdir.Shelved{Start: from, End: p.log.EndOffset()}
+	err := d.addAside(a)
+	if err == nil {
+		err = p.disk.SaveTailAs(a.Directory, from)
+	}
+	if err != nil {
+		d.forgetAside(a.Directory)
+		return "no: " + err.Error()
+	}
+	return d.File(a.Directory)
+}
+
+// beginAnew sets the log aside, and replaces the replica by an empty one. The records below from are deleted.
+func (p follower) beginAnew(epoch int32, do replication.Action, from int64) error {
+	m, firstDirty := p.dir.manager, p.disk.FirstDirty()
+	release, err := p.settleFiles(-1) // or a crash would make the missing directory count as damage
+	if err != nil {
+		return err
+	}
+	defer release()
+	m.reshape(func(wake *wakes) {
+		r, now := p.currentRole(), m.image.Load().TopicByID(p.topic.id)
+		if r.gone || r.leading || r.epoch != epoch || p.electable() || now.Partition(p.index) == nil {
+			return // the next answer decides again
+		}
+		a := p.newAside()
+		// The leader of a copy or of a tiered partition gets its records elsewhere.
+		if !r.linked() && !p.topic.settings.Load().Tier.Enabled && do.Cause != replication.AnotherSeam {
+			a.Kind, a.UntilMs, a.Generation = asideStandby, 0, r.copy.Generation
+		}
+		p.warnOfCut(do, from, a.Committed, p.dir.File(a.Directory))
+		m.retire(p.Partition, wake)
+		m.removeLog(p.Partition, func() { p.shelve(a, from, firstDirty) })
+		m.hostLater([]*Partition{newPartition(p.topic, p.index)}, now)
+	})
+	return nil
+}
+
+// reshape runs a change of the replicas that no image has caused, and waits for its files.
+func (m *Manager) reshape(change func(*wakes)) {
+	for _, job := range m.shaping(change) {
+		if job != nil {
+			job.Wait()
+		}
+	}
+	if m.crank != nil {
+		m.Rest()
+	}
+}
+
+// shelve sets a removed log aside.
+func (p *Partition) shelve(a asideLog, start, firstDirty int64) {
+	s, err := p.disk.Shelve(firstDirty)
+	if err != nil {
+		p.dir.log.Warn("a log that is set aside did not close cleanly, and cannot be taken back", "partition", p.tp(), "err", err)
+		a.release(p.dir.manager.wall())
+		s.End = p.log.EndOffset()
+	}
+	s.Start, a.Log = max(s.Start, start), &s
+	if p.dir.renameAside(p, a) {
+		p.dir.trimAside(&a, s.Start)
+	}
+}
+
+// standbyFor returns the log that a replica must take back before it leads, and its directory; nil for none.
+//
+// Only an unclean election picks a replica that has not been in sync since. After a clean one the new log has all committed records,
+// although the old one may be longer, on a branch that was dropped.
+func (m *Manager) standbyFor(p *Partition, part *metadata.Partition) (best *asideLog, in *logDir) {
+	if part.Leader != m.nodeID || part.RecoveryState == 0 || part.Link != metadata.LinkNone || m.broken(DropsOldLog) {
+		return nil, nil
+	}
+	end := int64(0)
+	if p.log != nil {
+		end = p.log.EndOffset()
+	}
+	for _, d := range m.dirs {
+		for _, a := range d.asideLogs() {
+			if a.Kind == asideStandby && a.key() == p.key() && a.Generation == part.Copy().Generation && a.Log.End > end && !d.Offline() {
+				best, in, end = &a, d, a.Log.End
+			}
+		}
+	}
+	return best, in
+}
+
+func (m *Manager) mustTakeBack(p *Partition, part *metadata.Partition) bool {
+	a, _ := m.standbyFor(p, part)
+	return a != nil
+}
+
+// takeBack replaces a replica that is not published by one with its standby, and reports whether there is one. The shorter log is set
+// aside in turn. The caller holds shape.
+func (m *Manager) takeBack(p *Partition, now *metadata.Topic) bool {
+	a, d := m.standbyFor(p, now.Partitions[p.index])
+	if a == nil {
+		return false
+	}
+	saved := *a.Log
+	m.healed(p)
+	if p.log != nil { // what was deleted meanwhile stays deleted
+		saved.Start = max(saved.Start, p.log.StartOffset())
+	}
+	if p.log != nil && p.log.StartOffset() < p.high.Load() {
+		shorter := p.newAside()
+		m.removeLog(p, func() { p.shelve(shorter, 0, 0) })
+	} else {
+		m.deleteLog(p)
+	}
+	next := newPartition(p.topic, p.index)
+	next.putIn(d, d.NewLog(p.tp(), p.topic.id))
+	m.making[p.key()] = true
+	m.jobs = append(m.jobs, d.Queue(func() {
+		d.recall(next, a.Directory, saved)
+		m.appear([]*Partition{next})
+	}))
+	return true
+}
+
+// recall gives a replica the log in a directory that was set aside, or an empty one if that cannot be opened.
+func (d *logDir) recall(p *Partition, directory string, saved logdir.Shelved) {
+	d.updateAside(directory, func(a *asideLog) { a.Log = &saved }) // after a crash only the entry has the start
+	err := p.disk.Recall(directory, saved, *p.LogConfig())
+	switch {
+	case err == nil:
+		d.forgetAside(directory)
+		d.log.Warn("a replica was elected before it had copied its log anew, and takes the old log back",
+			"partition", p.tp(), "end", saved.End)
+	case !d.Active(): // the next start takes it back
+	case p.disk.Records() != nil || logdir.IsDiskFailure(err):
+		d.Fail(err)
+	default:
+		d.log.Error("a replica was elected before it had copied its log anew, and its old log cannot be opened; it begins empty",
+			"partition", p.tp(), "dir", d.File(directory), "err", err)
+		d.forgetAside(directory) // it may be the last copy, so it is left to the operator
+		p.disk.ChangeBasis(func(logdir.Basis) logdir.Basis { return logdir.Basis{} })
+		d.manager.create(d, []*Partition{p})
+	}
+}
+
+// keptFor is how long records that a follower has cut stay. asideCheck is how often their time, the disk, and their log's start are
+// checked.
+const (
+	keptFor    = 24 * time.Hour
+	asideCheck = time.Minute
+)
+
+// release lets a standby stay for keptFor, without being taken back.
+func (a *asideLog) release(now time.Time) { a.Kind, a.UntilMs = asideCut, now.Add(keptFor).UnixMilli() }
+
+// cutFate decides about records that a follower has cut, by the newest image.
+func (a *asideLog) cutFate(part *metadata.Partition, self int32) asideFate {
+	here := part != nil && part.HasReplica(self)
+	switch {
+	case !here && a.placed:
+		return asideEnds
+	case a.Kind == asideStandby && (!here || part.RecoveryState == 0 && slices.Contains(part.ISR, self)):
+		return asideReleased
+	}
+	return asideStays
+}
+
+// overdue returns why records that a follower has cut must go, or "". It deletes those that the replica's log has deleted.
+func (d *logDir) overdue(a *asideLog) string {
+	start := a.Log.Start
+	if p, err := d.manager.find("", a.TopicID, a.Partition); err == nil && p.log != nil {
+		start = max(start, p.log.StartOffset())
+	}
+	switch {
+	case start >= a.Log.End:
+		return "the partition has deleted these offsets"
+	case a.Kind == asideCut && d.manager.wall().UnixMilli() >= a.UntilMs:
+		return "it was kept for a day"
+	case !d.hasRoom(0):
+		return "the disk lacks space"
+	}
+	d.trimAside(a, start)
+	return ""
+}
+
+// trimAside deletes the segments of a log that was set aside that lie below a start.
+func (d *logDir) trimAside(a *asideLog, start int64) {
+	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
+		d.log.Warn("deleted records could not be removed from a log that was set aside; will retry",
+			"partition", kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "dir", d.File(a.Directory), "err", err)
+	}
+}
+
+// watchAside checks the logs that were set aside, again and again.
+func (d *logDir) watchAside() {
+	if len(d.asideLogs()) > 0 && !d.Offline() {
+		d.Queue(d.endAside).Wait()
+	}
+	d.After(asideCheck, d.watchAside)
+}

@@ -1,0 +1,59 @@
+package replication
+
+// Basis says what a compacted log lacks, and what it relies on instead. Each replica compacts by itself, so a follower that continues
+// its log from a leader's joins two logs that may be compacted to different degrees. Purged ≤ Clean ≤ Offset; all are 0 for a log
+// without gaps.
+//
+//	0 ............... Purged ............... Clean ............... Offset ............... end
+//	  tombstones and markers │ no value is left that a record │ values may be gone in │ nothing is gone in
+//	  may be gone            │ before Clean replaces          │ favour of these       │ favour of these
+type Basis struct {
+	// The log lacks values in favour of records that the leader of Epoch had below Offset. If an unclean election drops those records,
+	// it lacks values that the new leader has.
+	Epoch  int32
+	Offset int64
+	// Clean bounds what the log still needs: no tombstone below it deletes a value that the log has.
+	Clean int64
+	// Purged bounds what the log cannot give: the tombstones that it lacks lie below. So does each marker that it lacks, with the records
+	// that have replaced the data of that transaction.
+	Purged int64
+}
+
+// continues reports whether a log that ends at an offset can take the rest from a leader's.
+//
+// This log may have a value whose tombstone lies at or behind max(Clean, end), and the leader must not lack that. The converse keeps
+// Purged ≤ Clean, without which no other replica could copy this one.
+func (b Basis) continues(end int64, leader Basis) bool {
+	return leader.Purged <= max(b.Clean, end) && b.Purged <= max(leader.Clean, end)
+}
+
+// Joined returns the basis of a log after it has taken records from a leader's.
+func (b Basis) Joined(log Ends, leader Basis) Basis {
+	end := log.EndOffset()
+	whole := end >= leader.Offset // nothing is gone from the part that comes
+	switch empty := log.StartOffset() == end; {
+	case empty && whole:
+		return Basis{}
+	case empty:
+		return leader
+	case whole:
+		leader = Basis{}
+	case leader.Offset > b.Offset:
+		b.Epoch, b.Offset = leader.Epoch, leader.Offset
+	}
+	b.Clean = min(b.Clean, max(leader.Clean, end))
+	if end < leader.Purged {
+		b.Purged = max(b.Purged, leader.Purged)
+	}
+	return b
+}
+
+// Limited returns the basis of a log that is complete by definition: its replica leads, if only by an unclean election, or can be
+// elected.
+func (b Basis) Limited(log Ends) Basis {
+	end := log.EndOffset()
+	if b.Offset <= end {
+		return b
+	}
+	return Basis{Epoch: max(log.LastEpoch(), 0), Offset: end, Clean: min(b.Clean, end), Purged: min(b.Purged, end)}
+}
