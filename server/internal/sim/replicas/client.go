@@ -77,25 +77,30 @@ func (w *world) produce(p int32) {
 		acks = 1
 	}
 	o, r := record.NewBuilderOptions(), record.Record{Timestamp: 1_700_000_000_000 + int64(number), Value: []byte(value(number))}
-	transactional := w.mix != nil && w.mix.transactional && w.one(3)
+	transactional := w.mix != nil && w.mix.transactional && w.one(3) && !w.mix.deletes(number)
 	if linked := len(w.worlds) > 1; linked || transactional {
 		// Linked clusters both count their producer ids from 1, and some of the source's transactions never end.
 		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = int64(number), 0, 0, !linked || w.link == nil && w.one(20)
 		r.Timestamp = time.Now().UnixMilli() // or a restart would forget the producer for its age
 	}
+	var sender *transactor
 	if transactional {
-		acks = -1
+		sender, acks = w.mix.transactor(p, number), -1
+		o.ProducerID, o.ProducerEpoch = sender.id, sender.epoch
 	}
 	a := &answer{number: number, partition: p, node: n, life: n.life, acks: acks}
 	if part := n.image.Topic(topic).Partition(p); w.mix != nil && part != nil {
-		r.Key, a.epoch = keyOf(number), part.LeaderEpoch
+		r.Key, a.epoch = []byte(w.mix.keyOf(number)), part.LeaderEpoch
+	}
+	if w.mix.deletes(number) {
+		r.Value, w.mix.forgets.tombstones[p][string(r.Key)] = nil, number
 	}
 	b := record.NewBuilder(o)
 	b.Append(r)
 	entry := replica.AppendEntry{Topic: topic, Partition: p, Records: b.Build(nil)}
 	acknowledged := n.send(&replica.AppendRequest{Acks: acks, Version: 12, Entries: []replica.AppendEntry{entry}}, a)
 	if transactional {
-		w.endTransaction(p, number, acknowledged)
+		w.endTransaction(p, number, sender, acknowledged)
 	}
 }
 

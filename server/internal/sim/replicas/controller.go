@@ -120,6 +120,9 @@ func (h *head) commit() {
 		if h.w.Balances && h.w.head != nil {
 			h.w.checkFactor()
 		}
+		if h.w.mix != nil && h.w.head != nil {
+			h.w.forgetEmptied()
+		}
 		for _, n := range h.w.nodes {
 			n.tell()
 		}

@@ -14,6 +14,8 @@
 //	promises.go    what clients may rely on in each of these combinations
 //	deletion.go    an operator deletes records, which stay deleted
 //	restore.go     a broker starts on an older copy of its disk
+//	forget.go      tombstones and markers expire, and all replicas must still give the same table
+//	copies.go      no step of a follower destroys the last copy of a committed record
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both
 //	link_moves.go  a topic moves between two clusters and back, planned or by force; its copy is paused, drained, restarted and cut
 //	link_tables.go the producers of that topic, which never restart, and the table of keys that all replicas must give

@@ -32,6 +32,8 @@ type mix struct {
 	old int32
 	// stores are the object storages by their names.
 	stores map[string]*tier.Memory
+	// forgets is nil unless a drawn topic loses its tombstones and markers within the run.
+	forgets *forgetting
 	// aging has the settings of a topic whose records and tombstones expire within the run; nil for any other.
 	aging map[string]string
 }
@@ -55,6 +57,10 @@ func (w *world) drawMix() {
 		m.old = 1
 	}
 	m.slow = w.side.IntN(2) == 0
+	if m.compacted && m.slow {
+		m.forgets, m.factor = w.drawForgetting(), max(m.factor, 2)
+		m.transactional, m.unclean = w.side.IntN(2) == 0, w.side.IntN(2) == 0
+	}
 	w.mix, w.Brokers = m, m.factor+w.dice.IntN(2)
 	w.report.Mix = m.String()
 	w.note("the seed draws: %s", w.report.Mix)
@@ -65,7 +71,7 @@ func (m *mix) String() string {
 		fmt.Sprintf("acks1=%d/4", m.acksOne)}
 	for word, drawn := range map[string]bool{
 		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache,
-		"mixed": m.old != 0, "slow": m.slow,
+		"mixed": m.old != 0, "slow": m.slow, "forgets": m.forgets != nil,
 	} {
 		if drawn {
 			words = append(words, word)
@@ -122,6 +128,9 @@ func (m *mix) topicConfigs() (configs []wire.CreateTopicsRequestConfigs) {
 	}
 	if m.cache {
 		set["durability"] = "cache"
+	}
+	if m.forgets != nil {
+		m.forgets.configure(set)
 	}
 	maps.Copy(set, m.aging)
 	for _, name := range slices.Sorted(maps.Keys(set)) {
@@ -198,15 +207,12 @@ func (n *node) settings(image *metadata.Image, name string) (commitlog.Config, r
 func (n *node) equip(o *replica.Options) {
 	const often = 300 * time.Millisecond
 	o.Broker.RetentionCheckInterval, o.Broker.Tier.Interval = often, often
-	o.Cleaner = func(image *metadata.Image) cleaner.Config {
-		c := cleaner.DefaultConfig()
-		c.Backoff = often
-		// As in Kafka, a follower that is behind for longer than delete.retention.ms misses tombstones, with or without a link.
-		if t := image.Topic(topic); t != nil && n.w.mix.aging != nil {
-			c.Enabled = !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.ISR) < len(p.Replicas) })
-		}
-		return c
+	c := cleaner.DefaultConfig()
+	c.Backoff, c.MaxHold = often, time.Second
+	if f := n.w.mix.forgets; f != nil {
+		f.equip(n, o, &c)
 	}
+	o.Cleaner = func(*metadata.Image) cleaner.Config { return c }
 	at, stores := n.file.location(), n.w.mix.stores
 	if at == "" || stores == nil {
 		return

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -13,13 +14,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
 
-// TestDrawnSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
+// TestDrawnSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few. With SIM_MIX it leaves out those that do not draw that word.
 func TestDrawnSeeds(t *testing.T) {
 	const enough = 30
 	first, seeds, begun := number("SIM_SEED", 1), number("SIM_SEEDS", enough), time.Now()
 	var sum Report
 	drawn := map[string]int{}
 	for seed := first; seed < first+seeds; seed++ {
+		if !slices.Contains(append(strings.Fields(mixOf(seed)), ""), os.Getenv("SIM_MIX")) {
+			continue
+		}
 		r, err := RunDrawn(seed, Options{})
 		if err != nil {
 			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestDrawnSeeds ./server/internal/sim/replicas",
@@ -37,6 +41,8 @@ func TestDrawnSeeds(t *testing.T) {
 		for i, e := range slowEvents {
 			drawn[e.name] += r.Slow[i]
 		}
+		drawn["emptied"] += r.Emptied
+		drawn["recalled"] += r.Recalled
 		sum.Acked += r.Acked
 		sum.Moves += r.Moves
 		sum.Compacted += r.Compacted
@@ -49,10 +55,10 @@ func TestDrawnSeeds(t *testing.T) {
 	}
 	t.Logf("%d seeds in %v: %d records acknowledged, %d compacted, %d tiered; %d moves; %v",
 		seeds, time.Since(begun).Round(time.Millisecond), sum.Acked, sum.Compacted, sum.Tiered, sum.Moves, drawn)
-	if seeds < enough {
+	if seeds < enough || os.Getenv("SIM_MIX") != "" {
 		return
 	}
-	wanted := strings.Fields("replicas=1 replicas=3 acks1=0/4 acks1=4/4 compacted tiered transactional unclean cache mixed")
+	wanted := strings.Fields("replicas=1 replicas=3 acks1=0/4 acks1=4/4 compacted tiered transactional unclean cache mixed forgets emptied")
 	for _, a := range actions {
 		wanted = append(wanted, a.name)
 	}
@@ -106,6 +112,9 @@ func TestPlantedBugsOfMovesAreFound(t *testing.T) {
 		{"serves a tiered partition without object storage", Options{Broken: replica.HidesTieredRecords}, "tiered",
 			"although no record was deleted"},
 		{"moves the only replica under acks=1", Options{Bug: HandsNothingOver, Broken: replica.AcksEarlyWhileMoving}, "replicas=1", ""},
+		{"continues a copy that misses a tombstone", Options{Broken: replica.MissesTombstones}, "forgets", "on its leader"},
+		{"leads with a copy that has just begun", Options{Broken: replica.DropsOldLog}, "forgets", "before it began to copy anew"},
+		{"keeps nothing of what it cuts", Options{Broken: replica.KeepsNothingAside}, "unclean", "has destroyed the last copy"},
 		{"replaces a leader without asking it", Options{Bug: HandsNothingOver}, "", "although nothing had failed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

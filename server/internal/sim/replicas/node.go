@@ -44,6 +44,9 @@ type node struct {
 	// followers may lack records then.
 	stopping, leaving, abrupt bool
 
+	// had is how far each log was committed when the broker emptied it, until it is in sync again (copies.go).
+	had [partitions]int64
+
 	// after is the disk as a power cut in the middle of an event left it.
 	after *vfs.Mem
 }
@@ -284,7 +287,7 @@ func (n *node) fetch(leader int32) {
 		return
 	}
 	again := func(response *wire.FetchResponse, err error, pause time.Duration) {
-		n.m.TakeFetch(leader, response, err)
+		n.takeFetch(leader, response, err)
 		n.later(pause, func() { n.fetch(leader) })
 	}
 	if w.one(20) { // it has got another partition, and does not wait for the answer
@@ -349,7 +352,7 @@ func (n *node) serve(r *wire.FetchRequest) (response *wire.FetchResponse, record
 		a := wire.NewFetchResponsePartitions()
 		a.PartitionIndex, a.ErrorCode, a.HighWatermark, a.LogStartOffset = x.Partition, kafka.CodeOf(x.Err), x.HighWatermark, x.LogStartOffset
 		a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset = x.Diverging.Epoch, x.Diverging.Offset
-		a.FlushAwaited = x.FlushAwaited
+		a.FlushAwaited, a.Basis = x.FlushAwaited, x.Basis
 		a.Records = take(x)
 		records = records || len(a.Records) > 0
 		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: x.TopicID, Partitions: []wire.FetchResponsePartitions{a}})

@@ -48,12 +48,7 @@ type term struct {
 	began, early int64
 }
 
-// keys is how many different keys the records have.
-const keys = 40
-
-func keyOf(number int) []byte { return fmt.Append(nil, number%keys) }
-
-// numberOf is the inverse of value. It returns false for a marker.
+// numberOf is the inverse of value. It returns false for a marker or a tombstone.
 func numberOf(value string) (number int, ok bool) {
 	_, err := fmt.Sscanf(value, "value %d", &number)
 	return number, err == nil
@@ -110,6 +105,7 @@ func (n *node) learned() {
 		if t := w.ledger.terms[p][i]; t.began < 0 {
 			if end, err := n.offsetAt(p, kafka.TimestampLatest, everything); err == nil {
 				t.began = end
+				n.checkElected(p, end)
 				w.checkHandover(p, i)
 			}
 		}
@@ -126,7 +122,7 @@ func (w *world) acknowledged(a answer) {
 	case a.epoch < l.since[p]:
 	case a.acks == -1 || w.mix.losesNothing():
 		w.report.Acked++
-		w.know(p, a.offset, value(a.number), "was acknowledged")
+		w.know(p, a.offset, w.mix.valueOf(a.number), "was acknowledged")
 	default:
 		i := w.termOf(p, a.epoch)
 		l.terms[p][i].early = max(l.terms[p][i].early, a.offset+1)
@@ -162,17 +158,18 @@ func (n *node) localStart(p int32) int64 {
 }
 
 // endTransaction ends the transaction of a record after a while. It commits only if the record was acknowledged.
-func (w *world) endTransaction(p int32, number int, acknowledged func() bool) {
+func (w *world) endTransaction(p int32, number int, sender *transactor, acknowledged func() bool) {
 	w.ledger.open++
 	w.after(w.between(20*time.Millisecond, 200*time.Millisecond), func() {
 		commit := acknowledged() && !w.one(3)
 		w.ledger.aborted[number] = !commit
-		w.writeMarker(p, record.Marker{ProducerID: int64(number), Commit: commit, Timestamp: time.Now().UnixMilli()})
+		marker := record.Marker{ProducerID: sender.id, ProducerEpoch: sender.epoch, Commit: commit, Timestamp: time.Now().UnixMilli()}
+		w.writeMarker(p, sender, marker)
 	})
 }
 
 // writeMarker writes a marker until one is acknowledged, as a coordinator does.
-func (w *world) writeMarker(p int32, marker record.Marker) {
+func (w *world) writeMarker(p int32, sender *transactor, marker record.Marker) {
 	stored := func() bool { return false }
 	if n, _ := w.leader(p); n != nil {
 		entry := replica.AppendEntry{Topic: topic, Partition: p, Records: record.AppendMarker(nil, 0, 0, marker)}
@@ -182,8 +179,9 @@ func (w *world) writeMarker(p int32, marker record.Marker) {
 	w.after(400*time.Millisecond, func() {
 		if stored() {
 			w.ledger.open--
+			sender.busy = false
 		} else {
-			w.writeMarker(p, marker)
+			w.writeMarker(p, sender, marker)
 		}
 	})
 }
@@ -213,10 +211,10 @@ func (w *world) settled() error {
 }
 
 // history reads a partition from its leader as a consumer, also from object storage. It returns the values by offset, and the
-// producers that the leader names as aborted to a read_committed consumer.
-func (n *node) history(p int32) (stored map[int64]string, aborted map[int]bool) {
+// offsets that a read_committed consumer skips.
+func (n *node) history(p int32) (stored map[int64]string, aborted map[int64]bool) {
 	w := n.w
-	stored, aborted = map[int64]string{}, map[int]bool{}
+	stored, view := map[int64]string{}, committedView{}
 	next, _ := n.offsetAt(p, kafka.TimestampEarliest, consumer)
 	end, _ := n.offsetAt(p, kafka.TimestampLatest, consumer)
 	isolation := kafka.ReadCommitted
@@ -231,40 +229,39 @@ func (n *node) history(p int32) (stored map[int64]string, aborted map[int]bool) 
 		n.m.Fetch(f)
 		<-done
 		x := &f.Responses[0]
-		for _, a := range x.Aborted {
-			aborted[int(a.ProducerID)] = true
-		}
-		from := next
-		next = w.each(take(x), func(offset int64, value string) { stored[offset] = value }, next)
+		from, batches := next, take(x)
+		view.add(batches, x.Aborted, from)
+		next = w.each(batches, func(offset int64, value string) { stored[offset] = value }, next)
 		if next > from {
 			empty = 0
 		} else if empty++; empty == tries {
 			w.fail("a consumer of partition %d does not get past offset %d of %d: %v", p, next, end, x.Err)
 		}
 	}
-	return stored, aborted
+	return stored, view.aborted
 }
 
 // checkDrawn compares what a consumer gets from the leader with what clients were told, and with the other replicas.
 func (w *world) checkDrawn(p int32) {
 	l := &w.ledger
 	stored, aborted := w.nodes[w.head.partition(p).Leader-1].history(p)
-	var last [keys]int64 // the offset of the last record of each key that was not aborted
+	last := map[string]int64{} // the offset of the last record of each key that was not aborted
 	for _, offset := range slices.Sorted(maps.Keys(stored)) {
 		number, isRecord := numberOf(stored[offset])
-		if isRecord && l.since[p] == 0 && aborted[number] != l.aborted[number] {
+		if isRecord && l.since[p] == 0 && aborted[offset] != l.aborted[number] {
 			w.fail("record %d at offset %d of partition %d: its producer aborted: %t; consumers are told: %t",
-				number, offset, p, l.aborted[number], aborted[number])
+				number, offset, p, l.aborted[number], aborted[offset])
 		}
-		if isRecord && !aborted[number] {
-			last[number%keys] = offset
+		if isRecord && !aborted[offset] {
+			last[w.mix.keyOf(number)] = offset
 		}
 	}
 	for _, offset := range slices.Sorted(maps.Keys(l.known[p])) {
 		want := l.known[p][offset]
 		got, there := stored[offset]
 		number, isRecord := numberOf(want)
-		compacted := !there && w.mix.compacted && (!isRecord || l.aborted[number] || last[number%keys] > offset)
+		compacted := !there && w.mix.compacted &&
+			(!isRecord || l.aborted[number] || last[w.mix.keyOf(number)] > offset || w.mix.mayBeDeleted(p, number))
 		if compacted {
 			w.report.Compacted++
 		} else if got != want && (there || offset >= l.deletions.asked[p]) {
@@ -275,6 +272,7 @@ func (w *world) checkDrawn(p int32) {
 		w.checkReplica(n, p, stored)
 	}
 	w.checkStarts(p)
+	w.checkAlike(p)
 	w.note("partition %d ends with %d records", p, len(stored))
 }
 

@@ -56,7 +56,7 @@ func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image) {
 	})
 	if n.m == nil && unmoved && len(known) > 0 && known[0].Stamp > stamp {
 		w.note("broker %d gets the copy of its disk back", n.id)
-		n.disk = snapshot
+		n.disk, n.had = snapshot, [partitions]int64{}
 		w.report.Restores++
 	}
 }

@@ -58,6 +58,7 @@ const (
 // Mix names the combination of a drawn run, Actions counts what its operator did, Slow its slow events, Compacted the records that
 // compaction has removed, and Tiered those that local logs no longer have.
 // Restores counts the disks that were replaced by older copies, and Compared the elections of the longest log.
+// Emptied counts the logs that were copied anew, and Recalled those whose replica was elected meanwhile.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -65,7 +66,7 @@ type Report struct {
 	Mix                                                                           string
 	Actions                                                                       [actionKinds]int
 	Slow                                                                          [maxSlowEvents]int
-	Compacted, Tiered, Restores, Compared                                         int
+	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Hash                                                                          uint64
 }
 
