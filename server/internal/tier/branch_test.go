@@ -67,7 +67,7 @@ func TestAStartOfADroppedBranchHidesNoRecord(t *testing.T) {
 		for range c.deletes + 1 {
 			p.Upload(t.Context(), l.segment(0, 45, 2)) // the last one succeeds
 		}
-		l.start = 45
+		l.start, l.leader = 45, 3
 		if p = load(t, open(t, store), l); p.Start() != 0 || p.End() != 45 {
 			t.Errorf("%s: the next leader finds %d to %d, want 0 to 45", name, p.Start(), p.End())
 		}
@@ -165,4 +165,29 @@ func TestRecordsBelowTheFirstStartStayHidden(t *testing.T) {
 	l := (&local{start: 2}).growFrom(dropped, 5).grow(2, 9)
 	upload(t, load(t, open(t, store), l), l.segment(2, 6, 2))
 	wantRow(t, load(t, open(t, store), l), "2 6 []")
+}
+
+// A start is dropped, and then a replica leads that had fallen behind before it. The segments below its log were deleted on purpose.
+func TestADroppedStartAppliesToAReplicaThatMissedIt(t *testing.T) {
+	l := (&local{}).grow(1, 41)
+	store := tiered(t, l, 40)
+	must(t, load(t, open(t, store), l).AdvanceStart(t.Context(), 35, 1))
+	keepAll(t, load(t, open(t, store), (&local{start: 2}).growFrom(l, 5).grow(2, 6)))
+	wantRow(t, load(t, open(t, store), (&local{start: 20, leader: 3}).growFrom(l, 30)), "20 -1 []")
+}
+
+// A former leader's start arrives after its successor has copied the records below it.
+func TestALateStartDeletesTheCopiesOfASuccessor(t *testing.T) {
+	l, store := (&local{}).grow(1, 21), NewMemory()
+	former := load(t, open(t, store), l)
+	l.leader = 2
+	p := load(t, open(t, store), l)
+	upload(t, p, l.segment(0, 10, 2))
+	upload(t, p, l.segment(10, 20, 2))
+	must(t, former.AdvanceStart(t.Context(), 10, 1))
+	must(t, p.Refresh(t.Context(), l.view()))
+	keepAll(t, p)
+	if left := store.count(logSuffix); left != 1 {
+		t.Errorf("%d segments are left, want 1", left)
+	}
 }

@@ -135,20 +135,22 @@ func (l *loader) findFloor(ctx context.Context, v *view) (stored bool, err error
 // deletedBy returns the offset below which a mark has deleted the records of the local log's branch.
 //
 // A start of another branch has deleted this branch's segments too, as far as its leader could know them. It does not apply to what the
-// local log still has, nor to the records of later leaders, which reuse its offsets.
+// local log still has, nor to the records of later leaders, which reuse its offsets. Once it is dropped, it applies to another branch
+// only for a replica that has missed all leaders since.
 func (l *loader) deletedBy(ctx context.Context, m mark) (int64, error) {
 	local := l.local
+	later := sort.Search(len(local.Epochs), func(i int) bool { return local.Epochs[i].Epoch > m.leader })
+	missedAll := l.before == nil && (later == len(local.Epochs) || local.Epochs[later].Epoch >= local.LeaderEpoch)
 	switch {
 	case !m.deletes():
 		return 0, nil
 	case m.offset <= local.End && m.epoch >= 0 && m.epoch == epochAt(local.Epochs, m.offset-1):
 		return m.offset, nil
-	case m.suffix == droppedSuffix:
+	case m.suffix == droppedSuffix && !missedAll:
 		return 0, nil
 	case l.t.broken(AppliesEveryStart):
 		return min(m.offset, local.End), nil
 	case m.leader != unsigned:
-		later := sort.Search(len(local.Epochs), func(i int) bool { return local.Epochs[i].Epoch > m.leader })
 		if later < len(local.Epochs) {
 			return min(m.offset, local.Start, local.Epochs[later].Start), nil
 		}
@@ -236,5 +238,5 @@ func (l *loader) rowWithin(ctx context.Context, at int64) ([]piece, error) {
 
 // doomed reports whether the leader of another branch may still be deleting a segment.
 func (l *loader) doomed(s *segment) bool {
-	return slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.deletes() && s.end <= m.offset && s.copied <= m.leader })
+	return slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.deletes() && s.end <= m.offset && s.epoch <= m.leader })
 }

@@ -71,8 +71,8 @@ func (p *Partition) AdvanceStart(ctx context.Context, offset int64, epoch int32)
 	return nil
 }
 
-// advance stores a floor, and then deletes the segments that end at or below it. Nothing else deletes a segment within an era. Those of
-// later leaders stay, because the one that decided could not know their records.
+// advance stores a floor, and then deletes the segments that end at or below it. Nothing else deletes a segment within an era. Records
+// of later epochs than the decision stay, and so do the copies of a leader that has succeeded this one.
 func (p *Partition) advance(ctx context.Context, f floor) error {
 	p.untidy = true
 	v := p.view.Load()
@@ -90,7 +90,7 @@ func (p *Partition) advance(ctx context.Context, f floor) error {
 		if p.t.broken(FillsFromOtherBranches) && s.base < v.floor.offset {
 			return !slices.ContainsFunc(v.row, func(in piece) bool { return in.segment == s })
 		}
-		return s.end <= v.floor.offset && s.copied <= v.floor.leader
+		return s.end <= v.floor.offset && s.epoch <= v.floor.leader && s.copied <= p.epoch
 	}
 	var keys []string
 	for _, s := range p.objects.segments {
