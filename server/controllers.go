@@ -151,14 +151,15 @@ func (c *Config) controllerListener() string {
 	return c.ControllerListener
 }
 
-// open opens the metadata log. A node that has none gets it from the leader first: it is a broker alone, or a controller that was
-// formatted to get its vote later.
+// open opens the metadata log. A node that has none gets it from the leader first: it is a broker alone, a controller that was
+// formatted to get its vote later, or one whose metadata was moved aside.
 func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMachine) (*quorum.Node, error) {
 	s := c.s
 	o := quorum.Options{FS: s.fs, Dir: s.cfg.MetadataLogDir, NodeID: s.cfg.NodeID, DirectoryID: n.dirs.metadata, StateMachine: machine, Log: s.log,
 		Config: quorum.ParseConfig(s.cfg.values.int), Voters: c.static(), Observer: !s.cfg.Controller,
 		Ask:           func(ctx context.Context, to int32, r wire.Message) (wire.Message, error) { return c.ask(ctx, n, to, r) },
 		Contacts:      c.contacts,
+		History:       func() kafka.UUID { return historyOf(n.loader.Image()) },
 		VotersChanged: func(voters quorum.Voters) { c.changed(n, voters) },
 		Failed: func(err error) {
 			n.deafen()
@@ -171,11 +172,12 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 	if err != nil {
 		return nil, err
 	}
+	staticVoter := s.cfg.Controller && len(s.cfg.Voters) > 0
 	if !begun && s.founds && s.cfg.Controller && len(s.cfg.ControllerServers) > 0 {
 		if err := c.found(ctx, n, o); err != nil {
 			return nil, err
 		}
-	} else if !begun && len(c.contacts()) > 0 && (!s.cfg.Controller || len(s.cfg.Voters) == 0) {
+	} else if !begun && len(c.contacts()) > 0 && !(staticVoter && quorum.Bootstrapped(s.fs, s.cfg.MetadataLogDir)) {
 		s.at("the metadata is fetched from a controller")
 		if err := quorum.Join(ctx, o); err != nil {
 			return nil, err

@@ -32,15 +32,19 @@ type founders struct {
 func newFounders(t *testing.T, more ...string) *founders {
 	f := &founders{t: t, more: more, format: server.OfCluster("a-cluster"),
 		servers: make(map[int]*server.Server), disks: make(map[int]*server.Disk), cancels: make(map[int]context.CancelFunc)}
-	t.Cleanup(func() {
-		var closing sync.WaitGroup
-		for id := range f.disks {
-			closing.Go(func() { f.stop(id) })
-		}
-		closing.Wait()
-	})
+	t.Cleanup(f.stopAll)
 	return f
 }
+
+func (f *founders) stopAll() {
+	var closing sync.WaitGroup
+	for id := range f.disks {
+		closing.Go(func() { f.stop(id) })
+	}
+	closing.Wait()
+}
+
+func brokerAddress(id int) string { return fmt.Sprintf("127.0.0.1:%d", 9092+10*id) }
 
 func (f *founders) dial(ctx context.Context, address string) (net.Conn, error) {
 	f.mu.Lock()
@@ -48,7 +52,7 @@ func (f *founders) dial(ctx context.Context, address string) (net.Conn, error) {
 	listener := ""
 	for id, s := range f.servers {
 		switch address {
-		case fmt.Sprintf("127.0.0.1:%d", 9092+10*id):
+		case brokerAddress(id):
 			to, listener = s, "PLAINTEXT"
 		case fmt.Sprintf("127.0.0.1:%d", 9093+10*id):
 			to, listener = s, "CONTROLLER"
@@ -81,7 +85,7 @@ func (f *founders) start(id int, replace ...string) chan error {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	f.mu.Lock()
 	f.servers[id], f.cancels[id] = s, cancel
 	f.mu.Unlock()

@@ -65,10 +65,21 @@ func TestABrokerDoesNotBecomeItsOwnController(t *testing.T) {
 func TestAStaticVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	f := newFormatted(t)
-	f.wait(f.start(0, asVoters(0, 1, 3)...), f.start(1, asVoters(0, 1, 3)...))
-	f.stop(0)
-	f.stop(1)
-	f.wait(f.start(0, asVoters(0, 1, 2)...), f.start(1, asVoters(0, 1, 2)...), f.start(2, asVoters(0, 1, 2)...))
+	before, after := asVoters(0, 1, 3), asVoters(0, 1, 2)
+	f.wait(f.start(0, before...), f.start(1, before...), f.start(3, before...))
+	f.stopAll()
+	f.wait(f.start(0, after...), f.start(1, after...), f.start(2, after...))
+}
+
+func TestStaticVotersAreRemovedOneAtATime(t *testing.T) {
+	t.Parallel()
+	f, all := newFormatted(t), asVoters(0, 1, 2)
+	f.wait(f.start(0, all...), f.start(1, all...), f.start(2, all...))
+	f.stopAll()
+	f.refuses(0, "remove one at a time", asVoters(0)...)
+	f.wait(f.start(0, asVoters(0, 1)...), f.start(1, asVoters(0, 1)...))
+	f.stopAll()
+	f.wait(f.start(0, asVoters(0)...))
 }
 
 func TestTwoStandaloneControllersDoNotPassForOneCluster(t *testing.T) {

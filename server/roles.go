@@ -132,6 +132,7 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	if err := s.checkMembership(ctx, n); err != nil { // after serve: controllers that start together ask each other
 		return err
 	}
+	empty := n.quorum.EndOffset() == 0
 	if err := s.startQuorum(n); err != nil {
 		return err
 	}
@@ -139,6 +140,11 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	if !s.cfg.Broker {
 		s.awaitVote(ctx, n)
 		return nil
+	}
+	if empty && s.cfg.Controller {
+		if err := s.awaitFirstLeader(ctx, n); err != nil {
+			return err
+		}
 	}
 	if err := s.startBroker(ctx, n); err != nil {
 		return err
@@ -154,6 +160,7 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 // startQuorum lets the quorum elect. A node that is its only voter leads when it returns.
 func (s *Server) startQuorum(n *node) error {
 	s.at("the quorum elects a leader")
+	s.electing.Store(n.quorum)
 	if err := n.quorum.Start(); err != nil {
 		return err
 	}
@@ -271,6 +278,9 @@ func (m *machine) Restore(endOffset int64, epoch int32, timestampMs int64, recor
 
 // LeaderChanged implements quorum.StateMachine.
 func (m *machine) LeaderChanged(leader, epoch int32) {
+	if leader == m.node.nodeID {
+		m.drawHistory(epoch)
+	}
 	if c := m.node.controller; c != nil {
 		c.LeaderChanged(leader, epoch)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/peer"
+	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -42,7 +43,8 @@ type Server struct {
 
 	clusterID string
 	sockets   []*socket
-	bound     atomic.Pointer[[]*socket] // sockets, for Dial: other nodes of the process call it while this one starts
+	bound     atomic.Pointer[[]*socket]   // sockets, for Dial: other nodes of the process call it while this one starts
+	electing  atomic.Pointer[quorum.Node] // for Unready, while the node starts
 	observer  *observer
 	node      *node
 	// closers undo what Start has done so far, in reverse.
@@ -237,9 +239,19 @@ func (s *Server) Unready() []string {
 	case phase == stopping || phase == stopped:
 		return []string{"the node is stopping"}
 	case phase != serving:
-		return []string{"the node is starting: " + loading}
+		return s.withObstacle([]string{"the node is starting: " + loading})
 	}
-	return s.node.unready()
+	return s.withObstacle(s.node.unready())
+}
+
+// withObstacle adds why the node has no leader of the metadata quorum, where it knows more than that a majority is missing.
+func (s *Server) withObstacle(why []string) []string {
+	if q := s.electing.Load(); q != nil {
+		if obstacle := q.Obstacle(); obstacle != "" {
+			return append(why, obstacle)
+		}
+	}
+	return why
 }
 
 // ClusterID returns the id of the node's cluster, once Start has returned.

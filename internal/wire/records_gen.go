@@ -141,6 +141,7 @@ type SnapshotHeaderRecord struct {
 	Version                   int16
 	LastContainedLogTimestamp int64
 	RaftIndex                 int64
+	Electors                  []int32
 }
 
 func NewSnapshotHeaderRecord() *SnapshotHeaderRecord {
@@ -164,6 +165,8 @@ func (m *SnapshotHeaderRecord) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 20000:
 			m.RaftIndex = r.Int64()
+		case tag == 20001:
+			m.Electors = r.int32s(true, never)
 		default:
 			r.skipTag()
 		}
@@ -179,11 +182,21 @@ func (m *SnapshotHeaderRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasRaftIndex {
 		tags++
 	}
+	hasElectors := len(m.Electors) > 0
+	if hasElectors {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasRaftIndex {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendInt64(dst, m.RaftIndex)
+		dst = closeTag(dst, at)
+	}
+	if hasElectors {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendInt32s(dst, m.Electors, true, false)
 		dst = closeTag(dst, at)
 	}
 	return dst

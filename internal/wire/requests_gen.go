@@ -8309,6 +8309,8 @@ type QuorumFramesRequest struct {
 	ToNode        int32
 	ToDirectory   kafka.UUID
 	Messages      []QuorumFramesRequestMessages
+	HistoryID     kafka.UUID
+	Empty         bool
 }
 
 func NewQuorumFramesRequest() *QuorumFramesRequest {
@@ -8331,7 +8333,18 @@ func (m *QuorumFramesRequest) Decode(r *Reader, version int16) {
 	m.ToNode = r.Int32()
 	m.ToDirectory = r.UUID()
 	m.Messages = decodeArray[QuorumFramesRequestMessages](r, version, true, never, 2)
-	r.SkipTags()
+	for n := r.tags(); n > 0 && r.err == nil; n-- {
+		tag, behind := r.openTag()
+		switch {
+		case tag == 0:
+			m.HistoryID = r.UUID()
+		case tag == 1:
+			m.Empty = r.Bool()
+		default:
+			r.skipTag()
+		}
+		r.closeTag(behind)
+	}
 }
 
 func (m *QuorumFramesRequest) AppendTo(dst []byte, version int16) []byte {
@@ -8341,7 +8354,28 @@ func (m *QuorumFramesRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ToNode)
 	dst = appendUUID(dst, m.ToDirectory)
 	dst = appendArray(dst, m.Messages, version, true, false)
-	dst = append(dst, 0)
+	tags := 0
+	hasHistoryID := m.HistoryID != (kafka.UUID{})
+	if hasHistoryID {
+		tags++
+	}
+	hasEmpty := m.Empty
+	if hasEmpty {
+		tags++
+	}
+	dst = appendUvarint(dst, tags)
+	if hasHistoryID {
+		dst = openTag(dst, 0)
+		at := len(dst)
+		dst = appendUUID(dst, m.HistoryID)
+		dst = closeTag(dst, at)
+	}
+	if hasEmpty {
+		dst = openTag(dst, 1)
+		at := len(dst)
+		dst = appendBool(dst, m.Empty)
+		dst = closeTag(dst, at)
+	}
 	return dst
 }
 

@@ -39,8 +39,9 @@ func fetchMetadata(c *call, request *wire.FetchRequest) wire.Message {
 			node = request.ReplicaState.ReplicaID
 		}
 		got, err := c.t.o.Quorum.Fetch(c, quorum.Fetch{Node: node, Directory: p.ReplicaDirectoryID, Offset: p.FetchOffset, LastEpoch: p.LastFetchedEpoch,
+			History: request.HistoryID, LastTimestamp: request.LastTimestamp,
 			MaxBytes: int(min(request.MaxBytes, p.PartitionMaxBytes)), Wait: time.Duration(max(request.MaxWaitMs, 0)) * time.Millisecond})
-		answer.ErrorCode = kafka.CodeOf(err)
+		answer.ErrorCode, response.HistoryID = kafka.CodeOf(err), got.History
 		answer.CurrentLeader.LeaderID, answer.CurrentLeader.LeaderEpoch = got.Leader.Node, got.Leader.Epoch
 		response.NodeEndpoints = c.controllerAt(got.Leader.Node)
 		if err == nil {

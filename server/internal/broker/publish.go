@@ -83,6 +83,7 @@ func (b *Broker) Loaded(r Recovered) {
 	defer p.mu.Unlock()
 	b.replicas, b.coordinators, b.reporter.load = r.Replicas, r.Coordinators, r.Load
 	b.mu.Lock()
+	b.life.giveUp = time.Now().Add(b.o.Config.RegistrationTimeout) // the first election and the recovery of logs do not count
 	b.life.registration.LogDirs, b.life.registration.PreviousBrokerEpoch = r.Online, r.PreviousEpoch
 	if logs, ok := r.Replicas.(Logs); ok {
 		b.life.registration.Tailless = tailless(logs.Tailless())

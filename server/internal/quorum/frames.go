@@ -19,19 +19,24 @@ import (
 type Sender struct {
 	Node      int32
 	Directory kafka.DirectoryID
+	History   kafka.UUID // see history.go
+	Empty     bool       // see consent.go
 }
 
 // Sender returns what this node says of itself now.
-func (s *Step) Sender() Sender { return Sender{Node: s.o.NodeID, Directory: s.o.DirectoryID} }
+func (s *Step) Sender() Sender {
+	return Sender{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history, Empty: s.empty()}
+}
 
 // SenderOf returns the sender of a frame.
 func SenderOf(r *wire.QuorumFramesRequest) Sender {
-	return Sender{Node: r.FromNode, Directory: r.FromDirectory}
+	return Sender{Node: r.FromNode, Directory: r.FromDirectory, History: r.HistoryID, Empty: r.Empty}
 }
 
 // Frames are messages to another voter as they travel: see definitions/quorum_frames.def.
 func Frames(clusterID string, from Sender, to int32, messages []Message) (*wire.QuorumFramesRequest, error) {
-	r := &wire.QuorumFramesRequest{ClusterID: clusterID, FromNode: from.Node, FromDirectory: from.Directory, ToNode: to}
+	r := &wire.QuorumFramesRequest{ClusterID: clusterID, FromNode: from.Node, FromDirectory: from.Directory, ToNode: to,
+		HistoryID: from.History, Empty: from.Empty}
 	for _, m := range messages {
 		b, err := proto.Marshal(m)
 		if err != nil {

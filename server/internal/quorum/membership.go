@@ -17,7 +17,7 @@ import (
 //
 //	[1,2,3]
 //
-// With kraft.version 0 only the LeaderChange record names them. A snapshot leaves that record out, and retention deletes it.
+// With kraft.version 0 the LeaderChange record names them, which retention deletes. Snapshots of earlier releases do not.
 const electorsFile = "millrace-quorum-voters"
 
 // readElectors returns nil for a file that is missing or damaged. The next election writes it again.
@@ -79,7 +79,7 @@ type Membership struct {
 	Alone bool
 }
 
-// Membership must be called before Start.
+// Membership returns the voters as far as this node has the log.
 func (n *Node) Membership() Membership {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,7 +88,8 @@ func (n *Node) Membership() Membership {
 		alone := slices.Equal(s.voters, me) && !s.formerDisk(&s.latest().voters.Voters[0], true)
 		return Membership{IDs: slices.Clone(s.voters), Dynamic: true, Alone: alone}
 	}
-	return Membership{IDs: n.electors, Alone: slices.Equal(n.electors, me)}
+	electors := n.step.electors[len(n.step.electors)-1].ids
+	return Membership{IDs: electors, Alone: slices.Equal(electors, me)}
 }
 
 // DescribeAt asks another controller for the state of its quorum.

@@ -51,14 +51,16 @@ func (e *notLeading) Error() string {
 }
 
 // fetchMetadata asks a controller for the committed batches from an offset on. A node without any metadata passes an epoch below 0.
-func fetchMetadata(ctx context.Context, ask Ask, from int32, me int32, directory kafka.DirectoryID, offset int64, epoch int32) (*fetched, error) {
+func fetchMetadata(ctx context.Context, ask Ask, from int32, next Fetch) (*fetched, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchWait+fetchPatience)
 	defer cancel()
 	request := wire.NewFetchRequest()
-	request.ReplicaID, request.ReplicaState.ReplicaID = me, me
+	request.ReplicaID, request.ReplicaState.ReplicaID = next.Node, next.Node
+	request.HistoryID, request.LastTimestamp = next.History, next.LastTimestamp
 	request.MaxWaitMs, request.MaxBytes = int32(fetchWait.Milliseconds()), fetchBytes
 	request.Topics = []wire.FetchRequestTopics{{TopicID: kafka.MetadataTopicID, Topic: kafka.MetadataTopic, Partitions: []wire.FetchRequestPartitions{{
-		CurrentLeaderEpoch: kafka.NoEpoch, FetchOffset: offset, LastFetchedEpoch: epoch, LogStartOffset: -1, PartitionMaxBytes: fetchBytes, ReplicaDirectoryID: directory, HighWatermark: offset, FlushedOffset: -1}}}}
+		CurrentLeaderEpoch: kafka.NoEpoch, FetchOffset: next.Offset, LastFetchedEpoch: next.LastEpoch, LogStartOffset: -1,
+		PartitionMaxBytes: fetchBytes, ReplicaDirectoryID: next.Directory, HighWatermark: next.Offset, FlushedOffset: -1}}}}
 	answer, err := ask(ctx, from, request)
 	if err != nil {
 		return nil, err
@@ -73,6 +75,8 @@ func fetchMetadata(ctx context.Context, ask Ask, from int32, me int32, directory
 	p := r.Responses[0].Partitions[0]
 	f := &fetched{leader: Leadership{p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch}}
 	switch {
+	case differ(next.History, r.HistoryID):
+		return nil, otherHistory(from, r.HistoryID, next.History)
 	case p.ErrorCode == kafka.NotLeaderOrFollower || p.ErrorCode == kafka.FencedLeaderEpoch || p.ErrorCode == kafka.UnknownLeaderEpoch:
 		return nil, &notLeading{f.leader}
 	case p.ErrorCode != kafka.None:
@@ -81,9 +85,9 @@ func fetchMetadata(ctx context.Context, ask Ask, from int32, me int32, directory
 		f.snapshot = &SnapshotID{p.SnapshotID.EndOffset, p.SnapshotID.Epoch}
 		return f, nil
 	case p.DivergingEpoch.EndOffset >= 0:
-		return nil, fmt.Errorf("the leader's metadata is another up to offset %d: this node's is that of another cluster, or of a time before it was restored", offset)
+		return nil, forked(f.leader.Node)
 	}
-	for rest, at := p.Records, offset; len(rest) > 0; {
+	for rest, at := p.Records, next.Offset; len(rest) > 0; {
 		b, behind, err := record.Next(rest)
 		if err == nil {
 			err = b.CheckCRC()
@@ -151,6 +155,12 @@ func Begun(fsys vfs.FS, metadataLogDir string) (bool, error) {
 	return len(ids) > 0, nil
 }
 
+// Bootstrapped reports whether a metadata.log.dir has the first records as an older formatter of Kafka leaves them, beside the log.
+func Bootstrapped(fsys vfs.FS, metadataLogDir string) bool {
+	_, err := fsys.Stat(path.Join(metadataLogDir, "bootstrap"+snapshotSuffix))
+	return err == nil
+}
+
 // Join begins the metadata of a node that has none with the newest snapshot of the leader. It tries until ctx ends; Voters, Send and
 // StateMachine of the options are not used.
 func Join(ctx context.Context, o Options) error {
@@ -189,7 +199,7 @@ func Join(ctx context.Context, o Options) error {
 }
 
 func join(ctx context.Context, o Options, dir string, from int32) error {
-	f, err := fetchMetadata(ctx, o.Ask, from, o.NodeID, o.DirectoryID, 0, kafka.NoEpoch)
+	f, err := fetchMetadata(ctx, o.Ask, from, Fetch{Node: o.NodeID, Directory: o.DirectoryID, LastEpoch: kafka.NoEpoch})
 	if err != nil {
 		return err
 	}
@@ -235,6 +245,12 @@ func (n *Node) observe() {
 			n.toldEpoch = max(n.toldEpoch, other.leader.Epoch)
 			n.mu.Unlock()
 		}
+		// A leader that was deposed a moment ago lacks the newest batches, too.
+		if errors.As(err, new(historyError)) && time.Since(led) > 2*silence {
+			n.mu.Lock()
+			n.step.obstruct(err.Error())
+			n.mu.Unlock()
+		}
 		if ok {
 			n.Suspect(to)
 			if g.failed(to, err) {
@@ -272,13 +288,13 @@ func (n *Node) waitFetches() bool {
 // fetch fetches once, and returns when all of it is applied.
 func (n *Node) fetch(from int32) error {
 	n.mu.Lock()
-	offset, epoch := n.step.Position()
+	next := n.step.NextFetch()
 	n.mu.Unlock()
-	f, err := fetchMetadata(n.ctx, n.o.Ask, from, n.o.NodeID, n.o.DirectoryID, offset, epoch)
+	f, err := fetchMetadata(n.ctx, n.o.Ask, from, next)
 	if err != nil {
 		return err
 	}
-	end := offset
+	end := next.Offset
 	if f.snapshot != nil {
 		ctx, cancel := context.WithTimeout(n.ctx, installWithin)
 		defer cancel()
@@ -289,14 +305,14 @@ func (n *Node) fetch(from int32) error {
 		n.log.Info("fetched a snapshot of the metadata", "from", from, "snapshot", f.snapshot.String())
 		end = f.snapshot.end
 		n.mu.Lock()
-		n.step.FetchedSnapshot(f.leader, SnapshotPosition{*f.snapshot, max(content.index, index)}, content.voters)
+		n.step.FetchedSnapshot(f.leader, SnapshotPosition{*f.snapshot, max(content.index, index)}, content.head())
 		n.mu.Unlock()
 	} else {
 		if len(f.batches) > 0 {
 			end = f.batches[len(f.batches)-1].NextOffset()
 		}
 		n.mu.Lock()
-		if at, _ := n.step.Position(); at != offset { // a message of a leader came first, so the log ends elsewhere now
+		if n.step.committed != next.Offset { // a message of a leader came first, so the log ends elsewhere now
 			n.mu.Unlock()
 			return nil
 		}
@@ -306,6 +322,9 @@ func (n *Node) fetch(from int32) error {
 	n.poke()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.step.refused.Node == f.leader.Node && n.step.refused.Epoch >= f.leader.Epoch {
+		return forked(f.leader.Node)
+	}
 	for n.high.Load() < end && n.step.Fetches() && !n.stopping && n.failure == nil {
 		n.changed.Wait()
 	}

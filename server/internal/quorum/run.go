@@ -44,6 +44,8 @@ type Options struct {
 	Observer bool
 	// StateMachine takes what is committed.
 	StateMachine StateMachine
+	// History returns the id of the history that the state machine has, zero for none. It is called between batches. Nil means none.
+	History func() kafka.UUID
 	// Send sends a message to another voter, or drops it. It must not block.
 	Send func(from Sender, to int32, messages []Message)
 	// Ask sends a request to another controller, and returns the response.
@@ -102,7 +104,6 @@ type Node struct {
 
 	// electors are the voters of the last election, and electorsKept those in electorsFile. Both belong to the applier.
 	electors, electorsKept []int32
-	strangers              sync.Once // the warning of Receive
 
 	observed
 	snapshots
@@ -144,6 +145,9 @@ func Open(o Options) (*Node, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+	if o.History == nil {
+		o.History = func() kafka.UUID { return kafka.UUID{} }
+	}
 	n := &Node{o: o, log: o.Log, begun: time.Now(), leader: Leadership{kafka.NoNode, kafka.NoEpoch}, kick: make(chan struct{}, 1), quit: make(chan struct{}), over: make(chan struct{})}
 	n.changed.L = &n.mu
 	n.fetching = make(chan struct{}, 1)
@@ -172,6 +176,7 @@ func (n *Node) open(found Found) (err error) {
 		return err
 	}
 	n.applied.index = found.Snapshot.Index
+	n.electors, n.electorsKept = found.Head.Electors, readElectors(n.store.fs, n.store.dir)
 	n.newest = found.Snapshot
 	var d record.Decompressor
 	for _, e := range found.Entries {
@@ -191,10 +196,7 @@ func (n *Node) open(found Found) (err error) {
 		return err
 	}
 	n.told.Store(n.step.latest().voters)
-	n.electorsKept = readElectors(n.store.fs, n.store.dir)
-	if n.electors = n.electorsKept; found.election != nil {
-		n.electors = electorsOf(found.election)
-	}
+	n.step.SetHistory(n.o.History())
 	return nil
 }
 
@@ -397,7 +399,9 @@ func (n *Node) applier() {
 				return
 			}
 		}
+		history := n.o.History()
 		n.mu.Lock()
+		n.step.SetHistory(history)
 		n.step.Applied(n.high.Load())
 		n.changed.Broadcast()
 		n.mu.Unlock()
@@ -472,6 +476,9 @@ func (n *Node) mine(b record.Batch, d *record.Decompressor) bool {
 func (n *Node) restore(content *snapshotContent) error {
 	n.kraft.Store(int32(content.kraft))
 	n.voters.Store(content.voters)
+	if content.electors != nil {
+		n.electors = content.electors
+	}
 	if err := n.o.StateMachine.Restore(content.id.end, content.id.epoch, content.timestamp, content.each()); err != nil {
 		return err
 	}
@@ -531,19 +538,10 @@ func (n *Node) fail(err error) {
 	}
 }
 
-// Receive takes messages of another voter. The only static voter drops them: they come from another quorum with the same cluster id,
-// whose leader would overwrite this log.
+// Receive takes messages of another voter.
 func (n *Node) Receive(from Sender, messages []Message) {
 	n.mu.Lock()
 	n.met(from.Node, from.Directory)
-	if len(messages) > 0 && n.step.alone() && !n.step.dynamic() {
-		n.mu.Unlock()
-		n.strangers.Do(func() {
-			n.log.Warn("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters",
-				"from", nodeOf(messages[0].GetFrom()))
-		})
-		return
-	}
 	// A node that does not keep up is sent everything again: more than this is not worth keeping.
 	if n.failure == nil && len(n.inbox) < 4096 {
 		for _, m := range messages {
@@ -624,6 +622,31 @@ func (n *Node) Leader() (id, epoch int32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.leader.Node, n.leader.Epoch
+}
+
+// AwaitLeader returns when this node knows a leader, or has failed.
+func (n *Node) AwaitLeader(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.changed.Broadcast()
+	})()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for n.leader.Node == kafka.NoNode && n.failure == nil {
+		if ctx.Err() != nil {
+			return fmt.Errorf("the metadata quorum had no leader in time: %w", ctx.Err())
+		}
+		n.changed.Wait()
+	}
+	return n.failure
+}
+
+// Obstacle says why this node has no leader, or returns "" if it has one or only waits for a majority.
+func (n *Node) Obstacle() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.step.Obstacle()
 }
 
 // HighWatermark is the offset up to which (exclusive) the log is committed and applied.

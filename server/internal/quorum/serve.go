@@ -2,9 +2,11 @@ package quorum
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -41,17 +43,20 @@ func (n *Node) wakeObservers() {
 
 // Fetch is what an observer asks the leader for.
 type Fetch struct {
-	Node      int32
-	Directory kafka.DirectoryID
-	Offset    int64
-	LastEpoch int32 // of the batch before the offset; below 0 without such a batch
-	MaxBytes  int
-	Wait      time.Duration
+	Node          int32
+	Directory     kafka.DirectoryID
+	History       kafka.UUID
+	Offset        int64
+	LastEpoch     int32 // of the batch before the offset; below 0 without such a batch
+	LastTimestamp int64 // of that batch; 0 if unknown
+	MaxBytes      int
+	Wait          time.Duration
 }
 
 // Fetched is the answer: records, or what comes before them.
 type Fetched struct {
 	Leader        Leadership
+	History       kafka.UUID
 	HighWatermark int64
 	StartOffset   int64
 	Records       []byte
@@ -67,24 +72,25 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 	defer timer.Stop()
 	for late := false; ; {
 		n.mu.Lock()
-		answer := Fetched{Leader: n.leader, HighWatermark: n.high.Load(), StartOffset: n.store.stored.StartOffset()}
+		answer := Fetched{Leader: n.leader, History: n.step.history, HighWatermark: n.high.Load()}
 		if !n.accept || n.failure != nil {
 			n.mu.Unlock()
 			return answer, kafka.NotLeaderOrFollower.Errorf("node %d does not lead the metadata quorum", n.o.NodeID)
 		}
-		if f.Node >= 0 {
-			n.heard(f, answer.HighWatermark)
-		}
-		newest := n.newest.ID
-		if f.Offset < answer.HighWatermark || late || f.LastEpoch < 0 {
-			n.mu.Unlock()
-			return answer, n.read(f, newest, &answer)
-		}
 		if n.parked == nil {
 			n.parked = make(chan struct{})
 		}
-		parked := n.parked
+		newest, parked := n.newest.ID, n.parked
 		n.mu.Unlock()
+		if err := n.store.Serve(f, newest, &answer); err != nil || answer.Diverging != nil {
+			return answer, err
+		}
+		if f.Node >= 0 {
+			n.heard(f, answer.HighWatermark)
+		}
+		if late || answer.Snapshot != nil || f.Offset < answer.HighWatermark {
+			return answer, nil
+		}
 		select {
 		case <-parked:
 		case <-timer.C:
@@ -95,8 +101,10 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 	}
 }
 
-// heard notes how far an observer is. mu is held.
+// heard notes how far an observer is.
 func (n *Node) heard(f Fetch, high int64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	o := n.observers[f.Node]
 	if o == nil && len(n.observers) >= maxObservers {
 		n.dropOldestObserver()
@@ -126,24 +134,71 @@ func (n *Node) dropOldestObserver() {
 	delete(n.observers, node)
 }
 
-// read finds what an observer gets.
-func (n *Node) read(f Fetch, newest SnapshotID, answer *Fetched) (err error) {
-	log := n.store.stored
-	if f.LastEpoch < 0 || f.Offset < answer.StartOffset {
+// Serve completes the answer of a leader, which has its history and its high watermark. newest is its newest snapshot. Any goroutine may
+// call it.
+func (s *Store) Serve(f Fetch, newest SnapshotID, answer *Fetched) (err error) {
+	answer.StartOffset = s.stored.StartOffset()
+	if differ(f.History, answer.History) && !s.o.Broken.has(IgnoresHistories) {
+		answer.Diverging = &SnapshotID{0, 0}
+		return nil
+	}
+	if f.LastEpoch < 0 || f.Offset < answer.StartOffset || f.Offset == answer.StartOffset && 0 < f.Offset && f.Offset < newest.end {
 		answer.Snapshot = &newest
 		return nil
 	}
-	if f.Offset > answer.StartOffset {
-		epoch, end := log.EndOffsetForEpoch(f.LastEpoch)
-		if epoch != f.LastEpoch || end < f.Offset {
-			answer.Diverging = &SnapshotID{end, epoch}
-			return nil
-		}
+	if answer.Diverging, err = s.diverging(f, newest); err != nil || answer.Diverging != nil {
+		return err
 	}
 	if f.Offset < answer.HighWatermark {
-		answer.Records, err = n.store.Read(f.Offset, answer.HighWatermark, max(f.MaxBytes, 1))
+		answer.Records, err = s.Read(f.Offset, answer.HighWatermark, max(f.MaxBytes, 1))
 	}
 	return err
+}
+
+// diverging returns nil if the last batch of an observer is the one that this log has there.
+func (s *Store) diverging(f Fetch, newest SnapshotID) (_ *SnapshotID, err error) {
+	if f.Offset == 0 {
+		return nil, nil
+	}
+	common, timestampOf := newest, s.snapshotTimestamp
+	if f.Offset > s.stored.StartOffset() {
+		common.epoch, common.end = s.stored.EndOffsetForEpoch(f.LastEpoch)
+		timestampOf = s.batchTimestamp
+	}
+	if common.epoch != f.LastEpoch || common.end < f.Offset {
+		return &common, nil
+	}
+	if f.LastTimestamp == 0 || s.o.Broken.has(IgnoresForks) {
+		return nil, nil
+	}
+	timestamp, err := timestampOf(SnapshotID{f.Offset, f.LastEpoch})
+	if err != nil || !differ(timestamp, f.LastTimestamp) {
+		return nil, err
+	}
+	return &common, nil
+}
+
+// snapshotTimestamp returns the timestamp of the last batch that a snapshot covers.
+func (s *Store) snapshotTimestamp(id SnapshotID) (int64, error) {
+	content, err := readSnapshot(s.fs, s.dir, id.String())
+	if err != nil {
+		return 0, err
+	}
+	return content.head().Timestamp, nil
+}
+
+// batchTimestamp returns the timestamp of the batch in the log that ends there.
+func (s *Store) batchTimestamp(at SnapshotID) (int64, error) {
+	slice, err := s.stored.Read(at.end-1, 1, s.stored.EndOffset(), true)
+	if err != nil || slice.Range == nil {
+		return 0, err
+	}
+	defer slice.Range.Release()
+	header := make(record.Batch, record.HeaderLen)
+	if got, err := slice.Range.ReadAt(header, 0); got < len(header) {
+		return 0, fmt.Errorf("read the batch before offset %d: %w", at.end, err)
+	}
+	return header.MaxTimestamp(), nil
 }
 
 // met notes the directory of a voter that has sent a message. It ignores other nodes. mu is held.

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"os"
 	"path"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -69,8 +70,42 @@ type snapshotContent struct {
 	records   [][]byte // framed
 	kraft     int16    // kraft.version, 0 when it says none
 	voters    *wire.VotersRecord
+	electors  []int32
 
 	passedOver error // why newer snapshots were not taken, nil when there are none
+}
+
+// Head is what the quorum itself must know of the batches that a snapshot covers.
+type Head struct {
+	Timestamp int64   // of the last one, ms; 0 if unknown
+	Voters    Voters  // nil where the configuration names them
+	Electors  []int32 // the voters of the last election, sorted; nil if unknown
+}
+
+// Apply takes the next batch.
+func (h *Head) Apply(b record.Batch) error {
+	h.Timestamp = b.MaxTimestamp()
+	if !b.Control() {
+		return nil
+	}
+	s := Stored{Voters: h.Voters}
+	var d record.Decompressor
+	if err := s.control(b, &d); err != nil {
+		return err
+	}
+	h.Voters = s.Voters
+	if s.Leader != nil {
+		h.Electors = electorsOf(s.Leader)
+	}
+	return nil
+}
+
+func (c *snapshotContent) head() Head {
+	h := Head{Voters: c.voters, Electors: c.electors}
+	if c.index > 0 { // else Kafka or a tool has written it, and its time need not be that of a batch
+		h.Timestamp = max(c.timestamp, 0)
+	}
+	return h
 }
 
 // readSnapshot reads and checks a snapshot file.
@@ -116,6 +151,9 @@ func parseSnapshot(b []byte) (*snapshotContent, error) {
 					var m wire.SnapshotHeaderRecord
 					if wire.Decode(&m, 0, r.Value) == nil {
 						content.timestamp, content.index = m.LastContainedLogTimestamp, uint64(max(m.RaftIndex, 0))
+						if len(m.Electors) > 0 {
+							content.electors = slices.Sorted(slices.Values(m.Electors))
+						}
 					}
 				case record.ControlSnapshotFooter:
 					footer = true
@@ -152,9 +190,9 @@ var errCutOff = errors.New("its header or its footer is missing")
 // snapshotBatchBytes is about how large a data batch of a snapshot is.
 const snapshotBatchBytes = 512 << 10
 
-// writeSnapshot writes a snapshot: to a name that does not count, synced, renamed, and the directory synced. index is the Raft
-// index of the last batch that it covers, 0 to say none.
-func writeSnapshot(fsys vfs.FS, dir string, id SnapshotID, timestamp int64, index uint64, controls []record.Record, records iter.Seq[[]byte]) error {
+// writeSnapshot writes a snapshot: to a name that does not count, synced, renamed, and the directory synced. An index of 0 says none.
+func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head Head, records iter.Seq[[]byte]) error {
+	id, timestamp := p.ID, max(head.Timestamp, 0)
 	name := path.Join(dir, id.String())
 	partial := name + ".part"
 	f, err := fsys.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
@@ -162,10 +200,8 @@ func writeSnapshot(fsys vfs.FS, dir string, id SnapshotID, timestamp int64, inde
 		return err
 	}
 	w := &snapshotWriter{f: f, epoch: id.epoch}
-	if timestamp < 0 {
-		timestamp = 0
-	}
-	header := wire.SnapshotHeaderRecord{LastContainedLogTimestamp: timestamp, RaftIndex: int64(index)}
+	header := wire.SnapshotHeaderRecord{LastContainedLogTimestamp: timestamp, RaftIndex: int64(p.Index), Electors: head.Electors}
+	controls := voterControls(head.Voters, timestamp)
 	w.control(append([]record.Record{record.ControlRecord(record.ControlSnapshotHeader, header.AppendTo(nil, 0), timestamp)}, controls...)...)
 	builder := record.NewBuilder(w.options(false))
 	for value := range records {
@@ -259,20 +295,14 @@ func Format(fsys vfs.FS, metadataLogDir string, records []wire.Message, voters [
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	var controls []record.Record
+	var head Head
 	if len(voters) > 0 {
-		list := wire.VotersRecord{}
+		head.Voters = &wire.VotersRecord{}
 		for _, v := range voters {
-			one := wire.VotersRecordVoters{VoterID: v.ID, VoterDirectoryID: v.DirectoryID}
-			one.KraftVersionFeature.MaxSupportedVersion = 1
-			for _, e := range v.Endpoints {
-				one.Endpoints = append(one.Endpoints, wire.VotersRecordEndpoints{Name: e.Name, Host: e.Host, Port: e.Port})
-			}
-			list.Voters = append(list.Voters, one)
+			head.Voters.Voters = append(head.Voters.Voters, v.record())
 		}
-		controls = voterControls(1, &list, 0)
 	}
-	if err := writeSnapshot(fsys, dir, SnapshotID{0, 0}, 0, 0, controls, func(yield func([]byte) bool) {
+	if err := writeSnapshot(fsys, dir, SnapshotPosition{}, head, func(yield func([]byte) bool) {
 		for _, m := range records {
 			if !yield(wire.AppendMetadataRecord(nil, m, m.Info().MinVersion)) {
 				return

@@ -56,7 +56,7 @@ type StepOptions struct {
 }
 
 // Broken are rules that are broken on purpose, for the simulator to find it.
-type Broken uint8
+type Broken uint16
 
 const (
 	// AnswersUnsynced sends votes and acknowledgements before what they promise is durable.
@@ -73,6 +73,14 @@ const (
 	HurriesVoters
 	// LeadsHung keeps the leadership while the disk hangs.
 	LeadsHung
+	// IgnoresHistories takes a node with the same cluster id for one of this cluster.
+	IgnoresHistories
+	// IgnoresForks takes two batches with the same index and term for the same batch.
+	IgnoresForks
+	// TrustsEmptyVoters counts the vote of an empty disk like any other.
+	TrustsEmptyVoters
+	// ForgetsElectors counts votes by the configuration alone.
+	ForgetsElectors
 )
 
 // Step is one voter's part of Raft. It owns no goroutine, clock, disk or socket: time and messages are arguments, and what is to
@@ -90,7 +98,7 @@ type Step struct {
 	votes    bool          // this node is one of them
 	conf     *pb.ConfState // the same voters as Raft has them
 	static   Voters
-	arriving Voters // those of a snapshot on its way to Raft
+	arriving Head   // of a snapshot on its way to Raft
 	begunAt  uint64 // the index of the first batch of the epoch that this node leads
 
 	now    time.Duration
@@ -106,12 +114,24 @@ type Step struct {
 	campaigns  int           // in a row
 	granted    []int32       // the voters that voted for this node in this term
 
+	// See consent.go.
+	electors     []electorsFrom // of the last committed election, and of those behind it
+	round        round
+	waitingSince time.Duration // for voters that are away, with a majority that needs empty ones; 0 for not
+
+	// See history.go.
+	history  kafka.UUID
+	base     mark       // the batch before the first one that is kept in memory
+	refused  Leadership // the last leader whose log contradicts this one
+	obstacle string
+	logged   map[string]bool // obstacles
+
 	leader    Leadership
 	announced Leadership
 	begun     int32 // the epoch whose first batch this node made as its leader; proposals follow it
 	end       int64 // the offset after the last entry, durable or not
 	committed int64 // the offset after the last batch that was handed on, which is:
-	last      struct{ index, term uint64 }
+	last      mark
 
 	term, vote uint64 // as last given to the store
 	writes     []pendingWrite
@@ -120,9 +140,9 @@ type Step struct {
 	wroteAt    time.Duration // when that was last, or when the first of those that wait was given to the store
 	handsOver  bool          // the disk hangs, and another voter was asked to lead
 	applies    []pendingApply
-	wiped      uint64  // a voter that lacks what it had
-	install    Message // a snapshot that was offered, while one is being fetched
-	installing Install // which is this one
+	wiped      []uint64 // the voters that lack what they had acknowledged in this term
+	install    Message  // a snapshot that was offered, while one is being fetched
+	installing Install  // which is this one
 	out        Output
 }
 
@@ -205,17 +225,15 @@ type pendingApply struct {
 
 // Found is what a voter begins with: what its store read at its start.
 type Found struct {
-	// Voters are those that the newest snapshot names, nil for none.
-	Voters Voters
-	Vote   Vote
+	Head Head // of the newest snapshot
+	Vote Vote
 	// Snapshot is where the entries begin, Applied the last entry that the state machine has.
 	Snapshot SnapshotPosition
 	Applied  Entry
 	Entries  []Entry
 	End      int64 // of the log
 
-	content  *snapshotContent
-	election *wire.LeaderChangeMessage // the last one in the log, or nil
+	content *snapshotContent
 }
 
 // NewStep makes a voter of what its store found.
@@ -225,26 +243,25 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	}
 	s := &Step{o: o, memory: raft.NewMemoryStorage(), static: o.Static, end: found.End, begun: -1, checked: make(map[uint64]checkpoint),
 		leader: Leadership{kafka.NoNode, found.Vote.Epoch}, committed: found.Snapshot.ID.end}
-	s.announced = s.leader
+	s.announced, s.refused = s.leader, Leadership{kafka.NoNode, kafka.NoEpoch}
 	if s.static == nil {
 		s.static = &wire.VotersRecord{}
 	}
-	s.sets = []votersFrom{{found.Snapshot.Index, cmp.Or(found.Voters, s.static)}}
+	s.sets = []votersFrom{{found.Snapshot.Index, cmp.Or(found.Head.Voters, s.static)}}
+	s.electors = []electorsFrom{{found.Snapshot.Index, found.Head.Electors}}
 	for _, e := range found.Entries {
-		voters, err := VotersIn(e.Batch)
-		if err != nil {
+		if err := s.noteVoters(e); err != nil {
 			return nil, err
-		}
-		if voters != nil {
-			s.sets = append(s.sets, votersFrom{e.Index, voters})
 		}
 	}
 	applied := found.Snapshot.Index
-	s.last.index, s.last.term = applied, uint64(max(found.Snapshot.ID.epoch, 0))
+	s.base = snapshotMark(found.Snapshot, found.Head)
+	s.last = s.base
 	if found.Applied.Index > applied {
 		applied, s.committed = found.Applied.Index, found.Applied.Batch.NextOffset()
-		s.last.index, s.last.term = applied, uint64(found.Applied.Batch.LeaderEpoch())
+		s.last = markOf(applied, found.Applied.Batch)
 	}
+	s.forgetElectors()
 	if s.conf = s.confState(s.latest().voters); s.both(s.conf, applied) {
 		s.conf.Learners, s.conf.LearnersNext = nil, s.conf.Learners
 		s.conf.VotersOutgoing = s.confState(s.sets[len(s.sets)-2].voters).Voters
@@ -306,7 +323,7 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 	}
 	state, leader, _ := s.state()
 	if leader != raft.None {
-		s.lostAt = now
+		s.lostAt, s.waitingSince, s.obstacle = now, 0, ""
 	}
 	switch {
 	case state == raft.StateLeader:
@@ -324,8 +341,8 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 	case now >= s.campaignAt:
 		s.campaigns++
 		s.relax()
-		s.granted = nil
-		if s.hangs() {
+		s.granted, s.round = nil, round{}
+		if s.hangs() || !s.mayCampaign() {
 			return
 		}
 		if err := s.raw.Campaign(); err != nil {
@@ -394,6 +411,13 @@ func (s *Step) Receive(sender Sender, m Message) {
 	if raft.IsResponseMsg(m.GetType()) && otherDisk(voter(s.latest().voters, from), sender.Directory) {
 		return
 	}
+	if s.alone() && !s.dynamic() { // the sender is of another quorum, whose leader would overwrite this log
+		s.obstruct(fmt.Sprintf("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters: node %d", from))
+		return
+	}
+	if s.refuses(sender, m) {
+		return
+	}
 	switch m.GetType() {
 	case pb.MsgSnap:
 		s.snapshotOffered(m)
@@ -401,7 +425,7 @@ func (s *Step) Receive(sender Sender, m Message) {
 	case pb.MsgHeartbeat:
 		m = s.within(m)
 	case pb.MsgTimeoutNow: // the leader hands over
-		if s.hangs() {
+		if s.hangs() || !s.mayCampaign() {
 			return
 		}
 	case pb.MsgAppResp:
@@ -411,7 +435,9 @@ func (s *Step) Receive(sender Sender, m Message) {
 			s.granted = append(s.granted, from)
 		}
 	}
-	if err := s.raw.Step(m); err != nil {
+	if s.holds(sender, m) {
+		s.release()
+	} else if err := s.raw.Step(m); err != nil {
 		s.o.Log.Debug("a message of another voter is passed over", "type", m.GetType(), "from", from, "err", err)
 		return
 	}
@@ -430,35 +456,31 @@ func (s *Step) Receive(sender Sender, m Message) {
 	}
 }
 
-// within has a heartbeat commit nothing that lies behind the end of this log. A leader claims so much of a voter whose disk was replaced: it
-// knows the old content, and Raft would stop the process. What the log has may be another leader's then, and is not committed either.
+// within has a heartbeat commit nothing unless this log has the batch that it names. A leader claims so much of a voter whose disk was
+// replaced: it knows the old content, and Raft would stop the process. What the log has may be another leader's then.
 func (s *Step) within(m Message) Message {
-	last, _ := s.memory.LastIndex()
-	for _, w := range s.writes {
-		if n := len(w.m.GetEntries()); n > 0 {
-			last = w.m.GetEntries()[n-1].GetIndex()
-		}
-	}
-	if m.GetCommit() <= last {
+	if _, known := s.markAt(m.GetCommit()); known && !s.otherBatch(m.GetCommit(), m) {
 		return m
 	}
 	return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Context: m.Context, Commit: ptr(uint64(0))}
 }
 
 // lookWiped detects a voter that has lost entries that it acknowledged to this leader. Only a new leader probes a voter's log from the
-// start, so the leadership is transferred.
+// start, so the leadership is transferred. If no voter can take it, this node resigns, and is elected for the next term.
 func (s *Step) lookWiped(m Message) {
-	if state, _, term := s.state(); !m.GetReject() || state != raft.StateLeader || m.GetTerm() != term {
+	state, _, term := s.state()
+	if !m.GetReject() || state != raft.StateLeader || m.GetTerm() != term {
 		return
 	}
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
-		if id == m.GetFrom() && m.GetRejectHint() < p.Match && m.GetIndex() >= p.Match {
-			s.o.Log.Error("a voter lacks metadata that it had acknowledged: its disk was replaced, or lost what was synced. It gets all from the next leader", "node", nodeOf(id))
-			s.wiped = id
+		if id == m.GetFrom() && m.GetRejectHint() < p.Match && m.GetIndex() >= p.Match && !slices.Contains(s.wiped, id) {
+			s.o.Log.Error("a voter lacks metadata that it had acknowledged: its disk was replaced, or lost what was synced. "+
+				"It gets all from the next leader", "node", nodeOf(id))
+			s.wiped = append(s.wiped, id)
 		}
 	})
-	if s.wiped == m.GetFrom() {
-		s.Transfer()
+	if slices.Contains(s.wiped, m.GetFrom()) && !s.Transfer() {
+		s.step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: m.From, To: m.To, Term: ptr(term + 1)}) // Raft has no other way to resign
 	}
 }
 
@@ -482,9 +504,9 @@ func (s *Step) snapshotOffered(m Message) {
 
 func (s *Step) fetchOffered(i Install) { s.installing, s.out.Install = i, &i }
 
-// Installed ends an Install: the snapshot lies in the store's directory, or could not be fetched. voters are those that it names. Where another
-// one was offered meanwhile, as by the next leader, that is fetched instead.
-func (s *Step) Installed(id SnapshotID, voters Voters, err error) {
+// Installed ends an Install: the snapshot lies in the store's directory, or could not be fetched. Where another one was offered
+// meanwhile, as by the next leader, that is fetched instead.
+func (s *Step) Installed(id SnapshotID, head Head, err error) {
 	m := s.install
 	s.install = nil
 	if m == nil {
@@ -494,7 +516,7 @@ func (s *Step) Installed(id SnapshotID, voters Voters, err error) {
 	offered.ID, _ = parseSnapshotData(m.GetSnapshot().GetData())
 	switch {
 	case err == nil && offered.ID == id:
-		s.restore(m, voters)
+		s.restore(m, head)
 	case offered != s.installing && offered.ID.end > s.committed:
 		s.install = m
 		s.fetchOffered(offered)
@@ -562,20 +584,21 @@ func (s *Step) leads(epoch int32) bool {
 	return state == raft.StateLeader && int32(term) == epoch && s.begun == epoch
 }
 
-// Transfer hands leadership to another voter that is up to date, before a clean stop.
-func (s *Step) Transfer() {
+// Transfer hands leadership to another voter that is up to date, before a clean stop. It reports whether there is one.
+func (s *Step) Transfer() bool {
 	if state, _, _ := s.state(); state != raft.StateLeader || s.alone() {
-		return
+		return false
 	}
 	to, best := raft.None, uint64(0)
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
-		if id != raftID(s.o.NodeID) && id != s.wiped && p.RecentActive && p.Match > best {
+		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && p.RecentActive && p.Match > best {
 			to, best = id, p.Match
 		}
 	})
 	if to != raft.None {
 		s.raw.TransferLeader(to)
 	}
+	return to != raft.None
 }
 
 // Persisted says that a write and all before it are durable.
@@ -584,6 +607,9 @@ func (s *Step) Persisted(number uint64) {
 		m := s.writes[0].m
 		s.writes, s.wrote = s.writes[1:], true
 		s.stored(m)
+	}
+	if s.round.kind == pb.MsgAppResp {
+		s.release()
 	}
 }
 
@@ -641,6 +667,9 @@ func (s *Step) compact(keep uint64) {
 		to = snapshot.GetMetadata().GetIndex()
 	}
 	if to > keep {
+		if base, known := s.markAt(to - keep); known {
+			s.base = base
+		}
 		if err := s.memory.Compact(to - keep); err != nil && !errors.Is(err, raft.ErrCompacted) {
 			s.o.Log.Debug("entries are not forgotten", "err", err)
 		}
@@ -653,6 +682,9 @@ func (s *Step) Output() Output {
 	s.lookLeader()
 	out := s.out
 	s.out = Output{}
+	for _, m := range out.Send {
+		s.stamp(m)
+	}
 	s.wake = s.next()
 	out.Wake = s.wake
 	return out
@@ -664,8 +696,9 @@ func (s *Step) collect() {
 		ready := s.raw.Ready()
 		s.number++
 		if !raft.IsEmptySnap(ready.Snapshot) {
-			s.sets = []votersFrom{{ready.Snapshot.GetMetadata().GetIndex(), s.arriving}}
-			s.conf = s.confState(s.arriving)
+			index := ready.Snapshot.GetMetadata().GetIndex()
+			s.sets, s.electors = []votersFrom{{index, s.arriving.Voters}}, []electorsFrom{{index, s.arriving.Electors}}
+			s.conf = s.confState(s.arriving.Voters)
 			s.count()
 		}
 		for _, e := range ready.Entries {
@@ -708,7 +741,8 @@ func (s *Step) write(m Message) {
 		id, _ := parseSnapshotData(snapshot.GetData())
 		w.Snapshot = &SnapshotPosition{ID: id, Index: snapshot.GetMetadata().GetIndex()}
 		s.end, s.committed = id.end, id.end
-		s.last.index, s.last.term = w.Snapshot.Index, uint64(id.epoch)
+		s.base = snapshotMark(*w.Snapshot, s.arriving)
+		s.last = s.base
 		if n := len(m.GetEntries()); n > 0 {
 			s.end = record.Batch(m.GetEntries()[n-1].GetData()).NextOffset()
 		}
@@ -739,8 +773,9 @@ func (s *Step) commit(m Message) {
 	for _, e := range m.GetEntries() {
 		s.out.Commit = append(s.out.Commit, Committed{e.GetIndex(), e.GetData()})
 		s.committed = record.Batch(e.GetData()).NextOffset()
-		s.last.index, s.last.term = e.GetIndex(), e.GetTerm()
+		s.last = markOf(e.GetIndex(), e.GetData())
 	}
+	s.forgetElectors()
 	s.applies = append(s.applies, pendingApply{s.committed, m.GetResponses()})
 }
 
@@ -782,7 +817,7 @@ func (s *Step) leaderChange(epoch int32) record.Batch {
 	for _, id := range slices.Compact(granted) {
 		m.GrantingVoters = append(m.GrantingVoters, wire.LeaderChangeMessageGrantingVoters{VoterID: id})
 	}
-	s.begun, s.beatAt = epoch, s.now+beat
+	s.begun, s.beatAt, s.wiped = epoch, s.now+beat, nil
 	// Version 0, which names no directories: Kafka writes no other, and its tools read no other.
 	return record.Batch(record.AppendControl(nil, s.end, epoch, record.ControlLeaderChange, m.AppendTo(nil, 0), s.wallMs))
 }
@@ -819,22 +854,8 @@ type VoterState struct {
 
 // offsetAfter returns the offset after the batch of an index; -1 for one that is forgotten.
 func (s *Step) offsetAfter(index uint64) int64 {
-	if last, _ := s.memory.LastIndex(); index > last { // a follower's disk was faster than this node's
-		for _, w := range s.writes {
-			for _, e := range w.m.GetEntries() {
-				if e.GetIndex() == index {
-					return record.Batch(e.GetData()).NextOffset()
-				}
-			}
-		}
-		return -1
-	}
-	if entries, err := s.memory.Entries(index, index+1, math.MaxUint64); err == nil && len(entries) == 1 {
-		return record.Batch(entries[0].GetData()).NextOffset()
-	}
-	if snapshot, err := s.memory.Snapshot(); err == nil && snapshot.GetMetadata().GetIndex() == index {
-		id, _ := parseSnapshotData(snapshot.GetData())
-		return id.end
+	if batch, known := s.markAt(index); known {
+		return batch.end
 	}
 	return -1
 }

@@ -91,18 +91,18 @@ func TestTheSnapshotOfTheNextLeaderIsFetched(t *testing.T) {
 	if got := offer(3, second.ID); got != nil {
 		t.Fatalf("%v is fetched beside the first", got)
 	}
-	s.Installed(first.ID, nil, context.DeadlineExceeded)
+	s.Installed(first.ID, Head{}, context.DeadlineExceeded)
 	if got := s.Output().Install; got == nil || *got != second {
 		t.Fatalf("%v is fetched, want %v", got, second)
 	}
-	s.Installed(second.ID, nil, context.DeadlineExceeded)
+	s.Installed(second.ID, Head{}, context.DeadlineExceeded)
 	if got := s.Output().Install; got != nil {
 		t.Errorf("%v is fetched, and it was not offered again", got)
 	}
 	if got := offer(3, second.ID); got == nil || *got != second {
 		t.Errorf("%v is fetched, want %v", got, second)
 	}
-	s.Installed(second.ID, nil, nil)
+	s.Installed(second.ID, Head{}, nil)
 	if out := s.Output(); out.Install != nil || len(out.Write) != 1 || out.Write[0].Snapshot == nil || out.Write[0].Snapshot.ID != second.ID {
 		t.Errorf("%+v; want the log to begin behind the snapshot", out)
 	}

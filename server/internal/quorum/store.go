@@ -188,24 +188,26 @@ func (s *Store) each(from int64, f func(record.Batch) error) error {
 
 // found reads the log behind a snapshot.
 func (s *Store) found(content *snapshotContent) (Found, error) {
-	f := Found{content: content, Voters: content.voters, End: s.stored.EndOffset(), Vote: Vote{Epoch: max(s.voted.LeaderEpoch, content.id.epoch, 0), For: kafka.NoNode}}
+	f := Found{content: content, Head: content.head(), End: s.stored.EndOffset(), Vote: Vote{Epoch: max(s.voted.LeaderEpoch, content.id.epoch, 0), For: kafka.NoNode}}
 	if s.state.index == 1 {
 		// Raft takes no snapshot at index 0, but the voters it must know: the first batch of a cluster has the index 2.
 		s.state.index++
 	}
 	index := s.state.index // of the next batch
 	f.Snapshot = SnapshotPosition{content.id, index - 1}
-	var controls Stored
-	var d record.Decompressor
+	if f.Head.Electors == nil {
+		f.Head.Electors = readElectors(s.fs, s.dir)
+	}
 	err := s.each(s.state.offset, func(b record.Batch) error {
 		if err := b.CheckCRC(); err != nil {
 			return err
 		}
-		if b.Control() && controls.control(b, &d) == nil { // apply reports a record that cannot be read
-			f.election = controls.Leader
-		}
 		if b.NextOffset() <= content.id.end { // the snapshot has it
 			f.Snapshot.Index = index
+			var named Head
+			if named.Apply(b) == nil && named.Electors != nil {
+				f.Head.Electors = named.Electors
+			}
 		} else {
 			e := Entry{index, append(record.Batch(nil), b...)}
 			f.Entries = append(f.Entries, e)
@@ -343,9 +345,9 @@ func (s *Store) beginAnew(state raftState) error {
 	return durable(state)
 }
 
-// WriteSnapshot writes a snapshot of a state machine beside the log, with the voters that the log names.
-func (s *Store) WriteSnapshot(p SnapshotPosition, stampMs int64, voters Voters, records iter.Seq[[]byte]) error {
-	return writeSnapshot(s.fs, s.dir, p.ID, stampMs, p.Index, voterControls(1, voters, stampMs), records)
+// WriteSnapshot writes a snapshot of a state machine beside the log.
+func (s *Store) WriteSnapshot(p SnapshotPosition, head Head, records iter.Seq[[]byte]) error {
+	return writeSnapshot(s.fs, s.dir, p, head, records)
 }
 
 // Snapshot returns the file of a snapshot.
@@ -353,17 +355,14 @@ func (s *Store) Snapshot(id SnapshotID) ([]byte, error) {
 	return vfs.ReadFile(s.fs, path.Join(s.dir, id.String()))
 }
 
-// PlaceSnapshot puts a snapshot of another voter beside the log, and returns the voters that it names.
-func (s *Store) PlaceSnapshot(id SnapshotID, file []byte) (Voters, error) {
+// PlaceSnapshot puts a snapshot of another voter beside the log.
+func (s *Store) PlaceSnapshot(id SnapshotID, file []byte) (Head, error) {
 	content, err := placeSnapshot(s.fs, s.dir, id, vfs.WriteFileAtomic(s.fs, path.Join(s.dir, id.String()+".part"), file))
 	if err != nil {
-		return nil, err
+		return Head{}, err
 	}
-	return content.voters, nil
+	return content.head(), nil
 }
-
-// StartOffset returns the first offset that the log has.
-func (s *Store) StartOffset() int64 { return s.stored.StartOffset() }
 
 // Read returns the batches of the log from an offset on, below another; none at its end. Any goroutine may call it.
 func (s *Store) Read(from, below int64, most int) ([]byte, error) {

@@ -39,7 +39,7 @@ func TestACrashWhileASnapshotEmptiesTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		snapshot := SnapshotPosition{SnapshotOf(end, 2), 12}
-		if err := s.WriteSnapshot(snapshot, 0, VotersOf(Voter{ID: 1}), slices.Values([][]byte{{1}})); err != nil {
+		if err := s.WriteSnapshot(snapshot, Head{Voters: VotersOf(Voter{ID: 1})}, slices.Values([][]byte{{1}})); err != nil {
 			t.Fatal(err)
 		}
 		var crashed []*vfs.Mem

@@ -169,16 +169,19 @@ func WriteStored(fsys vfs.FS, metadataLogDir string, s *Stored, records iter.Seq
 	if err := fsys.SyncDir(metadataLogDir); err != nil {
 		return err
 	}
-	return writeSnapshot(fsys, dir, SnapshotID{s.EndOffset, s.Epoch}, s.Timestamp, 0, voterControls(s.KRaftVersion, s.Voters, s.Timestamp), records)
+	head := Head{Timestamp: s.Timestamp}
+	if s.KRaftVersion >= 1 {
+		head.Voters = s.Voters
+	}
+	return writeSnapshot(fsys, dir, SnapshotPosition{ID: SnapshotID{s.EndOffset, s.Epoch}}, head, records)
 }
 
 // voterControls are the control records of a snapshot of a quorum that keeps its voters in the log. They share a batch with
 // the snapshot's header and must share its timestamp: Kafka refuses any other.
-func voterControls(kraft int16, voters *wire.VotersRecord, timestamp int64) []record.Record {
-	timestamp = max(timestamp, 0)
-	if kraft < 1 || voters == nil {
+func voterControls(voters Voters, timestamp int64) []record.Record {
+	if voters == nil {
 		return nil
 	}
-	version := wire.KRaftVersionRecord{KraftVersion: kraft}
+	version := wire.KRaftVersionRecord{KraftVersion: 1}
 	return []record.Record{record.ControlRecord(record.ControlKRaftVersion, version.AppendTo(nil, 0), timestamp), record.ControlRecord(record.ControlVoters, voters.AppendTo(nil, 0), timestamp)}
 }

@@ -110,7 +110,10 @@ func (n *Node) takeSnapshot() {
 		n.taking.Store(false)
 		return
 	}
-	size, controls := n.since.Swap(0), voterControls(int16(n.kraft.Load()), n.voters.Load(), covered.stamp)
+	size, head := n.since.Swap(0), Head{Timestamp: covered.stamp, Electors: n.electors}
+	if n.KRaftVersion() >= 1 {
+		head.Voters = n.voters.Load()
+	}
 	if covered.end <= n.covered.Load() { // there was nothing but changes of leader
 		n.taking.Store(false)
 		return
@@ -123,7 +126,7 @@ func (n *Node) takeSnapshot() {
 		}()
 		began := time.Now()
 		id := SnapshotID{end: covered.end, epoch: covered.epoch}
-		if err := writeSnapshot(n.store.fs, n.store.dir, id, covered.stamp, covered.index, controls, records); err != nil {
+		if err := n.store.WriteSnapshot(SnapshotPosition{id, covered.index}, head, records); err != nil {
 			n.covered.Store(-1)
 			n.failed.Add(size) // and so the next look at retention is the next try
 			n.log.Error("writing a snapshot of the metadata failed; the node retries", "in", retainInterval, "err", err)
@@ -159,29 +162,29 @@ const (
 
 // install fetches a snapshot of another voter and puts it in place.
 func (n *Node) install(i Install) {
-	voters, err := n.fetchSnapshot(i)
+	head, err := n.fetchSnapshot(i)
 	if err != nil {
 		n.log.Warn("fetching a snapshot of the metadata failed; the node retries", "from", i.From, "snapshot", i.ID.String(), "err", err)
 	} else {
 		n.log.Info("fetched a snapshot of the metadata", "from", i.From, "snapshot", i.ID.String())
 	}
 	n.mu.Lock()
-	n.step.Installed(i.ID, voters, err)
+	n.step.Installed(i.ID, head, err)
 	n.mu.Unlock()
 	n.poke()
 }
 
-func (n *Node) fetchSnapshot(i Install) (Voters, error) {
+func (n *Node) fetchSnapshot(i Install) (Head, error) {
 	if n.o.Ask == nil {
-		return nil, fmt.Errorf("node %d cannot be asked for it", i.From)
+		return Head{}, fmt.Errorf("node %d cannot be asked for it", i.From)
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, installWithin)
 	defer cancel()
 	content, _, err := n.getSnapshot(ctx, i)
 	if err != nil {
-		return nil, err
+		return Head{}, err
 	}
-	return content.voters, nil
+	return content.head(), nil
 }
 
 // getSnapshot fetches one snapshot at a time. A voter that has heard of no leader for a while fetches by itself, and the next leader may offer

@@ -23,7 +23,7 @@ func TestOneSnapshotIsFetchedTwiceAtOnce(t *testing.T) {
 	if err := other.MkdirAll("/", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeSnapshot(other, "/", id, 0, 9, nil, slices.Values([][]byte{[]byte("one"), []byte("two")})); err != nil {
+	if err := writeSnapshot(other, "/", SnapshotPosition{id, 9}, Head{}, slices.Values([][]byte{[]byte("one"), []byte("two")})); err != nil {
 		t.Fatal(err)
 	}
 	file, err := vfs.ReadFile(other, path.Join("/", id.String()))
@@ -117,7 +117,7 @@ func TestASnapshotThatIsLateIsNotTheNewest(t *testing.T) {
 	}
 	n.takeSnapshot()
 	later := SnapshotPosition{SnapshotID{end: 100, epoch: 1}, 50}
-	if err := writeSnapshot(disk, n.store.dir, later.ID, 0, later.Index, nil, slices.Values([][]byte{[]byte("two")})); err != nil {
+	if err := writeSnapshot(disk, n.store.dir, later, Head{}, slices.Values([][]byte{[]byte("two")})); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.happen(event{restore: &later}, &d); err != nil {

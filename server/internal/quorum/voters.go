@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -78,17 +79,6 @@ func describe(all Voters) string {
 		}
 	}
 	return strings.Join(names, ", ")
-}
-
-// VotersIn returns the voters that a batch of the log names; nil for most batches.
-func VotersIn(b record.Batch) (Voters, error) {
-	if !b.Control() {
-		return nil, nil
-	}
-	var s Stored
-	var d record.Decompressor
-	err := s.control(b, &d)
-	return s.Voters, err
 }
 
 // votersFrom are the voters from a Raft index on.
@@ -219,18 +209,36 @@ func (s *Step) lookVoters(entries []*pb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
-	changed := false
-	for len(s.sets) > 1 && s.latest().index >= entries[0].GetIndex() {
-		s.sets, changed = s.sets[:len(s.sets)-1], true
+	before, first := s.latest(), entries[0].GetIndex()
+	for len(s.sets) > 1 && s.latest().index >= first {
+		s.sets = s.sets[:len(s.sets)-1]
+	}
+	for len(s.electors) > 1 && s.electors[len(s.electors)-1].index >= first {
+		s.electors = s.electors[:len(s.electors)-1]
 	}
 	for _, e := range entries {
-		if voters, err := VotersIn(e.GetData()); err == nil && voters != nil {
-			s.sets, changed = append(s.sets, votersFrom{e.GetIndex(), voters}), true
+		if err := s.noteVoters(Entry{e.GetIndex(), e.GetData()}); err != nil {
+			s.o.Log.Debug("a control record cannot be read", "err", err) // the node stops when it applies the record
 		}
 	}
-	if changed {
+	if s.latest() != before {
 		s.enforce()
 	}
+}
+
+// noteVoters records the voters and the election that an entry names.
+func (s *Step) noteVoters(e Entry) error {
+	var named Head
+	if err := named.Apply(e.Batch); err != nil {
+		return err
+	}
+	if named.Voters != nil {
+		s.sets = append(s.sets, votersFrom{e.Index, named.Voters})
+	}
+	if named.Electors != nil {
+		s.electors = append(s.electors, electorsFrom{e.Index, named.Electors})
+	}
+	return nil
 }
 
 // settled reports whether the voters in force are committed, and with them something of the epoch that this node leads. Before that
@@ -286,10 +294,13 @@ func (s *Step) Fetches() bool {
 // orphaned is how long a voter does without a leader before it fetches.
 const orphaned = 2 * time.Second
 
-// Position returns where an observer's log continues: after the last committed batch.
-func (s *Step) Position() (end int64, epoch int32) { return s.committed, int32(s.last.term) }
+// NextFetch returns what an observer asks for: the batches after the last committed one.
+func (s *Step) NextFetch() Fetch {
+	return Fetch{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history,
+		Offset: s.committed, LastEpoch: int32(s.last.term), LastTimestamp: s.last.timestamp}
+}
 
-// Fetched takes committed batches that an observer has fetched from the leader; they must begin at Position. A fetch without batches
+// Fetched takes committed batches that an observer has fetched from the leader; they must begin at NextFetch. A fetch without batches
 // counts as a heartbeat.
 func (s *Step) Fetched(leader Leadership, batches []record.Batch) {
 	state, _, term := s.state()
@@ -301,27 +312,36 @@ func (s *Step) Fetched(leader Leadership, batches []record.Batch) {
 	for i, b := range batches {
 		m.Entries = append(m.Entries, &pb.Entry{Index: ptr(s.last.index + 1 + uint64(i)), Term: ptr(uint64(b.LeaderEpoch())), Data: b})
 	}
+	if s.refuses(Sender{}, m) {
+		return
+	}
 	s.heard = true
 	s.step(m)
 	s.collect()
 }
 
 // FetchedSnapshot takes a snapshot that lies in the store's directory, of a leader whose log begins behind this observer's end.
-func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, voters Voters) {
+func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head Head) {
 	state, _, term := s.state()
 	if state == raft.StateLeader || p.ID.end <= s.committed {
 		return
 	}
 	s.restore(&pb.Message{Type: pb.MsgSnap.Enum(), From: ptr(raftID(leader.Node)), To: ptr(raftID(s.o.NodeID)), Term: ptr(max(term, uint64(leader.Epoch))),
-		Snapshot: &pb.Snapshot{Data: p.ID.data(), Metadata: &pb.SnapshotMetadata{Index: ptr(p.Index), Term: ptr(uint64(p.ID.epoch))}}}, voters)
+		Snapshot: &pb.Snapshot{Data: p.ID.data(), Metadata: &pb.SnapshotMetadata{Index: ptr(p.Index), Term: ptr(uint64(p.ID.epoch))}}}, head)
 }
 
-// restore gives Raft a snapshot that is in place. voters are those that it names, nil when the configuration does.
-func (s *Step) restore(m Message, voters Voters) {
-	if s.arriving = voters; voters == nil {
-		s.arriving = s.static
+// restore gives Raft a snapshot that is in place.
+func (s *Step) restore(m Message, head Head) {
+	m.Vote = ptr(uint64(head.Timestamp))
+	if s.refuses(Sender{}, m) {
+		return
 	}
-	m.Snapshot.Metadata.ConfState = s.confState(s.arriving)
+	s.arriving = head
+	s.arriving.Voters = cmp.Or(head.Voters, s.static)
+	if head.Electors == nil { // an earlier release has written it
+		s.arriving.Electors = s.electors[0].ids
+	}
+	m.Snapshot.Metadata.ConfState = s.confState(s.arriving.Voters)
 	s.heard = true
 	s.step(m)
 	s.collect()

@@ -51,28 +51,28 @@ func (w *world) fetch(n *node) {
 		if from == n || !n.step.Fetches() {
 			return
 		}
-		if from.step == nil || !from.leads || w.cut[[2]int32{from.id, n.id}] || w.cut[[2]int32{n.id, from.id}] {
+		if from.step == nil || !from.leads || from.begun != from.epoch || w.cut[[2]int32{from.id, n.id}] || w.cut[[2]int32{n.id, from.id}] {
 			n.step.Suspect(from.id)
 			w.turn(n)
 			return
 		}
 		leader := quorum.Leadership{Node: from.id, Epoch: from.epoch}
-		at, _ := n.step.Position()
-		end := from.applied.ID.End()
-		if at >= end {
-			n.step.Fetched(leader, nil)
-			w.turn(n)
+		next := n.step.NextFetch()
+		next.MaxBytes = 1 << 20
+		answer := quorum.Fetched{History: from.tip.historyID(), HighWatermark: from.applied.ID.End()}
+		if err := from.store.Serve(next, from.newest.ID, &answer); err != nil {
+			w.fail("node %d cannot read its log at offset %d: %v", from.id, next.Offset, err)
 			return
 		}
-		if at < from.store.StartOffset() {
+		n.diverged = answer.Diverging != nil
+		switch {
+		case n.diverged:
+			return
+		case answer.Snapshot != nil:
 			w.fetchSnapshot(n, from, leader)
 			return
 		}
-		bytes, err := from.store.Read(at, end, 1<<20)
-		if err != nil {
-			w.fail("node %d cannot read its log at offset %d: %v", from.id, at, err)
-			return
-		}
+		at, bytes := next.Offset, answer.Records
 		var batches []record.Batch
 		for len(bytes) > 0 {
 			b, rest, err := record.Next(bytes)
@@ -97,7 +97,7 @@ func (w *world) fetchSnapshot(n, from *node, leader quorum.Leadership) {
 		w.fail("node %d lacks its snapshot %s: %v", from.id, p.ID, err)
 		return
 	}
-	voters, err := n.store.PlaceSnapshot(p.ID, file)
+	head, err := w.place(n, p.ID, file)
 	if err != nil {
 		w.fail("node %d cannot place a snapshot: %v", n.id, err)
 		return
@@ -106,7 +106,7 @@ func (w *world) fetchSnapshot(n, from *node, leader quorum.Leadership) {
 		w.stop(n, nil)
 		return
 	}
-	n.arriving = voters
-	n.step.FetchedSnapshot(leader, p, voters)
+	n.arriving = head
+	n.step.FetchedSnapshot(leader, p, head)
 	w.turn(n)
 }

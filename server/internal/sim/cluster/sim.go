@@ -6,6 +6,8 @@
 // After every event it checks that an epoch has one leader, and that the batch committed at an index is the same on all nodes and never
 // changes. At the end everything heals, and within a bounded time all nodes must have the same log and commit again. Then, in some runs, the
 // disk of the leader hangs: see hang.go.
+//
+// RunSlow adds what happens to a cluster once in years, to its disks and its settings: see slow.go.
 package cluster
 
 import (
@@ -24,13 +26,18 @@ import (
 // Report says what a run did. Hash is that of its transcript.
 type Report struct {
 	Events, Crashes, Cuts, Hangs, Leaders, Committed, Installed, Reforms int
-	Hash                                                                 uint64
+	// Of RunSlow: the disks that were exchanged, the changes of the static voters, the runs in which metadata could not be saved, and
+	// the nodes that refused to follow at the end.
+	Exchanged, Relisted, Excused, Refusing int
+	Hash                                   uint64
 }
 
 const (
 	chaosFor = 5 * time.Second
 	healFor  = 30 * time.Second
 	dir      = "/meta"
+	// clockSkewMs is how much the wall clock of a node is ahead of the one before it.
+	clockSkewMs = 1_000_003
 )
 
 // world is the cluster and all that happens to it.
@@ -46,7 +53,11 @@ type world struct {
 	cut     map[[2]int32]bool
 	last    map[[2]int32]time.Duration // when the last message of a link arrives: they stay in order
 
-	ledger     map[uint64]string // what is committed, by Raft index
+	slowEvents
+
+	wallMs     int64             // the wall clock at the start
+	links      map[linkKey]*link // all that was committed, in any history
+	ledger     map[uint64]*link  // what this cluster has committed, by Raft index
 	leaders    map[int32]int32   // by epoch
 	report     Report
 	transcript events.Transcript
@@ -69,14 +80,50 @@ type node struct {
 	acked    time.Duration // when it last committed a batch of an epoch that it led, and so could answer its client
 	applied  quorum.SnapshotPosition
 	newest   quorum.SnapshotPosition
-	voters   quorum.Voters // that are committed here
-	arriving quorum.Voters // those of a snapshot that was fetched
+	tip      *link       // the last batch that is committed here; nil before the first
+	head     quorum.Head // as of that batch
+	arriving quorum.Head // of a snapshot that was fetched
+	slowNode
 }
 
 // Run runs one seed with so many voters at first, and spare nodes without a vote. Without these the voters stay the same. A broken
 // invariant is an *events.Violation.
 func Run(seed uint64, voters, spare int, broken quorum.Broken) (report Report, err error) {
-	w := &world{dice: rand.New(rand.NewPCG(seed, 7)), broken: broken, chaos: true, cut: map[[2]int32]bool{}, last: map[[2]int32]time.Duration{}, ledger: map[uint64]string{}, leaders: map[int32]int32{}}
+	w := newWorld(seed, broken)
+	return w.judge(seed, func() {
+		var founders []quorum.Voter
+		for i := range voters {
+			founders = append(founders, quorum.Voter{ID: int32(i + 1)})
+		}
+		w.reforms = spare > 0
+		for i := range voters + spare {
+			n := &node{id: int32(i + 1), disk: w.format(founders)}
+			w.nodes = append(w.nodes, n)
+			w.start(n)
+		}
+		w.propose()
+		if w.reforms {
+			w.reform()
+		}
+		w.after(w.between(0, 300*time.Millisecond), w.harm) // the first election needs all voters
+		w.run(chaosFor)
+		w.heal()
+		healed := len(w.ledger)
+		w.await("everything was healed", healFor, func() error { return w.converged(healed) })
+		if seed%4 == 0 {
+			w.hangLeader()
+		}
+	})
+}
+
+func newWorld(seed uint64, broken quorum.Broken) *world {
+	return &world{dice: rand.New(rand.NewPCG(seed, 7)), broken: broken, chaos: true, wallMs: 1_800_000_000_000,
+		cut: map[[2]int32]bool{}, last: map[[2]int32]time.Duration{},
+		links: map[linkKey]*link{}, ledger: map[uint64]*link{}, leaders: map[int32]int32{}}
+}
+
+// judge runs a story, and reports how it went.
+func (w *world) judge(seed uint64, story func()) (report Report, err error) {
 	defer func() {
 		if p := recover(); p != nil { // a broken invariant of Raft or of the log
 			w.fail("%v", p)
@@ -86,35 +133,18 @@ func Run(seed uint64, voters, spare int, broken quorum.Broken) (report Report, e
 			err = w.transcript.Violation(seed, w.now, w.failure)
 		}
 	}()
-	var founders []quorum.Voter
-	for i := range voters {
-		founders = append(founders, quorum.Voter{ID: int32(i + 1)})
-	}
-	w.reforms = spare > 0
-	for i := range voters + spare {
-		n := &node{id: int32(i + 1), disk: vfs.NewMem()}
-		if err := quorum.Format(n.disk, dir, []wire.Message{&wire.FeatureLevelRecord{Name: "metadata.version", FeatureLevel: 33}}, founders); err != nil {
-			return report, err
-		}
-		if err := n.disk.SyncDir("/"); err != nil {
-			return report, err
-		}
-		w.nodes = append(w.nodes, n)
-		w.start(n)
-	}
-	w.propose()
-	if w.reforms {
-		w.reform()
-	}
-	w.harm()
-	w.run(chaosFor)
-	w.heal()
-	healed := len(w.ledger)
-	w.await("everything was healed", healFor, func() error { return w.converged(healed) })
-	if seed%4 == 0 {
-		w.hangLeader()
-	}
+	story()
 	return report, nil
+}
+
+// format returns an empty disk. Without founders the configuration names the voters.
+func (w *world) format(founders []quorum.Voter) *vfs.Mem {
+	disk := vfs.NewMem()
+	first := []wire.Message{&wire.FeatureLevelRecord{Name: "metadata.version", FeatureLevel: 33}}
+	if err := errors.Join(quorum.Format(disk, dir, first, founders), disk.SyncDir("/")); err != nil {
+		w.fail("a disk cannot be formatted: %v", err)
+	}
+	return disk
 }
 
 func (w *world) after(d time.Duration, do func()) { w.events.Plan(w.now+d, do) }
@@ -169,7 +199,7 @@ func (w *world) note(format string, args ...any) {
 
 // start opens a voter on its disk.
 func (w *world) start(n *node) {
-	if n.step != nil {
+	if n.step != nil || n.away {
 		return
 	}
 	if w.hangs(n) {
@@ -184,16 +214,18 @@ func (w *world) start(n *node) {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
 	}
-	step, err := quorum.NewStep(quorum.StepOptions{NodeID: n.id, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Kept: 3, Broken: w.broken}, found)
+	step, err := quorum.NewStep(quorum.StepOptions{NodeID: n.id, Static: n.static(), Observer: n.observes(),
+		Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Kept: 3, Broken: w.broken}, found)
 	if err != nil {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
 	}
 	n.store, n.step, n.writes, n.writing, n.epoch, n.applied, n.newest = store, step, nil, false, -1, found.Snapshot, found.Snapshot
-	n.leads, n.voters = false, found.Voters
+	n.leads, n.begun, n.diverged = false, -1, false
+	w.restore(n, found.Snapshot, found.Head)
 	n.life++
 	w.note("controller %d starts", n.id)
-	if w.reforms {
+	if w.reforms || w.slow {
 		w.fetch(n)
 	}
 	for _, e := range found.Entries {
@@ -232,7 +264,7 @@ func (w *world) later(n *node, d time.Duration, do func()) {
 // turn lets time pass for a voter and does what it says.
 func (w *world) turn(n *node) {
 	for again := true; again && n.step != nil && w.failure == nil; {
-		n.step.Tick(w.now+1, int64(w.now/time.Millisecond))
+		n.step.Tick(w.now+1, w.wallMs+w.now.Milliseconds()+int64(n.id)*clockSkewMs)
 		out := n.step.Output()
 		for _, m := range out.Send {
 			w.send(n, m)
@@ -243,7 +275,10 @@ func (w *world) turn(n *node) {
 		}
 		if out.Leader != nil && n.leads {
 			n.epoch = out.Leader.Epoch
-			if other, known := w.leaders[n.epoch]; known && other != n.id {
+			if n.forgot != nil && len(n.voters) == 1 {
+				w.excuse("node %d is the only voter, and has forgotten", n.id)
+			}
+			if other, known := w.leaders[n.epoch]; known && other != n.id && !w.excused && !w.strangers {
 				w.fail("nodes %d and %d both lead epoch %d", other, n.id, n.epoch)
 			}
 			w.leaders[n.epoch] = n.id
@@ -277,18 +312,13 @@ func (w *world) committed(n *node, e quorum.Committed) {
 		w.fail("node %d commits index %d behind %d", n.id, e.Index, n.applied.Index)
 		return
 	}
-	if known, ok := w.ledger[e.Index]; ok && known != string(e.Batch) {
-		w.fail("node %d commits %s at index %d, where another batch was committed", n.id, e.Batch, e.Index)
-		return
-	}
-	w.ledger[e.Index] = string(e.Batch)
+	w.extend(n, e)
 	if n.leads && e.Batch.LeaderEpoch() == n.epoch {
 		n.acked = w.now
+		w.begin(n)
 	}
-	if voters, err := quorum.VotersIn(e.Batch); err != nil {
+	if err := n.head.Apply(e.Batch); err != nil {
 		w.fail("node %d commits voters that cannot be read: %v", n.id, err)
-	} else if voters != nil {
-		n.voters = voters
 	}
 	n.applied = quorum.SnapshotPosition{ID: quorum.SnapshotOf(e.Batch.NextOffset(), e.Batch.LeaderEpoch()), Index: e.Index}
 	w.transcript.Routine(w.now, "controller %d commits index %d", n.id, e.Index)
@@ -336,7 +366,8 @@ func (w *world) sync(n *node, took time.Duration) {
 		}
 		for _, one := range writes {
 			if one.Snapshot != nil {
-				n.applied, n.newest, n.voters = *one.Snapshot, *one.Snapshot, n.arriving
+				n.applied, n.newest = *one.Snapshot, *one.Snapshot
+				w.restore(n, n.applied, n.arriving)
 				w.report.Installed++
 			}
 		}
@@ -350,7 +381,7 @@ func (w *world) takeSnapshot(n *node) {
 	if n.applied.Index < n.newest.Index+20 || w.hangs(n) || !w.one(4) {
 		return
 	}
-	if err := n.store.WriteSnapshot(n.applied, 0, n.voters, slices.Values([][]byte{{1}})); err != nil {
+	if err := n.store.WriteSnapshot(n.applied, n.head, slices.Values([][]byte{{1}})); err != nil {
 		w.fail("node %d writes no snapshot: %v", n.id, err)
 		return
 	}
@@ -363,19 +394,19 @@ func (w *world) install(n *node, i quorum.Install) {
 	w.later(n, w.between(time.Millisecond, 100*time.Millisecond), func() {
 		from := w.nodes[i.From-1]
 		err := errors.New("the other node is gone")
-		var voters quorum.Voters
+		var head quorum.Head
 		if from.store != nil && !w.hangs(n) && !w.cut[[2]int32{from.id, n.id}] {
 			var file []byte
 			if file, err = from.store.Snapshot(i.ID); err == nil {
-				voters, err = n.store.PlaceSnapshot(i.ID, file)
+				head, err = w.place(n, i.ID, file)
 			}
 		}
 		if w.chaos && w.one(3) { // between the snapshot and the log that it empties
 			w.stop(n, nil)
 			return
 		}
-		n.arriving = voters
-		n.step.Installed(i.ID, voters, err)
+		n.arriving = head
+		n.step.Installed(i.ID, head, err)
 		w.turn(n)
 	})
 }
@@ -384,6 +415,7 @@ func (w *world) install(n *node, i quorum.Install) {
 func (w *world) send(n *node, m quorum.Message) {
 	to := w.nodes[m.GetTo()-2] // Raft's ids are one more
 	link := [2]int32{n.id, to.id}
+	w.watchVote(n, m)
 	if w.cut[link] || w.chaos && w.one(50) {
 		return
 	}
@@ -417,7 +449,7 @@ func (w *world) send(n *node, m quorum.Message) {
 // propose keeps giving records to every node that takes itself for the leader.
 func (w *world) propose() {
 	for _, n := range w.nodes {
-		if n.step != nil && n.epoch >= 0 {
+		if n.step != nil && n.epoch >= 0 && (!w.slow || n.begun == n.epoch) {
 			if _, err := n.step.Propose(n.epoch, [][]byte{fmt.Appendf(nil, "%d at %d", n.id, w.now)}); err == nil {
 				w.turn(n)
 			}

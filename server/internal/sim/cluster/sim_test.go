@@ -31,7 +31,7 @@ func TestSeeds(t *testing.T) {
 		seed := first + ran
 		r, err := Run(seed, []int{3, 5, 1}[seed%3], []int{0, 2}[seed%2], 0)
 		if err != nil {
-			t.Fatalf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestSeeds ./server/internal/sim/cluster", err, seed)
+			t.Fatalf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run 'TestSeeds$' ./server/internal/sim/cluster", err, seed)
 		}
 		sum.Events += r.Events
 		sum.Crashes += r.Crashes
@@ -48,11 +48,59 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestSeedsOfSlowEvents is TestSeeds for the slow events.
+func TestSeedsOfSlowEvents(t *testing.T) {
+	first, seeds := number("SIM_SEED", 1), number("SIM_SEEDS", 40)
+	var sum Report
+	for seed := first; seed < first+seeds; seed++ {
+		r, err := RunSlow(seed, 0)
+		if err != nil {
+			t.Fatalf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestSeedsOfSlowEvents ./server/internal/sim/cluster", err, seed)
+		}
+		sum.Exchanged += r.Exchanged
+		sum.Relisted += r.Relisted
+		sum.Excused += r.Excused
+		sum.Refusing += r.Refusing
+	}
+	t.Logf("%d seeds: %d disks exchanged, %d lists changed, %d runs excused, %d nodes refused",
+		seeds, sum.Exchanged, sum.Relisted, sum.Excused, sum.Refusing)
+	if seeds >= 40 && (sum.Exchanged == 0 || sum.Relisted == 0 || sum.Refusing == 0 || sum.Excused > int(seeds)*3/4) {
+		t.Error("the runs did not do enough")
+	}
+}
+
+func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
+	for name, broken := range map[string]quorum.Broken{
+		"tells clusters apart by the cluster id": quorum.IgnoresHistories,
+		"compares only index and term":           quorum.IgnoresForks,
+		"lets empty voters elect each other":     quorum.TrustsEmptyVoters,
+		"counts votes by the configuration":      quorum.ForgetsElectors,
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := uint64(1); seed <= 1000; seed++ {
+				if _, err := RunSlow(seed, broken); err != nil {
+					t.Logf("found by %v", err)
+					return
+				}
+			}
+			t.Error("not found within 1,000 seeds")
+		})
+	}
+}
+
 func TestASeedRepeatsItself(t *testing.T) {
 	a, errA := Run(4, 3, 2, 0)
 	b, errB := Run(4, 3, 2, 0)
 	if a != b || errA != nil || errB != nil || a.Hash == 0 {
 		t.Errorf("%+v, %v\n%+v, %v", a, errA, b, errB)
+	}
+	a, errA = RunSlow(4, 0)
+	b, errB = RunSlow(4, 0)
+	if a != b || errA != nil || errB != nil {
+		t.Errorf("with a slow event: %+v, %v\n%+v, %v", a, errA, b, errB)
 	}
 }
 
@@ -69,9 +117,9 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		first  uint64
 	}{
 		{"answers before the sync", quorum.AnswersUnsynced, 0, 70},
-		{"forgets votes", quorum.ForgetsVotes, 0, 135},
+		{"forgets votes", quorum.ForgetsVotes, 0, 225},
 		{"takes its tail for committed", quorum.TrustsItsTail, 0, 1},
-		{"keeps the floor of what it cuts", quorum.KeepsFloors, 0, 75},
+		{"keeps the floor of what it cuts", quorum.KeepsFloors, 0, 120},
 		{"syncs nothing", quorum.SyncsNothing, 0, 1},
 		{"changes the voters in a hurry", quorum.HurriesVoters, 2, 1},
 		{"leads with a hung disk", quorum.LeadsHung, 0, 1},

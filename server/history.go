@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// The id of a history tells apart clusters that have the same cluster id (quorum/history.go). The first leader that finds none draws it.
+//
+// It is stored as a setting of a broker that cannot exist. Earlier releases and Apache Kafka end at a record that they do not know, and
+// drop tags from their snapshots. But they keep every setting of a broker, and read only their own. So the id needs no feature level, and
+// no second copy that could differ after a restore.
+const (
+	historyBroker = "-1"
+	historyKey    = "millrace.history.id"
+)
+
+// historyOf returns the id of an image's history, zero for none.
+func historyOf(image *metadata.Image) kafka.UUID {
+	id, err := kafka.ParseUUID(image.Config(kafka.ResourceBroker, historyBroker)[historyKey])
+	if err != nil {
+		return kafka.UUID{}
+	}
+	return id
+}
+
+// drawHistory gives the history an id if it has none. This node has just begun to lead, and its controller does not write yet.
+func (m *machine) drawHistory(epoch int32) {
+	_, open := m.InTransaction() // the controller will abort it, and the record with it
+	if open || !historyOf(m.Image()).IsZero() {
+		return
+	}
+	id := kafka.NewUUID().String()
+	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: historyBroker, Name: historyKey, Value: &id}
+	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
+	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
+		m.node.log.Info("the metadata has no id of its history yet; the next leader draws one", "err", err)
+	}
+}
+
+// awaitFirstLeader holds the start of a broker whose controller is empty until there is a leader. Empty voters wait for the others longer
+// than a broker waits for its registration.
+func (s *Server) awaitFirstLeader(ctx context.Context, n *node) error {
+	s.at("the quorum elects its first leader")
+	if err := n.quorum.AwaitLeader(ctx); err != nil {
+		return err
+	}
+	// The leader may have been away when this node checked its settings.
+	if stored := n.quorum.Membership(); !stored.Dynamic && outvote(s.cfg.voterIDs(), stored.IDs) && len(stored.IDs) > 0 {
+		return s.checkStaticVoters(ctx, n, stored.IDs)
+	}
+	return nil
+}

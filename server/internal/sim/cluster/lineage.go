@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"encoding/binary"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/quorum"
+)
+
+// link is a committed batch with all that came before it. The links of a run form a tree for each cluster, and one branch is a history.
+type link struct {
+	parent  *link
+	index   uint64
+	batch   string
+	history kafka.UUID // as the state machine has it after this batch
+	foreign bool       // it continues the other cluster
+}
+
+// linkKey is what a snapshot says of its last batch. The clocks of the nodes differ, so no two batches have the same.
+type linkKey struct {
+	id        quorum.SnapshotID
+	timestamp int64
+}
+
+func (l *link) historyID() kafka.UUID {
+	if l == nil {
+		return kafka.UUID{}
+	}
+	return l.history
+}
+
+// continues reports whether l is an earlier link, or a later state of it.
+func (l *link) continues(earlier *link) bool {
+	for l != nil && earlier != nil && l.index > earlier.index {
+		l = l.parent
+	}
+	return earlier == nil || l == earlier
+}
+
+// extend gives a committed batch to the state machine of a node. Each batch must follow the same one on all nodes, and the cluster must
+// have one history unless it is excused.
+func (w *world) extend(n *node, e quorum.Committed) {
+	key := linkKey{quorum.SnapshotOf(e.Batch.NextOffset(), e.Batch.LeaderEpoch()), e.Batch.MaxTimestamp()}
+	l := w.links[key]
+	if l == nil {
+		l = &link{parent: n.tip, index: e.Index, batch: string(e.Batch), history: n.tip.historyID(), foreign: n.tip != nil && n.tip.foreign}
+		if id, ok := historyIn(e.Batch); ok {
+			l.history = id
+		}
+		w.links[key] = l
+	}
+	if l.parent != n.tip || l.batch != string(e.Batch) {
+		w.fail("node %d mixes two histories: it commits %s at index %d, behind another batch than its leader", n.id, e.Batch, e.Index)
+	}
+	if known := w.ledger[e.Index]; known != nil && known != l && !l.foreign && !w.excused {
+		w.fail("node %d commits %s at index %d, where another batch was committed", n.id, e.Batch, e.Index)
+	}
+	if !l.foreign {
+		w.ledger[e.Index] = l
+	}
+	w.reach(n, l)
+}
+
+// restore gives a snapshot to the state machine of a node.
+func (w *world) restore(n *node, p quorum.SnapshotPosition, head quorum.Head) {
+	n.head = head
+	w.reach(n, w.links[linkKey{p.ID, head.Timestamp}])
+}
+
+func (w *world) reach(n *node, tip *link) {
+	n.tip = tip
+	n.step.SetHistory(tip.historyID())
+	if n.forgot != nil && tip != nil && !tip.foreign && tip.index > n.forgot.index+inFlight {
+		n.forgot = nil
+	}
+}
+
+// place puts a snapshot beside the log of a node. It must not replace metadata that the node has committed. Only a fork with the same
+// history id cannot be seen, once the leader has forgotten the batches where it began.
+func (w *world) place(n *node, id quorum.SnapshotID, file []byte) (quorum.Head, error) {
+	head, err := n.store.PlaceSnapshot(id, file)
+	if err != nil {
+		return head, err
+	}
+	l := w.links[linkKey{id, head.Timestamp}]
+	if !l.continues(n.tip) && !n.tip.continues(l) && !n.tip.history.IsZero() && (l.history != n.tip.history || !w.excused && !l.foreign) {
+		w.fail("node %d replaces its metadata by the snapshot %s of another history", n.id, id)
+	}
+	return head, nil
+}
+
+// begin is what a leader does when the first batch of its epoch is committed: it draws the id of the history, if there is none.
+func (w *world) begin(n *node) {
+	if n.begun == n.epoch {
+		return
+	}
+	n.begun = n.epoch
+	if w.slow && n.tip.history.IsZero() {
+		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{historyRecord}, w.dice.Uint64()), w.dice.Uint64())
+		if _, err := n.step.Propose(n.epoch, [][]byte{id}); err != nil {
+			n.begun = -1 // it hands over, and tries again with its next batch
+		}
+	}
+}
+
+// historyRecord is the first byte of the record with the id of a history.
+const historyRecord = 'H'
+
+func historyIn(b record.Batch) (id kafka.UUID, ok bool) {
+	var d record.Decompressor
+	for r, err := range b.Records(&d) {
+		if err == nil && !b.Control() && len(r.Value) == 1+len(id) && r.Value[0] == historyRecord {
+			return kafka.UUID(r.Value[1:]), true
+		}
+	}
+	return id, false
+}
