@@ -10,8 +10,10 @@ import (
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
 // How a node leaves its cluster for good: Drain, wait until Replicas is 0, Retire. The node asks the controller itself, so it needs no login.
@@ -155,8 +157,20 @@ func (s *Server) removeVote(ctx context.Context) error {
 	}
 	request := wire.NewRemoveRaftVoterRequest()
 	request.ClusterID, request.VoterID, request.VoterDirectoryID = &s.clusterID, me, n.dirs.metadata
-	request.LeastVoters = leastVoters // only the leader knows of the others that retire now
-	answer, err := n.controllers.Call(ctx, leader, laneOf(request), request)
+	return retireAt(ctx, n.askController, leader, request)
+}
+
+// retireAt has the leader remove a voter, if leastVoters remain. Only the leader knows of the others that retire now.
+func retireAt(ctx context.Context, ask quorum.Ask, leader int32, request *wire.RemoveRaftVoterRequest) error {
+	level, err := api.ProbeLevel(ctx, ask, leader)
+	if err != nil {
+		return err
+	}
+	if level < metadata.TieredLevel { // the tag came with that release, and earlier ones skip it
+		return kafka.PolicyViolation.Errorf("node %d leads with a release that does not check how many voters remain", leader)
+	}
+	request.LeastVoters = leastVoters
+	answer, err := ask(ctx, leader, request)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,78 @@
+package definitions_test
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/wire/definitions"
+)
+
+// A node of an earlier release skips a tag that it does not know, and does the rest of the request. If the tag is a condition or a check,
+// the sender believes in a safety that it does not have. So each private tag of a request is listed here, under the reason why that
+// cannot happen to it.
+var privateTags = map[string][]string{
+	"the sender has made sure of the receiver's release, by a feature level or a probe": {
+		"AlterPartition: link_raise link_open link_restart link_complete_ms link_complete_end link_stale",
+		"CreateAcls: link",
+		"CreateTopics: link",
+		"OffsetCommit: link",
+		"RemoveRaftVoter: least_voters",
+	},
+	"the tag asks for more in the response, and the sender sees that it is missing": {
+		"DescribeCluster: processes",
+		"DescribeConfigs: link",
+		"DescribeLogDirs: rates",
+		"DescribeUserScramCredentials: keys",
+		"ListOffsets: timestamps_at from_node",
+		"ListPartitionReassignments: explain",
+		"ListTransactions: hold",
+	},
+	"the request is invalid without the tag": {
+		"AlterUserScramCredentials: keys",
+	},
+	"the receiver acts as its release always has, and the sender takes no risk on the tag": {
+		"AlterPartition: hands_over handed_over successor",
+		"BrokerHeartbeat: hands_over stamps log_ends objections",
+		"BrokerRegistration: tailless stamps",
+		"Envelope: broker_id listener_name ticket_epoch ticket_issued_ms ticket_topics ticket_since_offset ticket_waited_ms",
+		"Fetch: flushed_offset must_flush history_id last_timestamp",
+		"InitializeShareGroupState: topic_stamp",
+		"ReadShareGroupState: topic_stamp",
+		"ReportLoad: settings",
+		"WriteShareGroupState: topic_stamp",
+	},
+}
+
+func TestEachPrivateTagOfARequestMayBeSkipped(t *testing.T) {
+	const firstPrivateTag = 20000
+	listed := make(map[string]bool)
+	for _, lines := range privateTags {
+		for _, line := range lines {
+			api, fields, _ := strings.Cut(line, ":")
+			for field := range strings.FieldsSeq(fields) {
+				listed[api+": "+field] = true
+			}
+		}
+	}
+	for _, api := range definitions.Load().APIs {
+		fields := slices.Clone(api.Request.Fields)
+		for _, s := range api.Request.Structs() {
+			fields = append(fields, s.Fields...)
+		}
+		for _, f := range fields {
+			name := api.Name + ": " + f.Name
+			if f.Tag < firstPrivateTag {
+				continue
+			}
+			if !listed[name] {
+				t.Errorf("%s is not in privateTags: what does a node do that skips it?", name)
+			}
+			delete(listed, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		t.Errorf("%s is no private tag", name)
+	}
+}
