@@ -77,7 +77,10 @@ func (p stoppingPeers) Fetch(ctx context.Context, to int32, n, lane int, r *wire
 	a := &response.Responses[0].Partitions[0]
 	if first, _, torn := record.Next(a.Records); torn == nil && first != nil && first.BaseOffset() >= p.reach.Load() {
 		a.Records = nil
-		time.Sleep(time.Second)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
 	}
 	return response, release, nil
 }
@@ -537,4 +540,24 @@ func TestAnUpgradeCopiesOnlyWhatMayLackATombstone(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The leader compacts further during a copy. What the next batch relies on is durable before that batch is.
+func TestACrashDoesNotLowerTheBasisOfACopy(t *testing.T) {
+	inStory(t, []int32{1, 2}, func(t *testing.T, s *story) {
+		s.reach[2].Store(0)
+		s.fill(1, "k", 20)
+		s.compact(1, 1)
+		s.reach[2].Store(2)
+		time.Sleep(time.Minute)
+		first := s.partition(2).basis()
+		s.compact(1, 1)
+		s.reach[2].Store(3)
+		until(t, "the next batch is flushed", func() bool { return s.partition(2).log.Flushed() == 3 })
+		want, disk := s.partition(2).basis(), s.nodes[2].fs.(*vfs.Mem).CrashClone(vfs.CrashOptions{})
+		check(t, "the basis has risen", want.Offset > first.Offset, true)
+		s.away(2)
+		s.restart(2, func(*vfs.Mem) *vfs.Mem { return disk })
+		check(t, "the basis after a power cut", s.partition(2).basis(), want)
+	})
 }
