@@ -87,7 +87,7 @@ func (w *world) checkCopies(by *node, p int32, removed map[int64]string) {
 	}
 	for _, offset := range slices.Sorted(maps.Keys(removed)) {
 		number, isRecord := numberOf(removed[offset])
-		replaced := w.mix.compacted && (newest[w.mix.keyOf(number)] > number || w.mix.mayBeDeleted(p, number) || w.ledger.aborted[number])
+		replaced := w.mix.compacted && (newest[w.mix.keyOf(number)] > number || w.mix.mayBeDeleted(p, number) || w.mayBeAborted(p, number))
 		if isRecord && !replaced && !copies[fmt.Sprint(offset, " ", removed[offset])] {
 			w.fail("broker %d has destroyed the last copy of the committed record at offset %d of partition %d", by.id, offset, p)
 		}

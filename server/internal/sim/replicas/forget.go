@@ -86,6 +86,13 @@ func (m *mix) mayBeDeleted(p int32, number int) bool {
 	return m.forgets != nil && m.forgets.tombstones[p][m.keyOf(number)] > number
 }
 
+// mayBeAborted reports whether the transaction of a record may have ended with an abort. If an unclean election drops its commit marker,
+// the producer's next marker ends it.
+func (w *world) mayBeAborted(p int32, number int) bool {
+	aborted, transactional := w.ledger.aborted[number]
+	return aborted || transactional && w.mix.forgets != nil && w.ledger.since[p] > 0
+}
+
 // transactor returns the producer for the transaction of a record.
 func (m *mix) transactor(p int32, number int) *transactor {
 	if m.forgets == nil {

@@ -261,7 +261,7 @@ func (w *world) checkDrawn(p int32) {
 		got, there := stored[offset]
 		number, isRecord := numberOf(want)
 		compacted := !there && w.mix.compacted &&
-			(!isRecord || l.aborted[number] || last[w.mix.keyOf(number)] > offset || w.mix.mayBeDeleted(p, number))
+			(!isRecord || w.mayBeAborted(p, number) || last[w.mix.keyOf(number)] > offset || w.mix.mayBeDeleted(p, number))
 		if compacted {
 			w.report.Compacted++
 		} else if got != want && (there || offset >= l.deletions.asked[p]) {
