@@ -31,6 +31,9 @@ func TestSeedsWithLinkedTiers(t *testing.T) {
 			sum.Crashes, sum.Moves, sum.Tiered = sum.Crashes+r.Crashes, sum.Moves+r.Moves, sum.Tiered+r.Tiered
 			sum.Restarts, sum.Diverged = sum.Restarts+r.Restarts, sum.Diverged+r.Diverged
 		})
+		if seed == first+seeds-1 && seeds >= enough && seeds < 20 && sum.Restarts == 0 { // few seeds begin a copy anew
+			seeds++
+		}
 	}
 	if t.Logf("%d seeds: %+v", seeds, sum); seeds >= enough && min(sum.Crashes, sum.Tiered, sum.Restarts) == 0 {
 		t.Error("the runs did not do enough")
