@@ -38,7 +38,8 @@ func TestNewVotersNeedAMajorityOfTheFormerOnes(t *testing.T) {
 	s.electors = []electorsFrom{{1, []int32{1, 2, 9}}}
 	s.Tick(time.Second, 0)
 	answer := func(from int32, kind pb.MessageType) (out Output) {
-		s.Receive(Sender{Node: from}, &pb.Message{Type: &kind, From: ptr(raftID(from)), To: ptr(raftID(1)), Term: ptr(uint64(2)), Index: ptr(uint64(3))})
+		s.Receive(Sender{Node: from},
+			&pb.Message{Type: &kind, From: ptr(raftID(from)), To: ptr(raftID(1)), Term: ptr(uint64(2)), Index: ptr(uint64(3))})
 		out = s.Output()
 		for _, w := range out.Write {
 			s.Persisted(w.Number)

@@ -188,7 +188,8 @@ func (s *Store) each(from int64, f func(record.Batch) error) error {
 
 // found reads the log behind a snapshot.
 func (s *Store) found(content *snapshotContent) (Found, error) {
-	f := Found{content: content, Head: content.head(), End: s.stored.EndOffset(), Vote: Vote{Epoch: max(s.voted.LeaderEpoch, content.id.epoch, 0), For: kafka.NoNode}}
+	f := Found{content: content, Head: content.head(), End: s.stored.EndOffset(),
+		Vote: Vote{Epoch: max(s.voted.LeaderEpoch, content.id.epoch, 0), For: kafka.NoNode}}
 	if s.state.index == 1 {
 		// Raft takes no snapshot at index 0, but the voters it must know: the first batch of a cluster has the index 2.
 		s.state.index++
