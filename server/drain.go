@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -157,16 +158,18 @@ func (s *Server) removeVote(ctx context.Context) error {
 	}
 	request := wire.NewRemoveRaftVoterRequest()
 	request.ClusterID, request.VoterID, request.VoterDirectoryID = &s.clusterID, me, n.dirs.metadata
-	return retireAt(ctx, n.askController, leader, request)
+	return retireAt(ctx, n.askController, leader, n.quorum.Membership().IDs, request)
 }
 
-// retireAt has the leader remove a voter, if leastVoters remain. Only the leader knows of the others that retire now.
-func retireAt(ctx context.Context, ask quorum.Ask, leader int32, request *wire.RemoveRaftVoterRequest) error {
+// retireAt has the leader remove a voter, if leastVoters remain. Only the leader knows of the others that retire now. A leader
+// before metadata.TieredLevel skips that condition. Under such a leader the voters with the lowest ids stay, so that enough remain
+// whichever others retire.
+func retireAt(ctx context.Context, ask quorum.Ask, leader int32, voters []int32, request *wire.RemoveRaftVoterRequest) error {
 	level, err := api.ProbeLevel(ctx, ask, leader)
 	if err != nil {
 		return err
 	}
-	if level < metadata.TieredLevel { // the tag came with that release, and earlier ones skip it
+	if level < metadata.TieredLevel && slices.Index(voters, request.VoterID) < leastVoters {
 		return kafka.PolicyViolation.Errorf("node %d leads with a release that does not check how many voters remain", leader)
 	}
 	request.LeastVoters = leastVoters

@@ -9,13 +9,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-func TestARetiringVoterKeepsItsVoteUnderALeaderThatDoesNotCount(t *testing.T) {
+func TestThreeVotersStayUnderALeaderThatDoesNotCount(t *testing.T) {
 	for _, c := range []struct {
 		features []wire.ApiVersionsResponseSupportedFeatures
+		voter    int32
 		want     kafka.ErrorCode
 	}{
-		{nil, kafka.PolicyViolation},
-		{[]wire.ApiVersionsResponseSupportedFeatures{{Name: metadata.LinkFeature, MaxVersion: metadata.TieredLevel}}, kafka.None},
+		{nil, 3, kafka.PolicyViolation},
+		{nil, 4, kafka.None},
+		{[]wire.ApiVersionsResponseSupportedFeatures{{Name: metadata.LinkFeature, MaxVersion: metadata.TieredLevel}}, 3, kafka.None},
 	} {
 		removed := false
 		leader := func(_ context.Context, _ int32, request wire.Message) (wire.Message, error) {
@@ -25,9 +27,9 @@ func TestARetiringVoterKeepsItsVoteUnderALeaderThatDoesNotCount(t *testing.T) {
 			}
 			return &wire.ApiVersionsResponse{SupportedFeatures: c.features}, nil
 		}
-		err := retireAt(t.Context(), leader, 1, wire.NewRemoveRaftVoterRequest())
+		err := retireAt(t.Context(), leader, 1, []int32{1, 2, 3, 4}, &wire.RemoveRaftVoterRequest{VoterID: c.voter})
 		if kafka.CodeOf(err) != c.want || removed != (c.want == kafka.None) {
-			t.Errorf("a leader with %v: %v, removed: %v", c.features, err, removed)
+			t.Errorf("voter %d, a leader with %v: %v, removed: %v", c.voter, c.features, err, removed)
 		}
 	}
 }
