@@ -150,9 +150,13 @@ var errMore = errors.New("the next request continues")
 
 // run replays the ranges, or as much of them as one request may.
 func (r *replay) run(ctx context.Context, client *kgo.Client, ranges []scan.Range, out *rest.Replayed) error {
-	began, replayed := time.Now(), 0
+	var began time.Time // with the first part, so that a request gets further however long it waits for that
+	replayed := 0
 	tail := scan.Tail{Client: client, Topic: r.queue}
 	err := tail.Read(ctx, ranges, func(p scan.Part) error {
+		if began.IsZero() {
+			began = time.Now()
+		}
 		for {
 			if time.Since(began) > replayTime || replayed >= replayRecords {
 				return errMore

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
@@ -25,7 +26,7 @@ func Find(ctx context.Context, leaders offsets.Leaders, at offsets.Position,
 		tail := Tail{Client: leaders.Client, Topic: topic, Isolation: IsolationOf(leaders.Committed)}
 		first, err := tail.last(ctx, ranges[topic], at.N)
 		if err != nil {
-			return nil, fmt.Errorf("counting the last %d records: %w", at.N, err)
+			return nil, fmt.Errorf("counting the last %d records, which reads them; an offset or a time does not: %w", at.N, err)
 		}
 		for p, offset := range first {
 			found[kafka.TopicPartition{Topic: topic, Partition: p}] = offset
@@ -53,7 +54,7 @@ func (t *Tail) last(ctx context.Context, ranges []Range, n int64) (map[int32]int
 		if len(windows) == 0 {
 			break
 		}
-		err := t.Read(ctx, windows, func(p Part) error {
+		err := t.readPromptly(ctx, windows, func(p Part) error {
 			lacking[p.Partition] -= int64(len(p.Records))
 			return nil
 		})
@@ -62,7 +63,7 @@ func (t *Tail) last(ctx context.Context, ranges []Range, n int64) (map[int32]int
 		}
 		final = append(final, slices.DeleteFunc(windows, func(w Range) bool { return lacking[w.Partition] > 0 })...)
 	}
-	return first, t.Read(ctx, final, func(p Part) error {
+	return first, t.readPromptly(ctx, final, func(p Part) error {
 		surplus := -lacking[p.Partition]
 		if surplus < int64(len(p.Records)) {
 			first[p.Partition] = p.Records[surplus].Offset
@@ -72,4 +73,20 @@ func (t *Tail) last(ctx context.Context, ranges []Range, n int64) (map[int32]int
 		lacking[p.Partition] += int64(len(p.Records))
 		return nil
 	})
+}
+
+// readPromptly is Read that gives up when no partition has moved for endsTimeout.
+func (t *Tail) readPromptly(ctx context.Context, ranges []Range, each func(Part) error) error {
+	reading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stalled := time.AfterFunc(endsTimeout, cancel)
+	defer stalled.Stop()
+	err := t.Read(reading, ranges, func(p Part) error {
+		stalled.Reset(endsTimeout)
+		return each(p)
+	})
+	if err != nil && ctx.Err() == nil && reading.Err() != nil {
+		return fmt.Errorf("no records have come for %s: %v", endsTimeout, err)
+	}
+	return err
 }

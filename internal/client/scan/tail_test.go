@@ -404,3 +404,18 @@ func TestFindCountsRecords(t *testing.T) {
 		}
 	})
 }
+
+func TestFindGivesUpWhenNoRecordsCome(t *testing.T) {
+	inBubble(t, "", func(l log) {
+		l.CreateTopic("t", 1)
+		l.write("a b c", 1)
+		leaders := offsets.Leaders{Client: l.Client()}
+		spans, err := leaders.Spans(l.Context(), offsets.Partitions("t", 0))
+		l.must(err)
+		l.StopNode(l.leader())
+		_, err = scan.Find(l.Context(), leaders, offsets.Position{Kind: offsets.BeforeEnd, N: 2}, spans)
+		if err == nil || !strings.Contains(err.Error(), "no records have come") {
+			l.Errorf("without a leader: %v", err)
+		}
+	}, append(slices.Clone(twoBrokers), kafkatest.Property("default.replication.factor", "1"))...)
+}
