@@ -125,9 +125,10 @@ var sameFloor = map[[2]string]bool{
 
 // testsAbove are the higher rooms that the outside tests of a room import.
 var testsAbove = map[[2]string]bool{
-	{"connect/worker", "mirror"}:        true, // the page of settings and the connector files cover every plugin
-	{"server", "internal/client/moves"}: true, // its tests read the balancer as a client does
-	{"server", "internal/client/links"}: true, // and promote links as the commands do
+	{"server", "internal/client/health"}: true, // the status of a voter that has lost its disk
+	{"connect/worker", "mirror"}:         true, // the page of settings and the connector files cover every plugin
+	{"server", "internal/client/moves"}:  true, // its tests read the balancer as a client does
+	{"server", "internal/client/links"}:  true, // and promote links as the commands do
 
 	// A benchmark restores what the writer stored under a false clock.
 	{"internal/backup", "internal/backup/restore"}: true,
@@ -158,7 +159,7 @@ var libraries = map[string][]string{
 	"github.com/go-jose/go-jose/v4":           {"server/internal/login", "internal/oauth"},
 	"github.com/jcmturner/gokrb5/v8":          {"server/internal/login", "internal/gssapi", "internal/gssapi/..."},
 	"software.sslmate.com/src/go-pkcs12":      {"internal/keystore"},
-	"go.etcd.io/raft":                         {"server/internal/quorum"},
+	"go.etcd.io/raft":                         {"server/internal/quorum", "server/internal/sim/cluster"},
 	"google.golang.org/protobuf": {"server/internal/quorum", "registry/...", "connect/convert", "sql/query/decode", "internal/footprint",
 		"console/internal/example"},
 	"github.com/bufbuild/protocompile":         {"registry/format/protobuf"},

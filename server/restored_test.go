@@ -23,9 +23,9 @@ type replicaPair struct {
 	written int
 }
 
-func newReplicaPair(t *testing.T, minISR string) *replicaPair {
-	c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Controllers(1), kafkatest.Brokers(2),
-		kafkatest.Property("default.replication.factor", "2"), kafkatest.Property("min.insync.replicas", minISR))
+func newReplicaPair(t *testing.T, minISR string, options ...kafkatest.Option) *replicaPair {
+	c := kafkatest.Start(t, append(options, kafkatest.InMemory(), kafkatest.Controllers(1), kafkatest.Brokers(2),
+		kafkatest.Property("default.replication.factor", "2"), kafkatest.Property("min.insync.replicas", minISR))...)
 	c.CreateTopic("t", 1)
 	return &replicaPair{Cluster: c, t: t, client: c.Client(kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(100*time.Millisecond))}
 }
@@ -106,6 +106,32 @@ func TestABrokerOnAnOlderCopyErasesNothing(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Apache Kafka's checkpoint has no entry for a log whose start only retention has moved.
+func TestAFollowerWithoutASavedStartJoins(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newReplicaPair(t, "1", kafkatest.Property("log.roll.ms", "1000"), kafkatest.Property("log.segment.delete.delay.ms", "1"))
+		c.write(10)
+		time.Sleep(2 * time.Second)
+		c.write(10)
+		if err := c.deleteBefore(10); err != nil {
+			t.Fatal(err)
+		}
+		disk := c.Node(2).Files()
+		c.StopNode(2)
+		for _, name := range []string{"log-start-offset-checkpoint", "millrace-manifest", "millrace-durable-floor"} {
+			if err := disk.Remove("/data/" + name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.StartNode(2)
+		time.Sleep(5 * time.Second)
+		if isr := partition(t, c.Client(), "t").ISR; len(isr) != 2 {
+			t.Errorf("the ISR is %v", isr)
+		}
+	})
 }
 
 func (c *replicaPair) deleteBefore(offset int64) error {

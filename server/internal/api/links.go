@@ -164,22 +164,17 @@ func (c *call) checkVoters(voters []int32, need levelNeed) error {
 	if c.t.o.AskController == nil {
 		return kafka.InvalidRequest.Errorf("send this to a broker: it checks the controllers for %s", need.change)
 	}
-	request := wire.NewApiVersionsRequest()
-	request.ClientSoftwareName, request.ClientSoftwareVersion = featureProbe, "1"
-	supports := func(f wire.ApiVersionsResponseSupportedFeatures) bool {
-		return f.Name == metadata.LinkFeature && f.MaxVersion >= need.level
-	}
 	ctx, cancel := context.WithTimeout(c.Context, checkTimeout)
 	defer cancel()
 	for _, id := range voters {
 		if c.image.Broker(id) != nil {
 			continue
 		}
-		response, err := c.t.o.AskController(ctx, id, request)
+		level, err := ProbeLevel(ctx, c.t.o.AskController, id)
 		if err != nil {
 			return kafka.UnsupportedVersion.Errorf("%s needs all controllers, and node %d does not answer: %v", need.change, id, err)
 		}
-		if !slices.ContainsFunc(response.(*wire.ApiVersionsResponse).SupportedFeatures, supports) {
+		if level < need.level {
 			return kafka.UnsupportedVersion.Errorf("node %d runs a release %s; upgrade it first", id, need.harm)
 		}
 	}

@@ -274,7 +274,7 @@ func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (change, error)
 
 // fence takes a broker out of service: it leads nothing and is in sync nowhere.
 func (v *view) fence(id int32) change {
-	records := append(v.handOver(id), v.saveStamps(id, 1)...)
+	records := append(v.handOver(id), v.saveStamps(id)...)
 	return change{records: append(records, record{&wire.FenceBrokerRecord{ID: id, Epoch: v.image.Broker(id).Epoch}, 0})}
 }
 

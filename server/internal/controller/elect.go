@@ -76,7 +76,10 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
 	if kind == electionUnclean {
 		c.election, c.arriving = electUnclean, true // the operator has given up on the replicas that are down
-		c.longest, _ = v.longestLog(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
+		longest, silent := v.longestLog(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
+		if !slices.ContainsFunc(silent, c.mayLead) { // else that one may be longer
+			c.longest = longest
+		}
 	}
 	changed, ok := c.record()
 	at := kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}

@@ -21,8 +21,8 @@ import (
 //  3. A copy from the last seconds of a broker that crashed looks like the disk itself. So an electable follower never cuts below its
 //     high watermark. It objects, and the leader loses its places (deposeLeaders).
 
-// stampInterval is by how much a directory's stamp rises before the metadata gets it. Fencing saves it at once, so this matters only if
-// the controller fails together with the broker.
+// stampInterval is how often the metadata gets the stamps of a broker. Fencing saves them at once, so this matters only if the
+// controller fails together with the broker.
 const stampInterval = time.Minute
 
 // logEnd is where a replica's log ended in a leader epoch without a leader.
@@ -43,7 +43,7 @@ func (s sessions) takeReports(r *wire.BrokerHeartbeatRequest) {
 	if e == nil {
 		return
 	}
-	e.stamps, e.logEnds = metadata.ConvertStamps[metadata.Stamp](r.Stamps), nil
+	e.stamps, e.logEnds = mergeStamps(e.stamps, metadata.ConvertStamps[metadata.Stamp](r.Stamps)), nil
 	if len(r.LogEnds) > 0 {
 		e.logEnds = make(map[kafka.TopicIDPartition]logEnd, len(r.LogEnds))
 	}
@@ -62,37 +62,51 @@ func stampOf(stamps []metadata.Stamp, dir kafka.DirectoryID) int64 {
 	return 0
 }
 
-// saveStamps returns the record that stores the stamps of a broker's last heartbeat, if one of them has risen by at least so much.
-func (v *view) saveStamps(id int32, byMs int64) []record {
+// mergeStamps returns the reported stamps, and the known ones of other directories. A directory that has failed is reported no more,
+// and is the most likely to be replaced by a copy.
+func mergeStamps(known, reported []metadata.Stamp) []metadata.Stamp {
+	all := slices.Clone(reported)
+	for _, s := range known {
+		if !slices.ContainsFunc(reported, func(r metadata.Stamp) bool { return r.Directory == s.Directory }) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// saveStamps returns the record that stores the stamps of a broker's last heartbeat, if one of them has risen.
+func (v *view) saveStamps(id int32) []record {
 	b, s := v.image.Broker(id), v.sessions[id]
-	risen := func(now metadata.Stamp) bool { return now.Stamp >= stampOf(b.Stamps, now.Directory)+byMs }
+	risen := func(now metadata.Stamp) bool { return now.Stamp > stampOf(b.Stamps, now.Directory) }
 	if b == nil || s == nil || !slices.ContainsFunc(s.stamps, risen) {
 		return nil
 	}
 	r := &wire.BrokerRegistrationChangeRecord{}
 	r.SetDefaults()
 	r.BrokerID, r.BrokerEpoch = id, b.Epoch
-	r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationChangeRecordStamps](s.stamps)
+	r.Stamps = metadata.ConvertStamps[wire.BrokerRegistrationChangeRecordStamps](mergeStamps(b.Stamps, s.stamps))
 	return []record{{r, v.registrationChangeVersion()}}
 }
 
-// saveStamps stores the stamps that have risen by stampInterval. A heartbeat does not do that, because its response would wait for the
+// saveStamps stores the stamps that have risen, once in stampInterval. A heartbeat does not do that, because its response would wait for the
 // commit, and a slow disk would make the broker look silent. The lock is held.
 func (c *Controller) saveStamps(l *leadership, now time.Time) {
-	if c.lead != l || l.broken || len(l.sessions) == 0 {
+	if c.lead != l || l.broken || now.Sub(l.stampedAt) < stampInterval {
 		return
 	}
 	v := c.view(now)
 	var records []record
 	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
-		records = append(records, v.saveStamps(id, stampInterval.Milliseconds())...)
+		records = append(records, v.saveStamps(id)...)
 	}
 	if len(records) == 0 || v.room() != nil {
 		return
 	}
 	if err := c.propose(records, nil); err != nil {
 		c.log.Debug("the stamps of log directories were not saved; retrying", "err", err)
+		return
 	}
+	l.stampedAt = now
 }
 
 // restoredDirs returns the directories of a registration that are from an earlier moment of the broker. old may be nil.
@@ -122,11 +136,10 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 	return dirs
 }
 
-// longestLog returns the replica with the longest log among those that have reported one, or nothing. complete says that all registered
-// brokers of the partition have reported.
-func (v *view) longestLog(at kafka.TopicIDPartition, p *metadata.Partition) (longest []int32, complete bool) {
+// longestLog returns the replica with the longest log among those that have reported one, or nothing. silent are the registered
+// brokers that have not: they are down, their logs are damaged, or they run an earlier release.
+func (v *view) longestLog(at kafka.TopicIDPartition, p *metadata.Partition) (longest, silent []int32) {
 	var best logEnd
-	complete = true
 	for _, id := range p.Replicas {
 		var end logEnd
 		reported := false
@@ -135,12 +148,14 @@ func (v *view) longestLog(at kafka.TopicIDPartition, p *metadata.Partition) (lon
 		}
 		switch {
 		case !reported || end.leaderEpoch != p.LeaderEpoch:
-			complete = complete && v.image.Broker(id) == nil
+			if v.image.Broker(id) != nil {
+				silent = append(silent, id)
+			}
 		case longest == nil || end.compare(best) > 0:
 			longest, best = []int32{id}, end
 		}
 	}
-	return longest, complete
+	return longest, silent
 }
 
 // electLongest elects leaders for those partitions of a heartbeat whose logs can be compared now.
@@ -151,8 +166,8 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest) (records []record) {
 		if p == nil || p.Leader != kafka.NoNode || p.RecoveryState != recovering || len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) > 0 {
 			continue
 		}
-		longest, complete := v.longestLog(at, p)
-		if !complete || longest == nil {
+		longest, silent := v.longestLog(at, p)
+		if len(silent) > 0 || longest == nil {
 			continue
 		}
 		c := v.changeOf(at, p)

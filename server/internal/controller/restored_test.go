@@ -113,15 +113,43 @@ func TestAnOlderCopyIsNotEligible(t *testing.T) {
 // The stamps outlast a controller that fails together with the broker.
 func TestStampsAreSavedWhileABrokerRuns(t *testing.T) {
 	k := newRestores(t, "1", true)
-	minute := time.Minute.Milliseconds()
-	for _, step := range []struct{ reported, saved int64 }{{minute, minute}, {2*minute - 1, minute}, {2 * minute, 2 * minute}} {
+	for _, step := range []struct {
+		after           time.Duration
+		reported, saved int64
+	}{{0, 100, 100}, {stampInterval - time.Second, 101, 100}, {time.Second, 101, 101}} {
+		k.now = k.now.Add(step.after)
 		k.stamp(1, step.reported)
+		k.stamp(2, 0)
 		k.c.Tick(k.now)
 		k.deliver()
 		if got := stampOf(k.log.committed.Broker(1).Stamps, directory(1, 1)); got != step.saved {
 			t.Errorf("after a report of %d the metadata has %d, want %d", step.reported, got, step.saved)
 		}
 	}
+}
+
+// Heartbeats leave out a directory that has failed, which is the one that gets its backup.
+func TestAFailedDirectoryKeepsItsStamp(t *testing.T) {
+	k := newRestores(t, "1", true)
+	k.stop(1)
+	k.stamp(2, 100)
+	k.heartbeat(2, func(r *wire.BrokerHeartbeatRequest) {
+		r.WantFence, r.Stamps = true, []wire.BrokerHeartbeatRequestStamps{{Directory: directory(2, 2), Stamp: 200}}
+	})
+	k.start(2, 50, -1)
+	k.expect("on the backup", "leader=-1 isr=[] recovering")
+}
+
+// A broker of an earlier release reports no log end. The restored replica is not preferred just because it does.
+func TestAnUncleanElectionComparesAllLiveLogsOrNone(t *testing.T) {
+	k := newRestores(t, "1", true)
+	k.stop(2)
+	k.stop(1)
+	k.start(1, 50, -1)
+	k.start(2, 100, -1)
+	k.reportEnd(1, 0, 10)
+	k.must(&wire.ElectLeadersRequest{ElectionType: electionUnclean})
+	k.expect("by the assignment", "leader=2 isr=[2] recovering")
 }
 
 // Broker 1 stops, and broker 2 writes on alone. Then broker 2 is restored, and starts first.

@@ -72,6 +72,8 @@ type leadership struct {
 	broken bool
 	// wakeAt is when the loop wants to look at the sessions, balanceAt when at the balance of the leaders.
 	wakeAt, balanceAt time.Time
+	// stampedAt is when the stamps of log directories were last saved (restored.go).
+	stampedAt time.Time
 	// resumed is when the process last resumed after a pause.
 	resumed time.Time
 	// reconfigured are the topics with new settings that electUnclean has not looked at, "" for all of them.

@@ -247,7 +247,8 @@ func (p *Partition) takeOffsets(epoch int32, high, start int64, wake *wakes) {
 		p.dir.HighWatermarkMoved()
 		p.collect(wake)
 	}
-	if p.takeStart(start) {
+	p.takeStart(start)
+	if p.log.StartUnsaved() { // also in a log from Apache Kafka, whose checkpoint lacks a start that retention has moved
 		p.dir.SaveStartsThen(func(error) { p.following.Flushed() })
 	}
 }
