@@ -45,6 +45,7 @@ func TestFiguresOfTopicsAndPartitions(t *testing.T) {
 		}
 		gauge(underMinISR, 1, "a", "8")
 		gauge(atMinISR, 0, "a", "8")
+		gauge(logProducers, 0, "a", "8")
 	})
 	if got != want || !strings.Contains(got, `kafka_log_log_size{partition="8",topic="a"} 3`) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -1,4 +1,4 @@
-package worker
+package worker_test
 
 import (
 	"context"
@@ -7,11 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/connect/internal/rest"
-	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -22,18 +20,16 @@ func TestAReplayAdvancesOverASlowConnection(t *testing.T) {
 		c.CreateTopic("dead", 1)
 		fast := c.Client()
 		foreign := &kgo.Record{Topic: "dead", Headers: []kgo.RecordHeader{
-			{Key: errorHeaders + "topic", Value: []byte("t")}, {Key: errorHeaders + "connector.name", Value: []byte("other")},
+			{Key: "__connect.errors.topic", Value: []byte("t")}, {Key: "__connect.errors.connector.name", Value: []byte("other")},
 		}}
 		if err := fast.ProduceSync(t.Context(), foreign).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		slow := c.Client(kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-			time.Sleep(replayTime + time.Second)
+			time.Sleep(worker.ReplayTime + time.Second)
 			return c.Dialer()(ctx, network, address)
 		}))
-		r := replay{connector: "sink", queue: "dead", admin: kadm.NewClient(fast)}
-		var out rest.Replayed
-		if err := r.run(t.Context(), slow, []scan.Range{{To: 1}}, &out); err != nil || out.More {
+		if out, err := worker.ReplayFirst(t.Context(), fast, slow, "dead"); err != nil || out.More {
 			t.Errorf("%+v, %v", out, err)
 		}
 	})
