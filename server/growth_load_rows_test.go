@@ -139,7 +139,7 @@ var loadsExempt = []loadRow{
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),
 	exempt("only its name is read", strings.Fields(`
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix
-		tier.startSuffix tier.droppedSuffix tier.branchSuffix tier.copiesSuffix tier.periodsSuffix
+		tier.startSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
 		commitlog.DeleteDirSuffix commitlog.FutureDirSuffix commitlog.StrayDirSuffix
 		logdir.lockFile logdir.reserveFile quorum.reserveFile`)),
 	exempt("a start removes it, or completes the one step that it is of", strings.Fields(`

@@ -10,17 +10,13 @@ import (
 
 // The id of a history tells apart clusters that have the same cluster id (quorum/history.go). The first leader that finds none draws it.
 //
-// It is stored as a setting of a broker that cannot exist. Earlier releases and Apache Kafka end at a record that they do not know, and
-// drop tags from their snapshots. But they keep every setting of a broker, and read only their own. So the id needs no feature level, and
-// no second copy that could differ after a restore.
-const (
-	historyBroker = "-1"
-	historyKey    = "millrace.history.id"
-)
+// It is a setting of metadata.NotesBroker. Earlier releases and Apache Kafka end at a record that they do not know, and drop tags from
+// their snapshots. But they keep that setting. So the id needs no feature level, and no second copy that could differ after a restore.
+const historyKey = "millrace.history.id"
 
 // historyOf returns the id of an image's history, zero for none.
 func historyOf(image *metadata.Image) kafka.UUID {
-	id, err := kafka.ParseUUID(image.Config(kafka.ResourceBroker, historyBroker)[historyKey])
+	id, err := kafka.ParseUUID(image.Config(kafka.ResourceBroker, metadata.NotesBroker)[historyKey])
 	if err != nil {
 		return kafka.UUID{}
 	}
@@ -34,7 +30,7 @@ func (m *machine) drawHistory(epoch int32) {
 		return
 	}
 	id := kafka.NewUUID().String()
-	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: historyBroker, Name: historyKey, Value: &id}
+	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker, Name: historyKey, Value: &id}
 	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
 	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
 		m.node.log.Info("the metadata has no id of its history yet; the next leader draws one", "err", err)

@@ -129,6 +129,18 @@ func TestTheChecksNameWhatATieredCopyLacks(t *testing.T) {
 	}
 }
 
+func TestACopyWithAHoleIsNotPromoted(t *testing.T) {
+	t.Parallel()
+	_, here, _, store := tieredPair(t)
+	here.StopNode(1)
+	logs, _ := filepath.Glob(filepath.Join(store, "*", "orders-*", "0.copy", "*", "00000000000000000000.*.log"))
+	if len(logs) != 1 || os.Remove(logs[0]) != nil {
+		t.Fatalf("the first segment is %v", logs)
+	}
+	here.StartNode(1)
+	here.plans(links.Choice{}, false, "object storage lacks")
+}
+
 func TestTheFirstTieredCopyWaitsForADedicatedController(t *testing.T) {
 	t.Parallel()
 	source, here := newSite(t, 1), tieredSite(t, t.TempDir(), kafkatest.Controllers(3))

@@ -298,7 +298,7 @@ func (s *stopped) kafkaRecords(moved map[kafka.DirectoryID]kafka.DirectoryID) (r
 		for r := range metadata.SnapshotRecords(s.image) {
 			switch m := r.Message.(type) {
 			case *wire.ConfigRecord:
-				if ownKey(m.Name) || ofLink(m) || m.Name == metadata.TierPeriodKey {
+				if ownKey(m.Name) || ofLink(m) || isNote(m) {
 					continue
 				}
 			case *wire.FeatureLevelRecord:
@@ -335,6 +335,11 @@ func renamed(ids []kafka.DirectoryID, moved map[kafka.DirectoryID]kafka.Director
 		}
 	}
 	return ids
+}
+
+// isNote reports whether a setting is one that the controller keeps for itself.
+func isNote(m *wire.ConfigRecord) bool {
+	return m.Name == metadata.TierPeriodKey || kafka.ResourceType(m.ResourceType) == kafka.ResourceBroker && m.ResourceName == metadata.NotesBroker
 }
 
 // ownKey reports whether a setting of a topic, a broker or a group is one of ours alone.

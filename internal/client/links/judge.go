@@ -147,6 +147,9 @@ func (l *Link) judgeCopy(all *findings, t localTopic, ours Topic, e *evidence) {
 	case ours.Behind != nil && *ours.Behind > 0:
 		all.waitFor(t.name, "the copy was %s behind when the source last answered", amount.Of(*ours.Behind, "record"))
 	}
+	if ours.Lost > 0 {
+		all.refuse(t.name, "%s", l.lostNote(ours))
+	}
 	if ours.Missed > 0 {
 		all.note(t.name, "the source deleted %s before they were copied", amount.Of(ours.Missed, "record"))
 	}
@@ -196,8 +199,8 @@ func judgeEnds(all *findings, local localTopic, ours Topic, before, now *sourceV
 	}
 }
 
-// judgeStarts refuses a copy that begins after its source. Object storage has lost records then, or the topic has deleted them before it
-// was linked back.
+// judgeStarts refuses a copy that begins after its source. Object storage has lost its oldest objects then, or the topic has deleted
+// those records before it was linked back.
 func (l *Link) judgeStarts(all *findings, t localTopic, now look) {
 	theirs, err := now.source.topic(t.name)
 	if err != nil || theirs.TopicID != t.id && !theirs.TopicID.IsZero() { // judgeEnds reports it

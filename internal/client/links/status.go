@@ -61,6 +61,7 @@ type Topic struct {
 	Behind     *int64      `json:"behind"`   // offsets; nil unless all partitions know it
 	BehindMs   int64       `json:"behindMs"` // since a partition last had all that the source has
 	Missed     int64       `json:"missed"`   // offsets that the source deleted before they were copied
+	Lost       int64       `json:"lost"`     // offsets that object storage lacks here
 	Cut        int64       `json:"cut"`      // what Resume needs
 	Groups     int         `json:"groups"`
 	Note       string      `json:"note"`
@@ -206,7 +207,10 @@ func (t *Topic) note(text string) {
 }
 
 // leaderReport is what the leader of a linked partition adds to DescribeLogDirs.
-type leaderReport = wire.DescribeLogDirsResponseLink
+type leaderReport struct {
+	*wire.DescribeLogDirsResponseLink
+	lost int64 // offsets in holes of its object storage
+}
 
 // Values of a leaderReport: metadata.LinkState and linklead.Why.
 const (
@@ -252,13 +256,17 @@ func leaderReports(ctx context.Context, client *kgo.Client, topics localTopics) 
 	}
 	reports := make(map[kafka.TopicPartition]*leaderReport)
 	for _, response := range responses {
+		lost := make(map[kafka.TopicPartition]int64)
+		for _, h := range response.TierHoles {
+			lost[kafka.TopicPartition{Topic: h.Topic, Partition: h.Partition}] += h.To - h.From
+		}
 		for _, dir := range response.Results {
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {
 					// While the leader changes two brokers may report.
 					tp := kafka.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}
 					if p.Link != nil && (reports[tp] == nil || reports[tp].HighWatermark < p.Link.HighWatermark) {
-						reports[tp] = p.Link
+						reports[tp] = &leaderReport{p.Link, lost[tp]}
 					}
 				}
 			}
@@ -284,6 +292,7 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 			*t.Behind += *p.Behind
 		}
 		if r != nil {
+			t.Lost += r.lost
 			t.Missed, t.Cut, restart = t.Missed+r.Missed, max(t.Cut, r.Cut), restart || r.Stop == stopRecreated || r.Stop == stopStale
 		}
 	}
@@ -292,10 +301,17 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 		t.Note += fmt.Sprintf("; `millrace link restart %s %s` deletes the records here and copies it anew", l.Name, t.Topic)
 	case t.State == Stopped && t.Cut > 0:
 		t.Note += fmt.Sprintf("; `millrace link resume %s %s --cut %d` deletes them, and a forced promotion keeps them", l.Name, t.Topic, t.Cut)
+	case t.Note == "" && t.Lost > 0:
+		t.Note = l.lostNote(t)
 	case t.Note == "" && t.Missed > 0:
 		t.Note = fmt.Sprintf("the source deleted %s before they were copied", amount.Of(t.Missed, "record"))
 	}
 	return t
+}
+
+func (l *Link) lostNote(t Topic) string {
+	return fmt.Sprintf("object storage lacks %s of the copy; put the objects back, or `millrace link restart %s %s` deletes the records "+
+		"here and copies the topic anew", amount.Of(t.Lost, "record"), l.Name, t.Topic)
 }
 
 // partitionOf reads the report of a leader, nil for none. The settings of the topic come first: a leader follows them a moment later.

@@ -144,7 +144,7 @@ func (c *call) checkTiering(kind int8, name, key string, value *string) error {
 		return nil
 	}
 	need := tieredCopies
-	if metadata.WasTiered(c.image.Config(kafka.ResourceTopic, name)) {
+	if c.image.WasTiered(name) {
 		need = tierPeriods
 	} else if c.image.LinkOf(name) == "" {
 		return nil

@@ -3,12 +3,13 @@ package controller
 import (
 	"strconv"
 
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // countTierPeriod completes the wanted settings of a topic with metadata.TierPeriodKey, and returns the records that must come first.
-// Turning tiered storage off stores nothing, so the cluster can still be rolled back then.
+// Turning tiered storage off stores nothing among them, so the cluster can still be rolled back then.
 //
 // The key sorts before those of tiered storage, so its record comes first too if the change is cut short between batches.
 func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]record, error) {
@@ -16,12 +17,14 @@ func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]r
 		wanted[metadata.TierPeriodKey] = period
 	}
 	switch {
-	case !metadata.WasTiered(old):
-	case isTiered(wanted):
+	case v.image.WasTiered(topic) && isTiered(wanted):
 		wanted[metadata.TierPeriodKey] = strconv.FormatInt(metadata.TierPeriod(old)+1, 10)
 		return v.finalize(metadata.SafeguardsLevel, "that would lose records if "+topic+" were tiered again")
-	case !metadata.WasTiered(wanted):
-		wanted[metadata.TierPeriodKey] = "0"
+	case metadata.ShowsTiering(old) && !metadata.ShowsTiering(wanted):
+		return []record{{&wire.ConfigRecord{
+			ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker,
+			Name: metadata.TieredNote(v.image.Topic(topic).ID), Value: new("true"),
+		}, 0}}, nil
 	}
 	return nil, nil
 }

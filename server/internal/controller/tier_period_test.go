@@ -56,7 +56,7 @@ func TestEachTimeATopicIsTieredAgainBeginsAPeriod(t *testing.T) {
 func TestTheControllerRemembersThatATopicWasTiered(t *testing.T) {
 	k := onceTiered(t)
 	k.set(deleteOnDisable, "false")
-	k.inPeriod("0", 0)
+	k.inPeriod("", 0) // an earlier release refuses to change a topic with that key
 	k.set(tierEnable, "true")
 	k.inPeriod("1", metadata.SafeguardsLevel)
 }

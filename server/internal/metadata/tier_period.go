@@ -18,15 +18,33 @@ func TierPeriod(settings map[string]string) int64 {
 	return period
 }
 
-// WasTiered reports whether a topic is not tiered, and may have been. Tiered storage is turned off only with deletion, so that setting
-// shows it, also if an earlier release was in charge. When the setting is removed, TierPeriodKey takes its place.
-func WasTiered(settings map[string]string) bool {
+// NotesBroker names a broker that cannot exist, whose settings are notes of the controller. Earlier releases and Apache Kafka keep them
+// and never read them. They refuse every change of a topic that has an unknown key, so a note cannot lie there.
+const NotesBroker = "-1"
+
+// TieredNote returns the key of the note that a topic may have been tiered, although its settings no longer show that.
+func TieredNote(id kafka.TopicID) string { return "millrace.tiered." + id.String() }
+
+// ShowsTiering reports whether the settings of a topic show that it is tiered, or may have been. Tiered storage is turned off only with
+// deletion, so that setting shows it, also if an earlier release was in charge.
+func ShowsTiering(settings map[string]string) bool {
 	_, counted := settings[TierPeriodKey]
-	return !config.IsTrue(settings["remote.storage.enable"]) && (counted || config.IsTrue(settings["remote.log.delete.on.disable"]))
+	return counted || config.IsTrue(settings["remote.storage.enable"]) || config.IsTrue(settings["remote.log.delete.on.disable"])
+}
+
+// HasTieredNote reports whether a topic has its TieredNote.
+func (i *Image) HasTieredNote(topic string) bool {
+	t := i.Topic(topic)
+	return t != nil && i.Config(kafka.ResourceBroker, NotesBroker)[TieredNote(t.ID)] != ""
+}
+
+// WasTiered reports whether a topic is not tiered, and may have been.
+func (i *Image) WasTiered(topic string) bool {
+	settings := i.Config(kafka.ResourceTopic, topic)
+	return !config.IsTrue(settings["remote.storage.enable"]) && (ShowsTiering(settings) || i.HasTieredNote(topic))
 }
 
 // HadObjects reports whether object storage may have had objects of a topic before the delta.
 func (d *Delta) HadObjects(topic string) bool {
-	settings := d.base.Config(kafka.ResourceTopic, topic)
-	return config.IsTrue(settings["remote.storage.enable"]) || WasTiered(settings)
+	return ShowsTiering(d.base.Config(kafka.ResourceTopic, topic)) || d.base.HasTieredNote(topic)
 }

@@ -20,6 +20,16 @@ func (p tieredReplica) TierConfig() *tiering.Config { return &p.topic.settings.L
 func (p tieredReplica) Counts() *tiering.Counts     { return p.topic.tierCounts() }
 func (p tieredReplica) ReadFailed(err error) error  { return p.readFailed(err) }
 
+// FollowersStart implements tiering.Replica.
+func (p tieredReplica) FollowersStart() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lead == nil {
+		return 0
+	}
+	return p.lead.HighestStart()
+}
+
 // Loaded wakes the parked fetches that wait for object storage.
 func (p tieredReplica) Loaded() {
 	wake := newWakes()

@@ -14,3 +14,13 @@ func (l *Lead) StartReached(offset int64, elr []int32) bool {
 		return (l.MayBeInSync(p.node) || slices.Contains(elr, p.node)) && p.position.Start < offset
 	})
 }
+
+// HighestStart returns the highest log start that a follower in the maximal ISR has reported.
+func (l *Lead) HighestStart() (start int64) {
+	for _, p := range l.others {
+		if l.MayBeInSync(p.node) {
+			start = max(start, p.position.Start)
+		}
+	}
+	return start
+}

@@ -26,6 +26,32 @@ type flaws struct {
 	holes    []Hole               // those of the view
 	bad      map[string]bool      // the indexes that could not be read, by their names
 	tried    map[string]time.Time // when an index could not be made
+	// damaged are the offsets from which a read has failed its checksum, ascending. hasDamage is true while there are any.
+	damaged   []int64
+	hasDamage atomic.Bool
+}
+
+// maxDamaged bounds the damaged offsets that a partition remembers.
+const maxDamaged = 16
+
+// noteDamage reports an offset that a reader did not get past, until a read of it succeeds.
+func (p *Partition) noteDamage(offset int64, err error) {
+	f := &p.flaws
+	if err == nil && !f.hasDamage.Load() || err != nil && !errors.Is(err, ErrDamaged) {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at, known := slices.BinarySearch(f.damaged, offset)
+	switch {
+	case err == nil && known:
+		f.damaged = slices.Delete(f.damaged, at, at+1)
+	case err != nil && !known && len(f.damaged) < maxDamaged:
+		f.damaged = slices.Insert(f.damaged, at, offset)
+		p.t.options.Log.Error("a tiered segment is damaged; consumers get an error at this offset until the object is put back",
+			"partition", p.tp, "offset", offset, "directory", p.dir, "err", err)
+	}
+	f.hasDamage.Store(len(f.damaged) > 0)
 }
 
 // ofRead notes an error of a read, and returns it.
@@ -96,18 +122,23 @@ func (p *Partition) ListingDue(now time.Time) bool {
 	return age >= listEvery || age >= listAgainEvery && (len(f.holes) > 0 || f.suspect.Load())
 }
 
-// Holes returns the holes in ascending order.
+// Holes returns the holes in ascending order, and then the offsets at which readers have met damage.
 func (p *Partition) Holes() []Hole {
 	p.flaws.mu.Lock()
 	defer p.flaws.mu.Unlock()
-	return slices.Clone(p.flaws.holes)
+	holes := slices.Clone(p.flaws.holes)
+	for _, offset := range p.flaws.damaged {
+		holes = append(holes, Hole{offset, offset + 1})
+	}
+	return holes
 }
 
 // publish shows a view to readers, and logs the holes that are new. The caller has the turn.
 func (p *Partition) publish(v *view) {
-	holes, before := v.holes(), p.Holes()
 	p.flaws.mu.Lock()
+	holes, before := v.holes(), p.flaws.holes
 	p.flaws.holes = holes
+	p.flaws.damaged = slices.DeleteFunc(p.flaws.damaged, func(offset int64) bool { return offset < v.start })
 	p.flaws.mu.Unlock()
 	p.view.Store(v)
 	for _, h := range holes {

@@ -234,7 +234,7 @@ func TestBucketsOfEarlierReleasesHaveNoFalseHole(t *testing.T) {
 		"a start that was not tidied": {gone: []int64{0, 10}, start: 5, want: "20 40 []"},
 		"the same, and all expired":   {gone: []int64{0, 10, 20, 30}, start: 5, want: "-1 -1 []"},
 		"an interrupted deletion":     {gone: []int64{10}, indexGone: []int64{0}, want: "20 40 []"},
-		"the first index lost":        {indexGone: []int64{0}, want: "0 40 []"},
+		"a copy that was interrupted": {indexGone: []int64{0}, want: "10 40 []"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := (&local{}).grow(1, 41)
@@ -286,4 +286,52 @@ func (e *emptyOnce) List(ctx context.Context, prefix string, each func(Object) e
 		return nil
 	}
 	return e.Store.List(ctx, prefix, each)
+}
+
+// The follower's retention had deleted up to 30 before the topic was tiered. It leads when the first leader has copied up to 10.
+func TestWhatAFollowerHadDeletedIsNoHole(t *testing.T) {
+	for copied, want := range map[int64]string{10: "30 -1 []", 30: "0 30 [{20 30}]"} {
+		l, store := (&local{}).grow(1, 41), NewMemory()
+		p := load(t, open(t, store), l)
+		for base := int64(0); base < copied; base += 10 {
+			s := l.segment(base, base+10, 1)
+			s.Trimmed = 30
+			upload(t, p, s)
+			keepAll(t, p)
+		}
+		store.take(20, indexSuffix, logSuffix) // once the copy has got that far, a loss is a hole again
+		l.start, l.began, l.leader = 30, 30, 2
+		for range 2 {
+			p = load(t, open(t, store), l)
+			wantRow(t, p, want)
+			keepAll(t, p)
+		}
+	}
+}
+
+// A lifecycle rule of the store deletes the oldest objects. The start must not be among them.
+func TestTheStartIsWrittenAgainAfterEachListing(t *testing.T) {
+	l := (&local{}).grow(1, 41)
+	store := tiered(t, l, 40)
+	p := load(t, open(t, store), l)
+	store.take(0, startSuffix, indexSuffix, logSuffix)
+	keepAll(t, p)
+	wantRow(t, load(t, open(t, store), l), "0 40 [{0 10}]")
+}
+
+func TestDamageThatAReaderMeetsIsReported(t *testing.T) {
+	l := (&local{}).grow(1, 41)
+	store := tiered(t, l, 40)
+	for key, o := range store.take(10, logSuffix) {
+		o.body = slices.Clone(o.body)
+		o.body[30] ^= 1
+		store.objects[key] = o
+	}
+	p := load(t, open(t, store), l)
+	if _, _, err := read(p, 10, 1, true); kafka.CodeOf(err) != kafka.CorruptMessage {
+		t.Errorf("the read gives %v", err)
+	}
+	wantRow(t, p, "0 40 [{10 11}]")
+	must(t, p.AdvanceStart(t.Context(), 20, 1))
+	wantRow(t, p, "20 40 []")
 }

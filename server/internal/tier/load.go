@@ -50,7 +50,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	if err != nil {
 		return p.fail("load the tiered segments of", err)
 	}
-	p.objects, p.epoch, p.untidy = l.found, local.LeaderEpoch, true
+	p.objects, p.epoch, p.untidy, p.startAged = l.found, local.LeaderEpoch, true, true
 	p.publish(v)
 	p.flaws.listed(time.Now())
 	return nil
@@ -99,9 +99,18 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	if holes := v.holes(); len(holes) > 0 && l.t.broken(BeginsBehindHoles) {
 		v = v.raised(floor{holes[len(holes)-1].To, -1, l.local.LeaderEpoch})
 	}
+	if holes := v.holes(); len(holes) > 0 && l.trimmedHere(holes[len(holes)-1]) {
+		v = v.raised(floor{l.local.Start, l.local.EpochAt(l.local.Start - 1), l.local.LeaderEpoch})
+	}
 	v.epochs = l.local.Epochs[:len(l.local.Epochs)-countFrom(l.local.Epochs, v.end)]
 	v.mendable = l.mendable(v.holes())
 	return v, nil
+}
+
+// trimmedHere reports whether a hole is what this replica's retention deleted before the topic was tiered, and the first leader did not
+// get to copy.
+func (l *loader) trimmedHere(h Hole) bool {
+	return h.To == l.local.Start && slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == trimmedSuffix && m.offset >= h.To })
 }
 
 // findFloor sets the floor of a view. stored says that the partition begins exactly there.
@@ -179,8 +188,8 @@ func (l *loader) firstOffset(row []piece, least int64) int64 {
 	if len(row) > 0 && (first < 0 || row[0].end <= first) {
 		first = row[0].from
 	}
-	// An earlier release leaves no start, and its interrupted deletions leave segments without an index. So only those count that
-	// lead up to the rest.
+	// An earlier release leaves no start. An index that leads up to the rest shows a lost log. A log without an index shows nothing:
+	// that release leaves one when a copy is interrupted, and keeps it when it deletes those records.
 	at := l.local.Start
 	if first >= 0 {
 		at = min(at, first)
@@ -188,8 +197,13 @@ func (l *loader) firstOffset(row []piece, least int64) int64 {
 	halves := slices.DeleteFunc(slices.Clone(l.found.segments), (*segment).complete)
 	slices.SortFunc(halves, func(a, b *segment) int { return cmp.Compare(b.end, a.end) })
 	for _, s := range halves {
-		if s.base < at && at <= s.end && (s.end == at || first < 0) && !contradicts(s, l.local.Epochs) {
+		switch {
+		case s.base >= at || at > s.end || s.end != at && first >= 0 || contradicts(s, l.local.Epochs):
+		case s.indexSize != absent:
 			at, first = s.base, s.base
+		case s.end == at && at > least:
+			l.t.options.Log.Warn("a tiered segment before the partition's start has no index, and is neither served nor deleted. "+
+				"If its records were not deleted on purpose, put the index back", "partition", l.tp, "object", s.key(logSuffix))
 		}
 	}
 	if first < 0 {

@@ -16,6 +16,7 @@ const (
 	startSuffix   = ".start"
 	droppedSuffix = ".dropped"
 	branchSuffix  = ".branch"
+	trimmedSuffix = ".trimmed"
 )
 
 // maxTopicPart is how much of a topic's name goes into object names, so that it also fits the name of a directory. The topic id
@@ -86,7 +87,7 @@ func parseKey(dir, name string) (s segment, suffix string, ok bool) {
 	}
 	s.base, s.end, s.copied, s.epoch, s.newest = numbers[0], numbers[1], int32(numbers[2]), int32(numbers[3]), numbers[4]
 	switch {
-	case suffix == startSuffix, suffix == droppedSuffix, suffix == branchSuffix:
+	case suffix == startSuffix, suffix == droppedSuffix, suffix == branchSuffix, suffix == trimmedSuffix:
 		return s, suffix, s.base >= 0 && markKey("", s.base, suffix) == name
 	case suffix != logSuffix && suffix != indexSuffix || s.base < 0 || s.end <= s.base || s.copied < 0 || s.epoch < -1 || s.newest < 0:
 		return s, "", false

@@ -115,14 +115,14 @@ func (p *Partition) storeStart(ctx context.Context, v *view) error {
 	if v.start > 0 && v.start == v.floor.offset {
 		m.leader, m.epoch = v.floor.leader, v.floor.epoch
 	}
-	stored := func(o mark) bool { return o == m || o.sameObject(m) && o.leader > p.epoch }
+	stored := func(o mark) bool { return o == m && !p.startAged || o.sameObject(m) && o.leader > p.epoch }
 	if slices.ContainsFunc(p.objects.marks, stored) {
 		return nil
 	}
 	if err := p.writeMark(ctx, m); err != nil {
 		return err
 	}
-	p.objects.marks = append(slices.DeleteFunc(p.objects.marks, m.sameObject), m)
+	p.objects.marks, p.startAged = append(slices.DeleteFunc(p.objects.marks, m.sameObject), m), false
 	return nil
 }
 
@@ -131,6 +131,7 @@ func (p *Partition) storeStart(ctx context.Context, v *view) error {
 func (p *Partition) removeMarks(ctx context.Context, v *view) error {
 	for _, m := range slices.Clone(p.objects.marks) {
 		switch {
+		case m.suffix == trimmedSuffix && m.offset <= v.end:
 		case m.leader > p.epoch, m.offset == v.start, m.suffix != startSuffix && m.offset > v.start:
 			continue
 		case m.offset > v.start && m.leader >= 0:

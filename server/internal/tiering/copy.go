@@ -193,6 +193,7 @@ func (t *Partition) upload(c *commitlog.ClosedSegment) error {
 	}
 	defer bytes.Release()
 	segment := tier.Segment{Base: c.Base, End: c.End, Start: t.Start(), LeaderEpoch: t.epoch, Log: bytes, Size: c.Size}
+	segment.Trimmed = t.replica.FollowersStart()
 	for _, a := range aborted {
 		segment.Aborted = append(segment.Aborted, tier.AbortedTxn{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset})
 	}

@@ -20,6 +20,8 @@ type Replica interface {
 	TierConfig() *Config
 	LogConfig() *commitlog.Config
 	HighWatermark() int64
+	// FollowersStart returns the highest log start that a follower in the ISR has reported.
+	FollowersStart() int64
 	// Counts returns the counters of the topic.
 	Counts() *Counts
 	// ReadFailed handles an error of the local log, and returns the error for a client.

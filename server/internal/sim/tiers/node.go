@@ -62,10 +62,11 @@ func (n *node) close() {
 	n.tier.Close()
 }
 
-// TierConfig, LogConfig, HighWatermark, Counts, ReadFailed, Loaded and Restore implement tiering.Replica.
+// These methods and Restore implement tiering.Replica.
 func (n *node) TierConfig() *tiering.Config  { return &n.config }
 func (n *node) LogConfig() *commitlog.Config { return &n.options.Config }
 func (n *node) HighWatermark() int64         { return n.log.EndOffset() }
+func (n *node) FollowersStart() int64        { return 0 }
 func (n *node) Counts() *tiering.Counts      { return &n.counts }
 func (n *node) ReadFailed(err error) error   { return err }
 func (n *node) Loaded()                      {}
