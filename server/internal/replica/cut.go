@@ -16,7 +16,7 @@ import (
 //
 //	StepTruncate   the end is copied into a directory of its own                                           asideCut
 //	StepRestart    the log's directory is renamed, and the replica gets an empty log                       asideStandby
-//	               elected uncleanly before the new log is as long: the replica takes the old one back
+//	               elected uncleanly before the new log has as much: the replica takes the old one back
 //	               in sync again                                                                           asideCut
 
 // scarce is the used part of a disk from which nothing is kept for safety's sake. The balancer begins to relieve a disk there.
@@ -152,18 +152,28 @@ func (m *Manager) standbyFor(p *Partition, part *metadata.Partition) (best *asid
 	if part.Leader != m.nodeID || part.RecoveryState == 0 || part.Link != metadata.LinkNone || m.broken(DropsOldLog) {
 		return nil, nil
 	}
-	end := int64(0)
+	var has logdir.Shelved
 	if p.log != nil {
-		end = p.log.EndOffset()
+		has.Start, has.End = p.log.Bounds()
+		has.Basis = p.disk.Basis()
 	}
 	for _, d := range m.dirs {
 		for _, a := range d.asideLogs() {
-			if a.Kind == asideStandby && a.key() == p.key() && a.Generation == part.Copy().Generation && a.Log.End > end && !d.Offline() {
-				best, in, end = &a, d, a.Log.End
+			if a.Kind == asideStandby && a.key() == p.key() && a.Generation == part.Copy().Generation && hasMore(*a.Log, has) && !d.Offline() {
+				best, in, has = &a, d, *a.Log
 			}
 		}
 	}
 	return best, in
+}
+
+// hasMore compares two logs of a replica. One that ends below its basis lacks keys, however far it reaches, so a whole one goes first.
+func hasMore(a, b logdir.Shelved) bool {
+	whole := func(s logdir.Shelved) bool { return s.End > max(a.Start, b.Start) && s.End >= s.Basis.Offset }
+	if whole(a) != whole(b) {
+		return whole(a)
+	}
+	return a.End > b.End
 }
 
 func (m *Manager) mustTakeBack(p *Partition, part *metadata.Partition) bool {

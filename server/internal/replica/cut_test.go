@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replication"
@@ -560,4 +561,22 @@ func TestACrashDoesNotLowerTheBasisOfACopy(t *testing.T) {
 		s.restart(2, func(*vfs.Mem) *vfs.Mem { return disk })
 		check(t, "the basis after a power cut", s.partition(2).basis(), want)
 	})
+}
+
+// The first batches of a compacted copy may lie beyond the end of the old log, and still have few of its keys.
+func TestAWholeLogHasMoreThanALongerPartialCopy(t *testing.T) {
+	log := func(start, end, basis int64) logdir.Shelved {
+		return logdir.Shelved{Start: start, End: end, Basis: logdir.Basis{Offset: basis}}
+	}
+	for name, c := range map[string]struct{ more, less logdir.Shelved }{
+		"a whole log and a partial copy":     {log(0, 2000, 0), log(0, 2100, 4000)},
+		"two whole logs":                     {log(0, 4000, 4000), log(0, 2000, 0)},
+		"two partial copies":                 {log(0, 2100, 4000), log(0, 2000, 4000)},
+		"a partial copy and deleted records": {log(2000, 2100, 4000), log(0, 2000, 0)},
+		"a partial copy and an empty log":    {log(0, 2100, 4000), log(0, 0, 0)},
+	} {
+		if !hasMore(c.more, c.less) || hasMore(c.less, c.more) {
+			t.Errorf("%s: the other one has more", name)
+		}
+	}
 }

@@ -142,6 +142,9 @@ func (p follower) decide(answer *fetcher.Answer) (do replication.Action, err err
 		return do, err
 	}
 	f := p.facts(epoch)
+	if got.Basis.Purged > 0 {
+		_, f.Undecided = p.log.FirstUnstable()
+	}
 	do = f.Take(&got)
 	switch do.Verified {
 	case replication.VerifyingBasis:

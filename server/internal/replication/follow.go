@@ -51,6 +51,8 @@ type Follower struct {
 	Basis     Basis
 	// BasisDue is true until the leader of this epoch has confirmed the basis, or has sent records.
 	BasisDue bool
+	// Undecided is true if the log waits for the marker of a transaction. It may, although all its records are deleted.
+	Undecided bool
 	// SeamDue is true if the log may end with a batch from the source of a link, which was not compared in this epoch.
 	SeamDue bool
 }
@@ -217,7 +219,7 @@ func (f *Follower) Take(a *FetchAnswer) Action {
 		return f.takeDiverging(a)
 	case !a.Records:
 		return Action{Step: StepFetch, Agrees: true}
-	case f.Log.StartOffset() < f.Log.EndOffset() && !f.Basis.continues(f.Log.EndOffset(), a.Basis):
+	case (f.Log.StartOffset() < f.Log.EndOffset() || f.Undecided) && !f.Basis.continues(f.Log.EndOffset(), a.Basis):
 		// Whatever its standing says, this replica is not complete: compaction stays below what is committed.
 		return restart(a.Start, MissedTombstones)
 	}

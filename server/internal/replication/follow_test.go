@@ -58,7 +58,7 @@ func (c command) basis() (b Basis) {
 
 // follow runs the commands about followers. A basis is purged/clean/epoch@offset.
 //
-//	log start=0 end=20 epochs=1@0,3@12 [basis=20/40/3@50] [copy]   the log of a follower; a copy has a seam
+//	log start=0 end=20 epochs=1@0,3@12 [basis=20/40/3@50] [copy] [undecided]   the log of a follower; a copy has a seam
 //	follow epoch=4 [eligible | insync] [committed=18]        its leader's epoch, its standing and its watermark
 //	told [error=CODE | diverging=3@15 | records] [start=0]   what the leader answers, and what the follower does
 //	     [seam=absent | agrees | reaches | differs] [at=18] [basis=…]
@@ -70,7 +70,7 @@ func (c command) follow(f *Follower) string {
 		for s := range strings.SplitSeq(c.set["epochs"], ",") {
 			log.epochs = append(log.epochs, c.at(s))
 		}
-		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisDue: true, SeamDue: c.has("copy")}
+		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisDue: true, SeamDue: c.has("copy"), Undecided: c.has("undecided")}
 	case "follow":
 		f.Epoch, f.Standing, f.Committed = int32(c.given("epoch", 0)), Behind, c.given("committed", 0)
 		if c.has("eligible") {

@@ -18,7 +18,7 @@ import (
 //
 //   - A record below a replica's watermark that an answer removes from its log is on some disk afterwards. A log that was set aside
 //     counts. Exempt are the records that the leader has deleted, and those that compaction has replaced.
-//   - A replica that has emptied its log, and is elected before it is in sync again, begins with as much as it had.
+//   - A replica that has emptied its log, and is elected before it is in sync again, begins with as much as its last whole log had.
 
 // takeFetch has a broker store a response, and checks what that has removed.
 func (n *node) takeFetch(leader int32, response *wire.FetchResponse, err error) {
@@ -54,6 +54,7 @@ func (n *node) watchLog(p int32, leaderStart int64) (check func()) {
 		return func() {}
 	}
 	committed, _ := n.whole(p, consumer)
+	whole := end >= n.basisOffset(p)
 	high := w.each(committed, func(offset int64, value string) { before[offset] = value }, max(n.localStart(p), leaderStart))
 	return func() {
 		now := n.logEnd(p)
@@ -61,13 +62,29 @@ func (n *node) watchLog(p int32, leaderStart int64) (check func()) {
 			return
 		}
 		if part := n.image.Topic(topic).Partition(p); now == 0 && len(before) > 0 && !w.mix.tiered && !electable(part.ISR, part.ELR, n.id) {
-			n.had[p] = max(n.had[p], high)
+			if whole {
+				n.had[p] = max(n.had[p], high)
+			}
 			w.report.Emptied++
 			w.note("broker %d empties partition %d, which was committed up to %d", n.id, p, high)
 		}
 		maps.DeleteFunc(before, func(offset int64, _ string) bool { return offset < now && offset >= n.localStart(p) })
 		w.checkCopies(n, p, before)
 	}
+}
+
+// basisOffset returns the offset that the log of a replica must reach to have every key, as its disk says.
+func (n *node) basisOffset(p int32) int64 {
+	text, _ := vfs.ReadFile(n.disk, path.Join(logDir, "millrace-compaction-basis"))
+	for line := range strings.Lines(string(text)) {
+		var id string
+		var partition, epoch int32
+		var offset int64
+		if _, err := fmt.Sscan(line, &id, &partition, &epoch, &offset); err == nil && partition == p {
+			return offset
+		}
+	}
+	return 0
 }
 
 func electable(isr, elr []int32, id int32) bool {
