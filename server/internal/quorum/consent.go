@@ -9,11 +9,13 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A majority elects safely only if it has a node in common with each majority before it, and that node remembers. In two cases a candidate
+// A majority elects safely only if it has a node in common with each majority before it, and that node remembers. In three cases a candidate
 // therefore asks for more, and keeps the answers from Raft until it has that:
 //
 //   - A voter is empty. It may replace a lost disk, and then grants its vote to any log. Its vote counts when all voters agree, or
 //     after a wait for those that are away.
+//   - The candidate has just started, perhaps on an earlier copy of its disk. It gives the other voters a moment to show that they
+//     have more: after its election, their metadata would be another history.
 //   - controller.quorum.voters has changed. A majority of the former voters must elect the candidate too, and store its first batch.
 
 const (
@@ -22,6 +24,8 @@ const (
 	// recoveryWait is how long a candidate with metadata waits for a voter that may have more. It is well below the default of
 	// initial.broker.registration.timeout.ms, after which a node that is starting ends.
 	recoveryWait = 10 * time.Second
+	// startWait is how long a candidate that has had no leader since its start waits for the others. Its disk may be an earlier copy.
+	startWait = 3 * time.Second
 	// quietWait is how long such a wait is not worth a line in the log: the nodes of a cluster never start at the same moment.
 	quietWait = 3 * time.Second
 )
@@ -71,7 +75,7 @@ func (s *Step) holds(sender Sender, m Message) bool {
 
 // release gives Raft the answers of the round, if they suffice.
 func (s *Step) release() {
-	if len(s.round.answers) == 0 || !s.formerVotersAgree() || !s.emptyVotersCount() {
+	if len(s.round.answers) == 0 || !s.formerVotersAgree() || !s.emptyVotersCount() || s.awaitsNewerVoter() {
 		return
 	}
 	var nodes []int32
@@ -100,6 +104,17 @@ func (s *Step) agrees(node int32) bool {
 	}
 	_, answered := s.round.answers[node]
 	return answered
+}
+
+// awaitsNewerVoter reports whether a pre-vote soon after the start lacks a voter. That one may have more, and is then elected meanwhile.
+func (s *Step) awaitsNewerVoter() bool {
+	if s.hadLeader || s.empty() || s.round.kind != pb.MsgPreVoteResp {
+		return false
+	}
+	if s.firstConsent == 0 {
+		s.firstConsent = s.now
+	}
+	return s.now-s.firstConsent < startWait && slices.ContainsFunc(s.voters, func(id int32) bool { return !s.agrees(id) })
 }
 
 // emptyVotersCount reports whether the round can do without its empty voters, or may count them.

@@ -118,6 +118,8 @@ type Step struct {
 	electors     []electorsFrom // of the last committed election, and of those behind it
 	round        round
 	waitingSince time.Duration // for voters that are away, with a majority that needs empty ones; 0 for not
+	firstConsent time.Duration // when a voter first granted a pre-vote; 0 for never
+	hadLeader    bool          // since the start
 
 	// See history.go.
 	history  kafka.UUID
@@ -324,6 +326,7 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 	state, leader, _ := s.state()
 	if leader != raft.None {
 		s.lostAt, s.waitingSince, s.obstacle = now, 0, ""
+		s.hadLeader = true
 	}
 	switch {
 	case state == raft.StateLeader:

@@ -3,9 +3,11 @@ package quorum
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -44,6 +46,7 @@ func asked(messages []Message) (n int) {
 // A candidate that ended before its vote was durable could be elected in the same term once more, with another log.
 func TestACandidateAsksForVotesWhenItsOwnIsDurable(t *testing.T) {
 	s := voting(t, 0)
+	s.hadLeader = true
 	s.Tick(time.Second, 0)
 	var before Output
 	for _, m := range s.Output().Send {
@@ -167,7 +170,7 @@ func TestOnlyTheDiskOfAVoterAnswersForIt(t *testing.T) {
 	voters := VotersOf(Voter{ID: 1}, Voter{ID: 2, DirectoryID: kafka.DirectoryID{2}}, Voter{ID: 3})
 	for disk, want := range map[kafka.DirectoryID]int{{2}: 2, {9}: 0} {
 		s := voting(t, 1)
-		s.sets[0].voters = voters
+		s.sets[0].voters, s.hadLeader = voters, true
 		s.Tick(time.Second, 0)
 		s.Output()
 		s.Receive(Sender{Node: 2, Directory: disk},
@@ -177,6 +180,33 @@ func TestOnlyTheDiskOfAVoterAnswersForIt(t *testing.T) {
 		}
 		if got := asked(s.Output().Send); got != want {
 			t.Errorf("after an answer of the directory %s, %d voters are asked; want %d", disk, got, want)
+		}
+	}
+}
+
+// Two voters start on earlier copies of their disks. The third has more, and would refuse them as another history.
+func TestACandidateThatHasJustStartedWaitsForTheOtherVoters(t *testing.T) {
+	for name, c := range map[string]struct {
+		grant        []int32
+		from, before time.Duration
+	}{
+		"all agree":   {[]int32{2, 3}, 0, startWait},
+		"one is away": {[]int32{2}, startWait, startWait + 3*time.Second},
+	} {
+		s, now := voting(t, 1), time.Duration(0)
+		for voted := false; !voted && now < time.Minute; {
+			now += 50 * time.Millisecond
+			s.Tick(now, 0)
+			for _, m := range s.Output().Send {
+				if m.GetType() == pb.MsgPreVote && slices.Contains(c.grant, nodeOf(m.GetTo())) {
+					s.Receive(Sender{}, &pb.Message{Type: pb.MsgPreVoteResp.Enum(), From: m.To, To: m.From, Term: m.Term})
+				}
+			}
+			state, _, _ := s.state()
+			voted = state == raft.StateCandidate
+		}
+		if now < c.from || now >= c.before {
+			t.Errorf("%s: it asks for votes after %v", name, now)
 		}
 	}
 }
