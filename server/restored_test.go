@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -174,5 +175,45 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 		if err := c.deleteBefore(70); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// The controller starts on an older copy, and the brokers give up their metadata as the manual says. Their logs have later leader epochs,
+// and the producer id that the controller would give out next.
+func TestLogsThatAreNewerThanTheMetadataTakeWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newReplicaPair(t, "1")
+		disk, backup := c.Node(3).Files(), vfs.NewMem()
+		synctest.Wait()
+		copyDir(t, disk, backup, "/data")
+		for range 3 {
+			for _, id := range []int{1, 2} {
+				c.write(1)
+				c.StopNode(id)
+				c.StartNode(id)
+				c.awaitISR()
+			}
+		}
+		brokers := []vfs.FS{c.Node(1).Files(), c.Node(2).Files()}
+		for _, id := range []int{1, 2, 3} {
+			c.StopNode(id)
+		}
+		err := errors.Join(disk.RemoveAll("/data"), brokers[0].RemoveAll("/data/__cluster_metadata-0"),
+			brokers[1].RemoveAll("/data/__cluster_metadata-0"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		copyDir(t, backup, disk, "/data")
+		for _, id := range []int{3, 1, 2} {
+			c.StartNode(id)
+		}
+		c.client = c.Client(kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(100*time.Millisecond))
+		c.write(1)
+		c.awaitISR()
+		if epoch := partition(t, c.client, "t").LeaderEpoch; epoch < 1000 {
+			t.Errorf("the leader epoch is %d", epoch)
+		}
+		readWhole(t, c.Cluster, "t", c.written)
 	})
 }

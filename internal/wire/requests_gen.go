@@ -5710,7 +5710,7 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 		case tag == 20012:
 			m.LogEnds = decodeArray[BrokerHeartbeatRequestLogEnds](r, version, true, never, 37)
 		case tag == 20013:
-			m.Objections = decodeArray[BrokerHeartbeatRequestObjections](r, version, true, never, 25)
+			m.Objections = decodeArray[BrokerHeartbeatRequestObjections](r, version, true, never, 29)
 		default:
 			r.skipTag()
 		}
@@ -5841,12 +5841,14 @@ type BrokerHeartbeatRequestObjections struct {
 	TopicID        kafka.UUID
 	PartitionIndex int32
 	LeaderEpoch    int32
+	LastEpoch      int32
 }
 
 func (m *BrokerHeartbeatRequestObjections) decode(r *Reader, version int16) {
 	m.TopicID = r.UUID()
 	m.PartitionIndex = r.Int32()
 	m.LeaderEpoch = r.Int32()
+	m.LastEpoch = r.Int32()
 	r.SkipTags()
 }
 
@@ -5854,6 +5856,7 @@ func (m *BrokerHeartbeatRequestObjections) appendTo(dst []byte, version int16) [
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt32(dst, m.LeaderEpoch)
+	dst = appendInt32(dst, m.LastEpoch)
 	dst = append(dst, 0)
 	return dst
 }

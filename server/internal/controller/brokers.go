@@ -82,6 +82,7 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 		registration.BrokerEpoch = v.nextOffset + int64(len(records)) // its own offset
 	}
 	records = append(records, record{registration, v.registerVersion()})
+	records = append(records, v.skipProducerIDs(old, r, registration.BrokerEpoch)...)
 	if old == nil {
 		records = append(records, v.joining(r.BrokerID)...)
 	}
@@ -238,7 +239,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 		records = slices.Insert(records, 0, record{registration, v.registrationChangeVersion()})
 	}
 	if len(records) == 0 && !fenced { // two changes of one partition cannot be decided on one image
-		records = slices.Concat(v.deposeLeaders(r), v.electLongest(r))
+		records = slices.Concat(v.deposeLeaders(r), v.raiseEpochs(r), v.electLongest(r))
 	}
 	entered := leaving && !b.InControlledShutdown
 	return change{

@@ -108,7 +108,7 @@ func New(o Options) *Manager {
 		peers: o.Peers, begun: time.Now(), led: map[*Partition]struct{}{}, arrivalRate: o.ArrivalRate,
 	}
 	m.Offsets, m.witnesses = m.Given(Confirmed{}), map[int32]*witness{}
-	m.reports.leaderless, m.reports.objections = map[kafka.TopicIDPartition]*Partition{}, map[kafka.TopicIDPartition]int32{}
+	m.reports.leaderless, m.reports.objections = map[kafka.TopicIDPartition]*Partition{}, map[kafka.TopicIDPartition]objection{}
 	m.cleanerConfig = m.cachedCleanerConfig(o.Cleaner)
 	m.cleaner = m.newCleaner()
 	m.expiration.of = o.ProducerExpiration

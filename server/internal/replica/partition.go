@@ -91,6 +91,8 @@ func newPartition(t *topic, index int32) *Partition {
 // role is what the image says of a partition. It is not changed once stored.
 type role struct {
 	leading bool
+	// outgrown is true in place of leading while the log has a later epoch (restored.go).
+	outgrown bool
 	// gone is true once the partition was deleted or moved away.
 	gone bool
 	// moved says that it has only gone to another log directory of this node.
@@ -155,6 +157,9 @@ func (p *Partition) flawed() bool { return !p.disk.Usable() || p.log.Damaged() }
 // setRole switches to a new role at once; an append in progress ends in the old one. Appends that wait in a leadership that has ended get an
 // error, and parked fetches are checked again.
 func (p *Partition) setRole(r role, w *wakes) {
+	if p.outgrows(&r) {
+		r.leading, r.outgrown = false, true
+	}
 	p.mu.Lock()
 	old := p.role.Load()
 	r.since, r.ledAt = r.epoch, time.Now()

@@ -16,8 +16,27 @@ type reports struct {
 	mu sync.Mutex
 	// leaderless are the replicas of partitions that have neither a leader nor an electable replica.
 	leaderless map[kafka.TopicIDPartition]*Partition
-	// objections has the leader epochs whose leaders lack committed records that a follower here has.
-	objections map[kafka.TopicIDPartition]int32
+	// objections are those of replicas here to the present leader epochs.
+	objections map[kafka.TopicIDPartition]objection
+}
+
+// objection says that the leader of an epoch lacks committed records of this follower, or that this leader's log has a later epoch.
+type objection struct {
+	epoch     int32
+	lastEpoch int32 // that later one, or 0
+}
+
+// maxEpochsAhead bounds how far a log can be ahead of restored metadata. A higher epoch is a flipped bit, which no checksum covers.
+const maxEpochsAhead = 1 << 16
+
+// outgrows reports whether this replica is to lead in an earlier epoch than its log has: the controllers have started on older copies.
+// Its records would count as damage, so it leads only when the controller has raised the epoch.
+func (p *Partition) outgrows(r *role) bool {
+	if !r.leading || r.linked() || p.log == nil || p.dir.manager.cluster == nil {
+		return false
+	}
+	ahead := int64(p.log.LastEpoch()) - int64(r.epoch)
+	return 0 < ahead && ahead <= maxEpochsAhead
 }
 
 // takeRole notes the new role of a replica.
@@ -25,7 +44,10 @@ func (s *reports) takeRole(p *Partition, r *role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := p.key()
-	if s.objections[key] != r.epoch || r.gone || !r.electable(p.dir.manager.nodeID) {
+	switch self := p.dir.manager.nodeID; {
+	case r.outgrown && !r.gone:
+		s.objections[key] = objection{r.epoch, p.log.LastEpoch()}
+	case s.objections[key].epoch != r.epoch || r.gone || !r.electable(self):
 		delete(s.objections, key)
 	}
 	switch {
@@ -41,9 +63,9 @@ func (p *Partition) object(epoch int32, cutAt int64) {
 	s := &p.dir.manager.reports
 	s.mu.Lock()
 	known, repeated := s.objections[p.key()]
-	s.objections[p.key()] = epoch
+	s.objections[p.key()] = objection{epoch: epoch}
 	s.mu.Unlock()
-	if !repeated || known != epoch {
+	if !repeated || known.epoch != epoch {
 		p.dir.log.Warn("the leader lacks committed records that this replica has; it keeps them, and asks the controller for another leader",
 			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", cutAt, "committed", p.high.Load())
 	}
@@ -65,8 +87,9 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	s := &m.reports
 	s.mu.Lock()
 	for _, key := range sortedKeys(s.objections) {
+		o := s.objections[key]
 		r.Objections = append(r.Objections, wire.BrokerHeartbeatRequestObjections{
-			TopicID: key.TopicID, PartitionIndex: key.Partition, LeaderEpoch: s.objections[key],
+			TopicID: key.TopicID, PartitionIndex: key.Partition, LeaderEpoch: o.epoch, LastEpoch: o.lastEpoch,
 		})
 	}
 	var leaderless []*Partition
