@@ -29,6 +29,8 @@ var floors = map[string]int{
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
 
+	"internal/client/unpack": 2,
+
 	"server/internal/streak": 1,
 	"server/internal/vfs":    2, "server/internal/peer": 2, "server/internal/budget": 2, "server/internal/quota": 2,
 

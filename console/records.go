@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/sql/plan"
@@ -103,7 +103,7 @@ func (c *Console) searchRecords(r *call) (any, error) {
 		s.Mention("The search omits partitions without a leader: %s.", strings.Trim(fmt.Sprint(w.away), "[]"))
 	}
 	d := newDecoder(r.ctx, c.decoder(), min(max(answerRoom/(int(limit)+len(lanes)), textLeast), textMost))
-	s.Unpacked, s.fetch, s.look = client.UnpackedOf(c.client), topic.Fetch, func(r *scan.Record) *recordLine { return w.line(d, r) }
+	s.Unpacked, s.fetch, s.look = unpack.LimitOf(c.client), topic.Fetch, func(r *scan.Record) *recordLine { return w.line(d, r) }
 	if v.Records, v.More, err = s.run(r.ctx); err != nil {
 		return nil, scanProblem(err)
 	}
@@ -164,7 +164,7 @@ func scanProblem(err error) error {
 	} else if is {
 		return errNoTopic.with("There is no topic %s.", missing.Topic)
 	}
-	if errors.Is(err, client.ErrFull) {
+	if errors.Is(err, unpack.ErrFull) {
 		return errBusy.with("Large batches cannot be read now: %v. Try again soon.", err)
 	}
 	return err

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -109,7 +109,7 @@ func (c *Console) openTail(ctx context.Context, w http.ResponseWriter, request *
 		return nil, err
 	}
 	t := &tail{w: w, flush: http.NewResponseController(w), lanes: make(map[int32]*lane), topic: topic, wanted: wanted,
-		walker: scan.Walker{Meter: new(scan.Meter), Unpacked: client.UnpackedOf(c.client)}, decoder: newDecoder(ctx, c.decoder(), answerRoom/tailMost/2)}
+		walker: scan.Walker{Meter: new(scan.Meter), Unpacked: unpack.LimitOf(c.client)}, decoder: newDecoder(ctx, c.decoder(), answerRoom/tailMost/2)}
 	for _, l := range lanes {
 		t.lanes[l.partition] = l
 	}

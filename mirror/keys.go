@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	kafka "github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
 
@@ -190,7 +191,7 @@ func (client Client) options(c connect.Config, side, role string) ([]kgo.Opt, er
 
 // What the clients of a mirror have beside Kafka's defaults.
 var (
-	consumerDefaults = kafka.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false", kafka.UnpackedKey: "1073741824"} // all batches are copied
+	consumerDefaults = kafka.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false", unpack.Key: "1073741824"} // all batches are copied
 	producerDefaults = kafka.Properties{"compression.type": "snappy", "delivery.timeout.ms": "2147483647"}
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -181,7 +181,7 @@ func (r *Reader) Poll(ctx context.Context) ([]*kgo.Record, error) {
 		}
 		r.mu.Unlock()
 		for _, e := range polled.Errors {
-			if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
+			if batch := unpack.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
 				r.stopped = batch
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -24,7 +24,7 @@ func TestAReaderStopsAtABatchThatIsTooLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r, err := mirror.NewReader(t.Context(), "group", []string{"orders"}, append(c.KafkaOpts(), client.Unpacked(50_000))...)
+	r, err := mirror.NewReader(t.Context(), "group", []string{"orders"}, append(c.KafkaOpts(), unpack.Option(50_000))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestAReaderStopsAtABatchThatIsTooLarge(t *testing.T) {
 			t.Fatalf("%d records, %v", len(records), err)
 		}
 	}
-	if err := r.Move(t.Context(), append(c.KafkaOpts(), client.Unpacked(200_000))...); err != nil {
+	if err := r.Move(t.Context(), append(c.KafkaOpts(), unpack.Option(200_000))...); err != nil {
 		t.Fatal(err)
 	}
 	for n := 0; n < 2; {

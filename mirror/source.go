@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
 // source is the connector that copies records, and keeps partitions, settings and ACLs of topics in step.
@@ -277,7 +277,7 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		if errors.Is(e.Err, kerr.UnknownTopicID) {
 			k.suspects[e.Topic] = true
 		}
-		if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
+		if batch := unpack.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
 			k.stopped = batch
 		}
 	}

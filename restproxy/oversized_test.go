@@ -8,13 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/restproxy"
 )
 
 // A batch that unpacks to more than the proxy's clients allow is an error once. The consumer goes on behind it, be it the first that it reads or not.
 func TestABatchThatIsTooLarge(t *testing.T) {
-	p := start(t, func(c *restproxy.Config) { c.Kafka = append(c.Kafka, client.Unpacked(50_000)) })
+	p := start(t, func(c *restproxy.Config) { c.Kafka = append(c.Kafka, unpack.Option(50_000)) })
 	p.cluster.CreateTopic("t", 1)
 	producer := p.cluster.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.GzipCompression()))
 	for _, value := range [][]byte{bytes.Repeat([]byte{'x'}, 100_000), []byte("1"), bytes.Repeat([]byte{'x'}, 100_000), []byte("2")} {
@@ -49,7 +49,7 @@ func TestABatchThatIsTooLarge(t *testing.T) {
 
 // While the client goes on in one partition, it does not forget those of others.
 func TestManyBatchesThatAreTooLarge(t *testing.T) {
-	p := start(t, func(c *restproxy.Config) { c.Kafka = append(c.Kafka, client.Unpacked(50_000)) })
+	p := start(t, func(c *restproxy.Config) { c.Kafka = append(c.Kafka, unpack.Option(50_000)) })
 	const partitions, each = 4, 3
 	p.cluster.CreateTopic("t", partitions)
 	producer := p.cluster.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.GzipCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -43,7 +43,7 @@ type position struct {
 
 	stored  int64             // the group's offset, as the instance last read or wrote it; -1: none
 	due     kgo.EpochOffset   // for the next automatic commit, or live.NoOffset
-	stopped *client.Oversized // the next batch, if the reader does not unpack it
+	stopped *unpack.Oversized // the next batch, if the reader does not unpack it
 	revoked groups.Committer  // the member and generation that a rebalance took the partition from; zero again after place
 }
 
@@ -348,7 +348,7 @@ func (p *position) fail(e kgo.FetchError) {
 	case errors.Is(e.Err, kerr.UnknownTopicID):
 		p.open = true
 	default:
-		p.stopped = cmp.Or(client.OversizedOf(e.Topic, e.Partition, e.Err), p.stopped)
+		p.stopped = cmp.Or(unpack.OversizedOf(e.Topic, e.Partition, e.Err), p.stopped)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
 // DefaultBootstrap is the default of bootstrap.servers: where `millrace up` listens.
@@ -111,7 +112,8 @@ func (p Properties) Options() ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.unpacked(append(options, security...))
+	limit, err := unpack.Limit(p)
+	return append(append(options, security...), unpack.Option(limit)), err
 }
 
 // Over returns the properties, and defaults for those that are not set.

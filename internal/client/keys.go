@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
 // Role is what a client does. Different properties act in each role.
@@ -29,7 +30,7 @@ var acting = [...][]string{
 
 	Consuming: strings.Fields(`
 	isolation.level auto.offset.reset allow.auto.create.topics check.crcs fetch.max.wait.ms fetch.min.bytes
-	fetch.max.bytes max.partition.fetch.bytes ` + UnpackedKey + ` interceptor.classes
+	fetch.max.bytes max.partition.fetch.bytes ` + unpack.Key + ` interceptor.classes
 
 	auto.commit.interval.ms enable.auto.commit group.instance.id group.protocol group.remote.assignor heartbeat.interval.ms
 	max.poll.interval.ms partition.assignment.strategy session.timeout.ms`),

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -55,7 +56,7 @@ func oversized(c *kafkatest.Cluster, topic string, s *shelf, spec task.Spec) *ta
 	return &task.Sink{Spec: spec, RebalanceTimeout: time.Minute,
 		Class: connect.Sink{Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return s, nil }},
 		Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
-			return kgo.NewClient(append(append(c.KafkaOpts(), client.Unpacked(50_000), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics(topic),
+			return kgo.NewClient(append(append(c.KafkaOpts(), unpack.Option(50_000), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics(topic),
 				kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())), more...)...)
 		},
 	}
@@ -204,7 +205,7 @@ type copier struct{ polls int }
 
 func (c *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if c.polls++; c.polls == 1 {
-		return nil, connect.Retry(fmt.Errorf("reading: %w", &client.Oversized{Offset: 7, NextOffset: 8}))
+		return nil, connect.Retry(fmt.Errorf("reading: %w", &unpack.Oversized{Offset: 7, NextOffset: 8}))
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()
@@ -218,7 +219,7 @@ func TestASourceFailsAtABatchThatIsTooLarge(t *testing.T) {
 			return &copier{}, nil
 		}}}
 	err := source.Run(t.Context(), task.NewControl(false))
-	if batch, is := errors.AsType[*client.Oversized](err); !is || batch.Offset != 7 {
+	if batch, is := errors.AsType[*unpack.Oversized](err); !is || batch.Offset != 7 {
 		t.Errorf("the task ends with %v", err)
 	}
 }

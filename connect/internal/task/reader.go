@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/weight"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
 // read polls the client and prepares the next batch while the task is in Put. It alone polls, pauses and seeks.
@@ -119,7 +119,7 @@ func (r *sink) steer() {
 
 // notice handles an event in the life of a topic.
 func (r *sink) notice(n live.Notice) {
-	if n.Kind == live.Failing && client.OversizedOf(n.Topic, n.Partition, n.Err) != nil { // pass reports it
+	if n.Kind == live.Failing && unpack.OversizedOf(n.Topic, n.Partition, n.Err) != nil { // pass reports it
 		return
 	}
 	r.Notify(n)
@@ -141,7 +141,7 @@ var dropped = []*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.F
 // troubles looks at the errors of a poll, and returns one that no time heals.
 func (r *sink) troubles(errs []kgo.FetchError, parts polledParts) error {
 	for _, e := range errs {
-		if batch := client.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
+		if batch := unpack.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
 			if err := r.pass(batch, parts); err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ func (r *sink) troubles(errs []kgo.FetchError, parts polledParts) error {
 
 // pass skips a batch that the client does not unpack, or returns the error that fails the task. The offsets of the batch count as done when
 // the dead-letter queue has a record about it.
-func (r *sink) pass(batch *client.Oversized, parts polledParts) error {
+func (r *sink) pass(batch *unpack.Oversized, parts polledParts) error {
 	cause := &stageError{stageConsume, "org.apache.kafka.clients.consumer.KafkaConsumer", batch}
 	tp := connect.TopicPartition{Topic: batch.Topic, Partition: batch.Partition}
 	r.mu.Lock()
@@ -180,7 +180,7 @@ func (r *sink) pass(batch *client.Oversized, parts polledParts) error {
 	p.add(last, batch.Epoch)
 	done := r.expectDeadLetter(p, last)
 	r.mu.Unlock()
-	client.Skip(r.reader.Client(), batch)
+	unpack.Skip(r.reader.Client(), batch)
 	if r.Errors.DeadLetters == nil {
 		done(nil)
 		return nil

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/work"
 )
@@ -126,7 +126,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 // join makes the task a member of its group.
 func (r *sink) join() (err error) {
 	options := append(r.unpacked(), kgo.WithHooks(&r.Health.consumer),
-		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; client.Skip needs marks
+		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; unpack.Skip needs marks
 		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, added map[string][]int32) {
 			member, _ := client.GroupMetadata()
 			r.inLoop(func() { r.joined(member); r.assigned(added) })
@@ -148,8 +148,8 @@ func (r *sink) join() (err error) {
 // that runs beside a broker come after these.
 func (s *Sink) unpacked() []kgo.Opt {
 	override := s.Config.Under("consumer.override.")
-	if most, err := client.UnpackedMost(override); err == nil && override[client.UnpackedKey] != "" {
-		return []kgo.Opt{client.Unpacked(most)}
+	if most, err := unpack.Limit(override); err == nil && override[unpack.Key] != "" {
+		return []kgo.Opt{unpack.Option(most)}
 	}
 	return nil
 }

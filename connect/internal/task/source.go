@@ -14,8 +14,8 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/track"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
 // Offsets keeps the positions of the sources of one connector.
@@ -214,7 +214,7 @@ func (r *source) loop(control *Control) error {
 
 // oversized reports whether an error is about a batch that unpacks to more bytes than the task's Kafka client allows. Another Poll would not help, and
 // some time the client returns no more errors, while nothing of the partition is copied.
-func oversized(err error) bool { return client.OversizedOf("", 0, err) != nil }
+func oversized(err error) bool { return unpack.OversizedOf("", 0, err) != nil }
 
 // idlePause is how long a source that has nothing for now is left alone.
 const idlePause = 100 * time.Millisecond

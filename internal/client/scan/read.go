@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -51,7 +51,7 @@ type place struct {
 
 // Scan prepares a scan, which spends from the meter.
 func (t *Topic) Scan(ranges []Range, m *Meter) *Scan {
-	s := &Scan{Walker: Walker{Meter: m, Unpacked: client.UnpackedOf(t.Client)}, topic: t, known: len(t.Detail.Partitions), looked: time.Now()}
+	s := &Scan{Walker: Walker{Meter: m, Unpacked: unpack.LimitOf(t.Client)}, topic: t, known: len(t.Detail.Partitions), looked: time.Now()}
 	for _, r := range ranges {
 		s.open = append(s.open, &place{Range: r, bytes: ChunkLeast})
 	}

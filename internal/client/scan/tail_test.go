@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/scan/scantest"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -351,8 +351,8 @@ func TestATailKeepsToTheLimitsOfItsClient(t *testing.T) {
 	inBubble(t, "", func(l log) {
 		l.CreateTopic("t", 1)
 		l.write("a b "+strings.Repeat("x", 5000)+" c", 1, kgo.ProducerBatchCompression(kgo.GzipCompression()))
-		words, err := l.read(&scan.Tail{Client: l.Client(client.Unpacked(1000)), Topic: "t"}, func() {})
-		if batch := client.OversizedOf("t", 0, err); batch == nil || batch.Offset != 2 || words[0] != "ab" {
+		words, err := l.read(&scan.Tail{Client: l.Client(unpack.Option(1000)), Topic: "t"}, func() {})
+		if batch := unpack.OversizedOf("t", 0, err); batch == nil || batch.Offset != 2 || words[0] != "ab" {
 			l.Errorf("%q (%v), want the records before the batch that unpacks to too much, and its error", words, err)
 		}
 		parts := 0

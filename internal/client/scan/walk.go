@@ -8,14 +8,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/yield"
 )
 
 const (
 	// batchUsual is the decompressed size up to which a batch is read in parts. One record can be as large as its batch, so a larger batch
-	// is unpacked within the room of the process (client.Unpack).
+	// is unpacked within the room of the process (unpack.Batch).
 	batchUsual = 1 << 20
 	// roomWait is how long such a batch waits for room.
 	roomWait = 5 * time.Second
@@ -35,7 +35,7 @@ type Record struct {
 // Walker hands out the records of chunks. It leaves out markers and aborted transactions.
 type Walker struct {
 	Meter    *Meter
-	Unpacked int      // the decompressed size of the largest batch that is read; 0: client.UnpackedBytes
+	Unpacked int      // the decompressed size of the largest batch that is read; 0: unpack.DefaultLimit
 	Problems []string // sentences about records that were not handed out
 
 	current Record
@@ -57,7 +57,7 @@ var errEnough = errors.New("the reader has enough")
 
 // Walk hands out the records of a chunk from an offset on, until the function returns false or the time of the meter is over.
 // It returns the offset to continue from. A damaged batch is skipped, and mentioned in Problems.
-// The error is that of the context, or client.ErrFull.
+// The error is that of the context, or unpack.ErrFull.
 func (w *Walker) Walk(ctx context.Context, c Chunk, from int64, do func(*Record) bool) (int64, error) {
 	defer takeTurn(ctx)()
 	if ctx.Err() != nil {
@@ -93,7 +93,7 @@ func (k *walk) batches(c Chunk) error {
 			continue
 		}
 		if !hidden.batch(batch, k.d) {
-			if err := k.batch(batch); err == errEnough || errors.Is(err, client.ErrFull) || err != nil && k.ctx.Err() != nil {
+			if err := k.batch(batch); err == errEnough || errors.Is(err, unpack.ErrFull) || err != nil && k.ctx.Err() != nil {
 				return cmp.Or(k.ctx.Err(), err)
 			} else if err != nil {
 				k.damaged(batch.BaseOffset(), err)
@@ -113,11 +113,11 @@ func (k *walk) batch(b record.Batch) error {
 	}
 	ctx, cancel := context.WithTimeout(k.ctx, roomWait)
 	defer cancel()
-	most := cmp.Or(k.Unpacked, client.UnpackedBytes)
-	plain, err := client.Unpack(ctx, b, most)
+	most := cmp.Or(k.Unpacked, unpack.DefaultLimit)
+	plain, err := unpack.Batch(ctx, b, most)
 	switch {
 	case errors.Is(err, record.ErrTooLarge):
-		return fmt.Errorf("it unpacks to more bytes than %s allows (%d)", client.UnpackedKey, most)
+		return fmt.Errorf("it unpacks to more bytes than %s allows (%d)", unpack.Key, most)
 	case err != nil:
 		return err
 	}
@@ -157,7 +157,7 @@ func (k *walk) hand(r *record.Record) error {
 
 // messages walks through the formats before Kafka 0.11, which logs may still have.
 func (k *walk) messages(rest []byte) error {
-	k.d.MaxBytes = int64(cmp.Or(k.Unpacked, client.UnpackedBytes))
+	k.d.MaxBytes = int64(cmp.Or(k.Unpacked, unpack.DefaultLimit))
 	for len(rest) > 0 {
 		m, after, err := record.NextMessage(rest)
 		if err != nil || m == nil { // torn, or of the format of today, which the next chunk begins with

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/sql/query"
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -169,8 +169,8 @@ func sqlClientOptions(p dial.Properties) ([]kgo.Opt, error) {
 	if level := p["isolation.level"]; level != "" && level != "read_committed" {
 		return nil, command.Usagef("isolation.level is %s, but a query always reads committed records", level)
 	}
-	most, err := client.UnpackedMost(p)
-	return []kgo.Opt{client.Unpacked(most)}, err
+	most, err := unpack.Limit(p)
+	return []kgo.Opt{unpack.Option(most)}, err
 }
 
 // schemas returns the way to the registry, nil if it is off. A registry that was not named is an error only for the records that need it.

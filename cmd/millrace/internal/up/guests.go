@@ -20,7 +20,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
-	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/server"
@@ -359,9 +359,9 @@ func (all *doors) transport() []kgo.Opt {
 		return outside.DialContext(ctx, network, address)
 	}
 	if by == nil {
-		return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
+		return []kgo.Opt{unpack.Option(unpack.DefaultLimit), kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
 	}
-	return []kgo.Opt{client.Unpacked(client.UnpackedBytes), kgo.SeedBrokers(all.brokers...),
+	return []kgo.Opt{unpack.Option(unpack.DefaultLimit), kgo.SeedBrokers(all.brokers...),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			host, _, err := net.SplitHostPort(address)
 			if err != nil {

@@ -1,4 +1,13 @@
-package client
+// Package unpack bounds the memory of unpacked batches.
+//
+// A fetch brings compressed batches, and a batch of 34 KB can hold 400 MiB of records. Two bounds keep the process alive:
+//
+//	fetch.batch.unpacked.max.bytes   one batch: the client returns an error with the batch's offsets, until its reader skips it
+//	the room                         all batches that the clients of the process have unpacked and that are still in use: the client
+//	                                 waits, and fetches the batch again later
+//
+// A batch counts from when it is unpacked until the garbage collector frees it, so records that a program holds count as well.
+package unpack
 
 import (
 	"context"
@@ -20,45 +29,31 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 )
 
-// A fetch brings compressed batches, and a batch of 34 KB can hold 400 MiB of records. Two bounds keep the process alive:
-//
-//	fetch.batch.unpacked.max.bytes   one batch: the client returns an error with the batch's offsets, until its reader skips it
-//	the room                         all batches that the clients of the process have unpacked and that are still in use: the client
-//	                                 waits, and fetches the batch again later
-//
-// A batch counts from when it is unpacked until the garbage collector frees it, so records that a program holds count as well.
+// Key is the client property that bounds what a fetched batch may unpack to.
+const Key = "fetch.batch.unpacked.max.bytes"
 
-// UnpackedKey is the client property that bounds what a fetched batch may unpack to.
-const UnpackedKey = "fetch.batch.unpacked.max.bytes"
-
-// UnpackedBytes is the default of fetch.batch.unpacked.max.bytes. It is 64 times the default of max.message.bytes: texts such as logs and JSON
+// DefaultLimit is the default of fetch.batch.unpacked.max.bytes. It is 64 times the default of max.message.bytes: texts such as logs and JSON
 // shrink to a tenth or a twentieth.
-const UnpackedBytes = 64 << 20
+const DefaultLimit = 64 << 20
 
-// unpacked adds the bound for one batch to the options of a client.
-func (p Properties) unpacked(options []kgo.Opt) ([]kgo.Opt, error) {
-	most, err := UnpackedMost(p)
-	return append(options, Unpacked(most)), err
-}
-
-// UnpackedMost reads fetch.batch.unpacked.max.bytes.
-func UnpackedMost(p Properties) (int, error) {
-	value, given := p[UnpackedKey]
+// Limit reads fetch.batch.unpacked.max.bytes.
+func Limit(p map[string]string) (int, error) {
+	value, given := p[Key]
 	if !given {
-		return UnpackedBytes, nil
+		return DefaultLimit, nil
 	}
 	n, err := strconv.Atoi(strings.TrimSpace(value))
 	if err != nil || n < 1 || n > math.MaxInt32 {
-		return 0, fmt.Errorf("%s is %q; it is a number of bytes from 1 to %d", UnpackedKey, value, math.MaxInt32)
+		return 0, fmt.Errorf("%s is %q; it is a number of bytes from 1 to %d", Key, value, math.MaxInt32)
 	}
 	return n, nil
 }
 
-// Unpacked lets a client unpack batches of at most so many bytes, within the room of the process.
-func Unpacked(most int) kgo.Opt { return kgo.WithDecompressor(newUnpacker(most, process)) }
+// Option lets a client unpack batches of at most so many bytes, within the room of the process.
+func Option(most int) kgo.Opt { return kgo.WithDecompressor(newUnpacker(most, process)) }
 
-// UnpackedOf returns how many bytes a batch may unpack to that a client reads, 0 if the client does not have the option Unpacked.
-func UnpackedOf(c *kgo.Client) int {
+// LimitOf returns how many bytes a batch may unpack to that a client reads, 0 if the client does not have the option Option.
+func LimitOf(c *kgo.Client) int {
 	if u, ours := c.OptValue(kgo.WithDecompressor).(*unpacker); ours {
 		return u.most
 	}
@@ -85,7 +80,7 @@ func (o *Oversized) Error() string {
 	if o.Topic != "" {
 		text += fmt.Sprintf(" of %s-%d", o.Topic, o.Partition)
 	}
-	text += " unpacks to more bytes than " + UnpackedKey + " allows"
+	text += " unpacks to more bytes than " + Key + " allows"
 	if o.Most > 0 {
 		text += fmt.Sprintf(" (%d)", o.Most)
 	}
@@ -112,12 +107,12 @@ func Skip(c *kgo.Client, batch *Oversized) {
 	c.SetOffsets(map[string]map[int32]kgo.EpochOffset{batch.Topic: {batch.Partition: {Epoch: batch.Epoch, Offset: batch.NextOffset}}})
 }
 
-// ErrFull is the error of Unpack when the context ends before the process has room.
+// ErrFull is the error of Batch when the context ends before the process has room.
 var ErrFull = errors.New("the process has no memory left for unpacked batches")
 
-// Unpack returns a batch as it would be without compression, within the room of the process. If it unpacks to more than most bytes, the error is a
+// Batch returns a batch as it would be without compression, within the room of the process. If it unpacks to more than most bytes, the error is a
 // record.ErrTooLarge.
-func Unpack(ctx context.Context, b record.Batch, most int) (record.Batch, error) {
+func Batch(ctx context.Context, b record.Batch, most int) (record.Batch, error) {
 	d := process.codecs.Get()
 	defer process.codecs.Put(d)
 	held, need, err := process.unpackLarge(d, b[:record.HeaderLen], b.Payload(), b.Codec(), int64(most), 0)
@@ -224,7 +219,7 @@ const (
 // process is the room of all clients.
 var process = newRoom(func() int64 {
 	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {
-		return max(limit/2, 2*UnpackedBytes)
+		return max(limit/2, 2*DefaultLimit)
 	}
 	return roomUsual
 })
@@ -345,7 +340,7 @@ func (r *room) hold(header, unpacked []byte, taken int64) []byte {
 // weight returns how many bytes the client needs for a batch and its records.
 func weight(unpacked []byte, most int64) (int64, error) {
 	headers := recordBytes * records(unpacked)
-	if headers > 2*max(most, UnpackedBytes) { // 700,000 records at the default
+	if headers > 2*max(most, DefaultLimit) { // 700,000 records at the default
 		return 0, fmt.Errorf("%w: %d records", record.ErrTooLarge, headers/recordBytes)
 	}
 	return int64(len(unpacked)) + headers, nil
