@@ -44,3 +44,31 @@ func TestATieredLogKeepsTheEpochsBelowItsStart(t *testing.T) {
 		mustClose(t, l)
 	}
 }
+
+func TestAnEpochFileThatIsOlderThanTheStartTellsNoPast(t *testing.T) {
+	for records, want := range map[bool]string{true: "[{6 9}]", false: "[{1 9}]"} {
+		disk, c, now := vfs.NewMem(), testConfig(func(c *Config) { c.Tiered = true }), time.Now()
+		l := newTestLog(t, disk, c)
+		if err := l.TruncateFullyAndStartAt(9); err != nil {
+			t.Fatal(err)
+		}
+		if records {
+			mustAppend(t, l, plain(1, "a"), 6, now)
+		}
+		mustClose(t, l)
+		// A crash has left the file of before the log began anew. Other epochs may lie between 1 and 6.
+		if err := vfs.WriteFileAtomic(disk, l.path(EpochFile), appendEpochs(nil, []EpochEntry{{1, 0}})); err != nil {
+			t.Fatal(err)
+		}
+		o := testOptions(disk, c)
+		o.StartOffset, o.RecoveryPoint = 9, 9
+		l, err := Open(o, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := l.History(); fmt.Sprint(got) != want || err != nil {
+			t.Errorf("records=%t: %v, %v, want %s", records, got, err, want)
+		}
+		mustClose(t, l)
+	}
+}

@@ -56,7 +56,12 @@ func (l *Log) loadEpochs(h *hot, file []EpochEntry, clean bool) error {
 			return err
 		}
 	}
-	h.epochs.truncateStart(l.start.Load())
+	start := l.start.Load()
+	h.epochs.truncateStart(start)
+	// The file may be older than the log's start, and lack the last epochs below it. It has them if it has that of the first record.
+	if !clean && (start == end || epochAt(file, start) != epochAt(h.epochs.entries, start)) {
+		h.epochs.forgetPast()
+	}
 	return nil
 }
 
