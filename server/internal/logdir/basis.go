@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// basisFile has a line `topic-id partition epoch offset clean purged` for each log with a Basis. It exists once a log has had one.
+// basisFile has a line `topic-id partition epoch offset clean purged whole` for each log with a Basis. It exists once a log has had one.
 // Earlier releases read and write the first four fields.
 const basisFile = "millrace-compaction-basis"
 
@@ -23,6 +23,7 @@ type Basis struct {
 	Offset int64 `json:"offset"`
 	Clean  int64 `json:"clean"`
 	Purged int64 `json:"purged"`
+	Whole  int64 `json:"whole,omitempty"`
 }
 
 // bases are those of a directory's logs.
@@ -142,7 +143,7 @@ func (d *Dir) saveBasesNow() error {
 	var text []byte
 	for _, log := range sortedKeys(now) {
 		x := now[log]
-		text = fmt.Appendf(text, "%s %d %d %d %d %d\n", log.TopicID, log.Partition, x.Epoch, x.Offset, x.Clean, x.Purged)
+		text = fmt.Appendf(text, "%s %d %d %d %d %d %d\n", log.TopicID, log.Partition, x.Epoch, x.Offset, x.Clean, x.Purged, x.Whole)
 	}
 	if err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(basisFile), text) }); err != nil {
 		return fmt.Errorf("write %s: %w", basisFile, err)
@@ -174,7 +175,7 @@ func (d *Dir) loadBases() error {
 // parseBasis reads a line. One of an earlier release does not say which tombstones are gone, so any may be.
 func parseBasis(line string) (log kafka.TopicIDPartition, b Basis, ok bool) {
 	var id string
-	n, _ := fmt.Sscan(line, &id, &log.Partition, &b.Epoch, &b.Offset, &b.Clean, &b.Purged)
+	n, _ := fmt.Sscan(line, &id, &log.Partition, &b.Epoch, &b.Offset, &b.Clean, &b.Purged, &b.Whole)
 	if n < 4 {
 		return log, b, false
 	}

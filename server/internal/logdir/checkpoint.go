@@ -30,7 +30,7 @@ type checkpoint struct {
 	// start at the old offset and seem to lack records. Guarded by goneMu.
 	goneMu sync.Mutex
 	gone   map[kafka.TopicPartition]struct{}
-	// kept are the offsets of logs that could not be opened. They are needed once the operator restores such a log. Guarded by goneMu.
+	// kept are the offsets of logs that could not be opened, for when the operator restores one, or are not attached yet. Guarded by goneMu.
 	kept map[kafka.TopicPartition]int64
 	// save writes the file. It is a stored value, because taking a method value for each append would allocate.
 	save func()
@@ -73,6 +73,13 @@ func (c *checkpoint) keep(tp kafka.TopicPartition, offset int64) {
 	}
 	c.kept[tp] = offset
 	delete(c.gone, tp)
+}
+
+// release ends keep for a log that the saves list by itself.
+func (c *checkpoint) release(tp kafka.TopicPartition) {
+	c.goneMu.Lock()
+	defer c.goneMu.Unlock()
+	delete(c.kept, tp)
 }
 
 // mayHave reports whether the file may have an older log of that name.

@@ -198,6 +198,7 @@ func (c *Copy) Finish() (*Log, error) {
 func (c *Copy) Discard() {
 	d := c.dir
 	defer d.copies.setGrowing(c.name, false)
+	d.starts.forget(c.from.name)
 	if d.Offline() {
 		return
 	}

@@ -73,6 +73,7 @@ func (l *Log) Attach(owner Owner) {
 	d.logsMu.Lock()
 	defer d.logsMu.Unlock()
 	d.logs, d.logsChanged = append(d.logs, l), true
+	d.starts.release(l.name)
 }
 
 // Dir returns the directory of the log.

@@ -80,10 +80,15 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 		return err
 	}
 	summary, err := log.Close(time.Now())
+	if err == nil && summary.StartOffset > 0 { // or a crash would bring deleted records back. Attach ends this
+		d.starts.keep(l.name, summary.StartOffset)
+		err = d.saveStartsNow()
+	}
 	if err == nil {
 		err = rename()
 	}
 	if err != nil {
+		d.starts.forget(l.name)
 		return fmt.Errorf("give the log of %s its name: %w", l.name, err)
 	}
 	o := d.options(l.name, l.id)
@@ -93,5 +98,5 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 	if err := d.fs.SyncDir(d.Path); err != nil {
 		return err
 	}
-	return errors.Join(d.saveStartsNow(l), d.savePointsNow(l), d.saveHighsNow(l))
+	return errors.Join(d.savePointsNow(l), d.saveHighsNow(l))
 }

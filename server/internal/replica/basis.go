@@ -66,14 +66,15 @@ func (x *reading) tellBasis(before replication.Basis) bool {
 		return true
 	}
 	b.Clean = min(b.Clean, before.Clean)
-	x.out.Basis = wire.FetchResponseBasis(b)
+	x.out.Basis = wire.FetchResponseBasis{Epoch: b.Epoch, Offset: b.Offset, Clean: b.Clean, Purged: b.Purged}
 	return b.Purged <= b.Clean
 }
 
 // leadersBasis returns the basis of the records in an answer. A leader of an earlier release tells none, and that of a linked partition
 // does not know the source's. Their gaps rely on records below the watermark.
 func (p follower) leadersBasis(a *fetcher.Answer) replication.Basis {
-	b := replication.Basis(a.Response.Basis)
+	told := a.Response.Basis
+	b := replication.Basis{Epoch: told.Epoch, Offset: told.Offset, Clean: told.Clean, Purged: told.Purged}
 	if p.dir.manager.broken(MissesTombstones) {
 		b.Clean, b.Purged = 0, 0
 	}

@@ -167,11 +167,17 @@ func (m *Manager) standbyFor(p *Partition, part *metadata.Partition) (best *asid
 	return best, in
 }
 
-// hasMore compares two logs of a replica. One that ends below its basis lacks keys, however far it reaches, so a whole one goes first.
+// hasMore compares two logs of a replica. One that ends below its basis lacks keys, however far it reaches, so it counts first up to
+// where each has all.
 func hasMore(a, b logdir.Shelved) bool {
-	whole := func(s logdir.Shelved) bool { return s.End > max(a.Start, b.Start) && s.End >= s.Basis.Offset }
+	whole := func(s logdir.Shelved) int64 {
+		if s.End < s.Basis.Offset {
+			return max(s.Basis.Whole, a.Start, b.Start)
+		}
+		return max(s.End, a.Start, b.Start)
+	}
 	if whole(a) != whole(b) {
-		return whole(a)
+		return whole(a) > whole(b)
 	}
 	return a.End > b.End
 }
@@ -199,10 +205,14 @@ func (m *Manager) takeBack(p *Partition, now *metadata.Topic) bool {
 	} else {
 		m.deleteLog(p)
 	}
+	removed := m.jobs[len(m.jobs)-1]
 	next := newPartition(p.topic, p.index)
 	next.putIn(d, d.NewLog(p.tp(), p.topic.id))
 	m.making[p.key()] = true
 	m.jobs = append(m.jobs, d.Queue(func() {
+		if removed != nil { // maybe in another directory. A start that found both logs would keep the longer one
+			removed.Wait()
+		}
 		d.recall(next, a.Directory, saved)
 		m.appear([]*Partition{next})
 	}))

@@ -568,8 +568,12 @@ func TestAWholeLogHasMoreThanALongerPartialCopy(t *testing.T) {
 	log := func(start, end, basis int64) logdir.Shelved {
 		return logdir.Shelved{Start: start, End: end, Basis: logdir.Basis{Offset: basis}}
 	}
+	continued := log(0, 2100, 4000)
+	continued.Basis.Whole = 2000
 	for name, c := range map[string]struct{ more, less logdir.Shelved }{
 		"a whole log and a partial copy":     {log(0, 2000, 0), log(0, 2100, 4000)},
+		"a continued log and a partial copy": {continued, log(0, 2400, 4000)},
+		"a continued log and a short one":    {continued, log(0, 100, 0)},
 		"two whole logs":                     {log(0, 4000, 4000), log(0, 2000, 0)},
 		"two partial copies":                 {log(0, 2100, 4000), log(0, 2000, 4000)},
 		"a partial copy and deleted records": {log(2000, 2100, 4000), log(0, 2000, 0)},

@@ -17,6 +17,9 @@ type Basis struct {
 	// Purged bounds what the log cannot give: the tombstones that it lacks lie below. So does each marker that it lacks, with the records
 	// that have replaced the data of that transaction.
 	Purged int64
+	// Whole counts while the log ends below Offset. It is where the log ended when it last had every key, and 0 if it never had. It is not
+	// sent.
+	Whole int64
 }
 
 // continues reports whether a log that ends at an offset can take the rest from a leader's.
@@ -39,6 +42,9 @@ func (b Basis) Joined(log Ends, leader Basis) Basis {
 	case whole:
 		leader = Basis{}
 	case leader.Offset > b.Offset:
+		if end >= b.Offset {
+			b.Whole = end
+		}
 		b.Epoch, b.Offset = leader.Epoch, leader.Offset
 	}
 	b.Clean = min(b.Clean, max(leader.Clean, end))
