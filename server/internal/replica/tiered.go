@@ -20,14 +20,26 @@ func (p tieredReplica) TierConfig() *tiering.Config { return &p.topic.settings.L
 func (p tieredReplica) Counts() *tiering.Counts     { return p.topic.tierCounts() }
 func (p tieredReplica) ReadFailed(err error) error  { return p.readFailed(err) }
 
-// FollowersStart implements tiering.Replica.
-func (p tieredReplica) FollowersStart() int64 {
+// FollowerStarts implements tiering.Replica.
+func (p tieredReplica) FollowerStarts() []int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.lead == nil {
-		return 0
+		return nil
 	}
-	return p.lead.HighestStart()
+	return p.lead.Starts()
+}
+
+// Outgrown implements tiering.Replica. The epochs of a copy are its source's, and its objects lie under its generation.
+func (p tieredReplica) Outgrown(epoch, latest int32) {
+	m := p.dir.manager
+	m.shaping(func(wake *wakes) {
+		r := *p.currentRole()
+		if r.leading && r.epoch == epoch && !r.linked() && m.cluster != nil {
+			r.leading, r.outgrownBy = false, latest+1
+			p.setRole(r, wake)
+		}
+	})
 }
 
 // Loaded wakes the parked fetches that wait for object storage.

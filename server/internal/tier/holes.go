@@ -34,8 +34,8 @@ type flaws struct {
 // maxDamaged bounds the damaged offsets that a partition remembers.
 const maxDamaged = 16
 
-// noteDamage reports an offset that a reader did not get past, until a read of it succeeds.
-func (p *Partition) noteDamage(offset int64, err error) {
+// noteDamage reports an offset that a reader did not get past, until a read covers it. next is the offset behind what was read.
+func (p *Partition) noteDamage(offset, next int64, err error) {
 	f := &p.flaws
 	if err == nil && !f.hasDamage.Load() || err != nil && !errors.Is(err, ErrDamaged) {
 		return
@@ -44,9 +44,9 @@ func (p *Partition) noteDamage(offset int64, err error) {
 	defer f.mu.Unlock()
 	at, known := slices.BinarySearch(f.damaged, offset)
 	switch {
-	case err == nil && known:
-		f.damaged = slices.Delete(f.damaged, at, at+1)
-	case err != nil && !known && len(f.damaged) < maxDamaged:
+	case err == nil:
+		f.damaged = slices.DeleteFunc(f.damaged, func(damaged int64) bool { return offset <= damaged && damaged < next })
+	case !known && len(f.damaged) < maxDamaged:
 		f.damaged = slices.Insert(f.damaged, at, offset)
 		p.t.options.Log.Error("a tiered segment is damaged; consumers get an error at this offset until the object is put back",
 			"partition", p.tp, "offset", offset, "directory", p.dir, "err", err)

@@ -288,23 +288,49 @@ func (e *emptyOnce) List(ctx context.Context, prefix string, each func(Object) e
 	return e.Store.List(ctx, prefix, each)
 }
 
-// The follower's retention had deleted up to 30 before the topic was tiered. It leads when the first leader has copied up to 10.
+// A follower's retention had deleted up to 30 before the topic was tiered. Only that follower may take the gap before its log for no loss.
 func TestWhatAFollowerHadDeletedIsNoHole(t *testing.T) {
-	for copied, want := range map[int64]string{10: "30 -1 []", 30: "0 30 [{20 30}]"} {
-		l, store := (&local{}).grow(1, 41), NewMemory()
-		p := load(t, open(t, store), l)
-		for base := int64(0); base < copied; base += 10 {
-			s := l.segment(base, base+10, 1)
-			s.Trimmed = 30
-			upload(t, p, s)
-			keepAll(t, p)
-		}
-		store.take(20, indexSuffix, logSuffix) // once the copy has got that far, a loss is a hole again
-		l.start, l.began, l.leader = 30, 30, 2
-		for range 2 {
-			p = load(t, open(t, store), l)
-			wantRow(t, p, want)
-			keepAll(t, p)
+	for name, c := range map[string]struct {
+		copied, start, began int64
+		lost                 []string // of the last segment
+		want                 string
+	}{
+		"the follower leads":                 {10, 30, 30, nil, "30 -1 []"},
+		"the copy had got that far":          {30, 30, 30, []string{indexSuffix, logSuffix}, "0 30 [{20 30}]"},
+		"a new replica, and a lost segment":  {20, 20, 20, []string{indexSuffix, logSuffix}, "0 20 [{10 20}]"},
+		"the first leader, and a lost index": {20, 20, 0, []string{indexSuffix}, "0 20 [{10 20}]"},
+		"a log that was tiered at its start": {10, 30, 0, nil, "0 30 [{10 30}]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, store := (&local{}).grow(1, 41), NewMemory()
+			p := load(t, open(t, store), l)
+			must(t, p.MarkTrimmed(t.Context(), 30))
+			for base := int64(0); base < c.copied; base += 10 {
+				upload(t, p, l.segment(base, base+10, 1))
+				keepAll(t, p)
+			}
+			store.take(c.copied-10, c.lost...)
+			l.start, l.began, l.leader = c.start, c.began, 2
+			for range 2 {
+				p = load(t, open(t, store), l)
+				wantRow(t, p, c.want)
+				keepAll(t, p)
+			}
+		})
+	}
+}
+
+// The node has started on a copy that ends at 10, and leads again in an epoch that had copied up to 30.
+func TestAReusedEpochIsFound(t *testing.T) {
+	store := tiered(t, (&local{}).grow(2, 41), 30)
+	p := load(t, open(t, store), (&local{}).grow(2, 10))
+	for _, c := range []struct {
+		epoch int32
+		end   int64
+		want  int32
+	}{{2, 10, 2}, {1, 10, 2}, {3, 10, -1}, {2, 30, -1}} {
+		if got, err := p.ReusedEpoch(t.Context(), c.epoch, c.end); got != c.want || err != nil {
+			t.Errorf("%+v: %d, %v", c, got, err)
 		}
 	}
 }

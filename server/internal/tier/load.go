@@ -38,7 +38,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	if err != nil {
 		return p.fail("list the tiered segments of", err)
 	}
-	l := &loader{Partition: p, local: local, found: found}
+	l := &loader{Partition: p, local: local, found: found, knewEarlierEpochs: local.EpochAt(local.Start-1) >= 0}
 	l.indexed = slices.DeleteFunc(byLeader(found.segments), func(s *segment) bool { return s.indexSize == absent })
 	if again {
 		l.before = p.view.Load()
@@ -56,6 +56,27 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	return nil
 }
 
+// ReusedEpoch returns the latest leader epoch, from the given one on, that has stored something beyond the end of a log, or -1. A current
+// leader finds none, unless its node and the controllers have started on older copies of their disks.
+func (p *Partition) ReusedEpoch(ctx context.Context, epoch int32, end int64) (latest int32, err error) {
+	if err := p.begin(ctx); err != nil {
+		return -1, err
+	}
+	defer p.done()
+	latest = -1
+	for _, s := range p.objects.segments {
+		if s.copied >= epoch && s.end > end {
+			latest = max(latest, s.copied)
+		}
+	}
+	for _, m := range p.objects.marks {
+		if m.leader >= epoch && m.offset > end {
+			latest = max(latest, m.leader)
+		}
+	}
+	return latest, nil
+}
+
 // loader makes a view of one listing.
 type loader struct {
 	*Partition
@@ -63,6 +84,8 @@ type loader struct {
 	found   listing
 	indexed []*segment // those with an index, in the order in which they were copied
 	before  *view      // nil unless readers have seen one
+	// knewEarlierEpochs is true if the local log itself has epochs below its start.
+	knewEarlierEpochs bool
 }
 
 func (l *loader) build(ctx context.Context) (*view, error) {
@@ -100,17 +123,13 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 		v = v.raised(floor{holes[len(holes)-1].To, -1, l.local.LeaderEpoch})
 	}
 	if holes := v.holes(); len(holes) > 0 && l.trimmedHere(holes[len(holes)-1]) {
+		l.t.options.Log.Warn("this replica's retention had deleted records that were never copied; the partition begins behind them",
+			"partition", l.tp, "start", l.local.Start)
 		v = v.raised(floor{l.local.Start, l.local.EpochAt(l.local.Start - 1), l.local.LeaderEpoch})
 	}
 	v.epochs = l.local.Epochs[:len(l.local.Epochs)-countFrom(l.local.Epochs, v.end)]
 	v.mendable = l.mendable(v.holes())
 	return v, nil
-}
-
-// trimmedHere reports whether a hole is what this replica's retention deleted before the topic was tiered, and the first leader did not
-// get to copy.
-func (l *loader) trimmedHere(h Hole) bool {
-	return h.To == l.local.Start && slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == trimmedSuffix && m.offset >= h.To })
 }
 
 // findFloor sets the floor of a view. stored says that the partition begins exactly there.

@@ -12,7 +12,7 @@ import (
 //	.start      the partition begins there. A leader writes it before it deletes anything, and the newest stays
 //	.dropped    a start of a branch that an unclean election has dropped. It applies again if that branch returns
 //	.branch     which of the branches that reach this offset leads up to the log
-//	.trimmed    when tiering began, a follower's retention had deleted up to this offset. It stays until the copy has got that far
+//	.trimmed    a follower's own retention has deleted up to this offset (trimmed.go)
 //
 // The body has two big-endian integers. A start of an earlier release has no body.
 //

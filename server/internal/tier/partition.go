@@ -43,7 +43,6 @@ type Partition struct {
 type Segment struct {
 	Base, End   int64 // offsets: where it begins, and where the next one does
 	Start       int64 // of the log that readers see: what the segment has below it was deleted
-	Trimmed     int64 // the highest log start of a follower
 	LeaderEpoch int32 // of the leader that copies it
 	Log         io.ReaderAt
 	Size        int64
@@ -175,9 +174,6 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	next := *v
 	if next.start < 0 {
 		next.start = max(v.floor.offset, s.Base, min(s.Start, s.End))
-		if err := p.markTrimmed(ctx, s.Trimmed, next.start); err != nil {
-			return p.fail("copy a segment of", err)
-		}
 	}
 	if s.Base > v.end {
 		next.epochs = nil
@@ -208,15 +204,4 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 		p.untidy = true
 	}
 	return nil
-}
-
-// markTrimmed precedes the first copy. A follower whose log begins behind the start may lead before the records between them are copied,
-// and would take them for a hole.
-func (p *Partition) markTrimmed(ctx context.Context, offset, start int64) error {
-	m := mark{trimmedSuffix, offset, undecided, -1}
-	if offset <= start {
-		return nil
-	}
-	p.objects.marks = append(slices.DeleteFunc(p.objects.marks, m.sameObject), m)
-	return p.writeMark(ctx, m)
 }

@@ -45,7 +45,7 @@ func (p *Partition) Read(offset int64, maxBytes int, first bool, ready func()) (
 	for i := find(v.row, offset); i < len(v.row) && v.row[i].from <= offset; i++ {
 		s, at, err := p.readPiece(v.row[i], offset, maxBytes, first, ready)
 		if !p.flaws.hasBadIndex(v.row[i].segment) { // that one is made anew
-			p.noteDamage(offset, err)
+			p.noteDamage(offset, s.NextOffset, err)
 		}
 		if errors.Is(err, ErrComing) && known != nil {
 			p.fetchAhead(v.row[i:], at, p.reachOf(known))

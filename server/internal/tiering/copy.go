@@ -46,6 +46,9 @@ func (t *Partition) round() {
 		doing, err = "look for missing objects", t.mend()
 	}
 	if err == nil {
+		doing, err = "mark the start of a follower", t.markTrimmed()
+	}
+	if err == nil {
 		doing, err = "copy a segment", t.copy(s)
 	}
 	if err == nil {
@@ -70,6 +73,19 @@ func (t *Partition) round() {
 func (t *Partition) takeStart() error {
 	if start := t.sourceStart.Load(); start > t.stored.Floor() {
 		return t.advanceStart(t.ctx, start)
+	}
+	return nil
+}
+
+// markTrimmed marks the starts of followers that have deleted records which only this log has.
+func (t *Partition) markTrimmed() error {
+	for _, start := range t.replica.FollowerStarts() {
+		if start <= max(t.Copied(), t.log.StartOffset()) {
+			continue
+		}
+		if err := t.stored.MarkTrimmed(t.ctx, start); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -162,6 +178,9 @@ func (t *Partition) copy(s settings) error {
 			}
 			return nil
 		}
+		if err := t.markTrimmed(); err != nil { // one round may copy for hours
+			return err
+		}
 		if err := t.upload(c); err != nil {
 			if errors.Is(err, tier.ErrDamaged) {
 				t.quiet = quiet{state: state, pause: time.Since(t.tiers.begun) + damagedPause}
@@ -193,7 +212,6 @@ func (t *Partition) upload(c *commitlog.ClosedSegment) error {
 	}
 	defer bytes.Release()
 	segment := tier.Segment{Base: c.Base, End: c.End, Start: t.Start(), LeaderEpoch: t.epoch, Log: bytes, Size: c.Size}
-	segment.Trimmed = t.replica.FollowersStart()
 	for _, a := range aborted {
 		segment.Aborted = append(segment.Aborted, tier.AbortedTxn{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset})
 	}

@@ -152,8 +152,14 @@ func (t *Partition) firstLoad() error {
 	if err != nil {
 		return err
 	}
-	if err := t.stored.Load(t.ctx, ours); err != nil || ours.End > 0 || t.Copied() == 0 {
+	if err := t.stored.Load(t.ctx, ours); err != nil {
 		return err
+	}
+	if ours.End > 0 {
+		return t.checkEpoch(ours.End)
+	}
+	if t.Copied() == 0 {
+		return nil
 	}
 	if t.epoch > 0 && t.log.EndOffset() == 0 {
 		if err := t.restore(t.Copied()); err != nil || t.log.StartOffset() > 0 {
@@ -165,6 +171,15 @@ func (t *Partition) firstLoad() error {
 		return err
 	}
 	return t.stored.Load(t.ctx, ours)
+}
+
+// checkEpoch ends the leadership if its epoch was used before. New records would otherwise count as those that the objects have.
+func (t *Partition) checkEpoch(end int64) error {
+	latest, err := t.stored.ReusedEpoch(t.ctx, t.epoch, end)
+	if latest >= 0 {
+		t.replica.Outgrown(t.epoch, latest)
+	}
+	return err
 }
 
 // local describes the local log.

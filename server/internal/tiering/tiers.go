@@ -14,14 +14,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
 
-// Replica is the leader of a tiered partition. Only ReadFailed and Restore may wait for the disk.
+// Replica is the leader of a tiered partition. Only ReadFailed, Outgrown and Restore may wait for the disk.
 type Replica interface {
 	// TierConfig and LogConfig return the topic's settings. The pointers change when the settings do.
 	TierConfig() *Config
 	LogConfig() *commitlog.Config
 	HighWatermark() int64
-	// FollowersStart returns the highest log start that a follower in the ISR has reported.
-	FollowersStart() int64
+	// FollowerStarts returns the log starts that the followers have reported.
+	FollowerStarts() []int64
+	// Outgrown ends the leadership of an epoch, because object storage shows that the epochs up to latest were in use before.
+	Outgrown(epoch, latest int32)
 	// Counts returns the counters of the topic.
 	Counts() *Counts
 	// ReadFailed handles an error of the local log, and returns the error for a client.

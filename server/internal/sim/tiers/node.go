@@ -66,7 +66,8 @@ func (n *node) close() {
 func (n *node) TierConfig() *tiering.Config  { return &n.config }
 func (n *node) LogConfig() *commitlog.Config { return &n.options.Config }
 func (n *node) HighWatermark() int64         { return n.log.EndOffset() }
-func (n *node) FollowersStart() int64        { return 0 }
+func (n *node) FollowerStarts() []int64      { return nil }
+func (n *node) Outgrown(_, _ int32)          {}
 func (n *node) Counts() *tiering.Counts      { return &n.counts }
 func (n *node) ReadFailed(err error) error   { return err }
 func (n *node) Loaded()                      {}

@@ -1,0 +1,35 @@
+package tier
+
+import (
+	"context"
+	"slices"
+)
+
+// Before a topic is tiered, each replica applies retention by itself, so a follower's log may begin behind the leader's. If it leads
+// before the records between them are copied, it finds a gap that is no loss. The leader therefore marks where such logs begin.
+
+// MarkTrimmed notes that a follower's log begins at an offset that the copy has not reached. The mark goes when it has.
+func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	defer p.done()
+	m := mark{trimmedSuffix, offset, undecided, -1}
+	if slices.Contains(p.objects.marks, m) {
+		return nil
+	}
+	if err := p.writeMark(ctx, m); err != nil {
+		return p.fail("mark the start of a follower of", err)
+	}
+	p.objects.marks = append(p.objects.marks, m)
+	return nil
+}
+
+// trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, so three things must agree: a leader has
+// marked this very start, the log was not tiered when it got it (it would have kept the epochs below), and no copy has come that far.
+func (l *loader) trimmedHere(h Hole) bool {
+	start := l.local.Start
+	marked := slices.Contains(l.found.marks, mark{trimmedSuffix, start, undecided, -1})
+	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.end >= start })
+	return h.To == start && marked && !l.knewEarlierEpochs && !copied
+}
