@@ -183,6 +183,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 func TestLogsThatAreNewerThanTheMetadataTakeWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // a bubble begins before producer ids follow the clock
 		c := newReplicaPair(t, "1")
 		disk, backup := c.Node(3).Files(), vfs.NewMem()
 		synctest.Wait()
@@ -205,6 +206,7 @@ func TestLogsThatAreNewerThanTheMetadataTakeWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		copyDir(t, backup, disk, "/data")
+		time.Sleep(time.Minute)
 		for _, id := range []int{3, 1, 2} {
 			c.StartNode(id)
 		}

@@ -5708,7 +5708,7 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 		case tag == 20011:
 			m.Stamps = decodeArray[BrokerHeartbeatRequestStamps](r, version, true, never, 25)
 		case tag == 20012:
-			m.LogEnds = decodeArray[BrokerHeartbeatRequestLogEnds](r, version, true, never, 37)
+			m.LogEnds = decodeArray[BrokerHeartbeatRequestLogEnds](r, version, true, never, 45)
 		case tag == 20013:
 			m.Objections = decodeArray[BrokerHeartbeatRequestObjections](r, version, true, never, 29)
 		default:
@@ -5814,6 +5814,7 @@ type BrokerHeartbeatRequestLogEnds struct {
 	PartitionIndex int32
 	LeaderEpoch    int32
 	LastEpoch      int32
+	StartOffset    int64
 	EndOffset      int64
 }
 
@@ -5822,6 +5823,7 @@ func (m *BrokerHeartbeatRequestLogEnds) decode(r *Reader, version int16) {
 	m.PartitionIndex = r.Int32()
 	m.LeaderEpoch = r.Int32()
 	m.LastEpoch = r.Int32()
+	m.StartOffset = r.Int64()
 	m.EndOffset = r.Int64()
 	r.SkipTags()
 }
@@ -5831,6 +5833,7 @@ func (m *BrokerHeartbeatRequestLogEnds) appendTo(dst []byte, version int16) []by
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt32(dst, m.LeaderEpoch)
 	dst = appendInt32(dst, m.LastEpoch)
+	dst = appendInt64(dst, m.StartOffset)
 	dst = appendInt64(dst, m.EndOffset)
 	dst = append(dst, 0)
 	return dst

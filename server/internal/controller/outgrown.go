@@ -1,7 +1,7 @@
 package controller
 
 import (
-	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -13,16 +13,20 @@ import (
 const (
 	// epochsSkipped takes a leader epoch past those that its followers may have.
 	epochsSkipped = 1000
-	// producerIDsSkipped is half a year of one new producer a second. A log would drop the batches of an id that it knows as duplicates.
-	producerIDsSkipped = 1 << 24
+	// producerIDsPerSecond is more new producers than a cluster has on average. A log would drop the batches of an id that it knows.
+	producerIDsPerSecond = 256
+	// maxSkippedProducerID keeps a wrong clock from reaching the ids of linked clusters, which begin at 2⁴⁰.
+	maxSkippedProducerID = 1 << 39
 )
+
+var producerIDEra = time.Date(2026, time.December, 1, 0, 0, 0, 0, time.UTC)
 
 // raiseEpochs gives new epochs to the leaders of a heartbeat whose logs have later ones.
 func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		t := v.image.TopicByID(o.TopicID)
 		p := t.Partition(o.PartitionIndex)
-		if p != nil && p.Leader == r.BrokerID && p.LeaderEpoch < o.LastEpoch && o.LastEpoch < epochMost {
+		if p != nil && p.Leader == r.BrokerID && p.LeaderEpoch == o.LeaderEpoch && p.LeaderEpoch < o.LastEpoch && o.LastEpoch < epochMost {
 			records = append(records, v.linkRecord(t, o.PartitionIndex, p.Link, o.LastEpoch+epochsSkipped, p.Copy()))
 		}
 	}
@@ -33,19 +37,12 @@ func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	return records
 }
 
-// skipProducerIDs returns the record that skips producer ids, if a registration shows a time that the metadata lacks. A needless skip
-// does no harm. old may be nil.
+// skipProducerIDs returns the record that moves the next producer id up to the clock. Nothing shows for certain that the metadata was
+// restored, but every restore restarts the brokers. old is nil for a new one, so a new cluster counts from 0.
 func (v *view) skipProducerIDs(old *metadata.Broker, r *wire.BrokerRegistrationRequest, epoch int64) []record {
-	if old == nil || old.Incarnation == r.IncarnationID {
+	next := min(int64(v.now.Sub(producerIDEra)/time.Second)*producerIDsPerSecond, maxSkippedProducerID)
+	if old == nil || old.Incarnation == r.IncarnationID || next <= v.image.NextProducerID() {
 		return nil
 	}
-	later := func(has wire.BrokerRegistrationRequestStamps) bool {
-		known := stampOf(old.Stamps, has.Directory)
-		return known > 0 && has.Stamp > known+2*stampInterval.Milliseconds()
-	}
-	if r.PreviousBrokerEpoch <= old.Epoch && !slices.ContainsFunc(r.Stamps, later) {
-		return nil
-	}
-	next := v.image.NextProducerID() + producerIDsSkipped
 	return []record{{&wire.ProducerIdsRecord{BrokerID: r.BrokerID, BrokerEpoch: epoch, NextProducerID: next}, 0}}
 }

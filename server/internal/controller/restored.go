@@ -31,10 +31,12 @@ type logEnd struct {
 	// lastEpoch is the last leader epoch in the log. A log with a later one has all that was committed before that epoch.
 	lastEpoch int32
 	offset    int64
+	// start decides between equal ends: the other log is from before a deletion.
+	start int64
 }
 
 func (e logEnd) compare(other logEnd) int {
-	return cmp.Or(cmp.Compare(e.lastEpoch, other.lastEpoch), cmp.Compare(e.offset, other.offset))
+	return cmp.Or(cmp.Compare(e.lastEpoch, other.lastEpoch), cmp.Compare(e.offset, other.offset), cmp.Compare(e.start, other.start))
 }
 
 // takeReports keeps what a heartbeat says of the broker's logs. The first heartbeat only begins the session.
@@ -48,7 +50,8 @@ func (s sessions) takeReports(r *wire.BrokerHeartbeatRequest) {
 		e.logEnds = make(map[kafka.TopicIDPartition]logEnd, len(r.LogEnds))
 	}
 	for _, l := range r.LogEnds {
-		e.logEnds[kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.PartitionIndex}] = logEnd{l.LeaderEpoch, l.LastEpoch, l.EndOffset}
+		at := kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.PartitionIndex}
+		e.logEnds[at] = logEnd{l.LeaderEpoch, l.LastEpoch, l.EndOffset, l.StartOffset}
 	}
 }
 

@@ -244,3 +244,19 @@ func TestOnlyAnElectableFollowerDeposesItsLeader(t *testing.T) {
 	object(k, 0) // its watermark may be from before an unclean election
 	k.expect("from outside both", "leader=2 isr=[2]")
 }
+
+func TestOfEqualLogsTheOneAfterADeletionLeads(t *testing.T) {
+	k := newRestores(t, "1", true)
+	k.stop(1)
+	k.stop(2)
+	k.start(2, 50, -1)
+	k.start(1, 100, -1)
+	k.reportEnd(2, 0, 100)
+	topic := k.log.committed.Topic("t")
+	k.heartbeat(1, func(r *wire.BrokerHeartbeatRequest) {
+		r.LogEnds = []wire.BrokerHeartbeatRequestLogEnds{
+			{TopicID: topic.ID, LeaderEpoch: topic.Partitions[0].LeaderEpoch, StartOffset: 60, EndOffset: 100},
+		}
+	})
+	k.expect("with both ends", "leader=1 isr=[1] recovering")
+}

@@ -91,8 +91,8 @@ func newPartition(t *topic, index int32) *Partition {
 // role is what the image says of a partition. It is not changed once stored.
 type role struct {
 	leading bool
-	// outgrown is true in place of leading while the log has a later epoch (restored.go).
-	outgrown bool
+	// outgrownBy is above 0 in place of leading while the epoch must be raised past that one (restored.go).
+	outgrownBy int32
 	// gone is true once the partition was deleted or moved away.
 	gone bool
 	// moved says that it has only gone to another log directory of this node.
@@ -158,7 +158,11 @@ func (p *Partition) flawed() bool { return !p.disk.Usable() || p.log.Damaged() }
 // error, and parked fetches are checked again.
 func (p *Partition) setRole(r role, w *wakes) {
 	if p.outgrows(&r) {
-		r.leading, r.outgrown = false, true
+		r.leading, r.outgrownBy = false, p.log.LastEpoch()
+	}
+	if r.outgrownBy > 0 && !r.gone {
+		p.dir.log.Warn("a leader epoch was used before, so the metadata is from an earlier moment; the replica leads when a controller "+
+			"of this release has raised the epoch", "partition", p.tp(), "epoch", r.epoch)
 	}
 	p.mu.Lock()
 	old := p.role.Load()

@@ -45,8 +45,8 @@ func (s *reports) takeRole(p *Partition, r *role) {
 	defer s.mu.Unlock()
 	key := p.key()
 	switch self := p.dir.manager.nodeID; {
-	case r.outgrown && !r.gone:
-		s.objections[key] = objection{r.epoch, p.log.LastEpoch()}
+	case r.outgrownBy > 0 && !r.gone:
+		s.objections[key] = objection{r.epoch, r.outgrownBy}
 	case s.objections[key].epoch != r.epoch || r.gone || !r.electable(self):
 		delete(s.objections, key)
 	}
@@ -103,7 +103,7 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 		}
 		r.LogEnds = append(r.LogEnds, wire.BrokerHeartbeatRequestLogEnds{
 			TopicID: p.topic.id, PartitionIndex: p.index, LeaderEpoch: p.currentRole().epoch,
-			LastEpoch: p.log.LastEpoch(), EndOffset: p.log.EndOffset(),
+			LastEpoch: p.log.LastEpoch(), StartOffset: p.log.StartOffset(), EndOffset: p.log.EndOffset(),
 		})
 	}
 }

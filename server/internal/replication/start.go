@@ -15,12 +15,12 @@ func (l *Lead) StartReached(offset int64, elr []int32) bool {
 	})
 }
 
-// HighestStart returns the highest log start that a follower in the maximal ISR has reported.
-func (l *Lead) HighestStart() (start int64) {
+// Starts returns the log starts that the followers have reported.
+func (l *Lead) Starts() (starts []int64) {
 	for _, p := range l.others {
-		if l.MayBeInSync(p.node) {
-			start = max(start, p.position.Start)
+		if p.position.Start > 0 {
+			starts = append(starts, p.position.Start)
 		}
 	}
-	return start
+	return starts
 }
