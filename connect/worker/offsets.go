@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
+	"github.com/millrace-io/millrace/internal/client/faults"
 )
 
 // class returns the class of a connector and its configuration.
@@ -48,7 +49,7 @@ func (a *api) Offsets(ctx context.Context, connector string) ([]rest.Offset, err
 		return nil, err
 	}
 	defer admin.Close()
-	committed, err := admin.FetchOffsets(ctx, groupOf(connector, props))
+	committed, err := committedOffsets(ctx, admin, groupOf(connector, props))
 	if err != nil {
 		return nil, fmt.Errorf("Failed to retrieve consumer group offsets for sink connector %s: %w", connector, err)
 	}
@@ -133,7 +134,7 @@ func (a *api) alterSink(ctx context.Context, connector string, class *connect.Si
 	defer admin.Close()
 	group := groupOf(connector, props)
 	if offsets == nil {
-		committed, err := admin.FetchOffsets(ctx, group)
+		committed, err := committedOffsets(ctx, admin, group)
 		if err != nil {
 			return false, err
 		}
@@ -235,4 +236,13 @@ func sinkOffset(o rest.Offset) (tp connect.TopicPartition, offset int64, err err
 		return tp, 0, badRequest("Failed to parse the following Kafka offset value in the provided offsets: '%v'. Offset values for sink connectors need to be integers.", at)
 	}
 	return tp, offset, nil
+}
+
+// committedOffsets returns the offsets of a group. It waits for a coordinator that is starting.
+func committedOffsets(ctx context.Context, admin *kadm.Client, group string) (committed kadm.OffsetResponses, err error) {
+	err = faults.Settled(ctx, func() error {
+		committed, err = admin.FetchOffsets(ctx, group)
+		return err
+	})
+	return committed, err
 }

@@ -118,7 +118,7 @@ func (r *replay) positions(ctx context.Context, out *rest.Replayed) ([]scan.Rang
 	if err != nil {
 		return nil, fmt.Errorf("the start of the dead-letter queue %s: %w", r.queue, err)
 	}
-	committed, err := r.admin.FetchOffsets(ctx, r.group())
+	committed, err := committedOffsets(ctx, r.admin, r.group())
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("the offsets of the group %s: %w", r.group(), err)
 	}
