@@ -48,11 +48,20 @@ type CleanOptions struct {
 	// Purges reports whether the tombstones or the marker of a batch may go, given its last offset and its delete horizon, which has
 	// passed. nil means that all may.
 	Purges func(lastOffset, horizon int64) bool
-	// Announce is called before segments are replaced. They lose records in favour of those below covered. purged says that a tombstone
-	// or a marker has gone with its horizon in this pass. May be nil.
-	Announce func(covered int64, purged bool) error
+	// Announce is called before segments are replaced. May be nil.
+	Announce func(Loss) error
 	// Progress hears how many bytes were gone through. May be nil.
 	Progress func(bytes int64)
+}
+
+// Loss is what segments are about to lose.
+type Loss struct {
+	// Covered bounds the records in whose favour others go.
+	Covered int64
+	// Straddled says that a transaction with records below Covered has its marker behind it. What goes depends on that marker too.
+	Straddled bool
+	// Purged says that a tombstone or a marker has gone with its horizon in this pass.
+	Purged bool
 }
 
 // Cleaned is what a pass did.
@@ -222,6 +231,8 @@ type pass struct {
 	keys       *KeyMap
 	// covered is the offset up to which the map has every key of the dirty part: a record from there on stays.
 	covered int64
+	// straddled is true if a transaction is open at covered.
+	straddled bool
 	// purged is true once a tombstone or a marker was dropped.
 	purged    bool
 	producers map[int64]lastBatch
@@ -366,6 +377,7 @@ func (p *pass) readKeys(from int64) error {
 				return !full, err
 			})
 		})
+		p.straddled = len(txns.open) > 0
 		if full || err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ package replication
 //	  may be gone            │ before Clean replaces          │ favour of these       │ favour of these
 type Basis struct {
 	// The log lacks values in favour of records that the leader of Epoch had below Offset. If an unclean election drops those records,
-	// it lacks values that the new leader has.
+	// it lacks values that the new leader has. Offset also covers the markers of their transactions.
 	Epoch  int32
 	Offset int64
 	// Clean bounds what the log still needs: no tombstone below it deletes a value that the log has.

@@ -14,10 +14,30 @@ type claims struct {
 	now        time.Time
 	// clean is where the dirty part began.
 	clean int64
-	hold  time.Duration
+	// high is the high watermark. The markers of all transactions that the pass reads lie below it.
+	high int64
+	hold time.Duration
+	// replacing is the job's.
+	replacing *replacing
 	// mayPurge is false if values are gone in favour of records in the dirty part: the log is a new copy, or the last pass has failed. A
 	// marker may then stand for such values, and Basis.Purged would have to lie above Basis.Clean.
 	mayPurge bool
+}
+
+// replacing bounds the records in whose favour a log has lost values. That is Basis.Offset, or less if that also covers the markers of
+// their transactions.
+type replacing struct {
+	below int64
+	// offset and generation are those of the basis and the log for which below holds.
+	offset     int64
+	generation uint32
+}
+
+// refresh falls back to the basis if anything but the cleaner has changed it.
+func (r *replacing) refresh(b logdir.Basis, generation uint32) {
+	if r.offset != b.Offset || r.generation != generation {
+		*r = replacing{b.Offset, b.Offset, generation}
+	}
 }
 
 // purges lets tombstones and markers go from the clean part alone. So a follower that began during this pass misses none that it needs.
@@ -26,9 +46,13 @@ func (c *claims) purges(lastOffset, horizon int64) bool {
 }
 
 // announce saves what the log is about to lose.
-func (c *claims) announce(covered int64, purged bool) error {
-	return c.raise(covered, func(b *logdir.Basis) {
-		if purged {
+func (c *claims) announce(loss commitlog.Loss) error {
+	offset := loss.Covered
+	if loss.Straddled { // an unclean election that drops the marker changes which values count
+		offset = max(offset, c.high)
+	}
+	return c.raise(loss.Covered, offset, func(b *logdir.Basis) {
+		if loss.Purged {
 			b.Clean, b.Purged = max(b.Clean, c.clean), max(b.Purged, c.clean)
 		}
 	})
@@ -36,24 +60,26 @@ func (c *claims) announce(covered int64, purged bool) error {
 
 // finish saves how far the pass has got.
 func (c *claims) finish(firstDirty int64) error {
-	if err := c.raise(firstDirty, func(b *logdir.Basis) { b.Clean = max(b.Clean, firstDirty) }); err != nil {
+	if err := c.raise(firstDirty, firstDirty, func(b *logdir.Basis) { b.Clean = max(b.Clean, firstDirty) }); err != nil {
 		return err
 	}
 	return c.log.SaveFirstDirty(firstDirty, c.generation)
 }
 
 // raise changes the basis durably, unless the log was cut since the pass began.
-func (c *claims) raise(covered int64, change func(*logdir.Basis)) error {
+func (c *claims) raise(covered, offset int64, change func(*logdir.Basis)) error {
 	log, err := c.log.Records(), error(nil)
-	epoch := max(log.EpochAt(covered-1), 0)
+	epoch := max(log.EpochAt(offset-1), 0)
 	c.log.ChangeBasis(func(b logdir.Basis) logdir.Basis {
 		if log.Generation() != c.generation {
 			err = commitlog.ErrReplaced
 			return b
 		}
-		if covered > b.Offset {
-			b.Epoch, b.Offset = epoch, covered
+		c.replacing.refresh(b, c.generation)
+		if offset > b.Offset {
+			b.Epoch, b.Offset = epoch, offset
 		}
+		c.replacing.below, c.replacing.offset = max(c.replacing.below, covered), b.Offset
 		change(&b)
 		return b
 	})

@@ -96,7 +96,8 @@ type job struct {
 	done, total atomic.Int64
 
 	// busy is set by the thread that scans or compacts the log. That thread owns the fields below.
-	busy atomic.Bool
+	busy      atomic.Bool
+	replacing replacing
 	// end, high and config are the log's at the last scan. again is when to scan even if they have not changed.
 	end, high int64
 	config    *commitlog.Config

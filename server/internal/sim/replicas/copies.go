@@ -54,7 +54,7 @@ func (n *node) watchLog(p int32, leaderStart int64) (check func()) {
 		return func() {}
 	}
 	committed, _ := n.whole(p, consumer)
-	whole := end >= n.basisOffset(p)
+	whole := n.wholeUpTo(p, end)
 	high := w.each(committed, func(offset int64, value string) { before[offset] = value }, max(n.localStart(p), leaderStart))
 	return func() {
 		now := n.logEnd(p)
@@ -62,9 +62,7 @@ func (n *node) watchLog(p int32, leaderStart int64) (check func()) {
 			return
 		}
 		if part := n.image.Topic(topic).Partition(p); now == 0 && len(before) > 0 && !w.mix.tiered && !electable(part.ISR, part.ELR, n.id) {
-			if whole {
-				n.had[p] = max(n.had[p], high)
-			}
+			n.had[p] = max(n.had[p], min(high, whole))
 			w.report.Emptied++
 			w.note("broker %d empties partition %d, which was committed up to %d", n.id, p, high)
 		}
@@ -73,18 +71,18 @@ func (n *node) watchLog(p int32, leaderStart int64) (check func()) {
 	}
 }
 
-// basisOffset returns the offset that the log of a replica must reach to have every key, as its disk says.
-func (n *node) basisOffset(p int32) int64 {
+// wholeUpTo returns where the log of a replica ended when it last had every key, as its disk says.
+func (n *node) wholeUpTo(p int32, end int64) int64 {
 	text, _ := vfs.ReadFile(n.disk, path.Join(logDir, "millrace-compaction-basis"))
 	for line := range strings.Lines(string(text)) {
 		var id string
 		var partition, epoch int32
-		var offset int64
-		if _, err := fmt.Sscan(line, &id, &partition, &epoch, &offset); err == nil && partition == p {
-			return offset
+		var offset, clean, purged, whole int64
+		if _, err := fmt.Sscan(line, &id, &partition, &epoch, &offset, &clean, &purged, &whole); err == nil && partition == p && end < offset {
+			return whole
 		}
 	}
-	return 0
+	return end
 }
 
 func electable(isr, elr []int32, id int32) bool {

@@ -139,3 +139,15 @@ func mixOf(seed uint64) string {
 	w.drawMix()
 	return w.report.Mix
 }
+
+// TestRareSeeds runs seeds whose stories the ordinary sample seldom has.
+func TestRareSeeds(t *testing.T) {
+	for story, seed := range map[string]uint64{
+		"a crash leaves an epoch file that is older than a tiered log's start":    100808,
+		"an unclean election drops the marker of records that compaction counted": 100676,
+	} {
+		if _, err := RunDrawn(seed, Options{}); err != nil {
+			t.Errorf("%s: %v", story, err)
+		}
+	}
+}
