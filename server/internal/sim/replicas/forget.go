@@ -155,7 +155,8 @@ func (n *node) committed(p int32, next int64) (v committedView, stable int64) {
 			n.w.fail("node %d: partition %d cannot be read at offset %d: %v", n.id, p, next, x.Err)
 		}
 		batches := take(x)
-		if stable = x.LastStableOffset; len(batches) == 0 {
+		stable = max(stable, x.LastStableOffset) // a replica without a lease hides it in an empty answer
+		if len(batches) == 0 {
 			break
 		}
 		v.add(batches, x.Aborted, next)
