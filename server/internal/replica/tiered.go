@@ -76,6 +76,8 @@ func (p *Partition) retier(r *role, changed bool) {
 		t := s.Lead(tieredReplica{p}, p.tierPlace(r), p.log, r.epoch)
 		p.tiering.Store(t)
 		t.Load()
+	case c.Enabled && p.tiering.Load() != nil && len(r.isr) > 1:
+		p.tiering.Load().FollowersChanged()
 	case !c.Enabled && c.DeleteOnDisable && changed:
 		// A controller of an earlier release may tier the topic again in the same period. This leadership then waits for the deletion,
 		// and any other may have stored new objects.

@@ -361,3 +361,30 @@ func TestDamageThatAReaderMeetsIsReported(t *testing.T) {
 	must(t, p.AdvanceStart(t.Context(), 20, 1))
 	wantRow(t, p, "20 40 []")
 }
+
+// Such a node has taken writes before it could list the store. They have the offsets and the epoch of what is stored.
+func TestOtherRecordsInAReusedEpochAreCopiedAgain(t *testing.T) {
+	old := (&local{}).grow(2, 41)
+	store := tiered(t, old, 30)
+	l := (&local{}).growFrom(old, 10)
+	for l.end() < 41 {
+		l.append(2, 1, 1000, []byte("other"))
+	}
+	l.start = 10
+	p := load(t, open(t, store), l)
+	wantRow(t, p, "0 10 []")
+	if got, err := p.ReusedEpoch(t.Context(), 2, 41); got != 2 || err != nil {
+		t.Errorf("the reused epoch: %d, %v", got, err)
+	}
+}
+
+func TestAFollowersStartIsMarkedDuringAnUpload(t *testing.T) {
+	store := NewMemory()
+	p := load(t, open(t, store), (&local{}).grow(1, 41))
+	must(t, p.begin(t.Context()))
+	defer p.done()
+	must(t, p.MarkTrimmed(t.Context(), 30))
+	if len(store.take(30, trimmedSuffix)) != 1 {
+		t.Error("the store lacks the mark")
+	}
+}

@@ -7,8 +7,9 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 )
 
-// checkLastBatch ends a row where the local log begins if that log has other bytes for the row's last batch. The epochs of a copy are its
-// source's, so an unclean election here begins no new one, and the source may have sent other records the second time.
+// checkLastBatch ends a row where the local log begins if that log has other bytes for the row's last batch. Epochs do not always tell: a
+// node on an older copy of its disk uses them again, and those of a link's copy are its source's, which may send other records the
+// second time.
 func (p *Partition) checkLastBatch(ctx context.Context, row []piece, local Local) ([]piece, error) {
 	first := find(row, local.Start)
 	if first == len(row) || row[len(row)-1].to > local.End {

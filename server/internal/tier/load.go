@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sort"
 	"time"
@@ -56,7 +57,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	return nil
 }
 
-// ReusedEpoch returns the latest leader epoch, from the given one on, that has stored something beyond the end of a log, or -1. A current
+// ReusedEpoch returns the latest leader epoch, from the given one on, that has stored what a log with that end lacks, or -1. A current
 // leader finds none, unless its node and the controllers have started on older copies of their disks.
 func (p *Partition) ReusedEpoch(ctx context.Context, epoch int32, end int64) (latest int32, err error) {
 	if err := p.begin(ctx); err != nil {
@@ -65,7 +66,7 @@ func (p *Partition) ReusedEpoch(ctx context.Context, epoch int32, end int64) (la
 	defer p.done()
 	latest = -1
 	for _, s := range p.objects.segments {
-		if s.copied >= epoch && s.end > end {
+		if s.copied >= epoch && (s.end > end || s.complete() && s.end > p.contradicted) {
 			latest = max(latest, s.copied)
 		}
 	}
@@ -263,10 +264,11 @@ func (l *loader) rowWithin(ctx context.Context, at int64) ([]piece, error) {
 		}
 		row = cutAt(row, n-1, row[n-1].from, l.local)
 	}
-	if l.era.Generation != 0 {
-		return l.checkLastBatch(ctx, row, l.local)
+	checked, err := l.checkLastBatch(ctx, slices.Clone(row), l.local)
+	if l.contradicted = math.MaxInt64; !slices.Equal(checked, row) {
+		l.contradicted = l.local.Start
 	}
-	return row, nil
+	return checked, err
 }
 
 // doomed reports whether the leader of another branch may still be deleting a segment.

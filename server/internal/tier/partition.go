@@ -23,8 +23,11 @@ type Partition struct {
 	// name is what the directories of all its eras begin with. dir is that of this era, with a slash at the end.
 	name, dir string
 
-	view  atomic.Pointer[view] // nil before Load
-	flaws flaws
+	view    atomic.Pointer[view] // nil before Load
+	flaws   flaws
+	trimmed trimmedMarks
+	// contradicted is the offset from which the last listing had other bytes than the local log, or math.MaxInt64. The turn guards it.
+	contradicted int64
 
 	turn    chan struct{} // full while a call changes what follows, or the store
 	objects listing       // all that may be there, also those that nothing reads
@@ -200,8 +203,6 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	}
 	p.flaws.replaced(to)
 	p.publish(next.with(overlay(slices.Clone(v.row), to.whole())))
-	if slices.ContainsFunc(p.objects.marks, func(m mark) bool { return m.suffix == trimmedSuffix }) {
-		p.untidy = true
-	}
+	p.passTrimmed(to.end)
 	return nil
 }

@@ -3,26 +3,48 @@ package tier
 import (
 	"context"
 	"slices"
+	"sync"
 )
 
 // Before a topic is tiered, each replica applies retention by itself, so a follower's log may begin behind the leader's. If it leads
 // before the records between them are copied, it finds a gap that is no loss. The leader therefore marks where such logs begin.
 
-// MarkTrimmed notes that a follower's log begins at an offset that the copy has not reached. The mark goes when it has.
+// MarkTrimmed notes that a follower's log begins at an offset that the copy has not reached. It does not wait for an upload.
 func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
-	if err := p.begin(ctx); err != nil {
-		return err
-	}
-	defer p.done()
+	t := &p.trimmed
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	m := mark{trimmedSuffix, offset, undecided, -1}
-	if slices.Contains(p.objects.marks, m) {
+	if slices.Contains(t.written, m) {
 		return nil
 	}
 	if err := p.writeMark(ctx, m); err != nil {
 		return p.fail("mark the start of a follower of", err)
 	}
-	p.objects.marks = append(p.objects.marks, m)
+	t.written = append(t.written, m)
 	return nil
+}
+
+// trimmedMarks are those that this leader has written, and that the copy has not reached.
+type trimmedMarks struct {
+	mu      sync.Mutex
+	written []mark
+}
+
+// passTrimmed has the marks removed that the copy has reached. The caller has the turn.
+func (p *Partition) passTrimmed(end int64) {
+	t := &p.trimmed
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.written {
+		if !slices.Contains(p.objects.marks, m) {
+			p.objects.marks = append(p.objects.marks, m)
+		}
+	}
+	t.written = slices.DeleteFunc(t.written, func(m mark) bool { return m.offset <= end })
+	if slices.ContainsFunc(p.objects.marks, func(m mark) bool { return m.suffix == trimmedSuffix }) {
+		p.untidy = true
+	}
 }
 
 // trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, so three things must agree: a leader has

@@ -77,6 +77,17 @@ func (t *Partition) takeStart() error {
 	return nil
 }
 
+// FollowersChanged marks the starts of followers at once, since one that has joined the ISR may lead before the next round. It does not wait.
+func (t *Partition) FollowersChanged() {
+	if t.Settled() {
+		t.tiers.do(&t.tiers.loads, func() {
+			if err := t.markTrimmed(); err != nil {
+				t.report("mark the start of a follower", err)
+			}
+		})
+	}
+}
+
 // markTrimmed marks the starts of followers that have deleted records which only this log has.
 func (t *Partition) markTrimmed() error {
 	for _, start := range t.replica.FollowerStarts() {

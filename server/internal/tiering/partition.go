@@ -162,6 +162,10 @@ func (t *Partition) firstLoad() error {
 		return nil
 	}
 	if t.epoch > 0 && t.log.EndOffset() == 0 {
+		// Records of an earlier epoch cannot continue the stored ones: the next leader would take those for another branch.
+		if err := t.checkEpoch(0); err != nil || t.ctx.Err() != nil {
+			return err
+		}
 		if err := t.restore(t.Copied()); err != nil || t.log.StartOffset() > 0 {
 			return err
 		}
