@@ -58,8 +58,8 @@ type CleanOptions struct {
 type Loss struct {
 	// Covered bounds the records in whose favour others go.
 	Covered int64
-	// Straddled says that a transaction with records below Covered has its marker behind it. What goes depends on that marker too.
-	Straddled bool
+	// Decided is Covered, or more if a transaction is open there: it also bounds the markers on which the loss depends.
+	Decided int64
 	// Purged says that a tombstone or a marker has gone with its horizon in this pass.
 	Purged bool
 }
@@ -231,8 +231,9 @@ type pass struct {
 	keys       *KeyMap
 	// covered is the offset up to which the map has every key of the dirty part: a record from there on stays.
 	covered int64
-	// straddled is true if a transaction is open at covered.
-	straddled bool
+	// straddling are the transactions that are open at covered, and decided bounds their markers.
+	straddling map[int64]openTxn
+	decided    int64
 	// purged is true once a tombstone or a marker was dropped.
 	purged    bool
 	producers map[int64]lastBatch
@@ -265,7 +266,10 @@ func (p *pass) run() error {
 	if err := p.readKeys(from); err != nil {
 		return err
 	}
-	var err error
+	err := p.findMarkers()
+	if err != nil {
+		return err
+	}
 	if p.producers, err = p.log.lastBatches(); err != nil {
 		return err
 	}
@@ -377,13 +381,39 @@ func (p *pass) readKeys(from int64) error {
 				return !full, err
 			})
 		})
-		p.straddled = len(txns.open) > 0
+		p.straddling = txns.open
 		if full || err != nil {
 			return err
 		}
 		p.covered = end
 	}
 	return nil
+}
+
+// findMarkers reads on from covered until the transactions that are open there have ended.
+func (p *pass) findMarkers() error {
+	p.decided = p.covered
+	segs, _, _, err := p.log.cleaning()
+	end := p.log.EndOffset()
+	for i := find(segs, p.covered); err == nil && i < len(segs) && len(p.straddling) > 0; i++ {
+		err = eachHeaderIn(segs[i], p.covered, end, func(b *segment.Batch, _ func() ([]byte, error)) error {
+			p.decided = b.NextOffset()
+			if b.Control() {
+				delete(p.straddling, b.ProducerID)
+			}
+			if len(p.straddling) == 0 {
+				return io.EOF
+			}
+			return nil
+		})
+	}
+	switch {
+	case p.log.cutSince(p.generation):
+		return ErrReplaced
+	case err == io.EOF:
+		return nil
+	}
+	return err
 }
 
 // healing runs f, and runs it again if an index was corrupt and could be rebuilt.

@@ -208,7 +208,7 @@ func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, en
 		return err
 	}
 	if p.Announce != nil {
-		if err := p.Announce(Loss{Covered: p.covered, Straddled: p.straddled, Purged: p.purged}); err != nil {
+		if err := p.Announce(Loss{Covered: p.covered, Decided: p.decided, Purged: p.purged}); err != nil {
 			return giveUp(err)
 		}
 	}

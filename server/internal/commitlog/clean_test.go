@@ -511,3 +511,33 @@ func TestCompactionWithoutDescriptors(t *testing.T) {
 		}
 	})
 }
+
+func TestALossReachesToTheMarkersOfOpenTransactionsAndNoFurther(t *testing.T) {
+	h := newHistory(t, 1)
+	h.config.SegmentBytes = 1 << 20
+	h.log.SetConfig(h.config)
+	for _, id := range []int64{-1, -1, -1, -1, 10, 11} {
+		h.send(id)
+	}
+	covered := h.log.EndOffset()
+	if err := h.log.Roll(h.now); err != nil {
+		t.Fatal(err)
+	}
+	h.end(11, false)
+	h.send(11)
+	h.end(10, true)
+	want := Loss{Covered: covered, Decided: h.log.EndOffset()}
+	h.end(11, true)
+	h.send(-1)
+	mustFlush(t, h.log)
+	var got Loss
+	o := h.options()
+	o.Keys = nil
+	o.Announce = func(loss Loss) error {
+		got = loss
+		return nil
+	}
+	if _, err := h.log.Clean(context.Background(), o); err != nil || got != want {
+		t.Errorf("%+v, %v, want %+v", got, err, want)
+	}
+}

@@ -158,6 +158,17 @@ func (l *Log) moveStart(h *hot, start int64, c *Config) {
 	}
 }
 
+// DropFalsePast follows Open once the topic's settings are known. A log that is not tiered keeps no past, but an epoch file that was
+// behind its start has given it one.
+func (l *Log) DropFalsePast() {
+	tiered := l.Config().Tiered
+	l.view.Lock()
+	defer l.view.Unlock()
+	if l.hot != nil && !tiered {
+		l.hot.epochs.forgetPast()
+	}
+}
+
 // History returns where the leader epochs began. That of a tiered log reaches below its start, as far as this replica had the records.
 func (l *Log) History() ([]EpochEntry, error) {
 	h, err := l.wakePatiently()

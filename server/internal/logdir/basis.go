@@ -59,11 +59,8 @@ func (l *Log) ChangeBasis(change func(Basis) Basis) {
 	} else {
 		b.put(l, &now)
 	}
-	old.Clean = max(old.Clean, now.Clean)
-	if now != old { // a Clean that is too low only has a follower begin again, and FirstDirty restores it
-		b.changes++
-		l.dir.HighWatermarkMoved()
-	}
+	b.changes++
+	l.dir.HighWatermarkMoved()
 }
 
 // put gives a log a basis, or none. The caller holds mu.
@@ -79,7 +76,7 @@ func (b *bases) put(l *Log, basis *Basis) {
 	b.now[l.key()] = basis
 }
 
-// claimBasis gives a log that Load found its basis. This release raises the basis before it compacts. So if the log is compacted
+// claimBasis gives a log that Load found its basis. This release saves Clean before FirstDirty. So if the log is compacted
 // further, an earlier release or Apache Kafka has done that, and any tombstone may be gone.
 func (l *Log) claimBasis() {
 	b, firstDirty := &l.dir.bases, l.FirstDirty()
@@ -93,7 +90,9 @@ func (l *Log) claimBasis() {
 		if firstDirty > basis.Offset {
 			return Basis{Epoch: max(l.log.LastEpoch(), 0), Offset: firstDirty, Clean: firstDirty, Purged: firstDirty}
 		}
-		basis.Clean = max(basis.Clean, firstDirty)
+		if firstDirty > basis.Clean {
+			basis.Clean, basis.Purged = firstDirty, firstDirty
+		}
 		return basis
 	})
 }

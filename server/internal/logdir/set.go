@@ -218,6 +218,7 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	d := l.dir
 	if l.log != nil {
 		l.log.SetConfig(config)
+		l.log.DropFalsePast()
 		l.judgeGaps()
 	}
 	l.claimBasis()

@@ -14,9 +14,7 @@ type claims struct {
 	now        time.Time
 	// clean is where the dirty part began.
 	clean int64
-	// high is the high watermark. The markers of all transactions that the pass reads lie below it.
-	high int64
-	hold time.Duration
+	hold  time.Duration
 	// replacing is the job's.
 	replacing *replacing
 	// mayPurge is false if values are gone in favour of records in the dirty part: the log is a new copy, or the last pass has failed. A
@@ -47,11 +45,8 @@ func (c *claims) purges(lastOffset, horizon int64) bool {
 
 // announce saves what the log is about to lose.
 func (c *claims) announce(loss commitlog.Loss) error {
-	offset := loss.Covered
-	if loss.Straddled { // an unclean election that drops the marker changes which values count
-		offset = max(offset, c.high)
-	}
-	return c.raise(loss.Covered, offset, func(b *logdir.Basis) {
+	// An unclean election that drops a marker changes which values count.
+	return c.raise(loss.Covered, loss.Decided, func(b *logdir.Basis) {
 		if loss.Purged {
 			b.Clean, b.Purged = max(b.Clean, c.clean), max(b.Purged, c.clean)
 		}

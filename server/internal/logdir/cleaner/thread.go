@@ -66,11 +66,11 @@ func (t *thread) pass(j *job) error {
 	generation := log.Generation() // read before first: a truncation lowers first, and then changes the generation
 	first := l.FirstDirty()
 	c := &claims{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
-	c.hold, c.high, c.replacing = j.cleaner.o.Hold(l), l.Owner().HighWatermark(), &j.replacing
+	c.hold, c.replacing = j.cleaner.o.Hold(l), &j.replacing
 	c.replacing.refresh(l.Basis(), generation)
 	c.mayPurge = c.clean >= c.replacing.below
 	done, err := log.Clean(d.Context(), commitlog.CleanOptions{
-		FirstDirty: first, Limit: log.LastStable(c.high), Now: c.now, Keys: t.keysFor,
+		FirstDirty: first, Limit: log.LastStable(l.Owner().HighWatermark()), Now: c.now, Keys: t.keysFor,
 		Purges: c.purges, Announce: c.announce,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
 		Limiter:     j.cleaner, Admit: func(bytes int64) error { return d.Admit(int(bytes)) },
