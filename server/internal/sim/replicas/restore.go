@@ -50,7 +50,11 @@ func (w *world) othersHaveAll(n *node) bool {
 // has the last stamp that the controller knows: only a follower's objection tells these two apart.
 func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image) {
 	w := n.w
-	known := w.head.image.Broker(n.id).Stamps
+	registered := w.head.image.Broker(n.id)
+	if registered == nil {
+		return
+	}
+	known := registered.Stamps
 	unmoved := slices.EqualFunc(before.Topic(topic).Partitions, w.head.image.Topic(topic).Partitions, func(a, b *metadata.Partition) bool {
 		return slices.Equal(a.Replicas, b.Replicas)
 	})
