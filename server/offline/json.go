@@ -42,8 +42,7 @@ func (w *jsonWriter) fields(structure string, fields []*definitions.Field, v ref
 	first := true
 	for _, f := range shownOrder(structure, fields) {
 		value := v.FieldByName(f.GoName)
-		// Every offset has a stamp, and programs that read this output of Kafka's tools do not know it.
-		if !f.Versions.Contains(w.version) || f.Tag >= 0 && isDefault(f, value) || f.Name == "topic_stamp" {
+		if !f.Versions.Contains(w.version) || f.Tag >= 0 && isDefault(f, value) || f.Tag >= 0 && hiddenTags[f.Name] {
 			continue
 		}
 		if !first {
@@ -55,6 +54,9 @@ func (w *jsonWriter) fields(structure string, fields []*definitions.Field, v ref
 	}
 	w.WriteByte('}')
 }
+
+// hiddenTags are the private tags that every cluster has. Programs that read this output of Kafka's tools do not know them.
+var hiddenTags = map[string]bool{"topic_stamp": true, "stamps": true, "born": true, "electors": true}
 
 // shownBehind are the tagged fields that Kafka shows among the others, each behind the one it belongs to. On the wire, and
 // in our schemas, they come last.

@@ -55,8 +55,6 @@ func tame(random *definitions.Random, m wire.Message) {
 	switch m := m.(type) {
 	case *wire.PartitionRecord:
 		m.Link, m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered = 0, 0, 0, 0, false, false
-	case *wire.TopicRecord:
-		m.Born = 0
 	case *wire.OffsetCommitValue:
 		m.Linked = false
 	case *wire.StreamsGroupMetadataValue:
