@@ -366,9 +366,7 @@ func TestAReplicaThatWasInSyncKeepsItsNewLog(t *testing.T) {
 					time.Sleep(5 * time.Second)
 					s.restart(1, killed)
 				} else { // it is elected before an image has shown it in the ISR
-					s.nodes[2].cluster.alter = func(context.Context, *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
-						return nil, kafka.NetworkException
-					}
+					s.nodes[2].cluster.failAlters()
 					time.Sleep(5 * time.Second)
 					check(t, "ISR", s.isr("t", 0), []int32{2})
 				}

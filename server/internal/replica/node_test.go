@@ -77,10 +77,20 @@ func (c *fakeCluster) DirFailed(d Dir, remaining int, _ error) {
 }
 
 func (c *fakeCluster) AlterPartition(ctx context.Context, r *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
-	if c.alter == nil {
+	c.mu.Lock()
+	alter := c.alter
+	c.mu.Unlock()
+	if alter == nil {
 		return nil, kafka.NetworkException
 	}
-	return c.alter(ctx, r)
+	return alter(ctx, r)
+}
+
+// failAlters has every later AlterPartition fail.
+func (c *fakeCluster) failAlters() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.alter = nil
 }
 
 func (c *fakeCluster) SyncStalled(Dir, time.Duration) {
