@@ -232,7 +232,7 @@ func (j *journal) wait(ctx context.Context, next int64) error {
 	}
 }
 
-// catchUp returns when everything that stands in the topic now is applied. It waits for a topic that is missing or has no leader.
+// catchUp applies all records that the topic has now. It waits for a topic that is missing or has no leader.
 func (j *journal) catchUp(ctx context.Context) error {
 	for {
 		tail := scan.Tail{Client: j.tails, Topic: j.topic, Isolation: scan.Uncommitted}

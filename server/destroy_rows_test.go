@@ -1,6 +1,6 @@
 package server_test
 
-// authority is what allows a function to destroy stored bytes. One node's view is none, and neither is that something was not found.
+// authority is what allows a function to destroy stored bytes. One node's view does not, nor does a failed search.
 type authority int
 
 const (

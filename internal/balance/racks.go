@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A broker without broker.rack may stand in any rack. If it counted as a rack of its own, it would take replicas out of the real ones.
+// The rack of a broker without broker.rack is unknown. If it counted as a rack of its own, it would take replicas out of the real ones.
 
 // HasRacks reports whether the brokers name several racks. With only one, those without a rack are the best guess at a second.
 func HasRacks(brokers []Broker) bool {

@@ -165,7 +165,7 @@ func TestAPendingSnapshotIsLostWithoutHarm(t *testing.T) {
 	}
 }
 
-// No append reads more than one step of the table, and each pass lets a waiting append go on before it ends.
+// No append reads more than one step of the table, and a waiting append runs before a pass ends.
 func TestNoAppendWaitsForAllProducers(t *testing.T) {
 	for name, pass := range map[string]func(l *Log){
 		"a list":       func(l *Log) { l.Producers() },

@@ -131,7 +131,7 @@ func (l *Log) completeSnapshot(h *hot) error {
 	return nil
 }
 
-// awaitSnapshot is completeSnapshot for a caller that can let appends go on. mu is held, and is released between the steps.
+// awaitSnapshot is completeSnapshot that releases mu between its steps, so that appends can run. The caller holds mu.
 func (l *Log) awaitSnapshot(h *hot) error {
 	for p := h.pending; p != nil && h.pending == p; l.yield() {
 		if err := l.continueSnapshot(h); err != nil {

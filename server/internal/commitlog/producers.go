@@ -363,7 +363,7 @@ func (ps *producers) restored() {
 }
 
 // expire takes one step of a pass that forgets the producers that have not written after limit, in ms. The pass begins with
-// math.MinInt64, and goes on at next until it is done.
+// math.MinInt64, and continues at next until it is done.
 func (ps *producers) expire(from, limit int64) (next int64, done bool, err error) {
 	before := ps.count()
 	if from == math.MinInt64 {

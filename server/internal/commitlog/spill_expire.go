@@ -13,7 +13,7 @@ import (
 const spillMergeSlots = spillPageSlots * 3 / 4
 
 // expire takes one step of a pass that forgets the producers whose last write is not above limit, and shrinks the file. The pass
-// begins at the lowest id, and goes on at next until it is done. It reads only pages that change.
+// begins at the lowest id, and continues at next until it is done. It reads only pages that change.
 func (s *spill) expire(from, limit int64) (next int64, done bool, err error) {
 	if len(s.pages) == 0 {
 		return 0, true, nil
