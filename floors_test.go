@@ -24,7 +24,7 @@ var floors = map[string]int{
 	"internal/jsoncount": 0,
 
 	"internal/linkproto": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
-	"internal/backupproto": 1, "internal/backup/serve": 12, "internal/backup/restore": 13,
+	"internal/backupproto": 1, "internal/finding": 1, "internal/backup/serve": 12, "internal/backup/restore": 13,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
 	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,

@@ -1,0 +1,208 @@
+package finding
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// Interval is the time between two rounds.
+	Interval = 5 * time.Second
+	// Linger is how long a condition is absent before its finding goes.
+	Linger = 15 * time.Second
+	// EventLife is how long an event stays on the board.
+	EventLife = time.Hour
+
+	minInterval      = time.Second // between two rounds that questions cause
+	roundTimeout     = time.Second // how long a question waits for the sources
+	maxEventSubjects = 1000
+)
+
+// Board holds the findings of one process. It is safe for concurrent use. A nil board ignores what it is told.
+type Board struct {
+	mu      sync.Mutex
+	ctx     context.Context // of Run; nil while the board does not run
+	sources []*source
+	steps   map[int64]step
+	lastID  int64 // of steps
+	events  map[key]event
+	running sync.WaitGroup // the calls of sources
+}
+
+type key struct {
+	code    Code
+	subject string
+}
+
+type step struct {
+	key
+	text string
+}
+
+type event struct {
+	Finding
+	last time.Time
+}
+
+// NewBoard returns an empty board. Its sources are called while Run runs.
+func NewBoard() *Board {
+	b := &Board{steps: map[int64]step{}, events: map[key]event{}}
+	b.Add(Source{Name: "slow steps", Look: b.lookAtSteps})
+	return b
+}
+
+// Source is a part of a process that the board asks in each round.
+type Source struct {
+	Name string // completes "the check of …"
+	// Every is the time between two calls of a source that costs requests or I/O. Zero means each round, and each question.
+	Every time.Duration
+	// Look reports all that the source sees now. If it fails or does not return, its findings stay, and CheckUnknown joins them.
+	// It returns when the context ends. Two calls never overlap.
+	Look func(context.Context, *Round) error
+}
+
+// Add adds a source. Remove takes it and its findings off the board.
+func (b *Board) Add(s Source) (remove func()) {
+	if b == nil {
+		return func() {}
+	}
+	added := &source{Source: s, conditions: map[key]*condition{}}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.sources = append(b.sources, added)
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.sources = slices.DeleteFunc(b.sources, func(s *source) bool { return s == added })
+	}
+}
+
+// Begin notes a step that should end within the delay of its code. It takes a lock, so it is for slow paths.
+func (b *Board) Begin(code Code, subject, text string) (end func()) {
+	if b == nil {
+		return func() {}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lastID++
+	id := b.lastID
+	b.steps[id] = step{key{code, subject}, text}
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		delete(b.steps, id)
+	}
+}
+
+func (b *Board) lookAtSteps(_ context.Context, r *Round) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(b.steps)) { // the oldest step of a subject counts
+		s := b.steps[id]
+		r.Due(s.code, s.subject, id, s.text)
+	}
+	return nil
+}
+
+// Event notes something that has happened and is over. It is a finding at once, and for EventLife after its last repetition.
+func (b *Board) Event(code Code, subject, text string) {
+	if b == nil {
+		return
+	}
+	now := time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, known := b.events[key{code, subject}]; !known && len(b.events) >= maxEventSubjects {
+		subject = ""
+	}
+	e := event{New(code, subject, text), now}
+	e.Since = now
+	if earlier, ok := b.events[key{code, subject}]; ok && now.Sub(earlier.last) < EventLife {
+		e.Since = earlier.Since
+	}
+	b.events[key{code, subject}] = e
+}
+
+// Run makes a round every Interval until the context ends, and then waits for the sources.
+func (b *Board) Run(ctx context.Context) {
+	b.mu.Lock()
+	b.ctx = ctx
+	b.mu.Unlock()
+	ticker := time.NewTicker(Interval)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		b.startRound()
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+	b.mu.Lock()
+	b.ctx = nil
+	b.mu.Unlock()
+	b.running.Wait()
+}
+
+// Ask makes a round, waits briefly for it, and returns the list.
+func (b *Board) Ask(ctx context.Context) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	for _, done := range b.startRound() {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
+	return b.List()
+}
+
+// startRound calls each source that is due, on a goroutine of its own, so that one that hangs does not hide the others.
+func (b *Board) startRound() (calls []chan struct{}) {
+	now := time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.events, func(_ key, e event) bool { return now.Sub(e.last) >= EventLife })
+	ctx := b.ctx
+	if ctx == nil {
+		return nil
+	}
+	for _, s := range b.sources {
+		if !s.begin(now) {
+			continue
+		}
+		done := make(chan struct{})
+		calls = append(calls, done)
+		b.running.Go(func() {
+			defer close(done)
+			round := &Round{}
+			err := s.Look(ctx, round)
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			s.end(round, err, time.Now())
+		})
+	}
+	return calls
+}
+
+// List returns the findings of the last rounds, sorted and shortened.
+func (b *Board) List() []Finding { return Shorten(b.All()) }
+
+// All returns the findings of the last rounds with every subject, in no order.
+func (b *Board) All() []Finding {
+	now := time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var list []Finding
+	for _, s := range b.sources {
+		list = s.appendFindings(list, now)
+	}
+	for _, e := range b.events {
+		if now.Sub(e.last) < EventLife {
+			list = append(list, e.Finding)
+		}
+	}
+	return list
+}

@@ -1,0 +1,92 @@
+package finding
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// Code names a kind of finding, as "partition.stalled". A released code is never renamed.
+type Code string
+
+// DefaultDelay is the delay of a condition that elections and restarts cause for a few seconds.
+const DefaultDelay = 30 * time.Second
+
+// Kind is a row of the catalogue.
+type Kind struct {
+	Code     Code
+	Severity Severity
+	Delay    time.Duration // how long the condition lasts, or the work stands still, before it is a finding
+	Meaning  string        // for the manual and the alert
+	Remedy   string        // a command is in backquotes; {noun} stands for the name of that noun in the subject
+	Alert    string        // the name of its alert, where a release has given it one
+}
+
+var catalogue = map[Code]Kind{}
+
+// define adds a row to the catalogue. Only the declarations in codes_*.go call it.
+func define(kind Kind) Code {
+	if _, taken := catalogue[kind.Code]; taken {
+		panic("finding: two rows have the code " + kind.Code)
+	}
+	catalogue[kind.Code] = kind
+	return kind.Code
+}
+
+// Catalogue returns all rows, ordered by code.
+func Catalogue() []Kind {
+	var kinds []Kind
+	for _, code := range slices.Sorted(maps.Keys(catalogue)) {
+		kinds = append(kinds, catalogue[code])
+	}
+	return kinds
+}
+
+// Known reports whether this release has the code. A later release may send others.
+func (c Code) Known() bool {
+	_, ok := catalogue[c]
+	return ok
+}
+
+// Kind returns the code's row. An unknown code has the severity Unknown and no remedy.
+func (c Code) Kind() Kind {
+	if kind, ok := catalogue[c]; ok {
+		return kind
+	}
+	return Kind{Code: c, Severity: Unknown}
+}
+
+var (
+	placeholder = regexp.MustCompile(`\{[a-z_]+\}`)
+	shellWord   = regexp.MustCompile(`^[A-Za-z0-9_./][A-Za-z0-9_./:@+-]*$`)
+)
+
+// RemedyFor fills the remedy with the names in a subject. Operators paste remedies, so each name is one word for a shell. A name that
+// the subject lacks, or that cannot be pasted safely, is shown as its noun in capitals.
+func (k Kind) RemedyFor(subject string) string {
+	return placeholder.ReplaceAllStringFunc(k.Remedy, func(match string) string {
+		noun := strings.Trim(match, "{}")
+		name, ok := Name(subject, noun)
+		switch {
+		case !ok || name == "" || name[0] == '-' || strings.ContainsFunc(name, unsafeToPaste):
+			return strings.ToUpper(noun)
+		case shellWord.MatchString(name):
+			return name
+		}
+		return "'" + name + "'"
+	})
+}
+
+func unsafeToPaste(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("'`\\", r) }
+
+// CheckUnknown is the finding of a check that could not be made.
+var CheckUnknown = define(Kind{
+	Code:     "check.unknown",
+	Severity: Unknown,
+	Delay:    DefaultDelay,
+	Meaning:  "A check could not be made, so what it checks may be wrong.",
+	Remedy:   "Remove the cause that the sentence names, and ask again.",
+})
