@@ -5370,6 +5370,9 @@ type DescribeClusterRequest struct {
 	EndpointType                       int8
 	IncludeFencedBrokers               bool
 	Processes                          bool
+	Clients                            bool
+	Usage                              *DescribeClusterRequestUsage
+	Inspect                            *DescribeClusterRequestInspect
 }
 
 func NewDescribeClusterRequest() *DescribeClusterRequest {
@@ -5398,6 +5401,12 @@ func (m *DescribeClusterRequest) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 20000:
 			m.Processes = r.Bool()
+		case tag == 20200:
+			m.Clients = r.Bool()
+		case tag == 20201:
+			m.Usage = decodePtr[DescribeClusterRequestUsage](r, version, true)
+		case tag == 20202:
+			m.Inspect = decodePtr[DescribeClusterRequestInspect](r, version, true)
 		default:
 			r.skipTag()
 		}
@@ -5418,6 +5427,18 @@ func (m *DescribeClusterRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasProcesses {
 		tags++
 	}
+	hasClients := m.Clients
+	if hasClients {
+		tags++
+	}
+	hasUsage := m.Usage != nil
+	if hasUsage {
+		tags++
+	}
+	hasInspect := m.Inspect != nil
+	if hasInspect {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasProcesses {
 		dst = openTag(dst, 20000)
@@ -5425,6 +5446,62 @@ func (m *DescribeClusterRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = appendBool(dst, m.Processes)
 		dst = closeTag(dst, at)
 	}
+	if hasClients {
+		dst = openTag(dst, 20200)
+		at := len(dst)
+		dst = appendBool(dst, m.Clients)
+		dst = closeTag(dst, at)
+	}
+	if hasUsage {
+		dst = openTag(dst, 20201)
+		at := len(dst)
+		dst = appendPtr(dst, m.Usage, version, true)
+		dst = closeTag(dst, at)
+	}
+	if hasInspect {
+		dst = openTag(dst, 20202)
+		at := len(dst)
+		dst = appendPtr(dst, m.Inspect, version, true)
+		dst = closeTag(dst, at)
+	}
+	return dst
+}
+
+// DescribeClusterRequestUsage is usage of DescribeClusterRequest.
+type DescribeClusterRequestUsage struct {
+	TopicIDs []kafka.UUID
+}
+
+func (m *DescribeClusterRequestUsage) decode(r *Reader, version int16) {
+	m.TopicIDs = r.uuids(true, allowed)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterRequestUsage) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUIDs(dst, m.TopicIDs, true, true)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterRequestInspect is inspect of DescribeClusterRequest.
+type DescribeClusterRequestInspect struct {
+	NodeID     int32
+	Kind       string
+	DurationMs int32
+}
+
+func (m *DescribeClusterRequestInspect) decode(r *Reader, version int16) {
+	m.NodeID = r.Int32()
+	m.Kind = r.String(true)
+	m.DurationMs = r.Int32()
+	r.SkipTags()
+}
+
+func (m *DescribeClusterRequestInspect) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt32(dst, m.NodeID)
+	dst = appendString(dst, m.Kind, true)
+	dst = appendInt32(dst, m.DurationMs)
+	dst = append(dst, 0)
 	return dst
 }
 

@@ -6749,6 +6749,9 @@ type DescribeClusterResponse struct {
 	Brokers                     []DescribeClusterResponseBrokers
 	ClusterAuthorizedOperations int32
 	Processes                   []DescribeClusterResponseProcesses
+	Census                      *DescribeClusterResponseCensus
+	Usage                       *DescribeClusterResponseUsage
+	Inspection                  *DescribeClusterResponseInspection
 }
 
 func NewDescribeClusterResponse() *DescribeClusterResponse {
@@ -6782,6 +6785,12 @@ func (m *DescribeClusterResponse) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 20000:
 			m.Processes = decodeArray[DescribeClusterResponseProcesses](r, version, true, never, 19)
+		case tag == 20200:
+			m.Census = decodePtr[DescribeClusterResponseCensus](r, version, true)
+		case tag == 20201:
+			m.Usage = decodePtr[DescribeClusterResponseUsage](r, version, true)
+		case tag == 20202:
+			m.Inspection = decodePtr[DescribeClusterResponseInspection](r, version, true)
 		default:
 			r.skipTag()
 		}
@@ -6805,11 +6814,41 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasProcesses {
 		tags++
 	}
+	hasCensus := m.Census != nil
+	if hasCensus {
+		tags++
+	}
+	hasUsage := m.Usage != nil
+	if hasUsage {
+		tags++
+	}
+	hasInspection := m.Inspection != nil
+	if hasInspection {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasProcesses {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendArray(dst, m.Processes, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasCensus {
+		dst = openTag(dst, 20200)
+		at := len(dst)
+		dst = appendPtr(dst, m.Census, version, true)
+		dst = closeTag(dst, at)
+	}
+	if hasUsage {
+		dst = openTag(dst, 20201)
+		at := len(dst)
+		dst = appendPtr(dst, m.Usage, version, true)
+		dst = closeTag(dst, at)
+	}
+	if hasInspection {
+		dst = openTag(dst, 20202)
+		at := len(dst)
+		dst = appendPtr(dst, m.Inspection, version, true)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -6897,6 +6936,223 @@ func (m *DescribeClusterResponseProcesses) appendTo(dst []byte, version int16) [
 	dst = appendInt32(dst, m.Port)
 	dst = appendString(dst, m.Version, true)
 	dst = appendInt64(dst, m.StartedMs)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseCensus is census of DescribeClusterResponse.
+type DescribeClusterResponseCensus struct {
+	ErrorCode           kafka.ErrorCode
+	SinceMs             int64
+	Forgotten           int64
+	UnlistedConnections int64
+	Clients             []DescribeClusterResponseClients
+}
+
+func (m *DescribeClusterResponseCensus) decode(r *Reader, version int16) {
+	m.ErrorCode = kafka.ErrorCode(r.Int16())
+	m.SinceMs = r.Int64()
+	m.Forgotten = r.Int64()
+	m.UnlistedConnections = r.Int64()
+	m.Clients = decodeArray[DescribeClusterResponseClients](r, version, true, never, 47)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseCensus) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt16(dst, int16(m.ErrorCode))
+	dst = appendInt64(dst, m.SinceMs)
+	dst = appendInt64(dst, m.Forgotten)
+	dst = appendInt64(dst, m.UnlistedConnections)
+	dst = appendArray(dst, m.Clients, version, true, false)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseClients is clients of DescribeClusterResponse.
+type DescribeClusterResponseClients struct {
+	Host            string
+	Listener        string
+	Principal       string
+	ClientID        string
+	SoftwareName    string
+	SoftwareVersion string
+	Node            bool
+	Connections     int32
+	FirstMs         int64
+	LastMs          int64
+	MoreTopics      bool
+	WrittenRate     int64
+	ReadRate        int64
+	Versions        []DescribeClusterResponseVersions
+	ClientTopics    []DescribeClusterResponseClientTopics
+}
+
+func (m *DescribeClusterResponseClients) decode(r *Reader, version int16) {
+	m.Host = r.String(true)
+	m.Listener = r.String(true)
+	m.Principal = r.String(true)
+	m.ClientID = r.String(true)
+	m.SoftwareName = r.String(true)
+	m.SoftwareVersion = r.String(true)
+	m.Node = r.Bool()
+	m.Connections = r.Int32()
+	m.FirstMs = r.Int64()
+	m.LastMs = r.Int64()
+	m.MoreTopics = r.Bool()
+	m.WrittenRate = r.Int64()
+	m.ReadRate = r.Int64()
+	m.Versions = decodeArray[DescribeClusterResponseVersions](r, version, true, never, 6)
+	m.ClientTopics = decodeArray[DescribeClusterResponseClientTopics](r, version, true, never, 42)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseClients) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.Host, true)
+	dst = appendString(dst, m.Listener, true)
+	dst = appendString(dst, m.Principal, true)
+	dst = appendString(dst, m.ClientID, true)
+	dst = appendString(dst, m.SoftwareName, true)
+	dst = appendString(dst, m.SoftwareVersion, true)
+	dst = appendBool(dst, m.Node)
+	dst = appendInt32(dst, m.Connections)
+	dst = appendInt64(dst, m.FirstMs)
+	dst = appendInt64(dst, m.LastMs)
+	dst = appendBool(dst, m.MoreTopics)
+	dst = appendInt64(dst, m.WrittenRate)
+	dst = appendInt64(dst, m.ReadRate)
+	dst = appendArray(dst, m.Versions, version, true, false)
+	dst = appendArray(dst, m.ClientTopics, version, true, false)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseVersions is versions of DescribeClusterResponse.
+type DescribeClusterResponseVersions struct {
+	ApiKey  int16
+	Version int16
+	Refused bool
+}
+
+func (m *DescribeClusterResponseVersions) decode(r *Reader, version int16) {
+	m.ApiKey = r.Int16()
+	m.Version = r.Int16()
+	m.Refused = r.Bool()
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseVersions) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt16(dst, m.ApiKey)
+	dst = appendInt16(dst, m.Version)
+	dst = appendBool(dst, m.Refused)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseClientTopics is client_topics of DescribeClusterResponse.
+type DescribeClusterResponseClientTopics struct {
+	Name        string
+	WrittenMs   int64
+	ReadMs      int64
+	PolledMs    int64
+	WrittenRate int64
+	ReadRate    int64
+}
+
+func (m *DescribeClusterResponseClientTopics) decode(r *Reader, version int16) {
+	m.Name = r.String(true)
+	m.WrittenMs = r.Int64()
+	m.ReadMs = r.Int64()
+	m.PolledMs = r.Int64()
+	m.WrittenRate = r.Int64()
+	m.ReadRate = r.Int64()
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseClientTopics) appendTo(dst []byte, version int16) []byte {
+	dst = appendString(dst, m.Name, true)
+	dst = appendInt64(dst, m.WrittenMs)
+	dst = appendInt64(dst, m.ReadMs)
+	dst = appendInt64(dst, m.PolledMs)
+	dst = appendInt64(dst, m.WrittenRate)
+	dst = appendInt64(dst, m.ReadRate)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseUsage is usage of DescribeClusterResponse.
+type DescribeClusterResponseUsage struct {
+	ErrorCode  kafka.ErrorCode
+	UsedTopics []DescribeClusterResponseUsedTopics
+}
+
+func (m *DescribeClusterResponseUsage) decode(r *Reader, version int16) {
+	m.ErrorCode = kafka.ErrorCode(r.Int16())
+	m.UsedTopics = decodeArray[DescribeClusterResponseUsedTopics](r, version, true, never, 52)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseUsage) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt16(dst, int16(m.ErrorCode))
+	dst = appendArray(dst, m.UsedTopics, version, true, false)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseUsedTopics is used_topics of DescribeClusterResponse.
+type DescribeClusterResponseUsedTopics struct {
+	TopicID   kafka.UUID
+	SinceMs   int64
+	WrittenMs int64
+	ReadMs    int64
+	PolledMs  int64
+	Writer    string
+	Reader    string
+	Poller    string
+}
+
+func (m *DescribeClusterResponseUsedTopics) decode(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.SinceMs = r.Int64()
+	m.WrittenMs = r.Int64()
+	m.ReadMs = r.Int64()
+	m.PolledMs = r.Int64()
+	m.Writer = r.String(true)
+	m.Reader = r.String(true)
+	m.Poller = r.String(true)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseUsedTopics) appendTo(dst []byte, version int16) []byte {
+	dst = appendUUID(dst, m.TopicID)
+	dst = appendInt64(dst, m.SinceMs)
+	dst = appendInt64(dst, m.WrittenMs)
+	dst = appendInt64(dst, m.ReadMs)
+	dst = appendInt64(dst, m.PolledMs)
+	dst = appendString(dst, m.Writer, true)
+	dst = appendString(dst, m.Reader, true)
+	dst = appendString(dst, m.Poller, true)
+	dst = append(dst, 0)
+	return dst
+}
+
+// DescribeClusterResponseInspection is inspection of DescribeClusterResponse.
+type DescribeClusterResponseInspection struct {
+	ErrorCode    kafka.ErrorCode
+	ErrorMessage *string
+	Data         []byte
+}
+
+func (m *DescribeClusterResponseInspection) decode(r *Reader, version int16) {
+	m.ErrorCode = kafka.ErrorCode(r.Int16())
+	m.ErrorMessage = r.stringPtr(true, true)
+	m.Data = r.bytes(true, never)
+	r.SkipTags()
+}
+
+func (m *DescribeClusterResponseInspection) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt16(dst, int16(m.ErrorCode))
+	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
+	dst = appendBytes(dst, m.Data, true, false)
 	dst = append(dst, 0)
 	return dst
 }

@@ -22,6 +22,7 @@ var privateTags = map[string][]string{
 	},
 	"the tag asks for more in the response, and the sender sees that it is missing": {
 		"DescribeCluster: processes",
+		"DescribeCluster: clients usage inspect",
 		"DescribeConfigs: link",
 		"DescribeLogDirs: rates",
 		"DescribeUserScramCredentials: keys",
