@@ -45,6 +45,9 @@ type settings struct {
 	properties  [][2]string
 	logLevel    slog.Level
 	log         bool
+	newDisk     func() *server.Disk
+	ofServers   []server.Option
+	addresses   []string // of the brokers; the others get free ports
 }
 
 type nodeProperty struct {
@@ -99,6 +102,8 @@ type node struct {
 	server *server.Server // nil while it does not run
 	gone   chan struct{}  // closed when one that was killed has left its address; nil for none
 	conns  []net.Conn     // to and from other nodes
+
+	isolation isolation
 }
 
 // The listeners of a node. One that is alone has the first only.
@@ -113,7 +118,7 @@ const anyPort = "127.0.0.1:0"
 // Start runs a cluster until the test ends. It fails the test when the cluster does not come up.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, set: settings{brokers: 1}, id: kafka.NewUUID().String(), log: slog.New(slog.DiscardHandler)}
+	c := &Cluster{t: t, set: settings{brokers: 1, newDisk: server.NewMemoryDisk}, id: kafka.NewUUID().String(), log: slog.New(slog.DiscardHandler)}
 	for _, o := range options {
 		o(&c.set)
 	}
@@ -124,15 +129,23 @@ func Start(t testing.TB, options ...Option) *Cluster {
 		c.log = slog.New(slog.NewTextHandler(&testWriter{t: t}, &slog.HandlerOptions{Level: c.set.logLevel}))
 	}
 	for i := range c.set.brokers + c.set.controllers {
-		n := &node{id: i + 1, disk: server.NewMemoryDisk(), address: anyPort, broker: i < c.set.brokers, controller: i >= c.set.brokers || c.set.controllers == 0}
-		if c.set.inMemory && c.set.brokers+c.set.controllers > 1 { // nothing is bound, so each needs a port of its own
-			n.address = fmt.Sprintf("127.0.0.1:%d", 9092+100*i)
-		}
+		n := &node{id: i + 1, disk: c.set.newDisk(), address: c.firstAddress(i + 1), broker: i < c.set.brokers, controller: i >= c.set.brokers || c.set.controllers == 0}
 		c.nodes = append(c.nodes, n)
 	}
 	c.start(c.nodes...)
 	t.Cleanup(func() { c.stop(c.nodes...) })
 	return c
+}
+
+// firstAddress returns the address of a node before its first start.
+func (c *Cluster) firstAddress(id int) string {
+	switch {
+	case id <= len(c.set.addresses):
+		return c.set.addresses[id-1]
+	case c.set.inMemory && c.set.brokers+c.set.controllers > 1: // nothing is bound, so each needs a port of its own
+		return fmt.Sprintf("127.0.0.1:%d", 9092+100*(id-1))
+	}
+	return anyPort
 }
 
 // start brings nodes up, all at once, on their disks as they are.
@@ -141,7 +154,11 @@ func (c *Cluster) start(nodes ...*node) {
 	failures := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() { failures[i] = c.startNode(n) })
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			failures[i] = c.startNode(ctx, n)
+		})
 	}
 	wg.Wait()
 	if err := errors.Join(failures...); err != nil {
@@ -149,9 +166,9 @@ func (c *Cluster) start(nodes ...*node) {
 	}
 }
 
-func (c *Cluster) startNode(n *node) error {
+func (c *Cluster) startNode(ctx context.Context, n *node) error {
 	c.mu.Lock()
-	address, gone := n.address, n.gone
+	address, gone, ofNodes := n.address, n.gone, c.set.ofNodes
 	c.mu.Unlock()
 	if gone != nil {
 		<-gone
@@ -201,7 +218,7 @@ func (c *Cluster) startNode(n *node) error {
 	for _, p := range c.set.properties {
 		properties.Set(p[0], p[1])
 	}
-	for _, p := range c.set.ofNodes {
+	for _, p := range ofNodes {
 		if p.node == n.id {
 			properties.Set(p.key, p.value)
 		}
@@ -217,15 +234,13 @@ func (c *Cluster) startNode(n *node) error {
 	if c.set.inMemory {
 		options = append(options, server.WithoutSockets())
 	}
-	s, err := server.New(cfg, options...)
+	s, err := server.New(cfg, append(options, c.set.ofServers...)...)
 	if err != nil {
 		return err
 	}
 	c.mu.Lock()
 	n.server = s // the others may reach it from now on
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
 	err = s.Start(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,10 +290,20 @@ func (c *Cluster) connect(ctx context.Context, from *node, address string) (net.
 		conn.Close()
 		return nil, refused
 	}
-	to.conns = append(to.conns, conn)
-	if from != nil {
-		from.conns = append(from.conns, conn)
+	if from == nil {
+		to.conns = append(to.conns, conn)
+		return conn, nil
 	}
+	kept := conn
+	if from != to {
+		if from.isolation.blocks(listener) || to.isolation.blocks(listener) {
+			conn.Close()
+			return nil, &net.OpError{Op: "dial", Net: "memory", Err: fmt.Errorf("no route to %s: %w", address, syscall.EHOSTUNREACH)}
+		}
+		kept = peerConn{conn, listener}
+	}
+	to.conns = append(to.conns, kept)
+	from.conns = append(from.conns, kept)
 	return conn, nil
 }
 
@@ -383,10 +408,7 @@ func (c *Cluster) AddBroker() int {
 	if len(c.nodes) == 1 {
 		c.t.Fatal("kafkatest: AddBroker: a node that was started alone has no listener for others; start the cluster with Brokers or Controllers")
 	}
-	n := &node{id: len(c.nodes) + 1, disk: server.NewMemoryDisk(), address: anyPort, broker: true}
-	if c.set.inMemory {
-		n.address = fmt.Sprintf("127.0.0.1:%d", 9092+100*len(c.nodes))
-	}
+	n := &node{id: len(c.nodes) + 1, disk: c.set.newDisk(), address: c.firstAddress(len(c.nodes) + 1), broker: true}
 	c.mu.Lock()
 	c.nodes = append(c.nodes, n)
 	c.mu.Unlock()

@@ -37,7 +37,7 @@ func memoryNode(t *testing.T, disk *vfs.Mem, keysAndValues ...string) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(cfg, WithDisk(&Disk{disk}), AutoFormat())
+	s, err := New(cfg, WithDisk(&Disk{fs: disk}), AutoFormat())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,7 @@ import (
 // linkTable joins the link keys of every room.
 func linkTable() *config.Table { return join(link.Keys(), controller.LinkKeys()) }
 
-// newLinks makes the manager of links, which the replicas need. Its rounds begin with the first image, after startLinks. A source is
-// always reached over TCP: WithNetwork is for the nodes of this cluster.
+// newLinks makes the manager of links, which the replicas need. Its rounds begin with the first image, after startLinks.
 func (s *Server) newLinks(n *node) *broker.Links {
 	cluster := &broker.Links{Broker: n.broker, Peers: n.remotes, CreateGroupTopic: func() {
 		if gate := n.gate.Load(); gate != nil {
@@ -22,7 +21,7 @@ func (s *Server) newLinks(n *node) *broker.Links {
 	}}
 	n.links = link.New(link.Options{
 		NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Image: n.loader.Image, Cluster: cluster, Lend: n.budget.Lend, Log: s.log,
-		Keys: n.linkKeys, TopicKeys: n.topicKeys, Defaults: n.layers,
+		Network: s.around.sources, Keys: n.linkKeys, TopicKeys: n.topicKeys, Defaults: n.layers,
 		Confinement: link.Confinement{Providers: s.cfg.providers, Paths: config.ParseList(s.cfg.values.text(link.AllowedPathsKey)),
 			AWS: s.cfg.values.bool(link.AllowedAWSKey)},
 	})

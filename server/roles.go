@@ -609,14 +609,14 @@ func (s *Server) autoAdvertised(name string) bool {
 // observe opens the HTTP port, if there is to be one.
 func (s *Server) observe(n *node) error {
 	n.requests = &requestFigures{}
-	if s.cfg.HTTP == "" {
+	if s.cfg.HTTP == "" && s.around.http == nil {
 		return nil
 	}
 	certificate, err := s.cfg.certificate()
 	if err != nil {
 		return err
 	}
-	l, err := bind("http.listeners", s.cfg.HTTP)
+	l, err := s.httpSocket()
 	if err != nil {
 		return err
 	}

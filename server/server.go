@@ -34,6 +34,7 @@ type Server struct {
 	founds    bool         // see OfCluster
 	spare     int          // see SpareDescriptors
 	contract  *contract    // see Managed
+	around    surroundings
 
 	mu      sync.Mutex
 	phase   phase
@@ -81,28 +82,31 @@ func AutoFormat() Option { return func(s *Server) { s.autoFormat = true } }
 func WithoutSockets() Option { return func(s *Server) { s.noSockets = true } }
 
 // WithDisk has the server keep its data on another disk than the machine's.
-func WithDisk(d *Disk) Option { return func(s *Server) { s.fs = d.fs } }
+func WithDisk(d *Disk) Option { return func(s *Server) { s.fs = d.files() } }
 
 // Disk is a disk in memory. It outlives the servers on it.
-type Disk struct{ fs *vfs.Mem }
+type Disk struct {
+	fs     *vfs.Mem
+	faults *breakable // over fs; nil unless NewBreakableDisk made the disk
+}
 
 // NewMemoryDisk returns an empty disk.
-func NewMemoryDisk() *Disk { return &Disk{vfs.NewMem()} }
+func NewMemoryDisk() *Disk { return &Disk{fs: vfs.NewMem()} }
 
 // Crash returns what the disk could hold if the power failed now: what was synced, and of the rest what the seed decides. The original is
 // not affected.
 func (d *Disk) Crash(seed uint64) *Disk {
-	return &Disk{d.fs.CrashClone(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(seed, seed))})}
+	return d.remains(d.fs.CrashClone(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(seed, seed))}))
 }
 
 // PowerOff is Crash, after which the disk itself has no power: a node that still uses it acknowledges nothing more.
 func (d *Disk) PowerOff(seed uint64) *Disk {
-	return &Disk{d.fs.PowerOff(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(seed, seed))})}
+	return d.remains(d.fs.PowerOff(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(seed, seed))}))
 }
 
 // Killed returns the disk as a process leaves it that is killed now: with all that was written, synced or not. A node that still uses the
 // disk itself acknowledges nothing more.
-func (d *Disk) Killed() *Disk { return &Disk{d.fs.Kill()} }
+func (d *Disk) Killed() *Disk { return d.remains(d.fs.Kill()) }
 
 // New makes a server of a configuration. It touches neither disk nor network; Start does.
 func New(cfg *Config, options ...Option) (*Server, error) {

@@ -1,9 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -26,7 +26,7 @@ func (s *Server) startTier(n *node) (*tier.Tier, error) {
 	if err != nil || !settings.Enabled {
 		return nil, err
 	}
-	store, err := openStore(settings)
+	store, err := s.openStore(settings)
 	if err != nil {
 		return nil, err
 	}
@@ -48,16 +48,17 @@ func (s *Server) startTier(n *node) (*tier.Tier, error) {
 	return t, nil
 }
 
-func openStore(settings tier.Settings) (tier.Store, error) {
+func (s *Server) openStore(settings tier.Settings) (tier.Store, error) {
 	if settings.S3 != nil {
 		return s3.New(*settings.S3)
 	}
+	disk := cmp.Or(s.around.store, vfs.OS)
 	if settings.MakeDirectory {
-		if err := os.MkdirAll(settings.Directory, 0o755); err != nil {
+		if err := disk.MkdirAll(settings.Directory, 0o755); err != nil {
 			return nil, fmt.Errorf("the directory for tiered segments: %w", err)
 		}
 	}
-	return tier.NewDirectory(vfs.OS, settings.Directory), nil
+	return tier.NewDirectory(disk, settings.Directory), nil
 }
 
 const (

@@ -75,7 +75,7 @@ its last point after a stop or a kill. It deletes what is older than --keep, if 
 
 func run(cmd *cobra.Command, c *command.Connection, o backup.Options) error {
 	cl, err := c.Open(cmd, func(p dial.Properties) (_ []kgo.Opt, err error) { // it explains a wrong address or login
-		o.Client, err = p.Options()
+		o.Client, err = dial.Options(cmd.Context(), p)
 		return nil, err
 	})
 	if err != nil {

@@ -181,7 +181,7 @@ func (c *Connection) Open(cmd *cobra.Command, options func(dial.Properties) ([]k
 		return nil, err
 	}
 	if c.controller != "" {
-		controllers, err := dial.OpenControllers(p)
+		controllers, err := dial.OpenControllers(cmd.Context(), p)
 		if err != nil {
 			return nil, err
 		}

@@ -22,8 +22,8 @@ type Controllers struct {
 }
 
 // OpenControllers makes a client of the controllers at bootstrap.servers. The caller closes it.
-func OpenControllers(p Properties) (*Controllers, error) {
-	options, err := p.Options()
+func OpenControllers(ctx context.Context, p Properties) (*Controllers, error) {
+	options, err := Options(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -62,7 +62,7 @@ const reachTimeout = 10 * time.Second
 // Open makes a client and checks that a broker answers, so that a wrong address gives an error at once instead of a long wait. The
 // caller closes the client.
 func Open(ctx context.Context, p Properties, more ...kgo.Opt) (*kgo.Client, error) {
-	options, err := p.Options()
+	options, err := Options(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -149,7 +149,7 @@ func (s *cluster) open() (err error) {
 	}
 	p, err := dial.Load(s.file, s.controller)
 	if err == nil {
-		s.controllers, err = dial.OpenControllers(p)
+		s.controllers, err = dial.OpenControllers(s.Call, p)
 	}
 	return err
 }
