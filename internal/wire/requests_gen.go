@@ -3028,7 +3028,8 @@ func (m *AlterConfigsRequestConfigs) appendTo(dst []byte, version int16) []byte 
 
 // AlterReplicaLogDirsRequest is a request of API key 34, versions 1-2.
 type AlterReplicaLogDirsRequest struct {
-	Dirs []AlterReplicaLogDirsRequestDirs
+	Dirs   []AlterReplicaLogDirsRequestDirs
+	Recopy []byte
 }
 
 func NewAlterReplicaLogDirsRequest() *AlterReplicaLogDirsRequest {
@@ -3048,7 +3049,16 @@ func (m *AlterReplicaLogDirsRequest) Decode(r *Reader, version int16) {
 	flex := version >= 2
 	m.Dirs = decodeArray[AlterReplicaLogDirsRequestDirs](r, version, flex, never, 3)
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20100:
+				m.Recopy = r.bytes(true, never)
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -3056,7 +3066,18 @@ func (m *AlterReplicaLogDirsRequest) AppendTo(dst []byte, version int16) []byte 
 	flex := version >= 2
 	dst = appendArray(dst, m.Dirs, version, flex, false)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasRecopy := len(m.Recopy) > 0
+		if hasRecopy {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasRecopy {
+			dst = openTag(dst, 20100)
+			at := len(dst)
+			dst = appendBytes(dst, m.Recopy, true, false)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -3115,6 +3136,7 @@ func (m *AlterReplicaLogDirsRequestTopics) appendTo(dst []byte, version int16) [
 type DescribeLogDirsRequest struct {
 	Topics []DescribeLogDirsRequestTopics
 	Rates  bool
+	Verify []byte
 }
 
 func NewDescribeLogDirsRequest() *DescribeLogDirsRequest {
@@ -3139,6 +3161,8 @@ func (m *DescribeLogDirsRequest) Decode(r *Reader, version int16) {
 			switch {
 			case tag == 20000:
 				m.Rates = r.Bool()
+			case tag == 20100:
+				m.Verify = r.bytes(true, never)
 			default:
 				r.skipTag()
 			}
@@ -3156,11 +3180,21 @@ func (m *DescribeLogDirsRequest) AppendTo(dst []byte, version int16) []byte {
 		if hasRates {
 			tags++
 		}
+		hasVerify := len(m.Verify) > 0
+		if hasVerify {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasRates {
 			dst = openTag(dst, 20000)
 			at := len(dst)
 			dst = appendBool(dst, m.Rates)
+			dst = closeTag(dst, at)
+		}
+		if hasVerify {
+			dst = openTag(dst, 20100)
+			at := len(dst)
+			dst = appendBytes(dst, m.Verify, true, false)
 			dst = closeTag(dst, at)
 		}
 	}

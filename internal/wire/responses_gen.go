@@ -3913,6 +3913,7 @@ func (m *AlterConfigsResponseResponses) appendTo(dst []byte, version int16) []by
 type AlterReplicaLogDirsResponse struct {
 	ThrottleTimeMs int32
 	Results        []AlterReplicaLogDirsResponseResults
+	Recopy         []byte
 }
 
 func NewAlterReplicaLogDirsResponse() *AlterReplicaLogDirsResponse {
@@ -3933,7 +3934,16 @@ func (m *AlterReplicaLogDirsResponse) Decode(r *Reader, version int16) {
 	m.ThrottleTimeMs = r.Int32()
 	m.Results = decodeArray[AlterReplicaLogDirsResponseResults](r, version, flex, never, 3)
 	if flex {
-		r.SkipTags()
+		for n := r.tags(); n > 0 && r.err == nil; n-- {
+			tag, behind := r.openTag()
+			switch {
+			case tag == 20100:
+				m.Recopy = r.bytes(true, never)
+			default:
+				r.skipTag()
+			}
+			r.closeTag(behind)
+		}
 	}
 }
 
@@ -3942,7 +3952,18 @@ func (m *AlterReplicaLogDirsResponse) AppendTo(dst []byte, version int16) []byte
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendArray(dst, m.Results, version, flex, false)
 	if flex {
-		dst = append(dst, 0)
+		tags := 0
+		hasRecopy := len(m.Recopy) > 0
+		if hasRecopy {
+			tags++
+		}
+		dst = appendUvarint(dst, tags)
+		if hasRecopy {
+			dst = openTag(dst, 20100)
+			at := len(dst)
+			dst = appendBytes(dst, m.Recopy, true, false)
+			dst = closeTag(dst, at)
+		}
 	}
 	return dst
 }
@@ -4003,6 +4024,7 @@ type DescribeLogDirsResponse struct {
 	ErrorCode      kafka.ErrorCode
 	Results        []DescribeLogDirsResponseResults
 	TierHoles      []DescribeLogDirsResponseTierHoles
+	Verify         []byte
 }
 
 func NewDescribeLogDirsResponse() *DescribeLogDirsResponse {
@@ -4031,6 +4053,8 @@ func (m *DescribeLogDirsResponse) Decode(r *Reader, version int16) {
 			switch {
 			case tag == 20010:
 				m.TierHoles = decodeArray[DescribeLogDirsResponseTierHoles](r, version, true, never, 22)
+			case tag == 20100:
+				m.Verify = r.bytes(true, never)
 			default:
 				r.skipTag()
 			}
@@ -4052,11 +4076,21 @@ func (m *DescribeLogDirsResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasTierHoles {
 			tags++
 		}
+		hasVerify := len(m.Verify) > 0
+		if hasVerify {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasTierHoles {
 			dst = openTag(dst, 20010)
 			at := len(dst)
 			dst = appendArray(dst, m.TierHoles, version, true, false)
+			dst = closeTag(dst, at)
+		}
+		if hasVerify {
+			dst = openTag(dst, 20100)
+			at := len(dst)
+			dst = appendBytes(dst, m.Verify, true, false)
 			dst = closeTag(dst, at)
 		}
 	}

@@ -21,10 +21,11 @@ var privateTags = map[string][]string{
 		"RemoveRaftVoter: least_voters",
 	},
 	"the tag asks for more in the response, and the sender sees that it is missing": {
+		"AlterReplicaLogDirs: recopy",
 		"DescribeCluster: processes",
 		"DescribeCluster: clients usage inspect",
 		"DescribeConfigs: link",
-		"DescribeLogDirs: rates",
+		"DescribeLogDirs: verify rates",
 		"DescribeUserScramCredentials: keys",
 		"ListOffsets: timestamps_at from_node",
 		"ListPartitionReassignments: explain",

@@ -99,6 +99,11 @@ func (c *chain) wrongEpoch(b *segment.Batch) string {
 // what is damaged are refused from then on. Damage comes back as one or several *Damage (errors.As), the context's end
 // as its error. The log can be used meanwhile, and a log that was cold is cold again afterwards.
 func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
+	return l.ScrubEach(ctx, limiter, func(*record.Header) {})
+}
+
+// ScrubEach is Scrub, and shows the header of each batch to visit, in order. The first batches may lie below the log's start.
+func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record.Header)) error {
 	wasCold := !l.Hot()
 	h, err := l.wake()
 	if err != nil {
@@ -128,7 +133,7 @@ func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 			}
 			ch.next = seg.Base
 		}
-		more, err := l.scrubSegment(ctx, limiter, seg, &ch, start, flushed)
+		more, err := l.scrubSegment(ctx, limiter, seg, &ch, start, flushed, visit)
 		if errors.Is(err, fs.ErrNotExist) {
 			next := flushed
 			if i+1 < len(segs) {
@@ -218,7 +223,8 @@ func (l *Log) sound(offset, limit int64) (int64, error) {
 }
 
 // scrubSegment checks one segment from the log's start on. Damage in deleted records loses nothing.
-func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *chain, start, flushed int64) (found []error, err error) {
+func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *chain, start, flushed int64,
+	visit func(*record.Header)) (found []error, err error) {
 	f, err := seg.Log.Acquire()
 	if err != nil {
 		return nil, err
@@ -250,6 +256,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 	// resume is where the log continues if the base offset of the last batch is corrupt, rather than batches before it missing. The
 	// next batch shows which it is.
 	resume := int64(-1)
+	var shown record.Header // escapes, so there is one for all batches
 	for (ch.next < flushed || 0 <= resume && resume < flushed) && len(found) < maxFindings {
 		position := sc.Position()
 		b, err := sc.Next()
@@ -289,6 +296,8 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 			resume = to
 		}
 		ch.problems(&b, bytes, func(problem string) { damage(from, to, b.Position, problem, false) })
+		shown = b.Header
+		visit(&shown)
 	}
 	if resume >= 0 {
 		ch.next = resume

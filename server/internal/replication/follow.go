@@ -175,6 +175,7 @@ const (
 	LostBasis              // the log lacks values in favour of records that the leader lacks
 	MissedTombstones       // the leader may lack tombstones or markers for records of this log
 	AnotherSeam            // the last batch of a copy is not the leader's
+	Requested              // an operator has asked for a new copy
 )
 
 func (c Cause) String() string {
@@ -186,6 +187,7 @@ func (c Cause) String() string {
 		LostBasis:        "compaction has removed values in favour of records that the leader lacks",
 		MissedTombstones: "compaction has removed tombstones or markers that this replica may need",
 		AnotherSeam:      "the leader has copied other records from the link's source",
+		Requested:        "an operator has asked for a new copy",
 	}[c]
 }
 

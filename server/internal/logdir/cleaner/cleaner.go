@@ -32,6 +32,8 @@ type Options struct {
 	Wall func() time.Time
 	// Hold returns for how long the tombstones and markers of a log stay beyond their horizon, for the sake of other replicas.
 	Hold func(*logdir.Log) time.Duration
+	// Paused reports whether no pass over a log may begin. Once it is true and Slot.Busy is false, the log stays as it is. May be nil.
+	Paused func(*logdir.Log) bool
 }
 
 // Cleaner compacts the logs of a broker.
@@ -63,6 +65,12 @@ func (s *Slot) Reset() {
 	if j := s.job.Load(); j != nil {
 		j.state.Store(nil)
 	}
+}
+
+// Busy reports whether a thread scans or compacts the log.
+func (s *Slot) Busy() bool {
+	j := s.job.Load()
+	return j != nil && j.busy.Load()
 }
 
 // Percent returns the progress of the running pass, or -1 if there is none.
@@ -174,7 +182,7 @@ func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) 
 			j = slot.job.Load()
 		}
 		s := j.scan(now, &cold)
-		if s == nil || !s.due {
+		if s == nil || !s.due || j.paused() {
 			continue
 		}
 		if more = best != nil; s.Ratio() > ratio {
@@ -186,6 +194,8 @@ func (c *Cleaner) dirtiest(d *logdir.Dir, now time.Time) (best *job, more bool) 
 	}
 	return best, more
 }
+
+func (j *job) paused() bool { return j.cleaner.o.Paused != nil && j.cleaner.o.Paused(j.log) }
 
 // scan returns the state of the log, or nil if it is offline or another thread has it. cold is how many closed logs may still be opened.
 func (j *job) scan(now time.Time, cold *int) *State {

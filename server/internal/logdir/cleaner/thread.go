@@ -31,7 +31,7 @@ func (t *thread) keysFor(most int64) *commitlog.KeyMap {
 // clean makes one pass over a log, or as many as compaction.requested.ms needs.
 func (t *thread) clean(j *job) {
 	owner, wall := j.log.Owner(), j.cleaner.o.Wall
-	for {
+	for !j.paused() {
 		err := t.pass(j)
 		j.end = -1 // the next scan measures it
 		if err != nil {
