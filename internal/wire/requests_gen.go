@@ -5404,6 +5404,8 @@ type DescribeClusterRequest struct {
 	EndpointType                       int8
 	IncludeFencedBrokers               bool
 	Processes                          bool
+	Findings                           int8
+	Submission                         []byte
 	Clients                            bool
 	Usage                              *DescribeClusterRequestUsage
 	Inspect                            *DescribeClusterRequestInspect
@@ -5435,6 +5437,10 @@ func (m *DescribeClusterRequest) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 20000:
 			m.Processes = r.Bool()
+		case tag == 20001:
+			m.Findings = r.Int8()
+		case tag == 20002:
+			m.Submission = r.bytes(true, never)
 		case tag == 20200:
 			m.Clients = r.Bool()
 		case tag == 20201:
@@ -5461,6 +5467,14 @@ func (m *DescribeClusterRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasProcesses {
 		tags++
 	}
+	hasFindings := m.Findings != 0
+	if hasFindings {
+		tags++
+	}
+	hasSubmission := len(m.Submission) > 0
+	if hasSubmission {
+		tags++
+	}
 	hasClients := m.Clients
 	if hasClients {
 		tags++
@@ -5478,6 +5492,18 @@ func (m *DescribeClusterRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendBool(dst, m.Processes)
+		dst = closeTag(dst, at)
+	}
+	if hasFindings {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendInt8(dst, m.Findings)
+		dst = closeTag(dst, at)
+	}
+	if hasSubmission {
+		dst = openTag(dst, 20002)
+		at := len(dst)
+		dst = appendBytes(dst, m.Submission, true, false)
 		dst = closeTag(dst, at)
 	}
 	if hasClients {

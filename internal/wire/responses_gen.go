@@ -6783,6 +6783,8 @@ type DescribeClusterResponse struct {
 	Brokers                     []DescribeClusterResponseBrokers
 	ClusterAuthorizedOperations int32
 	Processes                   []DescribeClusterResponseProcesses
+	Findings                    []byte
+	Submitted                   bool
 	Census                      *DescribeClusterResponseCensus
 	Usage                       *DescribeClusterResponseUsage
 	Inspection                  *DescribeClusterResponseInspection
@@ -6819,6 +6821,10 @@ func (m *DescribeClusterResponse) Decode(r *Reader, version int16) {
 		switch {
 		case tag == 20000:
 			m.Processes = decodeArray[DescribeClusterResponseProcesses](r, version, true, never, 19)
+		case tag == 20001:
+			m.Findings = r.bytes(true, never)
+		case tag == 20002:
+			m.Submitted = r.Bool()
 		case tag == 20200:
 			m.Census = decodePtr[DescribeClusterResponseCensus](r, version, true)
 		case tag == 20201:
@@ -6848,6 +6854,14 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasProcesses {
 		tags++
 	}
+	hasFindings := len(m.Findings) > 0
+	if hasFindings {
+		tags++
+	}
+	hasSubmitted := m.Submitted
+	if hasSubmitted {
+		tags++
+	}
 	hasCensus := m.Census != nil
 	if hasCensus {
 		tags++
@@ -6865,6 +6879,18 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = openTag(dst, 20000)
 		at := len(dst)
 		dst = appendArray(dst, m.Processes, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasFindings {
+		dst = openTag(dst, 20001)
+		at := len(dst)
+		dst = appendBytes(dst, m.Findings, true, false)
+		dst = closeTag(dst, at)
+	}
+	if hasSubmitted {
+		dst = openTag(dst, 20002)
+		at := len(dst)
+		dst = appendBool(dst, m.Submitted)
 		dst = closeTag(dst, at)
 	}
 	if hasCensus {

@@ -1,0 +1,104 @@
+package finding
+
+import "time"
+
+// The findings about the cluster's metadata. View.Judge has their rules.
+
+// electionDelay outlasts the election of a controller and of the leaders that its node had.
+const electionDelay = 10 * time.Second
+
+const removeVoter = "`millrace kafka-metadata-quorum --bootstrap-server ADDRESS remove-controller --controller-id {node} " +
+	"--controller-directory-id {directory}`"
+
+var (
+	NodeDown = define(Kind{
+		Code:     "node.down",
+		Severity: Warning,
+		Delay:    electionDelay,
+		Meaning:  "A broker is fenced, or the leader of the metadata quorum does not hear a controller. For 5 minutes after a clean stop this is a note.",
+		Remedy: "Start node {node}. If it runs, its log says why it cannot join. If a broker without replicas has left for good, remove it: " +
+			"`millrace kafka-cluster unregister --bootstrap-server ADDRESS --id {node}`.",
+		Alert: "MillraceBrokerFenced",
+	})
+	QuorumNoLeader = define(Kind{
+		Code:     "quorum.no_leader",
+		Severity: Error,
+		Delay:    electionDelay,
+		Meaning:  "A node knows no leader of the metadata quorum. Without one, no partition gets a new leader and no topic changes.",
+		Remedy:   "Start the controllers that are down, and check that all nodes reach them.",
+		Alert:    "MillraceNoController",
+	})
+	QuorumVoterLost = define(Kind{
+		Code:     "quorum.voter_lost",
+		Severity: Error,
+		Delay:    Interval,
+		Meaning:  "A controller runs on a new disk, and its vote belongs to the former one. The quorum counts it as lost.",
+		Remedy: "Restart node {node} with controller.quorum.auto.join.enable=true, and replace no other controller before. Or run " + removeVoter +
+			", and then on that node `millrace kafka-metadata-quorum --bootstrap-server ADDRESS --command-config FILE add-controller`.",
+	})
+	QuorumNoMargin = define(Kind{
+		Code:     "quorum.no_margin",
+		Severity: Warning,
+		Delay:    DefaultDelay,
+		Meaning:  "A voter is down, and the quorum would not survive the loss of another one. Without that vote it would.",
+		Remedy:   "Start node {node}. If it has left for good, remove its vote: " + removeVoter + ".",
+	})
+	PartitionNoLeader = define(Kind{
+		Code:     "partition.no_leader",
+		Severity: Error,
+		Delay:    electionDelay,
+		Meaning:  "A partition has no leader, so clients can neither write to it nor read from it.",
+		Remedy:   "Start a broker that has a replica; `millrace topic describe {topic}` lists them. If they run, their logs say what is wrong.",
+		Alert:    "MillracePartitionsOffline",
+	})
+	PartitionBelowMinISR = define(Kind{
+		Code:     "partition.below_min_isr",
+		Severity: Error,
+		Delay:    electionDelay,
+		Meaning:  "A partition has fewer replicas in sync than min.insync.replicas, so writes with acks=all are refused.",
+		Remedy:   "Start the brokers that are down. A lower min.insync.replicas would accept writes that one more failure can lose.",
+		Alert:    "MillraceUnderMinISR",
+	})
+	PartitionUnderReplicated = define(Kind{
+		Code:     "partition.under_replicated",
+		Severity: Warning,
+		Delay:    DefaultDelay,
+		Meaning:  "A replica on a running broker is not in sync. For 5 minutes after a clean stop of that broker this is a note.",
+		Remedy:   "Check that the broker reaches the leader, and that its disk works and keeps up. Its log says why it does not copy.",
+		Alert:    "MillraceUnderReplicated",
+	})
+	PartitionUncleanElection = define(Kind{
+		Code:     "partition.unclean_election",
+		Severity: Error,
+		Meaning:  "A replica that was not in sync became the leader within the last hour. Acknowledged records may be lost.",
+		Remedy: "Check what the applications of {topic} have lost, and then mute the finding: " +
+			"`millrace cluster mute partition.unclean_election topic/{topic} --for 1h`.",
+		Alert: "MillraceUncleanElection",
+	})
+	BalanceBlocked = define(Kind{
+		Code:     "balance.blocked",
+		Severity: Warning,
+		Delay:    time.Minute,
+		Meaning:  "The balancer should move replicas and cannot. It is a note during a roll, and while the moves only wait for their time.",
+		Remedy:   "Remove the cause that the sentence names. `millrace cluster balance` lists all moves that wait.",
+	})
+	BalanceOff = define(Kind{
+		Code:     "balance.off",
+		Severity: Note,
+		Meaning:  "Balancing is off in a cluster of several brokers. New brokers stay empty, and full disks are not relieved.",
+		Remedy:   "`millrace cluster balance --plan` shows how even the cluster is, and `millrace cluster balance --mode needed` turns balancing on.",
+	})
+	ClusterMixedReleases = define(Kind{
+		Code:     "cluster.mixed_releases",
+		Severity: Warning,
+		Delay:    time.Minute,
+		Meaning:  "The nodes run different releases, and new features wait for the oldest. Within 5 minutes of a stop or a start this is a note.",
+		Remedy:   "Finish the upgrade: restart the remaining nodes with the new release, one at a time.",
+	})
+	ServiceSilent = define(Kind{
+		Code:     "service.silent",
+		Severity: Error,
+		Meaning:  "A service that has reported to the cluster has sent nothing for 45 s. For 5 minutes after a clean stop this is a note.",
+		Remedy:   "Start the service. If it runs, its log says why it cannot report. If it is gone for good, run `millrace cluster forget {service}`.",
+	})
+)

@@ -1,0 +1,121 @@
+package finding
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// MuteLongest is how long a mute can last.
+const MuteLongest = 30 * 24 * time.Hour
+
+// Mute keeps findings out of alerts and exit codes for a time. It ends early when they get worse.
+type Mute struct {
+	Code    Code   `json:"code"`
+	Subject string `json:"subject,omitempty"` // covers the subjects below it, too; empty for all
+	// For is what the operator asks for. The controller sets Until by its own clock, and By to the operator's principal.
+	For   time.Duration `json:"for,omitempty"`
+	Until time.Time     `json:"until,omitzero"`
+	By    string        `json:"by,omitempty"`
+	// Count and Known are how many subjects had the finding when it was muted, and which. With a Count of 0, the mute was set in
+	// advance, and covers any number. Known is empty if the list did not name them all.
+	Count int      `json:"count,omitempty"`
+	Known []string `json:"known,omitempty"`
+	// Severity is the worst that the mute covers. It is at least that of the code: a note that becomes what its code says is not news.
+	Severity Severity `json:"severity"`
+}
+
+// NewMute returns a mute for what a list has of a code and a subject now.
+func NewMute(code Code, subject string, duration time.Duration, current []Finding) Mute {
+	m := Mute{Code: code, Subject: subject, For: duration, Severity: code.Kind().Severity}
+	named := true
+	for _, f := range current {
+		unnamed := f.Code == code && f.Subject == "" // it may count subjects that the mute covers
+		if !unnamed && !m.Covers(f) {
+			continue
+		}
+		named = named && !unnamed
+		m.Count += max(f.Count, 1)
+		m.Known = append(m.Known, f.Subject)
+		m.Severity = max(m.Severity, f.Severity)
+	}
+	if !named || len(m.Known) > MaxSubjects {
+		m.Known = nil
+	}
+	return m
+}
+
+func (m *Mute) check() error {
+	switch {
+	case !m.Code.Known():
+		return fmt.Errorf("the cluster does not know the code %q", oneLine(string(m.Code), 64))
+	case m.For <= 0 || m.For > MuteLongest:
+		return errors.New("a mute lasts for more than 0 s, and at most 30 days")
+	case m.Count < 0 || len(m.Known) > MaxSubjects || len(strings.Join(m.Known, "")) > 4*subjectMost:
+		return fmt.Errorf("a mute names at most %d subjects, with %d bytes in all", MaxSubjects, 4*subjectMost)
+	}
+	m.Severity = max(m.Severity, m.Code.Kind().Severity)
+	return checkText("the subject", m.Subject, subjectMost)
+}
+
+// Covers reports whether a finding has the mute's code and subject.
+func (m Mute) Covers(f Finding) bool {
+	rest, below := strings.CutPrefix(f.Subject, m.Subject)
+	return f.Code == m.Code && below && (m.Subject == "" || rest == "" || rest[0] == '/')
+}
+
+// Outgrown reports whether the findings that the mute covers are worse than when it was set.
+func (m Mute) Outgrown(list []Finding) bool {
+	count := 0
+	for _, f := range list {
+		if !m.Covers(f) {
+			continue
+		}
+		count += f.Count
+		if f.Severity > m.Severity || len(m.Known) > 0 && !slices.Contains(m.Known, f.Subject) {
+			return true
+		}
+	}
+	return m.Count > 0 && count > m.Count
+}
+
+// ApplyMutes sets Muted in the findings that a mute covers, unless it has expired or is outgrown.
+func ApplyMutes(list []Finding, mutes []Mute, now time.Time) {
+	for _, m := range mutes {
+		if !now.Before(m.Until) || m.Outgrown(list) {
+			continue
+		}
+		for i, f := range list {
+			if m.Covers(f) && m.Until.After(f.Muted) {
+				list[i].Muted = m.Until
+			}
+		}
+	}
+}
+
+// ShortenMuted is Shorten for a list in which mutes were applied. Muted findings come last, and are counted apart, so that they
+// do not hide others. The result is never nil.
+func ShortenMuted(list []Finding) []Finding {
+	loud := []Finding{}
+	var muted []Finding
+	ends := make(map[Code]time.Time) // the first end of a mute
+	for _, f := range list {
+		if f.Muted.IsZero() {
+			loud = append(loud, f)
+			continue
+		}
+		muted = append(muted, f)
+		if end, ok := ends[f.Code]; !ok || f.Muted.Before(end) {
+			ends[f.Code] = f.Muted
+		}
+	}
+	muted = Shorten(muted)
+	for i, f := range muted {
+		if f.Muted.IsZero() {
+			muted[i].Muted = ends[f.Code]
+		}
+	}
+	return append(Shorten(loud), muted...)
+}

@@ -1,0 +1,300 @@
+package finding
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Findings travel in two tagged fields of DescribeCluster, which Apache Kafka and earlier releases skip.
+//
+//	QuestionTag     request: Question, 1 byte                  response: compact length | Answer as JSON
+//	SubmissionTag   request: compact length | Submission as JSON   response: the byte 1 if it was taken; otherwise the error code says why
+const QuestionTag, SubmissionTag = 20001, 20002
+
+const (
+	// ReportEvery is how often a service reports. After ReportSilence without a report, its process counts as gone.
+	ReportEvery, ReportSilence = 10 * time.Second, 45 * time.Second
+	// ReportMost is the size of the largest submission.
+	ReportMost = 64 << 10
+
+	answerMost   = 16 << 20
+	findingsMost = 256  // in a report
+	nameMost     = 512  // bytes of a service, a process, a topic or a version
+	subjectMost  = 2048 // bytes; an escaped name takes up to three times its length
+	textMost     = 1000 // bytes
+	countMost    = 1 << 30
+)
+
+// Question asks a node for its findings.
+type Question int8
+
+const (
+	AskNode           Question = 1 + iota
+	AskControllersToo          // a broker adds the controllers that its client cannot reach
+)
+
+// Field returns the value of the tag.
+func (q Question) Field() []byte { return []byte{byte(q)} }
+
+// Answer is what a node answers to a Question.
+type Answer struct {
+	Nodes  []NodeReport `json:"nodes"` // the node that answers is the first
+	Mutes  []Mute       `json:"mutes,omitempty"`
+	Denied bool         `json:"denied,omitempty"` // the caller lacks Describe on the cluster
+}
+
+// NodeReport has the findings of one node, with the mutes applied.
+type NodeReport struct {
+	Node     int32     `json:"node"`
+	Version  string    `json:"version,omitempty"`
+	Active   bool      `json:"active,omitempty"` // it is the active controller, so it has judged the metadata and the services
+	Findings []Finding `json:"findings"`
+	Services []Service `json:"services,omitempty"` // the roster, from the active controller
+	Resting  []int32   `json:"resting,omitempty"`  // the nodes that have stopped cleanly within Grace, from any controller
+}
+
+// Service is an entry of the roster.
+type Service struct {
+	Name      string       `json:"name"`
+	State     ServiceState `json:"state"`
+	LastHeard time.Time    `json:"last_heard,omitzero"` // by this controller
+	Processes int          `json:"processes"`
+}
+
+// ServiceState says whether a service reports.
+type ServiceState string
+
+const (
+	Reporting ServiceState = "reporting"
+	Awaited   ServiceState = "awaited" // the active controller is new, and has not heard it yet
+	Stopped   ServiceState = "stopped" // cleanly, within Grace
+	Silent    ServiceState = "silent"
+)
+
+// Bytes encodes the answer.
+func (a Answer) Bytes() []byte { return encode(a) }
+
+// ParseAnswer decodes what Bytes returned.
+func ParseAnswer(b []byte) (Answer, error) {
+	var a Answer
+	if err := decode(b, answerMost, &a); err != nil {
+		return Answer{}, fmt.Errorf("the findings of the node are malformed: %w", err)
+	}
+	return a, nil
+}
+
+// AnswerOfField decodes the value of the tag.
+func AnswerOfField(field []byte) (Answer, error) {
+	length, n := binary.Uvarint(field)
+	if n <= 0 || length != uint64(len(field)-n)+1 {
+		return Answer{}, errors.New("the findings of the node are malformed: the length is wrong")
+	}
+	return ParseAnswer(field[n:])
+}
+
+// Submission is what a client or a node tells the controllers. Exactly one field is set.
+type Submission struct {
+	Report *ServiceReport `json:"report,omitempty"`
+	Mute   *Mute          `json:"mute,omitempty"`
+	// Unmute ends the mute of a code and a subject. With Until, it ends only the mute that has that end.
+	Unmute *Mute  `json:"unmute,omitempty"`
+	Forget string `json:"forget,omitempty"` // the name of a service
+	// Notice is for nodes alone.
+	Notice *Notice `json:"notice,omitempty"`
+}
+
+// ServiceReport is the whole list of one process of a service.
+type ServiceReport struct {
+	Service  string    `json:"service"` // KIND/NAME
+	Process  string    `json:"process"`
+	Topic    string    `json:"topic,omitempty"` // has the state of the service; the right to write to it is the right to report
+	Phase    Phase     `json:"phase"`
+	Findings []Finding `json:"findings,omitempty"`
+}
+
+// Phase says what a report means for the roster.
+type Phase string
+
+const (
+	Running  Phase = "running"  // enters the service in the roster
+	Stopping Phase = "stopping" // the last report of a clean stop
+	OneOff   Phase = "one-off"  // the findings count, but the roster does not change: a single run, or a start that is not done
+)
+
+// BackupKind is the kind of service that has a right of its own.
+const BackupKind = "backup"
+
+var serviceKinds = []string{BackupKind, "connect", "console", "mirror", "registry", "rest-proxy"}
+
+// ServiceKind returns the first part of a service's name.
+func ServiceKind(service string) string {
+	kind, _, _ := strings.Cut(service, "/")
+	return kind
+}
+
+// Notice is what a node tells each voter about itself, every ReportEvery and at a clean stop.
+type Notice struct {
+	Node     int32         `json:"node"`
+	Version  string        `json:"version"`
+	Uptime   time.Duration `json:"uptime"`
+	Stopping bool          `json:"stopping,omitempty"`
+}
+
+// Bytes encodes the submission. It leaves out the mildest findings of a report that would be too large.
+func (s Submission) Bytes() []byte {
+	if s.Report == nil {
+		return encode(s)
+	}
+	report := *s.Report
+	s.Report = &report
+	report.Findings = slices.Clone(report.Findings)
+	Sort(report.Findings)
+	report.Findings = report.Findings[:min(len(report.Findings), findingsMost)]
+	for i := range report.Findings {
+		f := &report.Findings[i]
+		f.Text = oneLine(f.Text, textMost)
+		f.Remedy = "" // the node has its own
+	}
+	for {
+		b := encode(s)
+		if len(b) <= ReportMost || len(report.Findings) == 0 {
+			return b
+		}
+		report.Findings = report.Findings[:len(report.Findings)*7/8]
+	}
+}
+
+// Field returns the value of the tag.
+func (s Submission) Field() []byte {
+	b := s.Bytes()
+	return append(binary.AppendUvarint(nil, uint64(len(b))+1), b...)
+}
+
+// ParseSubmission decodes and checks what Bytes returned. The findings of a report are safe to show afterwards.
+func ParseSubmission(b []byte) (Submission, error) {
+	var s Submission
+	if err := decode(b, ReportMost, &s); err != nil {
+		return Submission{}, fmt.Errorf("the submission is malformed: %w", err)
+	}
+	if err := s.check(); err != nil {
+		return Submission{}, err
+	}
+	return s, nil
+}
+
+func (s Submission) check() error {
+	var results []error
+	if s.Report != nil {
+		results = append(results, s.Report.check())
+	}
+	if s.Mute != nil {
+		results = append(results, s.Mute.check())
+	}
+	if s.Unmute != nil {
+		results = append(results, checkText("the subject", s.Unmute.Subject, subjectMost))
+	}
+	if s.Forget != "" {
+		results = append(results, checkText("the name of the service", s.Forget, nameMost))
+	}
+	if s.Notice != nil {
+		results = append(results, checkText("the version", s.Notice.Version, nameMost))
+	}
+	if len(results) != 1 {
+		return errors.New("a submission has exactly one of report, mute, unmute and forget")
+	}
+	return results[0]
+}
+
+func (r *ServiceReport) check() error {
+	err := errors.Join(
+		checkText("the name of the service", r.Service, nameMost),
+		checkText("the name of the process", r.Process, nameMost),
+		checkText("the topic", r.Topic, nameMost),
+	)
+	kind, name, _ := strings.Cut(r.Service, "/")
+	switch {
+	case err != nil:
+		return err
+	case name == "" || !slices.Contains(serviceKinds, kind):
+		return fmt.Errorf("the name of a service is KIND/NAME with one of the kinds %s, not %q", strings.Join(serviceKinds, ", "), r.Service)
+	case r.Phase != Running && r.Phase != Stopping && r.Phase != OneOff:
+		return errors.New("the phase of a report is running, stopping or one-off")
+	case len(r.Findings) > findingsMost:
+		return fmt.Errorf("a report has at most %d findings", findingsMost)
+	}
+	for i, f := range r.Findings {
+		r.Findings[i] = r.accept(f)
+	}
+	return nil
+}
+
+// accept returns a finding of the service as the cluster shows it. Operators paste remedies, so those come from this process's catalogue.
+func (r *ServiceReport) accept(sent Finding) Finding {
+	f := New(sent.Code, oneLine(sent.Subject, subjectMost), oneLine(sent.Text, textMost))
+	if !r.owns(sent.Code) {
+		text := fmt.Sprintf("%s reports %s, which this node does not know of a service: %s", r.Service, oneLine(string(sent.Code), 64), f.Text)
+		f = New(CheckUnknown, Subject("service", r.Service), oneLine(text, textMost))
+	}
+	if sent.Severity == Note {
+		f.Severity = Note
+	}
+	f.Count = min(max(sent.Count, 1), countMost)
+	if year := sent.Since.Year(); year > 1970 && year < 9999 { // JSON has no other years in some zones
+		f.Since = sent.Since.UTC()
+	}
+	return f
+}
+
+// owns reports whether the service may raise a code.
+func (r *ServiceReport) owns(code Code) bool {
+	switch family, _, _ := strings.Cut(string(code), "."); family {
+	case "backup":
+		return code.Known() && ServiceKind(r.Service) == BackupKind
+	case "capture", "check", "connector", "mirror", "registry", "service":
+		return code.Known() && code != ServiceSilent
+	}
+	return false
+}
+
+func checkText(what, text string, most int) error {
+	if text != oneLine(text, most) {
+		return fmt.Errorf("%s has control characters, or more than %d bytes", what, most)
+	}
+	return nil
+}
+
+// oneLine replaces control characters by spaces, and cuts the text to at most so many bytes.
+func oneLine(text string, most int) string {
+	text = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+	if len(text) <= most {
+		return text
+	}
+	for !utf8.RuneStart(text[most]) {
+		most--
+	}
+	return text[:most]
+}
+
+func encode[T Answer | Submission](v T) []byte {
+	b, _ := json.Marshal(v) // only a year beyond 9999 fails, and the receiver refuses the empty result
+	return b
+}
+
+func decode[T Answer | Submission](b []byte, most int, into *T) error {
+	if len(b) > most {
+		return fmt.Errorf("%d bytes are more than the limit of %d", len(b), most)
+	}
+	return json.Unmarshal(b, into)
+}
