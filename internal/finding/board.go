@@ -47,6 +47,8 @@ type event struct {
 	last time.Time
 }
 
+func (e event) lasts(now time.Time) bool { return now.Sub(e.last) < e.Code.hastened(EventLife) }
+
 // NewBoard returns an empty board. Its sources are called while Run runs.
 func NewBoard() *Board {
 	b := &Board{steps: map[int64]step{}, events: map[key]event{}}
@@ -120,7 +122,7 @@ func (b *Board) Event(code Code, subject, text string) {
 	}
 	e := event{New(code, subject, text), now}
 	e.Since = now
-	if earlier, ok := b.events[key{code, subject}]; ok && now.Sub(earlier.last) < EventLife {
+	if earlier, ok := b.events[key{code, subject}]; ok && earlier.lasts(now) {
 		e.Since = earlier.Since
 	}
 	b.events[key{code, subject}] = e
@@ -164,7 +166,7 @@ func (b *Board) startRound() (calls []chan struct{}) {
 	now := time.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.events, func(_ key, e event) bool { return now.Sub(e.last) >= EventLife })
+	maps.DeleteFunc(b.events, func(_ key, e event) bool { return !e.lasts(now) })
 	ctx := b.ctx
 	if ctx == nil {
 		return nil
@@ -200,7 +202,7 @@ func (b *Board) All() []Finding {
 		list = s.appendFindings(list, now)
 	}
 	for _, e := range b.events {
-		if now.Sub(e.last) < EventLife {
+		if e.lasts(now) {
 			list = append(list, e.Finding)
 		}
 	}

@@ -160,7 +160,7 @@ func (c *condition) see(k key, seen sighting, listed bool, elapsed time.Duration
 
 // listed reports whether the last call that worked has confirmed the finding, or another call within Linger.
 func (s *source) listed(c *condition, now time.Time) bool {
-	return !c.confirmed.IsZero() && (c.confirmed.Equal(s.ended) || now.Sub(c.confirmed) < Linger)
+	return !c.confirmed.IsZero() && (c.confirmed.Equal(s.ended) || now.Sub(c.confirmed) < c.finding.Code.hastened(Linger))
 }
 
 func (s *source) appendFindings(list []Finding, now time.Time) []Finding {

@@ -23,6 +23,8 @@ type Kind struct {
 	Meaning  string        // for the manual and the alert
 	Remedy   string        // a command is in backquotes; {noun} stands for the name of that noun in the subject
 	Alert    string        // the name of its alert, where a release has given it one
+	// OnlyClients says that only a client sees the condition, so the code is in no gauge and has no alert.
+	OnlyClients bool
 }
 
 var catalogue = map[Code]Kind{}
@@ -54,6 +56,7 @@ func (c Code) Known() bool {
 // Kind returns the code's row. An unknown code has the severity Unknown and no remedy.
 func (c Code) Kind() Kind {
 	if kind, ok := catalogue[c]; ok {
+		kind.Delay = c.hastened(kind.Delay)
 		return kind
 	}
 	return Kind{Code: c, Severity: Unknown}
