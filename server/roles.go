@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/broker"
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
@@ -38,6 +39,7 @@ import (
 // node is the rooms of a running node.
 type node struct {
 	budget     *budget.Budget
+	census     *census.Census
 	spare      int // file descriptors that are for others than connections and logs
 	dirs       *claimed
 	quorum     *quorum.Node
@@ -98,6 +100,7 @@ type node struct {
 // a client that connects early waits, and then finds a node that is ready.
 func (s *Server) bringUp(ctx context.Context) (err error) {
 	n := &node{log: s.log, started: time.Now(), ofBroker: listener.NewQuotas(), ofController: listener.NewQuotas()}
+	n.census = census.New(census.DefaultLimits, n.started)
 	n.deaf, n.deafen = context.WithCancel(context.Background())
 	for _, l := range s.cfg.Listeners {
 		n.names = append(n.names, l.Name)
@@ -505,7 +508,7 @@ func (s *Server) serve(n *node, controllers bool) {
 		} else {
 			options.Image, options.Forwarder, options.Replicas, options.ProducerID, options.Groups = n.broker.Image, n.broker, n.replicas, n.broker.ProducerID, n.groups
 			options.Txns, options.Transactions, options.ShareStates, options.Shares = n.txns, n.between, n.shareStates, n.shares
-			options.Schemas, options.Links = schemas, n.links
+			options.Schemas, options.Links, options.Census = schemas, n.links, n.census
 			options.AskController = n.askController
 			gate = api.New(options)
 			n.gate.Store(gate)
@@ -533,9 +536,9 @@ func (s *Server) serve(n *node, controllers bool) {
 
 // listen takes the connections of a listener.
 func (s *Server) listen(n *node, k *socket, handler listener.Handler) *listener.Listener {
-	v, quotas := s.cfg.values, n.ofBroker
+	v, quotas, clients := s.cfg.values, n.ofBroker, n.census
 	if k.cfg.Controller {
-		quotas = n.ofController
+		quotas, clients = n.ofController, nil
 	}
 	var secure listener.Secure
 	if k.tls != nil {
@@ -547,7 +550,7 @@ func (s *Server) listen(n *node, k *socket, handler listener.Handler) *listener.
 	}
 	l := listener.New(listener.Config{Name: k.cfg.Name, Controller: k.cfg.Controller, Proxy: k.cfg.Proxy, MaxRequestBytes: int(v.int("socket.request.max.bytes")), IdleTimeout: v.millis("connections.max.idle.ms"),
 		TLS: secure, LoginBytes: loginBytes, RejectDelay: v.millis("connection.failed.authentication.delay.ms"),
-		Quotas: quotas, Protected: s.cfg.protected(k.cfg), Budget: n.budget, Observe: n.requests.observe, Log: s.log}, handler)
+		Quotas: quotas, Protected: s.cfg.protected(k.cfg), Budget: n.budget, Census: clients, Observe: n.requests.observe, Log: s.log}, handler)
 	n.mu.Lock()
 	n.listeners = append(n.listeners, l)
 	n.mu.Unlock()

@@ -45,6 +45,7 @@ func describeCluster(c *call, request *wire.DescribeClusterRequest) wire.Message
 	if processes {
 		response.Processes = c.processes()
 	}
+	c.describeUse(request, response)
 	if !c.t.ofBroker {
 		c.describeControllers(response)
 		return response

@@ -71,6 +71,7 @@ func (t *Table) fetch(r *listener.Request) {
 	f.SessionID, f.SessionEpoch, f.ClientID, f.Rack = in.SessionID, in.SessionEpoch, r.Header.ClientID, string(in.RackID)
 	f.Partitions, f.Forgotten = f.Partitions[:0], f.Forgotten[:0]
 	f.Authorize = nil
+	f.Client = r.Conn.Client()
 	if t.o.Authorizer != nil {
 		caller := &call{Request: r, t: t}
 		f.Authorize = func(topic string) bool { return caller.allowed(OpRead, ResTopic, topic) }

@@ -88,6 +88,7 @@ func (t *Table) produce(r *listener.Request) {
 	a.Acks, a.Version, a.Timeout = c.in.Acks, r.Header.Version, time.Duration(c.in.TimeoutMs)*time.Millisecond
 	a.Internal = r.Header.ClientID == adminClient
 	a.Verified = false
+	a.Client = r.Conn.Client()
 	a.Entries, c.topics = a.Entries[:0], c.topics[:0]
 	image := t.o.Image()
 	c.whole, c.told, c.transaction, c.mixed = nil, false, producer{id: record.NoProducerID}, false

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/listener"
 	"github.com/millrace-io/millrace/server/internal/sharepartition"
 )
@@ -23,6 +24,7 @@ import (
 type shareFetch struct {
 	call
 	in      *wire.ShareFetchRequest
+	client  *census.Client
 	session *sharepartition.Session
 	fetch   sharepartition.Fetch
 	results shareResults
@@ -53,7 +55,7 @@ func (c *call) shareMember(group, member *string) error {
 }
 
 func (t *Table) shareFetch(r *listener.Request) {
-	c := &shareFetch{in: wire.NewShareFetchRequest()}
+	c := &shareFetch{in: wire.NewShareFetchRequest(), client: r.Conn.Client()}
 	if err := wire.DecodeRequest(c.in, r.Header.Version, r.Body); err != nil {
 		r.Fail(err)
 		return
@@ -264,6 +266,7 @@ func (c *shareFetch) ready() {
 		c.fail(kafka.InvalidShareSessionEpoch)
 		return
 	}
+	c.noteUse()
 	if final {
 		c.session.Close()
 	} else {

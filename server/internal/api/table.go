@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
@@ -80,8 +81,9 @@ type Options struct {
 	ShareStates *share.Coordinator
 	// Shares has the share partitions and share sessions.
 	Shares *sharepartition.Manager
-	// Links is a broker's.
-	Links *link.Manager
+	// Links and Census are a broker's.
+	Links  *link.Manager
+	Census *census.Census
 
 	TopicConfigs, BrokerConfigs, GroupConfigs, ClientMetricsConfigs, LinkConfigs *config.Table
 	// Static is the properties file.

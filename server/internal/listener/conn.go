@@ -46,7 +46,8 @@ type Conn struct {
 	ip  netip.Addr
 	in  input
 	// clientID is the client id of the last request. Only the reader uses it.
-	clientID string
+	clientID   string
+	attendance attendance
 	// begun counts the requests that the handler was given. Only the reader touches it.
 	begun uint64
 	// maxFrame is the largest frame that is taken now. Only the reader touches it.
@@ -142,6 +143,7 @@ func (c *Conn) serve() {
 	c.releaseQueue()
 	reason := c.reason
 	c.mu.Unlock()
+	c.depart()
 	if reason != nil && !quiet(reason) {
 		c.l.warn("a connection was closed", "client", c.Remote, "principal", c.Principal, "reason", reason)
 	}
@@ -211,6 +213,9 @@ func (c *Conn) run(frame []byte) error {
 	if err != nil {
 		var unsupported *wire.UnsupportedError
 		if !errors.As(err, &unsupported) || unsupported.Header.Key != wire.KeyApiVersions {
+			if unsupported != nil {
+				c.attendRefused(unsupported.Header, frame)
+			}
 			recycle(r)
 			return err
 		}
@@ -234,7 +239,7 @@ func (c *Conn) run(frame []byte) error {
 		number := c.begun
 		r.number = number
 		c.chargeProduce(r)
-		c.handle(r)
+		c.handleCounted(r)
 		c.leaves(number)
 	}
 	c.flushIfDrained()

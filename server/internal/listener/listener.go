@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/census"
 )
 
 // Config is the configuration of a listener.
@@ -47,6 +48,8 @@ type Config struct {
 	RejectDelay time.Duration
 	// Budget lends the buffers of all connections.
 	Budget *budget.Budget
+	// Census counts the clients of this listener and others together; nil for none.
+	Census *census.Census
 	// Observe, if set, is called for every completed request with the time that it took.
 	Observe func(key wire.APIKey, took time.Duration)
 	Log     *slog.Logger

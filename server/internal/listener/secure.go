@@ -71,7 +71,10 @@ func (c *Conn) Reject(reason error) error {
 }
 
 // Admit sets the client's principal, and lifts the size limit for requests before a login. It is called from within Handle only.
-func (c *Conn) Admit(principal string) { c.Principal, c.maxFrame = principal, c.l.cfg.MaxRequestBytes }
+func (c *Conn) Admit(principal string) {
+	c.Principal, c.maxFrame = principal, c.l.cfg.MaxRequestBytes
+	c.attendance.admitted = true
+}
 
 // End closes the connection once the finished responses are sent.
 func (c *Conn) End(reason error) { c.close(reason) }

@@ -1,7 +1,10 @@
 package replica
 
 import (
+	"time"
+
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/tiering"
@@ -217,7 +220,7 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 			}
 		default:
 			if t == nil {
-				t = &topic{name: now.Name, id: now.ID}
+				t = &topic{name: now.Name, id: now.ID, usage: census.NewTopic(now.Name, now.ID, time.Now())}
 				t.settings.Store(m.settingsOf(image, now.Name))
 			}
 			fresh = append(fresh, newPartition(t, int32(n)))
@@ -259,4 +262,5 @@ func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakes) {
 		}
 	}
 	m.topics.remove(t)
+	t.usage.Delete()
 }

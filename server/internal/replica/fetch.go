@@ -50,16 +50,19 @@ func (req *FetchRequest) leaderOnly() bool {
 // Fetch reads from the partitions of the request and of its session. It answers at once if there is enough or nothing to wait for, and
 // otherwise when enough has arrived or MaxWait is over. A waiting fetch costs one timer and a place on the list of each of its partitions.
 func (m *Manager) Fetch(req *FetchRequest) {
+	now := time.Now()
 	req.Responses, req.ResponseSessionID = req.Responses[:0], 0
 	req.items, req.Err = m.sessions.Begin(&req.session, fetchsession.Request{
 		ID: req.SessionID, Epoch: req.SessionEpoch, ByID: req.Version >= 13, Follower: req.ReplicaID >= 0, Partitions: req.Partitions, Forgotten: req.Forgotten,
-	}, time.Now())
+	}, now)
 	if req.Err != nil {
 		req.Done(req)
 		return
 	}
 	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
-	if bytes, answer := m.readFirst(req); !m.holdFetch(req) {
+	bytes, answer := m.readFirst(req)
+	req.notePolls(now)
+	if !m.holdFetch(req) {
 		m.answerOrPark(req, bytes, answer)
 	}
 }
@@ -232,7 +235,8 @@ func (m *Manager) finishFetch(req *FetchRequest) {
 
 // endFetch sends the answer and counts its bytes. Earlier reads that found too little are not counted.
 func (m *Manager) endFetch(req *FetchRequest) {
-	req.Responses, req.ResponseSessionID, req.Err = fetchsession.End(m.sessions, &req.session, req.Responses, sessionResult, time.Now())
+	now := time.Now()
+	req.Responses, req.ResponseSessionID, req.Err = fetchsession.End(m.sessions, &req.session, req.Responses, sessionResult, now)
 	if req.Err != nil {
 		req.releaseResponses()
 	}
@@ -241,6 +245,7 @@ func (m *Manager) endFetch(req *FetchRequest) {
 			r.counts.topic.bytesOut.Add(int64(r.Slice.Range.Len()))
 			if req.ReplicaID < 0 {
 				r.counts.served.Add(int64(r.Slice.Range.Len()))
+				r.counts.topic.usage.Read(req.Client, r.Slice.Range.Len(), now)
 			}
 			if r.tiered {
 				c := r.counts.topic.tierCounts()

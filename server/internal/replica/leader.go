@@ -73,6 +73,9 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, now time.Time,
 		t.bytesIn.Add(int64(len(e.Records)))
 		p.written.Add(int64(len(e.Records)))
 	}
+	if !info.Duplicate && !req.marker {
+		t.usage.Wrote(req.Client, len(e.Records), now)
+	}
 	p.await(req, e, info.Position)
 	p.collect(wake)
 }

@@ -143,6 +143,7 @@ func (c *linkLead) store(a *linklead.Action, wake *wakes) error {
 		p.topic.messagesIn.Add(int64(info.Records))
 		p.topic.bytesIn.Add(int64(info.Bytes))
 		p.written.Add(int64(info.Bytes))
+		p.topic.usage.Wrote(nil, int(info.Bytes), time.Now())
 		p.syncCopied()
 		p.advance(wake)
 	}

@@ -170,6 +170,9 @@ func (p *Partition) setRole(r role, w *wakes) {
 	if old.leading && (r.leading || r.gone) {
 		r.since, r.ledAt = old.since, old.ledAt
 	}
+	if mayHaveMissedUse(old, &r) {
+		p.topic.usage.Watch(time.Now())
+	}
 	p.role.Store(&r)
 	if p.log != nil {
 		p.log.SetWriter(r.epoch, r.leading)

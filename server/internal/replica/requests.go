@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
 )
@@ -33,6 +34,8 @@ type AppendRequest struct {
 	Internal bool
 	// Origin says whose records these are: a client's (the zero value) or a coordinator's.
 	Origin commitlog.Origin
+	// Client is who writes; nil for the broker itself.
+	Client *census.Client
 	// Verified says that batches which open a transaction must have been verified: entries have their guards.
 	Verified bool
 	// TransactionVersion is, for markers, the transaction.version that their producer works by.
@@ -106,6 +109,8 @@ type FetchRequest struct {
 	Forgotten    []FetchForgotten
 	ClientID     string
 	Rack         string
+	// Client is who reads; it may be nil.
+	Client *census.Client
 	// Authorize, when set, says whether the caller may read a topic. It is asked for every partition of the
 	// session, those of earlier requests too.
 	Authorize func(topic string) bool

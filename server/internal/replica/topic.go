@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
@@ -30,6 +31,8 @@ type topic struct {
 
 	// tiered has the figures of tiered storage, nil where there are none.
 	tiered atomic.Pointer[tiering.Counts]
+
+	usage *census.Topic
 
 	messagesIn, bytesIn, bytesOut  atomic.Int64
 	produceRequests, fetchRequests atomic.Int64

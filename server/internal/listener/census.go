@@ -1,0 +1,81 @@
+package listener
+
+import (
+	"encoding/binary"
+	"net"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/census"
+)
+
+// attendance is the place of a connection in the census. Only the reader touches it.
+type attendance struct {
+	// admitted is set by a login. Where the listener asks for one, a connection is not counted before it.
+	admitted bool
+	// joined says that the connection is counted, as id. client is nil if the census had no room.
+	joined bool
+	id     census.Identity
+	client *census.Client
+}
+
+// Client returns the client of the request that is being handled; nil if it is not counted. It is called from within Handle only.
+func (c *Conn) Client() *census.Client { return c.attendance.client }
+
+// handleCounted calls the handler, and notes the request: afterwards if it names the software or the user of the client.
+func (c *Conn) handleCounted(r *Request) {
+	key, version, received := r.Header.Key, r.Header.Version, r.Received // the request may be another's after its handler
+	if key == wire.KeyApiVersions || key == wire.KeySaslAuthenticate {
+		c.handle(r)
+		c.attend(key, version, received)
+		return
+	}
+	c.attend(key, version, received)
+	c.handle(r)
+}
+
+// attend notes a request in the census. It takes a lock only when the identity of the client has changed.
+func (c *Conn) attend(key wire.APIKey, version int16, now time.Time) {
+	a, all := &c.attendance, c.l.cfg.Census
+	if all == nil || c.l.cfg.LoginBytes > 0 && !a.admitted {
+		return
+	}
+	same := a.id.ClientID == c.clientID && a.id.SoftwareName == c.SoftwareName && a.id.SoftwareVersion == c.SoftwareVersion
+	if !a.joined || !same {
+		c.depart()
+		a.id = census.Identity{Host: hostOf(c.Remote), Listener: c.Listener, Principal: c.Principal, ClientID: c.clientID,
+			SoftwareName: c.SoftwareName, SoftwareVersion: c.SoftwareVersion}
+		a.client = all.Join(a.id, now)
+		a.joined = true
+	}
+	a.client.Asked(key, version, now)
+}
+
+// attendRefused notes a request in a version that the broker does not have. Its connection ends, so the census is where an operator
+// finds the client. The client id has the same place in the headers of all versions.
+func (c *Conn) attendRefused(h wire.RequestHeader, frame []byte) {
+	const idAt = 10
+	if _, known := wire.Lookup(h.Key); !known || len(frame) < idAt {
+		return
+	}
+	if n := int(int16(binary.BigEndian.Uint16(frame[idAt-2:]))); n >= 0 && idAt+n <= len(frame) {
+		c.clientID = string(frame[idAt : idAt+n])
+	}
+	c.attend(h.Key, h.Version, time.Now())
+}
+
+// depart takes the connection out of the census.
+func (c *Conn) depart() {
+	if a := &c.attendance; a.joined {
+		c.l.cfg.Census.Leave(a.client)
+		a.client = nil
+		a.joined = false
+	}
+}
+
+func hostOf(a net.Addr) string {
+	if host, _, err := net.SplitHostPort(a.String()); err == nil {
+		return host
+	}
+	return a.String()
+}
