@@ -51,6 +51,9 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	if err != nil {
 		return p.fail("load the tiered segments of", err)
 	}
+	if !again {
+		l.warnOfGuessedStart(v)
+	}
 	p.objects, p.epoch, p.untidy, p.startAged = l.found, local.LeaderEpoch, true, true
 	p.publish(v)
 	p.flaws.listed(time.Now())
@@ -126,11 +129,26 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	if holes := v.holes(); len(holes) > 0 && l.trimmedHere(holes[len(holes)-1]) {
 		l.t.options.Log.Warn("this replica's retention had deleted records that were never copied; the partition begins behind them",
 			"partition", l.tp, "start", l.local.Start)
-		v = v.raised(floor{l.local.Start, l.local.EpochAt(l.local.Start - 1), l.local.LeaderEpoch})
+		// The deleted records precede the log's first epoch. Segments of later epochs are of a dropped branch, and stay.
+		v = v.raised(floor{offset: l.local.Start, epoch: -1, leader: max(0, l.local.EpochAt(l.local.Start))})
 	}
 	v.epochs = l.local.Epochs[:len(l.local.Epochs)-countFrom(l.local.Epochs, v.end)]
 	v.mendable = l.mendable(v.holes())
 	return v, nil
+}
+
+// warnOfGuessedStart logs a start that no object confirms. The store may have lost the oldest segments together with the start.
+func (l *loader) warnOfGuessedStart(v *view) {
+	start := v.start
+	if start < 0 && l.knewEarlierEpochs { // the log was tiered when it deleted its beginning, and the store has nothing
+		start = l.local.Start
+	}
+	if start <= 0 || slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == startSuffix }) {
+		return
+	}
+	l.t.options.Log.Warn("object storage has no .start of a partition, which therefore begins at its oldest record. That is expected "+
+		"after an upgrade, or when a topic is tiered again; otherwise objects were deleted, and earlier records may be lost",
+		"partition", l.tp, "start", start, "directory", l.dir)
 }
 
 // findFloor sets the floor of a view. stored says that the partition begins exactly there.

@@ -50,6 +50,7 @@ type Segment struct {
 	Log         io.ReaderAt
 	Size        int64
 	Aborted     []AbortedTxn // those that a reader of Base to End has to know
+	Epochs      []Epoch      // of the local log; a first segment passes those before it on to leaders that lack them
 }
 
 // errNotLoaded says that a caller is too early.
@@ -178,8 +179,8 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	if next.start < 0 {
 		next.start = max(v.floor.offset, s.Base, min(s.Start, s.End))
 	}
-	if s.Base > v.end {
-		next.epochs = nil
+	if s.Base > v.end || len(v.epochs) == 0 {
+		next.epochs = s.Epochs
 	}
 	next.epochs = joined(next.epochs, s.Base, x.epochs)
 	x.epochs = next.epochs

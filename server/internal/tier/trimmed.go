@@ -11,17 +11,14 @@ import (
 
 // MarkTrimmed notes that a follower's log begins at an offset that the copy has not reached. It does not wait for an upload.
 func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
-	t := &p.trimmed
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	m := mark{trimmedSuffix, offset, undecided, -1}
-	if slices.Contains(t.written, m) {
+	if p.trimmed.has(m) {
 		return nil
 	}
 	if err := p.writeMark(ctx, m); err != nil {
 		return p.fail("mark the start of a follower of", err)
 	}
-	t.written = append(t.written, m)
+	p.trimmed.add(m)
 	return nil
 }
 
@@ -29,6 +26,18 @@ func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
 type trimmedMarks struct {
 	mu      sync.Mutex
 	written []mark
+}
+
+func (t *trimmedMarks) has(m mark) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Contains(t.written, m)
+}
+
+func (t *trimmedMarks) add(m mark) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.written = append(t.written, m)
 }
 
 // passTrimmed has the marks removed that the copy has reached. The caller has the turn.

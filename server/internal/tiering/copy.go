@@ -217,12 +217,16 @@ func (t *Partition) upload(c *commitlog.ClosedSegment) error {
 	if err != nil {
 		return logError{err}
 	}
+	ours, err := t.local()
+	if err != nil {
+		return err
+	}
 	bytes, err := log.OpenClosed(c)
 	if err != nil {
 		return logError{err}
 	}
 	defer bytes.Release()
-	segment := tier.Segment{Base: c.Base, End: c.End, Start: t.Start(), LeaderEpoch: t.epoch, Log: bytes, Size: c.Size}
+	segment := tier.Segment{Base: c.Base, End: c.End, Start: t.Start(), LeaderEpoch: t.epoch, Log: bytes, Size: c.Size, Epochs: ours.Epochs}
 	for _, a := range aborted {
 		segment.Aborted = append(segment.Aborted, tier.AbortedTxn{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset})
 	}

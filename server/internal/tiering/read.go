@@ -167,7 +167,8 @@ func (t *Partition) DeleteRecords(offset int64, timeout time.Duration) error {
 			return t.deleteFailed(ctx.Err())
 		}
 	}
-	if offset > t.Start() {
+	// A start that no leader has decided may move back, when the requests of a former leader arrive.
+	if offset >= t.Start() && offset > t.stored.Floor() {
 		if err := t.advanceStart(ctx, offset); err != nil {
 			return t.deleteFailed(err)
 		}

@@ -31,8 +31,13 @@ type ledger struct {
 	deleted int64
 	// untiered is the highest start that a log had by an earlier period. Replicas differ below it, without the store knowing.
 	untiered int64
+	// unproven is the highest offset below which a leader knew no epochs, and the store had no segment that could tell them. The
+	// indexes of that leader pass the gap on to its successors.
+	unproven int64
 	// unsure is the offset below which a leader could not know its branch.
 	unsure int64
+	// markedStart is where the leader's log began at its election, if the store had a .trimmed for that offset; otherwise 0.
+	markedStart int64
 	// markHidden says that a leader may have missed a start. Deleted records may then return, or count as a hole.
 	markHidden bool
 	atRest     bool
@@ -121,16 +126,27 @@ func (w *world) judgeLeader() {
 	n := w.leader
 	epochs, err := n.log.History()
 	w.must(err)
-	first := epochs[0].Start
-	if first == 0 {
-		return
+	l, first := &w.ledger, epochs[0].Start
+	before := l.unsure
+	l.markedStart = 0
+	if start := n.log.StartOffset(); w.store.hasTrimmed(start) {
+		l.markedStart = start
+		w.report.Trimmed++
 	}
-	if first == int64(len(n.history)) || n.history[first].epoch != n.history[first-1].epoch || w.store.loses || w.store.mislists {
-		before := w.ledger.unsure
-		if w.ledger.doubt(first); w.ledger.unsure > before {
-			w.report.Unsure++
-		}
+	if first > 0 && !w.store.hasInPeriod(n.history[first-1]) {
+		l.unproven = max(l.unproven, first)
 	}
+	l.doubt(l.unproven)
+	if first > 0 && (n.beginsEpochAt(first) || w.store.loses || w.store.mislists) {
+		l.doubt(first)
+	}
+	if l.unsure > before {
+		w.report.Unsure++
+	}
+}
+
+func (n *node) beginsEpochAt(offset int64) bool {
+	return offset == int64(len(n.history)) || n.history[offset].epoch != n.history[offset-1].epoch
 }
 
 // checkStored fails if a leader's local retention has deleted the last copy of a record that nothing has released.
@@ -229,7 +245,10 @@ func (w *world) checkError(r *entry, err error) {
 	switch {
 	case kafka.CodeOf(err) == kafka.OffsetOutOfRange:
 		w.fail("a consumer at offset %d is told to skip records: %v", r.offset, err)
+	case l.atRest && w.inMarkedGap(r):
+		w.fail("the retention of the leader's own log has deleted offset %d, and a consumer gets: %v", r.offset, err)
 	case !l.atRest, r.offset < max(l.unsure, l.untiered), l.markHidden && l.released(r):
+	case w.report.Returned > 1 && l.released(r): // the leader of one branch has outdated the start of another
 	case has(w.store.objects, r) && !has(w.store.missing, r):
 		w.fail("the store has offset %d of epoch %d, and a consumer gets: %v", r.offset, r.epoch, err)
 	case !has(w.store.missing, r):
@@ -237,6 +256,13 @@ func (w *world) checkError(r *entry, err error) {
 	case !slices.ContainsFunc(w.leader.lead.Holes(), func(h tier.Hole) bool { return h.From <= r.offset && r.offset < h.To }):
 		w.fail("the leader reports no hole at offset %d, and a consumer gets: %v", r.offset, err)
 	}
+}
+
+// inMarkedGap reports whether a record lies just before the leader's log because of the leader's own retention, although the
+// predecessor had marked that start before the election.
+func (w *world) inMarkedGap(r *entry) bool {
+	l := &w.ledger
+	return r.offset == l.markedStart-1 && !l.markHidden && !w.store.loses && !w.store.mislists && w.report.Unclean == 0
 }
 
 // checkLitter fails if the store keeps, at rest, a segment that lies below the start. A branch that returns brings its earlier start

@@ -62,15 +62,24 @@ func (n *node) close() {
 	n.tier.Close()
 }
 
-// These methods and Restore implement tiering.Replica.
+// These methods, FollowerStarts and Restore implement tiering.Replica.
 func (n *node) TierConfig() *tiering.Config  { return &n.config }
 func (n *node) LogConfig() *commitlog.Config { return &n.options.Config }
 func (n *node) HighWatermark() int64         { return n.log.EndOffset() }
-func (n *node) FollowerStarts() []int64      { return nil }
 func (n *node) Outgrown(_, _ int32)          {}
 func (n *node) Counts() *tiering.Counts      { return &n.counts }
 func (n *node) ReadFailed(err error) error   { return err }
 func (n *node) Loaded()                      {}
+
+// FollowerStarts returns the starts of the replicas in sync. A former leader has no followers.
+func (n *node) FollowerStarts() (starts []int64) {
+	for _, follower := range n.w.nodes {
+		if n == n.w.leader && follower != n && follower.inSync {
+			starts = append(starts, follower.log.StartOffset())
+		}
+	}
+	return starts
+}
 
 // Restore gives the empty log the history of the branch that the leader has found.
 func (n *node) Restore(epoch int32, at int64) (bool, error) {
@@ -87,6 +96,7 @@ func (n *node) Restore(epoch int32, at int64) (bool, error) {
 		return false, err
 	}
 	w.ledger.doubt(at)
+	w.expire()
 	return true, n.log.AssignEpoch(epoch, at)
 }
 
@@ -190,6 +200,24 @@ func (n *node) trim() {
 	}
 }
 
+// trimAlone is the retention of a replica while the topic is not tiered. Each replica gets to another offset, and keeps no epochs
+// below it.
+func (n *node) trimAlone() {
+	w := n.w
+	start, end := n.log.Bounds()
+	if n.lead != nil || start == end {
+		return
+	}
+	start += 1 + w.dice.Int64N(end-start)
+	untiered := n.options.Config
+	untiered.Tiered = false
+	n.log.SetConfig(untiered)
+	w.must(n.log.AdvanceStart(start))
+	n.log.SetConfig(n.options.Config)
+	w.ledger.decide(w.epoch, start)
+	w.note("the retention of broker %d deletes below %d", n.id, start)
+}
+
 func (n *node) fallBehind() {
 	if n != n.w.leader && n.inSync {
 		n.inSync = false
@@ -223,6 +251,9 @@ func (n *node) follow() {
 	if !n.inSync {
 		n.inSync = true
 		w.note("broker %d is in sync with %d to %d", n.id, n.log.StartOffset(), n.log.EndOffset())
+		if l.lead != nil {
+			l.lead.FollowersChanged()
+		}
 	}
 }
 

@@ -22,10 +22,10 @@ type Options struct {
 
 // Report says what a run did. Returned counts the unclean elections that brought a dropped branch back, Late the calls of former
 // leaders that the store carried out, Read the records that consumers got from the store, and Unsure the leaders that could not
-// know their branch. Hash is that of the transcript.
+// know their branch. Trimmed counts the leaders whose own retention had run ahead of the copy. Hash is that of the transcript.
 type Report struct {
 	Unclean, Returned, Periods, Late, Lost, WrongListings, Deletions int
-	Read, Errors, Mended, Unsure                                     int
+	Read, Errors, Mended, Unsure, Trimmed                            int
 	Hash                                                             uint64
 }
 
@@ -159,6 +159,9 @@ func (w *world) step() {
 		w.anyNode().restart()
 	default:
 		w.pass([]time.Duration{time.Minute, time.Minute, 25 * time.Hour}[w.dice.IntN(3)])
+	}
+	if !w.tiered && w.one(3) {
+		w.anyNode().trimAlone()
 	}
 	if !w.tiered && w.one(4) {
 		w.flip()

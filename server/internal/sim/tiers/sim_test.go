@@ -55,6 +55,18 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// TestRareSeeds runs seeds whose stories the ordinary sample seldom has.
+func TestRareSeeds(t *testing.T) {
+	for story, seed := range map[string]uint64{
+		"a former leader stores a lower start after a client has deleted up to the current one": 2002616,
+		"a replica whose retention had run ahead is elected beside a dropped branch":            2007192,
+	} {
+		if _, err := run(t, seed, 0); err != nil {
+			t.Errorf("%s: %v", story, err)
+		}
+	}
+}
+
 func TestASeedRepeatsItself(t *testing.T) {
 	for seed := range uint64(10) {
 		a, _ := run(t, seed, 0)

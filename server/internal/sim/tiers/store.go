@@ -256,6 +256,26 @@ func (s *store) close() {
 	}
 }
 
+// hasInPeriod reports whether a segment of the current period holds a record.
+func (s *store) hasInPeriod(r *entry) bool {
+	for _, o := range s.objects {
+		if o.period == s.w.period && slices.Contains(o.records, r) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasTrimmed reports whether the current period has the mark of a follower's start at an offset.
+func (s *store) hasTrimmed(offset int64) bool {
+	for key, o := range s.objects {
+		if o.period == s.w.period && path.Base(key) == fmt.Sprintf("%020d.trimmed", offset) {
+			return true
+		}
+	}
+	return false
+}
+
 // has reports whether some of the objects hold a record.
 func has(objects map[string]*object, r *entry) bool {
 	for _, o := range objects {
