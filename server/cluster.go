@@ -112,6 +112,6 @@ func (s *Server) active(n *node) *broker.Active {
 			return n.quorum.Leader()
 		},
 		NewestEpoch: func() int32 { return n.quorum.NewestEpoch() },
-		Local:       func() broker.Controller { return deciding{n.controller, n.quorum} },
+		Local:       func() broker.Controller { return deciding{n.controller, n.quorum, n.findings} },
 	}
 }

@@ -264,14 +264,18 @@ func (c *controllers) update(ctx context.Context, n *node, request *wire.UpdateR
 	}
 }
 
-// deciding is the controller of this node, which also raises kraft.version: the quorum keeps that one level.
+// deciding is the controller of this node, which also raises kraft.version, which the quorum keeps, and takes what concerns findings.
 type deciding struct {
 	*controller.Controller
-	quorum *quorum.Node
+	quorum   *quorum.Node
+	findings *findings
 }
 
 // Decide is that of the controller. An update of features is checked whole before kraft.version is raised.
 func (d deciding) Decide(ctx context.Context, caller controller.Caller, request wire.Message, version int16) (wire.Message, int64, error) {
+	if r, ok := request.(*wire.DescribeClusterRequest); ok {
+		return d.findings.decide(ctx, caller, r)
+	}
 	update, ok := request.(*wire.UpdateFeaturesRequest)
 	if ok && !update.ValidateOnly && d.quorum.KRaftVersion() < 1 && slices.ContainsFunc(update.FeatureUpdates, func(u wire.UpdateFeaturesRequestFeatureUpdates) bool {
 		return u.Feature == "kraft.version" && u.MaxVersionLevel == 1

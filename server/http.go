@@ -22,8 +22,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 )
 
-// observer is the node as operators and their tools see it, on one HTTP port: /metrics, /healthz, /readyz, /insync and
-// /groups (http_groups.go).
+// observer is the node as operators and their tools see it, on one HTTP port: /metrics, /healthz, /readyz, /insync,
+// /findings and /groups (http_groups.go).
 type observer struct {
 	*front.Server
 	address net.Addr
@@ -68,17 +68,18 @@ func (s *Server) newObserver(l net.Listener, certificate *tls.Config, figures *p
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		say(w, http.StatusOK, "Millrace", "", "/metrics  figures for Prometheus", "/healthz  is the process well", "/readyz   should clients be sent here, and if not, why",
 			"/insync   has this node all that it is to have, so that another one may be stopped",
+			"/findings what this node sees that is wrong, as JSON",
 			"/groups   the consumer groups that this node coordinates; /groups/NAME/explain why one has rebalanced")
 	})
 	of := http.NewServeMux()
 	serveGroups(of, groups, func(r *http.Request, name string) bool { return s.describes(r, api.ResGroup, name) })
-	if users == nil {
-		mux.Handle("GET /groups", of)
-		mux.Handle("GET /groups/", of)
-	} else {
-		guarded := users.Guard(front.Config{Name: observerName, Log: s.log}, of)
-		mux.Handle("GET /groups", guarded)
-		mux.Handle("GET /groups/", guarded)
+	of.Handle("GET /findings", s.node.findings)
+	var guarded http.Handler = of
+	if users != nil {
+		guarded = users.Guard(front.Config{Name: observerName, Log: s.log}, of)
+	}
+	for _, pattern := range []string{"GET /groups", "GET /groups/", "GET /findings"} {
+		mux.Handle(pattern, guarded)
 	}
 	o := &observer{
 		Server: front.New(front.Config{

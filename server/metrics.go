@@ -172,6 +172,7 @@ func (f *figures) Collect(out chan<- prometheus.Metric) {
 		f.collectRecent(out)
 	}
 	f.node.requests.collect(out)
+	f.node.findings.collect(out)
 	if f.collectInTime(out, f.collectCoordinators) {
 		gauge(coordinatorsLate, 0)
 	} else {

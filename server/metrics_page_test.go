@@ -34,6 +34,7 @@ const metricsHead = "# Metrics\n\n" +
 // metricSections assigns a metric to the first section whose pattern matches its name.
 var metricSections = [][2]string{
 	{"Tiered storage", `_remote`},
+	{"Findings", `^millrace_findings`},
 	{"Links", `^millrace_link_`},
 	{"Balancing", `^millrace_balance_`},
 	{"Topics and partitions", `brokertopicmetrics|^kafka_log_log_|^kafka_cluster_partition`},

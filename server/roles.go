@@ -59,6 +59,7 @@ type node struct {
 	links       *link.Manager
 	configs     *broker.Configs
 	requests    *requestFigures
+	findings    *findings
 	authorizer  *authorizer // nil: everything is allowed
 
 	// deaf is over when the metadata log has failed, as deafen says: no controller is heard of any more, this node's own or another.
@@ -102,6 +103,7 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	n := &node{log: s.log, started: time.Now(), ofBroker: listener.NewQuotas(), ofController: listener.NewQuotas()}
 	n.census = census.New(census.DefaultLimits, n.started)
 	n.deaf, n.deafen = context.WithCancel(context.Background())
+	n.findings = newFindings(s, n)
 	for _, l := range s.cfg.Listeners {
 		n.names = append(n.names, l.Name)
 	}
@@ -168,15 +170,9 @@ func (s *Server) startQuorum(n *node) error {
 		return err
 	}
 	if s.cfg.Controller {
-		announcing, stop := context.WithCancel(context.Background())
-		var announced sync.WaitGroup
-		announced.Go(func() { n.others.announce(announcing, n) })
-		s.onClose("the announcement of the controller's listeners", func(context.Context) error {
-			stop()
-			announced.Wait()
-			return nil
-		})
+		s.background("the announcement of the controller's listeners", func(ctx context.Context) { n.others.announce(ctx, n) })
 	}
+	s.background("the findings about the cluster", n.findings.run)
 	s.onClose("the leadership of the quorum", func(context.Context) error { // while others can still answer
 		n.quorum.Resign()
 		return nil
@@ -190,7 +186,7 @@ func (s *Server) openQuorum(ctx context.Context, n *node) (err error) {
 	if n.authorizer, err = newAuthorizer(s.cfg.Static(), s.log); err != nil {
 		return err
 	}
-	publishers := []metadata.Publisher{n.limitConnections}
+	publishers := []metadata.Publisher{n.limitConnections, n.findings.publish}
 	if s.cfg.Controller {
 		publishers = append(publishers, s.watchBrokers(n), func(image *metadata.Image, delta *metadata.Delta) { n.controller.Observe(image, delta) })
 	}
@@ -218,19 +214,9 @@ func (s *Server) openQuorum(ctx context.Context, n *node) (err error) {
 	s.onClose("the metadata quorum", func(context.Context) error { return n.quorum.Close() })
 	if s.cfg.Controller {
 		n.controller = controller.New(controller.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Quorum: n.quorum, TopicConfigs: n.topicKeys, BrokerConfigs: n.brokerKeys, Static: s.cfg.Static(), Log: s.log,
-			LinkConfigs: n.linkKeys, BalanceNewCluster: true, Reach: n.reach})
+			LinkConfigs: n.linkKeys, BalanceNewCluster: true, Reach: n.reach, Unclean: n.findings.electedUncleanly})
 	}
-	publishing, stopPublishing := context.WithCancel(context.Background())
-	published := make(chan struct{})
-	go func() {
-		defer close(published)
-		n.loader.Run(publishing)
-	}()
-	s.onClose("the metadata loader", func(context.Context) error {
-		stopPublishing()
-		<-published
-		return nil
-	})
+	s.background("the metadata loader", n.loader.Run)
 	if n.controller == nil {
 		return nil
 	}
@@ -486,12 +472,12 @@ func (s *Server) serve(n *node, controllers bool) {
 	options := api.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Image: n.loader.Image, Quorum: n.quorum, Features: metadata.ServedFeatures(),
 		ControllerEndpoints: s.endpoints(true), TopicConfigs: n.topicKeys, BrokerConfigs: n.brokerKeys, LinkConfigs: n.linkKeys,
 		GroupConfigs: config.NewTable(controller.GroupKeys()...), ClientMetricsConfigs: config.NewTable(controller.ClientMetricsKeys()...), Static: s.cfg.Static(), Log: s.log,
-		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: Version(), Started: n.started}
+		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: Version(), Started: n.started, Findings: n.findings}
 	if n.authorizer != nil {
 		options.Authorizer = n.authorizer
 	}
 	ofController := options
-	decider := deciding{n.controller, n.quorum}
+	decider := deciding{n.controller, n.quorum, n.findings}
 	ofController.Founder = func(r *wire.FoundQuorumRequest) *wire.FoundQuorumResponse { return n.others.answerFounder(n, r) }
 	ofController.Forwarder, ofController.Decider, ofController.OpenEnvelope = direct{decider}, decider, broker.OpenEnvelope
 	v := s.cfg.values

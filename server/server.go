@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/peer"
@@ -34,7 +35,9 @@ type Server struct {
 	founds    bool         // see OfCluster
 	spare     int          // see SpareDescriptors
 	contract  *contract    // see Managed
-	around    surroundings
+	// board collects the findings of the node. It runs from the beginning of Start to the end of Close.
+	board  *finding.Board
+	around surroundings
 
 	mu      sync.Mutex
 	phase   phase
@@ -113,7 +116,7 @@ func New(cfg *Config, options ...Option) (*Server, error) {
 	if cfg == nil {
 		return nil, errors.New("a server needs a configuration")
 	}
-	s := &Server{cfg: cfg, log: slog.New(slog.DiscardHandler), fs: vfs.OS, failed: make(chan struct{})}
+	s := &Server{cfg: cfg, log: slog.New(slog.DiscardHandler), fs: vfs.OS, failed: make(chan struct{}), board: finding.NewBoard()}
 	for _, o := range options {
 		o(s)
 	}
@@ -136,6 +139,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if len(s.cfg.Inert) > 0 {
 		s.log.Warn(inertWarning(s.cfg.values.table, s.cfg.Inert))
 	}
+	s.background("the board of findings", s.board.Run)
 	if err := s.bringUp(ctx); err != nil {
 		if ctx.Err() == nil {
 			if cause := s.Err(); cause != nil {
@@ -149,6 +153,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.setPhase(stopped)
 		return err
 	}
+	s.onClose("the notice of the stop", s.node.findings.noticeStop)
 	s.setPhase(serving)
 	s.log.Info("serving", "node", s.cfg.NodeID, "cluster", s.clusterID, "after", time.Since(begun).Round(time.Microsecond))
 	return nil
@@ -192,6 +197,18 @@ func (s *Server) takeDown(ctx context.Context) error {
 // onClose has something undone, before everything that was registered earlier.
 func (s *Server) onClose(what string, close func(context.Context) error) {
 	s.closers = append(s.closers, closer{what, close})
+}
+
+// background runs a loop until the stop of the node has undone all that is started after it.
+func (s *Server) background(what string, loop func(context.Context)) {
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { loop(ctx) })
+	s.onClose(what, func(context.Context) error {
+		stop()
+		running.Wait()
+		return nil
+	})
 }
 
 // closing adapts a Close without a context.

@@ -38,6 +38,9 @@ func describeCluster(c *call, request *wire.DescribeClusterRequest) wire.Message
 	case request.EndpointType != own:
 		return refuse(kafka.MismatchedEndpointType.Errorf("the request asks for endpoints of type %d, this listener has those of type %d", request.EndpointType, own))
 	}
+	if err := c.exchangeFindings(request, response); err != nil {
+		return refuse(err)
+	}
 	response.EndpointType = own
 	response.ClusterID = c.t.o.ClusterID
 	response.ClusterAuthorizedOperations = c.authorizedOperations(request.IncludeClusterAuthorizedOperations, ResCluster, clusterName)

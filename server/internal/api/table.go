@@ -92,6 +92,7 @@ type Options struct {
 	AutoAdvertised func(listener string) bool
 
 	Authorizer Authorizer
+	Findings   Findings
 	// Schemas is a broker's.
 	Schemas SchemaCheck
 	Log     *slog.Logger
@@ -304,7 +305,7 @@ func sharedHandlers() map[wire.APIKey]handler {
 		wire.KeyDescribeConfigs:              deferred(describingConfigs),
 		wire.KeyAlterConfigs:                 blocking(alterConfigs),
 		wire.KeyIncrementalAlterConfigs:      blocking(incrementalAlterConfigs),
-		wire.KeyDescribeCluster:              answer(describeCluster),
+		wire.KeyDescribeCluster:              blocking(describeCluster),
 		wire.KeyDescribeQuorum:               answer(describeQuorum),
 		wire.KeyElectLeaders:                 blocking(electLeaders),
 		wire.KeyUpdateFeatures:               blocking(updateFeatures),

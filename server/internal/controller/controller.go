@@ -64,6 +64,8 @@ type Options struct {
 	BalanceNewCluster bool
 	// Reach sends a broker a request at its advertised address, and returns within seconds. Nil: every broker counts as reachable.
 	Reach func(broker int32) error
+	// Unclean is told of each unclean election when it is committed. It must not call the controller, or wait.
+	Unclean func(partition kafka.TopicPartition, leader int32)
 	// ElectsArriving plants a bug in a build with the tag "planted": unclean elections take replicas that are being added.
 	ElectsArriving bool
 	// TrustsRestored plants another: an older copy of a log directory is taken for the directory itself.
@@ -99,6 +101,7 @@ type settings struct {
 	electsArriving  bool
 	trustsRestored  bool
 	reach           func(broker int32) error
+	tellUnclean     func(kafka.TopicPartition, int32)
 	log             *slog.Logger
 }
 

@@ -94,6 +94,7 @@ func New(o Options) *Controller {
 			nodeID: o.NodeID, clusterID: o.ClusterID, topic: o.TopicConfigs, broker: o.BrokerConfigs,
 			group: o.GroupConfigs, telemetry: o.ClientMetricsConfigs, link: o.LinkConfigs, static: o.Static, features: o.Features, log: o.Log,
 			balancesNew: o.BalanceNewCluster, reach: o.Reach, electsArriving: o.ElectsArriving, trustsRestored: o.TrustsRestored,
+			tellUnclean: o.Unclean,
 		},
 		quorum: o.Quorum, rand: o.Rand, clock: o.Now, maxBatch: o.MaxBatchRecords,
 		committed: metadata.Empty(), refused: make(map[int32]bool), leader: kafka.NoNode, former: kafka.NoNode, epoch: kafka.NoEpoch,
@@ -485,10 +486,10 @@ func (c *Controller) propose(records []record, wait chan error) error {
 
 		values := make([][]byte, n)
 		delta := metadata.NewDelta(l.image)
-		var unclean int64
+		var unclean []*wire.PartitionChangeRecord
 		for i, r := range batch {
 			if change, ok := r.message.(*wire.PartitionChangeRecord); ok && change.Leader >= 0 && change.LeaderRecoveryState == recovering {
-				unclean++
+				unclean = append(unclean, change)
 			}
 			values[i] = wire.AppendMetadataRecord(nil, r.message, r.version)
 			if err := delta.Replay(r.message); err != nil {
@@ -497,11 +498,11 @@ func (c *Controller) propose(records []record, wait chan error) error {
 			}
 		}
 		l.proposed++
-		number := l.proposed
+		number, before := l.proposed, l.image
 		l.inFlight++
 		offset, err := c.quorum.ProposeAsync(l.epoch, values, func(_ int64, err error) {
 			if err == nil {
-				c.unclean.Add(unclean)
+				c.electedUncleanly(before, unclean)
 			}
 			if last && wait != nil || err != nil {
 				c.settle(l, number, err, wait)

@@ -28,7 +28,7 @@ func (c *Controller) notice(s *spreading, m wire.Message) {
 		}
 		return
 	case *wire.ConfigRecord:
-		if kafka.ResourceType(r.ResourceType) != kafka.ResourceBroker {
+		if kafka.ResourceType(r.ResourceType) != kafka.ResourceBroker || r.ResourceName == metadata.NotesBroker {
 			return
 		}
 	case *wire.FenceBrokerRecord:

@@ -34,8 +34,10 @@ type outcome struct {
 	// blockedFor is the reason of the first move that is blocked.
 	blockedFor       balance.Why
 	planned, blocked int
-	bytesLeft        int64
-	left             time.Duration
+	// stuck is the first blocked move that needs an operator, or nil.
+	stuck     *shownMove
+	bytesLeft int64
+	left      time.Duration
 	// bytes is what the replicas of each broker take.
 	bytes map[int32]int64
 	// held are the new brokers whose settings do not fit.
@@ -58,6 +60,9 @@ func newOutcome(r *round, model *balance.Cluster) *outcome {
 	}
 	for _, w := range d.Waits[:min(len(d.Waits), mostWaiting)] {
 		o.waiting, o.blockedFor = append(o.waiting, showWait(r.image, w)), cmp.Or(o.blockedFor, w.Why)
+	}
+	if i := slices.IndexFunc(d.Waits, needsOperator); i >= 0 {
+		o.stuck = new(showWait(r.image, d.Waits[i]))
 	}
 	for _, move := range d.Queued {
 		o.waiting = showMove(o.waiting, r.topicOf(move.At), wire.MovePlanned, &move)

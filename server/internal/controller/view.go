@@ -80,6 +80,8 @@ func (v *view) decide(caller Caller, request wire.Message, version int16) (chang
 		return v.renewToken(caller, r)
 	case *wire.ExpireDelegationTokenRequest:
 		return v.expireToken(caller, r)
+	case noting:
+		return v.note(r)
 	}
 	return change{}, kafka.InvalidRequest.Errorf("%s is not answered by the controller", request.Info().Name)
 }
