@@ -271,6 +271,7 @@ type FetchResult struct {
 	SnapshotID           FetchResponseSnapshotID            // -1, -1 for none. From version 12 on
 	FlushAwaited         bool                               // private, for a follower of Millrace. From version 17 on
 	Basis                FetchResponseBasis                 // the same
+	Doubt                int8                               // the same
 }
 
 // NewFetchResult returns a result in which everything that a field can leave out is left out.
@@ -353,7 +354,7 @@ func (e *FetchEncoder) Partition(p *FetchResult) {
 }
 
 // appendFetchTags appends the tags of a partition: 0 diverging_epoch, 1 current_leader, 2 snapshot_id, each a struct of
-// fixed size without tags of its own, 20000 flush_awaited, and 20001 basis, another such struct.
+// fixed size without tags of its own, 20000 flush_awaited, 20001 basis, another such struct, and 20400 doubt.
 func appendFetchTags(dst []byte, p *FetchResult, version int16) []byte {
 	at := len(dst)
 	dst = append(dst, 0)
@@ -379,6 +380,10 @@ func appendFetchTags(dst []byte, p *FetchResult, version int16) []byte {
 		dst[at]++
 		dst = appendInt32(append(appendUvarint(dst, 20001), 29), b.Epoch)
 		dst = append(appendInt64(appendInt64(appendInt64(dst, b.Offset), b.Clean), b.Purged), 0)
+	}
+	if p.Doubt != 0 && version >= 17 {
+		dst[at]++
+		dst = append(appendUvarint(dst, 20400), 1, byte(p.Doubt))
 	}
 	return dst
 }

@@ -237,7 +237,7 @@ func encodeFetch(e *wire.FetchEncoder, m *wire.FetchResponse, version int16, ran
 				Partition: p.PartitionIndex, Err: p.ErrorCode, HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset,
 				LogStartOffset: p.LogStartOffset, Aborted: p.AbortedTransactions, PreferredReadReplica: p.PreferredReadReplica,
 				DivergingEpoch: p.DivergingEpoch, CurrentLeader: p.CurrentLeader, SnapshotID: p.SnapshotID, FlushAwaited: p.FlushAwaited,
-				Basis: p.Basis,
+				Basis: p.Basis, Doubt: p.Doubt,
 			}
 			if len(p.Records) > 0 {
 				r := &countedRange{BytesRange: p.Records}

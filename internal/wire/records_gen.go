@@ -142,6 +142,7 @@ type SnapshotHeaderRecord struct {
 	LastContainedLogTimestamp int64
 	RaftIndex                 int64
 	Electors                  []int32
+	EpochStarts               []SnapshotHeaderRecordEpochStarts
 }
 
 func NewSnapshotHeaderRecord() *SnapshotHeaderRecord {
@@ -167,6 +168,8 @@ func (m *SnapshotHeaderRecord) Decode(r *Reader, version int16) {
 			m.RaftIndex = r.Int64()
 		case tag == 20001:
 			m.Electors = r.int32s(true, never)
+		case tag == 20400:
+			m.EpochStarts = decodeArray[SnapshotHeaderRecordEpochStarts](r, version, true, never, 21)
 		default:
 			r.skipTag()
 		}
@@ -186,6 +189,10 @@ func (m *SnapshotHeaderRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasElectors {
 		tags++
 	}
+	hasEpochStarts := len(m.EpochStarts) > 0
+	if hasEpochStarts {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasRaftIndex {
 		dst = openTag(dst, 20000)
@@ -199,6 +206,34 @@ func (m *SnapshotHeaderRecord) AppendTo(dst []byte, version int16) []byte {
 		dst = appendInt32s(dst, m.Electors, true, false)
 		dst = closeTag(dst, at)
 	}
+	if hasEpochStarts {
+		dst = openTag(dst, 20400)
+		at := len(dst)
+		dst = appendArray(dst, m.EpochStarts, version, true, false)
+		dst = closeTag(dst, at)
+	}
+	return dst
+}
+
+// SnapshotHeaderRecordEpochStarts is epoch_starts of SnapshotHeaderRecord.
+type SnapshotHeaderRecordEpochStarts struct {
+	Epoch     int32
+	Offset    int64
+	Timestamp int64
+}
+
+func (m *SnapshotHeaderRecordEpochStarts) decode(r *Reader, version int16) {
+	m.Epoch = r.Int32()
+	m.Offset = r.Int64()
+	m.Timestamp = r.Int64()
+	r.SkipTags()
+}
+
+func (m *SnapshotHeaderRecordEpochStarts) appendTo(dst []byte, version int16) []byte {
+	dst = appendInt32(dst, m.Epoch)
+	dst = appendInt64(dst, m.Offset)
+	dst = appendInt64(dst, m.Timestamp)
+	dst = append(dst, 0)
 	return dst
 }
 

@@ -376,6 +376,7 @@ type FetchResponsePartitions struct {
 	SnapshotID           FetchResponseSnapshotID
 	FlushAwaited         bool
 	Basis                FetchResponseBasis
+	Doubt                int8
 }
 
 func NewFetchResponsePartitions() FetchResponsePartitions {
@@ -411,6 +412,8 @@ func (m *FetchResponsePartitions) decode(r *Reader, version int16) {
 				m.FlushAwaited = r.Bool()
 			case tag == 20001 && version >= 17:
 				m.Basis.decode(r, version)
+			case tag == 20400 && version >= 17:
+				m.Doubt = r.Int8()
 			default:
 				r.skipTag()
 			}
@@ -455,6 +458,10 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 		if hasBasis {
 			tags++
 		}
+		hasDoubt := version >= 17 && m.Doubt != 0
+		if hasDoubt {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasDivergingEpoch {
 			dst = openTag(dst, 0)
@@ -484,6 +491,12 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 			dst = openTag(dst, 20001)
 			at := len(dst)
 			dst = m.Basis.appendTo(dst, version)
+			dst = closeTag(dst, at)
+		}
+		if hasDoubt {
+			dst = openTag(dst, 20400)
+			at := len(dst)
+			dst = appendInt8(dst, m.Doubt)
 			dst = closeTag(dst, at)
 		}
 	}
