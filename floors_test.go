@@ -86,7 +86,7 @@ var floors = map[string]int{
 	"cmd/millrace/internal/container/variables": 14,
 
 	"cmd/millrace/internal/kafkatools/tool": 19, "cmd/millrace/internal/kafkatools/...": 20, "cmd/millrace/internal/kafkatools": 20,
-	"cmd/millrace/internal/cli": 21, "cmd/millrace/internal/lifetest": 22, "cmd/millrace": 22,
+	"cmd/millrace/internal/cli": 21, "cmd/millrace/internal/lifetest": 22, "cmd/millrace/internal/findingtest": 22, "cmd/millrace": 22,
 }
 
 // nouns is the floor of the packages of commands. They may import each other.
