@@ -31,7 +31,7 @@ var floors = map[string]int{
 
 	"internal/client/unpack": 2,
 
-	"server/internal/census": 2, "internal/profile": 0, "internal/client/usage": 12,
+	"server/internal/census": 2, "internal/profile": 0, "internal/bundleproto": 1, "internal/client/usage": 12,
 
 	"server/internal/streak": 1,
 	"server/internal/vfs":    2, "server/internal/peer": 2, "server/internal/budget": 2, "server/internal/quota": 2,

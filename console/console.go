@@ -24,6 +24,7 @@ import (
 	"github.com/millrace-io/millrace/console/signon"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/usage"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
@@ -54,6 +55,10 @@ type Config struct {
 	SignOn       *signon.Config // signs browsers on by OpenID Connect; needs URL and RightsFile. Nil for none
 	RightsFile   string         // has the roles and the masks, and may change; "": every user has all rights
 	ViewerGroups []string       // the users of these groups are read-only
+
+	// Profiles serves Go's profiles of the process below /debug/pprof/: to users who may manage every cluster, or, without a login, to
+	// callers on this machine.
+	Profiles bool
 
 	UI  fs.FS // the pages; nil for the API alone
 	Log *slog.Logger
@@ -136,6 +141,7 @@ type Console struct {
 	quorum    cached[quorum]
 	backup    cached[backupStatus]
 	backedUp  cached[backedUpTopics]
+	clients   cached[*usage.Census]
 	watch     watch
 
 	asks    *background // of what browsers share

@@ -33,6 +33,8 @@ var viewers = map[string]bool{
 	"GET /api/users": true, "PUT /api/users/{user}": false, "DELETE /api/users/{user}": false, // names and mechanisms
 	"GET /api/quotas": true, "PUT /api/quotas": false,
 
+	"GET /api/clients": true,
+
 	"POST /api/elections":    false,
 	"GET /api/reassignments": true, "POST /api/reassignments": false, "DELETE /api/reassignments": false,
 

@@ -105,6 +105,9 @@ func (s *site) routes() (http.Handler, error) {
 		c.handler = c.routes(files.below(c.root()))
 	}
 	var inner http.Handler = http.HandlerFunc(s.dispatch)
+	if s.cfg.Profiles {
+		inner = s.guardProfiles(inner)
+	}
 	if s.gate != nil {
 		inner = s.gate.Guard(inner)
 	}

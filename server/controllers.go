@@ -126,14 +126,21 @@ func (c *controllers) ask(ctx context.Context, n *node, to int32, request wire.M
 
 // laneOf sets changes of the voters apart: they are answered when they are committed.
 func laneOf(request wire.Message) peer.Lane {
-	switch request.(type) {
+	switch r := request.(type) {
 	case *wire.AddRaftVoterRequest, *wire.RemoveRaftVoterRequest:
 		return voterLane
+	case *wire.DescribeClusterRequest:
+		if r.Inspect != nil {
+			return inspectLane
+		}
 	}
 	return peer.Requests
 }
 
 const voterLane peer.Lane = 60
+
+// inspectLane is for profiles, which take seconds.
+const inspectLane peer.Lane = 66
 
 // static are the voters of controller.quorum.voters as the metadata log would name them.
 func (c *controllers) static() (voters []quorum.Voter) {

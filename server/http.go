@@ -71,6 +71,7 @@ func (s *Server) newObserver(l net.Listener, certificate *tls.Config, figures *p
 			"/findings what this node sees that is wrong, as JSON",
 			"/groups   the consumer groups that this node coordinates; /groups/NAME/explain why one has rebalanced")
 	})
+	mux.Handle(front.ProfilesPath, s.profiles(users))
 	of := http.NewServeMux()
 	serveGroups(of, groups, func(r *http.Request, name string) bool { return s.describes(r, api.ResGroup, name) })
 	of.Handle("GET /findings", s.node.findings)

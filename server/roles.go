@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -40,7 +42,8 @@ import (
 type node struct {
 	budget     *budget.Budget
 	census     *census.Census
-	spare      int // file descriptors that are for others than connections and logs
+	registry   func() *prometheus.Registry // made when it is first needed
+	spare      int                         // file descriptors that are for others than connections and logs
 	dirs       *claimed
 	quorum     *quorum.Node
 	loader     *metadata.Loader
@@ -473,6 +476,7 @@ func (s *Server) serve(n *node, controllers bool) {
 		ControllerEndpoints: s.endpoints(true), TopicConfigs: n.topicKeys, BrokerConfigs: n.brokerKeys, LinkConfigs: n.linkKeys,
 		GroupConfigs: config.NewTable(controller.GroupKeys()...), ClientMetricsConfigs: config.NewTable(controller.ClientMetricsKeys()...), Static: s.cfg.Static(), Log: s.log,
 		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: Version(), Started: n.started, Findings: n.findings}
+	options.Metrics = n.writeMetrics
 	if n.authorizer != nil {
 		options.Authorizer = n.authorizer
 	}
@@ -598,6 +602,14 @@ func (s *Server) autoAdvertised(name string) bool {
 // observe opens the HTTP port, if there is to be one.
 func (s *Server) observe(n *node) error {
 	n.requests = &requestFigures{}
+	groups := func() *group.Coordinator {
+		if s.phaseNow() != serving {
+			return nil
+		}
+		return n.groups
+	}
+	figures := newFigures(s, n, groups)
+	n.registry = sync.OnceValue(func() *prometheus.Registry { return newRegistry(figures) })
 	if s.cfg.HTTP == "" && s.around.http == nil {
 		return nil
 	}
@@ -609,13 +621,7 @@ func (s *Server) observe(n *node) error {
 	if err != nil {
 		return err
 	}
-	groups := func() *group.Coordinator {
-		if s.phaseNow() != serving {
-			return nil
-		}
-		return n.groups
-	}
-	s.observer = s.newObserver(l, certificate, newRegistry(newFigures(s, n, groups)), groups)
+	s.observer = s.newObserver(l, certificate, n.registry(), groups)
 	s.onClose("the HTTP port", closing(s.observer))
 	return nil
 }

@@ -28,7 +28,7 @@ var pictured = map[string]string{
 	"groups": "/groups", "group": "/groups/billing", "slow": "/groups/analytics", "sql": "/sql", "result": "/sql?q=select+*+from+orders+limit+12",
 	"schemas": "/schemas", "schema": "/schemas/prices-value", "connectors": "/connectors", "sink": "/connectors/connect/archive", "failed": "/connectors/connect/broken",
 	"flows": "/flows", "flow": "/flows/eu-%3Eus", "access": "/access", "users": "/access/users", "quotas": "/access/quotas",
-	"brokers": "/brokers", "broker": "/brokers/1", "reassignments": "/reassignments",
+	"brokers": "/brokers", "broker": "/brokers/1", "reassignments": "/reassignments", "clients": "/clients",
 }
 
 // TestPictures saves a picture of each page into the directory PICTURES: light, dark and on a phone. Other tests save

@@ -85,6 +85,9 @@ func (f *fronts) serve(w *Worker) <-chan error {
 				w.Handler().ServeHTTP(rw, r)
 			})
 		}
+		if part.admin == f.apart {
+			h = w.withProfiles(h)
+		}
 		server := front.New(w.front(), h)
 		f.servers = append(f.servers, server)
 		for _, a := range part.addresses {

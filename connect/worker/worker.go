@@ -73,6 +73,7 @@ type Worker struct {
 	shared   bool // a member of a group, with its topics
 	waits    bool // Start waits for a cluster that is not ready
 	handler  http.Handler
+	profiles http.Handler
 	peers    *http.Client // reaches other workers
 
 	verdicts map[string]verdict // by connector; only the goroutine of the group's member uses it
@@ -172,6 +173,9 @@ func New(c Config) (*Worker, error) {
 		return nil, err
 	}
 	if w.handler, err = guard(props, w.log, rest.Handler(discreet{&api{w}}, w.peers)); err != nil {
+		return nil, err
+	}
+	if w.profiles, err = profiles(props, w.log); err != nil {
 		return nil, err
 	}
 	return w, nil

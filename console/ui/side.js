@@ -13,6 +13,7 @@ const places = [
   ['/', 'overview', 'Overview'],
   ['/topics', 'topics', 'Topics', 'topics', 'view'],
   ['/groups', 'groups', 'Groups', 'groups', 'view'],
+  ['/clients', 'clients', 'Clients', 'cluster', 'view'],
   ['/sql', 'sql', 'SQL', 'topics', 'read'],
   ['/schemas', 'schemas', 'Schemas', 'subjects', 'view'],
   ['/connectors', 'connectors', 'Connectors', 'connectors', 'view'],

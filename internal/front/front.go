@@ -24,7 +24,8 @@ import (
 type Config struct {
 	Name string // in messages, log lines and metrics, such as "schema registry"
 
-	Login *Login // nil: none
+	Login    *Login          // nil: none
+	Profiles *Administrators // who gets Go's profiles below ProfilesPath; nil: the server has none
 
 	// Hosts are names of this server, beside IP addresses, localhost and the name of the machine. A server without a login refuses others:
 	// a page whose own host name leads to this address (DNS rebinding) could read answers otherwise. Names that no public page can have are
@@ -80,6 +81,9 @@ func New(c Config, handler http.Handler) *Server {
 		c.Refuse = refuse
 	}
 	s := &Server{Config: c, places: newPlaces(cmp.Or(c.Places, 512)), failed: make(chan error, 16)}
+	if c.Profiles != nil {
+		handler = c.Profiles.Guard(handler)
+	}
 	handler = s.visit(handler)
 	if c.Login != nil {
 		handler = c.Login.Guard(c, handler)

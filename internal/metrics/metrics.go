@@ -54,3 +54,13 @@ func Write(w io.Writer, families ...*Family) {
 		}
 	}
 }
+
+// WriteGathered writes what a registry of Prometheus has gathered.
+func WriteGathered(w io.Writer, families []*dto.MetricFamily) error {
+	for _, f := range families {
+		if _, err := expfmt.MetricFamilyToText(w, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -49,6 +49,7 @@ func describeCluster(c *call, request *wire.DescribeClusterRequest) wire.Message
 		response.Processes = c.processes()
 	}
 	c.describeUse(request, response)
+	response.Inspection = c.inspect(request.Inspect)
 	if !c.t.ofBroker {
 		c.describeControllers(response)
 		return response

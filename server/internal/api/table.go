@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"runtime"
@@ -52,6 +53,8 @@ type Options struct {
 	// Version is that of the software, and Started when this node was started.
 	Version string
 	Started time.Time
+	// Metrics writes the page /metrics; nil while the node has none.
+	Metrics func(io.Writer) error
 	// Image returns the metadata as all rooms of this node have it.
 	Image     func() *metadata.Image
 	Forwarder Forwarder

@@ -64,6 +64,7 @@ var withProfile = map[string]string{
 	"logs add":      "nginx none.log --to http://127.0.0.1:1 --no-template",
 	"backup expire": "", "backup restore": "", "backup run": "", "backup serve": "", "backup status": "", "backup verify": "",
 	"cluster balance": "", "cluster drain": "99", "cluster roll": "--dry-run true {id}",
+	"client list":     "",
 	"produce":         "none-such",
 	"quota list":      "",
 	"quota remove":    "user=none-such",

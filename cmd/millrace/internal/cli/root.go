@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/backup"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/capture"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/clients"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
@@ -59,6 +60,7 @@ var commands = []func() *cobra.Command{
 	sql.Command,
 	group.Command,
 	txn.Command,
+	clients.Command,
 	config.Command,
 	access.ACLCommand,
 	access.UserCommand,

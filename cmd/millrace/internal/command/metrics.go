@@ -27,7 +27,7 @@ func ServeMetrics(cmd *cobra.Command, name, address string, log *slog.Logger, wr
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		write(w)
 	})
-	server := front.New(front.Config{Name: name, Log: log}, mux)
+	server := front.New(front.Config{Name: name, Profiles: &front.Administrators{}, Log: log}, mux)
 	server.Serve(l, nil)
 	fmt.Fprintf(cmd.OutOrStdout(), "Metrics are at http://%s/metrics.\n", l.Addr())
 	return func() { server.Close(time.Second) }, nil

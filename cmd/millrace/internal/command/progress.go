@@ -57,3 +57,17 @@ func About(d time.Duration) string {
 	}
 	return fmt.Sprintf(", about %.0f h", d.Hours())
 }
+
+// Ago says how long before now something was, in one unit.
+func Ago(then, now time.Time) string {
+	switch d := max(now.Sub(then), 0); {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s ago", d/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min ago", d/time.Minute)
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%d h ago", d/time.Hour)
+	default:
+		return fmt.Sprintf("%d days ago", d/(24*time.Hour))
+	}
+}

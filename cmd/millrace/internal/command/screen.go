@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"sync"
+	"unicode/utf8"
 )
 
 // screen is a terminal that shows control characters as \x1b where it would obey them: they come from records, names, and messages of
@@ -81,4 +84,13 @@ func (s *screen) show(out []byte, b byte) []byte {
 		return fmt.Appendf(out, `\x%02x`, b)
 	}
 	return append(out, b)
+}
+
+// Printable returns a name that a stranger has chosen as one line of a table: in quotes and with escapes if it has a line feed, a change
+// of the text's direction, or another character that is not shown as itself.
+func Printable(name string) string {
+	if !utf8.ValidString(name) || strings.HasPrefix(name, `"`) || strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(name)
+	}
+	return name
 }

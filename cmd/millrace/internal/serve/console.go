@@ -116,7 +116,7 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) error 
 	if len(f.inert) > 0 {
 		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
-	f.Log, f.UI = log, ui.Files
+	f.Log, f.UI, f.Profiles = log, ui.Files, true
 	c, err := console.New(f.Config)
 	if err != nil {
 		return err

@@ -186,7 +186,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) error {
 		return faults.Explain(err)
 	}
 	defer r.Close()
-	web := front.New(front.Config{Name: "schema registry", Login: f.login, JSON: true, Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, r.Handler())
+	web := front.New(front.Config{Name: "schema registry", Login: f.login, Profiles: f.login.Administrators(), JSON: true, Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, r.Handler())
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {
 			fmt.Fprintf(cmd.OutOrStdout(), "The schema registry answers on %s.\n", a.Listener.Addr())

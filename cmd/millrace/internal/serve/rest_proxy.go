@@ -276,7 +276,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) error {
 		return err
 	}
 	defer p.Close()
-	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Guarded: true, Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
+	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true, Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
 	web.OnClose(p.EndStreams)
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {

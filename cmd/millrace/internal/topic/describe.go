@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/link"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/usage"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -25,7 +27,7 @@ func describeCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:               "describe TOPIC...",
-		Short:             "Show the partitions of topics and the configs that were set",
+		Short:             "Show the partitions of topics, their last use and the configs that were set",
 		Example:           `  millrace topic describe orders`,
 		Args:              command.Arguments(1, -1, "the name of a topic"),
 		ValidArgsFunction: command.CompleteTopics(&c, -1),
@@ -47,6 +49,7 @@ type topicDescription struct {
 	Configs           map[string]*string     `json:"configs"` // that were set for the topic
 	Partitions        []partitionDescription `json:"partitions"`
 	Copy              *link.CopyDescription  `json:"copy,omitempty"`
+	Usage             *usage.Topic           `json:"usage"`
 }
 
 type partitionDescription struct {
@@ -99,6 +102,11 @@ func describeTopic(ctx context.Context, c *command.Cluster, name string) (*topic
 			d.Configs[e.Name] = e.Value
 		}
 	}
+	used, err := usage.Topics(ctx, c.Client, detail)
+	if err != nil {
+		return nil, err
+	}
+	d.Usage = used[name]
 	if by := d.Configs[kafka.TopicLink]; by != nil {
 		d.Copy = link.DescribeCopy(ctx, c, *by, name)
 	}
@@ -111,6 +119,7 @@ func (d *topicDescription) print(cmd *cobra.Command) {
 	if d.Copy != nil {
 		fmt.Fprintf(w, "%-11s %s\n", "Copy of", d.Copy)
 	}
+	printUsage(w, d.Usage, time.Now())
 	for i, key := range command.SortedKeys(d.Configs) {
 		head := ""
 		if i == 0 {

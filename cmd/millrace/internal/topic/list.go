@@ -2,10 +2,13 @@ package topic
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
@@ -18,6 +21,7 @@ func listCommand() *cobra.Command {
 		c        command.Connection
 		out      command.OutputFlag
 		internal bool
+		unused   string
 	)
 	cmd := &cobra.Command{
 		Use:     "list [REGEXP]",
@@ -26,7 +30,8 @@ func listCommand() *cobra.Command {
 		Long: `List prints the topics, without the brokers' internal ones. On a terminal it also hides the topics in which the schema
 registry, Connect and mirrors keep their state, as the console does. A pipe, --output json and a REGEXP include these.`,
 		Example: `  millrace topic list
-  millrace topic list '^orders-'`,
+  millrace topic list '^orders-'
+  millrace topic list --unused 30d`,
 		Args:              command.Arguments(0, 1, "at most one regular expression"),
 		ValidArgsFunction: command.CompleteTopics(&c, 1),
 	}
@@ -34,7 +39,12 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 	out.Flag(cmd, "table")
 	cmd.Flags().BoolVarP(&internal, "internal", "i", false,
 		"also list the brokers' internal topics and, on a terminal, those of services")
+	cmd.Flags().StringVar(&unused, "unused", "", "list only topics that no client has written, read or waited for in this `TIME`, such as 12h or 30d")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		idle, err := sizing.Span(unused)
+		if err != nil && cmd.Flags().Changed("unused") {
+			return command.Usagef("--unused %q: %w", unused, err)
+		}
 		matches, err := command.NameFilter(args)
 		if err != nil {
 			return err
@@ -52,6 +62,7 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		copies, _ := links.Of(cmd.Context(), cl.Client, all.Names()) // it takes a permission of its own
 		list := out.Listing(cmd, "TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
 		hideServices, hidden := !internal && !out.JSON && len(args) == 0 && command.Terminal(cmd.OutOrStdout()), int64(0)
+		var topics []kadm.TopicDetail
 		for _, d := range all.Sorted() {
 			if hideServices && client.IsServiceTopic(d.Topic) {
 				hidden++
@@ -64,6 +75,15 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 			if !found || !internal && (d.IsInternal || kafka.IsInternalTopic(d.Topic)) {
 				continue
 			}
+			topics = append(topics, d)
+		}
+		var notes []string
+		if idle > 0 {
+			if topics, notes, err = onlyUnused(cmd, cl, topics, time.Now().Add(-idle)); err != nil {
+				return err
+			}
+		}
+		for _, d := range topics {
 			line := topicLine{d.Topic, kafka.UUID(d.ID).String(), len(d.Partitions), d.Partitions.NumReplicas(), sizes[d.Topic], d.IsInternal, copies[d.Topic]}
 			list.Add(line, line.Topic, line.Partitions, line.ReplicationFactor, command.SizeOrDash(line.Size), line.ID, line.Link)
 		}
@@ -77,8 +97,14 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		if len(args) > 0 {
 			none = "No topic matches " + args[0] + "."
 		}
+		if idle > 0 {
+			none = "No topic is known to be unused for " + unused + "."
+		}
 		if err := list.End(none); err != nil {
 			return err
+		}
+		for _, note := range notes {
+			cmd.PrintErrln(note)
 		}
 		if hidden > 0 {
 			cmd.PrintErrf("Not shown: %s of the schema registry, Connect or mirrors. --internal lists all.\n", command.Plural(hidden, "topic"))

@@ -1,0 +1,40 @@
+package server
+
+import (
+	"io"
+	"net"
+	"net/http"
+
+	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/server/internal/api"
+	"github.com/millrace-io/millrace/server/internal/auth"
+	"github.com/millrace-io/millrace/server/internal/controller"
+)
+
+// profiles answers below front.ProfilesPath. Where the node has users, the caller logs in as one with Alter on the cluster.
+func (s *Server) profiles(users *front.Login) http.Handler {
+	admins := &front.Administrators{Login: users != nil, Is: s.altersCluster, Needs: "Alter on the cluster"}
+	handler := admins.Guard(http.NotFoundHandler())
+	if users == nil {
+		return handler
+	}
+	own := &front.Login{Realm: users.Realm, Check: users.Check, Message: "Profiles need a login: that of a Kafka user with a password and Alter on the cluster."}
+	return own.Guard(front.Config{Name: observerName, Log: s.log}, handler)
+}
+
+func (s *Server) altersCluster(r *http.Request, user front.Identity) bool {
+	by := s.node.authorizer
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return by == nil || by.Allowed(controller.Caller{Principal: "User:" + user.Name, Host: host}, api.OpAlter, api.ResCluster, auth.ClusterName)
+}
+
+// writeMetrics writes the page /metrics with all names, also on a node without an HTTP port. A figure that cannot be collected takes no
+// other away.
+func (n *node) writeMetrics(w io.Writer) error {
+	families, err := n.registry().Gather()
+	if len(families) == 0 {
+		return err
+	}
+	return metrics.WriteGathered(w, families)
+}

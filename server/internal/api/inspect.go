@@ -1,0 +1,116 @@
+package api
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/bundleproto"
+	"github.com/millrace-io/millrace/internal/profile"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// The private tag of DescribeCluster by which `doctor --bundle` asks a node about its process. A broker passes the question on to a voter
+// that its client cannot reach, after it has checked the client's right on the cluster: Describe for the metrics, DescribeConfigs for the
+// settings, and Alter for a profile. An anonymous caller on another machine gets no profile, whatever the rules allow.
+
+func (c *call) inspect(asked *wire.DescribeClusterRequestInspect) *wire.DescribeClusterResponseInspection {
+	if asked == nil {
+		return nil
+	}
+	data, err := c.inspected(asked)
+	if err != nil {
+		return &wire.DescribeClusterResponseInspection{ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err), Data: []byte{}}
+	}
+	return &wire.DescribeClusterResponseInspection{Data: data}
+}
+
+func (c *call) inspected(asked *wire.DescribeClusterRequestInspect) ([]byte, error) {
+	if err := c.mayInspect(asked.Kind); err != nil {
+		return nil, err
+	}
+	switch {
+	case asked.NodeID != c.t.o.NodeID:
+		return c.inspectVoter(asked)
+	case asked.Kind == bundleproto.Metrics:
+		return c.ownMetrics()
+	case asked.Kind == bundleproto.Settings:
+		own := wire.DescribeConfigsRequestResources{ResourceType: int8(kafka.ResourceBroker), ResourceName: strconv.Itoa(int(asked.NodeID))}
+		request := &wire.DescribeConfigsRequest{Resources: []wire.DescribeConfigsRequestResources{own}}
+		return describeConfigs(c, request).AppendTo(nil, bundleproto.SettingsVersion), nil
+	}
+	data, err := profile.Take(c, profile.Kind(asked.Kind), amount.Millis(int64(asked.DurationMs)))
+	switch {
+	case errors.Is(err, profile.ErrInvalid):
+		return nil, kafka.InvalidRequest.Errorf("%v", err)
+	case err != nil:
+		return nil, kafka.RequestTimedOut.Errorf("%v", err)
+	}
+	return data, nil
+}
+
+func (c *call) mayInspect(kind string) error {
+	op, needs := OpAlter, "profiles need Alter"
+	switch kind {
+	case bundleproto.Metrics:
+		op, needs = OpDescribe, "metrics need Describe"
+	case bundleproto.Settings:
+		op, needs = OpDescribeConfigs, "settings need DescribeConfigs"
+	}
+	if !c.allowed(op, ResCluster, clusterName) {
+		return kafka.ClusterAuthorizationFailed.Errorf("%s on the cluster", needs)
+	}
+	peer, _ := c.Conn.Remote.(*net.TCPAddr)
+	if op == OpAlter && c.Conn.Principal == "User:ANONYMOUS" && (peer == nil || !peer.IP.IsLoopback()) {
+		return kafka.ClusterAuthorizationFailed.Errorf("without a login, node %d gives profiles only to callers on its own machine", c.t.o.NodeID)
+	}
+	return nil
+}
+
+func (c *call) ownMetrics() ([]byte, error) {
+	if c.t.o.Metrics == nil {
+		return nil, kafka.BrokerNotAvailable.Errorf("node %d is starting", c.t.o.NodeID)
+	}
+	defer c.t.token(manyPartitions)() // a few bytes ask for megabytes
+	var page bytes.Buffer
+	packer := gzip.NewWriter(&page)
+	if err := errors.Join(c.t.o.Metrics(packer), packer.Close()); err != nil {
+		return nil, kafka.UnknownServerError.Errorf("%v", err)
+	}
+	return page.Bytes(), nil
+}
+
+// inspectPatience is how long a broker waits for a voter, beside the duration of a profile.
+const inspectPatience = 3 * time.Second
+
+func (c *call) inspectVoter(asked *wire.DescribeClusterRequestInspect) ([]byte, error) {
+	if c.t.o.AskController == nil || !slices.Contains(c.t.voters(), asked.NodeID) {
+		return nil, kafka.InvalidRequest.Errorf("node %d answers for itself and for voters, not for node %d", c.t.o.NodeID, asked.NodeID)
+	}
+	ctx, cancel := context.WithTimeout(c, inspectPatience+min(max(amount.Millis(int64(asked.DurationMs)), 0), profile.LongestCPU))
+	defer cancel()
+	answer, err := c.t.o.AskController(ctx, asked.NodeID, &wire.DescribeClusterRequest{EndpointType: endpointsOfControllers, Inspect: asked})
+	response, _ := answer.(*wire.DescribeClusterResponse)
+	switch {
+	case err != nil || response == nil:
+		return nil, kafka.BrokerNotAvailable.Errorf("it did not answer broker %d", c.t.o.NodeID)
+	case response.ErrorCode != kafka.None:
+		return nil, response.ErrorCode.Errorf("it refused broker %d with %s", c.t.o.NodeID, response.ErrorCode)
+	case response.Inspection == nil:
+		return nil, kafka.UnsupportedVersion
+	case response.Inspection.ErrorCode != kafka.None:
+		code, message := response.Inspection.ErrorCode, response.Inspection.ErrorMessage
+		if message == nil {
+			return nil, code
+		}
+		return nil, code.Errorf("%s", *message)
+	}
+	return response.Inspection.Data, nil
+}
