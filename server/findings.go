@@ -22,17 +22,16 @@ import (
 // findings makes the list of a node: its board and, on the active controller, the services, with the mutes applied. It is there from
 // the beginning of the start. findings_ask.go and findings_submit.go have what it exchanges with clients and other nodes.
 type findings struct {
-	s       *Server
-	n       *node
-	version string
-	notes   atomic.Pointer[verdict.Notes]
+	s     *Server
+	n     *node
+	notes atomic.Pointer[verdict.Notes]
 	// These stay empty on a node that is no controller.
 	watch  *verdict.Watch
 	roster verdict.Roster
 }
 
 func newFindings(s *Server, n *node) *findings {
-	f := &findings{s: s, n: n, version: Version(), watch: verdict.NewWatch()}
+	f := &findings{s: s, n: n, watch: verdict.NewWatch()}
 	f.notes.Store(&verdict.Notes{})
 	return f
 }
@@ -99,7 +98,7 @@ func (f *findings) electedUncleanly(p kafka.TopicPartition, leader int32) {
 // latest returns the findings of the last rounds, with every subject.
 func (f *findings) latest(now time.Time) finding.NodeReport {
 	notes := f.notes.Load()
-	report := finding.NodeReport{Node: f.s.cfg.NodeID, Version: f.version, Resting: f.watch.Resting(now)}
+	report := finding.NodeReport{Node: f.s.cfg.NodeID, Version: f.s.version, Resting: f.watch.Resting(now)}
 	report.Findings, report.Services, report.Active = f.roster.Judge(notes.Services, now)
 	report.Findings = append(report.Findings, f.s.board.All()...)
 	finding.ApplyMutes(report.Findings, notes.Mutes, now)

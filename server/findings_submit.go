@@ -149,7 +149,7 @@ func (f *findings) take(ctx context.Context, caller controller.Caller, request *
 // notice tells each voter which release this node runs, and since when. A voter that does not take it gets the next one.
 func (f *findings) notice(ctx context.Context, notice finding.Notice, patience time.Duration) {
 	notice.Node = f.n.nodeID
-	notice.Version = f.version
+	notice.Version = f.s.version
 	notice.Uptime = time.Since(f.n.started)
 	request := &wire.DescribeClusterRequest{Submission: finding.Submission{Notice: &notice}.Bytes()}
 	ctx, cancel := context.WithTimeout(ctx, patience)

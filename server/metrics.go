@@ -154,7 +154,7 @@ func (f *figures) Describe(chan<- *prometheus.Desc) {}
 // Collect reads every figure of the node. Those of a room that has not started are zero.
 func (f *figures) Collect(out chan<- prometheus.Metric) {
 	count, gauge := into(out)
-	gauge(buildInfo, 1, Version(), KafkaLevel)
+	gauge(buildInfo, 1, f.server.version, KafkaLevel)
 	gauge(uptime, time.Since(f.started).Seconds())
 	memory := f.node.budget.Stats()
 	gauge(memoryUsed, float64(memory.InUse))

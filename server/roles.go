@@ -475,7 +475,7 @@ func (s *Server) serve(n *node, controllers bool) {
 	options := api.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Image: n.loader.Image, Quorum: n.quorum, Features: metadata.ServedFeatures(),
 		ControllerEndpoints: s.endpoints(true), TopicConfigs: n.topicKeys, BrokerConfigs: n.brokerKeys, LinkConfigs: n.linkKeys,
 		GroupConfigs: config.NewTable(controller.GroupKeys()...), ClientMetricsConfigs: config.NewTable(controller.ClientMetricsKeys()...), Static: s.cfg.Static(), Log: s.log,
-		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: Version(), Started: n.started, Findings: n.findings}
+		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: s.version, Started: n.started, Findings: n.findings}
 	options.Metrics = n.writeMetrics
 	if n.authorizer != nil {
 		options.Authorizer = n.authorizer

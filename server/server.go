@@ -23,9 +23,10 @@ import (
 
 // Server is one node.
 type Server struct {
-	cfg *Config
-	log *slog.Logger
-	fs  vfs.FS
+	cfg     *Config
+	version string // of the software
+	log     *slog.Logger
+	fs      vfs.FS
 	// autoFormat formats directories that are not, rather than refuse them.
 	autoFormat bool
 	// noSockets has the listeners take connections of Dial alone.
@@ -116,7 +117,7 @@ func New(cfg *Config, options ...Option) (*Server, error) {
 	if cfg == nil {
 		return nil, errors.New("a server needs a configuration")
 	}
-	s := &Server{cfg: cfg, log: slog.New(slog.DiscardHandler), fs: vfs.OS, failed: make(chan struct{}), board: finding.NewBoard()}
+	s := &Server{cfg: cfg, version: Version(), log: slog.New(slog.DiscardHandler), fs: vfs.OS, failed: make(chan struct{}), board: finding.NewBoard()}
 	for _, o := range options {
 		o(s)
 	}
@@ -135,7 +136,7 @@ func (s *Server) Start(ctx context.Context) error {
 	s.mu.Unlock()
 
 	begun := time.Now()
-	s.log.Info("starting", "version", Version(), "kafka", KafkaLevel, "node", s.cfg.NodeID)
+	s.log.Info("starting", "version", s.version, "kafka", KafkaLevel, "node", s.cfg.NodeID)
 	if len(s.cfg.Inert) > 0 {
 		s.log.Warn(inertWarning(s.cfg.values.table, s.cfg.Inert))
 	}
