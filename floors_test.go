@@ -23,7 +23,7 @@ var floors = map[string]int{
 	"internal/retry": 0, "internal/planted": 0, "internal/smallfile": 0, "internal/redact": 0, "internal/metrics": 0, "internal/work": 0,
 	"internal/jsoncount": 0,
 
-	"internal/linkproto": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
+	"internal/linkproto": 1, "internal/pace": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
 	"internal/backupproto": 1, "internal/finding": 1, "internal/backup/serve": 12, "internal/backup/restore": 13,
 
 	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,

@@ -25,7 +25,6 @@ func (g *Group) Reads() []string {
 }
 
 // Backlog is Lags for every partition of the topics that the group reads. Where the group has no offset, it is behind by the whole log.
-// Kafka's tools show no lag there, which hides a consumer that hangs before its first commit.
 func (g *Group) Backlog(topics kadm.TopicDetails, starts, ends map[kafka.TopicPartition]int64) []Lag {
 	whole := *g
 	whole.Offsets = make(map[kafka.TopicPartition]Offset, len(g.Offsets))
@@ -40,9 +39,10 @@ func (g *Group) Backlog(topics kadm.TopicDetails, starts, ends map[kafka.TopicPa
 		return lags
 	}
 	for i := range lags {
-		if l := &lags[i]; l.At == nil && l.Err == nil && l.Start != nil && l.End != nil {
-			l.Behind = new(max(0, *l.End-*l.Start))
-			l.Retained = l.Behind
+		if l := &lags[i]; l.Err == nil {
+			measured := l.paced()
+			measured.MeasureWholeLog()
+			l.Behind, l.Retained = measured.Behind, measured.Retained
 		}
 	}
 	return lags

@@ -132,15 +132,9 @@ func (g *Group) Lags(starts, ends map[kafka.TopicPartition]int64) []Lag {
 		if end, ok := ends[tp]; ok {
 			l.End = &end
 		}
-		if l.Behind = l.Unfinished; g.Type != Share && l.At != nil && l.End != nil {
-			l.Behind = new(max(0, *l.End-*l.At))
-		}
-		if l.Behind != nil && l.Start != nil && l.End != nil {
-			l.Retained = new(min(*l.Behind, max(0, *l.End-*l.Start)))
-			if l.Waiting > 0 && *l.At < *l.Start { // finished records follow the deleted one, so the log can be longer than the lag
-				l.Retained = new(min(*l.Retained, max(0, *l.Behind-1)))
-			}
-		}
+		measured := l.paced()
+		measured.Measure(g.Type == Share)
+		l.Behind, l.Retained = measured.Behind, measured.Retained
 		lags = append(lags, l)
 	}
 	return lags

@@ -1,4 +1,4 @@
-package groups
+package pace
 
 import (
 	"fmt"
@@ -28,7 +28,7 @@ type Finding struct {
 	Reason    string `json:"reason"`
 }
 
-// tally sums up a Backlog.
+// tally sums up the lags of a group.
 type tally struct {
 	known, lag, deleted, unowned int64
 	retries                      int64 // records that wait for a retry
@@ -79,7 +79,7 @@ func (p *Pace) tally(g *Group, lags []Lag) (t tally) {
 	return t
 }
 
-// Judge returns the condition of a group, or nil where its lag is unknown. The Backlog may be newer than the last observation.
+// Judge returns the condition of a group, or nil where its lag is unknown. The lags may be newer than the last observation.
 func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 	t := p.tally(g, lags)
 	speed, _ := p.Speed()
@@ -91,7 +91,7 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 	case rebalances(g) && !p.unstable.IsZero() && p.at.Sub(p.unstable) >= patienceLeast:
 		return found(Rebalancing, "The rebalance has lasted %s. It waits for a member that is busy or has died, until that member polls or times out.",
 			lasted(p.at.Sub(p.unstable)))
-	case t.known == 0 || g.Err != nil:
+	case t.known == 0:
 		return nil
 	case t.stuck > 0:
 		return &Finding{Stuck, t.whyStuck()}
