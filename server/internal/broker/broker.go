@@ -77,6 +77,8 @@ type Broker struct {
 	life   *lifecycle
 	lease  leased
 	closed bool
+	// announced is the offset of the controller's metadata at the last heartbeat that it accepted.
+	announced int64
 	// unfenced is closed when the controller has said that this registration is unfenced, and an image that has been
 	// handed to all rooms shows it. Either may come first.
 	unfenced chan struct{}

@@ -54,6 +54,20 @@ func (d *DeadLetters) topic(image *metadata.Image, group string) (string, error)
 	return name, nil
 }
 
+// Unusable returns the groups that name a dead-letter topic which cannot be written to, each with the reason.
+func (d *DeadLetters) Unusable() map[string]error {
+	image, unusable := d.Image(), map[string]error{}
+	for group := range image.ConfigResources(kafka.ResourceGroup) {
+		if image.Config(kafka.ResourceGroup, group)["errors.deadletterqueue.topic.name"] == "" {
+			continue
+		}
+		if _, err := d.topic(image, group); err != nil {
+			unusable[group] = err
+		}
+	}
+	return unusable
+}
+
 // MaxBatchBytes implements sharepartition.DeadLetters. It creates the topic if needed.
 func (d *DeadLetters) MaxBatchBytes(ctx context.Context, group string) (int, error) {
 	name, err := d.topic(d.Image(), group)

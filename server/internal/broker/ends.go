@@ -21,6 +21,15 @@ type Ends struct {
 	// Here is that of the replicas of this broker.
 	Here  func(replica.OffsetQuery) (replica.OffsetResult, error)
 	Peers *Peers
+	// Starts asks where the partitions begin, in place of where they end.
+	Starts bool
+}
+
+func (e *Ends) timestamp() int64 {
+	if e.Starts {
+		return kafka.TimestampEarliest
+	}
+	return kafka.TimestampLatest
 }
 
 // End is what a leader has answered for a partition.
@@ -111,7 +120,7 @@ func (e *Ends) ask(leader int32, lane peer.Lane, partitions []kafka.TopicPartiti
 		errs := make([]error, len(partitions))
 		for i, tp := range partitions {
 			found, err := e.Here(replica.OffsetQuery{Topic: tp.Topic, Partition: tp.Partition, CurrentLeaderEpoch: kafka.NoEpoch,
-				Timestamp: kafka.TimestampLatest, ReplicaID: kafka.NoNode})
+				Timestamp: e.timestamp(), ReplicaID: kafka.NoNode})
 			ends[i].Offset, errs[i] = found.Offset, err
 		}
 		done(ends, errs)
@@ -126,19 +135,19 @@ func (e *Ends) ask(leader int32, lane peer.Lane, partitions []kafka.TopicPartiti
 				ends[i] = answered[tp]
 			}
 		}
-		r.ask(lane, endsRequest(partitions, at), leads, partitions, func(errs []error) { done(ends, errs) }, take)
+		r.ask(lane, endsRequest(partitions, e.timestamp(), at), leads, partitions, func(errs []error) { done(ends, errs) }, take)
 	}
 }
 
-// endsRequest asks for the high watermarks of partitions, and for the timestamps at some offsets.
-func endsRequest(partitions []kafka.TopicPartition, at map[kafka.TopicPartition][]int64) *wire.ListOffsetsRequest {
+// endsRequest asks for the high watermarks or the starts of partitions, and for the timestamps at some offsets.
+func endsRequest(partitions []kafka.TopicPartition, timestamp int64, at map[kafka.TopicPartition][]int64) *wire.ListOffsetsRequest {
 	request := wire.NewListOffsetsRequest()
 	request.ReplicaID, request.FromNode = kafka.NoNode, true
 	byTopic(partitions, func(topic string, partitions []int32) {
 		t := wire.ListOffsetsRequestTopics{Name: topic}
 		for _, p := range partitions {
 			t.Partitions = append(t.Partitions, wire.ListOffsetsRequestPartitions{PartitionIndex: p, CurrentLeaderEpoch: kafka.NoEpoch,
-				Timestamp: kafka.TimestampLatest, TimestampsAt: at[kafka.TopicPartition{Topic: topic, Partition: p}]})
+				Timestamp: timestamp, TimestampsAt: at[kafka.TopicPartition{Topic: topic, Partition: p}]})
 		}
 		request.Topics = append(request.Topics, t)
 	})

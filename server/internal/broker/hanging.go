@@ -22,7 +22,7 @@ type Hanging struct {
 	Longest time.Duration
 	Log     *slog.Logger
 
-	count atomic.Int64
+	found atomic.Pointer[[]commitlog.LateTransaction]
 	told  map[commitlog.LateTransaction]bool // those that the log names; only look touches it
 	stop  chan struct{}
 	done  sync.WaitGroup
@@ -59,20 +59,30 @@ func (h *Hanging) Close() {
 }
 
 // Count is how many transactions hung at the last look.
-func (h *Hanging) Count() int { return int(h.count.Load()) }
+func (h *Hanging) Count() int { return len(h.Found()) }
+
+// Found returns the transactions that hung at the last look. The caller must not change the slice.
+func (h *Hanging) Found() []commitlog.LateTransaction {
+	if found := h.found.Load(); found != nil {
+		return *found
+	}
+	return nil
+}
 
 // Look looks once, and names in the log those that it has not named before.
 func (h *Hanging) Look(now time.Time) {
+	var found []commitlog.LateTransaction
 	told := make(map[commitlog.LateTransaction]bool)
 	for _, t := range h.Late(now.Add(-h.Longest - hangingSlack)) {
 		if h.Held(t.ProducerID, t.Partition) {
 			continue
 		}
+		found = append(found, t)
 		if told[t] = true; !h.told[t] {
 			h.Log.Warn("a transaction hangs: no coordinator will end it, and consumers with read_committed cannot read past it; `millrace txn abort` ends it",
 				"partition", t.Partition, "offset", t.FirstOffset, "producer", t.ProducerID, "epoch", t.Epoch, "last write", t.Last)
 		}
 	}
 	h.told = told
-	h.count.Store(int64(len(told)))
+	h.found.Store(&found)
 }

@@ -86,6 +86,7 @@ func (b *Broker) afterHeartbeat(request *wire.BrokerHeartbeatRequest, sent time.
 		l.EndBy(sent)
 	default:
 		l.lastSent, l.epoch, l.suspectAt, l.tickets = sent, epoch, time.Time{}, r.Leases
+		b.announced = offset
 		switch {
 		case r.IsFenced || request.WantShutDown:
 			l.EndBy(sent)

@@ -61,6 +61,7 @@ type lifecycle struct {
 	leaving   bool  // Leave was called
 	retired   bool  // Unregister was called
 	failure   error // why the broker cannot live; set once
+	refusal   error // of the last registration that failed
 }
 
 func newLifecycle(registration wire.BrokerRegistrationRequest, c Config, now time.Time) *lifecycle {
@@ -165,6 +166,7 @@ func (l *lifecycle) beaten(r *wire.BrokerHeartbeatResponse) {
 }
 
 func (l *lifecycle) registrationFailed(err error, now time.Time) {
+	l.refusal = err
 	switch kafka.CodeOf(err) {
 	case kafka.InconsistentClusterID, kafka.InvalidRegistration, kafka.UnsupportedVersion, kafka.InvalidRequest, kafka.ClusterAuthorizationFailed:
 		l.failure = fmt.Errorf("the controller refuses the registration of node %d: %w", l.registration.BrokerID, err)

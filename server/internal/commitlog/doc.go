@@ -64,5 +64,5 @@
 // Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
 // durable that replace what it deletes, or when the order of changes to the directory matters: at the first roll of unflushed
 // records, and in a truncation. Log.view guards what readers see, and is held for a few instructions. A reader takes only view.
-// Log.saving is held while the epoch file is written, and is taken before view.
+// Log.saving is held while the epoch file is written, and is taken before view. Activity shows a watchdog what the holder of mu does.
 package commitlog

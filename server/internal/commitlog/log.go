@@ -105,6 +105,8 @@ type Log struct {
 	cuts atomic.Uint32
 	// writes counts the beginnings and the ends of writes of batches: it is odd while one is under way.
 	writes atomic.Uint32
+	// slowStep is the Activity of the holder of mu, where that is a slow one; else Idle.
+	slowStep atomic.Uint32
 	// writer identifies the role that may change the log's end (writer.go).
 	writer atomic.Int64
 	// damages are the findings of the last scrub, in order; nil without findings.

@@ -141,6 +141,7 @@ func (l *Log) restoreMetadata(h *hot) error {
 // rewarm reads a cold log from its files, which are unchanged since it became cold or was closed cleanly. A log that never had a
 // record may have lost them, because a clean stop does not sync unused logs. mu is held.
 func (l *Log) rewarm() (*hot, error) {
+	defer l.during(Waking)()
 	end := l.end.Load()
 	if end == 0 {
 		if err := l.fs().MkdirAll(l.Dir(), 0o755); err != nil {

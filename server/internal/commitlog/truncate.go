@@ -21,6 +21,7 @@ func (l *Log) TruncateTo(offset int64) error {
 func (l *Log) truncateTo(offset int64, w writer) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	defer l.during(Truncating)()
 	if err := l.mayWrite(w); err != nil {
 		return err
 	}
@@ -193,6 +194,7 @@ func (l *Log) truncateFully(offset int64, w writer) error {
 	return l.handles.Patiently(func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		defer l.during(Truncating)()
 		if err := l.mayWrite(w); err != nil {
 			return err
 		}

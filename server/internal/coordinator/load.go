@@ -16,6 +16,7 @@ import (
 // loading. If the shard ends meanwhile, load stops soon and changes nothing more.
 func (s *shard[M]) load() {
 	defer s.markTried()
+	s.progress.begun.Store(true)
 	begun := s.runtime.o.Now()
 	var log Log
 	var end int64
@@ -101,6 +102,7 @@ func (s *shard[M]) activate(log Log, end int64, begun time.Time) {
 	now := s.runtime.o.Now()
 	s.machine.Loaded(now)
 	s.log, s.offset, s.state = log, end, active
+	s.progress.serving.Store(true)
 	s.journal.open = true
 	s.runtime.figures.loaded(now.Sub(begun))
 	// Answers wait until all that was loaded is committed, too.
@@ -148,6 +150,7 @@ func (s *shard[M]) replay(log Log) (end int64, records int, err error) {
 			records += n
 			offset = b.NextOffset()
 		}
+		s.replayedTo(offset)
 	}
 	return end, records, nil
 }

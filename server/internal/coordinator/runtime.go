@@ -57,6 +57,8 @@ type Runtime[M Machine] struct {
 	loaders chan struct{}
 	loads   sync.WaitGroup
 	figures loadFigures
+	// replayed counts the reads of all loads that have come further.
+	replayed atomic.Int64
 
 	mu     sync.Mutex
 	shards map[int32]*shard[M]

@@ -32,7 +32,8 @@ type shard[M Machine] struct {
 	tried     chan struct{}
 	markTried func()
 	// ticking is true while a goroutine waits for mu to tick the shard (Runtime.tickAside).
-	ticking atomic.Bool
+	ticking  atomic.Bool
+	progress progress
 
 	mu    sync.Mutex
 	state state
@@ -218,6 +219,8 @@ func (s *shard[M]) stop(why error) {
 	}
 	was := s.state
 	s.state, s.why = ended, why
+	s.progress.ended.Store(&why)
+	s.progress.serving.Store(false)
 	s.markTried()
 	for _, then := range s.batch.then {
 		s.after = append(s.after, func() { then(why) })

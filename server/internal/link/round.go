@@ -313,3 +313,8 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 		result.Pending, result.Note = lacked, "left alone: it has members here"
 	}
 }
+
+// Overdue reports whether a round of a link should have ended well since a report.
+func (r *Report) Overdue(settings map[string]string, now time.Time) bool {
+	return r.Trouble != "" || now.Sub(r.Ended) > refreshOf(settings)+roundTimeout
+}

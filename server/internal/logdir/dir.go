@@ -84,8 +84,11 @@ type Dir struct {
 	// producerExpiration is the host's method. All logs share this one value of it.
 	producerExpiration func() time.Duration
 
-	offline atomic.Bool  // set once, by Fail
-	damage  atomic.Int64 // how often damage was found
+	offline atomic.Bool           // set once, by Fail
+	failure atomic.Pointer[error] // its cause
+	damage  atomic.Int64          // how often damage was found
+
+	recovery recovery
 
 	// logs are the attached logs. While logsChanged is set the slice is unsorted and may contain removed logs.
 	logsMu      sync.Mutex
@@ -187,6 +190,7 @@ func (d *Dir) Fail(cause error) {
 	if d.offline.Swap(true) {
 		return
 	}
+	d.failure.Store(&cause)
 	d.log.Error("log directory failed and is offline; its partitions are not available on this node until it is repaired and the node restarted", "dir", d.Path, "err", cause)
 	d.host.Failed(cause)
 }

@@ -324,6 +324,7 @@ func (d *Dir) options(tp kafka.TopicPartition, id kafka.TopicID) commitlog.Optio
 
 // openLog opens one log. It returns an error only if the disk fails. A damaged log stays closed and offline, and the broker logs what to do.
 func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
+	defer d.recovery.begin(tp)()
 	l := &Log{dir: d, name: tp}
 	id, err := commitlog.ReadPartitionMetadata(d.fs, d.File(tp.String()))
 	if errors.Is(err, commitlog.ErrIO) && !errors.Is(err, fs.ErrNotExist) {
@@ -335,6 +336,7 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
 	}
 	o := d.options(tp, id)
 	o.RecoveryPoint, o.PolicyUnknown = n.points[tp], true
+	o.Progress = d.recovery.scanned
 	floor, ours := n.floors[kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}]
 	o.Floor, o.StartSaved = max(floor, o.RecoveryPoint), ours && d.startsSaved
 	if start, ok := n.starts[tp]; ok {

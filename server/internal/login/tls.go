@@ -24,6 +24,7 @@ type TLS struct {
 	looked  time.Time
 	sign    string // what the state was made of
 	refused string // what was tried since, and is no good
+	refusal error  // why it is no good
 	state   state
 }
 
@@ -89,7 +90,7 @@ func (t *TLS) refresh() {
 	next, err := t.read(keystore.Reader{Get: keystore.Get(t.get), Log: t.log})
 	if err != nil {
 		if sign != t.refused {
-			t.refused = sign
+			t.refused, t.refusal = sign, err
 			t.log.Error("the new TLS settings cannot be used, and the former ones stay", "err", err)
 		}
 		return

@@ -236,6 +236,8 @@ type Options struct {
 	NodeID int32
 	// Peers reaches the other brokers. It is nil for a single node.
 	Peers Peers
+	// OnCut hears of committed records that a follower has given up. It must not block, and may be nil.
+	OnCut func(Cut)
 	// Sources reaches the clusters that links copy from. With nil, nothing is copied.
 	Sources Sources
 	// LinkRate returns the link.rate of a link in bytes a second. It is called when settings change. nil, or 0: no limit.

@@ -86,6 +86,7 @@ type Manager struct {
 	moves moves
 
 	reports reports
+	onCut   func(Cut) // may be nil
 
 	throttles   throttles
 	arrivalRate func(image *metadata.Image) int64
@@ -118,6 +119,7 @@ func New(o Options) *Manager {
 		Throttle: &m.throttles.follower, Arrivals: &m.throttles.receiving,
 		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
 	})
+	m.onCut = o.OnCut
 	m.alter.init(m, m.changeISRs)
 	m.links.sources, m.links.rate = o.Sources, o.LinkRate
 	m.links.asks.init(m, m.askController)

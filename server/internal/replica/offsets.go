@@ -37,7 +37,9 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 			return none, err
 		}
 	}
-	p.disk.Touch()
+	if q.Timestamp != kafka.TimestampLatest || q.Isolation == kafka.ReadCommitted { // the end is in memory, also that of a cold log
+		p.disk.Touch()
+	}
 	t, err := p.tieringFor(role, q.ReplicaID)
 	if err != nil {
 		return none, err

@@ -191,6 +191,13 @@ func (d *directory) remove(t *topic) {
 
 // all returns the topics by name.
 func (d *directory) all() []*topic {
+	list := d.unsorted()
+	slices.SortFunc(list, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
+	return list
+}
+
+// unsorted returns the topics in no order.
+func (d *directory) unsorted() []*topic {
 	var list []*topic
 	for i := range d.names {
 		s := &d.names[i]
@@ -200,7 +207,6 @@ func (d *directory) all() []*topic {
 		}
 		s.RUnlock()
 	}
-	slices.SortFunc(list, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
 	return list
 }
 

@@ -84,6 +84,7 @@ func (p *partition) sendAll() {
 		if p.m.ctx.Err() != nil {
 			return // the next leader writes them
 		}
+		p.countDeadLetters(records, err)
 		if err != nil {
 			p.m.o.Log.Error("writing records to the dead-letter queue of a share group failed; they are archived", "group", p.group, "topic", p.topicName(), "partition", p.partition,
 				"first", records[0].First, "last", records[len(records)-1].Last, "err", err)
@@ -100,6 +101,30 @@ func (p *partition) sendAll() {
 		p.mu.Unlock()
 		then.run()
 		p.wakeFetches()
+	}
+}
+
+// LostLetters are records whose write to the dead-letter queue has failed. The queue may have the first of them.
+type LostLetters struct {
+	Group, Topic       string
+	Partition          int32
+	First, Last, Count int64
+	Err                error
+}
+
+// countDeadLetters notes the outcome of a write.
+func (p *partition) countDeadLetters(records []DeadLetter, err error) {
+	var count int64
+	for _, r := range records {
+		count += r.Last - r.First + 1
+	}
+	if err == nil {
+		p.m.counters.deadLettersWritten.Add(count)
+		return
+	}
+	p.m.counters.deadLettersFailed.Add(count)
+	if report := p.m.o.OnLost; report != nil {
+		report(LostLetters{p.group, p.topicName(), p.partition, records[0].First, records[len(records)-1].Last, count, err})
 	}
 }
 

@@ -29,7 +29,9 @@ type Options struct {
 	Persister Persister
 	// DeadLetters may be nil. Then there is no dead-letter queue.
 	DeadLetters DeadLetters
-	Log         *slog.Logger
+	// OnLost hears of records that were archived although their dead letters could not be written. It must not block, and may be nil.
+	OnLost func(LostLetters)
+	Log    *slog.Logger
 }
 
 // Manager has the share partitions that this node leads, and the share sessions.

@@ -16,6 +16,8 @@ type counters struct {
 	acknowledged [ackRenew + 1]atomic.Int64       // by type
 	loads        atomic.Int64
 	loadNanos    atomic.Int64
+
+	deadLettersWritten, deadLettersFailed atomic.Int64
 }
 
 func (c *counters) countAcquired(all []Acquired) {
@@ -45,6 +47,8 @@ type Stats struct {
 	Acquired [mostDeliveries + 1]int64
 	// Accepted, Released, Rejected and Renewed count acknowledged records.
 	Accepted, Released, Rejected, Renewed int64
+	// DeadLettersWritten and DeadLettersFailed count the records that were to go to a dead-letter queue.
+	DeadLettersWritten, DeadLettersFailed int64
 	// Loads counts the reads of a stored state, which took LoadTime in all.
 	Loads    int64
 	LoadTime time.Duration
@@ -73,6 +77,7 @@ func (m *Manager) Stats() Stats {
 	s := Stats{
 		Accepted: c.acknowledged[ackAccept].Load(), Released: c.acknowledged[ackRelease].Load(), Rejected: c.acknowledged[ackReject].Load(), Renewed: c.acknowledged[ackRenew].Load(),
 		Loads: c.loads.Load(), LoadTime: time.Duration(c.loadNanos.Load()),
+		DeadLettersWritten: c.deadLettersWritten.Load(), DeadLettersFailed: c.deadLettersFailed.Load(),
 	}
 	for i := range s.Acquired {
 		s.Acquired[i] = c.acquired[i].Load()

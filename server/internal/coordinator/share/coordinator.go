@@ -191,3 +191,6 @@ func divided[Q, A any](kind *Kind[Q, A], group string, parts []Part[Q], partitio
 	}
 	return jobs
 }
+
+// Unserved is coordinator.Runtime.Unserved.
+func (c *Coordinator) Unserved() []coordinator.Unserved { return c.runtime.Unserved() }

@@ -272,3 +272,6 @@ func (c *Coordinator) abortLate(id string, p Producer, since time.Time) {
 		}
 	})
 }
+
+// Unserved is coordinator.Runtime.Unserved.
+func (c *Coordinator) Unserved() []coordinator.Unserved { return c.runtime.Unserved() }

@@ -40,6 +40,7 @@ type Options struct {
 type Cleaner struct {
 	o        Options
 	threads  atomic.Int32 // at work
+	moved    atomic.Int64 // bytes that all passes have gone through
 	throttle quota.Throttle
 
 	mu    sync.Mutex
@@ -102,6 +103,8 @@ type job struct {
 	state   atomic.Pointer[State]
 	// done and total are the bytes of the running pass. total is 0 between passes.
 	done, total atomic.Int64
+	// moved rises with each scan, and with each byte that a pass goes through.
+	moved atomic.Int64
 
 	// busy is set by the thread that scans or compacts the log. That thread owns the fields below.
 	busy      atomic.Bool
@@ -205,6 +208,7 @@ func (j *job) scan(now time.Time, cold *int) *State {
 		return nil
 	}
 	defer j.busy.Store(false)
+	j.moved.Add(1)
 	if known := j.state.Load(); known != nil && j.config == config && j.end == end && j.high == high && j.cleaner.o.Now() < j.again {
 		return known
 	}

@@ -2,7 +2,6 @@ package cleaner
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -53,16 +52,14 @@ func (c *Cleaner) Stats(dirs logdir.Set) Stats {
 	for _, d := range dirs {
 		s.Dirs = append(s.Dirs, DirStats{Path: d.Path})
 	}
-	now := time.Now().UnixMilli()
+	now := time.Now()
 	for l, slot := range c.o.Logs {
 		state := slot.State()
 		if state == nil {
 			continue
 		}
 		s.MaxDirty = max(s.MaxDirty, state.Ratio())
-		if lag := l.Owner().LogConfig().MaxCompactionLagMs; state.Dirty > 0 && lag < math.MaxInt64 {
-			s.MaxDelay = max(s.MaxDelay, time.Duration(now-state.Since-lag)*time.Millisecond)
-		}
+		s.MaxDelay = max(s.MaxDelay, state.overdue(l.Owner().LogConfig(), now))
 		if state.Err != nil {
 			d := &s.Dirs[slices.Index(dirs, l.Dir())]
 			d.Uncleanable = append(d.Uncleanable, l.Name())

@@ -74,7 +74,7 @@ func (t *thread) pass(j *job) error {
 		Purges: c.purges, Announce: c.announce,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
 		Limiter:     j.cleaner, Admit: func(bytes int64) error { return d.Admit(int(bytes)) },
-		Settle: func() (func(), error) { return l.Settle(logdir.KeepAll) }, Progress: func(bytes int64) { j.done.Add(bytes) },
+		Settle: func() (func(), error) { return l.Settle(logdir.KeepAll) }, Progress: j.advance,
 	})
 	j.total.Store(0)
 	j.cleaner.count(&done, time.Since(begun))
@@ -91,6 +91,13 @@ func (t *thread) pass(j *job) error {
 	}
 	d.Logger().Log(d.Context(), level, "compacted a log", "partition", l.Name(), "up_to", done.FirstDirty, "bytes_before", done.Before, "bytes_after", done.After, "records_dropped", done.Dropped, "took", time.Since(begun).Round(time.Millisecond))
 	return nil
+}
+
+// advance notes bytes that the running pass has gone through.
+func (j *job) advance(bytes int64) {
+	j.done.Add(bytes)
+	j.moved.Add(bytes)
+	j.cleaner.moved.Add(bytes)
 }
 
 // Wait implements commitlog.Limiter: it limits what all threads read and write together.

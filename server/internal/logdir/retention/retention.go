@@ -7,6 +7,7 @@ package retention
 import (
 	"container/heap"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/server/internal/logdir"
@@ -26,6 +27,9 @@ type Janitor struct {
 	dir      *logdir.Dir
 	replicas Replicas
 
+	visited atomic.Int64              // logs, in all passes
+	passAt  atomic.Pointer[time.Time] // when the next pass is due, or the running one was; nil before Start
+
 	mu     sync.Mutex
 	doomed queue
 	// next is when the timer for the head of the queue fires, or zero.
@@ -43,10 +47,21 @@ func (j *Janitor) Start(interval time.Duration) {
 	var tick func()
 	tick = func() {
 		if j.Pass(); j.dir.Active() {
-			j.dir.After(interval, tick)
+			j.plan(interval, tick)
 		}
 	}
-	j.dir.After(min(firstPass, interval), tick)
+	j.plan(min(firstPass, interval), tick)
+}
+
+func (j *Janitor) plan(delay time.Duration, pass func()) {
+	j.passAt.Store(new(time.Now().Add(delay)))
+	j.dir.After(delay, pass)
+}
+
+// Progress reports whether a pass should be running. position rises with each log that a pass has finished.
+func (j *Janitor) Progress() (position int64, due bool) {
+	at := j.passAt.Load()
+	return j.visited.Load(), at != nil && j.dir.Active() && !time.Now().Before(*at)
 }
 
 // Pass applies retention to every log of the directory, and closes the logs that were idle since the last pass.
@@ -57,7 +72,9 @@ func (j *Janitor) Pass() {
 			return
 		}
 		moved = j.retain(l, now) || moved
+		j.visited.Add(1)
 	}
+	j.visited.Add(1) // a directory may have no logs
 	if moved {
 		if freed, _ := d.SaveStarts(); freed > 0 { // SaveStarts handles its errors
 			d.Logger().Info("retention freed space", "dir", d.Path, "bytes", freed)

@@ -1,0 +1,55 @@
+package cleaner
+
+import (
+	"math"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+)
+
+// Backlog is a log that should be compacted, or that is being compacted.
+type Backlog struct {
+	Partition kafka.TopicPartition
+	// Running is true while a thread has the log. Otherwise the log waits for a thread, unless Err is set.
+	Running bool
+	// Position changes while the log's pass advances or, for a log that waits, while any pass does.
+	Position int64
+	// Err is why the log cannot be compacted.
+	Err error
+	// Overdue is how long a record has stayed beyond max.compaction.lag.ms.
+	Overdue time.Duration
+}
+
+// Backlog lists the logs that have work. It reads memory only.
+func (c *Cleaner) Backlog() (all []Backlog) {
+	if config := c.o.Config(); !config.Enabled || config.Threads == 0 {
+		return nil
+	}
+	now, moved := c.o.Wall(), c.moved.Load()
+	for l, slot := range c.o.Logs {
+		j := slot.job.Load()
+		if j == nil || !l.Online() {
+			continue
+		}
+		b, due := Backlog{Partition: l.Name(), Running: j.busy.Load(), Position: moved}, false
+		if s := j.state.Load(); s != nil {
+			b.Err, b.Overdue, due = s.Err, s.overdue(l.Owner().LogConfig(), now), s.due
+		}
+		if b.Running {
+			b.Position = j.moved.Load()
+		}
+		if due || b.Running || b.Err != nil || b.Overdue > 0 {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// overdue returns how long a record has stayed uncompacted beyond max.compaction.lag.ms.
+func (s *State) overdue(config *commitlog.Config, now time.Time) time.Duration {
+	if s.Dirty == 0 || config.MaxCompactionLagMs == math.MaxInt64 {
+		return 0
+	}
+	return time.Duration(max(0, now.UnixMilli()-s.Since-config.MaxCompactionLagMs)) * time.Millisecond
+}

@@ -1,0 +1,316 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
+	"github.com/millrace-io/millrace/server/internal/tiering"
+)
+
+// What a watchdog reads of the replicas. Nothing here touches a disk, wakes a log, or waits for a lock that is held over I/O.
+
+// Wait is work of a partition that is due.
+type Wait = tiering.Wait
+
+// Flaw is a replica that lacks records.
+type Flaw struct {
+	Partition kafka.TopicPartition
+	What      string // completes "the replica"
+}
+
+// Copy is a linked partition that this node leads.
+type Copy struct {
+	Wait // For is a sentence, and "" while nothing is due
+	LinkStatus
+	uncommitted bool // the log has records above the watermark
+}
+
+// Observation is the work and the flaws of all replicas at one moment. It leaves out what a failed, full or hung disk explains.
+type Observation struct {
+	Leaders   []Wait // requests wait for these
+	Followers []Wait // these are out of sync, or their logs are busy
+	Moves     []Wait // to other log directories
+	Flaws     []Flaw
+	Copies    []Copy
+	// Untiered are the tiered topics with a leader here, while this broker has no object storage.
+	Untiered []string
+}
+
+// Observe looks at every replica. An idle one costs a few loads of memory.
+func (m *Manager) Observe() (o Observation) {
+	hung := make(map[*logDir]bool, len(m.dirs))
+	for _, d := range m.dirs {
+		hung[d] = d.Hang() != logdir.NoHang
+	}
+	var lagging []*Partition
+	for _, t := range m.topics.unsorted() {
+		untiered := false
+		for p := range t.all() {
+			r := p.currentRole()
+			if r.gone || p.dir.Offline() {
+				continue
+			}
+			if what := p.flaw(); what != "" {
+				o.Flaws = append(o.Flaws, Flaw{p.tp(), what})
+			}
+			if !p.disk.Online() || hung[p.dir] {
+				continue
+			}
+			untiered = untiered || r.leading && p.lacksTier()
+			if s := p.linkStatus(); s != nil && s.Link != "" {
+				o.Copies = append(o.Copies, Copy{Wait{Partition: p.tp()}, *s, p.high.Load() < p.log.EndOffset()})
+			}
+			switch w, busy := p.logWait(); {
+			case r.leader == m.nodeID:
+				if busy || p.leaderWait(r, &w) {
+					o.Leaders = append(o.Leaders, w)
+				}
+			case busy:
+				o.Followers = append(o.Followers, w)
+			case r.leader != kafka.NoNode && !slices.Contains(r.isr, m.nodeID) && !p.dir.Full():
+				lagging = append(lagging, p)
+			}
+		}
+		if untiered {
+			o.Untiered = append(o.Untiered, t.name)
+		}
+	}
+	o.Followers = append(o.Followers, m.followerWaits(lagging)...)
+	o.Moves = m.moveWaits()
+	o.Flaws = append(o.Flaws, m.rebuilding()...)
+	m.findCopyWaits(o.Copies)
+	return o
+}
+
+// flaw says what a replica lacks, or returns "".
+func (p *Partition) flaw() string {
+	switch {
+	case p.log == nil:
+		return "is offline: its log in " + p.dir.Path + " is damaged or could not be created"
+	case p.disk.Lost():
+		return "is offline: files of its log in " + p.dir.Path + " are gone"
+	}
+	if d := p.log.FirstDamage(); d != nil {
+		return fmt.Sprintf("is damaged in %s: reads of the offsets %d to %d are refused", d.File, d.From, d.To-1)
+	}
+	if !p.disk.Usable() {
+		return "is damaged in " + p.dir.Path + ", and reads of it fail"
+	}
+	return ""
+}
+
+// rebuilding lists the replicas whose damaged logs were set aside.
+func (m *Manager) rebuilding() (flaws []Flaw) {
+	for _, d := range m.dirs {
+		for _, a := range d.asideLogs() {
+			if a.Kind == asideDamaged && !d.Offline() {
+				tp := kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}
+				flaws = append(flaws, Flaw{tp, "was damaged, and is being copied anew from its leader"})
+			}
+		}
+	}
+	return flaws
+}
+
+var activities = [...]string{
+	commitlog.Writing:     "a write to its log",
+	commitlog.Waking:      "its log to be read from the disk after a rest",
+	commitlog.Truncating:  "its log to be truncated",
+	commitlog.Maintaining: "a change of the files of its log",
+}
+
+// logWait reports whether the log is locked, and for what.
+func (p *Partition) logWait() (w Wait, busy bool) {
+	activity, position := p.log.Activity()
+	if activity == commitlog.Idle {
+		return w, false
+	}
+	return Wait{Partition: p.tp(), Position: position, For: activities[activity] + " in " + p.dir.Path}, true
+}
+
+// leaderWait reports whether the leader has records that it should commit, and fills in w. With too few replicas in sync it must not.
+func (p *Partition) leaderWait(r *role, w *Wait) bool {
+	high, end := p.high.Load(), p.log.EndOffset()
+	if r.outgrownBy == 0 && (high >= end || r.short(p.topic.settings.Load())) {
+		return false
+	}
+	*w = Wait{Partition: p.tp(), Position: high}
+	switch awaited := p.awaited(end); {
+	case r.outgrownBy > 0:
+		w.For = "the controller to raise its leader epoch: the log has a later one, so the metadata is from an earlier moment"
+	case p.position() <= high:
+		w.For = "a sync of its log in " + p.dir.Path
+	case len(awaited) > 0:
+		w.For = fmt.Sprintf("its followers on the nodes %s to confirm offset %d", joinNodes(awaited), high)
+	default:
+		w.For = "its leader epoch to begin in " + p.dir.Path
+	}
+	return true
+}
+
+func (p *Partition) awaited(offset int64) []int32 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lead == nil {
+		return nil
+	}
+	return p.lead.Awaited(offset)
+}
+
+func joinNodes(nodes []int32) string {
+	names := make([]string, len(nodes))
+	for i, node := range nodes {
+		names[i] = strconv.Itoa(int(node))
+	}
+	return strings.Join(names, ", ")
+}
+
+// followerWaits describes the followers that are out of sync. They take turns in the responses and under the throttles, so each counts
+// as advancing while any does.
+func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
+	if len(lagging) == 0 || m.leaving.Load() {
+		return nil
+	}
+	var together int64
+	for _, p := range lagging {
+		together += p.log.EndOffset()
+	}
+	now, unreachable := time.Now(), map[int32]bool{}
+	followerHeld, arrivalHeld := m.throttles.follower.Delay(now) > 0, m.throttles.receiving.Delay(now) > 0
+	for _, p := range lagging {
+		r, end := p.currentRole(), p.log.EndOffset()
+		if _, asked := unreachable[r.leader]; !asked {
+			unreachable[r.leader] = m.Unreachable(r.leader)
+		}
+		switch {
+		case unreachable[r.leader]:
+			waits = append(waits, Wait{Partition: p.tp(), Position: end, For: fmt.Sprintf("an answer of its leader, node %d", r.leader)})
+		case followerHeld && p.fetchesThrottled(), arrivalHeld && r.arrives(m.nodeID):
+		default:
+			what := fmt.Sprintf("its leader, node %d, to send the records from offset %d on, or to count it as in sync", r.leader, end)
+			waits = append(waits, Wait{Partition: p.tp(), Position: together, For: what})
+		}
+	}
+	return waits
+}
+
+// moveWaits describes the moves to other log directories, unless they wait for their throttle.
+func (m *Manager) moveWaits() (waits []Wait) {
+	if m.throttles.directories.Delay(time.Now()) > 0 {
+		return nil
+	}
+	m.moves.mu.Lock()
+	defer m.moves.mu.Unlock()
+	for _, x := range m.moves.all {
+		w := Wait{Partition: x.partition.tp(), For: "its copy in " + x.to.Path}
+		if c := x.copy.Load(); c != nil {
+			w.Position = c.Records().EndOffset()
+		}
+		waits = append(waits, w)
+	}
+	return waits
+}
+
+// sourceSilence is the longest time between two answers of a source that works. A fetch waits for records for much less.
+const sourceSilence = 15 * time.Second
+
+// findCopyWaits fills in what linked partitions wait for. Those of one link take turns, as followers do.
+func (m *Manager) findCopyWaits(copies []Copy) {
+	together := map[string]int64{}
+	for _, c := range copies {
+		if c.Behind > 0 {
+			together[c.Link] += c.High
+		}
+	}
+	throttled := m.links.throttled()
+	for i := range copies {
+		c := &copies[i]
+		c.Position = c.High
+		switch {
+		case c.Why == linklead.Waiting:
+			c.For = c.Reason
+		case c.Why != linklead.Runs || c.State != metadata.LinkCopying || throttled[c.Link]:
+		case c.uncommitted:
+			c.For = "the replicas here do not commit what was copied"
+		case c.Heard < 0 || c.Heard > max(sourceSilence, 2*m.broker.Fetcher.Wait):
+			c.For = "the source does not answer"
+		case c.Behind > 0:
+			c.Position, c.For = together[c.Link], fmt.Sprintf("the source has the offsets from %d on, and does not send them", c.High)
+		}
+	}
+}
+
+// throttled returns the links that wait for their link.rate now.
+func (all *links) throttled() map[string]bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	now, waiting := time.Now(), map[string]bool{}
+	for name, k := range all.all {
+		waiting[name] = k.throttle.Delay(now) > 0
+	}
+	return waiting
+}
+
+// DirWatch is a log directory for a watchdog.
+type DirWatch struct {
+	*logdir.Dir
+	// Retention is retention.Janitor.Progress.
+	Retention func() (position int64, due bool)
+}
+
+// WatchDirs returns the log directories, in the order of the configuration. It may be called before Load.
+func (m *Manager) WatchDirs() []DirWatch {
+	dirs := make([]DirWatch, len(m.dirs))
+	for i, d := range m.dirs {
+		dirs[i] = DirWatch{d.Dir, d.janitor.Progress}
+	}
+	return dirs
+}
+
+// CompactionBacklog is cleaner.Cleaner.Backlog.
+func (m *Manager) CompactionBacklog() []cleaner.Backlog { return m.cleaner.Backlog() }
+
+// UploadBacklog looks at the tiered partitions that this node leads.
+func (m *Manager) UploadBacklog(b *tiering.Backlog) []Wait {
+	if m.tiers == nil {
+		return nil
+	}
+	return b.Look(m.tiers, time.Now())
+}
+
+// PeekOffset is ListOffsets for the earliest or the latest offset, without the leader epoch. It does not count as a use of the log. A
+// leader in doubt answers too, so the result must not reach a client.
+func (m *Manager) PeekOffset(q OffsetQuery) (OffsetResult, error) {
+	p, err := m.find(q.Topic, q.TopicID, q.Partition)
+	if err != nil {
+		return OffsetResult{}, err
+	}
+	if err := p.checkReader(p.currentRole(), -1, true); err != nil {
+		return OffsetResult{}, err
+	}
+	if q.Timestamp == kafka.TimestampLatest {
+		return OffsetResult{Offset: p.high.Load()}, nil
+	}
+	if t := p.tiering.Load(); t != nil && t.Start() < 0 || t == nil && p.topic.settings.Load().Tier.Enabled {
+		return OffsetResult{}, kafka.OffsetNotAvailable.Errorf("it is not known where %s begins in object storage", p.tp())
+	}
+	return OffsetResult{Offset: p.logStart()}, nil
+}
+
+// Cut says that a follower has given up committed records.
+type Cut struct {
+	Partition kafka.TopicPartition
+	From, To  int64
+	Why       string
+	// Kept is the directory that has the records, or "no: " and the reason why there is none.
+	Kept string
+}

@@ -1,0 +1,95 @@
+package tiering
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Wait is a partition that has work in object storage.
+type Wait struct {
+	Partition kafka.TopicPartition
+	Position  int64  // changes while the work advances
+	For       string // completes "it waits for"
+}
+
+// Backlog finds the partitions whose segments should be in object storage by now. It judges by the logs, not by what the rounds have
+// noted, and reads memory only. The zero value is ready. Its calls must not overlap.
+type Backlog struct {
+	closed map[*Partition]closedSegment
+}
+
+// closedSegment is the first one that object storage lacks. It stays known when the log becomes cold.
+type closedSegment struct {
+	end, behind int64
+	seen        time.Time // since when some segment has waited
+	closedBy    time.Time // when this one was first seen: none of its records is younger, unless its timestamp lies in the future
+}
+
+// Look returns the partitions that have work now.
+func (b *Backlog) Look(s *Tiers, now time.Time) (waits []Wait) {
+	s.mu.Lock()
+	led := slices.Collect(maps.Keys(s.led))
+	queued := len(s.copies.waiting) > 0
+	s.mu.Unlock()
+	before, listed := b.closed, settled(led)
+	b.closed = map[*Partition]closedSegment{}
+	for _, t := range led {
+		c, found := t.firstUncopied(before[t], now)
+		if found {
+			b.closed[t] = c
+		}
+		w := Wait{Partition: t.name, Position: t.Copied()}
+		switch {
+		case t.failed.Load():
+			w.For = "object storage, which fails its requests"
+		case !t.Settled():
+			w.Position, w.For = listed, "the list of its objects"
+		case !found || !t.mayCopy(c, now) || now.Sub(c.seen) < s.settings.Interval:
+			continue
+		default:
+			w.For = fmt.Sprintf("the copy of its segment that ends at offset %d", c.end)
+			if bytes, sending := t.stored.Sent(); sending {
+				w.Position += bytes
+			} else if queued { // other partitions may have all copiers
+				w.Position += s.tier.Sent()
+			}
+		}
+		waits = append(waits, w)
+	}
+	return waits
+}
+
+// settled counts the partitions whose objects are known. They are listed a few at a time.
+func settled(led []*Partition) (n int64) {
+	for _, t := range led {
+		if t.Settled() {
+			n++
+		}
+	}
+	return n
+}
+
+func (t *Partition) firstUncopied(known closedSegment, now time.Time) (closedSegment, bool) {
+	from := max(t.Copied(), t.log.StartOffset())
+	end, behind, found := t.log.ClosedAt(from)
+	switch {
+	case !found:
+		return known, known.end > from && known.end <= t.log.EndOffset()
+	case known.end == 0:
+		return closedSegment{end, behind, now, now}, true
+	case known.end != end:
+		return closedSegment{end, behind, known.seen, now}, true
+	}
+	return closedSegment{end, behind, known.seen, known.closedBy}, true
+}
+
+// mayCopy reports whether the rules of copy let a segment go.
+func (t *Partition) mayCopy(c closedSegment, now time.Time) bool {
+	config := t.replica.TierConfig()
+	return !config.CopyDisabled && c.end <= min(t.replica.HighWatermark(), t.log.Flushed()) && !t.log.UndecidedBelow(c.end) &&
+		config.copyDue(c.closedBy.UnixMilli(), c.behind, now.UnixMilli())
+}
