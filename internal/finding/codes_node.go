@@ -1,0 +1,265 @@
+package finding
+
+import "time"
+
+// What a node sees of itself.
+var (
+	NodeStartStalled = define(Kind{
+		Code:     "node.start_stalled",
+		Severity: Error,
+		Delay:    DefaultDelay,
+		Meaning:  "The start of a node does not advance, so it serves no clients.",
+		Remedy: "Give the node what it waits for: start the other controllers, end an earlier process with its id, or repair its disk. " +
+			"For a node that refuses the cluster's metadata, see \"Two histories\" in docs/operate/cluster.md.",
+	})
+	NodeMetadataStalled = define(Kind{
+		Code:     "node.metadata_stalled",
+		Severity: Error,
+		Delay:    DefaultDelay,
+		Meaning:  "A node does not take the cluster's metadata, so it misses new topics, leaders and settings.",
+		Remedy: "Repair the disk of its metadata log, or its connection to the controllers. " +
+			"For a node that refuses the cluster's metadata, see \"Two histories\" in docs/operate/cluster.md.",
+	})
+	NodeMemoryUsedUp = define(Kind{
+		Code:     "node.memory_used_up",
+		Severity: Warning,
+		Delay:    5 * time.Minute,
+		Meaning:  "A node uses more than 90 % of its memory budget, so clients wait for memory.",
+		Remedy:   "Raise memory.budget.bytes, or stop the clients that send or fetch the largest requests.",
+		Alert:    "MillraceMemoryUsedUp",
+	})
+	NodeTLSUnusable = define(Kind{
+		Code:     "node.tls_unusable",
+		Severity: Warning,
+		Delay:    DefaultDelay,
+		Meaning:  "New TLS files or settings cannot be used. The former ones stay until the node stops, and it would not start again.",
+		Remedy:   "Correct the files or the ssl.* settings; the node reads them again without a restart.",
+	})
+	NodeErrorLogged = define(Kind{
+		Code:     "node.error_logged",
+		Severity: Warning,
+		Meaning:  "Within the last hour, a node has logged an error that has no code of its own.",
+		Remedy:   "Read that line in the log of node {node}: it has the cause. The finding goes an hour after the last such line.",
+	})
+)
+
+// Disks.
+var (
+	DiskFailed = define(Kind{
+		Code:     "disk.failed",
+		Severity: Error,
+		Meaning:  "A log directory is offline, and its replicas with it.",
+		Remedy:   "Repair or replace the disk of {dir}, and restart node {node}.",
+		Alert:    "MillraceDiskFailed",
+	})
+	DiskFull = define(Kind{
+		Code:     "disk.full",
+		Severity: Error,
+		Meaning:  "A disk refuses writes, or less than 1 % of it is free. Reads and deletion continue.",
+		Remedy:   "Enlarge the disk, shorten retention.ms, or run `millrace topic delete TOPIC`. Writing resumes by itself.",
+		Alert:    "MillraceDiskFull",
+	})
+	DiskNearlyFull = define(Kind{
+		Code:     "disk.nearly_full",
+		Severity: Warning,
+		Meaning:  "Less than 10 % of a disk is free.",
+		Remedy:   "Enlarge the disk, add a broker, shorten retention.ms, or run `millrace topic delete TOPIC`.",
+		Alert:    "MillraceDiskNearlyFull",
+	})
+	DiskStalled = define(Kind{
+		Code:     "disk.stalled",
+		Severity: Error,
+		Meaning:  "A sync or a write has taken longer than log.sync.stall.timeout.ms. Nothing that waits for it is acknowledged.",
+		Remedy:   "Repair the disk of {dir}. The node resumes when the disk answers.",
+	})
+	DiskSlow = define(Kind{
+		Code:     "disk.slow",
+		Severity: Warning,
+		Delay:    10 * time.Minute,
+		Meaning:  "More than 1 % of a disk's syncs take over half a second, and acknowledgements wait for them.",
+		Remedy:   "Take other load off the disk of {dir}, or use a faster one.",
+		Alert:    "MillraceDiskSlow",
+	})
+	DiskDamageFound = define(Kind{
+		Code:     "disk.damage_found",
+		Severity: Error,
+		Meaning:  "Within the last hour, a node has found damaged or unreadable records. A replica may have been copied anew since.",
+		Remedy:   "Check the disk of {dir}, and replace it if this repeats. The finding goes an hour after the last damage.",
+		Alert:    "MillraceRecordsDamaged",
+	})
+	DiskWorkStalled = define(Kind{
+		Code:     "disk.work_stalled",
+		Severity: Warning,
+		Delay:    2 * time.Minute,
+		Meaning:  "Retention, or the creation and deletion of logs, does not advance in a log directory.",
+		Remedy:   "Repair the disk of {dir}. If the disk is well, restart node {node}.",
+	})
+)
+
+// Partitions and their replicas.
+var (
+	PartitionStalled = define(Kind{
+		Code:     "partition.stalled",
+		Severity: Error,
+		Delay:    DefaultDelay,
+		Meaning:  "The leader of a partition does not advance, and requests wait for it.",
+		Remedy:   "Repair the disk or the follower that it waits for. If these are well, restart the leader's node.",
+	})
+	PartitionCompactionStalled = define(Kind{
+		Code:     "partition.compaction_stalled",
+		Severity: Warning,
+		Delay:    5 * time.Minute,
+		Meaning:  "The compaction of a log fails or does not advance, so the log grows. A failed one is tried again every ten minutes.",
+		Remedy:   "Repair the disk of node {node}, or restore the file that the sentence names.",
+		Alert:    "MillraceCompactionFails",
+	})
+	PartitionCompactionLate = define(Kind{
+		Code:     "partition.compaction_late",
+		Severity: Warning,
+		Delay:    15 * time.Minute,
+		Meaning:  "Records stay uncompacted for over an hour beyond max.compaction.lag.ms.",
+		Remedy: "Give compaction more rate or threads: `millrace config set broker {node} KEY=VALUE`, " +
+			"with log.cleaner.io.max.bytes.per.second or log.cleaner.threads.",
+		Alert: "MillraceCompactionLate",
+	})
+	PartitionTransactionHangs = define(Kind{
+		Code:     "partition.transaction_hangs",
+		Severity: Error,
+		Meaning:  "A transaction is open for longer than any may be. Consumers with read_committed get nothing after it.",
+		Remedy: "If `millrace txn list --hanging` shows it, no coordinator will end it: " +
+			"run `millrace txn abort {topic}/{partition} {offset}`.",
+		Alert: "MillraceTransactionHangs",
+	})
+	ReplicaStalled = define(Kind{
+		Code:     "replica.stalled",
+		Severity: Warning,
+		Delay:    time.Minute,
+		Meaning:  "A follower, or a move to another log directory, has records to copy and does not advance.",
+		Remedy:   "Repair the disk of node {node} or its connection to the leader, or raise a throttle. If these are well, restart that node.",
+	})
+	ReplicaDamaged = define(Kind{
+		Code:     "replica.damaged",
+		Severity: Error,
+		Meaning:  "A replica lacks records that it had, or its log cannot be opened.",
+		Remedy: "Wait while the node copies the replica anew from its leader. If no other replica has the records, restore the log's " +
+			"directory from a copy and restart node {node}, or give them up with `millrace topic delete {topic}`.",
+		Alert: "MillraceReplicasOffline",
+	})
+	ReplicaRecordsCut = define(Kind{
+		Code:     "replica.records_cut",
+		Severity: Warning,
+		Meaning:  "Within the last hour, a follower has given up committed records on its leader's word. They stay aside for a day.",
+		Remedy:   "If the leader lacks these records and you need them, copy the directory that the sentence names within a day.",
+	})
+	CoordinatorStalled = define(Kind{
+		Code:     "coordinator.stalled",
+		Severity: Error,
+		Delay:    DefaultDelay,
+		Meaning:  "A coordinator does not finish loading its partition, so the groups or transactions in it are not served.",
+		Remedy:   "Repair the disk or the log that it reads. After a load has failed, restart the node.",
+	})
+)
+
+// Tiered storage.
+var (
+	TierHole = define(Kind{
+		Code:     "tier.hole",
+		Severity: Error,
+		Meaning:  "Object storage lacks records that nothing has deleted, and consumers get an error for them.",
+		Remedy: "Put the objects back, and exempt them from the store's lifecycle rules. " +
+			"To give the records up, delete them with kafka-delete-records.",
+		Alert: "MillraceTieredRecordsMissing",
+	})
+	TierUploadStalled = define(Kind{
+		Code:     "tier.upload_stalled",
+		Severity: Warning,
+		Delay:    2 * time.Minute,
+		Meaning:  "A partition's work in object storage fails or does not advance, so its local log grows.",
+		Remedy:   "Repair object storage or the leader's access to it. The leader's log has the error, and it retries by itself.",
+	})
+	TierNotConfigured = define(Kind{
+		Code:     "tier.not_configured",
+		Severity: Error,
+		Meaning:  "A broker without object storage leads a tiered topic, so clients cannot read its older records.",
+		Remedy:   "Set remote.log.storage.system.enable=true on node {node}, with the store of the other brokers, and restart it.",
+	})
+)
+
+// Links.
+var (
+	LinkStalled = define(Kind{
+		Code:     "link.stalled",
+		Severity: Error,
+		Delay:    time.Minute,
+		Meaning:  "A link that is not paused does not copy records, topics or offsets of its source.",
+		Remedy:   "Repair the source or the link's access to it. While the source is away on purpose, run `millrace link pause {link}`.",
+	})
+	LinkStopped = define(Kind{
+		Code:     "link.stopped",
+		Severity: Error,
+		Delay:    DefaultDelay,
+		Meaning:  "A linked partition has stopped copying, and needs a decision.",
+		Remedy: "The copy may have records that the source has lost. `millrace link status {link} {topic}` shows the choices; " +
+			"`millrace link restart {link} {topic}` deletes the copy and makes it anew.",
+	})
+	LinkIncomplete = define(Kind{
+		Code:     "link.incomplete",
+		Severity: Warning,
+		Delay:    time.Minute,
+		Meaning:  "A link cannot create a topic that it should copy, or cannot keep its partitions and settings up to date.",
+		Remedy:   "Remove the cause that the sentence names, or leave the topic out with `millrace link alter {link} --topics PATTERNS`.",
+	})
+	LinkMissedRecords = define(Kind{
+		Code:     "link.missed_records",
+		Severity: Warning,
+		Meaning:  "Within the last hour, the source has deleted records before a link copied them.",
+		Remedy:   "Raise the retention of {topic} at the source, or the link's rate, and keep pauses shorter than that retention.",
+	})
+)
+
+// Groups. Their causes lie in applications, so none is an error.
+var (
+	GroupStuck = define(Kind{
+		Code:     "group.stuck",
+		Severity: Warning,
+		Delay:    5 * time.Minute,
+		Meaning:  "Records wait in a partition, and the member that has it commits nothing.",
+		Remedy:   "`millrace group describe {group}` shows the member. Repair or restart that application, or end the transaction that it waits for.",
+	})
+	GroupLosingRecords = define(Kind{
+		Code:     "group.losing_records",
+		Severity: Warning,
+		Delay:    DefaultDelay,
+		Meaning:  "Retention deletes records before a running group has read them.",
+		Remedy:   "Add members or make them faster, and keep records longer: `millrace config set topic TOPIC retention.ms=TIME`.",
+	})
+	GroupBehind = define(Kind{
+		Code:     "group.behind",
+		Severity: Warning,
+		Delay:    5 * time.Minute,
+		Meaning:  "Records have waited for over ten minutes for a group that has members, or that has committed within a day.",
+		Remedy:   "Start the application, or add members. If the group is no longer needed, run `millrace group delete {group}`.",
+		Alert:    "MillraceGroupBehind",
+	})
+	GroupLocksExpire = define(Kind{
+		Code:     "group.locks_expire",
+		Severity: Warning,
+		Delay:    10 * time.Minute,
+		Meaning:  "Members of a share group keep taking longer than their locks last, or die, so records are delivered again.",
+		Remedy:   "Make the members faster, or give them more time: `millrace config set group {group} share.record.lock.duration.ms=TIME`.",
+		Alert:    "MillraceShareLocksExpire",
+	})
+	GroupDeadLettersFailing = define(Kind{
+		Code:     "group.dead_letters_failing",
+		Severity: Warning,
+		Meaning:  "A share group names a dead-letter topic that cannot be used, so its failed records are archived without a dead letter.",
+		Remedy: "Create the topic if it is missing, with a name that brokers accept, and run " +
+			"`millrace config set topic TOPIC errors.deadletterqueue.group.enable=true`.",
+	})
+	GroupDeadLettersLost = define(Kind{
+		Code:     "group.dead_letters_lost",
+		Severity: Warning,
+		Meaning:  "Within the last hour, failed records of a share group were archived without a dead letter.",
+		Remedy:   "Repair the dead-letter topic. The records stay in their own topic until retention deletes them; the leader's log has all offsets.",
+	})
+)
