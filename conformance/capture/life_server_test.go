@@ -30,7 +30,7 @@ func invalidatedSlot(r rig) {
 	r.stop()
 	defer r.alterSystem("max_slot_wal_keep_size", "16MB")()
 	r.says("The server gives it up after")
-	r.servesAlerts()
+	r.servesSlotMetrics()
 	r.w.Until("the loss of the slot", func() bool {
 		r.exec("UPDATE a SET v = DEFAULT; SELECT pg_switch_wal(); CHECKPOINT")
 		return r.number("SELECT count(*) FROM pg_replication_slots WHERE slot_name = $1 AND wal_status = 'lost'", r.name()) > 0

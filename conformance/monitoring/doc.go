@@ -1,6 +1,5 @@
-// Package monitoring tests the alerts and the dashboard of deploy/monitoring against a running node, against promtool, and against
-// their copies in docs/operate and deploy/kubernetes/monitoring.
+// Package monitoring tests the alerts and the dashboard of deploy/monitoring against a running node, and against promtool.
 //
-// The tests with promtool skip if it is not installed; Debian's package prometheus has it. After a change of alerts.yml,
-// `go test ./monitoring -run TestRule -update` writes the PrometheusRule.
+// The tests with promtool skip if it is not installed; Debian's package prometheus has it. `go generate ./internal/finding` writes the
+// alerts.
 package monitoring

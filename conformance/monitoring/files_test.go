@@ -2,25 +2,16 @@ package monitoring
 
 import (
 	"encoding/json"
-	"flag"
-	"fmt"
 	"os"
 	"regexp"
-	"slices"
-	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
 )
 
-var update = flag.Bool("update", false, "write the PrometheusRule instead of comparing it")
-
 const (
 	alertsFile    = "../../deploy/monitoring/alerts.yml"
 	dashboardFile = "../../deploy/monitoring/dashboard.json"
-	ruleFile      = "../../deploy/kubernetes/monitoring/rules.yaml"
-	pageFile      = "../../docs/operate/operations.md"
-	backupPage    = "../../docs/operate/backup-service.md"
 )
 
 func read(t *testing.T, file string) []byte {
@@ -34,7 +25,7 @@ func read(t *testing.T, file string) []byte {
 
 type alert struct {
 	Alert, Expr, For string
-	Labels           struct{ Severity string }
+	Labels           struct{ Severity, Code string }
 	Annotations      struct{ Summary, Description string }
 }
 
@@ -109,55 +100,5 @@ func TestPanelsHaveAQueryAndAPlace(t *testing.T) {
 				t.Errorf("%s and %s overlap, or have the same id", p.Title, other.Title)
 			}
 		}
-	}
-}
-
-var link = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\.md[^)]*\)`)
-
-func TestThePageHasTheAlerts(t *testing.T) {
-	var rows []string
-	for line := range strings.Lines(string(read(t, pageFile)) + string(read(t, backupPage))) {
-		if strings.HasPrefix(line, "| `Millrace") {
-			rows = append(rows, link.ReplaceAllString(strings.TrimSpace(line), "$1"))
-		}
-	}
-	for _, a := range alerts(t) {
-		means := strings.TrimSuffix(a.Annotations.Description, ".")
-		want := fmt.Sprintf("| `%s` | `%s` | %s | %s | %s |", a.Alert, a.Expr, a.For, a.Labels.Severity, strings.ToLower(means[:1])+means[1:])
-		if i := slices.Index(rows, want); i >= 0 {
-			rows = slices.Delete(rows, i, i+1)
-		} else {
-			t.Errorf("%s lacks the row\n%s", pageFile, want)
-		}
-	}
-	for _, row := range rows {
-		t.Errorf("%s lacks the alert\n%s", alertsFile, row)
-	}
-}
-
-const ruleHeader = `# A copy of deploy/monitoring/alerts.yml, which kustomize cannot include. To write it: go test -C conformance ./monitoring -run TestRule -update
-apiVersion: monitoring.coreos.com/v1
-kind: PrometheusRule
-metadata:
-  name: millrace
-  labels:
-    app.kubernetes.io/name: millrace
-spec:
-`
-
-func TestRuleHasTheAlerts(t *testing.T) {
-	want := ruleHeader
-	for line := range strings.Lines(string(read(t, alertsFile))) {
-		if !strings.HasPrefix(line, "#") {
-			want += "  " + line
-		}
-	}
-	if *update {
-		if err := os.WriteFile(ruleFile, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if string(read(t, ruleFile)) != want {
-		t.Errorf("%s differs from %s; -update writes it", ruleFile, alertsFile)
 	}
 }

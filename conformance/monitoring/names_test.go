@@ -26,9 +26,7 @@ import (
 func TestNamesAreInMetrics(t *testing.T) {
 	queries := readDashboard(t).queries()
 	for _, a := range alerts(t) {
-		if !strings.HasPrefix(a.Expr, "kafka_connect_") { // a worker serves these: see conformance/capture
-			queries = append(queries, query{a.Alert, a.Expr, a.Annotations.Summary})
-		}
+		queries = append(queries, query{a.Alert, a.Expr, a.Annotations.Summary})
 	}
 	address := process.FreeAddr(t)
 	n := node.Start(t, map[string]string{"http.listeners": "http://" + address, "offsets.topic.num.partitions": "1",
@@ -122,7 +120,7 @@ var (
 	grouping = regexp.MustCompile(`\b(?:by|on|ignoring) \(([^)]*)\)`)
 	matcher  = regexp.MustCompile(`(\w+)=~?"[^"]*"`)
 	shown    = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
-	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and|unless|offset)\b`)
+	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and|or|unless|offset)\b`)
 	name     = regexp.MustCompile(`\b[a-z]\w*`)
 )
 

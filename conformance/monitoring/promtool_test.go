@@ -3,6 +3,7 @@ package monitoring
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/millrace-io/millrace/internal/finding"
 )
 
 // An incident is what makes one alert fire. Its series have a sample a minute: healthy up to minute 29, and not from minute 30 on.
@@ -21,21 +24,16 @@ type incident struct {
 }
 
 const (
-	nodeA     = `job="m",instance="a"`
-	nodeB     = `job="m",instance="b"`
-	directory = nodeA + `,log_directory="/data"`
-	ofGroup   = nodeA + `,group="billing",topic="orders"`
-	becomes1  = "} 0x29 1x30"
+	nodeA    = `job="m",instance="a"`
+	nodeB    = `job="m",instance="b"`
+	ofGroup  = nodeA + `,group="billing",topic="orders"`
+	becomes1 = "} 0x29 1x30"
 
 	controller = "kafka_controller_kafkacontroller_"
-	replicas   = "kafka_server_replicamanager_"
-	disk       = "millrace_log_directory_"
-
-	ofConnector = nodeA + `,connector="shop"`
-	retained    = "kafka_connect_capture_slot_retained_bytes{" + ofConnector
-	lastPoint   = "millrace_backup_last_point_timestamp_seconds{"
+	lastPoint  = "millrace_backup_last_point_timestamp_seconds{"
 )
 
+// incidents are those of the rules that use other metrics than millrace_findings.
 var incidents = map[string]incident{
 	"MillraceNodeDown": {[]string{
 		"up{" + nodeA + "} 1x29 0x30", "millrace_build_info{" + nodeA + `,version="v1"} 1x29 stale`,
@@ -47,113 +45,101 @@ var incidents = map[string]incident{
 		`up{job="n",instance="c"} 1x9 stale`, `millrace_build_info{job="n",instance="c"} 1x9 stale`,
 		controller + `fencedbrokercount{job="n",instance="d"} 0x60`,
 	}, nodeA, "Node a is missing"},
-	"MillraceNoController": {[]string{
-		controller + "activecontrollercount{" + nodeA + "} 1x29 0x30", controller + "activecontrollercount{" + nodeB + "} 0x60",
-		controller + `activecontrollercount{job="another cluster",instance="c"} 1x60`,
-	}, `job="m"`, "Cluster m has no active controller"},
-	"MillraceBrokerFenced": {[]string{
-		controller + "fencedbrokercount{" + nodeA + becomes1, controller + "fencedbrokercount{" + nodeB + becomes1,
-	}, `job="m"`, "Cluster m has fenced brokers"},
-	"MillracePartitionsOffline": {[]string{
-		controller + "offlinepartitionscount{" + nodeA + becomes1, controller + "offlinepartitionscount{" + nodeB + becomes1,
-	}, `job="m"`, "Cluster m has partitions without a leader"},
-	"MillraceUnderMinISR": {[]string{replicas + "underminisrpartitioncount{" + nodeA + becomes1},
-		nodeA, "Node a leads partitions below min.insync.replicas"},
-	"MillraceUnderReplicated": {[]string{ // a restart in minute 5 is no incident, and a change of leader does not end one
-		replicas + "underreplicatedpartitions{" + nodeA + "} 0x4 9x2 0x21 1x4 0x25",
-		replicas + "underreplicatedpartitions{" + nodeB + "} 0x34 1x25",
-	}, `job="m"`, "Cluster m has under-replicated partitions"},
-	"MillraceUncleanElection": {[]string{"kafka_controller_controllerstats_uncleanleaderelections_total{" + nodeA + "} 2x29 3x30"},
-		nodeA, "Cluster m had an unclean leader election"},
-	"MillraceReplicasOffline": {[]string{replicas + "offlinereplicacount{" + nodeA + becomes1}, nodeA, "Node a has offline replicas"},
-	"MillraceTieredRecordsMissing": {[]string{`millrace_tier_missing_offsets{topic="t",` + nodeA + becomes1},
-		`topic="t",` + nodeA, "Topic t lacks records in object storage"},
-	"MillraceDiskFailed": {[]string{"kafka_log_logmanager_offlinelogdirectorycount{" + nodeA + becomes1},
-		nodeA, "Node a has an offline log directory"},
-	"MillraceDiskFull": {[]string{disk + "full{" + directory + becomes1}, directory, "Directory /data on a is full"},
-	"MillraceDiskNearlyFull": {[]string{disk + "free_bytes{" + directory + "} 11x29 9x30", disk + "total_bytes{" + directory + "} 100x60"},
-		directory, "Directory /data on a is nearly full"},
-	"MillraceDiskSlow": {[]string{
-		disk + "sync_seconds_bucket{" + directory + `,le="0.1"} 0+100x29 2900x30`,
-		disk + "sync_seconds_bucket{" + directory + `,le="1"} 0+100x60`,
-		disk + "sync_seconds_bucket{" + directory + `,le="+Inf"} 0+100x60`,
-	}, directory, "Directory /data on a syncs slowly"},
-	"MillraceRecordsDamaged": {[]string{disk + "damage_total{" + directory + becomes1}, directory, "Directory /data on a has damaged records"},
-	"MillraceGroupBehind": {[]string{"kafka_consumergroup_lag_seconds_max{" + ofGroup + "} 600x29 601x30"},
-		ofGroup, "Group billing is behind in orders"},
-	"MillraceTransactionHangs": {[]string{replicas + "partitionswithlatetransactionscount{" + nodeA + becomes1},
-		nodeA, "Node a has a hanging transaction"},
-	"MillraceShareLocksExpire": {[]string{"kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total{" + ofGroup + "} 0x4 1x24 2+1x30"},
-		ofGroup, "Locks of share group billing expire in orders"},
-	"MillraceMemoryUsedUp": {[]string{"millrace_memory_used_bytes{" + nodeA + "} 89x29 91x30", "millrace_memory_budget_bytes{" + nodeA + "} 100x60"},
-		nodeA, "Node a has used up its memory budget"},
-	"MillraceCaptureSlotGrows": {[]string{retained + "} 5000000000x29 5000000001x30"},
-		ofConnector, "The slot of connector shop keeps much of the write-ahead log"},
-	"MillraceCaptureSlotNearlyLost": {[]string{
-		retained + "} 40x29 60x30", "kafka_connect_capture_slot_headroom_bytes{" + ofConnector + "} 60x29 40x30",
-	},
-		ofConnector, "The slot of connector shop is nearly lost"},
-	"MillraceCompactionFails": {[]string{"kafka_log_logcleanermanager_uncleanable_partitions_count{" + directory + becomes1},
-		directory, "Directory /data on a has logs that cannot be compacted"},
-	"MillraceCompactionLate": {[]string{"kafka_log_logcleaner_max_compaction_delay_secs{" + nodeA + "} 3600x29 3601x30"},
-		nodeA, "Node a compacts late"},
+	"MillraceGroupBehind": {[]string{ // the group of node b is muted
+		"kafka_consumergroup_lag_seconds_max{" + ofGroup + "} 600x29 601x30",
+		"kafka_consumergroup_lag_seconds_max{" + nodeB + `,group="audit",topic="orders"} 601x60`,
+		findings("group.behind", "warning", true, nodeB) + "} 1x60", findings("group.behind", "warning", false, nodeB) + "} 0x60",
+	}, ofGroup, "Group billing is behind in orders"},
+	"MillraceShareLocksExpire": {[]string{ // another group of the node is muted
+		"kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total{" + ofGroup + "} 0x4 1x24 2+1x30",
+		findings("group.locks_expire", "warning", true, nodeA) + "} 1x60", findings("group.locks_expire", "warning", false, nodeA) + becomes1,
+	}, ofGroup, "Locks of share group billing expire in orders"},
 	"MillraceBackupOld": {[]string{ // one backup dies; the pod of another is replaced
 		lastPoint + nodeA + `,kind="loose"} 0+60x24 stale`,
 		lastPoint + nodeB + `,kind="loose",pod="1"} 0+60x9 stale`, lastPoint + nodeB + `,kind="loose",pod="2"} _x10 0 660+60x50`,
-	}, nodeA, "Backup a is old"},
-	"MillraceBackupNotExact": {[]string{lastPoint + nodeA + `,kind="loose"} 0+60x60`, lastPoint + nodeA + `,kind="exact"} 0+60x24 1440x35`},
-		nodeA, "Backup a writes no exact points"},
-	"MillraceBackupMissedRecords": {[]string{"millrace_backup_missed_offsets_total{" + nodeA + "} 7x19 0 7x8 9x30"}, // with a restart
-		nodeA, "Backup a has missed records"},
-	"MillraceBackupWarns": {[]string{"millrace_backup_warnings{" + nodeA + becomes1}, nodeA, "Backup a has warnings"},
+	}, nodeA, "backup.stalled in m"},
+}
+
+// findings returns a series of the gauge, without its closing brace.
+func findings(code, severity string, muted bool, target string) string {
+	return fmt.Sprintf(`millrace_findings{code=%q,severity=%q,muted="%t",%s`, code, severity, muted, target)
+}
+
+// incidentOf returns a finding of an alert's code. A note and a muted finding are there from the start.
+func incidentOf(a alert) incident {
+	code := a.Labels.Code
+	severity := finding.Code(code).Kind().Severity.String()
+	silent := []string{findings(code, "note", false, nodeA) + "} 1x60", findings(code, severity, true, nodeA) + "} 1x60"}
+	if strings.Contains(a.Annotations.Summary, "instance") {
+		return incident{append(silent, findings(code, severity, false, nodeA)+becomes1), nodeA, code + " on a"}
+	}
+	return incident{append(silent, // another node takes the finding over
+		findings(code, severity, false, nodeA)+"} 0x29 1 0x29", findings(code, severity, false, nodeB)+"} 0x30 1x29",
+	), `job="m"`, code + " in m"}
 }
 
 type object = map[string]any
 
 // TestEachAlertFires checks that an alert is silent in each minute before its incident has lasted long enough, and then fires once.
 func TestEachAlertFires(t *testing.T) {
-	all := alerts(t)
-	if len(all) != len(incidents) {
-		t.Errorf("there are %d alerts and %d incidents", len(all), len(incidents))
-	}
-	var tests []object
-	for _, a := range all {
+	untested := maps.Clone(incidents)
+	var tests []*unitTest
+	ofGauge := &unitTest{Name: "findings", Interval: "1m"} // one for all, since each test evaluates every rule
+	for _, a := range alerts(t) {
 		i, known := incidents[a.Alert]
-		if !known {
+		if known {
+			own := &unitTest{Name: a.Alert, Interval: "1m"}
+			own.add(t, a, i)
+			tests = append(tests, own)
+			delete(untested, a.Alert)
+		}
+		if strings.Contains(a.Expr, "(millrace_findings{code=\""+a.Labels.Code+`",muted="false"`) {
+			ofGauge.add(t, a, incidentOf(a))
+		} else if !known {
 			t.Fatalf("%s has no incident", a.Alert)
 		}
-		tests = append(tests, i.test(t, a))
+	}
+	for name := range untested {
+		t.Errorf("there is no alert %s", name)
 	}
 	rules, err := filepath.Abs(alertsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	promtool(t, object{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": tests}, "test", "rules")
+	promtool(t, object{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": append(tests, ofGauge)}, "test", "rules")
 }
 
-// test returns a unit test for promtool.
-func (i incident) test(t *testing.T, a alert) object {
+// unitTest is a test for promtool.
+type unitTest struct {
+	Name     string   `json:"name"`
+	Interval string   `json:"interval"`
+	Input    []object `json:"input_series"`
+	Checks   []object `json:"alert_rule_test"`
+}
+
+func (u *unitTest) add(t *testing.T, a alert, i incident) {
 	wait, err := time.ParseDuration(cmp.Or(a.For, "0m"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var input, checks []object
 	for _, line := range i.series {
 		series, values, _ := strings.Cut(line, "} ")
-		input = append(input, object{"series": series + "}", "values": values})
+		u.Input = append(u.Input, object{"series": series + "}", "values": values})
 	}
 	due := 30 + int(wait.Minutes())
 	for minute := range due {
-		checks = append(checks, object{"eval_time": fmt.Sprint(minute, "m"), "alertname": a.Alert})
+		u.Checks = append(u.Checks, object{"eval_time": fmt.Sprint(minute, "m"), "alertname": a.Alert})
 	}
 	labels := object{"severity": a.Labels.Severity}
+	if a.Labels.Code != "" {
+		labels["code"] = a.Labels.Code
+	}
 	for pair := range strings.SplitSeq(i.labels, ",") {
 		label, value, _ := strings.Cut(pair, "=")
 		labels[label] = strings.Trim(value, `"`)
 	}
 	fired := object{"exp_labels": labels, "exp_annotations": object{"summary": i.summary, "description": a.Annotations.Description}}
-	checks = append(checks, object{"eval_time": fmt.Sprint(due, "m"), "alertname": a.Alert, "exp_alerts": []object{fired}})
-	return object{"name": a.Alert, "interval": "1m", "input_series": input, "alert_rule_test": checks}
+	u.Checks = append(u.Checks, object{"eval_time": fmt.Sprint(due, "m"), "alertname": a.Alert, "exp_alerts": []object{fired}})
 }
 
 func TestTheDashboardIsPromQL(t *testing.T) {

@@ -1,7 +1,7 @@
-# Alerts for Prometheus: name this file under rule_files. docs/operate/operations.md and backup-service.md have the same as tables.
-# A cluster is the nodes of one job and namespace.
+# Alerts for Prometheus: name this file under rule_files. docs/reference/findings.md explains them.
+# A cluster is the nodes of one job and namespace. `go generate ./internal/finding` writes this file.
 groups:
-  - name: millrace-cluster
+  - name: millrace
     rules:
       - alert: MillraceNodeDown
         expr: up == 0 and on (job, instance) max_over_time(millrace_build_info[1d])
@@ -19,212 +19,464 @@ groups:
           summary: Node {{ $labels.instance }} is missing
           description: >-
             A node that Prometheus has scraped within the last day is no target any more, as a pod that is pending or deleted, and it has not left its cluster.
-      - alert: MillraceNoController
-        expr: sum by (job, namespace) (kafka_controller_kafkacontroller_activecontrollercount) == 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: Cluster {{ $labels.job }} has no active controller
-          description: >-
-            No controller is active, so leaders and topics cannot change. Start a majority of the controllers.
-      - alert: MillraceBrokerFenced
-        expr: max by (job, namespace) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
+      - alert: MillraceBackupWarns
+        expr: max by (job, namespace) (millrace_findings{code="backup.incomplete",muted="false",severity!="note"}) > 0
         for: 10m
-        labels: {severity: warning}
+        labels: {severity: warning, code: backup.incomplete}
         annotations:
-          summary: Cluster {{ $labels.job }} has fenced brokers
+          summary: backup.incomplete in {{ $labels.job }}
           description: >-
-            A registered broker is away. `millrace cluster status` names it.
-      - alert: MillracePartitionsOffline
-        expr: max by (job, namespace) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
-        for: 1m
-        labels: {severity: critical}
+            The points lack something, such as a topic or the keys of users. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBackupMissedRecords
+        expr: max by (job, namespace) (millrace_findings{code="backup.missed_records",muted="false",severity!="note"}) > 0
+        labels: {severity: warning, code: backup.missed_records}
         annotations:
-          summary: Cluster {{ $labels.job }} has partitions without a leader
+          summary: backup.missed_records in {{ $labels.job }}
           description: >-
-            Partitions have no leader: clients can neither write nor read them.
-      - alert: MillraceUnderMinISR
-        expr: kafka_server_replicamanager_underminisrpartitioncount > 0
+            The cluster has deleted records before the backup copied them. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBackupNotExact
+        expr: max by (job, namespace) (millrace_findings{code="backup.not_exact",muted="false",severity!="note"}) > 0
+        labels: {severity: warning, code: backup.not_exact}
+        annotations:
+          summary: backup.not_exact in {{ $labels.job }}
+          description: >-
+            The recent points are loose, so a restore goes further back or repeats transactions. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBackupOld
+        expr: max by (job, namespace) (millrace_findings{code="backup.stalled",muted="false",severity!="note"}) > 0 or time() - max by (job, namespace, instance) (max_over_time(millrace_backup_last_point_timestamp_seconds{kind="loose"}[1w])) > 300 unless on (job, instance) millrace_backup_last_point_timestamp_seconds{kind="loose"}
+        for: 8m
+        labels: {severity: critical, code: backup.stalled}
+        annotations:
+          summary: backup.stalled in {{ $labels.job }}
+          description: >-
+            An exact or loose point is overdue, and the backup copies nothing, or has been behind for ten minutes. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBackupUnrestorable
+        expr: max by (job, namespace) (millrace_findings{code="backup.unrestorable",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: backup.unrestorable}
+        annotations:
+          summary: backup.unrestorable in {{ $labels.job }}
+          description: >-
+            The newest points of a backup cannot be restored or trusted, because an object that they need is lost or damaged. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBalanceBlocked
+        expr: max by (job, namespace) (millrace_findings{code="balance.blocked",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: balance.blocked}
+        annotations:
+          summary: balance.blocked in {{ $labels.job }}
+          description: >-
+            The balancer should move replicas and cannot. It is a note during a roll, and while the moves only wait for their time. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceCaptureSlotNearlyLost
+        expr: max by (job, namespace) (millrace_findings{code="capture.slot_at_risk",muted="false",severity!="note"}) > 0
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: critical, code: capture.slot_at_risk}
         annotations:
-          summary: Node {{ $labels.instance }} leads partitions below min.insync.replicas
+          summary: capture.slot_at_risk in {{ $labels.job }}
           description: >-
-            Partitions that this node leads have fewer replicas in sync than `min.insync.replicas`: writes with `acks=all` are refused.
-      - alert: MillraceUnderReplicated
-        expr: sum by (job, namespace) (kafka_server_replicamanager_underreplicatedpartitions) > 0
-        for: 15m
-        labels: {severity: warning}
+            A slot has used half of max_slot_wal_keep_size, or all of it. At that limit the database gives it up, and changes are lost. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceCaptureSlotGrows
+        expr: max by (job, namespace) (millrace_findings{code="capture.slot_grows",muted="false",severity!="note"}) > 0
+        labels: {severity: warning, code: capture.slot_grows}
         annotations:
-          summary: Cluster {{ $labels.job }} has under-replicated partitions
+          summary: capture.slot_grows in {{ $labels.job }}
           description: >-
-            Replicas are behind for longer than a restart takes.
-      - alert: MillraceUncleanElection
-        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[1h]) > 0
-        labels: {severity: critical}
-        annotations:
-          summary: Cluster {{ $labels.job }} had an unclean leader election
-          description: >-
-            A replica that was not in sync became a leader: records may be lost.
-      - alert: MillraceReplicasOffline
-        expr: kafka_server_replicamanager_offlinereplicacount > 0
+            A slot keeps more than 5 GB of the write-ahead log, so the database's disk fills. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceCheckUnknown
+        expr: max by (job, namespace) (millrace_findings{code="check.unknown",muted="false",severity!="note"}) > 0
         for: 5m
-        labels: {severity: critical}
+        labels: {severity: warning, code: check.unknown}
         annotations:
-          summary: Node {{ $labels.instance }} has offline replicas
+          summary: check.unknown in {{ $labels.job }}
           description: >-
-            Replicas on this node are damaged, or their directory is offline.
-      - alert: MillraceTieredRecordsMissing
-        expr: millrace_tier_missing_offsets > 0
+            A check could not be made, so what it checks may be wrong. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceClusterMixedReleases
+        expr: max by (job, namespace) (millrace_findings{code="cluster.mixed_releases",muted="false",severity!="note"}) > 0
         for: 5m
-        labels: {severity: critical}
+        labels: {severity: warning, code: cluster.mixed_releases}
         annotations:
-          summary: Topic {{ $labels.topic }} lacks records in object storage
+          summary: cluster.mixed_releases in {{ $labels.job }}
           description: >-
-            Object storage lacks records of a topic, and consumers get an error for them. `millrace cluster status` names the offsets.
-      - alert: MillraceDiskFailed
-        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
-        labels: {severity: critical}
+            The nodes run different releases, and new features wait for the oldest. Within 5 minutes of a stop or a start this is a note. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceConnectorFailed
+        expr: max by (job, namespace) (millrace_findings{code="connector.failed",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: connector.failed}
         annotations:
-          summary: Node {{ $labels.instance }} has an offline log directory
+          summary: connector.failed in {{ $labels.job }}
           description: >-
-            A disk has failed.
-      - alert: MillraceDiskFull
-        expr: millrace_log_directory_full == 1
-        labels: {severity: critical}
-        annotations:
-          summary: Directory {{ $labels.log_directory }} on {{ $labels.instance }} is full
-          description: >-
-            A disk is full: writes are refused, reads continue.
-      - alert: MillraceDiskNearlyFull
-        expr: millrace_log_directory_free_bytes / millrace_log_directory_total_bytes < 0.1
+            A connector or one of its tasks has failed, and restarts have not helped. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceConnectorMissedRecords
+        expr: max by (job, namespace) (millrace_findings{code="connector.missed_records",muted="false",severity!="note"}) > 0
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, code: connector.missed_records}
         annotations:
-          summary: Directory {{ $labels.log_directory }} on {{ $labels.instance }} is nearly full
+          summary: connector.missed_records in {{ $labels.job }}
           description: >-
-            Less than a tenth of a disk is free.
-      - alert: MillraceDiskSlow
-        expr: histogram_quantile(0.99, rate(millrace_log_directory_sync_seconds_bucket[5m])) > 0.5
-        for: 10m
-        labels: {severity: warning}
+            The cluster has deleted records before a sink read them. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceConnectorNeedsAttention
+        expr: max by (job, namespace) (millrace_findings{code="connector.needs_attention",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: connector.needs_attention}
         annotations:
-          summary: Directory {{ $labels.log_directory }} on {{ $labels.instance }} syncs slowly
+          summary: connector.needs_attention in {{ $labels.job }}
           description: >-
-            A disk is slow: acknowledgements of class `disk` wait for its syncs.
+            A connector reports a problem in the other system, such as a table whose changes are not captured. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceConnectorStalled
+        expr: max by (job, namespace) (millrace_findings{code="connector.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: connector.stalled}
+        annotations:
+          summary: connector.stalled in {{ $labels.job }}
+          description: >-
+            A task retries, has no worker, or stands still while records or changes wait for it. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceCoordinatorStalled
+        expr: max by (job, namespace) (millrace_findings{code="coordinator.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: coordinator.stalled}
+        annotations:
+          summary: coordinator.stalled in {{ $labels.job }}
+          description: >-
+            A coordinator does not finish loading its partition, so the groups or transactions in it are not served. `millrace doctor` names the subject and the remedy.
       - alert: MillraceRecordsDamaged
-        expr: increase(millrace_log_directory_damage_total[1h]) > 0
-        labels: {severity: critical}
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.damage_found",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: disk.damage_found}
         annotations:
-          summary: Directory {{ $labels.log_directory }} on {{ $labels.instance }} has damaged records
+          summary: disk.damage_found on {{ $labels.instance }}
           description: >-
-            Recovery or the scrubber found damaged records.
-      - alert: MillraceGroupBehind
-        expr: kafka_consumergroup_lag_seconds_max > 600
+            Within the last hour, a node has found damaged or unreadable records. A replica may have been copied anew since. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceDiskFailed
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.failed",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: disk.failed}
+        annotations:
+          summary: disk.failed on {{ $labels.instance }}
+          description: >-
+            A log directory is offline, and its replicas with it. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceDiskFull
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.full",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: disk.full}
+        annotations:
+          summary: disk.full on {{ $labels.instance }}
+          description: >-
+            A disk refuses writes, or less than 1 % of it is free. Reads and deletion continue. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceDiskNearlyFull
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.nearly_full",muted="false",severity!="note"}) > 0
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, code: disk.nearly_full}
+        annotations:
+          summary: disk.nearly_full on {{ $labels.instance }}
+          description: >-
+            Less than 10 % of a disk is free. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceDiskSlow
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.slow",muted="false",severity!="note"}) > 0
+        labels: {severity: warning, code: disk.slow}
+        annotations:
+          summary: disk.slow on {{ $labels.instance }}
+          description: >-
+            More than 1 % of a disk's syncs take over half a second, and acknowledgements wait for them. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceDiskStalled
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: disk.stalled}
+        annotations:
+          summary: disk.stalled on {{ $labels.instance }}
+          description: >-
+            A sync or a write has taken longer than log.sync.stall.timeout.ms. Nothing that waits for it is acknowledged. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceDiskWorkStalled
+        expr: max by (job, namespace, instance) (millrace_findings{code="disk.work_stalled",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: disk.work_stalled}
+        annotations:
+          summary: disk.work_stalled on {{ $labels.instance }}
+          description: >-
+            Retention, or the creation and deletion of logs, does not advance in a log directory. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceGroupBehind
+        expr: kafka_consumergroup_lag_seconds_max > 600 unless on (job, instance) (millrace_findings{code="group.behind",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.behind",muted="false",severity!="note"} > 0)
+        for: 5m
+        labels: {severity: warning, code: group.behind}
         annotations:
           summary: Group {{ $labels.group }} is behind in {{ $labels.topic }}
           description: >-
-            A group is behind; choose the limit for each application.
-      - alert: MillraceTransactionHangs
-        expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0
+            Records have waited for over ten minutes for a group that has members, or that has committed within a day. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceGroupDeadLettersFailing
+        expr: max by (job, namespace) (millrace_findings{code="group.dead_letters_failing",muted="false",severity!="note"}) > 0
         for: 5m
-        labels: {severity: critical}
+        labels: {severity: warning, code: group.dead_letters_failing}
         annotations:
-          summary: Node {{ $labels.instance }} has a hanging transaction
+          summary: group.dead_letters_failing in {{ $labels.job }}
           description: >-
-            A transaction hangs: consumers that read committed records only get nothing after it. `millrace txn list --hanging` names it.
+            A share group names a dead-letter topic that cannot be used, so its failed records are archived without a dead letter. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceGroupDeadLettersLost
+        expr: max by (job, namespace) (millrace_findings{code="group.dead_letters_lost",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: group.dead_letters_lost}
+        annotations:
+          summary: group.dead_letters_lost in {{ $labels.job }}
+          description: >-
+            Within the last hour, failed records of a share group were archived without a dead letter. `millrace doctor` names the subject and the remedy.
       - alert: MillraceShareLocksExpire
-        expr: rate(kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total[5m]) > 0
+        expr: rate(kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total[5m]) > 0 unless on (job, instance) (millrace_findings{code="group.locks_expire",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.locks_expire",muted="false",severity!="note"} > 0)
         for: 10m
-        labels: {severity: warning}
+        labels: {severity: warning, code: group.locks_expire}
         annotations:
           summary: Locks of share group {{ $labels.group }} expire in {{ $labels.topic }}
           description: >-
-            Members of a share group take longer than `share.record.lock.duration.ms`, or die: their records are delivered again.
+            Members of a share group keep taking longer than their locks last, or die, so records are delivered again. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceGroupLosingRecords
+        expr: max by (job, namespace) (millrace_findings{code="group.losing_records",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: group.losing_records}
+        annotations:
+          summary: group.losing_records in {{ $labels.job }}
+          description: >-
+            Retention deletes records before a running group has read them. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceGroupStuck
+        expr: max by (job, namespace) (millrace_findings{code="group.stuck",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: group.stuck}
+        annotations:
+          summary: group.stuck in {{ $labels.job }}
+          description: >-
+            Records wait in a partition, and the member that has it commits nothing. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceLinkIncomplete
+        expr: max by (job, namespace) (millrace_findings{code="link.incomplete",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: link.incomplete}
+        annotations:
+          summary: link.incomplete in {{ $labels.job }}
+          description: >-
+            A link cannot create a topic that it should copy, or cannot keep its partitions and settings up to date. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceLinkMissedRecords
+        expr: max by (job, namespace) (millrace_findings{code="link.missed_records",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: link.missed_records}
+        annotations:
+          summary: link.missed_records in {{ $labels.job }}
+          description: >-
+            Within the last hour, the source has deleted records before a link copied them. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceLinkStalled
+        expr: max by (job, namespace) (millrace_findings{code="link.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: link.stalled}
+        annotations:
+          summary: link.stalled in {{ $labels.job }}
+          description: >-
+            A link that is not paused does not copy records, topics or offsets of its source. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceLinkStopped
+        expr: max by (job, namespace) (millrace_findings{code="link.stopped",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: link.stopped}
+        annotations:
+          summary: link.stopped in {{ $labels.job }}
+          description: >-
+            A linked partition has stopped copying, and needs a decision. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceMirrorLostRecords
+        expr: max by (job, namespace) (millrace_findings{code="mirror.lost_records",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: mirror.lost_records}
+        annotations:
+          summary: mirror.lost_records in {{ $labels.job }}
+          description: >-
+            The source has deleted records before a flow copied them, or the target has lost their copies. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceMirrorStalled
+        expr: max by (job, namespace) (millrace_findings{code="mirror.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: mirror.stalled}
+        annotations:
+          summary: mirror.stalled in {{ $labels.job }}
+          description: >-
+            A flow copies nothing although the source has more records, cannot reach a cluster, or has a connector that does not run. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceMirrorTopicsHidden
+        expr: max by (job, namespace) (millrace_findings{code="mirror.topics_hidden",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: mirror.topics_hidden}
+        annotations:
+          summary: mirror.topics_hidden in {{ $labels.job }}
+          description: >-
+            A flow has lost its rights to topics that it has copied before, so it copies them no more. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBrokerFenced
+        expr: max by (job, namespace) (millrace_findings{code="node.down",muted="false",severity!="note"}) > 0
+        for: 10m
+        labels: {severity: warning, code: node.down}
+        annotations:
+          summary: node.down in {{ $labels.job }}
+          description: >-
+            A broker is fenced, or the leader of the metadata quorum does not hear a controller. For 5 minutes after a clean stop this is a note. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeErrorLogged
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.error_logged",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: node.error_logged}
+        annotations:
+          summary: node.error_logged on {{ $labels.instance }}
+          description: >-
+            Within the last hour, a node has logged an error that has no code of its own. `millrace doctor` names the subject and the remedy.
       - alert: MillraceMemoryUsedUp
-        expr: millrace_memory_used_bytes / millrace_memory_budget_bytes > 0.9
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.memory_used_up",muted="false",severity!="note"}) > 0
+        labels: {severity: warning, code: node.memory_used_up}
+        annotations:
+          summary: node.memory_used_up on {{ $labels.instance }}
+          description: >-
+            A node uses more than 90 % of its memory budget, so clients wait for memory. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeMetadataStalled
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.metadata_stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: node.metadata_stalled}
+        annotations:
+          summary: node.metadata_stalled on {{ $labels.instance }}
+          description: >-
+            A node does not take the cluster's metadata, so it misses new topics, leaders and settings. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeStartStalled
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.start_stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: node.start_stalled}
+        annotations:
+          summary: node.start_stalled on {{ $labels.instance }}
+          description: >-
+            The start of a node does not advance, so it serves no clients. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeTlsUnusable
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.tls_unusable",muted="false",severity!="note"}) > 0
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: warning, code: node.tls_unusable}
         annotations:
-          summary: Node {{ $labels.instance }} has used up its memory budget
+          summary: node.tls_unusable on {{ $labels.instance }}
           description: >-
-            Clients wait for memory (`millrace_memory_waits_total` counts them): raise `memory.budget.bytes` or `--memory`, or find the
-            clients that use it (`/metrics` has bytes by listener).
-  - name: millrace-capture
-    rules:
-      - alert: MillraceCaptureSlotGrows
-        expr: kafka_connect_capture_slot_retained_bytes > 5e9
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: The slot of connector {{ $labels.connector }} keeps much of the write-ahead log
-          description: >-
-            The database's disk fills because the connector is stopped, has failed or is behind, or a transaction stays open.
-            `millrace connect explain NAME` shows the connector's state.
-      - alert: MillraceCaptureSlotNearlyLost
-        expr: kafka_connect_capture_slot_headroom_bytes < kafka_connect_capture_slot_retained_bytes
+            New TLS files or settings cannot be used. The former ones stay until the node stops, and it would not start again. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceUnderMinISR
+        expr: max by (job, namespace) (millrace_findings{code="partition.below_min_isr",muted="false",severity!="note"}) > 0
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: critical, code: partition.below_min_isr}
         annotations:
-          summary: The slot of connector {{ $labels.connector }} is nearly lost
+          summary: partition.below_min_isr in {{ $labels.job }}
           description: >-
-            The slot has used half of `max_slot_wal_keep_size`. At that limit the database gives it up, and changes are lost: get the
-            connector running, or raise the limit.
-  - name: millrace-compaction
-    rules:
-      - alert: MillraceCompactionFails
-        expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: Directory {{ $labels.log_directory }} on {{ $labels.instance }} has logs that cannot be compacted
-          description: >-
-            Logs cannot be compacted, and grow. `millrace_log_uncleanable` names them, the node's log says why, and `millrace log check
-            DIR` where. The others are compacted, and these are tried again every ten minutes.
+            A partition has fewer replicas in sync than min.insync.replicas, so writes with acks=all are refused. `millrace doctor` names the subject and the remedy.
       - alert: MillraceCompactionLate
-        expr: kafka_log_logcleaner_max_compaction_delay_secs > 3600
-        for: 15m
-        labels: {severity: warning}
+        expr: max by (job, namespace) (millrace_findings{code="partition.compaction_late",muted="false",severity!="note"}) > 0
+        labels: {severity: warning, code: partition.compaction_late}
         annotations:
-          summary: Node {{ $labels.instance }} compacts late
+          summary: partition.compaction_late in {{ $labels.job }}
           description: >-
-            Records stay longer than `max.compaction.lag.ms` says: there is too little memory or too few threads, or a transaction is
-            open.
-  - name: millrace-backup
-    rules:
-      - alert: MillraceBackupOld
-        expr: time() - max by (job, namespace, instance) (max_over_time(millrace_backup_last_point_timestamp_seconds{kind="loose"}[1w])) > 300
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: Backup {{ $labels.instance }} is old
-          description: >-
-            The newest exact or loose point is older than five minutes: the backup has stopped, is behind, or cannot reach its
-            store. Its log and `millrace backup status` say which.
-      - alert: MillraceBackupNotExact
-        expr: millrace_backup_last_point_timestamp_seconds{kind="loose"} - ignoring (kind) millrace_backup_last_point_timestamp_seconds{kind="exact"} > 300
+            Records stay uncompacted for over an hour beyond max.compaction.lag.ms. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceCompactionFails
+        expr: max by (job, namespace) (millrace_findings{code="partition.compaction_stalled",muted="false",severity!="note"}) > 0
         for: 10m
-        labels: {severity: warning}
+        labels: {severity: warning, code: partition.compaction_stalled}
         annotations:
-          summary: Backup {{ $labels.instance }} writes no exact points
+          summary: partition.compaction_stalled in {{ $labels.job }}
           description: >-
-            The recent points are loose, so a restore goes further back or repeats transactions. `millrace backup status` says
-            why.
-      # The count outlives the process, and is 0 while that starts: increase() would fire after each restart.
-      - alert: MillraceBackupMissedRecords
-        expr: max by (job, namespace, instance) (millrace_backup_missed_offsets_total) > max by (job, namespace, instance) (max_over_time(millrace_backup_missed_offsets_total[1w] offset 15m))
-        labels: {severity: warning}
+            The compaction of a log fails or does not advance, so the log grows. A failed one is tried again every ten minutes. `millrace doctor` names the subject and the remedy.
+      - alert: MillracePartitionsOffline
+        expr: max by (job, namespace) (millrace_findings{code="partition.no_leader",muted="false",severity!="note"}) > 0
+        for: 1m
+        labels: {severity: critical, code: partition.no_leader}
         annotations:
-          summary: Backup {{ $labels.instance }} has missed records
+          summary: partition.no_leader in {{ $labels.job }}
           description: >-
-            The cluster deleted records before the backup copied them. Raise their retention, or `--rate`.
-      - alert: MillraceBackupWarns
-        expr: millrace_backup_warnings > 0
+            A partition has no leader, so clients can neither write to it nor read from it. `millrace doctor` names the subject and the remedy.
+      - alert: MillracePartitionStalled
+        expr: max by (job, namespace) (millrace_findings{code="partition.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: partition.stalled}
+        annotations:
+          summary: partition.stalled in {{ $labels.job }}
+          description: >-
+            The leader of a partition does not advance, and requests wait for it. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceTransactionHangs
+        expr: max by (job, namespace) (millrace_findings{code="partition.transaction_hangs",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: critical, code: partition.transaction_hangs}
+        annotations:
+          summary: partition.transaction_hangs in {{ $labels.job }}
+          description: >-
+            A transaction is open for longer than any may be. Consumers with read_committed get nothing after it. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceUncleanElection
+        expr: max by (job, namespace) (millrace_findings{code="partition.unclean_election",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: partition.unclean_election}
+        annotations:
+          summary: partition.unclean_election in {{ $labels.job }}
+          description: >-
+            A replica that was not in sync became the leader within the last hour. Acknowledged records may be lost. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceUnderReplicated
+        expr: max by (job, namespace) (millrace_findings{code="partition.under_replicated",muted="false",severity!="note"}) > 0
         for: 15m
-        labels: {severity: warning}
+        labels: {severity: warning, code: partition.under_replicated}
         annotations:
-          summary: Backup {{ $labels.instance }} has warnings
+          summary: partition.under_replicated in {{ $labels.job }}
           description: >-
-            The points lack something, such as a topic or the keys of users. `millrace backup status` names it.
+            A replica on a running broker is not in sync. For 5 minutes after a clean stop of that broker this is a note. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNoController
+        expr: max by (job, namespace) (millrace_findings{code="quorum.no_leader",muted="false",severity!="note"}) > 0
+        for: 2m
+        labels: {severity: critical, code: quorum.no_leader}
+        annotations:
+          summary: quorum.no_leader in {{ $labels.job }}
+          description: >-
+            A node knows no leader of the metadata quorum. Without one, no partition gets a new leader and no topic changes. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceQuorumNoMargin
+        expr: max by (job, namespace) (millrace_findings{code="quorum.no_margin",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: quorum.no_margin}
+        annotations:
+          summary: quorum.no_margin in {{ $labels.job }}
+          description: >-
+            A voter is down, and the quorum would not survive the loss of another one. Without that vote it would. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceQuorumVoterLost
+        expr: max by (job, namespace) (millrace_findings{code="quorum.voter_lost",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: quorum.voter_lost}
+        annotations:
+          summary: quorum.voter_lost in {{ $labels.job }}
+          description: >-
+            A controller runs on a new disk, and its vote belongs to the former one. The quorum counts it as lost. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceRegistryStalled
+        expr: max by (job, namespace) (millrace_findings{code="registry.stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: registry.stalled}
+        annotations:
+          summary: registry.stalled in {{ $labels.job }}
+          description: >-
+            A schema registry cannot read its topic to the end, has no leader, or has its schemas only in memory. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceReplicasOffline
+        expr: max by (job, namespace, instance) (millrace_findings{code="replica.damaged",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: critical, code: replica.damaged}
+        annotations:
+          summary: replica.damaged on {{ $labels.instance }}
+          description: >-
+            A replica lacks records that it had, or its log cannot be opened. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceReplicaRecordsCut
+        expr: max by (job, namespace, instance) (millrace_findings{code="replica.records_cut",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: replica.records_cut}
+        annotations:
+          summary: replica.records_cut on {{ $labels.instance }}
+          description: >-
+            Within the last hour, a follower has given up committed records on its leader's word. They stay aside for a day. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceReplicaStalled
+        expr: max by (job, namespace, instance) (millrace_findings{code="replica.stalled",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: replica.stalled}
+        annotations:
+          summary: replica.stalled on {{ $labels.instance }}
+          description: >-
+            A follower, or a move to another log directory, has records to copy and does not advance. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceServiceSilent
+        expr: max by (job, namespace) (millrace_findings{code="service.silent",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: service.silent}
+        annotations:
+          summary: service.silent in {{ $labels.job }}
+          description: >-
+            A service that has reported to the cluster has sent nothing for 45 s. For 5 minutes after a clean stop this is a note. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceServiceStartStalled
+        expr: max by (job, namespace) (millrace_findings{code="service.start_stalled",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: service.start_stalled}
+        annotations:
+          summary: service.start_stalled in {{ $labels.job }}
+          description: >-
+            A Connect worker or a schema registry does not finish its start, so it runs no connector and answers no request. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceTieredRecordsMissing
+        expr: max by (job, namespace) (millrace_findings{code="tier.hole",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: critical, code: tier.hole}
+        annotations:
+          summary: tier.hole in {{ $labels.job }}
+          description: >-
+            Object storage lacks records that nothing has deleted, and consumers get an error for them. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceTierNotConfigured
+        expr: max by (job, namespace) (millrace_findings{code="tier.not_configured",muted="false",severity!="note"}) > 0
+        labels: {severity: critical, code: tier.not_configured}
+        annotations:
+          summary: tier.not_configured in {{ $labels.job }}
+          description: >-
+            A broker without object storage leads a tiered topic, so clients cannot read its older records. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceTierUploadStalled
+        expr: max by (job, namespace) (millrace_findings{code="tier.upload_stalled",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: tier.upload_stalled}
+        annotations:
+          summary: tier.upload_stalled in {{ $labels.job }}
+          description: >-
+            A partition's work in object storage fails or does not advance, so its local log grows. `millrace doctor` names the subject and the remedy.

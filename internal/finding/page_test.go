@@ -1,0 +1,104 @@
+package finding
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+//go:generate go test . -run ^TestGeneratedFiles$ -update
+
+var update = flag.Bool("update", false, "write the files that are made from the catalogue, instead of comparing them")
+
+func TestGeneratedFiles(t *testing.T) {
+	for file, text := range map[string]string{
+		"../../docs/reference/findings.md":              page(),
+		"../../deploy/monitoring/alerts.yml":            alertsFile(),
+		"../../deploy/kubernetes/monitoring/rules.yaml": ruleFile(),
+	} {
+		if *update {
+			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if is, err := os.ReadFile(file); err != nil || string(is) != text {
+			t.Errorf("%s is not what the catalogue says now (%v): run go generate ./internal/finding", file, err)
+		}
+	}
+}
+
+// pageHead has ' for each backquote.
+const pageHead = `# Findings
+
+'millrace doctor', 'millrace cluster status', the overview of the console and the gauge 'millrace_findings{code,severity,muted}' show one
+list of findings. This page has all their codes. A code is never renamed.
+
+| severity | meaning |
+|---|---|
+| error | records are unavailable or at risk |
+| warning | act soon, or an application is at fault |
+| unknown | a check could not be made |
+| note | expected, as during a roll |
+
+A condition becomes a finding when it has lasted for the delay of its code, and the finding goes %s after the condition. An event,
+such as an unclean election, stays for %s. A printed remedy has the real names in place of the words in capitals, where it knows them.
+
+'go generate ./internal/finding' writes this page from the code.
+
+## Alerts
+
+[alerts.yml](../../deploy/monitoring/alerts.yml) has a rule for each code that nodes or services export, with the code as the label
+'code'. Notes and muted findings raise no alert. The gauge has no names of topics or groups: 'millrace doctor' prints them.
+A service reports to its cluster, whose active controller exports the findings. Beside Apache Kafka, scrape the service itself.
+
+These rules use other metrics too:
+
+| alert | fires |
+|---|---|
+`
+
+func page() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, strings.ReplaceAll(pageHead, "'", "`"), span(Linger), span(EventLife))
+	for _, a := range allAlerts() {
+		switch r := released[a.name]; {
+		case a.code == "":
+			fmt.Fprintf(&b, "| `%s` | %s It is %s after %s, and cannot be muted. |\n", a.name, a.description, a.severity, span(a.wait))
+		case r.named != "":
+			fmt.Fprintf(&b, "| `%s` | For each group and topic with `%s`, unless the node has muted all its findings of `%s`. |\n", a.name, r.named, a.code)
+		case r.also != "":
+			fmt.Fprintf(&b, "| `%s` | For `%s`, and for a backup that Prometheus has scraped within the last week and that is gone. |\n", a.name, a.code)
+		}
+	}
+	b.WriteString("\n## Codes\n")
+	for _, k := range Catalogue() {
+		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n- Severity: %s", k.Code, k.Meaning, k.Severity)
+		if k.Delay > 0 {
+			fmt.Fprintf(&b, ", after %s", span(k.Delay))
+		}
+		fmt.Fprintf(&b, ".\n- Remedy: %s\n", k.RemedyFor(""))
+		switch a, ok := alertOf(k); {
+		case k.OnlyClients:
+			b.WriteString("- No alert: only a client sees it.\n")
+		case ok && a.wait > 0:
+			fmt.Fprintf(&b, "- Alert: `%s`, %s, for %s.\n", a.name, a.severity, span(a.wait))
+		case ok:
+			fmt.Fprintf(&b, "- Alert: `%s`, %s.\n", a.name, a.severity)
+		}
+	}
+	return b.String()
+}
+
+// span writes a time in its largest whole unit.
+func span(d time.Duration) string {
+	switch {
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%d h", d/time.Hour)
+	case d%time.Minute == 0:
+		return fmt.Sprintf("%d min", d/time.Minute)
+	}
+	return fmt.Sprintf("%g s", d.Seconds())
+}
