@@ -24,6 +24,9 @@ func WithSourceNetwork(dial func(ctx context.Context, address string) (net.Conn,
 // WithStoreDisk has the directory for tiered segments lie on another disk than the machine's. Several nodes may share the disk.
 func WithStoreDisk(d *Disk) Option { return func(s *Server) { s.around.store = d.files() } }
 
+// AsRelease has the node tell its cluster another version than its own, so that a test can mix releases.
+func AsRelease(version string) Option { return func(s *Server) { s.version = version } }
+
 // WithMemoryHTTP has the node serve metrics and health to DialHTTP, in place of http.listeners.
 func WithMemoryHTTP() Option {
 	return func(s *Server) { s.around.http = newMemoryListener(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}) }
