@@ -39,7 +39,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	if err != nil {
 		return p.fail("list the tiered segments of", err)
 	}
-	l := &loader{Partition: p, local: local, found: found, knewEarlierEpochs: local.EpochAt(local.Start-1) >= 0}
+	l := &loader{Partition: p, local: local, found: found}
 	l.indexed = slices.DeleteFunc(byLeader(found.segments), func(s *segment) bool { return s.indexSize == absent })
 	if again {
 		l.before = p.view.Load()
@@ -88,8 +88,6 @@ type loader struct {
 	found   listing
 	indexed []*segment // those with an index, in the order in which they were copied
 	before  *view      // nil unless readers have seen one
-	// knewEarlierEpochs is true if the local log itself has epochs below its start.
-	knewEarlierEpochs bool
 }
 
 func (l *loader) build(ctx context.Context) (*view, error) {
@@ -130,7 +128,7 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 		l.t.options.Log.Warn("this replica's retention had deleted records that were never copied; the partition begins behind them",
 			"partition", l.tp, "start", l.local.Start)
 		// The deleted records precede the log's first epoch. Segments of later epochs are of a dropped branch, and stay.
-		v = v.raised(floor{offset: l.local.Start, epoch: -1, leader: max(0, l.local.EpochAt(l.local.Start))})
+		v = v.raised(floor{l.local.Start, l.local.EpochAt(l.local.Start - 1), max(0, l.local.EpochAt(l.local.Start))})
 	}
 	v.epochs = l.local.Epochs[:len(l.local.Epochs)-countFrom(l.local.Epochs, v.end)]
 	v.mendable = l.mendable(v.holes())
@@ -140,7 +138,7 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 // warnOfGuessedStart logs a start that no object confirms. The store may have lost the oldest segments together with the start.
 func (l *loader) warnOfGuessedStart(v *view) {
 	start := v.start
-	if start < 0 && l.knewEarlierEpochs { // the log was tiered when it deleted its beginning, and the store has nothing
+	if start < 0 && l.local.EpochAt(l.local.Start-1) >= 0 { // the log was tiered when it deleted its beginning, and the store has nothing
 		start = l.local.Start
 	}
 	if start <= 0 || slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == startSuffix }) {

@@ -56,11 +56,11 @@ func (p *Partition) passTrimmed(end int64) {
 	}
 }
 
-// trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, so three things must agree: a leader has
-// marked this very start, the log was not tiered when it got it (it would have kept the epochs below), and no copy has come that far.
+// trimmedHere reports whether a hole is such a gap. The mark is the authority: retention had deleted up to it, so no record below
+// it is owed to a consumer. It applies only to a log that begins exactly there, and only until a copy has come that far.
 func (l *loader) trimmedHere(h Hole) bool {
 	start := l.local.Start
 	marked := slices.Contains(l.found.marks, mark{trimmedSuffix, start, undecided, -1})
 	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.end >= start })
-	return h.To == start && marked && !l.knewEarlierEpochs && !copied
+	return h.To == start && marked && !copied
 }

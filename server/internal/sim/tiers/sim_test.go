@@ -60,6 +60,7 @@ func TestRareSeeds(t *testing.T) {
 	for story, seed := range map[string]uint64{
 		"a former leader stores a lower start after a client has deleted up to the current one": 2002616,
 		"a replica whose retention had run ahead is elected beside a dropped branch":            2007192,
+		"a follower's log begins where it began in an earlier period":                           2009513,
 	} {
 		if _, err := run(t, seed, 0); err != nil {
 			t.Errorf("%s: %v", story, err)
