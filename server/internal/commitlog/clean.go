@@ -270,6 +270,11 @@ func (p *pass) run() error {
 	if err != nil {
 		return err
 	}
+	if p.decided > p.log.Flushed() { // a power loss must not drop a marker for whose transaction other values go
+		if err := p.log.syncFiles(); err != nil {
+			return err
+		}
+	}
 	if p.producers, err = p.log.lastBatches(); err != nil {
 		return err
 	}

@@ -541,3 +541,32 @@ func TestALossReachesToTheMarkersOfOpenTransactionsAndNoFurther(t *testing.T) {
 		t.Errorf("%+v, %v, want %+v", got, err, want)
 	}
 }
+
+// With durability=cache nothing else flushes the marker. A replica that lost it would abort the transaction, and lack both values.
+func TestTheMarkersOfALossSurviveAPowerLoss(t *testing.T) {
+	h := newHistory(t, 1)
+	h.config.SegmentBytes = 1 << 20
+	h.log.SetConfig(h.config)
+	for _, id := range []int64{-1, -1, -1, -1, 10} {
+		h.send(id)
+	}
+	if err := h.log.Roll(h.now); err != nil {
+		t.Fatal(err)
+	}
+	mustFlush(t, h.log)
+	active := fmt.Sprintf("%s/%020d.log", testDir, h.log.EndOffset())
+	h.end(10, true)
+	var durable []byte
+	o := h.options()
+	o.Keys = nil
+	o.Announce = func(Loss) (err error) {
+		durable, err = vfs.ReadFile(h.fs.CrashClone(vfs.CrashOptions{}), active)
+		return err
+	}
+	if _, err := h.log.Clean(context.Background(), o); err != nil {
+		t.Fatal(err)
+	}
+	if marker, _, err := record.SplitChecked(durable); err != nil || !marker.Control() {
+		t.Errorf("a power loss leaves %d bytes of the last segment: %v", len(durable), err)
+	}
+}

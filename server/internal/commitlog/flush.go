@@ -284,6 +284,11 @@ func (l *Log) SyncFiles() error {
 	if !l.needsJournal() {
 		return nil
 	}
+	return l.syncFiles()
+}
+
+// syncFiles makes all that was appended durable in the log's own files, beside the flushes of its directory.
+func (l *Log) syncFiles() error {
 	f, ok := l.beginFlush()
 	if !ok {
 		return nil
