@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
@@ -22,7 +21,7 @@ import (
 )
 
 func (c *Console) clusterRoutes() []route {
-	return slices.Concat([]route{answers("GET /api/cluster", anyRight, c.showCluster)}, c.historyRoutes(), c.flowRoutes())
+	return slices.Concat([]route{answers("GET /api/cluster", anyRight, c.showCluster)}, c.findingRoutes(), c.historyRoutes(), c.flowRoutes())
 }
 
 // troubleMost is how many partitions are listed that are in trouble; the counts have all.
@@ -239,38 +238,11 @@ func (c *Console) cluster(ctx context.Context) (kadm.Metadata, error) {
 	return c.metadata.get(ctx, c.asks, func(ctx context.Context) (kadm.Metadata, error) { return c.clusterNow(ctx) })
 }
 
-// clusterNow asks for the brokers, and for all topics or for one. The client's own functions may answer from a cache, which has
-// topics that were deleted a moment ago.
-func (c *Console) clusterNow(ctx context.Context, topics ...string) (m kadm.Metadata, err error) {
-	request := kmsg.NewPtrMetadataRequest()
-	for _, name := range topics {
-		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = &name
-		request.Topics = append(request.Topics, topic)
-	}
-	answer, err := request.RequestWith(ctx, c.client)
-	if err != nil {
-		return m, err
-	}
-	m.Controller, m.Topics = answer.ControllerID, make(kadm.TopicDetails, len(answer.Topics))
-	if answer.ClusterID != nil {
-		m.Cluster = *answer.ClusterID
-	}
-	for _, b := range answer.Brokers {
-		m.Brokers = append(m.Brokers, kadm.BrokerDetail{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
-	}
+// clusterNow asks for the brokers, and for all topics or for one.
+func (c *Console) clusterNow(ctx context.Context, topics ...string) (kadm.Metadata, error) {
+	m, err := health.Metadata(ctx, health.AnyBroker{Client: c.client}, topics...)
 	c.watch.sawBrokers(m.Brokers)
-	for _, t := range answer.Topics {
-		if t.Topic == nil {
-			continue
-		}
-		detail := kadm.TopicDetail{Topic: *t.Topic, ID: t.TopicID, IsInternal: t.IsInternal, Partitions: make(kadm.PartitionDetails, len(t.Partitions)), Err: kerr.ErrorForCode(t.ErrorCode)}
-		for _, p := range t.Partitions {
-			detail.Partitions[p.Partition] = kadm.PartitionDetail{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR}
-		}
-		m.Topics[*t.Topic] = detail
-	}
-	return m, nil
+	return m, err
 }
 
 // disk returns the log directories of the brokers.

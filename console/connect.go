@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"net/url"
 	"slices"
 	"strings"
@@ -129,11 +130,17 @@ func (c *Console) withWorker(do func(*call, *service) (any, error)) operation {
 }
 
 func listConnectors(r *call, w *service) (any, error) {
+	list, err := r.connectors(r.ctx, w)
+	return map[string]any{"connectors": list}, err
+}
+
+// connectors returns those of a Connect cluster that the user may see.
+func (r *call) connectors(ctx context.Context, w *service) ([]connectorView, error) {
 	var all map[string]struct {
 		Status connectorStatus `json:"status"`
 		Info   connectorInfo   `json:"info"`
 	}
-	if err := w.call(r.ctx, "GET", "/connectors?expand=status&expand=info", nil, &all); err != nil {
+	if err := w.call(ctx, "GET", "/connectors?expand=status&expand=info", nil, &all); err != nil {
 		return nil, err
 	}
 	list := []connectorView{}
@@ -143,7 +150,7 @@ func listConnectors(r *call, w *service) (any, error) {
 		}
 	}
 	slices.SortFunc(list, func(a, b connectorView) int { return strings.Compare(a.Name, b.Name) })
-	return map[string]any{"connectors": list}, nil
+	return list, nil
 }
 
 func showConnector(r *call, w *service) (any, error) {

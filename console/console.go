@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console/signon"
+	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/usage"
@@ -126,6 +127,7 @@ type Console struct {
 	client   *kgo.Client
 	writer   *live.Writer
 	admin    *kadm.Client
+	examiner *health.Examiner
 	reach    *reach
 	registry *registry // nil for none
 	workers  map[string]*service
@@ -139,6 +141,7 @@ type Console struct {
 	retention cached[map[string]retention]
 	groups    cached[[]*group]
 	quorum    cached[quorum]
+	report    cached[*health.Report]
 	backup    cached[backupStatus]
 	backedUp  cached[backedUpTopics]
 	clients   cached[*usage.Census]
@@ -214,6 +217,7 @@ func (s *site) open(id string, cfg Config) (err error) {
 		c.client.Close()
 		return err
 	}
+	c.examiner = health.NewExaminer(c.client, nodePatience)
 	c.admin = kadm.NewClient(c.client)
 	c.admin.SetTimeoutMillis(int32(callTimeout / time.Millisecond))
 	s.clusters = append(s.clusters, c)
@@ -246,6 +250,7 @@ func (c *Console) close() {
 	c.closing.Do(func() {
 		c.streams.close()
 		c.asks.close()
+		c.examiner.Close()
 		c.writer.Close()
 		c.client.Close()
 		if c.registry != nil {

@@ -93,7 +93,7 @@ func (c *Console) listGroups(r *call) (any, error) {
 	v.Groups = []groupLine{}
 	attention := r.URL.Query().Get("attention") == "true"
 	for _, g := range all {
-		if v.Workers = v.Workers || g.Protocol == "connect" && len(g.MemberList) > 0; !r.may(viewGroup, g.Name) {
+		if v.Workers = v.Workers || runsConnectors(g); !r.may(viewGroup, g.Name) {
 			continue
 		}
 		v.Total, v.Lag = v.Total+1, v.Lag+*cmp.Or(g.Lag, new(int64))

@@ -80,8 +80,8 @@ func save(t testing.TB, name, text string) string {
 	return file
 }
 
-// stuckLine is the first line of what needs attention, once that is the stuck group. A disk of the machine may be full before.
-const stuckLine = `(line => line?.includes('is stuck') && line)(document.querySelector('.attention > li')?.innerText)`
+// stuckLine is the finding about the stuck group.
+const stuckLine = `[...document.querySelectorAll('.finding')].find(f => f.innerText.includes('is stuck'))?.innerText`
 
 func TestAnOrderIsFoundAndAStuckGroupExplained(t *testing.T) {
 	t.Parallel()
@@ -122,9 +122,9 @@ func TestAnOrderIsFoundAndAStuckGroupExplained(t *testing.T) {
 	p.click("Overview")
 	if line := until[string](p, "the stuck group", stuckLine); !strings.Contains(line, "Group billing is stuck. The client ledger at 127.0.0.1 has committed nothing") ||
 		!strings.Contains(line, "200,000 records wait. The group has never committed there.") {
-		t.Errorf("the first line is %q", line)
+		t.Errorf("the finding is %q", line)
 	}
-	p.click("billing")
+	p.click("group billing")
 	p.see("Stuck.", "Oldest unread", "Last hour", "is stable with 1 member")
 	until[bool](p, "the graph of lag", `document.querySelector('svg[aria-label^="Lag since"][aria-label*="at most 200K"] .curve')?.getAttribute('d')`+" && true")
 }
@@ -185,9 +185,15 @@ func TestAKilledNodeAndALostMajorityAreNamed(t *testing.T) {
 	p.visit("/")
 	p.see("3 of 3")
 	nodes[2].Kill()
-	p.see("Broker 3 is offline at "+addrs[2], "2 of 3")
+	p.see("Broker 3 at "+addrs[2]+" is down", "2 of 3")
+	p.click("Mute")
+	p.click("Mute it")
+	p.see("muted until")
+	p.click("Unmute")
+	p.see("Mute")
 	nodes[1].Kill()
-	p.see("1 of 3 controllers answers: no majority.", "Broker 2 is offline at "+addrs[1])
+	p.see("1 of 3 controllers answers: no majority.", "quorum.no_leader", "Broker 2 advertises the address "+addrs[1])
+	p.pictures("findings")
 	p.click("Brokers")
 	p.see("no majority", addrs[1], addrs[2])
 }

@@ -73,9 +73,9 @@ func quietOverview(t *testing.T) string {
 		t.Fatal(err)
 	}
 	if 10*disk.Bavail < disk.Blocks {
-		return " free of "
+		return "disk.nearly_full"
 	}
-	return "All partitions are in sync"
+	return "Nothing needs attention"
 }
 
 func TestTopicFromCreationToDeletion(t *testing.T) {

@@ -1,28 +1,24 @@
 // The state of the cluster: its totals, what needs attention, the last hour, and the brokers.
 
 import { get, path } from '../api.js'
-import { problems } from '../attention.js'
 import { bytesIn, graphs, lagGraph, loadHistory, units } from '../chart.js'
 import { load } from '../cluster.js'
 import { h } from '../dom.js'
+import { findings } from '../findings.js'
 import { firstSteps } from '../first_steps.js'
 import { bytes, count, percent, rate } from '../format.js'
-import { facts, heading, icon, link, numbers, section } from '../parts.js'
+import { facts, heading, link, numbers, section } from '../parts.js'
 import { may } from '../session.js'
 import { brokerTable, used } from './brokers.js'
-import { loadConnectors } from './connectors.js'
-
-const loadGroups = signal => get('/groups?attention=true', signal)
 
 export default {
   title: 'Overview',
-  every: { groups: 1_000, cluster: 3_000, history: 3_000, connectors: 10_000, flows: 10_000 },
+  every: { findings: 2_000, groups: 1_000, cluster: 3_000, history: 3_000 },
   loads: page => ({
     cluster: load,
-    groups: loadGroups,
-    // `millrace up` starts its Connect worker with the first request, and this page should not start it.
-    connectors: async signal => (await loadGroups(signal)).workers ? loadConnectors(signal) : [],
-    ...may('cluster', 'view') && { history: loadHistory(page, ''), flows: signal => get('/flows', signal) },
+    findings: signal => get('/findings', signal),
+    groups: signal => get('/groups?attention=true', signal),
+    ...may('cluster', 'view') && { history: loadHistory(page, '') },
   }),
   draw: page => [
     heading('Overview'),
@@ -53,15 +49,12 @@ const about = ({ cluster, groups }) => section('Cluster', facts(
   cluster.version && ['Protocol of Kafka', cluster.version],
   ['Id', h('span', { class: 'mono' }, cluster.id)]))
 
-// attention lists the requests that failed, equal failures once, and then the problems.
+// attention lists the requests that failed, equal failures once, and then the findings. Old findings would hide that they are unknown now.
 function attention(page) {
-  const parts = ['cluster', 'groups', 'connectors', ...may('cluster', 'view') ? ['flows'] : []], failed = parts.filter(name => page.failed[name])
-  const found = problems(page.data), waiting = parts.some(name => !(name in page.data))
+  const failed = ['findings', 'cluster'].filter(name => page.failed[name])
   return [
     failed.filter((name, i) => !failed.slice(0, i).some(other => equal(page.failed[other], page.failed[name]))).map(name => page.part(name, () => null)),
-    found.length > 0 && h('ul', { class: 'attention' }, found.map(([grade, ...what]) => h('li', { class: `is-${grade}` }, icon('alarm'), h('div', ...what)))),
-    found.length + failed.length === 0 && (waiting ? h('p', { class: 'loading' }, 'Loading…') : h('p', { class: 'well' }, icon('tick'),
-      `All partitions are in sync, and ${page.data.groups.lag > 0 ? 'no group is stuck or falling behind' : 'no group has lag'}.`)),
+    !page.failed.findings && page.part('findings', answer => findings(page, answer)),
   ]
 }
 

@@ -25,6 +25,14 @@ spec:
             summary: Node {{ $labels.instance }} is missing
             description: >-
               A node that Prometheus has scraped within the last day is no target any more, as a pod that is pending or deleted, and it has not left its cluster.
+        - alert: MillraceAccessCertificateExpires
+          expr: max by (job, namespace) (millrace_findings{code="access.certificate_expires",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: access.certificate_expires}
+          annotations:
+            summary: access.certificate_expires in {{ $labels.job }}
+            description: >-
+              A certificate of a listener has expired, or expires within 30 days and is in the last quarter of its life. `millrace doctor` names the subject and the remedy.
         - alert: MillraceBackupWarns
           expr: max by (job, namespace) (millrace_findings{code="backup.incomplete",muted="false",severity!="note"}) > 0
           for: 10m

@@ -585,7 +585,7 @@ func TestDoctorGoesWhereBrokersSayTheyAre(t *testing.T) {
 	} {
 		s := newShell(t, kafkatest.Property("advertised.listeners", "PLAINTEXT://"+address))
 		code, out, _ := s.try("", "doctor")
-		if code != 1 || !strings.Contains(out, want) || !strings.Contains(out, "→ set advertised.listeners of broker 1") {
+		if code != 1 || !strings.Contains(out, want) || !strings.Contains(out, "set advertised.listeners of broker 1") {
 			t.Errorf("%s: code %d, and\n%s, not %q", address, code, out, want)
 		}
 	}

@@ -63,7 +63,7 @@ func TestAPlanIsShownWrittenAndCarriedOut(t *testing.T) {
 func TestDrainAndMode(t *testing.T) {
 	s := lopsided(t)
 	s.is(s.run("", "cluster", "balance"), "Balancing is off; only brokers that drain are emptied. Nothing moves.\n")
-	s.until(`warning +balance +balancing is off[^$]*--mode needed`, "doctor")
+	s.until(`note +balance +balancing is off[^$]*--mode needed`, "doctor")
 	s.fails(1, "the cluster has no broker 7", "", "cluster", "drain", "7")
 	s.fails(1, "broker 1 does not drain", "", "cluster", "drain", "1", "--cancel")
 

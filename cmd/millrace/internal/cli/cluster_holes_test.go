@@ -38,5 +38,5 @@ func TestStatusAndDoctorNameWhatObjectStorageLacks(t *testing.T) {
 	}
 	s.cluster.StartNode(1)
 	s.until(`Missing in object storage:\nTOPIC.*\nt +0 +1 +1\n`, "cluster", "status")
-	s.until(`error +partitions +object storage lacks records of t-0 at 1 to 1`, "doctor")
+	s.until(`error +partitions .*\[tier.hole topic/t/partition/0`, "doctor")
 }

@@ -27,7 +27,7 @@ func TestDoctorAndStatusWithNodesDown(t *testing.T) {
 	s := newShell(t, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "3"))
 	s.cluster.CreateTopic("t", 3)
 	s.cluster.StopNode(3)
-	code, out := s.until(`warning +brokers +broker 3 at \S+ is down[^$]*ok +settings`, "doctor")
+	code, out := s.until(`note +brokers +broker 3 at \S+ is down[^$]*ok +settings`, "doctor")
 	if code != 0 || regexp.MustCompile(`replication.factor`).MatchString(out) {
 		t.Errorf("with one node down: code %d\n%s", code, out)
 	}
@@ -40,7 +40,7 @@ func TestDoctorAndStatusWithNodesDown(t *testing.T) {
 			t.Errorf("with two nodes down, %s is not in\n%s", want, out)
 		}
 	}
-	if code, out := s.until(`start broker 2 if it is down[^$]*error +controllers 1 of 3 controllers answers`, "doctor"); code != 1 {
+	if code, out := s.until(`Start broker 2 if it is down[^$]*error +controllers .*quorum.no_leader`, "doctor"); code != 1 {
 		t.Errorf("with two nodes down: code %d\n%s", code, out)
 	}
 }

@@ -24,7 +24,7 @@ func Command() *cobra.Command {
 		Args:    cobra.ArbitraryArgs,
 		RunE:    command.Parent,
 	}
-	cmd.AddCommand(infoCommand(), statusCommand(), balanceCommand(), drainCommand(), rollCommand())
+	cmd.AddCommand(infoCommand(), statusCommand(), muteCommand(), unmuteCommand(), forgetCommand(), balanceCommand(), drainCommand(), rollCommand())
 	return cmd
 }
 

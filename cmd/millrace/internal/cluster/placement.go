@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -27,15 +28,11 @@ func allMetadata(ctx context.Context, cl *command.Cluster) (*kmsg.MetadataRespon
 	if err != nil {
 		return nil, err
 	}
-	SortMetadata(meta)
-	return meta, nil
-}
-
-func SortMetadata(meta *kmsg.MetadataResponse) {
 	for _, t := range meta.Topics {
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 	}
 	slices.SortFunc(meta.Topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
+	return meta, nil
 }
 
 func ReadPlacement(ctx context.Context, cl *command.Cluster) (*placement, error) {
@@ -154,7 +151,7 @@ func (l *placement) leaveOut(ids []int32) error {
 type Arrivals map[kafka.TopicPartition][]int32
 
 func ReadArrivals(ctx context.Context, cl *command.Cluster) (Arrivals, error) {
-	ctx, cancel := context.WithTimeout(ctx, ReachTime)
+	ctx, cancel := context.WithTimeout(ctx, health.Patience)
 	defer cancel()
 	status, err := moves.Read(ctx, cl.Client)
 	if err != nil {

@@ -173,7 +173,7 @@ func (p plannedPlacement) printWaits(w io.Writer) {
 	if more := len(p.Waits) - shownPartitions; more > 0 {
 		fmt.Fprintf(w, "And %s more; --output json lists them.\n", command.Grouped(int64(more)))
 	}
-	for _, i := range p.Large[:min(len(p.Large), Named)] {
+	for _, i := range p.Large[:min(len(p.Large), namedPartitions)] {
 		fmt.Fprintf(w, "%s alone is more than half a broker's share: its topic needs more partitions.\n", p.Names[i])
 	}
 }
@@ -236,3 +236,6 @@ func (p plannedPlacement) json() planJSON {
 	}
 	return j
 }
+
+// namedPartitions is how many partitions a sentence names before it only counts them.
+const namedPartitions = 5

@@ -16,19 +16,23 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/finding"
 )
 
 func statusCommand() *cobra.Command {
 	var (
-		c   command.Connection
-		out command.OutputFlag
+		c     command.Connection
+		out   command.OutputFlag
+		check threshold
 	)
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the nodes of a cluster, and what is wrong with their data",
+		Short: "Show the nodes of a cluster, and its findings",
 		Long: `Status shows every node with its roles and its state, whether it leads the metadata quorum, and how many metadata records it lacks.
 Then it shows the partitions that have no leader or have replicas that are behind, the log directories that are offline, and
-the records that object storage lacks.
+the records that object storage lacks. The services that report to the cluster and the mutes follow, and last the findings, as doctor
+prints them.
 
   up           the broker answers, or the quorum's leader hears from the controller
   fenced       the controller has taken the broker out of service
@@ -38,19 +42,31 @@ the records that object storage lacks.
 
 Without a majority of the controllers the metadata does not change, so status says that the leaders and replicas it shows may be out of date.
 
-A controller whose disk was replaced serves, but has lost its vote until it is given one. Status then exits with 1.`,
+With --check the exit code is 1 if a finding above a note is not muted. A check that could not be made counts; --check=warning
+and --check=error let more pass. Apache Kafka reports no findings of its own, so it needs one of these.
+
+A controller whose disk was replaced serves, but has lost its vote until it is given one. Status then exits with 1 even
+without --check.`,
 		Example: `  millrace cluster status
+  millrace cluster status --check
   millrace cluster status --json | jq .underReplicated`,
 		Args: command.Arguments(0, 0, "no argument"),
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
 	cmd.Flags().BoolVar(&out.JSON, "json", false, "the same as --output json")
+	cmd.Flags().Var(&check, "check", "exit with 1 if a finding has this level or a worse one: unknown, warning or error")
+	cmd.Flags().Lookup("check").NoOptDefVal = finding.Unknown.String()
+	cmd.RegisterFlagCompletionFunc("check", cobra.FixedCompletions([]string{"unknown", "warning", "error"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, _ []string) error {
-		status, err := ReadStatus(cmd.Context(), cl)
+		report, err := health.Check(cmd.Context(), cl.Client)
 		if err != nil {
-			return faults.Explain(err)
+			return err
 		}
+		if report.StatusErr != nil {
+			return faults.Explain(report.StatusErr)
+		}
+		status := statusOf(report)
 		status.dropDeparted(cmd.Context(), func(ctx context.Context) (QuorumState, error) { return DescribeQuorum(ctx, cl) })
 		if len(status.UnderReplicated) > 0 && status.Stale == "" {
 			arriving, _ := ReadArrivals(cmd.Context(), cl) // it takes a permission of its own
@@ -58,27 +74,34 @@ A controller whose disk was replaced serves, but has lost its vote until it is g
 				return len(arriving.Settled(p.Topic, p.Partition, p.Replicas, p.InSync)) == len(p.InSync)
 			})
 		}
+		w := cmd.OutOrStdout()
 		if out.JSON {
-			return errors.Join(command.PrintJSON(cmd.OutOrStdout(), status), status.lostVotes(cl))
+			err = command.PrintJSON(w, wholeStatus{status, report.Findings, append([]finding.Service{}, report.Services...), append([]finding.Mute{}, report.Mutes...)})
+		} else {
+			status.print(w)
+			printServices(w, report.Services)
+			printMutes(w, report.Mutes)
+			printFindings(w, report.Findings, cl.From)
 		}
-		status.print(cmd.OutOrStdout())
-		return status.lostVotes(cl)
+		return cmp.Or(err, lostVotes(report.Findings), check.outcome(report.Findings))
 	})
 	return cmd
 }
 
-// QuorumTool is the command line of kafka-metadata-quorum for a cluster, for advice.
-func QuorumTool(called, address string) string {
-	return fmt.Sprintf("%s kafka-metadata-quorum --bootstrap-server %s", called, command.Quoted(address))
+// wholeStatus is what `cluster status --json` prints.
+type wholeStatus struct {
+	*Status
+	Findings []finding.Finding `json:"findings"`
+	Services []finding.Service `json:"services"`
+	Mutes    []finding.Mute    `json:"mutes"`
 }
 
-// lostVotes names the controllers that have lost their vote. Nothing else shows that fault: they are up, and have no lag.
-func (s *Status) lostVotes(cl *command.Cluster) error {
+// lostVotes returns an error for the controllers that have lost their vote, unless that is muted.
+func lostVotes(list []finding.Finding) error {
 	var lost []error
-	for _, n := range s.Nodes {
-		if n.LostVote != "" {
-			lost = append(lost, fmt.Errorf("node %d has a new disk and no vote, so the metadata quorum counts it as lost. To give it one, %s",
-				n.ID, n.VoteAdvice(QuorumTool(cl.From.Called, cl.From.Address))))
+	for _, f := range list {
+		if f.Code == finding.QuorumVoterLost && f.Severity == finding.Error && f.Muted.IsZero() {
+			lost = append(lost, errors.New(f.Text))
 		}
 	}
 	return errors.Join(lost...)
@@ -112,7 +135,7 @@ func (s *Status) dropDeparted(ctx context.Context, describe func(context.Context
 	}
 	for i := range s.Nodes {
 		if _, departed := fetches[s.Nodes[i].ID]; departed {
-			s.Nodes[i].Roles, s.Nodes[i].State = []string{"broker"}, NodeDown
+			s.Nodes[i].Roles, s.Nodes[i].State = []string{"broker"}, health.Down
 		}
 	}
 	s.Nodes = slices.DeleteFunc(s.Nodes, func(n statusNode) bool {
@@ -201,9 +224,3 @@ func (s *Status) printPartitions(w io.Writer, what string, all []statusPartition
 
 // VoterState is a voter as DescribeQuorum shows it.
 type VoterState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
-
-// Named is how many partitions a finding names before it only counts them.
-const Named = 5
-
-// ReachTime is how long a broker has to answer at its advertised address.
-const ReachTime = 5 * time.Second

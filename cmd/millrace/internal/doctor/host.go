@@ -49,17 +49,17 @@ func (h *hostFlags) run(cmd *cobra.Command, dirs []string, out command.OutputFla
 	if err != nil {
 		return err
 	}
-	var findings []finding
+	var lines []line
 	for _, f := range host.Judge(readings) {
-		findings = append(findings, finding(f))
+		lines = append(lines, line{Finding: f})
 	}
-	if err := printFindings(cmd.OutOrStdout(), findings, out); err != nil {
+	if err := printLines(cmd.OutOrStdout(), lines, out); err != nil {
 		return err
 	}
 	last := struct {
-		finding
+		line
 		Readings *host.Readings `json:"readings"`
-	}{finding{Level: isFine, About: "host", Text: readings.Summary()}, readings}
+	}{line{Finding: host.Finding{Level: host.Fine, About: "host", Text: readings.Summary()}}, readings}
 	if out.JSON {
 		err = command.PrintJSON(cmd.OutOrStdout(), last)
 	} else {
@@ -68,5 +68,5 @@ func (h *hostFlags) run(cmd *cobra.Command, dirs []string, out command.OutputFla
 	if err != nil {
 		return err
 	}
-	return outcomeOf(findings)
+	return outcomeOf(lines)
 }

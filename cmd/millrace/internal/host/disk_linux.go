@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/cgroup"
+	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/finding"
 )
 
 // foundDir is a directory with what identifies its file system and its lock.
@@ -180,7 +182,7 @@ func (m *Machine) timeDirs(ctx context.Context, dirs []foundDir) []Dir {
 
 // timeDir checks that a file can be created, and with measure also times writes to it.
 func (m *Machine) timeDir(ctx context.Context, d *Dir, measure bool) error {
-	if d.Total > 0 && RoomLevel(d.Free, d.Total) == Broken {
+	if d.Total > 0 && health.RoomSeverity(d.Free, d.Total) == finding.Error {
 		return nil
 	}
 	f, err := createUnnamed(d.Path)

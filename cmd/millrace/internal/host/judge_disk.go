@@ -6,27 +6,17 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/health"
 )
 
-// RoomAdvice is what to do about a disk with little room.
-const RoomAdvice = "free some space, or lower the retention of topics: retention.ms, retention.bytes"
-
-// RoomLevel judges the free space of a disk: below 10 % it is a risk, and below 1 % the disk is as good as full.
-func RoomLevel(free, total int64) string {
-	switch share := float64(free) / float64(total); {
-	case share < 0.01:
-		return Broken
-	case share < 0.1:
-		return Risky
-	}
-	return Fine
-}
+// roomAdvice is what to do about a disk with little room.
+const roomAdvice = "free some space, or lower the retention of topics: retention.ms, retention.bytes"
 
 func (v *verdict) dir(d Dir) {
 	before := len(*v)
 	v.fileSystem(d)
-	if level := RoomLevel(d.Free, d.Total); d.Total > 0 && level != Fine {
-		v.add(level, refusesWrites, "disk", fmt.Sprintf("%s has %s of %s free", d.Path, amount.Bytes(d.Free), amount.Bytes(d.Total)), RoomAdvice)
+	if severity := health.RoomSeverity(d.Free, d.Total); d.Total > 0 && severity != 0 {
+		v.add(severity.String(), refusesWrites, "disk", fmt.Sprintf("%s has %s of %s free", d.Path, amount.Bytes(d.Free), amount.Bytes(d.Total)), roomAdvice)
 	}
 	v.dirFault(d)
 	syncs := fmt.Sprintf("a sync takes %s, 1 in 100 takes %s", short(d.SyncMedian), short(d.SyncP99))

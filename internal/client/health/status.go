@@ -1,4 +1,3 @@
-// Package health reads which nodes of a cluster work, and whether its metadata is current.
 package health
 
 import (
@@ -61,6 +60,20 @@ type Node struct {
 	Copies    int        `json:"replicas"` // of partitions
 	// LostVote is the id of a former metadata directory of the node, which the quorum still counts as a voter. The node does not vote.
 	LostVote string `json:"lostVote,omitempty"`
+
+	unheard   bool   // it is a voter, and the quorum's leader does not hear it
+	directory string // the id of the directory that has its vote; empty for a static voter
+	dirs      []logDir
+	dirsErr   error // why dirs is empty
+}
+
+func (n Node) isBroker() bool { return slices.Contains(n.Roles, "broker") }
+
+// logDir is a log directory of a broker. The sizes are those of its disk, and negative if unknown.
+type logDir struct {
+	path        string
+	total, free int64
+	err         error
 }
 
 // Partition is a partition that lacks a leader or replicas.
@@ -93,13 +106,20 @@ func (all nodeSet) get(id int32, state string) *Node {
 // Read asks the cluster about the nodes, and compares them with its metadata. A broker has the time of patience to answer, and the quorum
 // twice as long. If only the quorum cannot be described, Read returns the rest together with the error.
 func Read(ctx context.Context, client *kgo.Client, metadata kadm.Metadata, patience time.Duration) (*Status, error) {
+	return read(ctx, AnyBroker{client}, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, metadata, patience)
+}
+
+// route returns the way to one broker, or nil if it is not to be asked.
+type route func(id int32) kmsg.Requestor
+
+func read(ctx context.Context, source kmsg.Requestor, to route, metadata kadm.Metadata, patience time.Duration) (*Status, error) {
 	s := &Status{ID: metadata.Cluster, Leader: -1, Nodes: []Node{},
 		UnderReplicated: []Partition{}, Leaderless: []Partition{}, Unreachable: []Partition{}, OfflineDirs: []Dir{}, TierHoles: []Hole{}}
-	nodes, err := s.readBrokers(ctx, client, patience)
+	nodes, err := s.readBrokers(ctx, source, to, patience)
 	if err != nil {
 		return nil, err
 	}
-	q, err := DescribeQuorum(ctx, client, 2*patience)
+	q, err := DescribeQuorum(ctx, source, 2*patience)
 	if err == nil {
 		s.addQuorum(q, nodes)
 	}
@@ -111,10 +131,12 @@ func Read(ctx context.Context, client *kgo.Client, metadata kadm.Metadata, patie
 }
 
 // readBrokers lists the registered brokers, and asks each one that should be up for its log directories.
-func (s *Status) readBrokers(ctx context.Context, client *kgo.Client, patience time.Duration) (nodeSet, error) {
+func (s *Status) readBrokers(ctx context.Context, source kmsg.Requestor, to route, patience time.Duration) (nodeSet, error) {
 	describe := kmsg.NewPtrDescribeClusterRequest()
 	describe.EndpointType, describe.IncludeFencedBrokers = 1, true
-	brokers, err := describe.RequestWith(ctx, client)
+	listing, cancel := context.WithTimeout(ctx, 2*patience)
+	defer cancel()
+	brokers, err := describe.RequestWith(listing, source)
 	if err == nil {
 		err = faults.Code(brokers.ErrorCode, brokers.ErrorMessage)
 	}
@@ -135,18 +157,25 @@ func (s *Status) readBrokers(ctx context.Context, client *kgo.Client, patience t
 			n.State = Fenced
 			continue
 		}
+		broker := to(n.ID)
+		if broker == nil {
+			continue
+		}
 		asking.Go(func() {
 			request := kmsg.NewPtrDescribeLogDirsRequest()
 			request.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would list all partitions
-			response, err := request.RequestWith(probe, client.Broker(int(n.ID)))
+			response, err := request.RequestWith(probe, broker)
 			if err != nil {
-				n.State = Unreachable
+				n.State, n.dirsErr = Unreachable, err
 				return
 			}
+			n.dirsErr = faults.Code(response.ErrorCode, nil)
 			mu.Lock()
 			defer mu.Unlock()
 			s.addHoles(response)
+			slices.SortFunc(response.Dirs, func(a, b kmsg.DescribeLogDirsResponseDir) int { return cmp.Compare(a.Dir, b.Dir) })
 			for _, d := range response.Dirs {
+				n.dirs = append(n.dirs, logDir{d.Dir, d.TotalBytes, d.UsableBytes, faults.Code(d.ErrorCode, nil)})
 				if err := kerr.ErrorForCode(d.ErrorCode); err == kerr.KafkaStorageError || err == kerr.LogDirNotFound {
 					s.OfflineDirs = append(s.OfflineDirs, Dir{n.ID, d.Dir, err.Error()})
 				}
@@ -163,14 +192,14 @@ func (s *Status) readBrokers(ctx context.Context, client *kgo.Client, patience t
 type Quorum = kmsg.DescribeQuorumResponseTopicPartition
 
 // DescribeQuorum asks for the metadata quorum. Apache Kafka does not answer while it has no leader, so a timeout counts as that.
-func DescribeQuorum(ctx context.Context, client *kgo.Client, patience time.Duration) (Quorum, error) {
+func DescribeQuorum(ctx context.Context, from kmsg.Requestor, patience time.Duration) (Quorum, error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic, topic.Partitions = kafka.MetadataTopic, append(topic.Partitions, partition)
 	request.Topics = append(request.Topics, topic)
 	bounded, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	response, err := request.RequestWith(bounded, client)
+	response, err := request.RequestWith(bounded, from)
 	if err == nil {
 		err = faults.Code(response.ErrorCode, response.ErrorMessage)
 	}
@@ -220,6 +249,10 @@ func (s *Status) addQuorum(q Quorum, nodes nodeSet) {
 			n.Roles = append(n.Roles, "controller")
 		}
 		n.Voter, n.Leader = n.Voter || voter, r.ReplicaID == q.LeaderID
+		n.unheard = voter && now >= 0 && state == Down
+		if directory := kafka.UUID(r.ReplicaDirectoryID); voter && !directory.IsZero() {
+			n.directory = directory.String()
+		}
 		if end >= 0 && r.LogEndOffset >= 0 {
 			n.Lag = max(0, end-r.LogEndOffset)
 		}
@@ -248,12 +281,6 @@ func (n *Node) addOtherDisk(q Quorum, observer kmsg.DescribeQuorumResponseTopicP
 
 // voterSilence is ten heartbeats of the quorum's leader, each of which a voter answers.
 const voterSilence = time.Second
-
-// VoteAdvice says how a node with a LostVote gets a vote again. tool is kafka-metadata-quorum with the cluster's address.
-func (n *Node) VoteAdvice(tool string) string {
-	return fmt.Sprintf("restart node %d with controller.quorum.auto.join.enable=true. Or run `%s remove-controller --controller-id %[1]d "+
-		"--controller-directory-id %[3]s`, and then on that node `%[2]s --command-config FILE add-controller`", n.ID, tool, n.LostVote)
-}
 
 // whyStale explains why the metadata may be out of date, or returns "".
 func (s *Status) whyStale(q Quorum, nodes nodeSet) string {

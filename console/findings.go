@@ -1,0 +1,106 @@
+package console
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+func (c *Console) findingRoutes() []route {
+	return []route{
+		answers("GET /api/findings", anyRight, c.listFindings),
+		answers("POST /api/findings/mute", manageCluster, c.muteFinding),
+		answers("POST /api/findings/unmute", manageCluster, c.unmuteFinding),
+	}
+}
+
+// findingsView is the answer of GET /api/findings.
+type findingsView struct {
+	Findings []finding.Finding `json:"findings"`
+	Mutes    []muteLine        `json:"mutes"`   // those that cover a finding of the list
+	Hidden   int               `json:"hidden"`  // findings above a note that the user may not see
+	Mutable  bool              `json:"mutable"` // the cluster keeps mutes
+}
+
+type muteLine struct {
+	Code    finding.Code `json:"code"`
+	Subject string       `json:"subject"`
+}
+
+// listFindings returns the cluster's list, with what the console has seen of groups, connectors and flows.
+func (c *Console) listFindings(r *call) (any, error) {
+	c.look()
+	report, err := c.report.getWithin(r.ctx, c.asks, freshLeast, healthFresh, c.examiner.Check)
+	if err != nil {
+		return nil, err
+	}
+	v := findingsView{Mutes: []muteLine{}, Mutable: report.Judged}
+	var shown []finding.Finding
+	for _, f := range report.With(c.ownFindings(r, report)...) {
+		if r.maySee(f) {
+			shown = append(shown, f)
+		} else if f.Severity > finding.Note && f.Muted.IsZero() {
+			v.Hidden += f.Count
+		}
+	}
+	for _, m := range report.Mutes {
+		if slices.ContainsFunc(shown, m.Covers) {
+			v.Mutes = append(v.Mutes, muteLine{m.Code, m.Subject})
+		}
+	}
+	v.Findings = finding.ShortenMuted(shown)
+	return v, nil
+}
+
+// shownToAll are the findings that tell no more than GET /api/cluster does.
+var shownToAll = []finding.Code{
+	finding.NodeDown, finding.NodeUnreachable, finding.QuorumNoLeader, finding.DiskFailed, finding.DiskFull, finding.DiskNearlyFull,
+}
+
+// maySee reports whether the user has the right to see the subject of a finding. The sentences about nodes and services may name topics.
+func (r *call) maySee(f finding.Finding) bool {
+	for _, n := range []need{viewGroup, viewConnector, viewTopic} {
+		if name, has := finding.Name(f.Subject, wildcard(n.kind)); has {
+			return r.may(n, name)
+		}
+	}
+	return slices.Contains(shownToAll, f.Code) || r.may(viewCluster, "") && r.may(viewTopic, "")
+}
+
+func (c *Console) muteFinding(r *call) (any, error) {
+	var ask struct {
+		muteLine
+		Seconds int64 `json:"seconds"`
+	}
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	if ask.Seconds <= 0 || ask.Seconds > int64(finding.MuteLongest/time.Second) {
+		return nil, errInvalid.with("A mute lasts from 1 second to 30 days.")
+	}
+	defer c.report.forget()
+	_, err := c.examiner.Mute(r.ctx, ask.Code, ask.Subject, time.Duration(ask.Seconds)*time.Second)
+	return done{}, muteProblem(err)
+}
+
+func (c *Console) unmuteFinding(r *call) (any, error) {
+	var ask muteLine
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	defer c.report.forget()
+	return done{}, muteProblem(c.examiner.Unmute(r.ctx, ask.Code, ask.Subject))
+}
+
+func muteProblem(err error) error {
+	if errors.Is(err, health.ErrNoMutes) {
+		return &problem{http.StatusNotImplemented, kerr.UnsupportedVersion.Message, "The brokers keep no mutes."}
+	}
+	return err
+}

@@ -1,0 +1,135 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/health"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// ownFindings returns what the console sees by watching groups, connectors and flows. Apache Kafka and its workers report none of it.
+func (c *Console) ownFindings(r *call, report *health.Report) []finding.Finding {
+	ctx, cancel := context.WithTimeout(r.ctx, partTimeout)
+	defer cancel()
+	var (
+		asking          sync.WaitGroup
+		flows, registry []finding.Finding
+		workers         = make([][]finding.Finding, len(c.cfg.Connect))
+	)
+	asking.Go(func() { flows = c.flowFindings(ctx) })
+	if c.registry != nil && !report.Judged {
+		asking.Go(func() { registry = reportedBy(ctx, c.registry.service) })
+	}
+	all, err := c.allGroups(ctx)
+	if slices.ContainsFunc(all, runsConnectors) { // `millrace up` starts its worker with the first request, and this should not start it
+		for i, w := range c.cfg.Connect {
+			asking.Go(func() { workers[i] = r.connectorFindings(ctx, w.Name, c.workers[w.Name], report) })
+		}
+	}
+	asking.Wait()
+	return slices.Concat(groupFindings(all, err, report), flows, registry, slices.Concat(workers...))
+}
+
+func runsConnectors(g *group) bool { return g.Protocol == "connect" && len(g.MemberList) > 0 }
+
+// groupCodes has the code of each condition of a group that is a finding.
+var groupCodes = map[string]finding.Code{
+	groups.Stuck:         finding.GroupStuck,
+	groups.LosingRecords: finding.GroupLosingRecords,
+	groups.Rebalancing:   finding.GroupRebalancing,
+	groups.FallingBehind: finding.GroupFallingBehind,
+	groups.NotRead:       finding.GroupNotRead,
+}
+
+// groupFindings returns the groups in a bad condition. Where the nodes watch the groups, too, theirs is the verdict and these are notes.
+func groupFindings(all []*group, err error, report *health.Report) (list []finding.Finding) {
+	if err != nil {
+		list = append(list, unchecked("groups", "the console cannot read the groups: %v", err))
+	}
+	for _, g := range all {
+		if g.Finding == nil || groupCodes[g.Finding.Condition] == "" {
+			continue
+		}
+		state := "is " + g.Finding.Condition
+		if g.Finding.Condition == groups.NotRead {
+			state = "leaves records unread"
+		}
+		text := fmt.Sprintf("group %s %s. %s", g.Name, state, strings.TrimSuffix(g.Finding.Reason, "."))
+		list = append(list, finding.New(groupCodes[g.Finding.Condition], finding.Subject("group", g.Name), text))
+	}
+	if report.Reporting {
+		for i := range list {
+			list[i].Severity = finding.Note
+		}
+	}
+	return list
+}
+
+func unchecked(what, format string, args ...any) finding.Finding {
+	return finding.New(finding.CheckUnknown, finding.Subject("check", what), fmt.Sprintf(format, args...))
+}
+
+func (c *Console) flowFindings(ctx context.Context) (list []finding.Finding) {
+	flows, err := c.allFlows(ctx)
+	if err != nil {
+		return []finding.Finding{unchecked("flows", "the console cannot measure the flows of the mirror: %v", err)}
+	}
+	for _, f := range flows {
+		problem := f.problem()
+		if problem == nil {
+			continue
+		}
+		code := finding.MirrorStalled
+		if f.Err != nil {
+			code = finding.CheckUnknown
+		}
+		list = append(list, finding.New(code, finding.Subject("mirror", f.name()), "mirror "+f.name()+": "+strings.TrimSuffix(*problem, ".")))
+	}
+	return list
+}
+
+// connectorFindings returns the connectors of a Connect cluster that have failed, retry or skip records.
+func (r *call) connectorFindings(ctx context.Context, name string, w *service, report *health.Report) (list []finding.Finding) {
+	connectors, err := r.connectors(ctx, w)
+	if err != nil {
+		return []finding.Finding{unchecked("connect "+name, "the console cannot read the connectors of %s: %v", name, err)}
+	}
+	if !report.Judged {
+		list = reportedBy(ctx, w)
+	}
+	for _, c := range connectors {
+		code, state := finding.ConnectorNeedsAttention, "needs attention"
+		switch {
+		case c.Worst == "failed":
+			code, state = finding.ConnectorFailed, "has failed"
+		case c.Cause == "":
+			continue
+		case c.Worst == "retrying":
+			code, state = finding.ConnectorStalled, "retries"
+		}
+		f := finding.New(code, finding.Subject("connector", c.Name), strings.TrimSuffix(fmt.Sprintf("connector %s %s: %.300s", c.Name, state, c.Cause), ": "))
+		if !slices.ContainsFunc(list, func(own finding.Finding) bool { return own.Code == f.Code && own.Subject == f.Subject }) {
+			list = append(list, f)
+		}
+	}
+	return list
+}
+
+// reportedBy returns the findings of a service whose cluster takes no reports. Apache Kafka's and Confluent's services have none.
+func reportedBy(ctx context.Context, s *service) []finding.Finding {
+	var answer struct {
+		Findings []finding.Finding `json:"findings"`
+	}
+	if err := s.call(ctx, "GET", "/findings", nil, &answer); err != nil && !missing(err) {
+		return []finding.Finding{unchecked("services", "the console cannot read the findings of a service: %v", err)}
+	}
+	for i, f := range answer.Findings {
+		answer.Findings[i].Remedy = f.Code.Kind().RemedyFor(f.Subject) // operators paste remedies, so they come from the catalogue
+	}
+	return answer.Findings
+}

@@ -1,0 +1,106 @@
+// The list of a cluster's findings. The console's API decides what is in it.
+
+import { path, post } from './api.js'
+import { choice, dialog, field } from './dialog.js'
+import { h } from './dom.js'
+import { clock, lasted, plural, time } from './format.js'
+import { changer, icon, link, more, named, say, worded } from './parts.js'
+
+const change = changer('cluster')
+
+const looks = { error: ['bad', 'alarm'], warning: ['warn', 'alarm'], unknown: ['idle', 'unknown'], note: ['idle', 'note'] }
+
+// atOnce is how many findings of one code are shown before the rest is opened.
+const atOnce = 3
+
+// findings draws the answer of /api/findings. Those with one code, severity and mute share a box.
+export function findings(page, answer) {
+  const boxes = [...Map.groupBy(answer.findings, f => `${f.code} ${f.severity} ${'muted_until' in f}`)]
+  const well = answer.findings.every(f => f.severity === 'note') && answer.hidden === 0
+  return h('div', { class: 'findings' },
+    well && h('p', { class: 'well' }, icon('tick'), 'Nothing needs attention.'),
+    boxes.length > 0 && h('ul', { class: 'attention' }, boxes.map(([key, all]) => box(page, answer, key, all))),
+    answer.hidden > 0 && h('p', { class: 'small' }, `The cluster has ${plural(answer.hidden, 'finding')} that your user may not see.`))
+}
+
+function box(page, answer, key, all) {
+  const [first] = all, [grade, mark] = looks[first.severity], rest = all.slice(atOnce)
+  const lines = some => some.map(f => line(page, answer, f, f.subject !== '' && f.remedy !== all[all.indexOf(f) - 1]?.remedy || f === first))
+  return h('li', { key, class: `is-${first.muted_until ? 'idle' : grade}` }, icon(mark), h('div',
+    h('p', { class: 'code' }, h('strong', first.severity), h('code', first.code), first.muted_until && h('strong', 'muted')),
+    lines(all.slice(0, atOnce)),
+    rest.length > 0 && more(`${rest.reduce((n, f) => n + f.count, 0)} more`, lines(rest))))
+}
+
+const line = (page, answer, f, withRemedy) => h('div', { class: 'finding', key: f.subject },
+  h('p', worded(sentence(f.text))),
+  h('p', { class: 'small about' }, subject(f),
+    f.since && h('span', { title: time(Date.parse(f.since)) }, `for ${lasted(Date.now() - Date.parse(f.since))}`),
+    f.muted_until && h('span', `muted until ${day(Date.parse(f.muted_until))}`),
+    muting(page, answer, f)),
+  withRemedy && f.remedy && h('p', { class: 'remedy' }, worded(f.remedy)))
+
+// sentence ends a text with a full stop, and begins it with a capital if its first word is no name.
+const sentence = text => text.replace(/^(?:a|an|the|this|no|only|broker|brokers|node|controller|group|connector|mirror|link|balancing|object)(?= )/, word => word[0].toUpperCase() + word.slice(1)).replace(/(?<![.!?])$/, '.')
+
+const day = ms => time(ms).slice(0, 10) === time(Date.now()).slice(0, 10) ? clock(ms) : time(ms).slice(0, 16)
+
+// The page of each noun in a subject, the most specific first.
+const pages = {
+  group: name => path('groups', name),
+  connector: () => '/connectors',
+  link: () => '/links',
+  mirror: () => '/flows',
+  backup: () => '/backup',
+  topic: name => path('topics', name, 'partitions'),
+  node: () => '/brokers',
+}
+
+// subject shows the nouns and names of a subject, as a link if one of them has a page.
+function subject(f) {
+  if (f.subject === '') return null
+  const parts = f.subject.split('/').map(unescaped), names = new Map(parts.flatMap((noun, i) => i % 2 ? [] : [[noun, parts[i + 1] ?? '']]))
+  const text = [...names].map(([noun, name], i) => [i > 0 && ', ', noun, ' ', named(name)])
+  const noun = Object.keys(pages).find(noun => names.has(noun))
+  return noun ? link(pages[noun](names.get(noun)), text) : h('span', text)
+}
+
+function unescaped(part) {
+  try {
+    return decodeURIComponent(part)
+  } catch { // a service may send any subject
+    return part
+  }
+}
+
+const covers = (mute, f) => mute.code === f.code && (mute.subject === '' || `${f.subject}/`.startsWith(`${mute.subject}/`))
+
+function muting(page, { mutes, mutable }, f) {
+  if (!mutable) return null
+  const then = act => async () => { if (await act()) await page.load('findings') }
+  if (!f.muted_until) return f.severity !== 'note' && change('Mute', then(() => mute(f)), { class: 'quiet' })
+  const own = mutes.filter(m => covers(m, f))
+  return own.length > 0 && change('Unmute', then(() => unmute(own)), { class: 'quiet' })
+}
+
+const hour = 3600
+
+const mute = f => dialog({
+  title: ['Mute ', h('code', f.code)],
+  fields: () => [
+    h('p', 'A muted finding stays in the list, and is left out of alerts and exit codes. The mute ends early if the finding gets worse.'),
+    f.subject !== '' && field('Of', choice('subject', f.subject, [[f.subject, unescaped(f.subject)], ['', 'all subjects']])),
+    field('For', choice('seconds', 4 * hour, [[hour, '1 hour'], [4 * hour, '4 hours'], [24 * hour, '1 day'], [7 * 24 * hour, '7 days'], [30 * 24 * hour, '30 days']])),
+  ],
+  button: 'Mute it',
+  act: async ({ subject = '', seconds }) => { await post('/findings/mute', { code: f.code, subject, seconds: Number(seconds) }) },
+})
+
+async function unmute(mutes) {
+  try {
+    for (const m of mutes) await post('/findings/unmute', m)
+  } catch (e) {
+    say(e.message)
+  }
+  return true
+}

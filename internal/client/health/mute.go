@@ -1,0 +1,75 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// ErrNoMutes is the error of a cluster that stores neither mutes nor a roster.
+var ErrNoMutes = errors.New("the cluster keeps no mutes and no list of services: Apache Kafka and earlier releases of Millrace have none")
+
+// Mute keeps the findings of a code out of alerts and exit codes, at and below a subject or everywhere for "". It returns those that the
+// mute covers now. The mute ends early if they get worse.
+func (e *Examiner) Mute(ctx context.Context, code finding.Code, subject string, duration time.Duration) ([]finding.Finding, error) {
+	report, err := e.Check(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := report.With()
+	mute := finding.NewMute(code, subject, duration, all)
+	if err := e.submit(ctx, finding.Submission{Mute: &mute}); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(f finding.Finding) bool { return !mute.Covers(f) }), nil
+}
+
+// Unmute ends the mute that was set with a code and a subject.
+func (e *Examiner) Unmute(ctx context.Context, code finding.Code, subject string) error {
+	return e.submit(ctx, finding.Submission{Unmute: &finding.Mute{Code: code, Subject: subject}})
+}
+
+// Forget removes a service from the roster, so that its silence is no finding.
+func (e *Examiner) Forget(ctx context.Context, service string) error {
+	return e.submit(ctx, finding.Submission{Forget: service})
+}
+
+// submit sends a submission through a broker that takes it. During an upgrade, those of an earlier release skip it.
+func (e *Examiner) submit(ctx context.Context, s finding.Submission) error {
+	if err := e.enter(ctx); err != nil {
+		return err
+	}
+	defer e.leave()
+	l, err := e.look(ctx)
+	if err != nil {
+		return faults.Explain(err)
+	}
+	broker := l.source
+	for _, v := range l.reached() {
+		if v.answerErr == nil || errors.Is(v.answerErr, errDenied) {
+			broker = v
+		}
+	}
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.UnknownTags.Set(finding.SubmissionTag, s.Field())
+	response, err := request.RequestWith(ctx, broker)
+	if faults.Unsupported(err) {
+		return ErrNoMutes
+	}
+	if err != nil {
+		return faults.Explain(err)
+	}
+	if err := faults.Code(response.ErrorCode, response.ErrorMessage); err != nil {
+		return err
+	}
+	if _, taken := tagOf(&response.UnknownTags, finding.SubmissionTag); !taken {
+		return ErrNoMutes
+	}
+	return nil
+}
