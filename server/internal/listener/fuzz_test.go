@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/census"
 )
 
 // FuzzFrames sends arbitrary bytes in pieces of arbitrary sizes, and requires that the handler sees what a reader
@@ -17,6 +18,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(bytes.Join([][]byte{metadata(1, 'a'), produce(2), metadata(3, make([]byte, 300)...)}, nil), []byte{1, 7, 200})
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff}, []byte{2})
 	f.Add(append(frame(wire.KeyApiVersions, 99, 1), metadata(2)...), []byte{40})
+	f.Add(frame(wire.KeyProduce, 2, 1), []byte{})
 	f.Add(frame(19999, 0, 2), []byte{})
 	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 1, 9}, []byte{3, 3})
 	f.Fuzz(func(t *testing.T, stream, pieces []byte) {
@@ -45,7 +47,7 @@ func FuzzFrames(f *testing.F) {
 			if len(want) == 0 {
 				close(all)
 			}
-			n := prepare(t, Config{MaxRequestBytes: limit}, func(r *Request) {
+			n := prepare(t, Config{MaxRequestBytes: limit, Census: census.New(census.DefaultLimits, time.Now())}, func(r *Request) {
 				if got = append(got, seen(r.Header, r.Body)); len(got) == len(want) {
 					close(all)
 				}
