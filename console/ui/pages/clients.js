@@ -2,7 +2,7 @@
 
 import { get, path } from '../api.js'
 import { h } from '../dom.js'
-import { bytes, count, lasted, plural, time } from '../format.js'
+import { bytes, count, lasted, time } from '../format.js'
 import { heading, link, named, nothing, notice } from '../parts.js'
 import { finder, table } from '../table.js'
 
@@ -32,13 +32,13 @@ function list(page, { clients, gaps, since, now }) {
       others > 0 && h('label', { class: 'tick' },
         h('input', { type: 'checkbox', checked: all, onchange: e => page.ask({ all: e.target.checked && 'yes', page: '' }) }),
         `With ${count(others)} more: nodes, and clients that have left`)),
-    table(page, {
+    h('div', { class: 'clients' }, table(page, {
       name: 'Clients', rows: all || wanted ? clients : clients.filter(usual), noun: 'client', empty: 'No client is connected.',
       key: c => JSON.stringify([c.clientId, c.address, c.user, c.software, c.version, c.listener]),
       text: c => [c.clientId, c.address, c.user, c.software, c.version, old(c), ...c.topics.map(t => t.topic)].join(' '),
       columns: [
         { title: 'Client', by: c => c.clientId, cell: client },
-        { title: 'From', by: c => c.address, cell: c => [named(c.address), below(named(c.user.replace(/^User:/, '')))] },
+        { title: 'From', by: c => c.address, cell: c => [named(c.address), below(user(c))] },
         { title: 'Writes', minor: true, by: c => writes(c)[0]?.topic, cell: c => topics(c, writes(c), wanted) },
         { title: 'Reads', minor: true, by: c => reads(c)[0]?.topic, cell: c => topics(c, reads(c), wanted) },
         { title: 'Written/s', number: true, minor: true, by: c => c.writeRate, cell: c => rate(c.writeRate) },
@@ -46,12 +46,14 @@ function list(page, { clients, gaps, since, now }) {
         { title: 'Connections', number: true, minor: true, by: c => c.connections, cell: c => h('span', { class: !c.connections && 'muted' }, count(c.connections)) },
         { title: 'Last use', number: true, by: age, cell: c => h('span', { title: time(Date.parse(c.lastUse)) }, `${lasted(age(c))} ago`) },
       ],
-    }),
+    })),
     h('p', { class: 'nothing' }, `The brokers know their clients since ${time(Date.parse(since)).slice(0, 16)}. Rates are those of the last 15 to 20 seconds.`),
   ]
 }
 
 const below = (...content) => h('div', h('small', { class: 'muted' }, content))
+
+const user = c => c.user === 'User:ANONYMOUS' ? 'no login' : named(c.user.replace(/^User:/, ''))
 
 const old = c => c.oldVersions.length === 0 ? ''
   : `${refused(c) ? 'Refused, old' : 'Old'} protocol: ${c.oldVersions.map(v => `${v.api}\u00a0v${v.version}`).join(', ')}`
@@ -76,7 +78,7 @@ function topics(c, all, wanted) {
   const shown = lines.length > topicsShown + 1 ? topicsShown : lines.length
   return [
     lines.slice(0, shown),
-    shown < lines.length && h('details', { class: 'more' }, h('summary', plural(lines.length - shown, 'more topic')), lines.slice(shown)),
+    shown < lines.length && h('details', { class: 'more' }, h('summary', `${count(lines.length - shown)} more`), lines.slice(shown)),
     c.moreTopics ? below('maybe more') : lines.length === 0 && h('span', { class: 'muted' }, '–'),
   ]
 }
