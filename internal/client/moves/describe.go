@@ -3,6 +3,7 @@ package moves
 import (
 	"cmp"
 	"context"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// Description is one broker's answer to DescribeCluster, with its private tags. Response is empty if Err is set.
+// Description is one broker's answer to DescribeCluster, with its private tags.
 type Description struct {
 	Broker   int32
 	Response wire.DescribeClusterResponse
@@ -20,24 +21,28 @@ type Description struct {
 
 // Describe sends a DescribeCluster request to several brokers at once, and waits for them as long as the context lasts.
 func Describe(ctx context.Context, client *kgo.Client, brokers []int32, request wire.DescribeClusterRequest) []Description {
-	const version = 2
-	request.EndpointType = 1 // brokers
-	encoded := request.AppendTo(nil, version)
-	answers := askEach(ctx, client, brokers, func() kmsg.Request {
-		translated := &kmsg.DescribeClusterRequest{Version: version}
-		if err := translated.ReadFrom(encoded); err != nil {
-			panic("moves: kmsg cannot read a DescribeCluster request of package wire: " + err.Error())
-		}
-		return translated
-	})
 	all := make([]Description, len(brokers))
-	for i, a := range answers {
+	var asking sync.WaitGroup
+	for i, id := range brokers {
 		d := &all[i]
-		d.Broker, d.Err = brokers[i], a.err
-		if d.Err == nil {
-			d.Err = withTags(&d.Response, a.response)
-		}
-		d.Err = cmp.Or(d.Err, faults.Code(int16(d.Response.ErrorCode), d.Response.ErrorMessage))
+		d.Broker = id
+		asking.Go(func() { d.Response, d.Err = DescribeCluster(ctx, client.Broker(int(id)), request) })
 	}
+	asking.Wait()
 	return all
+}
+
+// DescribeCluster sends a request with private tags to one broker.
+func DescribeCluster(ctx context.Context, to kmsg.Requestor, request wire.DescribeClusterRequest) (response wire.DescribeClusterResponse, _ error) {
+	const version, endpointsOfBrokers = 2, 1
+	request.EndpointType = endpointsOfBrokers
+	translated := &kmsg.DescribeClusterRequest{Version: version}
+	if err := translated.ReadFrom(request.AppendTo(nil, version)); err != nil {
+		return response, err
+	}
+	answer, err := to.Request(ctx, translated)
+	if err == nil {
+		err = withTags(&response, answer)
+	}
+	return response, cmp.Or(err, faults.Code(int16(response.ErrorCode), response.ErrorMessage))
 }

@@ -4,6 +4,7 @@ package doctor
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/bundle"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/cluster"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/health"
@@ -14,6 +15,7 @@ func Command() *cobra.Command {
 		c       command.Connection
 		machine hostFlags
 		out     command.OutputFlag
+		path    string // of the bundle
 	)
 	cmd := &cobra.Command{
 		Use:     "doctor [--host [DIR...]]",
@@ -48,12 +50,15 @@ That takes 15 s at most, writes up to 66 MiB to each disk, leaves no file behind
 The exit code is 1 if there is an error that is not muted, and otherwise 0. A check that could not be made is shown as skipped.`,
 		Example: `  millrace doctor
   millrace doctor -b kafka-1:9092 --output json
+  millrace doctor --bundle millrace-bundle.zip
   millrace doctor --host --config /etc/millrace/server.properties
   millrace doctor --host /mnt/data --output json > host.json`,
 	}
 	c.Flags(cmd)
 	machine.flags(cmd)
 	out.Flag(cmd, "text")
+	cmd.Flags().StringVar(&path, "bundle", "", "also write a new ZIP `FILE` for a bug report: findings, versions, settings, metrics and profiles; no records or secrets")
+	command.Exclusive(cmd, "bundle", "host")
 	cmd.RunE = func(cmd *cobra.Command, dirs []string) error {
 		if err := machine.check(dirs); err != nil {
 			return err
@@ -61,12 +66,25 @@ The exit code is 1 if there is an error that is not muted, and otherwise 0. A ch
 		if machine.on {
 			return machine.run(cmd, dirs, out)
 		}
+		var file *bundle.Bundle
+		if cmd.Flags().Changed("bundle") {
+			var err error
+			if file, err = bundle.Create(path); err != nil {
+				return err
+			}
+			defer file.Close()
+		}
 		cl, err := c.Open(cmd, nil)
 		if err != nil {
 			return err
 		}
 		defer cl.Close()
 		report, err := health.Check(cmd.Context(), cl.Client)
+		if file != nil {
+			if err := file.Write(cmd.Context(), cl.Client, report, err, cmd.ErrOrStderr()); err != nil {
+				return err
+			}
+		}
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,5 @@
+package bundle
+
+import "time"
+
+func init() { cpuTime = 20 * time.Millisecond }

@@ -1,0 +1,270 @@
+package bundle
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/bundleproto"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/profile"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// node is a broker or a voter, as summary.json has it.
+type node struct {
+	ID      int32     `json:"id"`
+	Broker  bool      `json:"broker"`
+	Voter   bool      `json:"voter"`
+	Fenced  bool      `json:"fenced"`
+	Address string    `json:"address,omitempty"` // for clients
+	Version string    `json:"version,omitempty"` // Apache Kafka does not tell it
+	Started time.Time `json:"started,omitzero"`
+}
+
+func (n *node) setProcess(p wire.DescribeClusterResponseProcesses) {
+	if p.NodeID == n.ID && p.Version != "" {
+		n.Version = p.Version
+		n.Started = time.UnixMilli(p.StartedMs).UTC()
+	}
+}
+
+type nodeSet map[int32]*node
+
+func (s nodeSet) get(id int32) *node {
+	if s[id] == nil {
+		s[id] = &node{ID: id}
+	}
+	return s[id]
+}
+
+func (s nodeSet) sorted() []*node {
+	return slices.SortedFunc(maps.Values(s), func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// cpuTime is how long the CPU of each node is profiled.
+var cpuTime = 5 * time.Second
+
+const (
+	// nodesAtOnce bounds the memory: the metrics of a node with many topics have megabytes.
+	nodesAtOnce = 12
+	// metricsMost bounds the unpacked metrics of one node.
+	metricsMost = 256 << 20
+)
+
+var (
+	errNotTold    = errors.New("nodes of Apache Kafka and of earlier releases do not give these out")
+	errNoAddress  = errors.New("the cluster names no address of it")
+	errNoRelay    = errors.New("no broker has answered that could ask it")
+	errBadAnswer  = errors.New("the answer cannot be read")
+	profilesOrder = []profile.Kind{profile.Stacks, profile.Goroutines, profile.Heap, profile.CPU}
+)
+
+// addNodes asks each broker at its own address, fenced ones too. Then a broker that has answered asks the other voters: controllers,
+// and nodes whose broker does not serve, such as one that hangs in its start.
+func (b *Bundle) addNodes(ctx context.Context, client *kgo.Client, nodes []*node) {
+	unreached := make([]error, len(nodes))
+	eachAtOnce(nodes, func(i int, n *node) {
+		unreached[i] = errNoAddress
+		if n.Address != "" {
+			unreached[i] = b.addNode(ctx, client, n, n)
+		}
+	})
+	var relay *node
+	for i, n := range nodes {
+		if unreached[i] == nil && (relay == nil || relay.Fenced) {
+			relay = n
+		}
+	}
+	eachAtOnce(nodes, func(i int, n *node) {
+		err := unreached[i]
+		if err != nil && n.Voter {
+			relayed := errNoRelay
+			if relay != nil {
+				relayed = b.addNode(ctx, client, n, relay)
+			}
+			if relayed == nil && n.Broker {
+				b.lacks(n, "an answer to clients", err)
+			}
+			if relayed == nil || n.Address == "" {
+				err = relayed
+			}
+		}
+		if err != nil {
+			b.lacks(n, everything, err)
+		}
+	})
+}
+
+func eachAtOnce(nodes []*node, do func(int, *node)) {
+	places := make(chan struct{}, nodesAtOnce)
+	var all sync.WaitGroup
+	for i, n := range nodes {
+		places <- struct{}{}
+		all.Go(func() {
+			defer func() { <-places }()
+			do(i, n)
+		})
+	}
+	all.Wait()
+}
+
+// visit is the questions to one node, through the connection to a broker.
+type visit struct {
+	*Bundle
+	node   *node
+	broker *kgo.Broker
+}
+
+// addNode asks a node through a broker, which may be the node itself. It returns an error if the node does not answer at all.
+// Each node gets a connection of its own, since a broker answers the requests of a connection one after the other.
+func (b *Bundle) addNode(ctx context.Context, client *kgo.Client, n, through *node) error {
+	own, err := kgo.NewClient(append(slices.Clone(client.Opts()), kgo.SeedBrokers(through.Address), kgo.RequestTimeoutOverhead(2*patience+cpuTime))...)
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	v := visit{b, n, own.SeedBrokers()[0]}
+	greet, readSettings := v.greetBroker, v.brokerSettings
+	if through != n {
+		greet, readSettings = v.greetVoter, v.voterSettings
+	}
+	if err := greet(ctx); err != nil {
+		return err
+	}
+	if entries, err := readSettings(ctx); err != nil {
+		b.lacks(n, "settings", err)
+	} else {
+		b.addJSON(v.path("settings.json"), settingsOf(entries))
+	}
+	for _, kind := range profilesOrder { // before the metrics, which may wait for what hangs
+		v.addProfile(ctx, kind)
+	}
+	if err := v.addMetrics(ctx); err != nil {
+		b.lacks(n, "metrics", err)
+	}
+	return nil
+}
+
+func (v visit) path(name string) string { return fmt.Sprintf("nodes/%d/%s", v.node.ID, name) }
+
+// greetBroker returns an error if the broker does not answer, and notes its version.
+func (v visit) greetBroker(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	r, err := moves.DescribeCluster(ctx, v.broker, wire.DescribeClusterRequest{Processes: true})
+	for _, p := range r.Processes {
+		v.node.setProcess(p)
+	}
+	if faults.Unsupported(err) {
+		return nil
+	}
+	return err
+}
+
+// greetVoter returns an error if the voter does not answer, or cannot be asked. A refusal is an answer.
+func (v visit) greetVoter(ctx context.Context) error {
+	answer, err := v.ask(ctx, bundleproto.Settings, 0)
+	if err == nil && answer.ErrorCode == kafka.BrokerNotAvailable {
+		return faults.Code(int16(answer.ErrorCode), answer.ErrorMessage)
+	}
+	if err == errNotTold {
+		return errors.New("brokers of Apache Kafka and of earlier releases pass no questions on to controllers")
+	}
+	return err
+}
+
+func (v visit) ask(ctx context.Context, kind string, duration time.Duration) (*wire.DescribeClusterResponseInspection, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience+duration)
+	defer cancel()
+	asked := &wire.DescribeClusterRequestInspect{NodeID: v.node.ID, Kind: kind, DurationMs: int32(duration.Milliseconds())}
+	r, err := moves.DescribeCluster(ctx, v.broker, wire.DescribeClusterRequest{Inspect: asked})
+	if faults.Unsupported(err) || err == nil && (r.Inspection == nil || r.Inspection.ErrorCode == kafka.UnsupportedVersion) {
+		return nil, errNotTold
+	}
+	return r.Inspection, err
+}
+
+func (v visit) inspect(ctx context.Context, kind string, duration time.Duration) ([]byte, error) {
+	answer, err := v.ask(ctx, kind, duration)
+	if err != nil {
+		return nil, err
+	}
+	return answer.Data, faults.Code(int16(answer.ErrorCode), answer.ErrorMessage)
+}
+
+func (v visit) brokerSettings(ctx context.Context) (configs.Entries, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return configs.Query{Kind: configs.Broker}.Of(ctx, v.broker, strconv.Itoa(int(v.node.ID)))
+}
+
+func (v visit) voterSettings(ctx context.Context) (configs.Entries, error) {
+	data, err := v.inspect(ctx, bundleproto.Settings, 0)
+	if err != nil {
+		return nil, err
+	}
+	response := kmsg.DescribeConfigsResponse{Version: bundleproto.SettingsVersion}
+	if response.ReadFrom(data) != nil || len(response.Resources) != 1 {
+		return nil, errBadAnswer
+	}
+	own := response.Resources[0]
+	return own.Configs, faults.Code(own.ErrorCode, own.ErrorMessage)
+}
+
+func (v visit) addProfile(ctx context.Context, kind profile.Kind) {
+	var duration time.Duration
+	name := string(kind) + ".pprof"
+	switch kind {
+	case profile.CPU:
+		duration = cpuTime
+	case profile.Stacks:
+		name = "stacks.txt"
+	}
+	data, err := v.inspect(ctx, string(kind), duration)
+	if err != nil {
+		v.lacks(v.node, name, err)
+		return
+	}
+	v.add(v.path(name), data)
+}
+
+func (v visit) addMetrics(ctx context.Context) error {
+	packed, err := v.inspect(ctx, bundleproto.Metrics, 0)
+	if err != nil {
+		return err
+	}
+	page, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return errBadAnswer
+	}
+	bounded := &io.LimitedReader{R: page, N: metricsMost}
+	var kept bytes.Buffer
+	dropped, err := metrics.Filter(&kept, bounded, func(label string) bool { return allowedLabels[label] })
+	switch {
+	case bounded.N == 0:
+		return fmt.Errorf("they have more than %d MiB", metricsMost>>20)
+	case err != nil: // its text quotes the page
+		return errBadAnswer
+	case dropped > 0:
+		v.lacks(v.node, "some metrics", fmt.Errorf("%d samples have a label that this release does not know to be harmless", dropped))
+	}
+	v.add(v.path("metrics.txt"), kept.Bytes())
+	return nil
+}
