@@ -13,5 +13,8 @@ func (s *site) guardProfiles(next http.Handler) http.Handler {
 		Is: func(_ *http.Request, user front.Identity) bool {
 			return !slices.ContainsFunc(s.clusters, func(c *Console) bool { return !c.permit(user).has(manageCluster, "") })
 		}}
-	return admins.Guard(next)
+	guarded := admins.Guard(next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		guarded.ServeHTTP(w, front.WithIdentity(r, s.identity(r)))
+	})
 }
