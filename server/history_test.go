@@ -187,6 +187,37 @@ func TestAVoterThatIsAheadOfARestoreKeepsItsMetadata(t *testing.T) {
 	})
 }
 
+// The controller starts on a copy, and writes on until it has dropped the log where that of the broker ends. A broker that was only away
+// takes the snapshot.
+func TestABrokerRefusesTheSnapshotOfARestoredController(t *testing.T) {
+	withoutWaits(t, func(t *testing.T, f *founders) {
+		forgetful := append(asVoters(0), "metadata.log.max.record.bytes.between.snapshots", "1", "metadata.max.retention.bytes", "0")
+		f.wait(f.start(0, forgetful...), f.start(1, brokerOfNode0(1)...), f.start(2, brokerOfNode0(2)...))
+		f.create(0, "before")
+		f.stop(2)
+		time.Sleep(time.Second)
+		backup := f.disks[0].Crash(1)
+		f.create(0, "later")
+		time.Sleep(time.Second)
+		f.stop(1)
+		f.stop(0)
+
+		f.disks[0] = backup
+		f.wait(f.start(0, forgetful...))
+		time.Sleep(5 * time.Second)
+		topics := strings.Fields("before c d e f g h i j k l")
+		f.create(0, topics[1:]...)
+		time.Sleep(2 * time.Minute)
+		for range 2 { // the refused snapshot does not stay for the next start
+			started := f.start(1, brokerOfNode0(1)...)
+			f.wantWaiting(1, 10*time.Second, "metadata that does not continue this node's")
+			f.abort(1, started)
+		}
+		f.wait(f.start(2, brokerOfNode0(2)...))
+		f.wantTopics(2, topics...)
+	})
+}
+
 // The id is in the snapshots, and a client neither sees nor changes it.
 func TestTheIDOfTheHistoryStays(t *testing.T) {
 	withoutWaits(t, func(t *testing.T, f *founders) {

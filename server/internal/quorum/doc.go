@@ -21,8 +21,8 @@
 //	store.go  the directory above
 //	run.go    three goroutines around a step: it decides, the writer syncs, the applier feeds the state machine
 //
-// Raft trusts that no voter forgets, and that all nodes are of one cluster. history.go and consent.go cover the disks and settings for
-// which that is not true.
+// Raft trusts that no voter forgets, and that all nodes are of one cluster. history.go, epochs.go and consent.go cover the disks and
+// settings for which that is not true.
 //
 // All writes that arrive during a sync share the next one, and no sync delays a heartbeat. Heartbeats alone would therefore keep a
 // leader with a hung disk in office, so a leader whose disk finishes no write for some seconds hands over to another voter.

@@ -129,6 +129,6 @@ func TakeSnapshot(fsys vfs.FS, metadataLogDir string, snapshot []byte) error {
 		return err
 	}
 	first := SnapshotID{}
-	_, err := placeSnapshot(fsys, dir, first, vfs.WriteFileAtomic(fsys, path.Join(dir, first.String()+".part"), snapshot))
+	_, err := placeSnapshot(fsys, dir, first, anyHead, vfs.WriteFileAtomic(fsys, path.Join(dir, first.String()+".part"), snapshot))
 	return err
 }

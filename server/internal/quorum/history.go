@@ -12,15 +12,16 @@ import (
 )
 
 // Raft takes two logs for equal when they have the same term at an index. That holds within one history, where no voter forgets. But
-// two clusters can have one cluster id, and voters that start on copies of their disks use terms a second time. Two checks keep such
+// two clusters can have one cluster id, and voters that start on copies of their disks use terms a second time. Three checks keep such
 // histories apart:
 //
 //   - The id of the history, which the state machine holds. Nodes with different ids ignore each other. A node that has none is new, or
 //     of an earlier release.
 //   - The timestamp of the batch that a message refers to. It shows where two logs with one id have forked, as long as the sender
 //     still has that batch. It travels in the field Vote, which Raft leaves unused between nodes.
+//   - The first batches of the epochs, which a snapshot lists in place of the batches that are gone (epochs.go).
 //
-// Neither says which history is the right one. So each node keeps what it has, and says why it does not follow.
+// None says which history is the right one. So each node keeps what it has, and says why it does not follow.
 
 // mark identifies a batch.
 type mark struct {
@@ -158,7 +159,7 @@ func (s *Step) refuses(sender Sender, m Message) bool {
 	case s.o.Broken.has(IgnoresForks):
 		return false
 	}
-	state, leader, term := s.state()
+	state, _, term := s.state()
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && state == raft.StateLeader && m.GetTerm() == term {
 		// Raft acknowledges all that is committed here when a leader sends less, and compares nothing.
 		_, known := s.markAt(m.GetIndex())
@@ -170,12 +171,17 @@ func (s *Step) refuses(sender Sender, m Message) bool {
 	if from != s.refused && (m.GetTerm() < term || !s.forks(m)) {
 		return false
 	}
-	s.refused = from
-	if leader == m.GetFrom() {
+	s.refuse(m)
+	return true
+}
+
+// refuse stops following the leader that has sent a message.
+func (s *Step) refuse(m Message) {
+	s.refused = Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
+	if _, leader, _ := s.state(); leader == m.GetFrom() {
 		s.forget()
 	}
-	s.obstruct(forked(from.Node).Error())
-	return true
+	s.obstruct(forked(s.refused.Node).Error())
 }
 
 // historyError says that another node's metadata is not a later state of this node's.

@@ -209,7 +209,7 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 	if err := fetchElectors(ctx, o, from); err != nil {
 		return err
 	}
-	content, index, err := fetchSnapshot(ctx, o.FS, dir, o.Ask, o.NodeID, Install{f.leader.Node, *f.snapshot})
+	content, index, err := fetchSnapshot(ctx, o.FS, dir, o.Ask, o.NodeID, Install{f.leader.Node, *f.snapshot}, anyHead)
 	if err != nil || content.index > 0 || index <= 1 {
 		return err
 	}

@@ -71,6 +71,7 @@ type snapshotContent struct {
 	kraft     int16    // kraft.version, 0 when it says none
 	voters    *wire.VotersRecord
 	electors  []int32
+	starts    []EpochStart
 
 	passedOver error // why newer snapshots were not taken, nil when there are none
 }
@@ -80,6 +81,8 @@ type Head struct {
 	Timestamp int64   // of the last one, ms; 0 if unknown
 	Voters    Voters  // nil where the configuration names them
 	Electors  []int32 // the voters of the last election, sorted; nil if unknown
+	// EpochStarts come from Step.EpochStarts; Apply leaves them alone.
+	EpochStarts []EpochStart
 }
 
 // Apply takes the next batch.
@@ -101,7 +104,7 @@ func (h *Head) Apply(b record.Batch) error {
 }
 
 func (c *snapshotContent) head() Head {
-	h := Head{Voters: c.voters, Electors: c.electors}
+	h := Head{Voters: c.voters, Electors: c.electors, EpochStarts: c.starts}
 	if c.index > 0 { // else Kafka or a tool has written it, and its time need not be that of a batch
 		h.Timestamp = max(c.timestamp, 0)
 	}
@@ -151,6 +154,7 @@ func parseSnapshot(b []byte) (*snapshotContent, error) {
 					var m wire.SnapshotHeaderRecord
 					if wire.Decode(&m, 0, r.Value) == nil {
 						content.timestamp, content.index = m.LastContainedLogTimestamp, uint64(max(m.RaftIndex, 0))
+						content.starts = m.EpochStarts
 						if len(m.Electors) > 0 {
 							content.electors = slices.Sorted(slices.Values(m.Electors))
 						}
@@ -200,7 +204,8 @@ func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head Head, recor
 		return err
 	}
 	w := &snapshotWriter{f: f, epoch: id.epoch}
-	header := wire.SnapshotHeaderRecord{LastContainedLogTimestamp: timestamp, RaftIndex: int64(p.Index), Electors: head.Electors}
+	header := wire.SnapshotHeaderRecord{LastContainedLogTimestamp: timestamp, RaftIndex: int64(p.Index), Electors: head.Electors,
+		EpochStarts: head.EpochStarts}
 	controls := voterControls(head.Voters, timestamp)
 	w.control(append([]record.Record{record.ControlRecord(record.ControlSnapshotHeader, header.AppendTo(nil, 0), timestamp)}, controls...)...)
 	builder := record.NewBuilder(w.options(false))

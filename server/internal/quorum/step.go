@@ -81,6 +81,8 @@ const (
 	TrustsEmptyVoters
 	// ForgetsElectors counts votes by the configuration alone.
 	ForgetsElectors
+	// TrustsSnapshots takes any snapshot that has the id of the history.
+	TrustsSnapshots
 )
 
 // Step is one voter's part of Raft. It owns no goroutine, clock, disk or socket: time and messages are arguments, and what is to
@@ -126,6 +128,7 @@ type Step struct {
 	base     mark       // the batch before the first one that is kept in memory
 	refused  Leadership // the last leader whose log contradicts this one
 	obstacle string
+	starts   []EpochStart    // of the last committed epochs, without a gap; see epochs.go
 	logged   map[string]bool // obstacles
 
 	leader    Leadership
@@ -258,10 +261,12 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	}
 	applied := found.Snapshot.Index
 	s.base = snapshotMark(found.Snapshot, found.Head)
-	s.last = s.base
-	if found.Applied.Index > applied {
-		applied, s.committed = found.Applied.Index, found.Applied.Batch.NextOffset()
-		s.last = markOf(applied, found.Applied.Batch)
+	s.last, s.starts = s.base, found.Head.EpochStarts
+	for _, e := range found.Entries {
+		if e.Index <= found.Applied.Index {
+			applied = e.Index
+			s.takeCommitted(e.Index, e.Batch)
+		}
 	}
 	s.forgetElectors()
 	if s.conf = s.confState(s.latest().voters); s.both(s.conf, applied) {
@@ -520,6 +525,8 @@ func (s *Step) Installed(id SnapshotID, head Head, err error) {
 	switch {
 	case err == nil && offered.ID == id:
 		s.restore(m, head)
+	case errors.As(err, new(historyError)) && offered == s.installing:
+		s.refuse(m)
 	case offered != s.installing && offered.ID.end > s.committed:
 		s.install = m
 		s.fetchOffered(offered)
@@ -745,13 +752,16 @@ func (s *Step) write(m Message) {
 		w.Snapshot = &SnapshotPosition{ID: id, Index: snapshot.GetMetadata().GetIndex()}
 		s.end, s.committed = id.end, id.end
 		s.base = snapshotMark(*w.Snapshot, s.arriving)
-		s.last = s.base
+		s.last, s.starts = s.base, s.arriving.EpochStarts
 		if n := len(m.GetEntries()); n > 0 {
 			s.end = record.Batch(m.GetEntries()[n-1].GetData()).NextOffset()
 		}
 	}
 	for _, e := range m.GetEntries() {
 		w.Entries = append(w.Entries, Entry{e.GetIndex(), e.GetData()})
+		if e.GetIndex() <= m.GetCommit() { // as all that an observer fetches. After a start, another history could else replace it
+			w.Committed = record.Batch(e.GetData()).NextOffset()
+		}
 	}
 	if w.empty() && len(s.writes) == 0 {
 		s.stored(m)
@@ -775,8 +785,7 @@ func (s *Step) write(m Message) {
 func (s *Step) commit(m Message) {
 	for _, e := range m.GetEntries() {
 		s.out.Commit = append(s.out.Commit, Committed{e.GetIndex(), e.GetData()})
-		s.committed = record.Batch(e.GetData()).NextOffset()
-		s.last = markOf(e.GetIndex(), e.GetData())
+		s.takeCommitted(e.GetIndex(), e.GetData())
 	}
 	s.forgetElectors()
 	s.applies = append(s.applies, pendingApply{s.committed, m.GetResponses()})

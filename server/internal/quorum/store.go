@@ -356,9 +356,9 @@ func (s *Store) Snapshot(id SnapshotID) ([]byte, error) {
 	return vfs.ReadFile(s.fs, path.Join(s.dir, id.String()))
 }
 
-// PlaceSnapshot puts a snapshot of another voter beside the log.
-func (s *Store) PlaceSnapshot(id SnapshotID, file []byte) (Head, error) {
-	content, err := placeSnapshot(s.fs, s.dir, id, vfs.WriteFileAtomic(s.fs, path.Join(s.dir, id.String()+".part"), file))
+// PlaceSnapshot puts a snapshot of another voter beside the log, unless vet refuses it.
+func (s *Store) PlaceSnapshot(id SnapshotID, file []byte, vet func(Head) error) (Head, error) {
+	content, err := placeSnapshot(s.fs, s.dir, id, vet, vfs.WriteFileAtomic(s.fs, path.Join(s.dir, id.String()+".part"), file))
 	if err != nil {
 		return Head{}, err
 	}

@@ -40,6 +40,8 @@ type snapshots struct {
 	timers []*time.Timer
 
 	fetching chan struct{} // holds a token while a snapshot is fetched: see getSnapshot
+	// foreign is the last snapshot that was of another history, or nil. It belongs to the holder of that token.
+	foreign *Install
 }
 
 // startTimers starts the timers for periodic snapshots and for retention.
@@ -114,6 +116,9 @@ func (n *Node) takeSnapshot() {
 	if n.KRaftVersion() >= 1 {
 		head.Voters = n.voters.Load()
 	}
+	n.mu.Lock()
+	head.EpochStarts = n.step.EpochStarts(covered.end)
+	n.mu.Unlock()
 	if covered.end <= n.covered.Load() { // there was nothing but changes of leader
 		n.taking.Store(false)
 		return
@@ -163,9 +168,11 @@ const (
 // install fetches a snapshot of another voter and puts it in place.
 func (n *Node) install(i Install) {
 	head, err := n.fetchSnapshot(i)
-	if err != nil {
+	switch {
+	case errors.As(err, new(historyError)): // the step says why
+	case err != nil:
 		n.log.Warn("fetching a snapshot of the metadata failed; the node retries", "from", i.From, "snapshot", i.ID.String(), "err", err)
-	} else {
+	default:
 		n.log.Info("fetched a snapshot of the metadata", "from", i.From, "snapshot", i.ID.String())
 	}
 	n.mu.Lock()
@@ -196,11 +203,26 @@ func (n *Node) getSnapshot(ctx context.Context, i Install) (*snapshotContent, ui
 	case <-ctx.Done():
 		return nil, 0, context.Cause(ctx)
 	}
-	return fetchSnapshot(ctx, n.store.fs, n.store.dir, n.o.Ask, n.o.NodeID, i)
+	if n.foreign != nil && *n.foreign == i {
+		return nil, 0, forked(i.From)
+	}
+	return fetchSnapshot(ctx, n.store.fs, n.store.dir, n.o.Ask, n.o.NodeID, i, func(head Head) error {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		err := n.step.Vet(i, head)
+		if err != nil {
+			n.foreign = &i
+		}
+		return err
+	})
 }
 
+// anyHead accepts a snapshot for a node without metadata.
+func anyHead(Head) error { return nil }
+
 // fetchSnapshot fetches a snapshot of another controller into a directory, and returns it with the Raft index that its sender gives it.
-func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, ask Ask, me int32, i Install) (*snapshotContent, uint64, error) {
+func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, ask Ask, me int32, i Install,
+	vet func(Head) error) (*snapshotContent, uint64, error) {
 	partial := path.Join(dir, i.ID.String()+".part")
 	f, err := fsys.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
@@ -213,7 +235,7 @@ func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, ask Ask, me int
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}
-	content, err := placeSnapshot(fsys, dir, i.ID, err)
+	content, err := placeSnapshot(fsys, dir, i.ID, vet, err)
 	return content, index, err
 }
 
@@ -255,10 +277,13 @@ func copySnapshot(ctx context.Context, ask Ask, me int32, i Install, to vfs.File
 }
 
 // placeSnapshot checks a snapshot that was fetched, and gives it its name. err is why it is not whole already.
-func placeSnapshot(fsys vfs.FS, dir string, id SnapshotID, err error) (content *snapshotContent, _ error) {
+func placeSnapshot(fsys vfs.FS, dir string, id SnapshotID, vet func(Head) error, err error) (content *snapshotContent, _ error) {
 	partial := id.String() + ".part"
 	if err == nil {
 		content, err = readSnapshot(fsys, dir, partial)
+	}
+	if err == nil {
+		err = vet(content.head())
 	}
 	if err != nil {
 		fsys.Remove(path.Join(dir, partial))

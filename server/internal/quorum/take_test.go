@@ -73,7 +73,7 @@ func TestASnapshotOfAHungVoterIsGivenUp(t *testing.T) {
 			case <-time.After(time.Hour):
 				return wire.NewFetchSnapshotResponse(), nil
 			}
-		}, 1, Install{From: 2, ID: SnapshotID{end: 9, epoch: 1}})
+		}, 1, Install{From: 2, ID: SnapshotID{end: 9, epoch: 1}}, anyHead)
 		if took := time.Since(begun); err == nil || took > 10*time.Second {
 			t.Errorf("%v after %v", err, took)
 		}

@@ -76,16 +76,23 @@ func (w *world) reach(n *node, tip *link) {
 	}
 }
 
-// place puts a snapshot beside the log of a node. It must not replace metadata that the node has committed. Only a fork with the same
-// history id cannot be seen, once the leader has forgotten the batches where it began.
-func (w *world) place(n *node, id quorum.SnapshotID, file []byte) (quorum.Head, error) {
-	head, err := n.store.PlaceSnapshot(id, file)
+// place puts a snapshot beside the log of a node. It must not replace metadata that the node has committed.
+func (w *world) place(n *node, i quorum.Install, file []byte) (quorum.Head, error) {
+	var refusal error
+	head, err := n.store.PlaceSnapshot(i.ID, file, func(head quorum.Head) error {
+		refusal = n.step.Vet(i, head)
+		if l := w.links[linkKey{i.ID, head.Timestamp}]; refusal != nil && (l.continues(n.tip) || n.tip.continues(l)) {
+			w.fail("node %d refuses the snapshot %s of its own history", n.id, i.ID)
+		}
+		return refusal
+	})
+	n.diverged = refusal != nil
 	if err != nil {
 		return head, err
 	}
-	l := w.links[linkKey{id, head.Timestamp}]
-	if !l.continues(n.tip) && !n.tip.continues(l) && !n.tip.history.IsZero() && (l.history != n.tip.history || !w.excused && !l.foreign) {
-		w.fail("node %d replaces its metadata by the snapshot %s of another history", n.id, id)
+	l := w.links[linkKey{i.ID, head.Timestamp}]
+	if !l.continues(n.tip) && !n.tip.continues(l) {
+		w.fail("node %d replaces its metadata by the snapshot %s of another history", n.id, i.ID)
 	}
 	return head, nil
 }

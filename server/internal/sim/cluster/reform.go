@@ -97,7 +97,10 @@ func (w *world) fetchSnapshot(n, from *node, leader quorum.Leadership) {
 		w.fail("node %d lacks its snapshot %s: %v", from.id, p.ID, err)
 		return
 	}
-	head, err := w.place(n, p.ID, file)
+	head, err := w.place(n, quorum.Install{From: from.id, ID: p.ID}, file)
+	if n.diverged {
+		return
+	}
 	if err != nil {
 		w.fail("node %d cannot place a snapshot: %v", n.id, err)
 		return

@@ -381,6 +381,7 @@ func (w *world) takeSnapshot(n *node) {
 	if n.applied.Index < n.newest.Index+20 || w.hangs(n) || !w.one(4) {
 		return
 	}
+	n.head.EpochStarts = n.step.EpochStarts(n.applied.ID.End())
 	if err := n.store.WriteSnapshot(n.applied, n.head, slices.Values([][]byte{{1}})); err != nil {
 		w.fail("node %d writes no snapshot: %v", n.id, err)
 		return
@@ -398,7 +399,7 @@ func (w *world) install(n *node, i quorum.Install) {
 		if from.store != nil && !w.hangs(n) && !w.cut[[2]int32{from.id, n.id}] {
 			var file []byte
 			if file, err = from.store.Snapshot(i.ID); err == nil {
-				head, err = w.place(n, i.ID, file)
+				head, err = w.place(n, i, file)
 			}
 		}
 		if w.chaos && w.one(3) { // between the snapshot and the log that it empties

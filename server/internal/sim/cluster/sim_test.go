@@ -78,6 +78,7 @@ func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
 		"compares only index and term":           quorum.IgnoresForks,
 		"lets empty voters elect each other":     quorum.TrustsEmptyVoters,
 		"counts votes by the configuration":      quorum.ForgetsElectors,
+		"takes the snapshot of a fork":           quorum.TrustsSnapshots,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 1000; seed++ {

@@ -38,7 +38,7 @@ type slowNode struct {
 	voters   []int32 // of its configuration; nil where the log has them
 	away     bool    // it does not start
 	begun    int32   // the epoch that it leads, once the first batch is committed
-	diverged bool    // the leader has refused its last fetch
+	diverged bool    // the leader has refused its last fetch, or it has refused the leader's snapshot
 	earlier  *vfs.Mem
 	forgot   *amnesia // nil once it has all that it may have acknowledged
 }
@@ -70,9 +70,12 @@ func RunSlow(seed uint64, broken quorum.Broken) (Report, error) {
 			w.after(w.between(0, time.Second), func() { n.earlier = n.disk.CrashClone(vfs.CrashOptions{All: true}) })
 		}
 		w.run(w.now + w.between(time.Second, 3*time.Second))
-		if w.one(4) {
+		switch {
+		case seed%8 == 0:
+			w.rewind(voters)
+		case w.one(4):
 			w.relist(voters)
-		} else {
+		default:
 			w.exchange(voters)
 		}
 		w.heal()
@@ -177,6 +180,30 @@ func (w *world) exchange(voters []int32) {
 			w.excuse("no voter with its own disk is known to have all")
 		}
 	})
+}
+
+// rewind starts a majority of the voters on earlier copies. The other nodes return when those have written more than was lost.
+func (w *world) rewind(voters []int32) {
+	lost := w.committedIndex()
+	for _, n := range w.nodes {
+		n.away = true
+		w.stop(n, nil)
+	}
+	w.heal()
+	w.excuse("a majority of the voters starts on earlier copies")
+	restored := w.nodes[:len(voters)/2+1]
+	for _, n := range restored {
+		n.disk, n.away = n.earlier, false
+		w.forget(n, "earlier")
+		w.start(n)
+	}
+	for limit := w.now + healFor; w.failure == nil && w.now < limit && restored[0].newest.Index < lost+inFlight; {
+		w.run(w.now + 100*time.Millisecond)
+	}
+	for _, n := range w.nodes {
+		n.away = false
+		w.start(n)
+	}
 }
 
 func (w *world) committedIndex() uint64 { return uint64(len(w.ledger)) + 1 } // the first batch has the index 2
