@@ -106,7 +106,7 @@ var (
 	dirSynced         = desc("millrace_log_directory_synced_logs_total", "Logs that were synced in rounds of group commit.", "log_directory")
 	dirDamage         = desc("millrace_log_directory_damage_total", "Damaged places that recovery and the scrubber have found.", "log_directory")
 	dirCuts           = desc("millrace_log_directory_committed_cuts_total",
-		"Times that a follower has cut committed records, or emptied its log to copy it anew. They stay aside for a day.", "log_directory")
+		"Times that a follower has cut records that may be committed, or emptied its log to copy it anew. They stay aside for a day.", "log_directory")
 	dirScrubbed       = desc("millrace_log_directory_scrubbed_bytes_total", "Bytes of the log directory that the scrubber has checked.", "log_directory")
 	dirSyncs          = desc("millrace_log_directory_sync_seconds", "How long the syncs of a round of group commit took, which acknowledgements of class disk wait for.", "log_directory")
 	dirFree           = desc("millrace_log_directory_free_bytes", "Bytes that are free on the file system of the log directory.", "log_directory")

@@ -109,6 +109,26 @@ func TestABrokerOnAnOlderCopyErasesNothing(t *testing.T) {
 	}
 }
 
+// A broker lacks records above the other's watermark, as on a copy of its disk from its last moment. It is elected, and gives way.
+func TestABrokerThatHasJustStartedGivesWayToALongerLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newReplicaPair(t, "2")
+		c.write(10)
+		longer := int(partition(t, c.client, "t").Leader)
+		shorter := 3 - longer
+		c.KillNode(shorter)
+		c.client = c.Client(kgo.DefaultProduceTopic("t"), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+		c.write(5)
+		c.KillNode(longer)
+		time.Sleep(5 * time.Second)
+		c.StartNode(shorter)
+		await(t, "the election of the shorter log", func() bool { return int(partition(t, c.Client(), "t").Leader) == shorter })
+		c.StartNode(longer)
+		c.awaitISR()
+		readWhole(t, c.Cluster, "t", c.written)
+	})
+}
+
 // Apache Kafka's checkpoint has no entry for a log whose start only retention has moved.
 func TestAFollowerWithoutASavedStartJoins(t *testing.T) {
 	t.Parallel()

@@ -220,7 +220,7 @@ func sameTopic(a, b *replica.FetchedPartition) bool {
 func (c *fetchCall) partition(p *replica.FetchedPartition, leaders []int32) []int32 {
 	result := wire.NewFetchResult()
 	result.Partition, result.HighWatermark, result.LastStableOffset, result.LogStartOffset = p.Partition, p.HighWatermark, p.LastStableOffset, p.LogStartOffset
-	result.FlushAwaited, result.Basis = p.FlushAwaited, p.Basis
+	result.FlushAwaited, result.Basis, result.Doubt = p.FlushAwaited, p.Basis, p.Doubt
 	if p.Err != nil {
 		result.Err = kafka.CodeOf(p.Err)
 		if result.Err == kafka.UnknownServerError {

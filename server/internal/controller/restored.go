@@ -19,7 +19,8 @@ import (
 //  2. If no electable replica is left then, the partition waits until all replicas have reported where their logs end. The longest
 //     log leads (electLongest). Until then it has no leader and is "recovering", which is how the next controller knows the state.
 //  3. A copy from the last seconds of a broker that crashed looks like the disk itself. So an electable follower never cuts below its
-//     high watermark. It objects, and the leader loses its places (deposeLeaders).
+//     high watermark. It objects, and the leader loses its places (deposeLeaders). Above the watermark it objects to a leader that
+//     has just started, and whose log is a beginning of its own (replication/doubt.go).
 
 // stampInterval is how often the metadata gets the stamps of a broker. Fencing saves them at once, so this matters only if the
 // controller fails together with the broker.
@@ -198,12 +199,13 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 		}
 		c := v.changeOf(at, p)
 		c.lose(p.Leader, lostRecent)
+		c.election, c.successor = electSuccessor, r.BrokerID // another member may have copied this leader's log
 		c.mayLead = v.mayLeadBut(p, p.Leader, kafka.NoNode)
 		changed, _ := c.record()
 		records = append(records, changed)
 	}
 	if len(records) > 0 {
-		v.log.Warn("leaders lack committed records that a follower has, and are replaced", "follower", r.BrokerID, "partitions", len(records))
+		v.log.Warn("leaders lack records that an electable follower has, and are replaced", "follower", r.BrokerID, "partitions", len(records))
 	}
 	return records
 }

@@ -49,6 +49,7 @@ const (
 	KeepsNothingAside                       // committed records that a follower cuts are deleted at once
 	DeletesAlone                            // DeleteRecords does not wait for followers
 	BelievesLeader                          // an electable follower cuts committed records that its leader lacks
+	TrustsOwnLog                            // a leader that has just started takes its log for complete
 )
 
 // Turn hands the manager to the simulator. Call it before Load.

@@ -12,7 +12,8 @@ import (
 )
 
 // A follower gives up records on its leader's word. Below its own watermark they were committed, and it may have the last copy. So it
-// sets them aside (aside.go), unless the leader has deleted them or the disk lacks space:
+// sets them aside (aside.go), unless the leader has deleted them or the disk lacks space. It does the same above the watermark for a
+// leader in doubt (restored_doubt.go):
 //
 //	StepTruncate   the end is copied into a directory of its own                                           asideCut
 //	StepRestart    the log's directory is renamed, and the replica gets an empty log                       asideStandby
@@ -30,7 +31,7 @@ func (d *logDir) hasRoom(bytes int64) bool {
 }
 
 // giveUp carries out StepTruncate or StepRestart. The leader has deleted the records below leaderStart.
-func (p follower) giveUp(epoch int32, do replication.Action, leaderStart int64) error {
+func (p follower) giveUp(epoch int32, do replication.Action, leaderStart int64, doubt replication.Doubt) error {
 	from, whole := max(p.log.StartOffset(), leaderStart), do.Step == replication.StepRestart
 	if !whole {
 		from = max(from, do.To)
@@ -47,11 +48,25 @@ func (p follower) giveUp(epoch int32, do replication.Action, leaderStart int64) 
 			kept = p.setTailAside(from)
 		}
 		p.warnOfCut(do, from, high, kept)
+	} else if doubt != replication.NoDoubt && from < p.log.EndOffset() {
+		p.keepDoubted(from)
 	}
 	if whole {
 		return p.restart(epoch, do.To)
 	}
 	return p.truncate(epoch, do.To)
+}
+
+// keepDoubted sets records above the watermark aside, before they are cut for a leader that may be on an older copy of its disk.
+func (p *Partition) keepDoubted(from int64) {
+	kept := "no: the disk lacks space"
+	if p.dir.hasRoom(p.bytesFrom(from)) && !p.dir.manager.broken(KeepsNothingAside) {
+		kept = p.setTailAside(from)
+	}
+	p.dir.aside.cuts.Add(1)
+	p.dir.log.Warn("cut records for a leader that was elected right after its start; they were acknowledged with acks=all only if it "+
+		"has started on an older copy of its disk", "partition", p.tp(), "leader", p.currentRole().leader, "from", from,
+		"to", p.log.EndOffset(), "set_aside", kept)
 }
 
 // bytesFrom estimates the size of the records from an offset on.

@@ -386,7 +386,7 @@ func TestTheLongestLogIsTakenBack(t *testing.T) {
 		again := replication.Action{Step: replication.StepRestart, Cause: replication.MissedTombstones}
 		s.away(2)
 		time.Sleep(2 * time.Second)
-		check(t, "begin again", p.giveUp(p.currentRole().epoch, again, 0), nil)
+		check(t, "begin again", p.giveUp(p.currentRole().epoch, again, 0, replication.NoDoubt), nil)
 		s.electUncleanly(1)
 		check(t, "the first log is back", s.has(1, "branch9"), true)
 	})

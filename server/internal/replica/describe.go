@@ -133,7 +133,7 @@ type DirStats struct {
 	Replicas int
 	// Scrubbed counts the bytes that the scrubber has checked.
 	Scrubbed int64
-	// CommittedCuts counts how often a follower has given up records below its own watermark.
+	// CommittedCuts counts how often a follower has given up records below its own watermark, or for a leader in doubt.
 	CommittedCuts int64
 }
 

@@ -138,6 +138,9 @@ func (p follower) decide(answer *fetcher.Answer) (do replication.Action, err err
 		Offset: answer.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, Records: len(a.Records) > 0,
 		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, Basis: p.leadersBasis(answer),
 	}
+	if !p.dir.manager.broken(BelievesLeader) {
+		got.Doubt = replication.Doubt(a.Doubt)
+	}
 	if got.Seam, got.SeamAt, err = p.compareSeam(answer); err != nil {
 		return do, err
 	}
@@ -171,12 +174,15 @@ func (p follower) perform(answer *fetcher.Answer, do replication.Action, wake *w
 		p.object(epoch, do.To)
 		answer.Later = true
 	case replication.StepTruncate, replication.StepRestart:
-		err = p.giveUp(epoch, do, a.LogStartOffset)
+		p.withdrawObjection()
+		p.followInDoubt(epoch, false, a.HighWatermark)
+		err = p.giveUp(epoch, do, a.LogStartOffset, replication.Doubt(a.Doubt))
 	case replication.StepAppend:
 		err = p.appendFetched(epoch, a.Records)
 	}
 	if err == nil && do.Agrees {
 		p.takeOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
+		p.followInDoubt(epoch, true, a.HighWatermark)
 	}
 	return err
 }

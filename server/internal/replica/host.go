@@ -66,6 +66,7 @@ func (m *Manager) hostNow(fresh []*Partition, now *metadata.Topic, wake *wakes) 
 		}
 	})
 	for _, p := range fresh {
+		p.unproven.Store(true)
 		if m.mustTakeBack(p, now.Partitions[p.index]) && !slices.Contains(m.earlier[known:], p) {
 			m.earlier = append(m.earlier, p)
 		}

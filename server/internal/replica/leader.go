@@ -150,6 +150,9 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, now ti
 	if err := p.disk.BeforeWrite(s.Durability == DurabilityDisk); err != nil {
 		return commitlog.AppendInfo{}, err
 	}
+	if req.Acks != -1 && !p.mayActAlone() && req.Acks != 0 { // a client with acks=0 would not send the records again
+		return commitlog.AppendInfo{}, kafka.NotLeaderOrFollower
+	}
 	e.waiter.epoch = r.epoch
 	info, err := p.log.Append(e.Records, commitlog.AppendOptions{
 		LeaderEpoch: r.epoch, Origin: req.Origin, ProduceVersion: req.Version, Hold: s.Durability == DurabilityDisk && p.dir.UnderLoad(),

@@ -159,6 +159,7 @@ func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) 
 	p.lead.AwaitJoins(now, p.mayJoin)
 	moved := p.takeHigh()
 	if err == nil {
+		p.agreedInDoubt(f.Node)
 		p.propose(now)
 		p.settleDeletions()
 	}

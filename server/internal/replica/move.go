@@ -400,6 +400,8 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next.mu.Lock()
 	next.role.Store(r)
 	next.lead = lead
+	next.unproven.Store(p.unproven.Load())
+	next.doubt.Store(p.doubt.Load())
 	next.log.SetWriter(r.epoch, r.leading)
 	next.retier(r, true)
 	next.mu.Unlock()

@@ -50,6 +50,10 @@ type Partition struct {
 	basisDue atomic.Int32
 	// leaderAwaits is true if the last answer of a leader said that it waits for the flushes of this follower.
 	leaderAwaits atomic.Bool
+	// unproven is true from the start of the node until this replica is known to have all committed records. doubt is set if it is
+	// elected before that (restored_doubt.go). Both change under mu.
+	unproven atomic.Bool
+	doubt    atomic.Pointer[doubt]
 	// tiering is set while this replica leads a tiered partition. It changes under mu.
 	tiering atomic.Pointer[tiering.Partition]
 	// restoring is above 0 while an empty log is being moved behind object storage (tier_restore.go).
@@ -173,6 +177,7 @@ func (p *Partition) setRole(r role, w *wakes) {
 	if mayHaveMissedUse(old, &r) {
 		p.topic.usage.Watch(time.Now())
 	}
+	p.roleInDoubt(old, &r)
 	p.role.Store(&r)
 	if p.log != nil {
 		p.log.SetWriter(r.epoch, r.leading)

@@ -123,7 +123,7 @@ func (x *reading) compare() error {
 	c.Behind = x.req.ReplicaID >= 0 && !x.as.electable(x.req.ReplicaID)
 	c.InGap = c.Behind && x.endsInGap(q.End, end.Offset)
 	if at, diverges := c.Diverges(q); diverges {
-		x.out.Diverging = EpochEnd(at)
+		x.out.Diverging, x.out.Doubt = EpochEnd(at), int8(x.doubtFor(q, end.Offset))
 	}
 	return nil
 }

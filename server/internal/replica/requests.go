@@ -152,6 +152,8 @@ type FetchedPartition struct {
 	FlushAwaited bool
 	// Basis tells a follower what compaction has removed around the batches (replication.Basis); zero if nothing.
 	Basis wire.FetchResponseBasis
+	// Doubt is the replication.Doubt that comes with Diverging for a follower.
+	Doubt int8
 
 	held    time.Duration // for how long a throttle of the leader holds the records back
 	coming  bool          // the records are on their way from object storage

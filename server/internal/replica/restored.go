@@ -20,7 +20,8 @@ type reports struct {
 	objections map[kafka.TopicIDPartition]objection
 }
 
-// objection says that the leader of an epoch lacks committed records of this follower, or that this leader's log has a later epoch.
+// objection says that the leader of an epoch lacks records of this follower that may be committed, or that this leader's log has a
+// later epoch.
 type objection struct {
 	epoch     int32
 	lastEpoch int32 // that later one, or 0
@@ -58,7 +59,7 @@ func (s *reports) takeRole(p *Partition, r *role) {
 	}
 }
 
-// object has heartbeats say that the leader of an epoch would have this follower cut committed records.
+// object has heartbeats say that the leader of an epoch would have this follower cut records that may be committed.
 func (p *Partition) object(epoch int32, cutAt int64) {
 	s := &p.dir.manager.reports
 	s.mu.Lock()
@@ -66,8 +67,18 @@ func (p *Partition) object(epoch int32, cutAt int64) {
 	s.objections[p.key()] = objection{epoch: epoch}
 	s.mu.Unlock()
 	if !repeated || known.epoch != epoch {
-		p.dir.log.Warn("the leader lacks committed records that this replica has; it keeps them, and asks the controller for another leader",
+		p.dir.log.Warn("the leader lacks records that may be committed; this replica keeps them, and asks the controller for another leader",
 			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", cutAt, "committed", p.high.Load())
+	}
+}
+
+// withdrawObjection precedes a cut, after which this follower has nothing that its leader lacks.
+func (p *Partition) withdrawObjection() {
+	s := &p.dir.manager.reports
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.objections[p.key()].lastEpoch == 0 {
+		delete(s.objections, p.key())
 	}
 }
 

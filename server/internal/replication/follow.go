@@ -127,6 +127,8 @@ type FetchAnswer struct {
 	Err    kafka.ErrorCode
 	// Diverging says where the epoch that the follower fetched last ends at the leader, when the follower has more of it.
 	Diverging EpochEnd
+	// Doubt comes with Diverging.
+	Doubt Doubt
 	// Start is where the leader's log begins; -1 when not said.
 	Start int64
 	// Records is whether there are any.
@@ -160,7 +162,7 @@ const (
 	StepTruncate             // cut the log so that it ends at To
 	StepRestart              // drop everything, and continue at To
 	StepWait                 // the leader or this broker needs newer metadata: ask again later
-	StepObject               // the leader lacks committed records from To on: keep them, and ask the controller for another leader
+	StepObject               // the leader lacks records from To on that may be committed: keep them, and ask the controller for another leader
 )
 
 // Cause is why a follower gives up records.
@@ -282,13 +284,17 @@ func (f *Follower) takeOutOfRange(a *FetchAnswer) Action {
 // lower of the two ends. The next fetch checks whether they do.
 func (f *Follower) takeDiverging(a *FetchAnswer) Action {
 	to, start := a.Diverging.Offset, f.Log.StartOffset()
-	if found, end := f.Log.EndOffsetForEpoch(a.Diverging.Epoch); found >= 0 {
+	found, end := f.Log.EndOffsetForEpoch(a.Diverging.Epoch)
+	if found >= 0 {
 		to = min(to, end)
 	}
 	switch {
 	case f.Standing != Behind && max(to, a.Start) < f.Committed:
 		// The leader has started on an older copy of its disk. A replica that is Behind proves nothing: its watermark may be from
 		// before an unclean election, which empties the ISR and the ELR.
+		return Action{Step: StepObject, To: to}
+	case f.Standing != Behind && a.Doubt == Yields && found == a.Diverging.Epoch && to == a.Diverging.Offset && to < f.Log.EndOffset():
+		// This log continues the leader's, whose disk may be such a copy (doubt.go).
 		return Action{Step: StepObject, To: to}
 	case f.Standing == Behind && a.Start >= 0 && to < f.Basis.Offset:
 		// An unclean election has dropped records for which the cleaner may have removed earlier values that the leader has.

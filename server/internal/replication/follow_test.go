@@ -61,7 +61,7 @@ func (c command) basis() (b Basis) {
 //	log start=0 end=20 epochs=1@0,3@12 [basis=20/40/3@50] [copy] [undecided]   the log of a follower; a copy has a seam
 //	follow epoch=4 [eligible | insync] [committed=18]        its leader's epoch, its standing and its watermark
 //	told [error=CODE | diverging=3@15 | records] [start=0]   what the leader answers, and what the follower does
-//	     [seam=absent | agrees | reaches | differs] [at=18] [basis=…]
+//	     [seam=absent | agrees | reaches | differs] [at=18] [basis=…] [yields]
 //	compare asked=3@20 end=3@15 epoch=4 [start=0] [behind] [gap]   what a leader answers
 func (c command) follow(f *Follower) string {
 	switch c.words[0] {
@@ -106,6 +106,9 @@ func (c command) told(f *Follower) string {
 		Offset: f.Ask().End, Diverging: EpochEnd{-1, -1}, Start: c.given("start", 0), Records: c.has("records"),
 		Seam: seams[c.set["seam"]], SeamAt: c.given("at", 0), Basis: c.basis(),
 	}
+	if c.has("yields") {
+		a.Doubt = Yields
+	}
 	if c.has("diverging") {
 		a.Diverging = c.at(c.set["diverging"])
 	}
@@ -116,7 +119,7 @@ func (c command) told(f *Follower) string {
 	}
 	do := f.Take(&a)
 	if do.Step == StepObject {
-		return fmt.Sprintf("object: the leader lacks committed records from %d on", do.To)
+		return fmt.Sprintf("object: the leader lacks records from %d on", do.To)
 	}
 	said := [...]string{StepFetch: "fetch", StepAppend: "append", StepWait: "wait", StepTruncate: "truncate to", StepRestart: "restart at"}[do.Step]
 	if do.Cause != NoCause {

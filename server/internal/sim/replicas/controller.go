@@ -122,6 +122,7 @@ func (h *head) commit() {
 		}
 		if h.w.mix != nil && h.w.head != nil {
 			h.w.forgetEmptied()
+			h.w.watchShortfalls()
 		}
 		for _, n := range h.w.nodes {
 			n.tell()

@@ -27,7 +27,7 @@ func (n *node) takeFetch(leader int32, response *wire.FetchResponse, err error) 
 		for _, t := range response.Responses {
 			for i := range t.Partitions {
 				if a := &t.Partitions[i]; a.DivergingEpoch.Epoch >= 0 || a.ErrorCode == kafka.OffsetOutOfRange || a.Basis.Offset > 0 {
-					checks = append(checks, n.watchLog(a.PartitionIndex, a.LogStartOffset))
+					checks = append(checks, n.watchLog(a.PartitionIndex, a.LogStartOffset), n.watchWitness(a.PartitionIndex, n.w.nodes[leader-1]))
 				}
 			}
 		}

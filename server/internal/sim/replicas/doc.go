@@ -14,6 +14,7 @@
 //	promises.go    what clients may rely on in each of these combinations
 //	deletion.go    an operator deletes records, which stay deleted
 //	restore.go     a broker starts on an older copy of its disk
+//	restore_recent.go  the copy is so recent that the controller takes it for the disk
 //	forget.go      tombstones and markers expire, and all replicas must still give the same table
 //	copies.go      no step of a follower destroys the last copy of a committed record
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both

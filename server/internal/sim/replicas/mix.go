@@ -24,6 +24,8 @@ type mix struct {
 	compacted, tiered, transactional, unclean, cache bool
 	// slow is true if the run has slow events (slow.go).
 	slow bool
+	// unmanned is true if no operator acts.
+	unmanned bool
 	// acksOne is how many of four records are written with acks=1.
 	acksOne int
 	// calm stretches the pauses between faults, so that some runs are mostly about the operator.
@@ -92,7 +94,9 @@ func (w *world) drawnStory() {
 	}
 	w.probeStart()
 	w.head.spread()
-	w.after(w.between(100*time.Millisecond, 2*time.Second), w.operate)
+	if !w.mix.unmanned {
+		w.after(w.between(100*time.Millisecond, 2*time.Second), w.operate)
+	}
 	w.after(w.between(0, w.mix.calm*300*time.Millisecond), w.harm)
 	if w.mix.slow {
 		w.after(w.sideBetween(200*time.Millisecond, 2*time.Second), w.slowly)

@@ -43,6 +43,8 @@ func TestDrawnSeeds(t *testing.T) {
 		}
 		drawn["emptied"] += r.Emptied
 		drawn["recalled"] += r.Recalled
+		drawn["witnessed"] += r.Witnessed
+		drawn["excused"] += r.Excused
 		sum.Acked += r.Acked
 		sum.Moves += r.Moves
 		sum.Compacted += r.Compacted

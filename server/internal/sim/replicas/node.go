@@ -46,6 +46,8 @@ type node struct {
 
 	// had is how far each log was committed when the broker emptied it, until it is in sync again (copies.go).
 	had [partitions]int64
+	// lackedBefore is the leader epoch that has ended its last shortfall (restore_recent.go).
+	lackedBefore [partitions]int32
 
 	// after is the disk as a power cut in the middle of an event left it.
 	after *vfs.Mem
@@ -352,7 +354,7 @@ func (n *node) serve(r *wire.FetchRequest) (response *wire.FetchResponse, record
 		a := wire.NewFetchResponsePartitions()
 		a.PartitionIndex, a.ErrorCode, a.HighWatermark, a.LogStartOffset = x.Partition, kafka.CodeOf(x.Err), x.HighWatermark, x.LogStartOffset
 		a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset = x.Diverging.Epoch, x.Diverging.Offset
-		a.FlushAwaited, a.Basis = x.FlushAwaited, x.Basis
+		a.FlushAwaited, a.Basis, a.Doubt = x.FlushAwaited, x.Basis, x.Doubt
 		a.Records = take(x)
 		records = records || len(a.Records) > 0
 		response.Responses = append(response.Responses, wire.FetchResponseResponses{TopicID: x.TopicID, Partitions: []wire.FetchResponsePartitions{a}})

@@ -13,14 +13,23 @@ import (
 const fencedAfter = 2500 * time.Millisecond
 
 // restore takes a snapshot of a broker's disk. Later the broker fails, mostly with all others, and starts first, on the snapshot.
-// Another replica has every committed record then, so clients may lose nothing.
+// Another replica has every committed record then, so clients may lose nothing. A third of the snapshots are from the last moments.
 func (w *world) restore(n *node, _ int32) time.Duration {
 	if n.m == nil || n.after != nil || w.mix.factor < 2 || w.mix.cache {
 		return 0
 	}
+	age, head := w.sideBetween(500*time.Millisecond, 3*time.Second), w.sideBetween(0, 2*time.Second)
+	if age > 2200*time.Millisecond {
+		age = (age - 2*time.Second) / 5
+	}
+	return w.rollBack(n, age, head)
+}
+
+// rollBack takes the snapshot, which has an age when the broker fails. The broker then has a head start on the others.
+func (w *world) rollBack(n *node, age, head time.Duration) time.Duration {
 	snapshot, stamp := n.disk.CrashClone(vfs.CrashOptions{All: true}), n.m.Stamps()[0].Stamp
 	w.note("the disk of broker %d is copied", n.id)
-	age, head := w.sideBetween(500*time.Millisecond, 3*time.Second), w.sideBetween(0, 2*time.Second)
+	deleting := w.ledger.deletions.pending > 0
 	w.after(age, func() {
 		if !w.chaos || !w.othersHaveAll(n) {
 			return
@@ -33,7 +42,7 @@ func (w *world) restore(n *node, _ int32) time.Duration {
 				other.keepDown(fencedAfter + head)
 			}
 		}
-		w.after(fencedAfter, func() { n.putBack(snapshot, stamp, before) })
+		w.after(fencedAfter, func() { n.putBack(snapshot, stamp, before, deleting) })
 	})
 	return age + fencedAfter + head
 }
@@ -46,9 +55,9 @@ func (w *world) othersHaveAll(n *node) bool {
 	})
 }
 
-// putBack replaces the disk of a broker that is down, unless replicas have moved since an image. It also leaves a disk whose snapshot
-// has the last stamp that the controller knows: only a follower's objection tells these two apart.
-func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image) {
+// putBack replaces the disk of a broker that is down, unless replicas have moved since an image. A snapshot with the last stamp that the
+// controller knows goes unnoticed (restore_recent.go), and so would a deletion that it lacks.
+func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image, deleting bool) {
 	w := n.w
 	registered := w.head.image.Broker(n.id)
 	if registered == nil {
@@ -58,10 +67,15 @@ func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image) {
 	unmoved := slices.EqualFunc(before.Topic(topic).Partitions, w.head.image.Topic(topic).Partitions, func(a, b *metadata.Partition) bool {
 		return slices.Equal(a.Replicas, b.Replicas)
 	})
-	if n.m == nil && unmoved && len(known) > 0 && known[0].Stamp > stamp {
-		w.note("broker %d gets the copy of its disk back", n.id)
-		n.disk, n.had = snapshot, [partitions]int64{}
-		w.report.Restores++
+	noticed := len(known) > 0 && known[0].Stamp > stamp
+	if n.m != nil || !unmoved || !noticed && deleting || w.short != ([partitions]*shortfall{}) {
+		return
+	}
+	w.note("broker %d gets the copy of its disk back", n.id)
+	n.disk, n.had = snapshot, [partitions]int64{}
+	w.report.Restores++
+	if !noticed {
+		n.noteShortfalls()
 	}
 }
 

@@ -59,6 +59,7 @@ const (
 // compaction has removed, and Tiered those that local logs no longer have.
 // Restores counts the disks that were replaced by older copies, and Compared the elections of the longest log.
 // Emptied counts the logs that were copied anew, and Recalled those whose replica was elected meanwhile.
+// Witnessed counts the replicas on unnoticed copies that have cost no record, and Excused is 1 if one has (restore_recent.go).
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -67,6 +68,7 @@ type Report struct {
 	Actions                                                                       [actionKinds]int
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
+	Witnessed, Excused                                                            int
 	Hash                                                                          uint64
 }
 
@@ -112,6 +114,7 @@ type world struct {
 	// mix is nil unless the run is drawn (mix.go).
 	mix      *mix
 	operator operator
+	short    [partitions]*shortfall
 
 	report Report
 }
@@ -152,7 +155,7 @@ func (w *world) outcome(seed uint64, story func()) (report Report, err error) {
 			w.fail("%v\n%s", p, debug.Stack())
 		}
 		w.report.Hash = w.transcript.Hash()
-		if report = w.report; w.failure != nil {
+		if report = w.report; w.failure != nil && w.failure != errExcused {
 			err = w.transcript.Violation(seed, w.now, w.failure)
 		}
 	}()

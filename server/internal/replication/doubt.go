@@ -1,0 +1,63 @@
+package replication
+
+import (
+	"slices"
+	"time"
+)
+
+// A broker may start on a copy of its disk from the last seconds before a crash. Nothing tells that from the disk itself, and the
+// watermarks of the other replicas may be as old. So a replica that leads before it has been in sync with another leader since its
+// start cannot say that a follower's surplus was never acknowledged. It says so with each diverging epoch.
+//
+// If the follower's log continues the leader's, and the controller may elect it, the follower objects and takes over. That loses nothing
+// while the leader has acknowledged no record of its own, so the leader acknowledges none meanwhile. Each objection takes one replica
+// out of the ISR and the ELR, so the longest log leads in the end. In all other cases the follower sets its surplus aside.
+
+// Doubt is what a leader says about its own log. The values travel in Fetch.
+type Doubt int8
+
+// The doubts.
+const (
+	NoDoubt Doubt = iota
+	// MayLack says that the leader may lack acknowledged records.
+	MayLack
+	// Yields also says that it has acknowledged nothing from the diverging offset on, and waits to be replaced.
+	Yields
+)
+
+// yieldPatience is how long a leader waits to be replaced. The controller may be away, or of a release that takes no objections.
+const yieldPatience = 5 * time.Second
+
+// Yield decides whether such a leader gives way. The zero value is ready to.
+type Yield struct {
+	// over is true once the leader has acknowledged a record alone, or has waited in vain.
+	over bool
+	// claimants are the followers that were told Yields, and have not agreed since. until is when the wait for them ends.
+	claimants []int32
+	until     time.Duration
+}
+
+// Offer returns the doubt for an electable follower that has more than all that the leader was elected with.
+func (y *Yield) Offer(node int32, now time.Duration) Doubt {
+	if len(y.claimants) == 0 {
+		y.until = now + yieldPatience
+	}
+	if y.over = y.over || now >= y.until; y.over {
+		return MayLack
+	}
+	if !slices.Contains(y.claimants, node) {
+		y.claimants = append(y.claimants, node)
+	}
+	return Yields
+}
+
+// Agreed says that a follower's log is a beginning of the leader's.
+func (y *Yield) Agreed(node int32) {
+	y.claimants = slices.DeleteFunc(y.claimants, func(id int32) bool { return id == node })
+}
+
+// ActAlone reports whether the leader may take a record that it acknowledges without its followers. It never yields after that.
+func (y *Yield) ActAlone(now time.Duration) bool {
+	y.over = y.over || len(y.claimants) == 0 || now >= y.until
+	return y.over
+}

@@ -1,0 +1,119 @@
+package replicas
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+)
+
+// A copy from the last moments of a broker has the stamp that the controller knows, so the broker stays eligible without some
+// acknowledged records. The other electable replicas are the witnesses:
+//
+//   - A witness cuts none of those records, unless the restored leader has records that the witness lacks, or has waited long for the
+//     controller. It sets them aside then.
+//   - The partition may also go on without any witness: as many replicas have failed as min.insync.replicas counts on.
+//
+// In both cases clients have lost records, and the run ends as excused. Otherwise they lose nothing.
+
+// errExcused ends a run without a violation.
+var errExcused = errors.New("acknowledged records are lost, and no rule could prevent it")
+
+// yieldsFor is how long a restored leader waits to be replaced.
+const yieldsFor = 5 * time.Second
+
+// shortfall is a replica that may be elected although it lacks acknowledged records.
+type shortfall struct {
+	node      *node
+	witnesses []int32
+	// since is when its disk was put back.
+	since time.Duration
+}
+
+func (w *world) excuse(format string, args ...any) {
+	if w.failure == nil {
+		w.note("the run ends: "+format, args...)
+		w.failure = errExcused
+		w.report.Excused++
+	}
+}
+
+// records returns the values of a partition on a broker's disk, by offset.
+func (n *node) records(p int32) map[int64]string {
+	all := map[int64]string{}
+	n.stored(p, func(r *record.Record) { all[r.Offset] = string(r.Value) })
+	return all
+}
+
+// noteShortfalls follows the return of such a copy.
+func (n *node) noteShortfalls() {
+	w := n.w
+	for p := range int32(partitions) {
+		part, last := w.head.partition(p), w.ledger.end[p]-1
+		if value, has := n.records(p)[last]; last < 0 || has && value == w.ledger.known[p][last] || !electable(part.ISR, part.ELR, n.id) {
+			continue
+		}
+		w.note("broker %d may lead partition %d, and lacks offset %d", n.id, p, last)
+		others := slices.DeleteFunc(slices.Concat(part.ISR, part.ELR), func(id int32) bool { return id == n.id })
+		w.short[p] = &shortfall{node: n, witnesses: others, since: w.now}
+	}
+	w.watchShortfalls()
+}
+
+// watchShortfalls follows each change of the metadata.
+func (w *world) watchShortfalls() {
+	for p, s := range w.short {
+		if s == nil {
+			continue
+		}
+		part, id := w.head.partition(int32(p)), s.node.id
+		s.witnesses = slices.DeleteFunc(s.witnesses, func(id int32) bool { return !electable(part.ISR, part.ELR, id) })
+		switch {
+		case !electable(part.ISR, part.ELR, id), slices.Contains(part.ISR, id) && part.Leader != id:
+			w.short[p], s.node.lackedBefore[p] = nil, part.LeaderEpoch
+			w.report.Witnessed++
+		case len(s.witnesses) == 0:
+			w.excuse("partition %d has no electable replica with all records", p)
+		}
+	}
+}
+
+// lacks reports whether a broker has such a replica.
+func (n *node) lacks(p int32) bool { return n.w.short[p] != nil && n.w.short[p].node == n }
+
+// watchWitness returns the check for after a broker has taken a diverging epoch from a leader.
+func (n *node) watchWitness(p int32, leader *node) (check func()) {
+	w, s := n.w, n.w.short[p]
+	if !leader.lacks(p) || !slices.Contains(s.witnesses, n.id) {
+		return func() {}
+	}
+	had, end, start := n.records(p), n.logEnd(p), max(n.localStart(p), 0)
+	return func() {
+		now := n.logEnd(p)
+		if n.after != nil {
+			w.excuse("broker %d loses its power while it compares partition %d", n.id, p)
+		}
+		if now < 0 || now >= min(end, w.ledger.end[p]) {
+			return
+		}
+		forked := false
+		for offset, value := range leader.records(p) {
+			other, has := had[offset]
+			forked = forked || offset >= start && (!has || other != value)
+		}
+		if !forked && w.now-s.since < yieldsFor {
+			w.fail("broker %d cuts partition %d at offset %d, although offset %d was acknowledged and its log continues the leader's",
+				n.id, p, now, w.ledger.end[p]-1)
+		}
+		cut, kept := w.ledger.known[p], map[int64]bool{}
+		n.stored(p, func(r *record.Record) { kept[r.Offset] = kept[r.Offset] || string(r.Value) == cut[r.Offset] })
+		for _, offset := range slices.Sorted(maps.Keys(cut)) {
+			if value, has := had[offset]; has && value == cut[offset] && offset >= now && !kept[offset] {
+				w.fail("broker %d has cut the acknowledged record at offset %d of partition %d, and has not set it aside", n.id, offset, p)
+			}
+		}
+		w.excuse("broker %d sets the end of partition %d aside", n.id, p)
+	}
+}

@@ -1,0 +1,72 @@
+package replicas
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/sim/events"
+)
+
+// runRecentCopies is a drawn run in which brokers start on copies from their last moments, again and again. Few ordinary seeds get that far.
+func runRecentCopies(seed uint64, broken replica.Broken) (Report, error) {
+	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: broken})
+	w.drawMix()
+	w.mix.factor, w.mix.minISR, w.mix.cache, w.mix.slow = max(w.mix.factor, 2), 2, false, false
+	w.mix.calm, w.mix.unmanned = max(w.mix.calm, 4), true
+	w.Brokers, w.report.Mix = w.mix.factor, w.mix.String()
+	var again func()
+	again = func() {
+		lasts := 300 * time.Millisecond
+		if n := w.nodes[w.side.IntN(len(w.nodes))]; w.chaos && n.m != nil && n.after == nil && w.othersHaveAll(n) {
+			lasts += w.rollBack(n, w.sideBetween(20*time.Millisecond, 80*time.Millisecond), w.sideBetween(0, time.Second))
+		}
+		w.after(lasts, again)
+	}
+	w.after(2*time.Second, again)
+	return w.outcome(seed, w.drawnStory)
+}
+
+// TestRecentCopies runs SIM_SEEDS seeds from SIM_SEED on.
+func TestRecentCopies(t *testing.T) {
+	first, seeds := number("SIM_SEED", 1), number("SIM_SEEDS", 20)
+	witnessed, excused := 0, 0
+	for seed := first; seed < first+seeds; seed++ {
+		r, err := runRecentCopies(seed, 0)
+		if err != nil {
+			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestRecentCopies ./server/internal/sim/replicas",
+				r.Mix, err, seed)
+			if v, ok := errors.AsType[*events.Violation](err); ok && seeds == 1 {
+				t.Log(strings.Join(v.Last, "\n"))
+			}
+		}
+		witnessed, excused = witnessed+r.Witnessed, excused+r.Excused
+	}
+	t.Logf("%d seeds: %d replicas on unnoticed copies have cost no record; %d runs are excused", seeds, witnessed, excused)
+	if seeds >= 20 && witnessed == 0 {
+		t.Error("the runs did not do enough")
+	}
+}
+
+func TestPlantedBugsOfRecentCopiesAreFound(t *testing.T) {
+	if !planted.Enabled {
+		t.Skip("needs the build tag planted")
+	}
+	for says, broken := range map[string]replica.Broken{
+		"its log continues the leader's": replica.TrustsOwnLog,
+		"has not set it aside":           replica.KeepsNothingAside,
+	} {
+		t.Run(says, func(t *testing.T) {
+			for seed := uint64(1); seed <= 200; seed++ {
+				if _, err := runRecentCopies(seed, broken); err != nil && strings.Contains(err.Error(), says) {
+					t.Logf("found by %v", err)
+					return
+				}
+			}
+			t.Error("not found within 200 seeds")
+		})
+	}
+}
