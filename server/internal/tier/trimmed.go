@@ -61,6 +61,6 @@ func (p *Partition) passTrimmed(end int64) {
 func (l *loader) trimmedHere(h Hole) bool {
 	start := l.local.Start
 	marked := slices.Contains(l.found.marks, mark{trimmedSuffix, start, undecided, -1})
-	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.end >= start })
+	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.base < start && start <= s.end })
 	return h.To == start && marked && !copied
 }

@@ -61,6 +61,7 @@ func TestRareSeeds(t *testing.T) {
 		"a former leader stores a lower start after a client has deleted up to the current one": 2002616,
 		"a replica whose retention had run ahead is elected beside a dropped branch":            2007192,
 		"a follower's log begins where it began in an earlier period":                           2009513,
+		"an earlier leader has copied segments behind the start of a follower":                  2019093,
 	} {
 		if _, err := run(t, seed, 0); err != nil {
 			t.Errorf("%s: %v", story, err)
