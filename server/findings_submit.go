@@ -27,7 +27,7 @@ const (
 func (f *findings) Submit(ctx context.Context, caller controller.Caller, via api.Forwarder, submission []byte) error {
 	s, err := finding.ParseSubmission(submission)
 	if err != nil {
-		return kafka.InvalidRequest.Errorf("%v", err)
+		return kafka.InvalidRequest.Errorf("%.1000s", err) // it may quote the input
 	}
 	if err := f.admit(caller, s); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (f *findings) decide(ctx context.Context, caller controller.Caller, request
 func (f *findings) take(ctx context.Context, caller controller.Caller, request *wire.DescribeClusterRequest) (int64, error) {
 	s, err := finding.ParseSubmission(request.Submission)
 	if err != nil {
-		return -1, kafka.InvalidRequest.Errorf("%v", err)
+		return -1, kafka.InvalidRequest.Errorf("%.1000s", err) // it may quote the input
 	}
 	now := time.Now()
 	note := func(decide func(verdict.Notes) (verdict.Changes, error)) (int64, error) {

@@ -101,7 +101,7 @@ func (n Notes) Unmute(which finding.Mute, now time.Time) (Changes, error) {
 			return Changes{muteKey(m): nil}, nil
 		}
 	}
-	return nil, kafka.ResourceNotFound.Errorf("no mute has the code %q and the subject %q", which.Code, which.Subject)
+	return nil, kafka.ResourceNotFound.Errorf("no mute has the code %.64q and the subject %q", which.Code, which.Subject)
 }
 
 // Forget removes a service from the roster.
