@@ -199,6 +199,8 @@ var destructions = map[string]destruction{
 	"offline.importer.unmark": {noRecords, "a marker"},
 	"offline.WriteProperties": {operatorCommand, "the identity of a directory"},
 
+	"server.Disk.Remove":         {onlyInMemory, "a test changes a disk in memory"},
+	"server.Disk.WriteFile":      {onlyInMemory, "a test changes a disk in memory"},
 	"server.tierLocation.forget": {derivedData, "the name of a place where no topic has records"},
 	"server.tierLocation.note":   {newerVersion, "the name of the object storage"},
 	"server.Server.leaveFirst":   {onlyInMemory, "the broker leaves the cluster"},
