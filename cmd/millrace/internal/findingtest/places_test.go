@@ -184,7 +184,7 @@ func (s *scene) askDoctor() (list []finding.Finding, err error) {
 
 func (s *scene) askStatus() ([]finding.Finding, error) {
 	out, err := s.tryMillrace("cluster", "status", "--output", "json")
-	if err != nil {
+	if out == "" { // it exits with 1 for a lost vote
 		return nil, err
 	}
 	return findingsIn(out)
@@ -224,7 +224,7 @@ func (s *scene) get(h http.Handler, path string) (string, error) {
 // scrapeAlso adds the /metrics of a service to those of the nodes.
 func (s *scene) scrapeAlso(service http.Handler) { s.services = append(s.services, service) }
 
-var gaugeSample = regexp.MustCompile(`(?m)^millrace_findings\{code="([^"]+)",muted="(true|false)",severity="(\w+)"\} ([1-9]\d*)$`)
+var gaugeSample = regexp.MustCompile(`^millrace_findings\{code="([^"]+)",muted="(true|false)",severity="(\w+)"\} ([1-9]\d*)\n`)
 
 // askMetrics returns a finding without a subject for each sample above 0, of all nodes that run and of the services.
 func (s *scene) askMetrics() (list []finding.Finding, err error) {
@@ -243,7 +243,11 @@ func (s *scene) askMetrics() (list []finding.Finding, err error) {
 		}
 		pages += page
 	}
-	for _, sample := range gaugeSample.FindAllStringSubmatch(pages, -1) {
+	for line := range strings.Lines(pages) {
+		sample := gaugeSample.FindStringSubmatch(line)
+		if sample == nil {
+			continue
+		}
 		f := finding.Finding{Code: finding.Code(sample[1])}
 		if sample[2] == "true" {
 			f.Muted = time.Now()

@@ -1,6 +1,7 @@
 package findingtest_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ type scene struct {
 	// sockets, as TLS needs.
 	client settings
 
+	release  string // of the nodes that start from now on; empty for the real one
 	writer   *kgo.Client
 	written  int
 	console  http.Handler   // nil until it is asked
@@ -90,7 +92,8 @@ func (s *scene) startCluster(brokers, controllers int, more settings) *kafkatest
 	properties["default.replication.factor"] = strconv.Itoa(replicas)
 	options := []kafkatest.Option{
 		kafkatest.Brokers(brokers), kafkatest.Controllers(controllers), kafkatest.BreakableDisks(), kafkatest.Log(slog.LevelWarn),
-		kafkatest.Addresses(s.reserve(brokers + controllers + 2)...), kafkatest.ServerOptions(server.WithMemoryHTTP(), server.WithStoreDisk(s.store)),
+		kafkatest.Addresses(s.reserve(brokers + controllers + 2)...),
+		kafkatest.ServerOptions(server.WithMemoryHTTP(), server.WithStoreDisk(s.store), s.setRelease),
 	}
 	if s.row.realTime {
 		properties["broker.session.timeout.ms"] = "10000" // the other rows keep the machine busy
@@ -113,6 +116,10 @@ func (s *scene) startCluster(brokers, controllers int, more settings) *kafkatest
 	defer s.mu.Unlock()
 	s.clusters = append(s.clusters, c)
 	return c
+}
+
+func (s *scene) setRelease(node *server.Server) {
+	server.AsRelease(cmp.Or(s.release, server.Version()))(node)
 }
 
 // reserve returns addresses that no other program has, so that a socket that is opened by mistake reaches nothing.
