@@ -63,6 +63,7 @@ var growthRows = []growthRow{
 	send(wire.KeyOffsetForLeaderEpoch, `"Topics":[<<{"Topic":"$name","Partitions":[{}]}>>]`),
 	send(wire.KeyDescribeProducers, indexesName),
 	send(wire.KeyDescribeLogDirs, `"Topics":[<<{"Topic":"$name","Partitions":[0]}>>]`),
+	send(wire.KeyDescribeCluster, `"EndpointType":1,"Clients":true,"Usage":{"TopicIDs":[<<"$id">>]}`),
 	send(wire.KeyAlterReplicaLogDirs, `"Dirs":[{"Path":"/data","Topics":[<<{"Name":"$name","Partitions":[0]}>>]}]`),
 	send(wire.KeyAlterConfigs, growthConfigs),
 	send(wire.KeyIncrementalAlterConfigs, growthConfigs),
