@@ -72,7 +72,7 @@ var floors = map[string]int{
 	"registry": 13, "streams/...": 13, "streams/examples/...": 14, "restproxy": 13, "console": 13, "console/...": 13,
 	"connect/worker":       14,
 	"internal/client/live": 11, "internal/client/access": 11, "internal/client/subjects": 11, "internal/client/scan": 11,
-	"internal/client/health": 12, "sql/syntax": 10, "sql/plan": 11, "sql/query": 12, "sql/query/decode": 12,
+	"internal/client/health": 12, "internal/client/reporter": 11, "sql/syntax": 10, "sql/plan": 11, "sql/query": 12, "sql/query/decode": 12,
 	"mirror": 15, "mirror/...": 15, "client": 15,
 	"kafkatest": 16,
 

@@ -1,0 +1,67 @@
+package reporter
+
+import (
+	"cmp"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/internal/metrics"
+)
+
+// Group is the reporters of one process. A mirror has one for each flow.
+type Group []*Reporter
+
+// Metrics writes the gauge millrace_findings. It leaves out what a cluster has taken, or an alert would fire twice and despite a mute.
+func (g Group) Metrics(w io.Writer) {
+	own := slices.DeleteFunc(slices.Clone(g), func(r *Reporter) bool { return r.taken.Load() })
+	if len(own) == 0 {
+		return
+	}
+	counts := finding.Tally(own.list())
+	gauge := metrics.Gauge("millrace_findings", "Subjects that have a finding in this service, while no cluster takes its reports.")
+	for _, s := range slices.SortedFunc(maps.Keys(counts), compareSeries) {
+		if !s.Muted {
+			gauge.Add(float64(counts[s]), "code", string(s.Code), "muted", "false", "severity", s.Severity.String())
+		}
+	}
+	metrics.Write(w, gauge)
+}
+
+func compareSeries(a, b finding.Series) int {
+	return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Severity, b.Severity))
+}
+
+func (g Group) list() []finding.Finding {
+	list := []finding.Finding{}
+	for _, r := range g {
+		list = append(list, r.Board.All()...)
+	}
+	return finding.Shorten(list)
+}
+
+// ServeHTTP answers GET /findings.
+func (g Group) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = front.WriteJSON(w, http.StatusOK, struct { // it fails only if the client has left
+		Findings []finding.Finding `json:"findings"`
+	}{g.list()})
+}
+
+// Beside adds GET /findings and GET /metrics to the API of a service that has no metrics of its own. It checks no login.
+func (g Group) Beside(api http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.Method + " " + r.URL.Path {
+		case "GET /findings":
+			g.ServeHTTP(w, r)
+		case "GET /metrics":
+			w.Header().Set("Content-Type", metrics.ContentType)
+			g.Metrics(w)
+		default:
+			api.ServeHTTP(w, r)
+		}
+	})
+}

@@ -1,0 +1,194 @@
+// Package reporter runs the board of a service, and sends its findings to the cluster.
+//
+// A report goes out every finding.ReportEvery, and within a second of a change. The cluster shows the findings beside its own, and
+// notices when an enrolled service falls silent. Where no cluster takes the reports, the service exports the gauge itself (own.go).
+// No failure of a reporter reaches its service.
+package reporter
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/retry"
+)
+
+const (
+	// changeInterval is how often the list is compared with the last report.
+	changeInterval = time.Second
+	// stopPatience is how long Stop waits for the cluster and for the checks.
+	stopPatience = 2 * time.Second
+)
+
+// anyTopic is the name on which a service without a topic needs the right to write. No such topic has to exist, so the right gives
+// the clients of a proxy or a console nothing else.
+const anyTopic = "_millrace-services"
+
+// Config describes a service.
+type Config struct {
+	Service string // KIND/NAME; all processes of a service have the same
+	Topic   string // has the state of the service, so the right to write to it is the right to report; "" for none
+	// Otherwise says where an operator finds the findings if the cluster does not take them; "" for a service that has none.
+	Otherwise string
+	Log       *slog.Logger // nil: none
+}
+
+// Reporter has the board of one process of a service. Its methods may run concurrently.
+type Reporter struct {
+	Board *finding.Board
+
+	config   Config
+	process  string
+	enrolled atomic.Bool
+	taken    atomic.Bool // the cluster has taken the last report
+
+	mu   sync.Mutex
+	stop func(cause error) // nil while it does not run
+}
+
+// New returns a reporter that does nothing before Start.
+func New(c Config) *Reporter {
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	c.Topic = cmp.Or(c.Topic, anyTopic)
+	return &Reporter{Board: finding.NewBoard(), config: c, process: rand.Text()}
+}
+
+// Subject is the subject of findings about the service as a whole.
+func (r *Reporter) Subject() string { return finding.Subject("service", r.config.Service) }
+
+// Enrol makes the silence of the service a finding from now on. A service calls it when its start has succeeded: then a mistyped
+// command enrols nothing, and a process that fails at each start stays silent.
+func (r *Reporter) Enrol() { r.enrolled.Store(true) }
+
+// errClean is the cause of a stop that the operator has asked for.
+var errClean = errors.New("the service has stopped")
+
+// Start runs the board until Stop, and reports to the cluster that the options reach. Without options it only runs the board.
+func (r *Reporter) Start(cluster []kgo.Opt) {
+	running, end := context.WithCancelCause(context.Background())
+	sending, abandon := context.WithCancel(context.Background())
+	checked := make(chan struct{})
+	go func() {
+		defer close(checked)
+		r.Board.Run(running)
+	}()
+	var reporting sync.WaitGroup
+	if len(cluster) > 0 {
+		reporting.Go(func() { r.report(running, sending, cluster) })
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stop = func(cause error) {
+		patience, cancel := context.WithTimeout(context.Background(), stopPatience)
+		defer cancel()
+		context.AfterFunc(patience, abandon)
+		if !r.taken.Load() {
+			abandon()
+		}
+		end(cause)
+		reporting.Wait()
+		select {
+		case <-checked:
+		case <-patience.Done(): // a check hangs, as on a disk that does not answer
+		}
+	}
+}
+
+// Stop ends the reports. failure is the error that has ended the service, or nil after a clean stop, which the cluster is told of.
+func (r *Reporter) Stop(failure error) {
+	r.mu.Lock()
+	stop := r.stop
+	r.stop = nil
+	r.mu.Unlock()
+	if stop != nil {
+		stop(cmp.Or(failure, errClean))
+	}
+}
+
+// report sends reports until running ends. Its requests outlast that, so that none overtakes the last.
+func (r *Reporter) report(running, sending context.Context, options []kgo.Opt) {
+	to, err := newCluster(options)
+	if err != nil {
+		r.warn(err)
+		return
+	}
+	defer to.client.Close()
+	var last finding.ServiceReport
+	var sent time.Time
+	var said complaint
+	for running.Err() == nil {
+		next := r.current()
+		if time.Since(sent) >= finding.ReportEvery || next.Phase != last.Phase || !slices.Equal(next.Findings, last.Findings) {
+			last = next
+			sent = time.Now()
+			err := to.submit(sending, next)
+			r.taken.Store(err == nil)
+			if running.Err() == nil && said.isDue(err, sent) {
+				r.warn(err)
+			}
+		}
+		_ = retry.Sleep(running, changeInterval) // the loop looks at the context
+	}
+	last = r.current()
+	switch {
+	case last.Phase == finding.OneOff:
+		last.Findings = nil
+	case context.Cause(running) == errClean:
+		last.Phase = finding.Stopping
+		last.Findings = nil
+	}
+	_ = to.submit(sending, last) // without it, the cluster takes the stop for a death
+}
+
+func (r *Reporter) current() finding.ServiceReport {
+	phase := finding.OneOff
+	if r.enrolled.Load() {
+		phase = finding.Running
+	}
+	return finding.ServiceReport{Service: r.config.Service, Process: r.process, Topic: r.config.Topic, Phase: phase, Findings: r.Board.List()}
+}
+
+func (r *Reporter) warn(reason error) {
+	message := "the cluster does not take the reports of this service, so it cannot tell whether the service is well"
+	if r.config.Otherwise != "" {
+		message += "; " + r.config.Otherwise
+	}
+	r.config.Log.Warn(message, "name", r.config.Service, "reason", reason)
+}
+
+// complaint decides when the log says that reports are not taken: at once for a refusal, and for other failures when the cluster
+// begins to miss the service. It says each once, until a report is taken again.
+type complaint struct {
+	failing         time.Time // since when; zero: the last report was taken
+	refusal, outage bool      // have been logged since then
+}
+
+func (c *complaint) isDue(err error, now time.Time) bool {
+	if err == nil {
+		*c = complaint{}
+		return false
+	}
+	if c.failing.IsZero() {
+		c.failing = now
+	}
+	switch {
+	case c.refusal:
+		return false
+	case isRefusal(err):
+		c.refusal = true
+		return true
+	case !c.outage && now.Sub(c.failing) >= finding.ReportSilence:
+		c.outage = true
+		return true
+	}
+	return false
+}
