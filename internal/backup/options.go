@@ -47,9 +47,10 @@ type Options struct {
 	Existing     bool          // fail with format.ErrNoBackup instead of beginning a backup
 	StopPatience time.Duration // how long the last point may take after a stop; 0: 20 seconds
 
-	Log     *slog.Logger
-	Metrics *Metrics
-	OnPoint func(Progress) // called when a point is durable; the backup waits for it
+	Log      *slog.Logger
+	Metrics  *Metrics
+	Watchdog *Watchdog      // nil: none
+	OnPoint  func(Progress) // called when a point is durable; the backup waits for it
 }
 
 // Progress describes a point that Run has written.

@@ -183,7 +183,9 @@ const onceTries = 6
 func (w *writer) insist(ctx context.Context, request func() error) error {
 	backoff := retry.Between(100*time.Millisecond, 10*time.Second)
 	for try := 1; ; try++ {
+		done := w.Watchdog.request()
 		err := request()
+		done(err)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}

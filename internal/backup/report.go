@@ -57,7 +57,7 @@ func (w *writer) report(p *format.Point) {
 	}
 	w.Metrics.points[p.Kind].Add(1)
 	w.Metrics.lag.Store(now.Lag)
-	w.Metrics.missed.Store(p.Missed)
+	w.Watchdog.wrote(w, now, p.Missed-w.Metrics.missed.Swap(p.Missed))
 	w.Metrics.warnings.Store(int64(len(p.Warnings)))
 	if p.Kind != w.last.Kind || p.Kind == format.Partial && !slices.Equal(p.Reasons, w.last.Reasons) {
 		w.Log.Info("the backup writes "+p.Kind.String()+" points", "point", p.Number, "reasons", p.Reasons)

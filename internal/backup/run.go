@@ -19,6 +19,8 @@ import (
 
 const (
 	upkeepInterval = time.Hour
+	// recheckInterval takes its place while the store has faults, so that their finding goes soon after them.
+	recheckInterval = 5 * time.Minute
 	// oncePatience is how long a run with Once tries for an exact point while it has nothing to catch up with.
 	oncePatience = 2 * time.Minute
 	// After a stop, the last point is partial if its cut takes longer than lastCutPatience.
@@ -77,7 +79,8 @@ func newWriter(o Options) (*writer, error) {
 
 // Run copies a cluster until ctx ends, and then writes a last point. It continues from the last point in the store, and expires
 // old points. With Once it returns nil only after an exact point.
-func Run(ctx context.Context, o Options) error {
+func Run(ctx context.Context, o Options) (err error) {
+	defer func() { o.Watchdog.ended(err) }()
 	w, err := newWriter(o)
 	if err != nil {
 		return err
@@ -175,8 +178,15 @@ func (w *writer) once(ctx context.Context) error {
 // upkeepHourly returns nil when ctx ends.
 func (w *writer) upkeepHourly(ctx context.Context) error {
 	for {
-		if err := w.upkeep(ctx); err != nil || retry.Sleep(ctx, upkeepInterval) != nil {
+		if err := w.upkeep(ctx); err != nil {
 			return err
+		}
+		pause := upkeepInterval
+		if w.Watchdog.hasFaults() {
+			pause = recheckInterval
+		}
+		if retry.Sleep(ctx, pause) != nil {
+			return nil
 		}
 	}
 }
@@ -185,6 +195,7 @@ func (w *writer) upkeepHourly(ctx context.Context) error {
 func (w *writer) upkeep(ctx context.Context) error {
 	inv, err := takeInventory(ctx, w.Store)
 	if err == nil {
+		w.Watchdog.inspect(ctx, inv)
 		if lost := inv.lastLoss(); lost > 0 {
 			return fmt.Errorf("%s has lost objects of point %d, so new points cannot be restored; check the store's lifecycle rules, "+
 				"and start the backup again to copy anew", w.Store, lost)

@@ -40,6 +40,15 @@ func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
+	s, err := inv.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.readLock(ctx, from)
+}
+
+// status has the faults and the warnings of `backup status`, and those of the watchdog.
+func (inv *inventory) status(ctx context.Context) (*Status, error) {
 	p := inv.newest
 	s := &Status{Identity: inv.Identity, Newest: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Missed: p.Missed,
 		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: p.Warnings}
@@ -61,10 +70,7 @@ func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
 			return nil, err
 		}
 	}
-	if err := s.readWipes(ctx, inv); err != nil {
-		return nil, err
-	}
-	return s, s.readLock(ctx, from)
+	return s, s.readWipes(ctx, inv)
 }
 
 // readWipes warns while good points of an emptied cluster let those of the old one expire. To delete the only topic is no wipe.

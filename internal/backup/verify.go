@@ -45,14 +45,14 @@ func (f Fault) String() string {
 		f.Problem, kafka.SomeOf(f.Topics), format.Stamp(f.From), format.Stamp(f.To))
 }
 
-// finding is a fault whose effects are being collected.
-type finding struct {
+// openFault is a fault whose effects are being collected.
+type openFault struct {
 	Fault
 	point  int64 // that the object belongs to
 	topics map[string]bool
 }
 
-func (f *finding) affects(p *format.Point, topic string) {
+func (f *openFault) affects(p *format.Point, topic string) {
 	f.topics[topic], f.From, f.To = true, cmp.Or(f.From, p.Time), p.Time
 }
 
@@ -64,7 +64,7 @@ type coverage struct {
 
 type hole struct {
 	from, to int64
-	cause    *finding // nil if no lost object explains it
+	cause    *openFault // nil if no lost object explains it
 }
 
 // verifier passes once over the points, oldest first. Its memory grows with the copies, and not with their pieces.
@@ -72,12 +72,12 @@ type verifier struct {
 	*inventory
 	VerifyOptions
 	result    Verified
-	findings  []*finding
-	lostPoint *finding // the last point that could not be read
-	unlisted  *finding // pieces are missing although no point is
+	findings  []*openFault
+	lostPoint *openFault // the last point that could not be read
+	unlisted  *openFault // pieces are missing although no point is
 	copies    map[format.CopyID]*coverage
-	settings  map[store.Ref]*finding // nil for those that are whole
-	sample    float64                // a pack is read whenever this passes a whole number
+	settings  map[store.Ref]*openFault // nil for those that are whole
+	sample    float64                  // a pack is read whenever this passes a whole number
 }
 
 // Verify checks that the objects of all kept points exist, and that each copy is continuous. In the packs that it reads, it checks
@@ -99,7 +99,7 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{inventory: inv, VerifyOptions: o, copies: map[format.CopyID]*coverage{}, settings: map[store.Ref]*finding{},
+	v := &verifier{inventory: inv, VerifyOptions: o, copies: map[format.CopyID]*coverage{}, settings: map[store.Ref]*openFault{},
 		sample: rand.Float64()}
 	points := slices.DeleteFunc(slices.Clone(inv.Points), func(l format.Listed) bool { return !needed.has(l.Number) })
 	done, previous := 0, int64(0)
@@ -156,8 +156,8 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 	return &v.result, err
 }
 
-func (v *verifier) found(point int64, problem error) *finding {
-	f := &finding{Fault{Problem: problem.Error()}, point, map[string]bool{}}
+func (v *verifier) found(point int64, problem error) *openFault {
+	f := &openFault{Fault{Problem: problem.Error()}, point, map[string]bool{}}
 	v.findings = append(v.findings, f)
 	return f
 }
@@ -264,7 +264,7 @@ func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 		if c.read {
 			v.result.PacksRead++
 		}
-		var f *finding
+		var f *openFault
 		if c.problem != nil {
 			f = v.found(p.Number, fmt.Errorf("%s/%s: %w", v.Store, c.Key, c.problem))
 		}

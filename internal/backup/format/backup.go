@@ -124,24 +124,35 @@ func Open(ctx context.Context, s store.Store) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Backup{Store: s, Points: points}
-	found, err := Originals(ctx, s, IdentityKey)
-	switch missing := len(found) == 0 || found[0].Key != IdentityKey; {
+	identity, err := ReadIdentity(ctx, s)
+	switch {
+	case errors.Is(err, errNoIdentity) && len(points) == 0:
+		return nil, fmt.Errorf("%w at %s", ErrNoBackup, s)
 	case err != nil:
 		return nil, err
-	case missing && len(b.Points) > 0:
-		return nil, b.about(IdentityKey, store.ErrMissing)
-	case missing:
-		return nil, fmt.Errorf("%w at %s", ErrNoBackup, s)
+	}
+	return &Backup{Identity: identity, Store: s, Points: points}, nil
+}
+
+// errNoIdentity is the error of a store that does not list backup.json.
+var errNoIdentity = fmt.Errorf("%w", store.ErrMissing)
+
+// ReadIdentity reads backup.json.
+func ReadIdentity(ctx context.Context, s store.Store) (Identity, error) {
+	b := &Backup{Store: s}
+	found, err := Originals(ctx, s, IdentityKey)
+	if err != nil {
+		return Identity{}, err
+	}
+	if len(found) == 0 || found[0].Key != IdentityKey {
+		return Identity{}, b.about(IdentityKey, errNoIdentity)
 	}
 	data, err := s.Get(ctx, found[0].Ref, 0, 64<<10)
 	if err != nil {
-		return nil, err
+		return Identity{}, err
 	}
-	if b.Identity, err = decodeIdentity(data); err != nil {
-		return nil, b.about(IdentityKey, err)
-	}
-	return b, nil
+	identity, err := decodeIdentity(data)
+	return identity, b.about(IdentityKey, err)
 }
 
 // IsLoss reports whether an error is about a damaged or missing object, so that a retry cannot help.
