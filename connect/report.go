@@ -7,7 +7,13 @@ type Report struct {
 	Findings []string // sentences about what needs attention
 	Leaves   []string // sentences about what remains in the other system when the connector is deleted
 	Gauges   []Gauge
+	// Conditions are findings that have a code of their own. For Findings, the cluster learns only that there are some.
+	Conditions []Condition
 }
+
+// Condition is a finding with one of the codes connector.* and capture.* of docs/reference/findings.md. Its text goes to the
+// cluster, so it must have no keys, values or secrets.
+type Condition struct{ Code, Text string }
 
 // Gauge is a number of a [Report]. Its metric is kafka_connect_NAME.
 type Gauge struct {

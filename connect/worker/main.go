@@ -90,6 +90,7 @@ func Serve(ctx context.Context, c Config, connectors []string, running func(net.
 	if c.Address == "" {
 		c.Address = fronts.address
 	}
+	c.Report = true
 	w, err := New(c)
 	if err != nil {
 		return err
@@ -106,6 +107,9 @@ func Serve(ctx context.Context, c Config, connectors []string, running func(net.
 		}
 	}
 	if err == nil {
+		if w.lasts() {
+			w.reporter.Enrol()
+		}
 		running(fronts.first())
 		select {
 		case <-ctx.Done():
@@ -114,6 +118,7 @@ func Serve(ctx context.Context, c Config, connectors []string, running func(net.
 	} else if ctx.Err() != nil {
 		err = nil
 	}
+	w.reporter.Stop(err)
 	fronts.finish()
 	return errors.Join(err, w.Close())
 }

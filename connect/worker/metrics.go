@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/metrics"
 )
 
@@ -54,8 +55,8 @@ var taskMetrics = []struct {
 }
 
 func retryingSeconds(h *history) int64 {
-	if since, err := h.stalled(); err != nil {
-		return int64(time.Since(since).Seconds())
+	if o := h.obstacle(); o.Err != nil {
+		return int64(time.Since(o.Since).Seconds())
 	}
 	return 0
 }
@@ -99,6 +100,7 @@ func (a *api) Metrics(w io.Writer) {
 	}
 	all := metrics.Gauge(prefix+"connect_worker_metrics_connector_count", "Connectors of the cluster.").Add(connectors)
 	metrics.Write(w, events, all, byState)
+	reporter.Group{a.reporter}.Metrics(w)
 	if a.config.Metrics != nil {
 		a.config.Metrics(w)
 	}

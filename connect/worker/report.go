@@ -54,7 +54,7 @@ func (h *history) report() connect.Report {
 }
 
 func explanationOf(r connect.Report) rest.Explanation {
-	e := rest.Explanation{Progress: r.Progress, Findings: r.Findings, Leaves: r.Leaves, Figures: map[string]int64{}}
+	e := rest.Explanation{Progress: r.Progress, Leaves: r.Leaves, Figures: map[string]int64{}}
 	for _, g := range r.Gauges {
 		e.Figures[g.Name] = g.Value
 	}

@@ -53,7 +53,11 @@ type history struct {
 	health  atomic.Pointer[task.Health] // nil while no task runs
 	turn    chan struct{}               // has a token while a run has the unit: one that hung when it had to stop keeps it from all after it
 
-	inspected atomic.Pointer[connect.Report] // of a connector, not of a task
+	// Of a connector, not of a task.
+	inspected atomic.Pointer[connect.Report]
+	planning  atomic.Bool // its tasks are being planned or written
+
+	missed atomic.Int64 // stats.Missed, when the board last looked
 }
 
 func (w *Worker) start(e herder.Start) {
@@ -472,6 +476,8 @@ func tasksMost(props map[string]string) int {
 
 // plan asks the connector for its tasks, and has them written if they are new.
 func (r *run) plan(ctx context.Context, class string, c, common connect.Config, plan planner) error {
+	r.planning.Store(true)
+	defer r.planning.Store(false)
 	most, room := plugin.TasksMax.Get(common), tasksMost(c.Map())
 	var planned []connect.Config
 	err := guarded(func() (err error) {

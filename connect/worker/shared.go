@@ -35,20 +35,26 @@ func (l sharedLog) Append(ctx context.Context, records []herder.Record) (int64, 
 
 // awaitCluster runs a step of the start. A worker that is a process of its own repeats the step while the cluster is starting, because its
 // supervisor often starts both at once.
-func (w *Worker) awaitCluster(ctx context.Context, step func() error) error {
+func (w *Worker) awaitCluster(ctx context.Context, topic string, step func() error) error {
+	w.starting.Store(new("the topic " + topic))
 	if !w.waits {
 		return step()
 	}
 	return faults.Await(ctx, w.log, step)
 }
 
-// startShared opens the three topics and the membership of the group.
-func (w *Worker) startShared(ctx context.Context) error {
+// ownClient returns the options of the worker's own clients, without Config.Kafka.
+func (w *Worker) ownClient() ([]kgo.Opt, error) {
 	props := clientOf(w.props)
 	if props["client.id"] = keyClientID.Get(w.settings); props["client.id"] == "" {
 		props["client.id"] = "connect-" + w.id()
 	}
-	options, err := w.config.Client(props)
+	return w.config.Client(props)
+}
+
+// startShared opens the three topics and the membership of the group.
+func (w *Worker) startShared(ctx context.Context) error {
+	options, err := w.ownClient()
 	if err != nil {
 		return err
 	}
@@ -58,14 +64,17 @@ func (w *Worker) startShared(ctx context.Context) error {
 	configTopic, offsetTopic, statusTopic := keyConfigTopic.Get(w.settings), keyOffsetTopic.Get(w.settings), keyStatusTopic.Get(w.settings)
 	topics, err := store.OpenTopics(ctx, options, keyInternalTopics.Get(w.settings), w.log, w.awaitCluster,
 		store.SharedTopic(w.props, "config.storage.", configTopic, 1, keyConfigReplicas.Get(w.settings), func(r *kgo.Record) {
+			w.applied.Add(1)
 			w.post(herder.Read{Offset: r.Offset, Record: herder.Record{Key: string(r.Key), Value: r.Value}})
 		}),
 		store.SharedTopic(w.props, "offset.storage.", offsetTopic, int32(keyOffsetPartitions.Get(w.settings)), keyOffsetReplicas.Get(w.settings), func(r *kgo.Record) {
+			w.applied.Add(1)
 			if err := w.offsets.Apply(r.Key, r.Value); err != nil {
 				w.log.Warn("ignoring a record of the offsets topic", "err", err)
 			}
 		}),
 		store.SharedTopic(w.props, "status.storage.", statusTopic, int32(keyStatusPartitions.Get(w.settings)), keyStatusReplicas.Get(w.settings), func(r *kgo.Record) {
+			w.applied.Add(1)
 			w.statuses.Apply(string(r.Key), r.Value)
 		}),
 	)

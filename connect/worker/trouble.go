@@ -13,21 +13,21 @@ import (
 // troubleInterval is the least time between two records in the status topic that differ only in the text of a trouble.
 const troubleInterval = 10 * time.Second
 
-// stalled returns since when and why the task retries, or a nil error.
-func (h *history) stalled() (time.Time, error) {
+// obstacle returns since when and why the task retries.
+func (h *history) obstacle() task.Obstacle {
 	if health := h.health.Load(); health != nil {
-		return health.Stalled(time.Now())
+		return health.Obstacle(time.Now())
 	}
-	return time.Time{}, nil
+	return task.Obstacle{}
 }
 
 // trouble returns the trace of a task that has not failed: a line if it retries, and one for each reason of skipped records.
 // Kafka's states have no word for either, and its tools show a trace in any state.
 func (h *history) trouble() string {
 	var lines []string
-	if since, err := h.stalled(); err != nil {
-		reason := strings.Join(strings.Fields(h.secrets.hide(err.Error())), " ")
-		lines = []string{service.RetryingSince + since.UTC().Format(time.RFC3339) + ": " + reason}
+	if o := h.obstacle(); o.Err != nil {
+		reason := strings.Join(strings.Fields(h.secrets.hide(o.Err.Error())), " ")
+		lines = []string{service.RetryingSince + o.Since.UTC().Format(time.RFC3339) + ": " + reason}
 	}
 	return strings.Join(append(lines, h.skips()...), "\n")
 }

@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,6 +27,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
@@ -48,6 +50,8 @@ type Config struct {
 	// CrashFile is where a worker that runs alone in its group counts crashes of the process. A connector that was running at
 	// several in a row starts paused. "": that of worker.crash.file, or none.
 	CrashFile string
+	// Report sends the worker's findings to its cluster, where `millrace doctor` shows them. Serve always does.
+	Report bool
 }
 
 // Worker runs connectors.
@@ -62,6 +66,10 @@ type Worker struct {
 	clients   clients
 	overrides plugin.Policy // what connectors may change of their clients
 	own       secrets       // passwords that the worker's file takes from config providers
+
+	reporter *reporter.Reporter
+	starting atomic.Pointer[string] // what the start waits for; nil before and after it
+	applied  atomic.Int64           // records of the shared topics
 
 	crashes  *crashes
 	statuses *store.Statuses
@@ -154,6 +162,7 @@ func New(c Config) (*Worker, error) {
 	w.own.learn(elsewhere, passwords, props)
 	w.log = slog.New(leveled{redact.Log{Handler: c.Log.Handler(), Hide: w.own.hide}, &w.levels.level})
 	w.clients.w, w.crashes = w, openCrashes(cmp.Or(c.CrashFile, keyCrashFile.Get(parsed)), w.log)
+	w.reporter = w.newReporter()
 	w.queue.posted = make(chan struct{}, 1)
 	w.herder = herder.New(keyMaxDelay.Get(parsed))
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -183,6 +192,16 @@ func New(c Config) (*Worker, error) {
 
 // Start reads what is configured and runs it. It returns when requests can be answered.
 func (w *Worker) Start(ctx context.Context) error {
+	w.startReports()
+	err := w.begin(ctx)
+	if err != nil {
+		w.reporter.Stop(err)
+	}
+	w.starting.Store(nil)
+	return err
+}
+
+func (w *Worker) begin(ctx context.Context) error {
 	if w.shared {
 		if err := w.startShared(ctx); err != nil {
 			return err
@@ -197,6 +216,7 @@ func (w *Worker) Start(ctx context.Context) error {
 		w.group = &alone{w: w}
 		w.post(herder.Ready{})
 	}
+	w.starting.Store(new("its group " + keyGroup.Get(w.settings)))
 	w.loops.Go(w.loop)
 	select {
 	case <-w.ready:
@@ -236,6 +256,7 @@ func (w *Worker) Busy() bool {
 
 // Close stops all that runs here, with the time that task.shutdown.graceful.timeout.ms gives, and leaves the group.
 func (w *Worker) Close() error {
+	w.reporter.Stop(nil)
 	w.stopAll()
 	w.crashes.close()
 	if w.group != nil {

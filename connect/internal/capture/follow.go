@@ -23,10 +23,12 @@ const (
 // follower reads the log.
 type follower struct {
 	*session
-	stream *stream
-	duties []duty
-	floor  lsn // where the slot was at the start; some servers would move it back
+	stream  *stream
+	duties  []duty
+	lookout *lookout
+	floor   lsn // where the slot was at the start; some servers would move it back
 
+	steps     int64         // messages with data, and waits for the worker
 	heard     time.Time     // when the server last sent something
 	behind    time.Duration // between the last commit and its sending, by the server's clock
 	caughtUp  int           // keepalives in a row, with nothing left to send
@@ -45,7 +47,12 @@ type duty struct {
 // follow reads the log until a blocking snapshot is due.
 func (s *session) follow() error {
 	f := &follower{session: s, stream: newStream(s.format, &s.output, signalTable.Get(s.c)), heard: time.Now()}
-	s.waiting = func(waited time.Duration) { f.reportStream(f.behind + waited) }
+	f.lookout = &lookout{task: s.task, sender: s.log.PID()}
+	s.waiting = func(waited time.Duration) {
+		f.steps++ // the worker says why it takes no batch
+		f.lookout.passed(f.at.commit, f.steps)
+		f.reportStream(f.behind + waited)
+	}
 	f.duties = []duty{
 		{interval: min(time.Second, statusInterval.Get(s.c)), do: f.status},
 		{interval: statusInterval.Get(s.c), do: func() error { s.host.RequestCommit(); return nil }},
@@ -60,7 +67,9 @@ func (s *session) follow() error {
 	}
 	socket := s.log.Conn()
 	defer context.AfterFunc(s.ctx, func() { _ = socket.Close() })() // cheaper than a context for each message
+	defer f.lookout.watch(s.ctx)()
 	for len(s.at.Snapshot) == 0 || f.stream.inside {
+		f.lookout.passed(f.at.commit, f.steps)
 		if err := f.turn(); err != nil {
 			return err
 		}
@@ -200,6 +209,7 @@ func (f *follower) data(body []byte) error {
 		f.behind = max(0, x.ServerTime.Sub(f.stream.from.time))
 	}
 	f.bytes, f.caughtUp = f.bytes+len(body), 0
+	f.steps++
 	return f.obey()
 }
 
@@ -214,7 +224,7 @@ func (f *follower) status() error {
 		f.behind = 0
 		f.succeeded()
 	}
-	f.reportStream(f.behind)
+	f.reportStream(max(f.behind, f.lookout.stalledFor()))
 	return f.confirm()
 }
 

@@ -10,9 +10,10 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/finding"
 )
 
-// retainedLimit is the size at which the log that a slot keeps becomes a finding. The alert of deploy/monitoring has the same.
+// retainedLimit is the size at which the log that a slot keeps becomes a finding.
 const retainedLimit = 5e9
 
 // inspect reports on the slot and the publication. It does not depend on the task, because a slot grows when no task runs.
@@ -56,11 +57,16 @@ func (s *slot) describe(c connect.Config, r *connect.Report) {
 		r.Gauges = append(r.Gauges, connect.Gauge{
 			Name: "capture_slot_headroom_bytes", Help: "Log that may be written before the server gives up the slot.", Value: *s.headroom})
 	}
+	raise := func(code finding.Code, text string) {
+		r.Conditions = append(r.Conditions, connect.Condition{Code: string(code), Text: text})
+	}
 	switch {
 	case s.lost:
-		r.Findings = append(r.Findings, fmt.Sprintf("The server has given up the slot %s: changes are missing.", name))
-	case s.retained > retainedLimit || s.headroom != nil && *s.headroom < s.retained:
-		r.Findings = append(r.Findings, text)
+		raise(finding.CaptureSlotAtRisk, fmt.Sprintf("The server has given up the slot %s: changes are missing.", name))
+	case s.headroom != nil && *s.headroom < s.retained:
+		raise(finding.CaptureSlotAtRisk, text)
+	case s.retained > retainedLimit:
+		raise(finding.CaptureSlotGrows, text)
 	default:
 		r.Progress = append(r.Progress, text)
 	}

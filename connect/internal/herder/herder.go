@@ -26,6 +26,7 @@ type Herder struct {
 	joining    bool
 	eager      bool      // the group's protocol has all stop before they join
 	shape      int       // of the configs, when it joined last
+	delayed    bool      // the last assignment keeps the work of a lost worker for its return
 	rejoin     time.Time // joins again then; zero: no need
 
 	running map[Unit]*run
@@ -156,6 +157,12 @@ type (
 // IsLeader reports whether this worker leads the group.
 func (h *Herder) IsLeader() bool { return h.joined && h.member == h.leader }
 
+// Orphaned reports whether a unit waits for the return of a lost worker. Only the leader knows that.
+func (h *Herder) Orphaned(u Unit) bool {
+	_, owned := h.owners[u]
+	return h.IsLeader() && h.delayed && !owned
+}
+
 // Generation returns the generation of the last assignment.
 func (h *Herder) Generation() int32 { return h.generation }
 
@@ -283,7 +290,8 @@ func (h *Herder) assigned(now time.Time, e Joined) (out []Effect) {
 		h.mine[u] = true
 	}
 	h.rejoin = time.Time{}
-	if e.Delay > 0 {
+	h.delayed = e.Delay > 0
+	if h.delayed {
 		h.rejoin = now.Add(e.Delay)
 	}
 	if len(e.Revoked) > 0 {

@@ -387,6 +387,11 @@ func (s *server) explainThere(r *request, base string) (out Explanation, err err
 	return out, json.NewDecoder(answer.Body).Decode(&out)
 }
 
+func (s *server) findings(r *request) error {
+	s.w.ServeFindings(r.w, r.Request)
+	return nil
+}
+
 func (s *server) metrics(r *request) error {
 	r.w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 	s.w.Metrics(r.w)

@@ -54,6 +54,8 @@ type Worker interface {
 	// Replay puts records of a dead-letter queue back.
 	Replay(ctx context.Context, connector string, ask Replay) (Replayed, error)
 	Metrics(w io.Writer)
+	// ServeFindings answers GET /findings.
+	ServeFindings(http.ResponseWriter, *http.Request)
 }
 
 // Offset is a part of a source and a position in it, or a partition and an offset in Kafka. A nil position removes it.
@@ -122,6 +124,7 @@ func Handler(w Worker, peers *http.Client) http.Handler {
 		"GET /admin/loggers/{logger}": s.logger,
 		"PUT /admin/loggers/{logger}": s.setLogger,
 		"GET /metrics":                s.metrics,
+		"GET /findings":               s.findings,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, f) })
 	}

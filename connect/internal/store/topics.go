@@ -47,9 +47,11 @@ type Topics struct {
 	moved chan struct{}              // closed when next has changed
 }
 
-// OpenTopics creates what is missing of the topics, and returns when all that is in them was applied. try runs each step that
-// needs the cluster, and may repeat it.
-func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.Logger, try func(context.Context, func() error) error, topics ...*Topic) (*Topics, error) {
+// Try runs a step of the start that needs a topic, and may repeat it.
+type Try func(ctx context.Context, topic string, step func() error) error
+
+// OpenTopics creates what is missing of the topics, and returns when all that is in them was applied.
+func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.Logger, try Try, topics ...*Topic) (*Topics, error) {
 	tails, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
@@ -68,7 +70,7 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 	begin := map[string]map[int32]kgo.Offset{}
 	for _, topic := range topics {
 		var n int32
-		err := try(ctx, func() (err error) {
+		err := try(ctx, topic.Name, func() (err error) {
 			n, err = t.ensure(ctx, topic, create)
 			return err
 		})
@@ -85,7 +87,7 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 	reader.Assign(begin)
 	go t.read(reading)
 	for _, topic := range topics {
-		if err := try(ctx, func() error { return t.Sync(ctx, topic.Name) }); err != nil {
+		if err := try(ctx, topic.Name, func() error { return t.Sync(ctx, topic.Name) }); err != nil {
 			t.Close()
 			return nil, fmt.Errorf("reading the topic %s: %w", topic.Name, err)
 		}

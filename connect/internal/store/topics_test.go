@@ -41,7 +41,7 @@ func open(t *testing.T, c *kafkatest.Cluster) (*store.Topics, *atomic.Int32) {
 	defer cancel()
 	applied := new(atomic.Int32)
 	topics, err := store.OpenTopics(ctx, append(c.KafkaOpts(), kgo.FetchIsolationLevel(kgo.ReadCommitted())), false,
-		slog.New(slog.DiscardHandler), func(_ context.Context, step func() error) error { return step() },
+		slog.New(slog.DiscardHandler), func(_ context.Context, _ string, step func() error) error { return step() },
 		&store.Topic{Name: "offsets", Apply: func(*kgo.Record) { applied.Add(1) }})
 	must(t, err)
 	t.Cleanup(topics.Close)

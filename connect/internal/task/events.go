@@ -74,6 +74,7 @@ func (s *Spec) Notify(n live.Notice) {
 		s.Log.Info(n.String())
 		return
 	case live.Skipped:
+		s.Stats.Missed.Add(n.To - n.From)
 		s.Stats.skipped(n.To-n.From, "which Kafka deleted before they were read")
 	case live.Failing:
 		s.Health.topicFailed(errors.New(n.String()))
@@ -93,6 +94,7 @@ type Stats struct {
 	Polled, Written, Bytes       atomic.Int64 // of a source
 	Read, Put                    atomic.Int64 // of a sink
 	Failures, Skipped, Retries   atomic.Int64
+	Missed                       atomic.Int64 // those of Skipped that Kafka deleted before a sink read them
 	DeadLetters, DeadLetterFails atomic.Int64
 	Commits, CommitFails         atomic.Int64
 	LastError                    atomic.Int64           // Unix milliseconds

@@ -28,6 +28,8 @@ const (
 	stallRenewed = time.Minute
 	// ackOverdue is how long Kafka may leave all written records unacknowledged.
 	ackOverdue = 10 * time.Second
+	// storeOverdue is how long an attempt to store offsets may take.
+	storeOverdue = 30 * time.Second
 )
 
 // Stall is a series of failures of one operation. As a hook of a client, it has the failures to connect and to log in.
@@ -109,7 +111,9 @@ type Health struct {
 	record   Stall // of a converter or a transform
 	fetch    Stall
 	consumer Stall
+	backlog  Stall // see backlog.go
 
+	overdue     atomic.Int64 // when offsets that are not stored become an obstacle, in Unix milliseconds; 0: none wait
 	sent, acked atomic.Int64 // records for Kafka
 	putting     atomic.Int64 // when the Put under way began, in Unix milliseconds; 0: none is
 
@@ -119,19 +123,63 @@ type Health struct {
 	writeErr error     // the last notice of a topic since then
 }
 
-// Stalled returns since when and why the task retries, or a nil error. It is called about once a second.
-func (h *Health) Stalled(now time.Time) (since time.Time, err error) {
-	since, err = h.unacknowledged(now)
-	if began := h.putting.Load(); err == nil && began != 0 && now.Sub(time.UnixMilli(began)) >= hungPut {
-		since, err = time.UnixMilli(began), errors.New("the connector takes no more records")
-	}
-	for _, s := range []*Stall{&h.fetch, &h.consumer, &h.record, &h.call, &h.own} { // the last is the most specific
-		if first, cause := s.lasting(now); cause != nil {
-			since, err = first, cause
+// Obstacle is why a task stands still. Its error is nil if the task does not.
+type Obstacle struct {
+	Since time.Time
+	Err   error
+	// WaitsFor completes "the task waits for". Unlike the error of a connector, it has no keys, values or secrets.
+	WaitsFor string
+}
+
+// Wait is an error that completes "the task waits for", and has no keys, values or secrets.
+type Wait string
+
+func (w Wait) Error() string { return "waiting for " + string(w) }
+
+// Obstacle returns since when and why the task retries. It is called about once a second.
+func (h *Health) Obstacle(now time.Time) (o Obstacle) {
+	meet := func(since time.Time, err error, waitsFor string) {
+		if wait, named := errors.AsType[Wait](err); named {
+			waitsFor = string(wait)
+		}
+		if err != nil {
+			o = Obstacle{since, err, waitsFor}
 		}
 	}
-	return since, err
+	lasting := func(s *Stall, waitsFor string) {
+		since, err := s.lasting(now)
+		meet(since, err, waitsFor)
+	}
+	// A later obstacle is more specific.
+	if overdue := h.overdue.Load(); overdue != 0 && now.UnixMilli() >= overdue {
+		meet(time.UnixMilli(overdue), Wait("the brokers to store its offsets"), "")
+	}
+	if began := h.putting.Load(); began != 0 && now.Sub(time.UnixMilli(began)) >= hungPut {
+		meet(time.UnixMilli(began), errors.New("the connector takes no more records"), "the connector to take more records")
+	}
+	since, err := h.unacknowledged(now)
+	meet(since, err, "the brokers to acknowledge its records")
+	const toSend = "the brokers to send records"
+	lasting(&h.fetch, toSend)
+	lasting(&h.consumer, toSend)
+	if since, err := h.backlog.lasting(now); o.Err == nil {
+		meet(since, err, "")
+	} else if wait, named := errors.AsType[Wait](err); named && o.WaitsFor == toSend { // the backlog knows the partition
+		o.WaitsFor = string(wait)
+	}
+	lasting(&h.record, "a converter, a transform or memory")
+	lasting(&h.call, "the other system")
+	lasting(&h.own, "the other system")
+	return o
 }
+
+// storing notes an attempt to store offsets. Unless stored follows, they are overdue after the next attempt.
+func (h *Health) storing(interval time.Duration) {
+	h.overdue.CompareAndSwap(0, time.Now().Add(interval+storeOverdue).UnixMilli())
+}
+
+// stored notes that no offsets wait to be stored.
+func (h *Health) stored() { h.overdue.Store(0) }
 
 func (h *Health) unacknowledged(now time.Time) (time.Time, error) {
 	h.mu.Lock()

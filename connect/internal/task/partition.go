@@ -25,6 +25,7 @@ type part struct {
 	topicID   [16]byte               // of the records that were read last
 	window    track.Window
 	read      int64             // the offset after the last record in window, or the committed one at which reading began; else 0
+	begins    int64             // the offset at which reading begins, or has begun again; -1: not known
 	put       int64             // the last offset that an asynchronous task has taken and not reported in Put
 	held      int64             // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64             // -1: not known
@@ -175,7 +176,7 @@ func (r *sink) assigned(added map[string][]int32) {
 	}
 	r.mu.Lock()
 	for _, tp := range partitions {
-		r.parts[tp] = &part{from: tp, put: -1, held: -1, committed: -1, fresh: true}
+		r.parts[tp] = &part{from: tp, put: -1, held: -1, committed: -1, begins: -1, fresh: true}
 	}
 	r.wakeReader() // it ends the pauses of earlier assignments
 	r.mu.Unlock()
@@ -203,9 +204,12 @@ func (r *sink) adjust(ctx context.Context, at map[string]map[int32]kgo.Offset) (
 			}
 			if p.fresh = false; p.seeking {
 				partitions[n] = kgo.NewOffset().At(p.seek).WithEpoch(-1)
-				p.seeking = false
+				p.seeking, p.begins = false, p.seek
 			} else if offset := partitions[n].EpochOffset().Offset; offset >= 0 && partitions[n] != uncommitted {
 				p.read, p.committed = offset, offset // the log may lose its end before the first record comes
+				p.begins = offset
+			} else if !skipsAhead(uncommitted) {
+				p.begins = 0
 			}
 		}
 	}

@@ -96,6 +96,7 @@ func (r *source) commit(ctx context.Context) error {
 	if len(at) == 0 {
 		return nil
 	}
+	r.Health.storing(r.FlushInterval)
 	if err := r.Offsets.Store(ctx, at); err != nil {
 		r.Stats.CommitFails.Add(1)
 		r.mu.Lock()
@@ -105,6 +106,7 @@ func (r *source) commit(ctx context.Context) error {
 		r.mu.Unlock()
 		return err
 	}
+	r.Health.stored()
 	r.Stats.Commits.Add(1)
 	r.release(at)
 	if r.committer != nil {

@@ -113,6 +113,7 @@ func (r *sink) steer() {
 		if p.seek == seeks[p.from.Topic][p.from.Partition].Offset { // and not once more since
 			p.seeking = false
 		}
+		p.begins = p.seek
 		r.reset(p)
 	}
 }

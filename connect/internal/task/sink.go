@@ -63,6 +63,7 @@ type sink struct {
 	broken    bool                // the loop ended with an error: the task gets no more records
 	gaveUp    bool                // a stop ended the tries of a Put: DoneThrough of a later batch would cover its records
 	unstored  bool                // Flush failed for good: what was put may be lost, although another Flush might succeed
+	flushing  atomic.Bool         // Flush is under way
 	confirmed atomic.Int64        // when the last successful Confirm asked the group, in nanoseconds since 1970
 
 	member atomic.Pointer[string] // the id of the member that got the partitions; nil before the first assignment
@@ -165,6 +166,7 @@ func (r *sink) run(control *Control) error {
 			r.cancel(err)
 		}
 	}()
+	r.group.Go(func() { (&backlog{sink: r}).watch(reading, control) })
 	err := r.loop()
 	if err == nil {
 		err = r.failure()
@@ -373,7 +375,10 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 		return nil
 	}
 	if r.flusher != nil {
-		if err := r.stubborn(ctx, "Flush", func() error { return r.flusher.Flush(ctx) }); err != nil {
+		r.flushing.Store(true)
+		err := r.stubborn(ctx, "Flush", func() error { return r.flusher.Flush(ctx) })
+		r.flushing.Store(false)
+		if err != nil {
 			if ctx.Err() != nil && (errors.Is(err, connect.ErrRetriable) || errors.Is(err, ctx.Err())) { // it was interrupted
 				return nil
 			}
@@ -413,13 +418,16 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 		maps.DeleteFunc(moved, func(p *part, _ int64) bool { return p.from.Topic == topic })
 	}
 	if len(moved) == 0 {
+		r.Health.stored()
 		return nil
 	}
+	r.Health.storing(r.FlushInterval)
 	if err := commitOffsets(r.asOwner(ctx), r.reader.Client(), offsets); err != nil {
 		r.Stats.CommitFails.Add(1)
 		r.Events.Add("offsets were not committed; the next try comes with the next commit", "error", err)
 		return nil
 	}
+	r.Health.stored()
 	r.Stats.Commits.Add(1)
 	r.mu.Lock()
 	defer r.mu.Unlock()

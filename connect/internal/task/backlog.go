@@ -1,0 +1,175 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	// backlogInterval is the pause between two looks. While the task stands still it is shorter, so that the status soon shows the end.
+	backlogInterval, backlogRecheck = 15 * time.Second, 2 * time.Second
+	backlogTimeout                  = 10 * time.Second
+	// A wait is an obstacle after so many looks in a row. Looks are counted, since a machine that was paused has had no time to work.
+	looksUsual = 3
+	// looksTaken is for records that a connector has taken: it may gather some for a while.
+	looksTaken = 20
+)
+
+// backlog finds a sink that stands still. It asks the leaders where the partitions end, because a consumer that gets nothing
+// believes that it has everything.
+type backlog struct {
+	*sink
+	progress   int64             // at the last look
+	firsts     map[reading]int64 // no record waits before these offsets
+	unmoved    int               // looks in a row with work that was due, and no progress
+	leaderless int               // looks in a row at which a leader did not answer
+}
+
+// reading is a partition between two rewinds.
+type reading struct {
+	part  *part
+	epoch int
+}
+
+// places is where a sink is.
+type places struct {
+	progress int64 // changes when the connector completes or takes over a record
+	taken    bool  // the connector has records that it should have completed
+	readings map[kafka.TopicPartition]reading
+	next     offsets.Map // the offset that is read next; -1: not known
+}
+
+func (b *backlog) watch(ctx context.Context, control *Control) {
+	for pause := backlogInterval; retry.Sleep(ctx, pause) == nil; {
+		var obstacle error
+		if paused, _ := control.state(); paused {
+			b.unmoved, b.leaderless = 0, 0
+		} else {
+			obstacle = b.look(ctx)
+		}
+		b.Health.backlog.note(obstacle)
+		if pause = backlogInterval; obstacle != nil {
+			pause = backlogRecheck
+		}
+	}
+}
+
+// look returns what the sink has waited for too long, or nil.
+func (b *backlog) look(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
+	defer cancel()
+	at := b.places()
+	leaders := offsets.Leaders{Client: b.reader.Client(), Committed: true}
+	ends, failed := leaders.List(ctx, at.next.Sorted(), kafka.TimestampLatest)
+	maps.DeleteFunc(failed, func(_ kafka.TopicPartition, err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })
+	var wait Wait
+	patience := looksUsual
+	if at.progress == b.progress {
+		if wait = b.unread(ctx, at, ends); wait == "" && at.taken {
+			wait, patience = "the connector to store the records that it has taken", looksTaken
+		}
+	}
+	b.progress = at.progress
+	b.unmoved = streak(b.unmoved, wait != "")
+	b.leaderless = streak(b.leaderless, len(failed) > 0)
+	switch {
+	case b.leaderless >= looksUsual:
+		return Wait("the leader of " + slices.MinFunc(slices.Collect(maps.Keys(failed)), offsets.Compare).String())
+	case b.unmoved >= patience:
+		return wait
+	}
+	return nil
+}
+
+func streak(looks int, continues bool) int {
+	if continues {
+		return looks + 1
+	}
+	return 0
+}
+
+func (b *backlog) places() places {
+	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}}
+	if b.flusher != nil { // it completes records only at a commit
+		at.progress = b.Stats.Put.Load()
+	}
+	completes := b.flusher == nil || b.flushing.Load()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for tp, p := range b.parts {
+		next, _ := p.window.Next()
+		at.progress += next + p.held
+		at.taken = at.taken || completes && p.window.Open() > 0 && next > p.held
+		if p.gone {
+			continue
+		}
+		at.readings[kafka.TopicPartition(tp)] = reading{p, p.epoch}
+		if at.next[kafka.TopicPartition(tp)] = p.read; p.read == 0 {
+			at.next[kafka.TopicPartition(tp)] = p.begins
+		}
+	}
+	return at
+}
+
+// unread returns a wait if the brokers have a record that the sink has not read. The last offsets of a log may have none.
+func (b *backlog) unread(ctx context.Context, at places, ends offsets.Map) Wait {
+	if len(at.next) == 0 {
+		return b.unjoined(ctx)
+	}
+	firsts := map[reading]int64{}
+	behind := map[string][]scan.Range{}
+	for _, tp := range ends.Sorted() {
+		first, known := b.firsts[at.readings[tp]]
+		if !known && at.next[tp] < 0 { // only what comes from now on is certain to be for the sink
+			first = ends[tp]
+		}
+		first = max(first, at.next[tp])
+		firsts[at.readings[tp]] = first
+		if first < ends[tp] {
+			behind[tp.Topic] = append(behind[tp.Topic], scan.Range{Partition: tp.Partition, From: first, To: ends[tp]})
+		}
+	}
+	b.firsts = firsts
+	for _, topic := range slices.Sorted(maps.Keys(behind)) {
+		tail := scan.Tail{Client: b.reader.Client(), Topic: topic}
+		_ = tail.Skip(ctx, behind[topic]) // what cannot be read counts as a record
+		for _, left := range behind[topic] {
+			tp := kafka.TopicPartition{Topic: topic, Partition: left.Partition}
+			if firsts[at.readings[tp]] = left.From; left.From >= left.To {
+				continue
+			}
+			if at.taken {
+				return Wait("the connector to store records, while " + tp.String() + " has more")
+			}
+			return Wait("the records that " + tp.String() + " has")
+		}
+	}
+	return ""
+}
+
+// unjoined returns a wait if the sink has never been a member of its group, although one of its topics exists.
+func (b *backlog) unjoined(ctx context.Context) Wait {
+	if _, generation := b.reader.Client().GroupMetadata(); generation > 0 {
+		return ""
+	}
+	names, _ := b.Config.Lookup("topics")
+	topics, _ := live.Describe(ctx, b.reader.Client(), config.ParseList(names)...) // the client's hooks report a cluster that is away
+	for _, topic := range topics {
+		if topic.Err == nil {
+			return Wait("its group " + b.Group)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,190 @@
+package worker
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// diagnosis is what a worker knows to be wrong with a connector. Explain and the board both show it.
+type diagnosis struct {
+	connector          string
+	target             herder.State
+	tasks, running     int
+	retrying, skipping []string // a clause for each such task
+	problems           []problem
+	histories          []*history // of the units that have run here
+}
+
+// problem has two wordings, because the errors of a plugin may quote records, and more users may read a finding.
+type problem struct {
+	sentence string       // for Explain; "" if another sentence has it
+	code     finding.Code // "" if it is no finding
+	text     string       // of the finding
+}
+
+// unitState is what a worker knows of one unit.
+type unitState struct {
+	herder.Unit
+	store.Status
+	*history             // nil if it has not run here
+	known    bool        // it has a status
+	here     store.State // of its run on this worker, if the status names this worker
+	orphaned bool
+}
+
+func (w *Worker) diagnose(connector string) *diagnosis {
+	d := &diagnosis{connector: connector}
+	w.mu.Lock()
+	if k := w.herder.Configs.Get(connector); k != nil {
+		d.target, d.tasks = k.Target, len(k.Tasks)
+	}
+	w.mu.Unlock()
+	for n := -1; n < d.tasks; n++ {
+		u := w.stateOf(herder.Unit{Connector: connector, Task: n})
+		d.addTrouble(u)
+		d.addState(u)
+		if u.history != nil {
+			d.histories = append(d.histories, u.history)
+			d.addReport(u)
+		}
+	}
+	if w.crashes.reason(connector) != "" { // storedFindings has the sentence
+		d.problems = append(d.problems, problem{"", finding.ConnectorFailed,
+			"the connector " + connector + " was paused, because its worker has crashed several times after starting it"})
+	}
+	return d
+}
+
+func (w *Worker) stateOf(unit herder.Unit) unitState {
+	u := unitState{Unit: unit}
+	u.Status, u.known = w.statuses.Get(store.Unit(unit))
+	w.mu.Lock()
+	u.orphaned = w.herder.Orphaned(unit)
+	w.mu.Unlock()
+	w.runsMu.Lock()
+	r := w.runs[unit]
+	u.history = w.history[unit]
+	w.runsMu.Unlock()
+	if r != nil && u.Worker == w.id() {
+		r.mu.Lock()
+		u.here = r.state
+		r.mu.Unlock()
+	}
+	return u
+}
+
+// title begins a sentence of Explain.
+func (u unitState) title() string {
+	if u.Task < 0 {
+		return "The connector"
+	}
+	return fmt.Sprintf("Task %d", u.Task)
+}
+
+// name begins the text of a finding.
+func (u unitState) name() string {
+	if u.Task < 0 {
+		return "the connector " + u.Connector
+	}
+	return fmt.Sprintf("task %d of the connector %s", u.Task, u.Connector)
+}
+
+// add adds a problem whose arguments follow the unit in a sentence and in a text. A paused or stopped connector has no findings.
+func (d *diagnosis) add(u unitState, code finding.Code, sentence, text string) {
+	p := problem{text: u.name() + " " + text}
+	if sentence != "" {
+		p.sentence = u.title() + " " + sentence
+	}
+	if d.target == herder.Started {
+		p.code = code
+	}
+	d.problems = append(d.problems, p)
+}
+
+// addTrouble adds the retries and the skipped records of a task. Each worker reports its own tasks.
+func (d *diagnosis) addTrouble(u unitState) {
+	runsHere := u.history != nil && u.health.Load() != nil
+	if runsHere {
+		if o := u.obstacle(); o.Err != nil {
+			d.add(u, finding.ConnectorStalled, "", "waits for "+o.WaitsFor)
+		}
+		if u.State == store.Running {
+			u.Trace = u.trouble() // the status may be some seconds old
+		}
+	}
+	if u.Trace == "" || u.State == store.Failed {
+		return
+	}
+	clauses := troubleClauses(u.Trace)
+	if first := fmt.Sprintf("task %d %s", u.Task, clauses[0]); service.Retrying(u.Trace) {
+		d.retrying = append(d.retrying, first)
+	} else {
+		d.skipping = append(d.skipping, first)
+	}
+	for _, clause := range clauses {
+		if runsHere {
+			d.add(u, "", clause+".", "")
+		}
+	}
+}
+
+// troubleClauses returns the lines of a trouble as what follows the name of its task in a sentence.
+func troubleClauses(trace string) (clauses []string) {
+	for line := range strings.SplitSeq(trace, "\n") {
+		if service.Retrying(line) {
+			line = "been " + line
+		}
+		clauses = append(clauses, "has "+strings.TrimSuffix(line, "."))
+	}
+	return clauses
+}
+
+func (d *diagnosis) addState(u unitState) {
+	switch {
+	case !u.known:
+		d.add(u, finding.ConnectorStalled, "has not started yet: it waits for a worker.", "has not started")
+	case u.State == store.Failed:
+		reason, _, _ := strings.Cut(u.Trace, "\n")
+		d.add(u, finding.ConnectorFailed, "has failed on "+u.Worker+": "+reason, "has failed")
+	case u.State == store.Unassigned && u.Trace == "" || u.orphaned:
+		d.add(u, finding.ConnectorStalled,
+			"has no worker: "+u.Worker+" was the last. What a worker had waits for its return for scheduled.rebalance.max.delay.ms.",
+			"waits for a worker; "+u.Worker+" was the last")
+	case u.State == store.Running && u.Task >= 0:
+		d.running++
+	}
+	if u.State == store.Running && (u.here == store.Failed || u.here == store.Unassigned) { // usually only for a moment
+		d.add(u, finding.ConnectorStalled, "", "has ended on "+u.Worker+", and waits for the status topic")
+	}
+}
+
+// addReport adds what a unit says about itself.
+func (d *diagnosis) addReport(u unitState) {
+	if u.planning.Load() {
+		d.add(u, finding.ConnectorStalled, "", "waits for its tasks to be planned and stored")
+	}
+	if behind := u.stats.Behind(); behind > time.Minute && d.target == herder.Started {
+		d.add(u, "", fmt.Sprintf("has a record that is %s old and not stored yet.", behind.Round(time.Second)), "")
+	}
+	report := u.report()
+	for _, c := range report.Conditions { // also of a paused connector: a slot grows then
+		p := problem{sentence: c.Text, code: finding.Code(c.Code), text: u.name() + ": " + u.secrets.hide(c.Text)}
+		if family, _, _ := strings.Cut(c.Code, "."); !p.code.Known() || family != "connector" && family != "capture" {
+			p.code = finding.ConnectorNeedsAttention
+		}
+		d.problems = append(d.problems, p)
+	}
+	for _, sentence := range report.Findings {
+		d.problems = append(d.problems, problem{sentence: sentence})
+	}
+	if n := len(report.Findings); n > 0 {
+		d.add(u, finding.ConnectorNeedsAttention, "", "reports "+amount.Of(int64(n), "problem"))
+	}
+}
