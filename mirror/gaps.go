@@ -96,6 +96,7 @@ func (g Gap) record(ctx context.Context, target *kadm.Client, indexTopic, remote
 type progress struct {
 	next    map[connect.TopicPartition]int64 // the offset that is copied next; no entry: the flow has not begun the partition
 	held    map[connect.TopicPartition]int64 // of a mesh: the source's own records before it have arrived, perhaps by other flows
+	queued  map[connect.TopicPartition]bool  // of a mesh: another source comes first
 	index   index
 	cluster string // in the places of its gaps
 

@@ -226,9 +226,9 @@ func (m *mesh) round(ctx context.Context) (err error) {
 		}
 	}
 	for _, u := range ups {
-		if m.runner.Started != nil && !slices.Contains(m.started, u.alias) {
+		if !slices.Contains(m.started, u.alias) {
 			m.started = append(m.started, u.alias)
-			m.runner.Started(u.alias, m.target)
+			m.runner.started(u.alias, m.target)
 		}
 	}
 	young := map[string]bool{} // upstreams whose own mirrors are about to make topics that the target has
@@ -363,7 +363,7 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 		}
 		u.logs[tp] = &provenance.Log{Source: u.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
 		at, known := p.next(u.key(tp.Topic))
-		waits := p.first != (provenance.Source{}) && p.first != u.key(tp.Topic)
+		waits := p.awaitsTurn(u.key(tp.Topic))
 		if !known {
 			at = start.Offset
 		}

@@ -140,6 +140,11 @@ func (p *part) next(from provenance.Source) (offset int64, known bool) {
 	return offset, known
 }
 
+// awaitsTurn reports whether the partition reads another upstream to its end first.
+func (p *part) awaitsTurn(from provenance.Source) bool {
+	return p.first != (provenance.Source{}) && p.first != from
+}
+
 // hasRead reports whether the mesh has read the partition in a cluster.
 func (p *part) hasRead(cluster string) bool {
 	sources := slices.AppendSeq(slices.Collect(maps.Keys(p.Read)), maps.Keys(p.Begun))

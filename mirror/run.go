@@ -33,14 +33,20 @@ type Runner struct {
 	Log     *slog.Logger // nil: none
 	// Started is called when the connectors of a pair are configured. May be nil.
 	Started func(source, target string)
+	// Report has Run watch each flow and send its findings to the target, where `millrace doctor` shows them.
+	Report bool
 
 	connectors Connectors
+	watchdogs  atomic.Pointer[[]*watchdog] // nil before Run
 }
 
 func (r *Runner) log() *slog.Logger { return (&Connectors{Log: r.Log}).log() }
 
 // Metrics writes MirrorMaker 2's metrics of the flows that run here, in the format of Prometheus.
-func (r *Runner) Metrics(w io.Writer) { r.connectors.Metrics(w) }
+func (r *Runner) Metrics(w io.Writer) {
+	r.connectors.Metrics(w)
+	r.reporters().Metrics(w)
+}
 
 // Run mirrors until ctx ends. A cluster that cannot be reached delays its own flows only.
 func (r *Runner) Run(ctx context.Context) error {
@@ -78,6 +84,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	meshes, err := r.meshes()
 	if err != nil {
 		return err
+	}
+	if r.Report {
+		defer r.watch(flows)()
 	}
 	var running sync.WaitGroup
 	for _, m := range meshes {
@@ -209,6 +218,10 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *gate) erro
 		return err
 	}
 	defer w.Close()
+	if d := r.watchdogOf(source, target); d != nil {
+		d.worker.Store(w)
+		defer d.worker.Store(nil)
+	}
 	if l != nil {
 		l.handler.Store(internal(w.Handler()))
 	}
@@ -235,9 +248,7 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *gate) erro
 			}
 		}
 	}
-	if r.Started != nil {
-		r.Started(source, target)
-	}
+	r.started(source, target)
 	<-ctx.Done()
 	return nil
 }

@@ -31,6 +31,9 @@ type Status struct {
 	Gaps    []Gap         // their records are not among Records
 	Away    bool          // Err is that the source does not answer
 	Hidden  []string      // topics that the flow has read and may not see any more; the counts leave them out
+
+	waits    []wait // the first of Records in each partition whose turn it is
+	position int64  // changes when the flow stores progress
 }
 
 // Doubt returns why the counts may be too low although the source answers, or nil.
@@ -113,7 +116,15 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 			behind[end.Topic] = append(behind[end.Topic], scan.Range{Partition: end.Partition, From: at, To: end.Offset})
 		}
 	})
-	return r.oldest(ctx, s, behind)
+	err = r.oldest(ctx, s, behind)
+	s.waits = slices.DeleteFunc(s.waits, func(w wait) bool { return stored.queued[w.TopicPartition] })
+	slices.SortFunc(s.waits, func(a, b wait) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	for _, next := range stored.next {
+		s.position += next
+	}
+	return err
 }
 
 // hidden returns the topics that a flow has read and may not describe now. A list of all topics leaves them out without an error.
@@ -187,7 +198,8 @@ func (r *Runner) progress(ctx context.Context, f Flow, u *upstream) (p progress,
 }
 
 func (r *Runner) meshProgress(ctx context.Context, f Flow, u *upstream) (progress, error) {
-	p := progress{next: map[connect.TopicPartition]int64{}, held: map[connect.TopicPartition]int64{}, cluster: u.cluster}
+	p := progress{next: map[connect.TopicPartition]int64{}, held: map[connect.TopicPartition]int64{}, cluster: u.cluster,
+		queued: map[connect.TopicPartition]bool{}}
 	target, err := (&mesh{runner: r, target: f.Target, flow: f}).reach(ctx, f.Target)
 	if err != nil {
 		return p, err
@@ -198,6 +210,7 @@ func (r *Runner) meshProgress(ctx context.Context, f Flow, u *upstream) (progres
 		return p, err
 	}
 	for tp, state := range parts {
+		p.queued[tp] = state.awaitsTurn(u.key(tp.Topic))
 		if next, begun := state.next(u.key(tp.Topic)); begun {
 			p.next[tp], p.held[tp] = next, state.heldBefore(u.key(tp.Topic))
 		}
@@ -287,6 +300,7 @@ func (r *Runner) oldest(ctx context.Context, s *Status, behind map[string][]scan
 				defer mu.Unlock()
 				end := ranges[slices.IndexFunc(ranges, func(r scan.Range) bool { return r.Partition == p.Partition })].To
 				s.Records += end - p.Records[0].Offset
+				s.waits = append(s.waits, wait{connect.TopicPartition{Topic: topic, Partition: p.Partition}, p.Records[0].Offset})
 				s.Behind = max(s.Behind, now.Sub(p.Records[0].Timestamp))
 				return scan.ErrSkipPartition
 			})

@@ -1,0 +1,163 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/redact"
+)
+
+const (
+	// lookInterval is the time between two looks at a flow. Each reads what `mirror status` reads.
+	lookInterval, lookTimeout = 30 * time.Second, 25 * time.Second
+	// starvedLooks is for how many looks one partition may stand still while others move. A flow that is far behind reads them in turns.
+	starvedLooks = 20
+)
+
+// watchdog reports one flow to its target. It judges by the flow's Status, which has the ends of the source and what the target has stored.
+type watchdog struct {
+	runner   *Runner
+	flow     Flow
+	reporter *reporter.Reporter
+	worker   atomic.Pointer[worker.Worker] // nil in a mesh
+
+	// Only look uses these.
+	lost   int64
+	waited map[wait]int // looks in a row
+}
+
+// wait is a record of the source that the flow copies next.
+type wait struct {
+	connect.TopicPartition
+	offset int64
+}
+
+// watch starts a watchdog for each flow that runs here.
+func (r *Runner) watch(flows []Flow) (stop func()) {
+	var all []*watchdog
+	for _, f := range flows {
+		if len(r.Targets) > 0 && !slices.Contains(r.Targets, f.Target) {
+			continue
+		}
+		c := reporter.Config{Service: "mirror/" + f.String(), Topic: stateTopic, Log: r.log(), Otherwise: "--metrics serves /findings and /metrics"}
+		if !f.provenance {
+			c.Topic = r.Layout.worker(f.Source, f.Target)["offset.storage.topic"]
+		}
+		d := &watchdog{runner: r, flow: f, reporter: reporter.New(c)}
+		d.reporter.Board.Add(finding.Source{Name: "the flow " + f.String(), Every: lookInterval, Look: d.look})
+		target, err := r.options(f.Target, "producer") // its login has the right to write to the topic
+		if err != nil {
+			target = nil // the flow fails with the same error
+		}
+		d.reporter.Start(target)
+		all = append(all, d)
+	}
+	r.watchdogs.Store(&all)
+	return func() {
+		for _, d := range all {
+			d.reporter.Stop(nil)
+		}
+	}
+}
+
+// eachWatchdog yields the watchdogs that Run has started.
+func (r *Runner) eachWatchdog(yield func(*watchdog) bool) {
+	if all := r.watchdogs.Load(); all != nil {
+		slices.Values(*all)(yield)
+	}
+}
+
+// watchdogOf returns nil if the flow is not watched, as that of a pair with only heartbeats.
+func (r *Runner) watchdogOf(source, target string) *watchdog {
+	for d := range r.eachWatchdog {
+		if d.flow.Source == source && d.flow.Target == target {
+			return d
+		}
+	}
+	return nil
+}
+
+func (r *Runner) reporters() (all reporter.Group) {
+	for d := range r.eachWatchdog {
+		all = append(all, d.reporter)
+	}
+	return all
+}
+
+// ServeFindings answers GET /findings for a runner with Report.
+func (r *Runner) ServeFindings(w http.ResponseWriter, request *http.Request) {
+	r.reporters().ServeHTTP(w, request)
+}
+
+// started is called when a flow has begun to run.
+func (r *Runner) started(source, target string) {
+	if d := r.watchdogOf(source, target); d != nil {
+		d.reporter.Enrol()
+	}
+	if r.Started != nil {
+		r.Started(source, target)
+	}
+}
+
+func (d *watchdog) look(ctx context.Context, r *finding.Round) error {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	s := Status{Flow: d.flow}
+	s.Err = d.runner.status(ctx, &s)
+	d.judge(s, r)
+	return nil
+}
+
+func (d *watchdog) judge(s Status, r *finding.Round) {
+	subject := finding.Subject("mirror", d.flow.String())
+	text := func(format string, args ...any) string {
+		return redact.Text(fmt.Sprintf("the flow %s ", d.flow) + fmt.Sprintf(format, args...))
+	}
+	if s.Away {
+		r.See(finding.MirrorStalled, subject, text("waits for its source: %v", faults.Explain(s.Err)))
+	}
+	if w := d.worker.Load(); w != nil {
+		if sentences := w.Errors(); len(sentences) > 0 {
+			r.See(finding.MirrorStalled, subject, text("does not run as it should: %s", sentences[0]))
+		}
+	}
+	if err := hiddenError(s.Hidden); err != nil {
+		r.See(finding.MirrorTopicsHidden, subject, fmt.Sprintf("%s: %v", d.flow, err))
+	}
+	switch {
+	case s.Away:
+		return
+	case refusal(s.Err) || errors.Is(s.Err, context.DeadlineExceeded): // the flow itself may run
+		r.See(finding.CheckUnknown, subject, text("cannot be measured: %v", faults.Explain(s.Err)))
+		return
+	case s.Err != nil:
+		r.See(finding.MirrorStalled, subject, text("waits for a cluster: %v", faults.Explain(s.Err)))
+		return
+	}
+	if lost := s.Lost(); lost > d.lost {
+		d.reporter.Board.Event(finding.MirrorLostRecords, subject, text("lacks %s; %v", amount.Of(lost, "offset"), s.Gaps[0]))
+	}
+	d.lost = s.Lost()
+	waited := make(map[wait]int, len(s.waits))
+	for _, w := range s.waits {
+		if waited[w] = d.waited[w] + 1; waited[w] > starvedLooks {
+			r.See(finding.MirrorStalled, subject, text("copies nothing of %s, whose offset %d waits", w.TopicPartition, w.offset))
+		}
+	}
+	d.waited = waited
+	if len(s.waits) > 0 {
+		r.Due(finding.MirrorStalled, subject, s.position,
+			text("copies nothing, and is behind by %s, as in %s", amount.Of(s.Records, "record"), s.waits[0].TopicPartition))
+	}
+}
