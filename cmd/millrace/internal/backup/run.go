@@ -16,6 +16,8 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/metrics"
 )
 
@@ -52,7 +54,7 @@ its last point after a stop or a kill. It deletes what is older than --keep, if 
 	f.StringVar(&rate, "rate", "", "the most `BYTES` to read in a second, such as 50MiB (default: no limit)")
 	f.BoolVar(&o.Once, "once", false, "end after one exact point")
 	f.BoolVar(&o.Existing, "existing", false, "fail if the location has no backup, as when its disk is not mounted")
-	f.StringVar(&address, "metrics", "", "serve /metrics at `HOST:PORT`")
+	f.StringVar(&address, "metrics", "", "serve /metrics and /findings at `HOST:PORT`")
 	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) (err error) {
 		if o.Rate, err = parseRate(rate); err != nil {
 			return err
@@ -62,18 +64,33 @@ its last point after a stop or a kill. It deletes what is older than --keep, if 
 		}
 		return withStore(&c.PropertyFlags, cmp.Or(args...), func(s store.Store) error {
 			o.Store, o.Log, o.Metrics = s, log, new(backup.Metrics)
-			stop, err := command.ServeMetrics(cmd, "backup", address, o.Log, func(w io.Writer) { metrics.Write(w, o.Metrics.Families()...) })
+			reports, stop, err := Watch(cmd, &o, "--metrics", address)
 			if err != nil {
 				return err
 			}
 			defer stop()
-			return run(cmd, &c, o)
+			return run(cmd, &c, o, reports)
 		})
 	})
 	return cmd
 }
 
-func run(cmd *cobra.Command, c *command.Connection, o backup.Options) error {
+// Watch gives a backup a watchdog, and serves its metrics and findings at the address of a flag until stop is called.
+// The caller starts the reporter.
+func Watch(cmd *cobra.Command, o *backup.Options, flag, address string) (_ *reporter.Reporter, stop func(), _ error) {
+	r := reporter.New(reporter.Config{Service: finding.BackupKind + "/" + o.Store.String(), Log: o.Log,
+		Otherwise: flag + " serves /findings and /metrics"})
+	o.Watchdog = backup.NewWatchdog(r.Board, *o)
+	own, figures := reporter.Group{r}, o.Metrics
+	write := func(w io.Writer) {
+		metrics.Write(w, figures.Families()...)
+		own.Metrics(w)
+	}
+	stop, err := command.ServeMetrics(cmd, "backup", address, o.Log, write, own.ServeHTTP)
+	return r, stop, err
+}
+
+func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *reporter.Reporter) error {
 	cl, err := c.Open(cmd, func(p dial.Properties) (_ []kgo.Opt, err error) { // it explains a wrong address or login
 		o.Client, err = dial.Options(cmd.Context(), p)
 		return nil, err
@@ -86,6 +103,7 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options) error {
 	quiet := false
 	var positions []string
 	o.OnPoint = func(p backup.Progress) {
+		reports.Enrol()
 		if p.Number == 1 {
 			fmt.Fprintln(cmd.OutOrStdout(), "This is a new backup: the location had no points.")
 		}
@@ -98,7 +116,14 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options) error {
 		}
 		quiet = p.Kind != format.Partial && !o.Once
 	}
-	return faults.Explain(backup.Run(cmd.Context(), o))
+	if o.Once { // its exit code is its report
+		reports.Start(nil)
+	} else {
+		reports.Start(o.Client)
+	}
+	err = backup.Run(cmd.Context(), o)
+	reports.Stop(err)
+	return faults.Explain(err)
 }
 
 func printPoint(w io.Writer, p backup.Progress) {

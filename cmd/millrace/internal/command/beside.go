@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net"
@@ -154,4 +155,9 @@ const DefaultConnect = "127.0.0.1:8083"
 // ConnectClient translates the properties of a worker's connections.
 func ConnectClient(properties map[string]string) ([]kgo.Opt, error) {
 	return dial.Properties(properties).Options()
+}
+
+// ConnectClientIn returns ConnectClient for a context that may have a dialer of dial.Through.
+func ConnectClientIn(ctx context.Context) func(properties map[string]string) ([]kgo.Opt, error) {
+	return func(properties map[string]string) ([]kgo.Opt, error) { return dial.Options(ctx, properties) }
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace-io/millrace/internal/front"
 )
 
-// ServeMetrics serves /metrics at the address of a command's --metrics, unless that is empty, until stop is called.
-func ServeMetrics(cmd *cobra.Command, name, address string, log *slog.Logger, write func(io.Writer)) (stop func(), _ error) {
+// ServeMetrics serves /metrics and /findings at the address of a command's --metrics, unless that is empty, until stop is called.
+func ServeMetrics(cmd *cobra.Command, name, address string, log *slog.Logger, write func(io.Writer), findings http.HandlerFunc) (stop func(), _ error) {
 	if address == "" {
 		return func() {}, nil
 	}
@@ -27,6 +27,7 @@ func ServeMetrics(cmd *cobra.Command, name, address string, log *slog.Logger, wr
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		write(w)
 	})
+	mux.HandleFunc("GET /findings", findings)
 	server := front.New(front.Config{Name: name, Profiles: &front.Administrators{}, Log: log}, mux)
 	server.Serve(l, nil)
 	fmt.Fprintf(cmd.OutOrStdout(), "Metrics are at http://%s/metrics.\n", l.Addr())

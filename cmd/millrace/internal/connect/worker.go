@@ -64,7 +64,7 @@ func serveConnect(cmd *cobra.Command, file string, connectors []string, log comm
 		return err
 	}
 	mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: log}
-	c := worker.Config{Properties: properties, Log: log, Client: command.ConnectClient, Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics}
+	c := worker.Config{Properties: properties, Log: log, Client: command.ConnectClientIn(cmd.Context()), Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics}
 	err = worker.Serve(cmd.Context(), c, connectors, func(l net.Listener) {
 		if l == nil {
 			fmt.Fprintln(cmd.OutOrStdout(), "The worker runs, without a REST API.")

@@ -88,7 +88,7 @@ Apache Kafka's MirrorMaker 2 finds them, too. Several processes with the same fi
   millrace mirror run mm2.properties --clusters us   only what is copied to us`,
 		Args: command.Arguments(1, 1, "the path of a properties file"),
 	}
-	cmd.Flags().StringVar(&metrics, "metrics", "", "where GET /metrics is served for Prometheus, as HOST:PORT")
+	cmd.Flags().StringVar(&metrics, "metrics", "", "where GET /metrics for Prometheus and GET /findings are served, as HOST:PORT")
 	cmd.Flags().StringSliceVar(&clusters, "clusters", nil, "the clusters to copy to; by default all of the file")
 	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) error {
 		return runMirror(cmd, args[0], clusters, metrics, log)
@@ -109,12 +109,12 @@ func runMirror(cmd *cobra.Command, file string, clusters []string, metrics strin
 		log.Warn(fault)
 	}
 	var out sync.Mutex
-	r := mirror.Runner{Layout: layout, Targets: clusters, Client: command.ConnectClient, Log: log, Started: func(source, target string) {
+	r := mirror.Runner{Layout: layout, Targets: clusters, Client: command.ConnectClientIn(cmd.Context()), Log: log, Report: true, Started: func(source, target string) {
 		out.Lock()
 		defer out.Unlock()
 		fmt.Fprintf(cmd.OutOrStdout(), "The flow %s->%s runs.\n", source, target)
 	}}
-	stop, err := command.ServeMetrics(cmd, "mirror", metrics, log, r.Metrics)
+	stop, err := command.ServeMetrics(cmd, "mirror", metrics, log, r.Metrics, r.ServeFindings)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ table says how many records a group would read again at most if it went on in an
 			if err != nil {
 				return err
 			}
-			r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
+			r := mirror.Runner{Layout: layout, Client: command.ConnectClientIn(cmd.Context())}
 			flows, err := r.Status(cmd.Context())
 			if err != nil {
 				return err

@@ -112,7 +112,7 @@ func (o *consoleFlags) file(cmd *cobra.Command) (*consoleFile, error) {
 }
 
 // serveConsole runs a console until the command ends.
-func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) error {
+func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err error) {
 	if len(f.inert) > 0 {
 		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
@@ -128,6 +128,10 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) error 
 	defer front.Unbind(f.listeners)
 	web := front.New(front.Config{Name: "console", Login: f.login, Guarded: true, Probes: []string{"/icon.svg"}, Refuse: RefuseGuest, Log: log}, c.Handler())
 	web.OnClose(c.EndStreams)
+	for _, cluster := range f.enrols {
+		reports := enrol("console", cluster, log)
+		defer func() { reports.Stop(err) }()
+	}
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {
 			address, open := command.Reachable(a.Listener.Addr().String())

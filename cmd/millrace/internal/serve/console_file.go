@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/mirror"
@@ -28,6 +30,7 @@ type consoleFile struct {
 	listeners []*front.Address
 	login     *front.Login
 	inert     []string
+	enrols    [][]kgo.Opt // the clusters that should miss this console; none for one from flags, which is a one-off run
 }
 
 func loadConsoleFile(file string) (*consoleFile, error) {
@@ -38,6 +41,12 @@ func loadConsoleFile(file string) (*consoleFile, error) {
 	f := &consoleFile{}
 	if err := f.read(p); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	if len(f.Clusters) == 0 {
+		f.enrols = append(f.enrols, f.Kafka)
+	}
+	for _, k := range f.Clusters {
+		f.enrols = append(f.enrols, k.Kafka)
 	}
 	return f, nil
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/registry"
 	"github.com/millrace-io/millrace/server"
@@ -162,7 +164,7 @@ func (f *registryFile) listen(p dial.Properties) error {
 }
 
 // serveRegistry runs a registry from a properties file until the command ends.
-func serveRegistry(cmd *cobra.Command, file string, log command.Logger) error {
+func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err error) {
 	f, err := loadRegistryFile(file)
 	if err != nil {
 		return err
@@ -179,6 +181,11 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) error {
 		return err
 	}
 	defer front.Unbind(f.listeners)
+	reports := RegistryReporter(r, log)
+	reports.Start(f.Kafka)
+	defer func() { reports.Stop(err) }()
+	started := reports.Board.Begin(finding.ServiceStartStalled, reports.Subject(),
+		"the start of the schema registry "+f.URL+" waits for the topic "+r.Topic())
 	if err := faults.Await(cmd.Context(), log, func() error { return r.Start(cmd.Context()) }); err != nil {
 		if cmd.Context().Err() != nil {
 			return nil
@@ -186,7 +193,11 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) error {
 		return faults.Explain(err)
 	}
 	defer r.Close()
-	web := front.New(front.Config{Name: "schema registry", Login: f.login, Profiles: f.login.Administrators(), JSON: true, Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, r.Handler())
+	started()
+	WatchRegistry(reports.Board, r)
+	reports.Enrol()
+	api := reporter.Group{reports}.Beside(r.Handler())
+	web := front.New(front.Config{Name: "schema registry", Login: f.login, Profiles: f.login.Administrators(), JSON: true, Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, api)
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {
 			fmt.Fprintf(cmd.OutOrStdout(), "The schema registry answers on %s.\n", a.Listener.Addr())

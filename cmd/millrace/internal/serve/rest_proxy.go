@@ -258,7 +258,7 @@ func (f *restProxyFile) listen(p dial.Properties) error {
 }
 
 // serveRESTProxy runs a proxy from a properties file until the command ends.
-func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) error {
+func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err error) {
 	f, err := loadRESTProxyFile(file)
 	if err != nil {
 		return err
@@ -278,6 +278,8 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) error {
 	defer p.Close()
 	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true, Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
 	web.OnClose(p.EndStreams)
+	reports := enrol("rest-proxy", f.Kafka, log)
+	defer func() { reports.Stop(err) }()
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {
 			fmt.Fprintf(cmd.OutOrStdout(), "The REST proxy answers on %s.\n", a.Listener.Addr())

@@ -17,13 +17,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	backups "github.com/millrace-io/millrace/cmd/millrace/internal/backup"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/internal/metrics"
+	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -50,14 +51,15 @@ func (o *backupOptions) flags(cmd *cobra.Command) {
 	f.StringVar(&o.location, "backup", "",
 		"back up to a `LOCATION`, a directory or s3://BUCKET/PREFIX; \"off\" ends that (default: as the data directory was used before)")
 	f.StringVar(&o.keep, "backup-keep", "", "the `TIME` for which a point of the backup is kept (default: as before, or 7d)")
-	f.StringVar(&o.metrics, "backup-metrics", "", "serve the backup's /metrics at `HOST:PORT`")
+	f.StringVar(&o.metrics, "backup-metrics", "", "serve the backup's /metrics and /findings at `HOST:PORT`")
 }
 
 // localBackup is `backup run` inside the process of `up`. A nil one is no backup.
 type localBackup struct {
 	options     backup.Options
-	location    string // valid in any working directory
-	isNew       bool   // the data directory does not remember the location yet
+	location    string             // valid in any working directory
+	isNew       bool               // the data directory does not remember the location yet
+	reporter    *reporter.Reporter // it does not enrol: see reports.go
 	stopMetrics func()
 	cancel      context.CancelFunc // nil before start
 	running     sync.WaitGroup
@@ -87,8 +89,7 @@ func (o backupOptions) open(cmd *cobra.Command, log command.Logger, dir string) 
 		return nil, fmt.Errorf("--backup: %w; --backup off starts without a backup", err)
 	}
 	b.isNew, b.options.Existing = b.location != before.Location, o.location == ""
-	write := func(w io.Writer) { metrics.Write(w, b.options.Metrics.Families()...) }
-	if b.stopMetrics, err = command.ServeMetrics(cmd, "backup", o.metrics, log, write); err != nil {
+	if b.reporter, b.stopMetrics, err = backups.Watch(cmd, &b.options, "--backup-metrics", o.metrics); err != nil {
 		return nil, fmt.Errorf("--backup-metrics: %w", cmp.Or(errors.Unwrap(err), err))
 	}
 	return b, nil
@@ -151,6 +152,7 @@ func (b *localBackup) start(client []kgo.Opt) {
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	b.options.Client, b.options.StopPatience = client, lastPointTimeout
+	b.reporter.Start(client)
 	release := node.ReserveMemory(backupBuffers)
 	b.running.Go(func() {
 		defer release()
@@ -197,6 +199,7 @@ func (b *localBackup) Close() {
 		b.cancel()
 	}
 	b.running.Wait()
+	b.reporter.Stop(nil)
 	b.stopMetrics()
 	b.options.Store.Close()
 }

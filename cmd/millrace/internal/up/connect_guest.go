@@ -5,6 +5,7 @@ package up
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
@@ -84,7 +86,7 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		}
 		mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: all.log}
 		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
-			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json")})
+			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json"), Report: true})
 		if err != nil {
 			return nil, err
 		}
@@ -150,13 +152,14 @@ func (d *door) wakeConnect(options []kgo.Opt, log command.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	of := offsets.Partitions(upConfigTopic, 0)
-	ends, _ := offsets.Leaders{Client: client}.List(ctx, of, kafka.TimestampLatest)
+	ends, failed := offsets.Leaders{Client: client}.List(ctx, of, kafka.TimestampLatest)
 	client.Close()
-	if ends[of[0]] == 0 {
+	if ends[of[0]] == 0 && !errors.Is(failed[of[0]], kerr.LeaderNotAvailable) { // without a leader, the topic may have connectors
 		return
 	}
 	if _, err := d.enter(ctx); err != nil {
 		log.Error("the connectors do not start", "err", err)
+		d.reportFailedStart(options, log)
 		return
 	}
 	d.exit(log)

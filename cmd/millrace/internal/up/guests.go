@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
+	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/internal/work"
@@ -197,9 +198,11 @@ type door struct {
 	rest     time.Duration
 
 	mu       sync.Mutex
-	inside   guest       // nil while it is away
-	visitors int         // requests under way
-	leaving  *time.Timer // runs while the guest is there without a visitor
+	inside   guest // nil while it is away
+	closed   bool
+	failed   *reporter.Reporter // says that the guest has not started although it has work; usually nil
+	visitors int                // requests under way
+	leaving  *time.Timer        // runs while the guest is there without a visitor
 }
 
 // listenDoor binds the port of a guest. An address that is only the default may be taken: that is said in a line, and
@@ -250,6 +253,7 @@ func (d *door) enter(ctx context.Context) (http.Handler, error) {
 			return nil, err
 		}
 		d.inside = inside
+		d.endFailedStart()
 	}
 	if d.leaving != nil {
 		d.leaving.Stop()
@@ -313,6 +317,8 @@ func (d *door) Close(log command.Logger) {
 	d.server.Close(0)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.closed = true
+	d.endFailedStart()
 	d.leave(log)
 }
 

@@ -70,7 +70,10 @@ func registryGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second) // not the first client's, who may go away
 		defer cancel()
-		return r, r.Start(ctx)
+		if err := r.Start(ctx); err != nil {
+			return nil, err
+		}
+		return all.reporting(r), nil
 	}
 }
 

@@ -1,0 +1,57 @@
+//go:build unix
+
+package serve
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/redact"
+	"github.com/millrace-io/millrace/registry"
+)
+
+// registryInterval is the time between two checks of a registry.
+const registryInterval = 10 * time.Second
+
+// RegistryReporter returns the reporter of a registry, which is named by its topic.
+func RegistryReporter(r *registry.Registry, log command.Logger) *reporter.Reporter {
+	return reporter.New(reporter.Config{Service: "registry/" + r.Topic(), Topic: r.Topic(), Log: log,
+		Otherwise: "its REST API has GET /findings and GET /metrics"})
+}
+
+// WatchRegistry puts the findings of a started registry on a board.
+func WatchRegistry(board *finding.Board, r *registry.Registry) {
+	look := func(ctx context.Context, round *finding.Round) error {
+		if position, obstacle := r.Check(ctx); obstacle != nil {
+			round.Due(finding.RegistryStalled, finding.Subject("registry", r.Topic()), position,
+				redact.Text(fmt.Sprintf("the schema registry of the topic %s stands still: %v", r.Topic(), obstacle)))
+		}
+		return nil
+	}
+	board.Add(finding.Source{Name: "the schema registry", Every: registryInterval, Look: look})
+}
+
+// enrol tells a cluster of a service that has no findings of its own, so that its death is one. Processes with the same client.id
+// are one service.
+func enrol(kind string, cluster []kgo.Opt, log command.Logger) *reporter.Reporter {
+	r := reporter.New(reporter.Config{Service: kind + "/" + clientID(cluster), Log: log})
+	r.Enrol()
+	r.Start(cluster)
+	return r
+}
+
+func clientID(options []kgo.Opt) string {
+	client, err := kgo.NewClient(options...) // it does not connect
+	if err != nil {
+		return "" // the reporter logs the error
+	}
+	defer client.Close()
+	id, _ := client.OptValue(kgo.ClientID).(string)
+	return id
+}

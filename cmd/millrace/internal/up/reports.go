@@ -1,0 +1,61 @@
+//go:build unix
+
+package up
+
+import (
+	"net/http"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
+	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/registry"
+)
+
+// The services of `up` report their findings, and none enrols. They end only with the nodes, and a guest without requests leaves by
+// design. So the cluster misses none of them after a long pause, or when a later start leaves one out.
+
+// reportingRegistry is a started registry with its reporter.
+type reportingRegistry struct {
+	*registry.Registry
+	reporter *reporter.Reporter
+}
+
+func (all *doors) reporting(r *registry.Registry) guest {
+	reports := serve.RegistryReporter(r, all.log)
+	serve.WatchRegistry(reports.Board, r)
+	reports.Start(all.inside())
+	return reportingRegistry{r, reports}
+}
+
+func (r reportingRegistry) Handler() http.Handler {
+	return reporter.Group{r.reporter}.Beside(r.Registry.Handler())
+}
+
+func (r reportingRegistry) Close() error {
+	r.reporter.Stop(nil)
+	return r.Registry.Close()
+}
+
+// reportFailedStart reports a worker that has connectors and has not started, until a request starts it.
+func (d *door) reportFailedStart(cluster []kgo.Opt, log command.Logger) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed || d.inside != nil {
+		return
+	}
+	d.failed = reporter.New(reporter.Config{Service: "connect/" + upWorker["group.id"], Topic: upConfigTopic, Log: log})
+	d.failed.Board.Begin(finding.ServiceStartStalled, d.failed.Subject(),
+		"the start of the worker has failed, so no connector runs; the next request to "+d.URL()+" starts it again")
+	d.failed.Start(cluster)
+}
+
+// endFailedStart ends the reports of reportFailedStart. The caller has the lock.
+func (d *door) endFailedStart() {
+	if d.failed != nil {
+		d.failed.Stop(nil)
+		d.failed = nil
+	}
+}
