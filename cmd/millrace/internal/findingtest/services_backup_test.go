@@ -1,0 +1,149 @@
+package findingtest_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// withACLs lets the anonymous user of a row do all that no entry forbids.
+var withACLs = settings{
+	"authorizer.class.name":          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	"allow.everyone.if.no.acl.found": "true",
+}
+
+// says fails unless the sentence of the finding that was seen has some words.
+func (s *scene) says(words string) {
+	s.Helper()
+	if !strings.Contains(s.seen.Text, words) {
+		s.Errorf("the finding does not say %q: %s", words, s.seen.Text)
+	}
+}
+
+// deleteRecords deletes the records of partition 0 before an offset.
+func (s *scene) deleteRecords(admin *kadm.Client, topic string, before int64) {
+	s.Helper()
+	deleted, err := admin.DeleteRecords(s.Context(), kadm.OffsetsList{{Topic: topic, At: before}}.Offsets())
+	s.must(err)
+	s.must(deleted.Error())
+}
+
+// runBackup starts a backup, and returns when it has written a point and rests.
+func (s *scene) runBackup(dir string, flags ...string) (stop func()) {
+	s.Helper()
+	points := func() int {
+		found, _ := os.ReadDir(filepath.Join(dir, "points"))
+		return len(found)
+	}
+	before := points()
+	stop = s.start(append([]string{"backup", "run", dir}, flags...)...)
+	s.await("a point", func() bool { return points() > before })
+	time.Sleep(2 * time.Second) // its report enrols it
+	synctest.Wait()
+	return stop
+}
+
+// backupOfOrders fills a topic, and returns an empty location.
+func (s *scene) backupOfOrders() string {
+	s.cluster.CreateTopic("orders", 1)
+	s.produce("orders", 10)
+	return s.TempDir()
+}
+
+func init() {
+	add(
+		scenario{code: finding.BackupStalled, name: "store fails", stalls: "backup", waits: 20 * time.Second, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			s.runBackup(dir)
+			points := filepath.Join(dir, "points")
+			s.must(os.Rename(points, points+".away"))
+			s.must(os.WriteFile(points, nil, 0o600))
+			s.see(finding.Subject("backup", dir))
+			s.says("not a directory")
+			s.byHand("bring back the store", func() {
+				synctest.Wait()
+				s.must(os.Remove(points))
+				s.must(os.Rename(points+".away", points))
+			})
+			s.follow("backup status")
+		}},
+		// The backup goes on, and writes partial points.
+		scenario{code: finding.BackupStalled, name: "no leader", nodes: 3, waits: time.Minute, play: func(s *scene) {
+			s.millrace("topic", "create", "single", "--assignment", "3")
+			s.runBackup(s.TempDir())
+			s.cluster.KillNode(3)
+			s.see("backup/")
+			s.byHand("the leaders", func() { s.cluster.StartNode(3) })
+		}},
+		scenario{code: finding.BackupUnrestorable, name: "settings", waits: 30 * time.Second, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			stop := s.runBackup(dir)
+			lost, _ := filepath.Glob(filepath.Join(dir, "settings", "*"))
+			s.must(os.Remove(lost[len(lost)-1]))
+			s.see(finding.Subject("backup", dir))
+			s.says("the settings of all topics")
+			s.byHand("restart the backup", func() {
+				stop()
+				s.runBackup(dir)
+			})
+			s.millrace("backup", "status", dir)
+		}},
+		scenario{code: finding.BackupUnrestorable, name: "identity", waits: 30 * time.Second, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			s.runBackup(dir)
+			identity, away := filepath.Join(dir, "backup.json"), filepath.Join(s.TempDir(), "backup.json")
+			s.must(os.Rename(identity, away))
+			s.see(finding.Subject("backup", dir))
+			s.says("backup.json")
+			s.byHand("put it back", func() { s.must(os.Rename(away, identity)) })
+			s.follow("backup verify")
+		}},
+		scenario{code: finding.BackupMissedRecords, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			s.runBackup(dir)()
+			s.produce("orders", 10)
+			s.deleteRecords(s.admin, "orders", 17)
+			s.runBackup(dir)
+			s.see(finding.Subject("backup", dir))
+			s.says("7 records")
+			s.byHand("raise the retention", func() { s.millrace("config", "set", "topic", "orders", "retention.ms=-1") })
+		}},
+		scenario{code: finding.BackupNotExact, properties: withACLs, waits: 3 * time.Minute, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			_, _, err := s.cluster.Client(kgo.TransactionalID("billing")).ProducerID(s.Context()) // the cluster has transactions
+			s.must(err)
+			s.runBackup(dir, "--every", "2m")
+			s.millrace("acl", "deny", "*", "describe", "txn:*")
+			s.see(finding.Subject("backup", dir))
+			s.says("lacks a right")
+			s.byHand("remove the cause", func() { s.millrace("acl", "remove", "*", "describe", "txn:*") })
+			s.follow("backup status")
+		}},
+		scenario{code: finding.BackupIncomplete, waits: time.Minute, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			s.runBackup(dir, "--topics", "orders,payments", "--every", "1m")
+			s.see(finding.Subject("backup", dir))
+			s.says("payments")
+			s.byHand("remove the cause", func() { s.cluster.CreateTopic("payments", 1) })
+			s.follow("backup status")
+		}},
+		scenario{code: finding.ServiceSilent, name: "a backup ends with an error", waits: time.Minute, play: func(s *scene) {
+			dir := s.backupOfOrders()
+			s.runBackup(dir)
+			points := filepath.Join(dir, "points")
+			s.must(os.Rename(points, points+".away")) // the backup ends when its last point has disappeared
+			s.see(finding.Subject("service", "backup/"+dir))
+			s.byHand("start the service", func() {
+				s.must(os.Rename(points+".away", points))
+				s.runBackup(dir)
+			})
+		}},
+	)
+}
