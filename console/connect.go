@@ -130,19 +130,23 @@ func (c *Console) withWorker(do func(*call, *service) (any, error)) operation {
 }
 
 func listConnectors(r *call, w *service) (any, error) {
-	list, err := r.connectors(r.ctx, w)
-	return map[string]any{"connectors": list}, err
+	all, err := askConnectors(r.ctx, w)
+	return map[string]any{"connectors": r.connectors(all)}, err
 }
 
-// connectors returns those of a Connect cluster that the user may see.
-func (r *call) connectors(ctx context.Context, w *service) ([]connectorView, error) {
-	var all map[string]struct {
-		Status connectorStatus `json:"status"`
-		Info   connectorInfo   `json:"info"`
-	}
-	if err := w.call(ctx, "GET", "/connectors?expand=status&expand=info", nil, &all); err != nil {
-		return nil, err
-	}
+// expandedConnectors is a worker's list of connectors, by name.
+type expandedConnectors map[string]struct {
+	Status connectorStatus `json:"status"`
+	Info   connectorInfo   `json:"info"`
+}
+
+func askConnectors(ctx context.Context, w *service) (all expandedConnectors, err error) {
+	err = w.call(ctx, "GET", "/connectors?expand=status&expand=info", nil, &all)
+	return all, err
+}
+
+// connectors returns those that the user may see.
+func (r *call) connectors(all expandedConnectors) []connectorView {
 	list := []connectorView{}
 	for name, one := range all {
 		if r.may(viewConnector, name) {
@@ -150,7 +154,7 @@ func (r *call) connectors(ctx context.Context, w *service) ([]connectorView, err
 		}
 	}
 	slices.SortFunc(list, func(a, b connectorView) int { return strings.Compare(a.Name, b.Name) })
-	return list, nil
+	return list
 }
 
 func showConnector(r *call, w *service) (any, error) {

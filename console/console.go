@@ -142,6 +142,7 @@ type Console struct {
 	groups    cached[[]*group]
 	quorum    cached[quorum]
 	report    cached[*health.Report]
+	connect   cached[[]workerReport]
 	backup    cached[backupStatus]
 	backedUp  cached[backedUpTopics]
 	clients   cached[*usage.Census]

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/health"
@@ -19,20 +20,24 @@ func (c *Console) ownFindings(r *call, report *health.Report) []finding.Finding 
 	var (
 		asking          sync.WaitGroup
 		flows, registry []finding.Finding
-		workers         = make([][]finding.Finding, len(c.cfg.Connect))
+		workers         []workerReport
 	)
 	asking.Go(func() { flows = c.flowFindings(ctx) })
 	if c.registry != nil && !report.Judged {
-		asking.Go(func() { registry = reportedBy(ctx, c.registry.service) })
+		asking.Go(func() { registry, _ = reportedBy(ctx, c.registry.service) })
 	}
 	all, err := c.allGroups(ctx)
+	list := groupFindings(all, err, report)
 	if slices.ContainsFunc(all, runsConnectors) { // `millrace up` starts its worker with the first request, and this should not start it
-		for i, w := range c.cfg.Connect {
-			asking.Go(func() { workers[i] = r.connectorFindings(ctx, w.Name, c.workers[w.Name], report) })
+		if workers, err = c.connect.getWithin(r.ctx, c.asks, workersFresh, freshMost, c.askWorkers); err != nil {
+			list = append(list, unchecked("connect", "the console cannot read the connectors: %v", err))
 		}
 	}
+	for _, w := range workers {
+		list = append(list, r.connectorFindings(w, report)...)
+	}
 	asking.Wait()
-	return slices.Concat(groupFindings(all, err, report), flows, registry, slices.Concat(workers...))
+	return slices.Concat(list, flows, registry)
 }
 
 func runsConnectors(g *group) bool { return g.Protocol == "connect" && len(g.MemberList) > 0 }
@@ -93,16 +98,43 @@ func (c *Console) flowFindings(ctx context.Context) (list []finding.Finding) {
 	return list
 }
 
-// connectorFindings returns the connectors of a Connect cluster that have failed, retry or skip records.
-func (r *call) connectorFindings(ctx context.Context, name string, w *service, report *health.Report) (list []finding.Finding) {
-	connectors, err := r.connectors(ctx, w)
-	if err != nil {
-		return []finding.Finding{unchecked("connect "+name, "the console cannot read the connectors of %s: %v", name, err)}
+// workersFresh is how long the answers of the Connect workers are used for findings.
+const workersFresh = 5 * time.Second
+
+// workerReport is what a worker says about its Connect cluster.
+type workerReport struct {
+	connectors expandedConnectors
+	findings   []finding.Finding
+	judges     bool // it has findings of its own, which Apache Kafka's workers do not
+}
+
+// askWorkers asks a worker of each Connect cluster. One that does not answer gives a finding.
+func (c *Console) askWorkers(ctx context.Context) ([]workerReport, error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	reports := make([]workerReport, len(c.cfg.Connect))
+	var asking sync.WaitGroup
+	for i, named := range c.cfg.Connect {
+		asking.Go(func() {
+			w, report := c.workers[named.Name], &reports[i]
+			connectors, err := askConnectors(ctx, w)
+			if err != nil {
+				report.findings = []finding.Finding{unchecked("connect "+named.Name, "the console cannot read the connectors of %s: %v", named.Name, err)}
+				return
+			}
+			report.connectors = connectors
+			report.findings, report.judges = reportedBy(ctx, w)
+		})
 	}
-	if !report.Judged {
-		list = reportedBy(ctx, w)
-	}
-	for _, c := range connectors {
+	asking.Wait()
+	return reports, nil
+}
+
+// connectorFindings returns a worker's findings, and the connectors that have failed, retry or skip records. Where all workers report to
+// the cluster, they say when retries have lasted too long, and these are notes.
+func (r *call) connectorFindings(w workerReport, report *health.Report) []finding.Finding {
+	list := slices.Clone(w.findings)
+	for _, c := range r.connectors(w.connectors) {
 		code, state := finding.ConnectorNeedsAttention, "needs attention"
 		switch {
 		case c.Worst == "failed":
@@ -113,6 +145,9 @@ func (r *call) connectorFindings(ctx context.Context, name string, w *service, r
 			code, state = finding.ConnectorStalled, "retries"
 		}
 		f := finding.New(code, finding.Subject("connector", c.Name), strings.TrimSuffix(fmt.Sprintf("connector %s %s: %.300s", c.Name, state, c.Cause), ": "))
+		if w.judges && report.Judged && code != finding.ConnectorFailed {
+			f.Severity = finding.Note
+		}
 		if !slices.ContainsFunc(list, func(own finding.Finding) bool { return own.Code == f.Code && own.Subject == f.Subject }) {
 			list = append(list, f)
 		}
@@ -120,16 +155,19 @@ func (r *call) connectorFindings(ctx context.Context, name string, w *service, r
 	return list
 }
 
-// reportedBy returns the findings of a service whose cluster takes no reports. Apache Kafka's and Confluent's services have none.
-func reportedBy(ctx context.Context, s *service) []finding.Finding {
+// reportedBy returns the findings of a service, and whether it has given any list. Apache Kafka's and Confluent's services have none.
+func reportedBy(ctx context.Context, s *service) (list []finding.Finding, judges bool) {
 	var answer struct {
 		Findings []finding.Finding `json:"findings"`
 	}
-	if err := s.call(ctx, "GET", "/findings", nil, &answer); err != nil && !missing(err) {
-		return []finding.Finding{unchecked("services", "the console cannot read the findings of a service: %v", err)}
+	switch err := s.call(ctx, "GET", "/findings", nil, &answer); {
+	case missing(err):
+		return nil, false
+	case err != nil:
+		return []finding.Finding{unchecked("services", "the console cannot read the findings of a service: %v", err)}, false
 	}
 	for i, f := range answer.Findings {
 		answer.Findings[i].Remedy = f.Code.Kind().RemedyFor(f.Subject) // operators paste remedies, so they come from the catalogue
 	}
-	return answer.Findings
+	return answer.Findings, true
 }

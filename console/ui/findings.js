@@ -25,23 +25,28 @@ export function findings(page, answer) {
 
 function box(page, answer, key, all) {
   const [first] = all, [grade, mark] = looks[first.severity], rest = all.slice(atOnce)
-  const lines = some => some.map(f => line(page, answer, f, f.subject !== '' && f.remedy !== all[all.indexOf(f) - 1]?.remedy || f === first))
+  const shared = all.every(f => f.remedy === first.remedy)
+  const lines = some => some.map(f => line(page, answer, f, !shared && remedy(f)))
   return h('li', { key, class: `is-${first.muted_until ? 'idle' : grade}` }, icon(mark), h('div',
     h('p', { class: 'code' }, h('strong', first.severity), h('code', first.code), first.muted_until && h('strong', 'muted')),
     lines(all.slice(0, atOnce)),
-    rest.length > 0 && more(`${rest.reduce((n, f) => n + f.count, 0)} more`, lines(rest))))
+    rest.length > 0 && more(`${rest.reduce((n, f) => n + f.count, 0)} more`, lines(rest)),
+    shared && remedy(first)))
 }
 
-const line = (page, answer, f, withRemedy) => h('div', { class: 'finding', key: f.subject },
-  h('p', worded(sentence(f.text))),
+const line = (page, answer, f, below) => h('div', { class: 'finding', key: f.subject },
+  h('p', worded(sentence(f))),
   h('p', { class: 'small about' }, subject(f),
     f.since && h('span', { title: time(Date.parse(f.since)) }, `for ${lasted(Date.now() - Date.parse(f.since))}`),
     f.muted_until && h('span', `muted until ${day(Date.parse(f.muted_until))}`),
     muting(page, answer, f)),
-  withRemedy && f.remedy && h('p', { class: 'remedy' }, worded(f.remedy)))
+  below)
 
-// sentence ends a text with a full stop, and begins it with a capital if its first word is no name.
-const sentence = text => text.replace(/^(?:a|an|the|this|no|only|broker|brokers|node|controller|group|connector|mirror|link|balancing|object)(?= )/, word => word[0].toUpperCase() + word.slice(1)).replace(/(?<![.!?])$/, '.')
+const remedy = f => f.remedy && h('p', { class: 'remedy' }, worded(f.remedy))
+
+// sentence returns the text with a full stop, and with a capital unless it begins with a name.
+const sentence = ({ text, subject }) => text.replace(/(?<![.!?])$/, '.')
+  .replace(/^[a-z]+(?= )/, word => [...namesIn(subject).values()].includes(word) ? word : word[0].toUpperCase() + word.slice(1))
 
 const day = ms => time(ms).slice(0, 10) === time(Date.now()).slice(0, 10) ? clock(ms) : time(ms).slice(0, 16)
 
@@ -59,10 +64,16 @@ const pages = {
 // subject shows the nouns and names of a subject, as a link if one of them has a page.
 function subject(f) {
   if (f.subject === '') return null
-  const parts = f.subject.split('/').map(unescaped), names = new Map(parts.flatMap((noun, i) => i % 2 ? [] : [[noun, parts[i + 1] ?? '']]))
+  const names = namesIn(f.subject)
   const text = [...names].map(([noun, name], i) => [i > 0 && ', ', noun, ' ', named(name)])
   const noun = Object.keys(pages).find(noun => names.has(noun))
   return noun ? link(pages[noun](names.get(noun)), text) : h('span', text)
+}
+
+// namesIn returns the names of a subject by their nouns.
+function namesIn(subject) {
+  const parts = subject.split('/').map(unescaped)
+  return new Map(parts.flatMap((noun, i) => i % 2 ? [] : [[noun, parts[i + 1] ?? '']]))
 }
 
 function unescaped(part) {

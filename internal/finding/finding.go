@@ -3,6 +3,7 @@ package finding
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -54,9 +55,28 @@ func Sort(list []Finding) {
 			cmp.Compare(b.Severity, a.Severity),
 			cmp.Compare(a.Code, b.Code),
 			cmp.Compare(min(len(b.Subject), 1), min(len(a.Subject), 1)),
-			cmp.Compare(a.Subject, b.Subject),
+			compareSubjects(a.Subject, b.Subject),
 		)
 	})
+}
+
+// compareSubjects compares part by part, with numbers by their value and before other names: partition 2 precedes partition 10.
+func compareSubjects(a, b string) int {
+	rank := func(part string) int {
+		if strings.Trim(part, "0123456789") == "" {
+			return len(part)
+		}
+		return math.MaxInt
+	}
+	for a != "" || b != "" {
+		var x, y string
+		x, a, _ = strings.Cut(a, "/")
+		y, b, _ = strings.Cut(b, "/")
+		if order := cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x, y)); order != 0 {
+			return order
+		}
+	}
+	return 0
 }
 
 // MaxSubjects is how many subjects a list names for one code and severity.
