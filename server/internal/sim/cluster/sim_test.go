@@ -74,7 +74,7 @@ func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
 		t.Skip("needs the build tag planted")
 	}
 	for name, broken := range map[string]quorum.Broken{
-		"tells clusters apart by the cluster id": quorum.IgnoresHistories,
+		"tells clusters apart by the cluster id": quorum.IgnoresHistories | quorum.TrustsSnapshots,
 		"compares only index and term":           quorum.IgnoresForks,
 		"lets empty voters elect each other":     quorum.TrustsEmptyVoters,
 		"counts votes by the configuration":      quorum.ForgetsElectors,
@@ -82,6 +82,9 @@ func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 1000; seed++ {
+				if broken&quorum.IgnoresHistories != 0 && rewinds(seed) { // that would find the other rule
+					continue
+				}
 				if _, err := RunSlow(seed, broken); err != nil {
 					t.Logf("found by %v", err)
 					return
@@ -117,9 +120,9 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		spare  int
 		first  uint64
 	}{
-		{"answers before the sync", quorum.AnswersUnsynced, 0, 70},
+		{"answers before the sync", quorum.AnswersUnsynced, 0, 275},
 		{"forgets votes", quorum.ForgetsVotes, 0, 225},
-		{"takes its tail for committed", quorum.TrustsItsTail, 0, 1},
+		{"takes its tail for committed", quorum.TrustsItsTail, 0, 55},
 		{"keeps the floor of what it cuts", quorum.KeepsFloors, 0, 120},
 		{"syncs nothing", quorum.SyncsNothing, 0, 1},
 		{"changes the voters in a hurry", quorum.HurriesVoters, 2, 1},

@@ -71,7 +71,7 @@ func RunSlow(seed uint64, broken quorum.Broken) (Report, error) {
 		}
 		w.run(w.now + w.between(time.Second, 3*time.Second))
 		switch {
-		case seed%8 == 0:
+		case rewinds(seed):
 			w.rewind(voters)
 		case w.one(4):
 			w.relist(voters)
@@ -181,6 +181,8 @@ func (w *world) exchange(voters []int32) {
 		}
 	})
 }
+
+func rewinds(seed uint64) bool { return seed%8 == 0 }
 
 // rewind starts a majority of the voters on earlier copies. The other nodes return when those have written more than was lost.
 func (w *world) rewind(voters []int32) {

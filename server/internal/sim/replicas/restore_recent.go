@@ -52,14 +52,30 @@ func (n *node) noteShortfalls() {
 	w := n.w
 	for p := range int32(partitions) {
 		part, last := w.head.partition(p), w.ledger.end[p]-1
-		if value, has := n.records(p)[last]; last < 0 || has && value == w.ledger.known[p][last] || !electable(part.ISR, part.ELR, n.id) {
+		value, has := n.records(p)[last]
+		whole := last < 0 || has && value == w.ledger.known[p][last]
+		if whole && !n.mayLackMarker(p) || !electable(part.ISR, part.ELR, n.id) {
 			continue
 		}
-		w.note("broker %d may lead partition %d, and lacks offset %d", n.id, p, last)
+		w.note("broker %d may lead partition %d, and lacks records", n.id, p)
 		others := slices.DeleteFunc(slices.Concat(part.ISR, part.ELR), func(id int32) bool { return id == n.id })
 		w.short[p] = &shortfall{node: n, witnesses: others, since: w.now}
 	}
 	w.watchShortfalls()
+}
+
+// mayLackMarker reports whether the last marker of another replica is not on this disk. The ledger does not know which are acknowledged.
+func (n *node) mayLackMarker(p int32) bool {
+	own := n.records(p)
+	return n.w.mix.transactional && slices.ContainsFunc(n.w.holders(p), func(other *node) bool {
+		last, marker := int64(-1), ""
+		for offset, value := range other.records(p) {
+			if _, isRecord := numberOf(value); !isRecord && value != "" && offset > last {
+				last, marker = offset, value
+			}
+		}
+		return own[last] != marker
+	})
 }
 
 // watchShortfalls follows each change of the metadata.
@@ -95,17 +111,16 @@ func (n *node) watchWitness(p int32, leader *node) (check func()) {
 		if n.after != nil {
 			w.excuse("broker %d loses its power while it compares partition %d", n.id, p)
 		}
-		if now < 0 || now >= min(end, w.ledger.end[p]) {
+		if now < 0 || now >= end {
 			return
 		}
-		forked := false
+		forked := w.mix.acksOne > 0 && (leader.m == nil || leader.logEnd(p) > now) // such a record may not be on its disk
 		for offset, value := range leader.records(p) {
 			other, has := had[offset]
 			forked = forked || offset >= start && (!has || other != value)
 		}
 		if !forked && w.now-s.since < yieldsFor {
-			w.fail("broker %d cuts partition %d at offset %d, although offset %d was acknowledged and its log continues the leader's",
-				n.id, p, now, w.ledger.end[p]-1)
+			w.fail("broker %d cuts partition %d at offset %d, although its log continues the leader's", n.id, p, now)
 		}
 		cut, kept := w.ledger.known[p], map[int64]bool{}
 		n.stored(p, func(r *record.Record) { kept[r.Offset] = kept[r.Offset] || string(r.Value) == cut[r.Offset] })
