@@ -19,8 +19,13 @@ func (s *Server) profiles(users *front.Login) http.Handler {
 	if users == nil {
 		return handler
 	}
-	own := &front.Login{Realm: users.Realm, Check: users.Check, Message: "Profiles need a login: that of a Kafka user with a password and Alter on the cluster."}
-	return own.Guard(front.Config{Name: observerName, Log: s.log}, handler)
+	refuse := func(w http.ResponseWriter, _ *http.Request, why front.Refusal) {
+		if why.Status == http.StatusUnauthorized {
+			why.Message = "Profiles need a login: that of a Kafka user with a password and Alter on the cluster."
+		}
+		front.WriteError(w, why.Status, why.Status, why.Message)
+	}
+	return users.Guard(front.Config{Name: observerName, Log: s.log, Refuse: refuse}, handler)
 }
 
 func (s *Server) altersCluster(r *http.Request, user front.Identity) bool {

@@ -25,7 +25,7 @@ type Limits struct {
 	Topics, Uses, DepartedUses int
 }
 
-// DefaultLimits take about 20 MiB when all are reached.
+// DefaultLimits take about 22 MiB when all are reached.
 var DefaultLimits = Limits{Connected: 4096, Departed: 2048, Topics: 1024, Uses: 49152, DepartedUses: 16384}
 
 // Identity tells clients apart. The client chooses the id and the software.

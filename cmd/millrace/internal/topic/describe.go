@@ -119,7 +119,6 @@ func (d *topicDescription) print(cmd *cobra.Command) {
 	if d.Copy != nil {
 		fmt.Fprintf(w, "%-11s %s\n", "Copy of", d.Copy)
 	}
-	printUsage(w, d.Usage, time.Now())
 	for i, key := range command.SortedKeys(d.Configs) {
 		head := ""
 		if i == 0 {
@@ -127,6 +126,7 @@ func (d *topicDescription) print(cmd *cobra.Command) {
 		}
 		fmt.Fprintf(w, "%-11s %s=%s\n", head, key, command.OrNull(d.Configs[key]))
 	}
+	printUsage(w, d.Usage, time.Now())
 	fmt.Fprintln(w)
 	t := command.NewTable(">PARTITION", ">LEADER", "REPLICAS", "IN SYNC", ">START", ">END", ">SIZE", ">UNCOMPACTED")
 	for _, p := range d.Partitions {

@@ -364,10 +364,11 @@ func (all *doors) transport() []kgo.Opt {
 		}
 		return outside.DialContext(ctx, network, address)
 	}
+	software := kgo.SoftwareNameAndVersion("millrace-up", "1") // as `client list` shows it
 	if by == nil {
-		return []kgo.Opt{unpack.Option(unpack.DefaultLimit), kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
+		return []kgo.Opt{unpack.Option(unpack.DefaultLimit), software, kgo.SeedBrokers(all.brokers...), kgo.Dialer(connect)}
 	}
-	return []kgo.Opt{unpack.Option(unpack.DefaultLimit), kgo.SeedBrokers(all.brokers...),
+	return []kgo.Opt{unpack.Option(unpack.DefaultLimit), software, kgo.SeedBrokers(all.brokers...),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			host, _, err := net.SplitHostPort(address)
 			if err != nil {
