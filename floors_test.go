@@ -41,6 +41,7 @@ var floors = map[string]int{
 	"server/internal/quorum": 4, "server/internal/metadata": 4,
 	"server/internal/logdir": 4, "server/internal/logdir/...": 4, "server/internal/tiering": 4, "server/internal/replication": 4, "server/internal/fetcher": 4,
 
+	"internal/verifyproto": 1, "server/internal/compare": 2, "internal/client/replicas": 11, "server/internal/digest": 4,
 	"server/internal/replica/linklead": 5,
 
 	"server/internal/replica": 5, "server/internal/coordinator": 5, "server/internal/coordinator/memlog": 5, "server/internal/coordinator/stage": 5, "server/internal/auth": 5, "server/internal/login": 5,

@@ -314,10 +314,11 @@ func (s *Server) startBroker(ctx context.Context, n *node) error {
 	n.replicas = replica.New(replica.Options{
 		NodeID: s.cfg.NodeID, FS: s.fs, Dirs: n.dirs.logs, Locked: true, Cluster: n.broker, Log: s.log, Budget: n.budget, Handles: ownDescriptors().logs,
 		TopicConfig: n.configs.OfTopic, Broker: settings, Peers: leaders{n.brokers}, Tier: tiered, Cleaner: n.cleanerConfig, ProducerExpiration: n.producerExpiration,
-		Sources: n.links, LinkRate: link.Rate,
+		Sources: n.links, LinkRate: link.Rate, AskBroker: n.askBroker,
 		ArrivalRate: func(image *metadata.Image) int64 { return controller.ArrivalRate(image, n.brokerKeys, n.layers(image)) },
 	})
 	s.onClose("the logs", n.replicas.Close)
+	s.watchComparisons(n)
 	s.onClose("the broker", func(context.Context) error {
 		n.broker.Close()
 		return nil

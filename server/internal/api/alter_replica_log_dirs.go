@@ -8,6 +8,9 @@ import (
 // AlterReplicaLogDirs, versions 1 and 2 (KIP-113): replicas on this broker move to other log directories. The answer comes when a move
 // has begun; DescribeLogDirs says how far it is.
 func alterReplicaLogDirs(c *call, request *wire.AlterReplicaLogDirsRequest) wire.Message {
+	if len(request.Recopy) > 0 {
+		return recopy(c, request)
+	}
 	response := wire.NewAlterReplicaLogDirsResponse()
 	allowed := c.allowed(OpAlter, ResCluster, clusterName)
 	places := make(map[string]int)

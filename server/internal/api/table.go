@@ -366,7 +366,7 @@ func brokerHandlers() map[wire.APIKey]handler {
 		wire.KeyAlterShareGroupOffsets:                heldDeferred(alterShareGroupOffsets, aboutAlterShareGroupOffsets),
 		wire.KeyDeleteShareGroupOffsets:               heldDeferred(deleteShareGroupOffsets, aboutDeleteShareGroupOffsets),
 		wire.KeyListConfigResources:                   answer(listConfigResources),
-		wire.KeyDescribeLogDirs:                       answer(describeLogDirs),
+		wire.KeyDescribeLogDirs:                       deferred(describingLogDirs),
 		wire.KeyAlterReplicaLogDirs:                   blocking(alterReplicaLogDirs),
 		wire.KeyDescribeTopicPartitions:               answer(describeTopicPartitions),
 		wire.KeyDescribeClientQuotas:                  answer(describeClientQuotas),

@@ -214,7 +214,7 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 			p.markGeneration(part.Copy().Generation)
 			if r := p.currentRole(); r.partitionEpoch != part.PartitionEpoch || r.epoch != part.LeaderEpoch {
 				p.setRole(m.roleOf(part), wake)
-				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.flawed() && m.cluster != nil {
+				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.flawed() && !p.recopying.Load() && m.cluster != nil {
 					m.cluster.AssignDirectory(p.key(), p.dir.ID) // "lost" was reported for the previous log
 				}
 			}

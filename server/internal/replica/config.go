@@ -236,6 +236,8 @@ type Options struct {
 	NodeID int32
 	// Peers reaches the other brokers. It is nil for a single node.
 	Peers Peers
+	// AskBroker reaches them for comparisons of replicas. With nil, the replicas on other brokers are left out.
+	AskBroker AskBroker
 	// OnCut hears of committed records that a follower has given up. It must not block, and may be nil.
 	OnCut func(Cut)
 	// Sources reaches the clusters that links copy from. With nil, nothing is copied.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/logdir"
@@ -22,6 +23,9 @@ type Crank struct {
 	Begun time.Time
 	// After runs f after a delay, which is 0 for what would begin at once beside the caller. f is not called before After returns.
 	After func(delay time.Duration, f func())
+	// Examine carries a question of a comparison to another node's Examine. Sleep lets time pass during a comparison.
+	Examine func(node int32, ask verifyproto.Ask) (verifyproto.Answer, error)
+	Sleep   func(time.Duration)
 	// Broken plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
 	Broken Broken
 }

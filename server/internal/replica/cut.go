@@ -76,6 +76,10 @@ func (p *Partition) bytesFrom(from int64) int64 {
 }
 
 func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept string) {
+	if do.Cause == replication.Requested {
+		p.dir.log.Info("a replica is copied anew", "partition", p.tp(), "why", do.Cause.String(), "committed", high, "set_aside", kept)
+		return
+	}
 	what := "cut committed records from a replica"
 	if do.Step == replication.StepRestart {
 		what = "emptied a replica that had committed records; it is copied anew"
@@ -311,5 +315,6 @@ func (d *logDir) watchAside() {
 	if len(d.asideLogs()) > 0 && !d.Offline() {
 		d.Queue(d.endAside).Wait()
 	}
+	d.pruneDifferences()
 	d.After(asideCheck, d.watchAside)
 }

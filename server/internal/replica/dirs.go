@@ -27,6 +27,9 @@ type logDir struct {
 	scrubber *scrub.Scrubber
 	aside    aside
 	space    space
+	// differing and omitted are what comparisons of replicas have found, and what the scrubber has left out.
+	differing differences
+	omitted   omissions
 	// linkSteps has the linked leaders whose next step is due.
 	linkSteps batcher[*linkRun]
 
@@ -43,7 +46,7 @@ func newLogDir(o *Options, m *Manager, dir Dir, handles int) *logDir {
 	d.janitor = retention.New(d.Dir, d)
 	d.Trash = d.janitor
 	d.linkSteps.init(m, d.stepAll)
-	d.scrubber = scrub.New(d.Dir, func(l *logdir.Log) { m.damaged(partitionOf(l)) })
+	d.scrubber = scrub.New(d.Dir, func(l *logdir.Log) { m.damaged(partitionOf(l)) }, d.beginScrub)
 	return d
 }
 

@@ -55,7 +55,8 @@
 //	Lead.High, collect: acknowledged
 //
 // A damaged replica is rebuilt from its leader (heal.go). Its old log is kept, and listed in the file millrace-set-aside, until the
-// new one is in sync (aside.go).
+// new one is in sync (aside.go). A leader compares its replicas when an operator or a scrubber asks (verify.go). One that differs is
+// listed in the file millrace-differences (differs.go), and is copied anew only on request (recopy.go).
 //
 // # A leader in doubt
 //

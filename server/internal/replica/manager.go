@@ -85,6 +85,8 @@ type Manager struct {
 	crank *Crank // drives the manager in the simulator, else nil
 	moves moves
 
+	verifier verifier
+
 	reports reports
 	onCut   func(Cut) // may be nil
 
@@ -120,6 +122,7 @@ func New(o Options) *Manager {
 		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
 	})
 	m.onCut = o.OnCut
+	m.verifier.init(o.AskBroker)
 	m.alter.init(m, m.changeISRs)
 	m.links.sources, m.links.rate = o.Sources, o.LinkRate
 	m.links.asks.init(m, m.askController)
@@ -155,6 +158,7 @@ func (m *Manager) Load(ctx context.Context, report func(done, total int)) error 
 	for _, d := range m.dirs {
 		if !d.Offline() {
 			d.loadAside()
+			d.loadDifferences()
 		}
 	}
 	return nil

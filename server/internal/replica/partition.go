@@ -73,6 +73,13 @@ type Partition struct {
 	waiting    *waiting
 
 	cleaning cleaner.Slot
+
+	// comparedAt is when a comparison last began to scrub the log, by the manager's clock; 0 for never. scrubbed is true if one has done
+	// so since the scrubber came by (verify_scrub.go).
+	comparedAt atomic.Int64
+	scrubbed   atomic.Bool
+	// recopying is set while the replica leaves the ISR to be copied anew (recopy.go).
+	recopying atomic.Bool
 }
 
 // Durable implements logdir.Owner.

@@ -25,6 +25,7 @@ func Command() *cobra.Command {
 		RunE:    command.Parent,
 	}
 	cmd.AddCommand(infoCommand(), statusCommand(), muteCommand(), unmuteCommand(), forgetCommand(), balanceCommand(), drainCommand(), rollCommand())
+	cmd.AddCommand(verifyCommand(), recopyCommand())
 	return cmd
 }
 

@@ -7,9 +7,12 @@ package scrub
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/quota"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -21,6 +24,17 @@ type Scrubber struct {
 	damaged  func(*logdir.Log)
 	throttle quota.Throttle
 	checked  atomic.Int64
+	share    func([]*logdir.Log) Sharing
+	// damages and unread count the checks that have found damage, and those that the disk has failed.
+	damages, unread atomic.Int64
+}
+
+// Sharing lets a pass share its reads with comparisons of replicas.
+type Sharing interface {
+	// Covers reports whether a comparison has checked a log since the last pass. It may make one first.
+	Covers(*logdir.Log) bool
+	// Counts returns how many partitions it has had compared in full, and how many not.
+	Counts() (compared, leftOut int)
 }
 
 const (
@@ -30,9 +44,10 @@ const (
 	unreadableMost = 16
 )
 
-// New returns the scrubber of a directory. It calls damaged for every log in which it finds damage.
-func New(dir *logdir.Dir, damaged func(*logdir.Log)) *Scrubber {
-	return &Scrubber{dir: dir, damaged: damaged}
+// New returns the scrubber of a directory. It calls damaged for every log in which it finds damage. share begins each pass, and
+// may change the order of its logs.
+func New(dir *logdir.Dir, damaged func(*logdir.Log), share func([]*logdir.Log) Sharing) *Scrubber {
+	return &Scrubber{dir: dir, damaged: damaged, share: share}
 }
 
 // Start runs passes with a pause between them, until the directory stops or fails. With a rate of 0 it does nothing.
@@ -62,8 +77,11 @@ func (s *Scrubber) Wait(ctx context.Context, n int) error {
 // Pass checks every log once.
 func (s *Scrubber) Pass() {
 	d, log := s.dir, s.dir.Logger()
-	begun, before, logs, damaged, unread := time.Now(), s.Checked(), 0, 0, 0
-	for _, l := range d.Logs() {
+	begun, before, logs := time.Now(), s.Checked(), 0
+	damagedBefore, unreadBefore := s.damages.Load(), s.unread.Load()
+	all := slices.Clone(d.Logs())
+	sharing := s.share(all)
+	for _, l := range all {
 		if !d.Active() {
 			return
 		}
@@ -71,24 +89,37 @@ func (s *Scrubber) Pass() {
 			continue
 		}
 		logs++
-		switch err := l.Records().Scrub(d.Context(), s); {
-		case err == nil, errors.Is(err, context.Canceled), l.Removed():
-		case vfs.IsOutOfFiles(err): // the next pass reads it
-		case logdir.IsDiskFailure(err):
-			unread++
-			d.CountDamage()
-			log.Error("the scrubber cannot read a log", "partition", l.Name(), "dir", d.Path, "err", err)
-		default:
-			damaged++
-			d.CountDamage()
-			log.Error("the scrubber found damage: reads of what it names are refused with CORRUPT_MESSAGE, all else of the partition is served. Restore the log's directory from a copy, let the records go with kafka-delete-records, or delete the topic",
-				"partition", l.Name(), "dir", d.Path, "err", err)
-			s.damaged(l)
+		if !sharing.Covers(l) {
+			_ = s.Check(d.Context(), l, s, func(*record.Header) {}) // it has acted on the error
 		}
-		if unread == unreadableMost {
+		if s.unread.Load()-unreadBefore >= unreadableMost {
 			log.Error("the scrubber has given up until its next round, since it cannot read the disk", "dir", d.Path)
 			break
 		}
 	}
-	log.Info("the scrubber has checked the logs", "dir", d.Path, "logs", logs, "damaged", damaged, "unread", unread, "bytes", s.Checked()-before, "took", time.Since(begun).Round(time.Millisecond))
+	compared, leftOut := sharing.Counts()
+	log.Info("the scrubber has checked the logs", "dir", d.Path, "logs", logs,
+		"damaged", s.damages.Load()-damagedBefore, "unread", s.unread.Load()-unreadBefore, "bytes", s.Checked()-before,
+		"took", time.Since(begun).Round(time.Millisecond), "compared", compared, "not_compared", leftOut)
+}
+
+// Check scrubs one log, reports what it finds, and returns the error of commitlog.Log.ScrubEach.
+func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.Limiter, visit func(*record.Header)) error {
+	d, log := s.dir, s.dir.Logger()
+	err := l.Records().ScrubEach(ctx, limiter, visit)
+	switch {
+	case err == nil, errors.Is(err, context.Canceled), l.Removed():
+	case vfs.IsOutOfFiles(err): // the next pass reads it
+	case logdir.IsDiskFailure(err):
+		s.unread.Add(1)
+		d.CountDamage()
+		log.Error("the scrubber cannot read a log", "partition", l.Name(), "dir", d.Path, "err", err)
+	default:
+		s.damages.Add(1)
+		d.CountDamage()
+		log.Error("the scrubber found damage: reads of what it names are refused with CORRUPT_MESSAGE, all else of the partition is served. Restore the log's directory from a copy, let the records go with kafka-delete-records, or delete the topic",
+			"partition", l.Name(), "dir", d.Path, "err", err)
+		s.damaged(l)
+	}
+	return err
 }

@@ -1,0 +1,95 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/replicas"
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+func recopyCommand() *cobra.Command {
+	var (
+		c    command.Connection
+		yes  command.YesFlag
+		node int32
+		ask  verifyproto.RecopyAsk
+	)
+	cmd := &cobra.Command{
+		Use:   "recopy TOPIC PARTITION --node ID",
+		Short: "Set one replica aside, and copy it anew from the leader",
+		Long: `Recopy replaces a replica that differs from the others. The replica leaves the ISR, gives its leadership away, and fetches the whole
+log again. Its old log stays on the disk until a day after it is back in sync. Recopy waits for that return, and then compares the
+replicas. The cluster does the work, so Ctrl-C does not stop it.
+
+Recopy refuses the last in-sync replica. It also refuses while another in-sync replica is damaged, does not answer, or was named by the
+last comparison in place of this one.`,
+		Example:           `  millrace cluster recopy orders 3 --node 2`,
+		Args:              command.Arguments(2, 2, "a topic and the number of a partition"),
+		ValidArgsFunction: command.CompleteTopics(&c, 1),
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	cmd.Flags().Int32Var(&node, "node", 0, "the `id` of the broker whose replica is replaced")
+	cmd.Flags().BoolVar(&ask.BelowMinISR, "below-min-isr", false,
+		"go on although the partition falls below min.insync.replicas, and commits no record until the copy is done")
+	var index int64
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if index, err = strconv.ParseInt(args[1], 10, 32); err != nil {
+			return command.Usagef("%q is not the number of a partition", args[1])
+		}
+		if !cmd.Flags().Changed("node") {
+			return command.Usagef("--node is missing: name the broker whose replica is replaced")
+		}
+		return nil
+	}
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
+		topic, err := cl.Topic(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		detail, exists := topic.Partitions[int32(index)]
+		p := replicas.Partition{Topic: topic.Topic, ID: kafka.TopicID(topic.ID), Index: int32(index), Leader: detail.Leader}
+		switch {
+		case !exists:
+			return fmt.Errorf("topic %s has no partition %d", p.Topic, index)
+		case !slices.Contains(detail.Replicas, node):
+			return fmt.Errorf("node %d has no replica of %s; its replicas are on %s", node, p, command.JoinIDs(detail.Replicas))
+		}
+		if err := yes.Ask(cmd, "Set the replica of %s on node %d aside, and copy it anew?", p, node); err != nil {
+			return err
+		}
+		return verifier{Cluster: cl, cmd: cmd}.recopy(p, node, ask)
+	})
+	return cmd
+}
+
+func (v verifier) recopy(p replicas.Partition, node int32, ask verifyproto.RecopyAsk) error {
+	ctx, out := v.cmd.Context(), v.cmd.OutOrStdout()
+	begun, err := replicas.Recopy(ctx, v.Client, p, node, ask)
+	if kafka.CodeOf(err) == kafka.NotEnoughReplicas {
+		err = fmt.Errorf("%w; --below-min-isr accepts that", err)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot copy %s anew on node %d: %w", p, node, faults.Explain(err))
+	}
+	fmt.Fprintf(out, "Node %d copies %s anew. Ctrl-C leaves it to the cluster.\n", node, p)
+	if begun.Aside != "" {
+		fmt.Fprintf(out, "Its old log stays in %s until a day after that.\n", begun.Aside)
+	}
+	line := command.NewProgress(v.cmd.ErrOrStderr())
+	err = replicas.AwaitInSync(ctx, v.Client, p, node, func(end int64) { line.Line(fmt.Sprintf("Copied up to offset %d", end)) })
+	line.End()
+	if err != nil {
+		return fmt.Errorf("%w\nWhen the replica is in sync, run `%s`", faults.Explain(err), v.From.Suggest("cluster", "verify", p.Topic))
+	}
+	fmt.Fprintln(out, "The replica is in sync again.")
+	rate, _ := parseVerifyRate(defaultVerifyRate)
+	return v.run([]replicas.Partition{p}, verifyproto.CompareAsk{Rate: rate})
+}

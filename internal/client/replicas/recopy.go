@@ -1,0 +1,58 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+)
+
+const (
+	copyLook = 200 * time.Millisecond
+	// silenceMost is how long the broker of a copy may fail to answer.
+	silenceMost = time.Minute
+)
+
+// Recopy has a node set its replica aside. The cluster then copies it anew by itself. The request is sent once.
+func Recopy(ctx context.Context, client *kgo.Client, p Partition, node int32, ask verifyproto.RecopyAsk) (verifyproto.Copy, error) {
+	full := p.ask()
+	full.Recopy = &ask
+	request := kmsg.NewPtrAlterReplicaLogDirsRequest()
+	setTag(&request.UnknownTags, full.Bytes())
+	response, err := request.RequestWith(ctx, client.Broker(int(node)))
+	if err != nil {
+		return verifyproto.Copy{}, err
+	}
+	answer, err := verifyproto.ParseAnswer(tagOf(&response.UnknownTags))
+	if err == nil && answer.Copy == nil {
+		err = verifyproto.ErrUnsupported
+	}
+	if err != nil {
+		return verifyproto.Copy{}, err
+	}
+	return *answer.Copy, nil
+}
+
+// AwaitInSync waits for a replica. progress hears where its log ends.
+func AwaitInSync(ctx context.Context, client *kgo.Client, p Partition, node int32, progress func(end int64)) error {
+	for heard := time.Now(); ; {
+		state, err := Recopy(ctx, client, p, node, verifyproto.RecopyAsk{Watch: true})
+		_, refused := errors.AsType[*verifyproto.Refusal](err)
+		switch {
+		case state.InSync:
+			return nil
+		case err == nil:
+			heard = time.Now()
+			progress(state.End)
+		case refused || time.Since(heard) > silenceMost:
+			return err
+		}
+		if err := sleep(ctx, copyLook); err != nil {
+			return err
+		}
+	}
+}

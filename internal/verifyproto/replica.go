@@ -1,0 +1,148 @@
+package verifyproto
+
+// StateAsk asks a replica where it stands. Without a flag it reads no file.
+type StateAsk struct {
+	// Pause keeps the cleaner from the log for Lease, in the name of that number. Resume ends such a pause.
+	Pause  uint64 `json:"pause,omitempty"`
+	Resume uint64 `json:"resume,omitempty"`
+	// Deep asks for State.Open and State.Expendable.
+	Deep bool `json:"deep,omitempty"`
+}
+
+// State is where a replica stands.
+type State struct {
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+	High  int64 `json:"high"`
+	// Intact is the offset from which compaction has removed no record that counts, here or where the log was copied from.
+	Intact int64 `json:"intact,omitempty"`
+	// Compacted says that the topic's policy is compaction, and Cleaning that a pass may be under way.
+	Compacted bool `json:"compacted,omitempty"`
+	Cleaning  bool `json:"cleaning,omitempty"`
+	// Life changes when the log is truncated or replaced.
+	Life uint64 `json:"life"`
+	// TierEnd is the offset behind the records in object storage. Only a leader knows it.
+	TierEnd int64 `json:"tierEnd,omitempty"`
+
+	// Scrubs is false if the scrubber is off. Due says that no comparison has read the log within the scrubber's interval.
+	Scrubs bool `json:"scrubs,omitempty"`
+	Due    bool `json:"due,omitempty"`
+	// Marked says that a comparison has named this replica, and Noted that its scrubber has left something out.
+	Marked bool `json:"marked,omitempty"`
+	Noted  bool `json:"noted,omitempty"`
+	// Unsound says that the log is damaged, or about to be copied anew.
+	Unsound bool `json:"unsound,omitempty"`
+
+	// Open are the transactions that hold readers back, at most OpenMost of them, the oldest first.
+	Open []Transaction `json:"open,omitempty"`
+	// Expendable is the offset below which retention may delete records, on a replica with other segments.
+	Expendable int64 `json:"expendable,omitempty"`
+}
+
+// OpenMost bounds State.Open.
+const OpenMost = 1000
+
+// Transaction is one without a marker.
+type Transaction struct {
+	Producer int64 `json:"producer"`
+	First    int64 `json:"first"`
+}
+
+// Kind says what a digest is made of. Each item has a position.
+type Kind string
+
+const (
+	// OfBatches has each batch at its first offset, and whether a reader is told that it was aborted.
+	OfBatches Kind = "batches"
+	// OfRecords has each record that was not aborted at its offset.
+	OfRecords Kind = "records"
+	// OfTable has the last committed record of each key, unless that is a tombstone. Its position is a hash of the key below Keys.
+	OfTable Kind = "table"
+)
+
+const (
+	// Keys bounds the positions in a table.
+	Keys = 1 << 62
+	// Buckets is the number of sums in a digest.
+	Buckets = 64
+	// ItemsMost is how many items a digest lists.
+	ItemsMost = 512
+)
+
+// Range is the numbers from Low to just before High.
+type Range struct {
+	Low  int64 `json:"low"`
+	High int64 `json:"high"`
+}
+
+// Has reports whether a number is in the range.
+func (r Range) Has(n int64) bool { return r.Low <= n && n < r.High }
+
+// Width is the size of each bucket. The last ones may be smaller, or empty.
+func (r Range) Width() int64 { return max(r.High-r.Low-1, 0)/Buckets + 1 }
+
+// Bucket returns the range of one bucket.
+func (r Range) Bucket(i int) Range {
+	size, width := r.High-r.Low, r.Width()
+	low := min(int64(i)*width, size)
+	return Range{r.Low + low, r.Low + low + min(width, size-low)}
+}
+
+// DigestAsk asks for a digest of the items at some positions.
+type DigestAsk struct {
+	Kind Kind `json:"kind"`
+	// Offsets are those that all replicas have committed. A transaction whose marker lies behind them counts as open.
+	Offsets   Range  `json:"offsets"`
+	Positions Range  `json:"positions"`
+	Seed      uint64 `json:"seed"`
+	// List asks for the items too, if they are few enough.
+	List bool `json:"list,omitempty"`
+	// Scrub has the replica check its whole log in the same read, for OfBatches.
+	Scrub bool `json:"scrub,omitempty"`
+	// Rate and Background are those of the CompareAsk.
+	Rate       int64 `json:"rate,omitempty"`
+	Background bool  `json:"background,omitempty"`
+}
+
+func (d *DigestAsk) valid() bool {
+	known := d.Kind == OfBatches || d.Kind == OfRecords || d.Kind == OfTable
+	return known && 0 <= d.Offsets.Low && d.Offsets.Low <= d.Offsets.High && 0 <= d.Positions.Low && d.Positions.Low <= d.Positions.High
+}
+
+// Digest sums items up.
+type Digest struct {
+	// Sums has the sum of the items' hashes in each bucket of the positions.
+	Sums  [Buckets]uint64 `json:"sums"`
+	Count int64           `json:"count"`
+	// Items are all of them, if List was set and Count is at most ItemsMost.
+	Items []Item `json:"items,omitempty"`
+	// Damage takes the place of all that if the scrub has found some.
+	Damage *Damage `json:"damage,omitempty"`
+	// After is the replica's state after the read, with its open transactions.
+	After State `json:"after"`
+}
+
+// Item is a batch, a record or a key.
+type Item struct {
+	Position int64  `json:"p"`
+	Offset   int64  `json:"o"`
+	Hash     uint64 `json:"h"`
+	Aborted  bool   `json:"a,omitempty"`
+}
+
+// Damage is where a log fails its checks.
+type Damage struct {
+	Offset int64 `json:"offset"`
+}
+
+// KeyAsk asks for the key of a record.
+type KeyAsk struct {
+	Offset int64 `json:"offset"`
+}
+
+// MarkAsk gives a replica its part of a Result.
+type MarkAsk struct {
+	// Differs is the Text of its first difference. An empty one says that a complete comparison has not named it.
+	Differs string `json:"differs,omitempty"`
+	Tie     bool   `json:"tie,omitempty"`
+}

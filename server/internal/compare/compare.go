@@ -1,0 +1,319 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Members are the replicas of a partition in one leader epoch.
+type Members struct {
+	Leader, Epoch    int32
+	Replicas, InSync []int32
+	Tiered           bool
+}
+
+// Cluster is how a leader reaches the replicas of one partition, its own included.
+type Cluster interface {
+	// Members returns an error if this node does not lead.
+	Members() (Members, error)
+	// Ask returns when the node has finished the job. It fills in the partition.
+	Ask(ctx context.Context, node int32, ask verifyproto.Ask) (verifyproto.Answer, error)
+	// Each calls do with 0 to n-1, perhaps at the same time, and waits for all.
+	Each(n int, do func(i int))
+	// PauseCleaners keeps new passes from the replicas on these nodes until resume is called.
+	PauseCleaners(ctx context.Context, epoch int32, nodes []int32) (resume func())
+	Sleep(ctx context.Context, d time.Duration) error
+	Seed() uint64
+}
+
+const (
+	attemptsMost = 4
+	// Patience is how long a replica may take to reach an end or a start, and a cleaner to finish its pass.
+	Patience = 30 * time.Second
+	// firstSleep and longestSleep bound the pauses between two questions meanwhile.
+	firstSleep, longestSleep = 10 * time.Millisecond, time.Second
+)
+
+var (
+	errNotDue  = errors.New("the replicas were compared lately")
+	errChanged = errors.New("the replicas changed while they were read")
+)
+
+// comparison is what lasts from one attempt to the next.
+type comparison struct {
+	cluster Cluster
+	ask     verifyproto.CompareAsk
+	// damaged are the replicas whose scrub has failed. Later attempts leave them out.
+	damaged []verifyproto.Difference
+	// begun is true once a replica was read.
+	begun bool
+}
+
+// Partition compares the replicas, and tells them the result. It returns an error only if ctx has ended or this node does not lead.
+func Partition(ctx context.Context, cluster Cluster, ask verifyproto.CompareAsk) (*verifyproto.Result, error) {
+	c := &comparison{cluster: cluster, ask: ask}
+	var suspects []verifyproto.Difference
+	var why error
+	for range attemptsMost {
+		members, err := cluster.Members()
+		if err != nil && len(c.damaged) == 0 {
+			return nil, err
+		}
+		if why = err; err != nil { // a damaged leader has resigned
+			break
+		}
+		a := &attempt{comparison: c, Members: members, seed: cluster.Seed()}
+		switch why = a.run(ctx); {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case errors.Is(why, errNotDue):
+			return &verifyproto.Result{Verdict: verifyproto.NotDue}, nil
+		case why != nil:
+			if err := cluster.Sleep(ctx, longestSleep/4); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if len(a.result.Differences) == 0 || a.confirm(suspects) {
+			return a.finish(ctx), nil
+		}
+		suspects, why = a.result.Differences, errors.New("a difference did not repeat")
+	}
+	result := &verifyproto.Result{Nodes: []int32{}, Differences: c.damaged}
+	result.LeftOut = []verifyproto.Omission{{Node: kafka.NoNode, Text: "no attempt came to a result: " + why.Error()}}
+	result.Judge()
+	return result, nil
+}
+
+// attempt is one comparison of all parts.
+type attempt struct {
+	*comparison
+	Members
+	seed uint64
+	// replicas take part. The leader's is the first, unless it is damaged.
+	replicas []*replica
+	result   verifyproto.Result
+}
+
+// replica has the last state that a node has told.
+type replica struct {
+	verifyproto.State
+	node int32
+}
+
+func (a *attempt) run(ctx context.Context) error {
+	if err := a.gather(ctx); err != nil {
+		return err
+	}
+	if a.ask.Background && len(a.replicas) < 2 { // each scrubber reads its own
+		a.replicas = nil
+		return nil
+	}
+	if a.ask.Background && !a.begun && !a.all(func(r *replica) bool { return r.Due }) {
+		return errNotDue
+	}
+	a.begun = true
+	for _, step := range []func(context.Context) error{a.compareEnds, a.compareBatches, a.compareOpen, a.compareTables, a.compareStarts} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	if len(a.result.Differences) == 0 {
+		return nil
+	}
+	return a.checkUnchanged(ctx)
+}
+
+// gather finds the replicas that can take part.
+func (a *attempt) gather(ctx context.Context) error {
+	var asked []*replica
+	for _, node := range a.Replicas {
+		switch {
+		case slices.ContainsFunc(a.damaged, func(d verifyproto.Difference) bool { return d.Node == node }):
+			a.leaveOut(node, "its log is damaged")
+		case node == a.Leader:
+			asked = slices.Insert(asked, 0, &replica{node: node})
+		case slices.Contains(a.InSync, node):
+			asked = append(asked, &replica{node: node})
+		default:
+			a.leaveOut(node, "its replica is not in sync")
+		}
+	}
+	errs := make([]error, len(asked))
+	a.cluster.Each(len(asked), func(i int) { asked[i].State, errs[i] = a.stateOf(ctx, asked[i].node, verifyproto.StateAsk{}) })
+	for i, r := range asked {
+		switch code := kafka.CodeOf(errs[i]); {
+		case errs[i] != nil && (r.node == a.Leader || code == kafka.FencedLeaderEpoch):
+			return fmt.Errorf("node %d: %w", r.node, errs[i])
+		case errs[i] != nil:
+			a.leaveOut(r.node, errs[i].Error())
+		case a.ask.Background && !r.Scrubs && r.node == a.Leader:
+			a.leaveOut(r.node, "it leads, and its scrubber is off")
+			return nil
+		case a.ask.Background && !r.Scrubs:
+			a.leaveOut(r.node, "its scrubber is off")
+		default:
+			a.replicas = append(a.replicas, r)
+		}
+	}
+	if len(a.Replicas) > 1 && (len(a.replicas) == 0 || a.replicas[0].node != a.Leader) {
+		return errors.New("the leader's log is damaged")
+	}
+	if len(a.replicas) == 0 {
+		return errors.New("the only replica is damaged")
+	}
+	return nil
+}
+
+func (a *attempt) leaveOut(node int32, text string) {
+	a.result.LeftOut = append(a.result.LeftOut, verifyproto.Omission{Node: node, Text: text})
+}
+
+func (a *attempt) leader() *replica { return a.replicas[0] }
+
+func (a *attempt) nodes() []int32 {
+	nodes := make([]int32, len(a.replicas))
+	for i, r := range a.replicas {
+		nodes[i] = r.node
+	}
+	return nodes
+}
+
+func (a *attempt) all(holds func(*replica) bool) bool {
+	return !slices.ContainsFunc(a.replicas, func(r *replica) bool { return !holds(r) })
+}
+
+// highest returns the greatest value that a replica has, and at least 0.
+func (a *attempt) highest(of func(*replica) int64) (n int64) {
+	for _, r := range a.replicas {
+		n = max(n, of(r))
+	}
+	return n
+}
+
+func startOf(r *replica) int64  { return r.Start }
+func endOf(r *replica) int64    { return r.End }
+func intactOf(r *replica) int64 { return r.Intact }
+
+func (a *attempt) stateOf(ctx context.Context, node int32, ask verifyproto.StateAsk) (verifyproto.State, error) {
+	answer, err := a.cluster.Ask(ctx, node, verifyproto.Ask{Epoch: a.Epoch, State: &ask})
+	if err == nil && answer.State == nil {
+		err = verifyproto.ErrUnsupported
+	}
+	if err != nil {
+		return verifyproto.State{}, err
+	}
+	return *answer.State, nil
+}
+
+// each calls do for all replicas, and returns the first error.
+func (a *attempt) each(do func(i int, r *replica) error) error {
+	errs := make([]error, len(a.replicas))
+	a.cluster.Each(len(a.replicas), func(i int) { errs[i] = do(i, a.replicas[i]) })
+	for i, err := range errs {
+		if err != nil {
+			return fmt.Errorf("node %d: %w", a.replicas[i].node, err)
+		}
+	}
+	return nil
+}
+
+// update takes a later state of the same log.
+func (r *replica) update(s verifyproto.State) error {
+	if s.Life != r.Life {
+		return errChanged
+	}
+	r.State = s
+	return nil
+}
+
+func (a *attempt) refresh(ctx context.Context, ask verifyproto.StateAsk) error {
+	return a.each(func(_ int, r *replica) error {
+		s, err := a.stateOf(ctx, r.node, ask)
+		if err != nil {
+			return err
+		}
+		return r.update(s)
+	})
+}
+
+// await asks for the states again until something holds for all replicas, or Patience has passed.
+func (a *attempt) await(ctx context.Context, holds func(*replica) bool) error {
+	for waited, pause := time.Duration(0), firstSleep; !a.all(holds) && waited < Patience; pause = min(2*pause, longestSleep) {
+		if err := a.cluster.Sleep(ctx, pause); err != nil {
+			return err
+		}
+		waited += pause
+		if err := a.refresh(ctx, verifyproto.StateAsk{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reach waits until all replicas have an offset.
+func (a *attempt) reach(ctx context.Context, end int64) error {
+	has := func(r *replica) bool { return r.End >= end }
+	if err := a.await(ctx, has); err != nil || a.all(has) {
+		return err
+	}
+	return fmt.Errorf("a replica did not reach offset %d within %v", end, Patience)
+}
+
+func (a *attempt) checkUnchanged(ctx context.Context) error {
+	if err := a.refresh(ctx, verifyproto.StateAsk{}); err != nil {
+		return err
+	}
+	now, err := a.cluster.Members()
+	if err != nil {
+		return err
+	}
+	left := func(d verifyproto.Difference) bool { return !slices.Contains(now.InSync, d.Node) }
+	if now.Epoch != a.Epoch || slices.ContainsFunc(a.result.Differences, left) {
+		return errChanged
+	}
+	return nil
+}
+
+// confirm keeps the differences that an earlier attempt has found too. It changes nothing and returns false if there are none.
+func (a *attempt) confirm(suspects []verifyproto.Difference) bool {
+	repeated := slices.DeleteFunc(slices.Clone(a.result.Differences), func(d verifyproto.Difference) bool {
+		return !slices.ContainsFunc(suspects, func(s verifyproto.Difference) bool { return s.Node == d.Node && s.Part == d.Part })
+	})
+	if len(repeated) > 0 {
+		a.result.Differences = repeated
+	}
+	return len(repeated) > 0
+}
+
+// finish has each replica save that it differs, or forget it.
+func (a *attempt) finish(ctx context.Context) *verifyproto.Result {
+	result := &a.result
+	complete := len(result.LeftOut) == 0
+	for _, node := range a.InSync {
+		var mark verifyproto.MarkAsk
+		named := slices.IndexFunc(result.Differences, func(d verifyproto.Difference) bool { return d.Node == node })
+		remembers := slices.ContainsFunc(a.replicas, func(r *replica) bool { return r.node == node && (r.Marked || r.Noted) })
+		if named >= 0 {
+			mark = verifyproto.MarkAsk{Differs: result.Differences[named].Text, Tie: result.Differences[named].Tie}
+		} else if !complete || !remembers {
+			continue
+		}
+		if _, err := a.cluster.Ask(ctx, node, verifyproto.Ask{Epoch: a.Epoch, Mark: &mark}); err != nil {
+			a.leaveOut(node, "it did not save the result: "+err.Error())
+		}
+	}
+	result.Nodes = slices.Sorted(slices.Values(a.nodes()))
+	if result.Nodes == nil {
+		result.Nodes = []int32{}
+	}
+	result.Differences = append(result.Differences, a.damaged...)
+	result.Judge()
+	return result
+}

@@ -1,0 +1,47 @@
+package compare
+
+import (
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Witness is what another in-sync replica has said about itself.
+type Witness struct {
+	Node  int32
+	State verifyproto.State
+	Err   error
+}
+
+// Recopy is a replica that an operator wants to have copied anew.
+type Recopy struct {
+	verifyproto.RecopyAsk
+	// Marked says that a comparison has named it. InSync says that it is in the ISR.
+	Marked, InSync bool
+	// Others are all other in-sync replicas. Any of them may become the leader that it copies from.
+	Others []Witness
+	MinISR int
+}
+
+// Check returns why the replica must stay as it is, or nil.
+func (r *Recopy) Check() error {
+	if len(r.Others) == 0 {
+		return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "no other replica is in sync, so there is none to copy from")
+	}
+	for _, w := range r.Others {
+		switch {
+		case w.Err != nil:
+			return verifyproto.Refuse(kafka.ReplicaNotAvailable, "it is not known whether the replica on node %d is sound: %v", w.Node, w.Err)
+		case w.State.Unsound:
+			return verifyproto.Refuse(kafka.ReplicaNotAvailable, "the replica on node %d is damaged or about to be copied anew; "+
+				"wait until it is in sync again", w.Node)
+		case w.State.Marked && !r.Marked:
+			return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "the last comparison has named the replica on node %d, and not this "+
+				"one; copy that one anew first", w.Node)
+		}
+	}
+	if r.InSync && len(r.Others) < r.MinISR && !r.BelowMinISR {
+		return verifyproto.Refuse(kafka.NotEnoughReplicas, "min.insync.replicas is %d, and only %d would stay in sync: the partition would "+
+			"commit no record until the copy is done", r.MinISR, len(r.Others))
+	}
+	return nil
+}

@@ -1,0 +1,210 @@
+package compare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+)
+
+// roundsMost bounds the digests of one search. Ten lead to one item among all offsets or keys.
+const roundsMost = 24
+
+var errDamaged = errors.New("its log is damaged")
+
+// search finds the first item at which each replica is outvoted.
+type search struct {
+	*attempt
+	kind    verifyproto.Kind
+	offsets verifyproto.Range
+	rounds  int
+	found   []find
+}
+
+// find is a difference, and a node that has a record at its offset.
+type find struct {
+	verifyproto.Difference
+	holder int32
+}
+
+func (s *search) run(ctx context.Context) error {
+	positions := verifyproto.Range{Low: min(s.floor(), s.offsets.High), High: s.offsets.High}
+	if s.kind == verifyproto.OfTable {
+		positions = verifyproto.Range{High: verifyproto.Keys}
+	}
+	return s.within(ctx, positions)
+}
+
+// floor is the position below which the replicas may differ, because retention or compaction has been there.
+func (s *search) floor() int64 {
+	if s.kind == verifyproto.OfTable {
+		return 0
+	}
+	return max(s.offsets.Low, s.highest(startOf), s.highest(intactOf))
+}
+
+func (s *search) within(ctx context.Context, positions verifyproto.Range) error {
+	if s.rounds == roundsMost && len(s.found) > 0 {
+		return nil
+	}
+	if s.rounds == roundsMost {
+		return errChanged
+	}
+	listing := s.rounds > 0
+	digests, err := s.read(ctx, positions)
+	if err != nil {
+		return err
+	}
+	few := !slices.ContainsFunc(digests, func(d *verifyproto.Digest) bool { return d.Count > verifyproto.ItemsMost })
+	if few && listing {
+		s.judge(digests)
+		return nil
+	}
+	sums := make([]uint64, len(digests))
+	for b := range verifyproto.Buckets {
+		for i, d := range digests {
+			sums[i] = d.Sums[b]
+		}
+		bucket := positions.Bucket(b)
+		bucket.Low = max(bucket.Low, s.floor())
+		named, _ := outvoted(sums)
+		if bucket.Low >= bucket.High || !slices.ContainsFunc(named, s.isUnnamed) {
+			continue
+		}
+		if few {
+			return s.within(ctx, positions)
+		}
+		if err := s.within(ctx, bucket); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *search) isUnnamed(place int) bool {
+	return !slices.ContainsFunc(s.found, func(f find) bool { return f.Node == s.replicas[place].node })
+}
+
+// read gets a digest from each replica.
+func (s *search) read(ctx context.Context, positions verifyproto.Range) ([]*verifyproto.Digest, error) {
+	ask := verifyproto.DigestAsk{
+		Kind: s.kind, Offsets: s.offsets, Positions: positions, Seed: s.seed, Rate: s.ask.Rate, Background: s.ask.Background,
+		List: s.rounds > 0, Scrub: s.rounds == 0 && s.kind == verifyproto.OfBatches,
+	}
+	s.rounds++
+	digests := make([]*verifyproto.Digest, len(s.replicas))
+	err := s.each(func(i int, r *replica) error {
+		answer, err := s.cluster.Ask(ctx, r.node, verifyproto.Ask{Epoch: s.Epoch, Digest: &ask})
+		switch digests[i] = answer.Digest; {
+		case err != nil:
+			return err
+		case answer.Digest == nil:
+			return verifyproto.ErrUnsupported
+		case answer.Digest.Damage != nil:
+			return errDamaged
+		}
+		return r.update(answer.Digest.After)
+	})
+	for i, d := range digests {
+		if d != nil && d.Damage != nil {
+			text := fmt.Sprintf("is damaged at offset %d", d.Damage.Offset)
+			s.damaged = append(s.damaged, verifyproto.Difference{Part: verifyproto.InDamage, Node: s.replicas[i].node, Offset: d.Damage.Offset, Text: text})
+		}
+	}
+	if err == nil && s.kind == verifyproto.OfTable && (s.highest(startOf) > s.offsets.Low || s.highest(intactOf) > s.offsets.High) {
+		err = errChanged
+	}
+	return digests, err
+}
+
+// entry is what one replica has at a position.
+type entry struct {
+	verifyproto.Item
+	present bool
+}
+
+// judge compares lists of items, in the order of their offsets.
+func (s *search) judge(digests []*verifyproto.Digest) {
+	rows, floor := map[int64][]entry{}, s.floor()
+	for i, d := range digests {
+		for _, item := range d.Items {
+			if item.Position < floor {
+				continue
+			}
+			if rows[item.Position] == nil {
+				rows[item.Position] = make([]entry, len(digests))
+			}
+			rows[item.Position][i] = entry{item, true}
+		}
+	}
+	order := slices.SortedFunc(maps.Keys(rows), func(a, b int64) int {
+		return cmp.Or(cmp.Compare(rows[a][oldest(rows[a])].Offset, rows[b][oldest(rows[b])].Offset), cmp.Compare(a, b))
+	})
+	for _, position := range order {
+		row := rows[position]
+		named, tie := outvoted(row)
+		for _, i := range named {
+			if !s.isUnnamed(i) {
+				continue
+			}
+			first := oldest(row)
+			d := verifyproto.Difference{Node: s.replicas[i].node, Offset: row[first].Offset, Tie: tie}
+			d.Part, d.Text = describe(s.kind, row[i], other(row, named, row[i]))
+			s.found = append(s.found, find{d, s.replicas[first].node})
+		}
+	}
+}
+
+// oldest returns the place of the entry with the lowest offset.
+func oldest(row []entry) (place int) {
+	lowest := int64(math.MaxInt64)
+	for i, e := range row {
+		if e.present && e.Offset < lowest {
+			place, lowest = i, e.Offset
+		}
+	}
+	return place
+}
+
+func describe(kind verifyproto.Kind, own, theirs entry) (verifyproto.Part, string) {
+	if kind == verifyproto.OfTable {
+		switch {
+		case !own.present:
+			return verifyproto.InKey, fmt.Sprintf("lacks a key whose value another replica has at offset %d", theirs.Offset)
+		case !theirs.present:
+			return verifyproto.InKey, fmt.Sprintf("has a value at offset %d for a key that another replica lacks", own.Offset)
+		}
+		return verifyproto.InKey, fmt.Sprintf("has a value at offset %d for a key that has another one at offset %d elsewhere", own.Offset, theirs.Offset)
+	}
+	noun := "batch"
+	if kind == verifyproto.OfRecords {
+		noun = "record"
+	}
+	switch {
+	case !own.present:
+		return verifyproto.InBatch, fmt.Sprintf("lacks the %s at offset %d", noun, theirs.Offset)
+	case !theirs.present:
+		return verifyproto.InBatch, fmt.Sprintf("has a %s at offset %d that another replica lacks", noun, own.Offset)
+	case own.Hash != theirs.Hash:
+		return verifyproto.InBatch, fmt.Sprintf("has another %s at offset %d", noun, own.Offset)
+	case own.Aborted:
+		return verifyproto.InAborted, fmt.Sprintf("counts the batch at offset %d as aborted, and another replica does not", own.Offset)
+	}
+	return verifyproto.InAborted, fmt.Sprintf("serves the batch at offset %d, which another replica counts as aborted", own.Offset)
+}
+
+// report adds what was found to the result. A key that cannot be read is left out.
+func (s *search) report(ctx context.Context) {
+	for _, f := range s.found {
+		if f.Part == verifyproto.InKey && !s.ask.Background {
+			answer, _ := s.cluster.Ask(ctx, f.holder, verifyproto.Ask{Epoch: s.Epoch, Key: &verifyproto.KeyAsk{Offset: f.Offset}})
+			f.Key = answer.Key
+		}
+		s.add(f.Difference)
+	}
+}

@@ -1,0 +1,120 @@
+// Package digest sums up what a log holds, so that replicas can be compared without sending their records.
+//
+// The hashes are part of the protocol between brokers: a release that changes one must give it a new verifyproto.Kind.
+package digest
+
+import (
+	"context"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+)
+
+// Source is a log, and what reading it may cost.
+type Source struct {
+	Log     *commitlog.Log
+	Limiter commitlog.Limiter
+	// Scrub checks the log as commitlog.Log.ScrubEach does, and acts on what it finds.
+	Scrub func(ctx context.Context, visit func(*record.Header)) error
+	// KeysMost bounds the keys of a table that are in memory at a time. A larger table takes several reads.
+	KeysMost int
+}
+
+// Of makes a digest, without its After. Records that retention or compaction removes meanwhile may be left out.
+func (s Source) Of(ctx context.Context, ask *verifyproto.DigestAsk) (*verifyproto.Digest, error) {
+	sum := &sums{ask: ask, width: ask.Positions.Width()}
+	var err error
+	switch ask.Kind {
+	case verifyproto.OfBatches:
+		err = s.batches(ctx, sum)
+	case verifyproto.OfRecords:
+		err = s.records(ctx, sum)
+	case verifyproto.OfTable:
+		err = s.table(ctx, sum)
+	}
+	if sum.Count > verifyproto.ItemsMost {
+		sum.Items = nil
+	}
+	return &sum.Digest, err
+}
+
+// sums is a digest that is being made.
+type sums struct {
+	verifyproto.Digest
+	ask   *verifyproto.DigestAsk
+	width int64
+}
+
+// add takes an item whose position is in the range.
+func (s *sums) add(item verifyproto.Item) {
+	h := mix(item.Hash, uint64(item.Position))
+	if item.Aborted {
+		h = mix(h, 1)
+	}
+	s.Sums[(item.Position-s.ask.Positions.Low)/s.width] += h
+	s.Count++
+	if s.ask.List && s.Count <= verifyproto.ItemsMost {
+		s.Items = append(s.Items, item)
+	}
+}
+
+// batches hashes headers alone: the CRC in each stands for the rest of its batch, and is checked in the same read.
+func (s Source) batches(ctx context.Context, sum *sums) error {
+	within := sum.ask.Positions
+	aborted := newAborts(s.Log, sum.ask.Offsets)
+	next := within.Low
+	take := func(h *record.Header) {
+		if h.LastOffset() < next || h.BaseOffset >= within.High || next >= within.High {
+			return
+		}
+		item := verifyproto.Item{Position: max(h.BaseOffset, next), Offset: h.BaseOffset, Aborted: aborted.has(h)}
+		item.Hash = hashHeader(sum.ask.Seed, h)
+		sum.add(item)
+		next = h.NextOffset()
+	}
+	if sum.ask.Scrub {
+		if err := s.Scrub(ctx, take); err != nil {
+			return err
+		}
+	}
+	// A scrub ends at what is flushed, which may be less than what is committed.
+	err := s.walk(ctx, verifyproto.Range{Low: next, High: within.High}, func(h *record.Header, _ []byte) error {
+		take(h)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return aborted.err
+}
+
+func (s Source) records(ctx context.Context, sum *sums) error {
+	within := sum.ask.Positions
+	aborted := newAborts(s.Log, sum.ask.Offsets)
+	var unpack unpacker
+	err := s.walk(ctx, within, func(h *record.Header, batch []byte) error {
+		if h.Control() || aborted.has(h) {
+			return nil
+		}
+		return unpack.each(batch, within, func(r *record.Record) {
+			sum.add(verifyproto.Item{Position: r.Offset, Offset: r.Offset, Hash: hashRecord(sum.ask.Seed, r)})
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return aborted.err
+}
+
+// KeyAt returns the beginning of the key of the record at an offset, or nil.
+func (s Source) KeyAt(ctx context.Context, offset int64) (key []byte, err error) {
+	at := verifyproto.Range{Low: offset, High: offset + 1}
+	var unpack unpacker
+	err = s.walk(ctx, at, func(_ *record.Header, batch []byte) error {
+		return unpack.each(batch, at, func(r *record.Record) {
+			key = append(key, r.Key[:min(len(r.Key), verifyproto.KeyBytesMost)]...)
+		})
+	})
+	return key, err
+}

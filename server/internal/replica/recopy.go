@@ -1,0 +1,142 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/compare"
+	"github.com/millrace-io/millrace/server/internal/replication"
+)
+
+// An operator has a replica copied anew. It leaves the ISR as a damaged one does (heal.go), so the controller keeps the last in-sync
+// replica whatever this node believes. Its log is then set aside as when a follower begins anew (cut.go): the replica takes it back if it
+// is elected before it is in sync, and keeps it for a day after that.
+
+const (
+	// recopyPatience bounds a request up to the moment at which the log is set aside. It is below the clients' timeout.
+	recopyPatience = 8 * time.Second
+	recopyLook     = 20 * time.Millisecond
+)
+
+// Recopy returns when the old log is set aside. After an error the replica keeps its log, and joins the ISR again by itself.
+func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32, ask verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
+	p, err := m.find("", id, partition)
+	switch hosted := m.hosts(m.image.Load(), kafka.TopicIDPartition{TopicID: id, Partition: partition}); {
+	case err != nil && hosted && ask.Watch: // its empty log is being created
+		return &verifyproto.Copy{}, nil
+	case err != nil:
+		return nil, verifyproto.Refuse(kafka.CodeOf(err), "node %d has no replica of the partition", m.nodeID)
+	case !p.disk.Online():
+		return nil, p.disk.OfflineError()
+	case ask.Watch:
+		return &verifyproto.Copy{End: p.log.EndOffset(), InSync: follower{p}.InSync()}, nil
+	}
+	m.workMu.Lock()
+	closed := m.closed
+	if !closed {
+		m.work.Add(1)
+	}
+	m.workMu.Unlock()
+	if closed {
+		return nil, verifyproto.Refuse(kafka.BrokerNotAvailable, "node %d is stopping", m.nodeID)
+	}
+	defer m.work.Done()
+	ctx, cancel := context.WithTimeout(ctx, recopyPatience)
+	defer cancel()
+	defer context.AfterFunc(m.ctx, cancel)()
+	return p.recopy(ctx, ask)
+}
+
+func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
+	m := p.dir.manager
+	// Before the others are asked: of two replicas that are to be copied at once, at least one sees the other.
+	if !p.recopying.CompareAndSwap(false, true) {
+		return nil, verifyproto.Refuse(kafka.ReassignmentInProgress, "another request is setting this replica aside")
+	}
+	defer p.recopying.Store(false)
+	if err := p.mayRecopy(ctx, ask); err != nil {
+		return nil, err
+	}
+	earlier := p.dir.asideLogs()
+	err := p.leaveISR(ctx)
+	if err == nil {
+		do := replication.Action{Step: replication.StepRestart, Cause: replication.Requested}
+		err = follower{p}.beginAnew(p.currentRole().epoch, do, p.log.StartOffset())
+	}
+	if !p.currentRole().gone {
+		m.cluster.AssignDirectory(p.key(), p.dir.ID)
+		if err == nil {
+			err = verifyproto.Refuse(kafka.FencedLeaderEpoch, "the leader has changed meanwhile; the replica keeps its log")
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	begun := &verifyproto.Copy{}
+	for _, a := range p.dir.asideLogs() {
+		if a.key() == p.key() && !slices.ContainsFunc(earlier, func(e asideLog) bool { return e.Directory == a.Directory }) {
+			begun.Aside = p.dir.File(a.Directory)
+		}
+	}
+	return begun, nil
+}
+
+func (p *Partition) mayRecopy(ctx context.Context, ask verifyproto.RecopyAsk) error {
+	m, r := p.dir.manager, p.currentRole()
+	plan := compare.Recopy{RecopyAsk: ask, Marked: m.differs(p.key()), InSync: slices.Contains(r.isr, m.nodeID)}
+	plan.MinISR = r.minISR(p.topic.settings.Load())
+	for _, node := range r.isr {
+		if node == m.nodeID {
+			continue
+		}
+		question := verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Epoch: r.epoch, State: &verifyproto.StateAsk{}}
+		answer, err := m.askNode(ctx, node, question, ctx.Err)
+		w := compare.Witness{Node: node, Err: err}
+		if answer.State != nil {
+			w.State = *answer.State
+		}
+		plan.Others = append(plan.Others, w)
+	}
+	switch err := plan.Check(); {
+	case err != nil:
+		return err
+	case p.flawed():
+		return verifyproto.Refuse(kafka.ReassignmentInProgress, "the replica is damaged, and is rebuilt by itself")
+	case m.moves.of(p) != nil:
+		return verifyproto.Refuse(kafka.ReassignmentInProgress, "the replica is moving to another log directory")
+	case !p.dir.hasRoom(p.log.Size()): // the old log would be deleted before the new one is complete
+		return verifyproto.Refuse(kafka.KafkaStorageError, "the old log and the new one would fill more than %.0f%% of the disk of %s",
+			100*scarce, p.dir.Path)
+	}
+	return nil
+}
+
+// leaveISR returns when another replica leads, and this one cannot be elected.
+func (p *Partition) leaveISR(ctx context.Context) error {
+	m, reported := p.dir.manager, int32(-1)
+	for {
+		part, r := m.image.Load().TopicByID(p.topic.id).Partition(p.index), p.currentRole()
+		if part == nil || r.gone || !part.HasReplica(m.nodeID) {
+			return verifyproto.Refuse(kafka.NotLeaderOrFollower, "the replica has left node %d", m.nodeID)
+		}
+		switch cureOf(part, m.nodeID, true) {
+		case cureRebuild:
+			if r.partitionEpoch == part.PartitionEpoch {
+				return nil
+			}
+		case cureReport:
+			if reported != part.PartitionEpoch {
+				reported = part.PartitionEpoch
+				m.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
+			}
+		default:
+			return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "no other replica is in sync any more; this one keeps its log")
+		}
+		if m.sleep(ctx, recopyLook) != nil {
+			return verifyproto.Refuse(kafka.RequestTimedOut, "the controller did not take the replica out of the ISR in time; it keeps its log")
+		}
+	}
+}

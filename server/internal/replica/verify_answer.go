@@ -1,0 +1,173 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"hash/maphash"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/digest"
+)
+
+// Examine does the job of an Ask on the caller's goroutine. The simulator calls it in place of Verify.
+func (m *Manager) Examine(ask verifyproto.Ask) (verifyproto.Answer, error) {
+	return m.examine(m.ctx, ask, new(atomic.Int64))
+}
+
+func (m *Manager) examine(ctx context.Context, ask verifyproto.Ask, read *atomic.Int64) (answer verifyproto.Answer, err error) {
+	p, err := m.find("", ask.Topic, ask.Partition)
+	switch {
+	case err != nil:
+		return answer, verifyproto.Refuse(kafka.CodeOf(err), "node %d has no replica of the partition", m.nodeID)
+	case !p.disk.Online():
+		return answer, p.disk.OfflineError()
+	case ask.Compare != nil:
+		answer.Result, err = p.compare(ctx, *ask.Compare, read)
+	case p.currentRole().epoch != ask.Epoch:
+		err = verifyproto.Refuse(kafka.FencedLeaderEpoch, "it is in leader epoch %d, not %d", p.currentRole().epoch, ask.Epoch)
+	case ask.State != nil:
+		answer.State, err = p.tellState(ask.State)
+	case ask.Digest != nil:
+		answer.Digest, err = p.digest(ctx, ask.Digest, read)
+	case ask.Key != nil:
+		defer p.keepCold()()
+		pace, done := m.verifier.paceOf(0, read)
+		defer done()
+		answer.Key, err = digest.Source{Log: p.log, Limiter: pace}.KeyAt(ctx, ask.Key.Offset)
+	case ask.Mark != nil:
+		err = p.mark(ask.Mark)
+	default:
+		err = verifyproto.Refuse(kafka.InvalidRequest, "this request does not carry that operation")
+	}
+	return answer, err
+}
+
+// keepCold returns a function that makes the log cold again, if it is now.
+func (p *Partition) keepCold() func() {
+	if p.log.Hot() {
+		return func() {}
+	}
+	return func() { p.log.Cool() }
+}
+
+func (p *Partition) tellState(ask *verifyproto.StateAsk) (*verifyproto.State, error) {
+	m := p.dir.manager
+	if ask.Pause != 0 {
+		m.verifier.setPause(pause{p.disk, ask.Pause}, m.now()+verifyproto.Lease)
+	}
+	if ask.Resume != 0 {
+		m.verifier.setPause(pause{p.disk, ask.Resume}, 0)
+		m.verifier.paused(p.disk, m.now()) // drops the entry
+	}
+	if !ask.Deep {
+		return new(p.state(nil)), nil
+	}
+	defer p.keepCold()()
+	expendable, err := p.expendable()
+	s := p.state(p.openTransactions())
+	s.Expendable = expendable
+	return &s, err
+}
+
+// lives tells the replicas of this process apart, and from those of any other.
+var lives = maphash.MakeSeed()
+
+// state reads no file. open was read before, so that its markers lie below End.
+func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
+	m := p.dir.manager
+	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: p.LogConfig().Compact, High: p.high.Load()}
+	s.Start, s.End = p.log.Bounds()
+	s.Intact = max(p.basis().Offset, p.disk.FirstDirty())
+	s.Life = maphash.Comparable(lives, p) + uint64(p.log.Generation())
+	if t := p.tiering.Load(); t != nil {
+		if s.TierEnd = -1; t.Loaded() {
+			s.TierEnd = t.Copied()
+		}
+	}
+	at := time.Duration(p.comparedAt.Load())
+	s.Scrubs, s.Due = m.broker.ScrubBytesPerSecond > 0, at == 0 || m.now()-at >= m.broker.ScrubInterval
+	s.Marked, s.Noted = m.differs(p.key()), p.dir.omitted.has(p.key())
+	s.Unsound = p.flawed() || p.recopying.Load()
+	return s
+}
+
+func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
+	if _, undecided := p.log.FirstUnstable(); !undecided { // this wakes the log, which LateTransactions does not
+		return nil
+	}
+	for _, t := range p.log.LateTransactions(time.UnixMilli(math.MaxInt64)) {
+		open = append(open, verifyproto.Transaction{Producer: t.ProducerID, First: t.FirstOffset})
+	}
+	slices.SortFunc(open, func(a, b verifyproto.Transaction) int { return cmp.Compare(a.First, b.First) })
+	return open[:min(len(open), verifyproto.OpenMost)]
+}
+
+// clockSkew is how far the clock of another broker's retention may be ahead.
+const clockSkew = 5 * time.Minute
+
+// expendable returns verifyproto.State.Expendable. Retention by size keeps at least that size, unless compaction takes more away.
+func (p *Partition) expendable() (int64, error) {
+	c, high := p.LogConfig(), p.high.Load()
+	switch {
+	case !c.Delete:
+		return 0, nil
+	case c.RetentionBytes >= 0 && (c.Compact || p.log.Size() > c.RetentionBytes):
+		return high, nil
+	case c.RetentionMs < 0:
+		return 0, nil
+	}
+	kept, found, err := p.log.OffsetForTimestamp(max(p.dir.manager.wall().Add(clockSkew).UnixMilli()-c.RetentionMs, 0), high)
+	if !found {
+		return high, err
+	}
+	return kept.Offset, err
+}
+
+func (p *Partition) digest(ctx context.Context, ask *verifyproto.DigestAsk, read *atomic.Int64) (*verifyproto.Digest, error) {
+	m := p.dir.manager
+	defer p.keepCold()()
+	pace, done := m.verifier.paceOf(ask.Rate, read)
+	defer done()
+	if ask.Background {
+		pace.limiter = p.dir.scrubber
+	}
+	if ask.Kind == verifyproto.OfTable {
+		select {
+		case m.verifier.tables <- struct{}{}:
+			defer func() { <-m.verifier.tables }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	const keysLeast = 1024
+	source := digest.Source{Log: p.log, Limiter: pace, KeysMost: max(int(m.cleanerConfig().DedupeBytes/digest.KeyBytes), keysLeast)}
+	source.Scrub = func(ctx context.Context, visit func(*record.Header)) error {
+		if _, err := p.log.History(); err != nil { // wakes the log, or the scrub would let it go cold before the rest is read
+			return err
+		}
+		begun := m.now()
+		err := p.dir.scrubber.Check(ctx, p.disk, pace, visit)
+		if err == nil || errors.As(err, new(*commitlog.Damage)) {
+			p.comparedAt.Store(int64(max(begun, 1)))
+			p.scrubbed.Store(true)
+		}
+		return err
+	}
+	d, err := source.Of(ctx, ask)
+	if damage, is := errors.AsType[*commitlog.Damage](err); is {
+		return &verifyproto.Digest{Damage: &verifyproto.Damage{Offset: damage.From}}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.After = p.state(p.openTransactions())
+	return d, nil
+}

@@ -1,0 +1,204 @@
+package replica
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/quota"
+)
+
+// jobsMost bounds the jobs of a broker, with those whose answer has not been fetched.
+const jobsMost = 256
+
+// verifier is what the comparisons on this node share.
+type verifier struct {
+	ask AskBroker
+	// tables holds a token while a table is in memory.
+	tables chan struct{}
+
+	mu   sync.Mutex
+	jobs map[uint64]*verifyJob
+	// turns has a channel for each partition that a scrubber has this leader compare. It is closed at the end.
+	turns map[*Partition]chan struct{}
+	// pauses has the time at which each pause of a cleaner ends.
+	pauses map[pause]time.Duration
+	// throttles are shared by all jobs with the same rate.
+	throttles map[int64]*sharedThrottle
+}
+
+type pause struct {
+	log  *logdir.Log
+	name uint64
+}
+
+type sharedThrottle struct {
+	quota.Throttle
+	users int
+}
+
+func (v *verifier) init(ask AskBroker) {
+	v.ask, v.tables = ask, make(chan struct{}, 1)
+	v.jobs, v.turns = map[uint64]*verifyJob{}, map[*Partition]chan struct{}{}
+	v.pauses, v.throttles = map[pause]time.Duration{}, map[int64]*sharedThrottle{}
+}
+
+// verifyJob is work that may outlast a request.
+type verifyJob struct {
+	// lease ends the job when no request asks for it.
+	lease  *time.Timer
+	read   atomic.Int64
+	done   chan struct{}
+	answer verifyproto.Answer // may be read when done is closed
+}
+
+// Verify starts the job that an Ask names, unless it runs. It waits for the answer for up to verifyproto.PollWait.
+func (m *Manager) Verify(ctx context.Context, ask verifyproto.Ask) verifyproto.Answer {
+	job, err := m.jobOf(ask)
+	if err != nil {
+		return verifyproto.Failed(err)
+	}
+	timer := time.NewTimer(verifyproto.PollWait)
+	defer timer.Stop()
+	select {
+	case <-job.done:
+		job.lease.Stop()
+		m.verifier.forget(ask.Job, job)
+		return job.answer
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return verifyproto.Answer{Running: true, Read: job.read.Load()}
+}
+
+func (m *Manager) jobOf(ask verifyproto.Ask) (*verifyJob, error) {
+	v := &m.verifier
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if job := v.jobs[ask.Job]; job != nil {
+		job.lease.Reset(verifyproto.Lease)
+		return job, nil
+	}
+	if len(v.jobs) >= jobsMost {
+		return nil, verifyproto.Refuse(kafka.ThrottlingQuotaExceeded, "node %d runs %d comparisons already", m.nodeID, jobsMost)
+	}
+	m.workMu.Lock()
+	defer m.workMu.Unlock()
+	if m.closed {
+		return nil, verifyproto.Refuse(kafka.NotLeaderOrFollower, "node %d is stopping", m.nodeID)
+	}
+	ctx, cancel := context.WithCancel(m.ctx)
+	job := &verifyJob{done: make(chan struct{})}
+	job.lease = time.AfterFunc(verifyproto.Lease, func() {
+		cancel()
+		<-job.done // a job that hangs keeps its place
+		v.forget(ask.Job, job)
+	})
+	v.jobs[ask.Job] = job
+	m.work.Go(func() {
+		defer close(job.done)
+		defer cancel()
+		var err error
+		switch job.answer, err = m.examine(ctx, ask, &job.read); {
+		case ctx.Err() != nil:
+			job.answer = verifyproto.Failed(verifyproto.Refuse(kafka.NotLeaderOrFollower, "node %d has given the comparison up", m.nodeID))
+		case err != nil:
+			job.answer = verifyproto.Failed(err)
+		}
+		job.answer.Read = job.read.Load()
+	})
+	return job, nil
+}
+
+func (v *verifier) forget(id uint64, job *verifyJob) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.jobs[id] == job {
+		delete(v.jobs, id)
+	}
+}
+
+// takeTurn waits until no other caller has the turn of a partition.
+func (v *verifier) takeTurn(ctx context.Context, p *Partition) (done func(), err error) {
+	for {
+		v.mu.Lock()
+		turn, taken := v.turns[p]
+		if !taken {
+			turn = make(chan struct{})
+			v.turns[p] = turn
+		}
+		v.mu.Unlock()
+		if !taken {
+			return func() {
+				v.mu.Lock()
+				defer v.mu.Unlock()
+				delete(v.turns, p)
+				close(turn)
+			}, nil
+		}
+		select {
+		case <-turn:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// setPause begins, extends or ends a pause of a log's cleaner.
+func (v *verifier) setPause(p pause, until time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.pauses[p] = until
+}
+
+// paused reports whether the cleaner must leave a log alone.
+func (v *verifier) paused(l *logdir.Log, now time.Duration) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	maps.DeleteFunc(v.pauses, func(_ pause, until time.Duration) bool { return until <= now })
+	for p := range v.pauses {
+		if p.log == l {
+			return true
+		}
+	}
+	return false
+}
+
+// pace is a limiter that counts the bytes of one job.
+type pace struct {
+	limiter commitlog.Limiter
+	read    *atomic.Int64
+}
+
+func (p pace) Wait(ctx context.Context, bytes int) error {
+	p.read.Add(int64(bytes))
+	return p.limiter.Wait(ctx, bytes)
+}
+
+// paceOf returns the pace for a rate, which is 0 for no limit.
+func (v *verifier) paceOf(rate int64, read *atomic.Int64) (_ pace, done func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.throttles[rate]
+	if t == nil {
+		t = &sharedThrottle{}
+		if rate > 0 {
+			t.SetRate(rate)
+		}
+		v.throttles[rate] = t
+	}
+	t.users++
+	return pace{t, read}, func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		if t.users--; t.users == 0 {
+			delete(v.throttles, rate)
+		}
+	}
+}

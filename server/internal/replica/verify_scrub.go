@@ -1,0 +1,184 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/compare"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/logdir/scrub"
+)
+
+// The scrubber that comes to a partition first has its leader compare the replicas. That read is the scrub of each of them, so the
+// other scrubbers pass the partition by, and no byte is read twice. If the comparison is not due or fails, a scrubber reads its own log.
+
+// scrubPass is a scrub.Sharing.
+type scrubPass struct {
+	dir               *logDir
+	allowance         compare.Allowance
+	compared, leftOut int
+}
+
+// beginScrub sorts the logs: first those that differed, then those that the last pass has left out, then the youngest replicas.
+func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
+	type rank struct {
+		urgency int
+		born    int32
+	}
+	ranks, bytes := make(map[*logdir.Log]rank, len(logs)), int64(0)
+	for _, l := range logs {
+		p, owned := l.Owner().(*Partition)
+		if !owned || !l.Online() {
+			continue
+		}
+		bytes += p.log.Size()
+		r := rank{born: p.born}
+		switch {
+		case d.manager.differs(p.key()):
+			r.urgency = 2
+		case d.omitted.has(p.key()):
+			r.urgency = 1
+		}
+		ranks[l] = r
+	}
+	slices.SortStableFunc(logs, func(a, b *logdir.Log) int {
+		return cmp.Or(cmp.Compare(ranks[b].urgency, ranks[a].urgency), cmp.Compare(ranks[b].born, ranks[a].born))
+	})
+	return &scrubPass{dir: d, allowance: compare.AllowanceFor(bytes)}
+}
+
+func (s *scrubPass) Counts() (compared, leftOut int) { return s.compared, s.leftOut }
+
+func (s *scrubPass) Covers(l *logdir.Log) bool {
+	p, owned := l.Owner().(*Partition)
+	if !owned {
+		return false
+	}
+	if p.scrubbed.Swap(false) {
+		return true
+	}
+	m, r := s.dir.manager, p.currentRole()
+	if len(r.replicas) < 2 || !slices.Contains(r.isr, m.nodeID) { // the scrubbers of the in-sync replicas name this one
+		s.dir.omitted.set(p.key(), "")
+		return false
+	}
+	result, err := s.compare(p, r)
+	switch {
+	case !s.dir.Active() || m.ctx.Err() != nil:
+		return true
+	case err != nil:
+		s.leaveOut(p, err.Error())
+	case len(result.LeftOut) > 0 && result.LeftOut[0].Node == kafka.NoNode:
+		s.leaveOut(p, result.LeftOut[0].Text)
+	case len(result.LeftOut) > 0:
+		s.leaveOut(p, fmt.Sprintf("node %d: %s", result.LeftOut[0].Node, result.LeftOut[0].Text))
+	case result.Verdict != verifyproto.NotDue:
+		s.compared++
+	}
+	return p.scrubbed.Swap(false)
+}
+
+func (s *scrubPass) leaveOut(p *Partition, why string) {
+	s.leftOut++
+	s.dir.omitted.set(p.key(), why)
+}
+
+func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) {
+	m := s.dir.manager
+	if r.leader == kafka.NoNode {
+		return nil, errors.New("the partition has no leader")
+	}
+	if !p.state(nil).Due {
+		return &verifyproto.Result{Verdict: verifyproto.NotDue}, nil
+	}
+	if !s.allowance.Exchange() {
+		return nil, errors.New("the scrubber has spent its allowance on other partitions")
+	}
+	// A follower may be the only replica that has not compacted yet.
+	hasTable := p.LogConfig().Compact || p.basis().Offset > p.log.StartOffset() || p.disk.FirstDirty() > p.log.StartOffset()
+	ask := verifyproto.CompareAsk{Background: true, SkipTable: !hasTable || !s.allowance.Table(p.log.Size())}
+	ctx, cancel := context.WithCancel(m.ctx)
+	defer cancel()
+	defer context.AfterFunc(s.dir.Context(), cancel)()
+	if r.leading {
+		return p.compare(ctx, ask, new(atomic.Int64))
+	}
+	answer, err := m.askNode(ctx, r.leader, verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Compare: &ask}, func() error {
+		if now := p.currentRole(); now.gone || now.leader != r.leader {
+			return errors.New("it no longer leads")
+		}
+		return nil
+	})
+	if err == nil && answer.Result == nil {
+		err = verifyproto.ErrUnsupported
+	}
+	if err != nil {
+		return nil, fmt.Errorf("node %d: %w", r.leader, err)
+	}
+	return answer.Result, nil
+}
+
+// omissions has the reason for each partition that a directory's scrubber could not have compared in full, until a comparison is.
+type omissions struct {
+	mu  sync.Mutex
+	why map[kafka.TopicIDPartition]string
+}
+
+func (o *omissions) has(key kafka.TopicIDPartition) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.why[key] != ""
+}
+
+// set forgets the partition for an empty reason.
+func (o *omissions) set(key kafka.TopicIDPartition, why string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if why == "" {
+		delete(o.why, key)
+		return
+	}
+	if o.why == nil {
+		o.why = map[kafka.TopicIDPartition]string{}
+	}
+	o.why[key] = why
+}
+
+// Uncompared is a topic with partitions that this node's scrubbers have left out.
+type Uncompared struct {
+	Topic string
+	Count int
+	// First is the lowest of them, and Why the reason for it.
+	First int32
+	Why   string
+}
+
+// Uncompared lists such topics, in no order. It reads memory only.
+func (m *Manager) Uncompared() []Uncompared {
+	image, topics := m.image.Load(), map[kafka.TopicID]Uncompared{}
+	for _, d := range m.dirs {
+		d.omitted.mu.Lock()
+		for key, why := range d.omitted.why {
+			if !m.hosts(image, key) {
+				delete(d.omitted.why, key)
+				continue
+			}
+			u := topics[key.TopicID]
+			if u.Count == 0 || key.Partition < u.First {
+				u.Topic, u.First, u.Why = image.TopicByID(key.TopicID).Name, key.Partition, why
+			}
+			u.Count++
+			topics[key.TopicID] = u
+		}
+		d.omitted.mu.Unlock()
+	}
+	return slices.Collect(maps.Values(topics))
+}

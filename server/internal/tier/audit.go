@@ -1,0 +1,125 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/record"
+)
+
+// Flaw is the first thing that an audit finds wrong. Text has object storage as its subject.
+type Flaw struct {
+	Offset int64
+	Text   string
+}
+
+// Audit says how to check what readers rely on.
+type Audit struct {
+	// Local describes the leader's log.
+	Local func() (Local, error)
+	// Deleted is the offset below which nothing counts, although the partition's start may be lower.
+	Deleted int64
+	// Read has the segments read too. Wait then hears of each batch, and may end the audit with an error.
+	Read bool
+	Wait func(ctx context.Context, bytes int) error
+}
+
+// Audit compares the row with a fresh listing, the indexes, and the local log. It goes past the cache, and writes nothing. Objects that
+// no reader needs are no flaw. After a flaw the leader lists its objects again soon.
+func (p *Partition) Audit(ctx context.Context, a Audit) (*Flaw, error) {
+	v := p.view.Load()
+	if v == nil {
+		return nil, errNotLoaded
+	}
+	local, err := a.Local() // after the view, so that it reaches as far
+	if err != nil {
+		return nil, err
+	}
+	sizes := map[string]int64{}
+	err = p.t.options.Store.List(ctx, p.dir, func(o Object) error {
+		sizes[o.Key] = o.Size
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var first *Flaw
+	for _, h := range v.holes() {
+		if h.To > a.Deleted && first == nil {
+			first = &Flaw{h.From, fmt.Sprintf("lacks the offsets %d to %d", h.From, h.To-1)}
+		}
+	}
+	for _, in := range from(v.row, a.Deleted) {
+		if first != nil && first.Offset < in.from {
+			break
+		}
+		flaw, err := p.auditPiece(ctx, in, sizes, local, &a)
+		if err != nil {
+			return nil, err
+		}
+		// Retention may have deleted the segment meanwhile.
+		if flaw != nil && slices.ContainsFunc(p.view.Load().row, func(now piece) bool { return now.same(in.segment) }) {
+			p.flaws.suspect.Store(true)
+			return flaw, nil
+		}
+	}
+	return first, nil
+}
+
+func (p *Partition) auditPiece(ctx context.Context, in piece, sizes map[string]int64, local Local, a *Audit) (*Flaw, error) {
+	flaw := func(offset int64, format string, args ...any) (*Flaw, error) {
+		return &Flaw{offset, fmt.Sprintf(format, args...)}, nil
+	}
+	log, indexKey := in.key(logSuffix), in.key(indexSuffix)
+	for _, key := range []string{log, indexKey} {
+		if _, listed := sizes[key]; !listed {
+			return flaw(in.from, "lacks the object %s", key)
+		}
+	}
+	if sizes[indexKey] != in.indexSize {
+		return flaw(in.from, "has %d bytes in %s, which had %d", sizes[indexKey], indexKey, in.indexSize)
+	}
+	var x *index
+	text, err := p.t.options.Store.Get(ctx, indexKey, 0, in.indexSize)
+	if err == nil {
+		x, err = parseIndex(text)
+	}
+	switch {
+	case unreadable(err):
+		return flaw(in.from, "has a damaged index in %s", indexKey)
+	case err != nil:
+		return nil, err
+	case x.base != in.base || x.end != in.end || x.size != sizes[log]:
+		return flaw(in.from, "has %d bytes in %s, and its index is for %d bytes with the offsets %d to %d", sizes[log], log, x.size, x.base, x.end-1)
+	}
+	if agreed := agreedBy(in, x.epochs, local); agreed < in.to {
+		return flaw(agreed, "has another leader epoch than the leader at offset %d, in %s", agreed, log)
+	}
+	if !a.Read {
+		return nil, nil
+	}
+	errOther, next := errors.New("another batch"), in.from
+	_, err = p.scan(ctx, in.segment, func(batch []byte) error {
+		h, _, _ := record.Split(batch) // the scan has checked it
+		if h.BaseOffset >= max(in.from, local.Start) && h.BaseOffset < in.to {
+			// The local log may have given the batch up by now.
+			if ours, _ := local.BatchAt(h.BaseOffset); ours != nil && !bytes.Equal(ours, batch) {
+				return errOther
+			}
+		}
+		next = max(next, h.NextOffset())
+		return a.Wait(ctx, len(batch))
+	})
+	switch {
+	case errors.Is(err, errOther):
+		return flaw(next, "has another batch than the leader at offset %d, in %s", next, log)
+	case unreadable(err) && next < in.to:
+		return flaw(next, "has a damaged batch at offset %d or before, in %s", next, log)
+	case unreadable(err): // behind what is read of this segment
+		return nil, nil
+	}
+	return nil, err
+}
