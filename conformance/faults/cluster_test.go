@@ -256,6 +256,7 @@ func TestRandomFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	node.Verify(t, p.server[0], address(1)+":9092")
 	for id := 1; id <= nodes; id++ {
 		if err := c.proc[id].Stop(t, time.Minute); err != nil {
 			t.Errorf("node %d: %v", id, err)

@@ -35,6 +35,7 @@ func TestClusterOfThree(t *testing.T) {
 	if killed[0] == killed[1] || killed[1] == killed[2] || killed[0] == killed[2] {
 		t.Errorf("not every node was killed: %s", killed)
 	}
+	n.Verify(t)
 	if err := n.Stop(t, time.Minute); err != nil {
 		t.Error(err)
 	}

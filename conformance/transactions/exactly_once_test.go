@@ -118,6 +118,7 @@ func TestExactlyOnce(t *testing.T) {
 		t.Logf("%s: %d lives", w.name, w.lives)
 	}
 	t.Logf("%v", done)
+	n.Verify(t)
 }
 
 func disturb(t *testing.T, n *node.Node, workers []*worker, dice *rand.Rand, done map[string]int) {

@@ -141,7 +141,7 @@ func ParseAnswer(b []byte) (a Answer, err error) {
 func Await(ctx context.Context, ask Ask, send func(context.Context, []byte) ([]byte, error), progress func(read int64)) (Answer, error) {
 	ask.Job = rand.Uint64()
 	request := ask.Bytes()
-	for {
+	for ctx.Err() == nil {
 		response, err := send(ctx, request)
 		if err != nil {
 			return Answer{}, err
@@ -154,4 +154,5 @@ func Await(ctx context.Context, ask Ask, send func(context.Context, []byte) ([]b
 			progress(answer.Read)
 		}
 	}
+	return Answer{}, ctx.Err()
 }

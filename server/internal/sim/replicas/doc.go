@@ -17,6 +17,7 @@
 //	restore_recent.go  the copy is so recent that the controller takes it for the disk
 //	forget.go      tombstones and markers expire, and all replicas must still give the same table
 //	copies.go      no step of a follower destroys the last copy of a committed record
+//	verify.go      the product's comparison finds the replicas equal, and finds the differences that planted bugs cause
 //	link.go        a second cluster copies the topic and is promoted, while all of this happens to both
 //	link_moves.go  a topic moves between two clusters and back, planned or by force; its copy is paused, drained, restarted and cut
 //	link_tables.go the producers of that topic, which never restart, and the table of keys that all replicas must give

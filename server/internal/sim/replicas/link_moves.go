@@ -108,6 +108,7 @@ func (k *moving) story() {
 		k.checkAcknowledged()
 		k.checkTables()
 	}
+	k.home.rest, k.away.rest = true, true
 }
 
 // pass lets some time pass, with faults.

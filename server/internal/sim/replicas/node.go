@@ -90,7 +90,8 @@ func (n *node) start() {
 	}
 	n.m = replica.New(o)
 	now := func() time.Duration { return w.now }
-	n.m.Turn(&replica.Crank{Now: now, Begun: firstMoment, Broken: w.Broken, After: func(d time.Duration, f func()) {
+	sleep := func(d time.Duration) { w.run(w.now + d) }
+	n.m.Turn(&replica.Crank{Now: now, Begun: firstMoment, Broken: w.Broken, Examine: w.examine, Sleep: sleep, After: func(d time.Duration, f func()) {
 		if d == 0 { // a sync takes its time, and so does whatever waits for a processor
 			d = w.between(50*time.Microsecond, 4*time.Millisecond)
 		}

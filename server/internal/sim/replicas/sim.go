@@ -24,6 +24,8 @@ type Options struct {
 	// Broken and Bug plant faults, in the replicas and in the brokers around them.
 	Broken replica.Broken
 	Bug    Bug
+	// Aftermath has the replicas compared after a violation (verify.go).
+	Aftermath bool
 }
 
 // Bug is a fault that is planted in the brokers, to see that the simulator finds it.
@@ -60,6 +62,7 @@ const (
 // Restores counts the disks that were replaced by older copies, and Compared the elections of the longest log.
 // Emptied counts the logs that were copied anew, and Recalled those whose replica was elected meanwhile.
 // Witnessed counts the replicas on unnoticed copies that have cost no record, and Excused is 1 if one has (restore_recent.go).
+// Differing counts the partitions in which the product finds a difference in the aftermath, and Overlooked those in which it misses one.
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -69,6 +72,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused                                                            int
+	Differing, Overlooked                                                         int
 	Hash                                                                          uint64
 }
 
@@ -160,6 +164,14 @@ func (w *world) outcome(seed uint64, story func()) (report Report, err error) {
 		}
 	}()
 	story()
+	for _, side := range w.worlds {
+		if side.rest {
+			side.checkVerified()
+		}
+	}
+	if w.Aftermath && w.failure != nil {
+		w.aftermath()
+	}
 	for _, w := range w.worlds {
 		for _, n := range w.nodes {
 			n.end()

@@ -1,0 +1,58 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+func TestComparisonsAndCopiesNeedTheirRights(t *testing.T) {
+	g := newGate(t)
+	g.replicas()
+	authorizer := &denier{}
+	g.o.Authorizer = authorizer
+	const denied = kafka.ClusterAuthorizationFailed
+	for _, c := range []struct {
+		ask   verifyproto.Ask
+		allow string
+		want  kafka.ErrorCode
+	}{
+		{verifyproto.Ask{Compare: &verifyproto.CompareAsk{}}, "Describe Cluster, Read Topic t", denied},
+		{verifyproto.Ask{Compare: &verifyproto.CompareAsk{}}, "Alter Cluster", kafka.None},
+		{verifyproto.Ask{Compare: &verifyproto.CompareAsk{Background: true}}, "Alter Cluster", denied},
+		{verifyproto.Ask{Key: &verifyproto.KeyAsk{}}, "Alter Cluster", denied},
+		{verifyproto.Ask{Mark: &verifyproto.MarkAsk{Differs: "x"}}, "Alter Cluster", denied},
+		{verifyproto.Ask{State: &verifyproto.StateAsk{}}, "ClusterAction Cluster", kafka.None},
+		{verifyproto.Ask{Recopy: &verifyproto.RecopyAsk{}}, "Describe Cluster, ClusterAction Cluster", denied},
+		{verifyproto.Ask{Recopy: &verifyproto.RecopyAsk{}}, "Alter Cluster", kafka.InvalidReplicaAssignment}, // the only replica
+	} {
+		authorizer.expect(c.allow)
+		c.ask.Topic = g.image.Topic("t").ID
+		c.ask.Epoch = g.image.Topic("t").Partition(0).LeaderEpoch
+		var err error
+		if c.ask.Recopy != nil {
+			response := alterReplicaLogDirs(g.call(2), &wire.AlterReplicaLogDirsRequest{Recopy: c.ask.Bytes()})
+			_, err = verifyproto.ParseAnswer(response.(*wire.AlterReplicaLogDirsResponse).Recopy)
+		} else {
+			responses := make(chan wire.Message, 1)
+			describingLogDirs(g.call(4), &wire.DescribeLogDirsRequest{Verify: c.ask.Bytes()}, func(m wire.Message) { responses <- m })
+			_, err = verifyproto.ParseAnswer((<-responses).(*wire.DescribeLogDirsResponse).Verify)
+		}
+		if kafka.CodeOf(err) != c.want {
+			t.Errorf("%s with %q: got %v, want %v", c.ask.Bytes(), c.allow, err, c.want)
+		}
+	}
+}
+
+func TestAKeyIsShownOnlyToReaders(t *testing.T) {
+	answer := verifyproto.Answer{Key: []byte("k"), Result: &verifyproto.Result{Differences: []verifyproto.Difference{{Key: []byte("k")}}}}
+	ask := verifyproto.Ask{Compare: &verifyproto.CompareAsk{}}
+	if hidden := visible(answer, ask, false, false); hidden.Key != nil || hidden.Result.Differences[0].Key != nil {
+		t.Errorf("%s", hidden.Bytes())
+	}
+	if shown := visible(answer, ask, false, true); shown.Key != nil || string(shown.Result.Differences[0].Key) != "k" {
+		t.Errorf("%s", shown.Bytes())
+	}
+}

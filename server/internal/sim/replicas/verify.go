@@ -1,0 +1,123 @@
+package replicas
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Every run ends with the product's own comparison of replicas, which must find them equal. With Options.Aftermath a run that has broken
+// an invariant goes on until it rests. The report then says what the comparison finds, and what a dumb twin finds.
+
+// examine carries a question of a comparison. It takes no time, and is never lost.
+func (w *world) examine(id int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
+	if m := w.nodes[id-1].m; m != nil {
+		return m.Examine(ask)
+	}
+	return verifyproto.Answer{}, kafka.NetworkException
+}
+
+// verify has the leader of a partition compare its replicas.
+func (w *world) verify(p int32) (*verifyproto.Result, error) {
+	leader := w.head.partition(p).Leader
+	if leader < 1 {
+		return nil, kafka.LeaderNotAvailable
+	}
+	ask := verifyproto.Ask{Topic: w.head.image.Topic(topic).ID, Partition: p, Compare: &verifyproto.CompareAsk{ReadTier: true}}
+	answer, err := w.examine(leader, ask)
+	return answer.Result, err
+}
+
+// checkVerified follows the other checks of a run.
+func (w *world) checkVerified() {
+	for p := int32(0); p < partitions && w.failure == nil; p++ {
+		result, err := w.verify(p)
+		if err != nil {
+			w.fail("the replicas of partition %d cannot be compared: %v", p, err)
+			return
+		}
+		// An unclean election may leave a start that its leader never had. That difference is real.
+		differences := slices.DeleteFunc(result.Differences, func(d verifyproto.Difference) bool {
+			return d.Part == verifyproto.InStart && w.ledger.since[p] > 0
+		})
+		if len(differences) > 0 || len(result.LeftOut) > 0 {
+			w.fail("the comparison of partition %d finds %+v, and leaves out %+v", p, differences, result.LeftOut)
+		}
+	}
+}
+
+// aftermath lets the clusters come to rest, whatever else breaks, and compares their replicas in both ways.
+func (w *world) aftermath() {
+	violation := w.failure
+	defer func() { w.failure = violation }()
+	for _, side := range w.worlds {
+		side.endFaults()
+		side.rest = true
+	}
+	w.heedless(10 * time.Second)
+	for _, side := range w.worlds {
+		for p := range int32(partitions) {
+			if side.head.partition(p) == nil {
+				continue
+			}
+			unlike := side.unlike(p)
+			result, err := side.verify(p)
+			differs := err == nil && result.Verdict == verifyproto.Differs
+			if differs {
+				w.report.Differing++
+			}
+			if unlike && !differs && side.unlike(p) {
+				w.report.Overlooked++
+			}
+		}
+	}
+}
+
+// heedless lets time pass, and ignores violations.
+func (w *world) heedless(d time.Duration) {
+	for until := w.now + d; w.now < until; w.run(until) {
+		w.failure = nil
+	}
+	w.failure = nil
+}
+
+// unlike is the dumb twin: it reports whether the in-sync replicas give different bytes or tables, from where all have the records.
+func (w *world) unlike(p int32) bool {
+	defer func() { w.failure = nil }()
+	from, isr := int64(0), w.head.partition(p).ISR
+	for _, id := range isr {
+		if w.nodes[id-1].m == nil {
+			return false
+		}
+		from = max(from, w.nodes[id-1].localStart(p))
+	}
+	var firstBytes []byte
+	var firstTable map[string]string
+	for i, id := range isr {
+		var batches []byte
+		var view committedView
+		var err error
+		if n := w.nodes[id-1]; w.mix != nil && w.mix.compacted {
+			view, _ = n.committed(p, from)
+		} else {
+			batches, err = n.whole(p, everything)
+		}
+		for b, rest, _ := record.Next(batches); b != nil && b.NextOffset() <= from; b, rest, _ = record.Next(rest) {
+			batches = rest
+		}
+		switch {
+		case err != nil || w.failure != nil:
+			return false
+		case i == 0:
+			firstBytes, firstTable = batches, view.table
+		case !bytes.Equal(firstBytes, batches) || !maps.Equal(firstTable, view.table):
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,77 @@
+package tier
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestAudit(t *testing.T) {
+	// change edits the object at offset 10 with a suffix.
+	change := func(suffix string, edit func([]byte) []byte) func(*Memory, *Partition, *local) {
+		return func(m *Memory, _ *Partition, _ *local) {
+			for key, o := range m.take(10, suffix) {
+				o.body = edit(append([]byte{}, o.body...))
+				m.objects[key] = o
+			}
+		}
+	}
+	flip := func(b []byte) []byte {
+		b[len(b)-1] ^= 1
+		return b
+	}
+	for _, c := range []struct {
+		name   string
+		harm   func(*Memory, *Partition, *local)
+		read   bool
+		offset int64
+		says   string // empty for no flaw
+	}{
+		{name: "no alarm for overlapping objects", read: true, harm: func(_ *Memory, p *Partition, l *local) { upload(t, p, l.segment(15, 35, 1)) }},
+		{name: "no alarm for an unfinished upload, or one of a dropped branch", read: true, harm: func(m *Memory, p *Partition, _ *local) {
+			for _, key := range []string{
+				(&segment{dir: p.dir, base: 30, end: 40, copied: 1, epoch: 1}).key(logSuffix),
+				(&segment{dir: p.dir, base: 25, end: 45}).key(logSuffix), (&segment{dir: p.dir, base: 25, end: 45}).key(indexSuffix),
+			} {
+				must(t, m.Put(t.Context(), key, strings.NewReader("other"), 5))
+			}
+		}},
+		{name: "no alarm for a local log that begins elsewhere", read: true, harm: func(_ *Memory, _ *Partition, l *local) { l.start = 5 }},
+		{"a lost segment", func(m *Memory, _ *Partition, _ *local) { m.take(10, logSuffix) }, false, 10, "lacks the object"},
+		{"a lost index", func(m *Memory, _ *Partition, _ *local) { m.take(20, indexSuffix) }, false, 20, "lacks the object"},
+		{"a hole that the leader knows", func(m *Memory, p *Partition, l *local) {
+			m.take(10, logSuffix, indexSuffix)
+			must(t, p.Refresh(t.Context(), l.view()))
+		}, false, 10, "lacks the offsets 10 to 19"},
+		{"a short segment", change(logSuffix, func(b []byte) []byte { return b[1:] }), false, 10, "and its index is for"},
+		{"a damaged index", change(indexSuffix, flip), false, 10, "damaged index"},
+		{"a damaged batch that is not read", change(logSuffix, flip), false, 0, ""},
+		{"a damaged batch", change(logSuffix, flip), true, 15, "damaged batch"},
+		{"another epoch", func(_ *Memory, _ *Partition, l *local) {
+			l.start = 0
+			for i := range l.batches[3:] {
+				l.batches[3+i].epoch = 2
+			}
+		}, false, 15, "another leader epoch"},
+		{"another batch", func(_ *Memory, _ *Partition, l *local) {
+			l.start = 0
+			flip(l.batches[1].bytes)
+		}, true, 5, "another batch"},
+	} {
+		l := &local{}
+		for i := range 8 {
+			l.append(1, 5, 1000, fmt.Append(nil, "value ", i))
+		}
+		store := tiered(t, l, 30)
+		p := load(t, open(t, store), l)
+		c.harm(store, p, l)
+		flaw, err := p.Audit(t.Context(), Audit{
+			Local: func() (Local, error) { return l.view(), nil }, Read: c.read, Wait: func(context.Context, int) error { return nil },
+		})
+		must(t, err)
+		if (flaw == nil) != (c.says == "") || flaw != nil && (flaw.Offset != c.offset || !strings.Contains(flaw.Text, c.says)) {
+			t.Errorf("%s: got %+v, want %q at offset %d", c.name, flaw, c.says, c.offset)
+		}
+	}
+}
