@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/client/moves"
 )
 
@@ -69,6 +70,7 @@ func TestThreeToFiveToThree(t *testing.T) {
 	stop()
 
 	l.check()
+	node.Verify(t, c.binary, c.nodes[1].addr)
 	if least := c.leastISR(); least < 2 {
 		t.Errorf("a partition had only %d replicas in sync", least)
 	}

@@ -293,6 +293,9 @@ func (c *trio) failover(rounds int, kinds []failure, judged bool) {
 		c.t.Error(w.err)
 	}
 	c.t.Logf("from a fault to the next acknowledged write on every partition that the node led\n| | the node is | median | worst |\n|---|---|---|---|\n%s", table)
+	if judged {
+		node.Verify(c.t, c.server[0], address(1)+":9092")
+	}
 	if len(slow) > 0 {
 		testrun.TimedOut(c.t, "%s", strings.Join(slow, "\n"))
 	}

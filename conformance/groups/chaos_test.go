@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -55,6 +56,9 @@ func TestChaos(t *testing.T) {
 		}
 	}
 	s.calm(t)
+	if n, ours := s.broker.(*node.Node); ours {
+		n.Verify(t)
+	}
 	t.Logf("%v, %d members, %d records a partition", s.done, s.joined, s.top.ends[0])
 }
 

@@ -197,4 +197,5 @@ func TestConnectWorkers(t *testing.T) {
 		t.Errorf("the task has written in no transactions: %v %+v", err, described)
 	}
 	t.Logf("%d lines", len(reader.lines))
+	n.Verify(t)
 }

@@ -75,6 +75,7 @@ func TestStreamsWordCount(t *testing.T) {
 			t.Errorf("%q was counted %d times of %d", word, last[word], want)
 		}
 	}
+	n.Verify(t)
 }
 
 // awaitCounts reads committed counts until there are enough, and looks whether more come then. Those of each word must rise by one.

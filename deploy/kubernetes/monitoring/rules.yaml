@@ -441,6 +441,13 @@ spec:
             summary: replica.damaged on {{ $labels.instance }}
             description: >-
               A replica lacks records that it had, or its log cannot be opened. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceReplicaDiffers
+          expr: max by (job, namespace, instance) (millrace_findings{code="replica.differs",muted="false",severity!="note"}) > 0
+          labels: {severity: critical, code: replica.differs}
+          annotations:
+            summary: replica.differs on {{ $labels.instance }}
+            description: >-
+              A comparison has found that an in-sync replica holds other records than the rest. Consumers get them if it becomes the leader. The finding stays, also after a restart, until a complete comparison does not name the replica. `millrace doctor` names the subject and the remedy.
         - alert: MillraceReplicaRecordsCut
           expr: max by (job, namespace, instance) (millrace_findings{code="replica.records_cut",muted="false",severity!="note"}) > 0
           for: 5m

@@ -10,7 +10,7 @@ import (
 
 func TestComparisonsAndCopiesNeedTheirRights(t *testing.T) {
 	g := newGate(t)
-	g.replicas()
+	g.replicas(aTopic("t", 1, 1)...)
 	authorizer := &denier{}
 	g.o.Authorizer = authorizer
 	const denied = kafka.ClusterAuthorizationFailed

@@ -85,7 +85,7 @@ func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept stri
 		what = "emptied a replica that had committed records; it is copied anew"
 	}
 	p.dir.aside.cuts.Add(1)
-	if report := p.dir.manager.onCut; report != nil && do.Cause != replication.Requested {
+	if report := p.dir.manager.onCut; report != nil {
 		report(Cut{Partition: p.tp(), From: from, To: high, Why: do.Cause.String(), Kept: kept})
 	}
 	p.dir.log.Warn(what, "partition", p.tp(), "leader", p.currentRole().leader, "why", do.Cause.String(), "from", from, "committed", high,

@@ -362,7 +362,7 @@ func TestVerifyKeepsToItsRateAndEndsWhenItIsGivenUp(t *testing.T) {
 		check(t, "the time", time.Since(begun).Round(2*time.Second), 20*time.Second)
 
 		ask := verifyproto.Ask{Job: 1, Topic: idT, Compare: &verifyproto.CompareAsk{Rate: size / 200}}
-		answer := c.nodes[1].m.Verify(t.Context(), ask)
+		answer := c.nodes[1].m.Verify(c.t.Context(), ask)
 		check(t, "runs, with progress", answer.Running && answer.Read > 0, true)
 		time.Sleep(3 * verifyproto.Lease)
 		for id, n := range c.nodes {
@@ -466,12 +466,12 @@ func TestARecopyThatTheControllerDoesNotAnswerKeepsTheLog(t *testing.T) {
 		}
 		failed := make(chan error)
 		go func() {
-			_, err := n.m.Recopy(t.Context(), idT, 0, verifyproto.RecopyAsk{})
+			_, err := n.m.Recopy(c.t.Context(), idT, 0, verifyproto.RecopyAsk{})
 			failed <- err
 		}()
 		synctest.Wait()
 		check(t, "it asks to leave the ISR", assigned(), kafka.LostDirectory)
-		_, err := c.nodes[3].m.Recopy(t.Context(), idT, 0, verifyproto.RecopyAsk{})
+		_, err := c.nodes[3].m.Recopy(c.t.Context(), idT, 0, verifyproto.RecopyAsk{})
 		check(t, "a second replica meanwhile", kafka.CodeOf(err), kafka.ReplicaNotAvailable)
 		check(t, "the error", kafka.CodeOf(<-failed), kafka.RequestTimedOut)
 		check(t, "it takes the request back", assigned(), dir1.ID)

@@ -19,7 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
-var scrubsEachMinute = settings{"log.scrub.interval.ms": "60000"}
+var scrubsEachMinute = settings{"log.scrub.interval.ms": "60000", "log.scrub.bytes.per.second": "4194304"}
 
 func init() {
 	add(scenario{
@@ -54,8 +54,8 @@ func init() {
 			}
 			time.Sleep(2 * time.Minute)
 			names := s.disk(odd).List("/data")
-			aside := slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, "-stray") })
-			if kept, _ := s.disk(odd).ReadFile("/data/" + names[max(aside, 0)] + "/00000000000000000000.log"); !bytes.Equal(kept, forged) {
+			aside := slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, "-stray/00000000000000000000.log") })
+			if kept, _ := s.disk(odd).ReadFile(names[max(aside, 0)]); !bytes.Equal(kept, forged) {
 				s.Errorf("the old log is not kept: %v", names)
 			}
 		},
@@ -155,17 +155,15 @@ func TestRecopyKeepsTheLastInSyncReplica(t *testing.T) {
 
 func TestVerifyChecksObjectStorage(t *testing.T) {
 	scenario{nodes: 3, tiered: true, properties: settings{"log.retention.check.interval.ms": "1000"}}.run(t, func(s *scene) {
-		s.cluster.CreateTopic("orders", 1, "remote.storage.enable=true", "segment.ms=1000", "local.retention.ms=1000")
+		s.cluster.CreateTopic("orders", 1, "remote.storage.enable", "true", "segment.ms", "1000", "local.retention.ms", "1000")
 		for range 4 {
 			s.produce("orders", 10)
 			time.Sleep(20 * time.Second)
 		}
 		var object string
-		for dirs := []string{storeRoot}; len(dirs) > 0 && object == ""; dirs = dirs[1:] {
-			for _, name := range s.store.List(dirs[0]) {
-				if dirs = append(dirs, dirs[0]+"/"+name); strings.HasPrefix(name, "00000000000000000010.") && strings.HasSuffix(name, ".log") {
-					object = dirs[0] + "/" + name
-				}
+		for _, name := range s.store.List(storeRoot) {
+			if strings.Contains(name, "/00000000000000000010.") && strings.HasSuffix(name, ".log") {
+				object = name
 			}
 		}
 		s.says(s.millrace("cluster", "verify", "--read-tier"), "1 with equal replicas")
