@@ -23,6 +23,8 @@ type claimed struct {
 	metadata  kafka.DirectoryID
 	// lost are the log directories that are missing or failed, each with why, in words.
 	lost []string
+	// unusable has the errors of the same directories, by path.
+	unusable map[string]error
 	// unidentified are the directories whose meta.properties lacks the ids that they have here, by path.
 	unidentified map[string]offline.Properties
 }
@@ -37,7 +39,7 @@ func (s *Server) claimDirectories() (*claimed, error) {
 			return nil, err
 		}
 	}
-	c := &claimed{unidentified: make(map[string]offline.Properties)}
+	c := &claimed{unusable: make(map[string]error), unidentified: make(map[string]offline.Properties)}
 	var unformatted []string
 	ids := make(map[kafka.DirectoryID]string)
 	owner := "" // the directory that clusterID was read from
@@ -55,6 +57,7 @@ func (s *Server) claimDirectories() (*claimed, error) {
 			continue
 		case err != nil:
 			s.log.Error("a log directory is offline, and the partitions in it with it", "dir", dir, "err", err)
+			c.unusable[dir] = err
 			c.lost = append(c.lost, fmt.Sprintf("the log directory %s is offline: %v", dir, err))
 			continue
 		}

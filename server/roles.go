@@ -63,6 +63,8 @@ type node struct {
 	configs     *broker.Configs
 	requests    *requestFigures
 	findings    *findings
+	starting    startWatch
+	deadLetters *broker.DeadLetters
 	authorizer  *authorizer // nil: everything is allowed
 
 	// deaf is over when the metadata log has failed, as deafen says: no controller is heard of any more, this node's own or another.
@@ -107,6 +109,7 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 	n.census = census.New(census.DefaultLimits, n.started)
 	n.deaf, n.deafen = context.WithCancel(context.Background())
 	n.findings = newFindings(s, n)
+	defer s.watchStart(n)()
 	for _, l := range s.cfg.Listeners {
 		n.names = append(n.names, l.Name)
 	}
@@ -314,9 +317,10 @@ func (s *Server) startBroker(ctx context.Context, n *node) error {
 	n.replicas = replica.New(replica.Options{
 		NodeID: s.cfg.NodeID, FS: s.fs, Dirs: n.dirs.logs, Locked: true, Cluster: n.broker, Log: s.log, Budget: n.budget, Handles: ownDescriptors().logs,
 		TopicConfig: n.configs.OfTopic, Broker: settings, Peers: leaders{n.brokers}, Tier: tiered, Cleaner: n.cleanerConfig, ProducerExpiration: n.producerExpiration,
-		Sources: n.links, LinkRate: link.Rate, AskBroker: n.askBroker,
+		Sources: n.links, LinkRate: link.Rate, AskBroker: n.askBroker, OnCut: s.noteCut,
 		ArrivalRate: func(image *metadata.Image) int64 { return controller.ArrivalRate(image, n.brokerKeys, n.layers(image)) },
 	})
+	n.starting.replicas.Store(n.replicas)
 	s.onClose("the logs", n.replicas.Close)
 	s.watchComparisons(n)
 	s.onClose("the broker", func(context.Context) error {
@@ -361,6 +365,7 @@ func (s *Server) startBroker(ctx context.Context, n *node) error {
 	})
 	n.broker.Loaded(recovered)
 	s.at("the broker registers with the controller")
+	n.starting.registering.Store(true)
 	n.broker.Start()
 	select {
 	case <-n.broker.Ready():

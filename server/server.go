@@ -121,6 +121,7 @@ func New(cfg *Config, options ...Option) (*Server, error) {
 	for _, o := range options {
 		o(s)
 	}
+	s.log = slog.New(errorWatch{s.log.Handler(), s.board, cfg.NodeID})
 	return s, nil
 }
 
@@ -154,6 +155,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.setPhase(stopped)
 		return err
 	}
+	s.watchWork(s.node)
 	s.onClose("the notice of the stop", s.node.findings.noticeStop)
 	s.setPhase(serving)
 	s.log.Info("serving", "node", s.cfg.NodeID, "cluster", s.clusterID, "after", time.Since(begun).Round(time.Microsecond))

@@ -15,19 +15,20 @@ func (s *Server) startShares(n *node) error {
 	if err != nil {
 		return err
 	}
+	n.deadLetters = &broker.DeadLetters{
+		NodeID: s.cfg.NodeID, Image: n.loader.Image, Call: n.brokers.Call, Forward: n.broker.Forward,
+		Setting: func(key string) string {
+			value, _ := n.brokerKeys.Effective(key, n.layers(n.loader.Image())...)
+			return value
+		},
+		MaxMessageBytes: func(topic string) int {
+			log, _ := n.configs.OfTopic(n.loader.Image(), topic)
+			return int(log.MaxMessageBytes)
+		},
+	}
 	n.shares = sharepartition.NewManager(sharepartition.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Replicas: n.replicas, Persister: n.shareState, Log: s.log,
-		DeadLetters: &broker.DeadLetters{
-			NodeID: s.cfg.NodeID, Image: n.loader.Image, Call: n.brokers.Call, Forward: n.broker.Forward,
-			Setting: func(key string) string {
-				value, _ := n.brokerKeys.Effective(key, n.layers(n.loader.Image())...)
-				return value
-			},
-			MaxMessageBytes: func(topic string) int {
-				log, _ := n.configs.OfTopic(n.loader.Image(), topic)
-				return int(log.MaxMessageBytes)
-			},
-		},
+		DeadLetters: n.deadLetters, OnLost: s.noteLostLetters,
 	})
 	s.onClose("the share partitions", func(context.Context) error {
 		n.shares.Close()

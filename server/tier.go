@@ -35,7 +35,7 @@ func (s *Server) startTier(n *node) (*tier.Tier, error) {
 	}
 	location := s.newTierLocation(n, settings)
 	t := tier.New(tier.Options{
-		Store: store, Prefix: settings.Prefix, ClusterID: s.clusterID, CacheBytes: settings.CacheBytes, Limits: settings.Limits,
+		Store: tier.Metered(store), Prefix: settings.Prefix, ClusterID: s.clusterID, CacheBytes: settings.CacheBytes, Limits: settings.Limits,
 		Log:    s.log,
 		Stored: location.note,
 	})

@@ -175,7 +175,7 @@ var (
 		Severity: Warning,
 		Delay:    2 * time.Minute,
 		Meaning:  "A partition's work in object storage fails or does not advance, so its local log grows.",
-		Remedy:   "Repair object storage or the leader's access to it. The leader's log has the error, and it retries by itself.",
+		Remedy:   "Repair object storage or the leader's access to it, or restore a damaged segment. The leader's log has the error.",
 	})
 	TierNotConfigured = define(Kind{
 		Code:     "tier.not_configured",

@@ -95,8 +95,8 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 		return nil
 	case t.stuck > 0:
 		return &Finding{Stuck, t.whyStuck()}
-	case t.deleted > 0 && len(g.Members) > 0, t.overtaken && speed > 0:
-		return found(LosingRecords, "The log has deleted %s before the group read them.", amount.Of(t.deleted, "record"))
+	case t.loses(g, speed):
+		return t.loss()
 	case t.overtaken:
 		return found(NotRead, "It has no members, and a lag of %s. The log has deleted %s before the group read them.",
 			amount.Of(t.lag, "record"), amount.Of(t.deleted, "record"))
@@ -121,6 +121,23 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 		return found(UpToDate, "It is at most one offset behind in each partition: a last record, or the marker of a transaction.")
 	}
 	return found(UpToDate, "It has read all records.")
+}
+
+// Loss returns the finding LosingRecords if that holds, also for a group that is stuck; else nil.
+func (p *Pace) Loss(g *Group, lags []Lag) *Finding {
+	t := p.tally(g, lags)
+	if speed, _ := p.Speed(); t.loses(g, speed) {
+		return t.loss()
+	}
+	return nil
+}
+
+func (t tally) loses(g *Group, speed float64) bool {
+	return t.deleted > 0 && len(g.Members) > 0 || t.overtaken && speed > 0
+}
+
+func (t tally) loss() *Finding {
+	return &Finding{LosingRecords, fmt.Sprintf("The log has deleted %s before the group read them.", amount.Of(t.deleted, "record"))}
 }
 
 // LastRecordWaits is the finding for a group that seemed up to date, once the caller has read a record at a committed offset.

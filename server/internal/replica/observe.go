@@ -122,10 +122,10 @@ func (m *Manager) rebuilding() (flaws []Flaw) {
 }
 
 var activities = [...]string{
-	commitlog.Writing:     "a write to its log",
-	commitlog.Waking:      "its log to be read from the disk after a rest",
-	commitlog.Truncating:  "its log to be truncated",
-	commitlog.Maintaining: "a change of the files of its log",
+	commitlog.Writing:     "a write to its log in %s",
+	commitlog.Waking:      "its idle log in %s to be opened",
+	commitlog.Truncating:  "its log in %s to be truncated",
+	commitlog.Maintaining: "a change of the files of its log in %s",
 }
 
 // logWait reports whether the log is locked, and for what.
@@ -134,7 +134,7 @@ func (p *Partition) logWait() (w Wait, busy bool) {
 	if activity == commitlog.Idle {
 		return w, false
 	}
-	return Wait{Partition: p.tp(), Position: position, For: activities[activity] + " in " + p.dir.Path}, true
+	return Wait{Partition: p.tp(), Position: position, For: fmt.Sprintf(activities[activity], p.dir.Path)}, true
 }
 
 // leaderWait reports whether the leader has records that it should commit, and fills in w. With too few replicas in sync it must not.

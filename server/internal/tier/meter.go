@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // meter is a Store that counts the bytes of objects while they are written. A copy at a low rate takes long, and only these counts show
@@ -81,4 +82,11 @@ func (p *Partition) Sent() (bytes int64, sending bool) {
 		}
 	}
 	return bytes, sending
+}
+
+// Throttled reports whether copies wait for their rate now.
+func (t *Tier) Throttled(now time.Time) bool {
+	t.copies.mu.Lock()
+	defer t.copies.mu.Unlock()
+	return t.copies.paidAt.After(now)
 }

@@ -35,7 +35,7 @@ func (b *Backlog) Look(s *Tiers, now time.Time) (waits []Wait) {
 	led := slices.Collect(maps.Keys(s.led))
 	queued := len(s.copies.waiting) > 0
 	s.mu.Unlock()
-	before, listed := b.closed, settled(led)
+	before, listed, throttled := b.closed, settled(led), s.tier.Throttled(now)
 	b.closed = map[*Partition]closedSegment{}
 	for _, t := range led {
 		c, found := t.firstUncopied(before[t], now)
@@ -43,20 +43,23 @@ func (b *Backlog) Look(s *Tiers, now time.Time) (waits []Wait) {
 			b.closed[t] = c
 		}
 		w := Wait{Partition: t.name, Position: t.Copied()}
-		switch {
+		switch bytes, sending := t.stored.Sent(); {
 		case t.failed.Load():
 			w.For = "object storage, which fails its requests"
 		case !t.Settled():
 			w.Position, w.For = listed, "the list of its objects"
-		case !found || !t.mayCopy(c, now) || now.Sub(c.seen) < s.settings.Interval:
+		case throttled:
 			continue
-		default:
-			w.For = fmt.Sprintf("the copy of its segment that ends at offset %d", c.end)
-			if bytes, sending := t.stored.Sent(); sending {
-				w.Position += bytes
-			} else if queued { // other partitions may have all copiers
+		case sending:
+			w.Position += bytes
+			w.For = "object storage to take an object"
+		case found && t.mayCopy(c, now) && now.Sub(c.seen) >= s.settings.Interval:
+			w.For = fmt.Sprintf("the copy of its segment that ends at offset %d to begin", c.end)
+			if queued { // other partitions may have all copiers
 				w.Position += s.tier.Sent()
 			}
+		default:
+			continue
 		}
 		waits = append(waits, w)
 	}

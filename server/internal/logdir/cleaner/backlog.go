@@ -11,8 +11,9 @@ import (
 // Backlog is a log that should be compacted, or that is being compacted.
 type Backlog struct {
 	Partition kafka.TopicPartition
-	// Running is true while a thread has the log. Otherwise the log waits for a thread, unless Err is set.
-	Running bool
+	// Running is true while a thread has the log, and Due if the last scan has found that it needs one. Both are false while
+	// the threads wait for log.cleaner.io.max.bytes.per.second.
+	Running, Due bool
 	// Position changes while the log's pass advances or, for a log that waits, while any pass does.
 	Position int64
 	// Err is why the log cannot be compacted.
@@ -26,20 +27,23 @@ func (c *Cleaner) Backlog() (all []Backlog) {
 	if config := c.o.Config(); !config.Enabled || config.Threads == 0 {
 		return nil
 	}
-	now, moved := c.o.Wall(), c.moved.Load()
+	now, moved, throttled := c.o.Wall(), c.moved.Load(), c.throttle.Delay(time.Now()) > 0
 	for l, slot := range c.o.Logs {
 		j := slot.job.Load()
 		if j == nil || !l.Online() {
 			continue
 		}
-		b, due := Backlog{Partition: l.Name(), Running: j.busy.Load(), Position: moved}, false
+		b := Backlog{Partition: l.Name(), Running: j.busy.Load(), Position: moved}
 		if s := j.state.Load(); s != nil {
-			b.Err, b.Overdue, due = s.Err, s.overdue(l.Owner().LogConfig(), now), s.due
+			b.Err, b.Overdue, b.Due = s.Err, s.overdue(l.Owner().LogConfig(), now), s.due
 		}
 		if b.Running {
 			b.Position = j.moved.Load()
 		}
-		if due || b.Running || b.Err != nil || b.Overdue > 0 {
+		if throttled {
+			b.Running, b.Due = false, false
+		}
+		if b.Due || b.Running || b.Err != nil || b.Overdue > 0 {
 			all = append(all, b)
 		}
 	}

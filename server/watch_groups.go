@@ -1,0 +1,176 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/pace"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/broker"
+	"github.com/millrace-io/millrace/server/internal/coordinator/group"
+	"github.com/millrace-io/millrace/server/internal/sharepartition"
+)
+
+const (
+	// groupsEvery is the time between two looks at the groups. Each sends up to two requests to the leaders of their partitions.
+	groupsEvery = 10 * time.Second
+	// A group without members counts as running for runningFor after a commit, and is watched for watchedFor.
+	runningFor = 5 * time.Minute
+	watchedFor = 24 * time.Hour
+	// watchedMost bounds the partitions of all watched groups, each of which takes about 500 bytes.
+	watchedMost = 100_000
+	// behindFor is how long a record may wait for its group.
+	behindFor = 10 * time.Minute
+	// expiringFor is how long after an expired lock the locks of a share group count as expiring.
+	expiringFor = 5 * time.Minute
+	// leaderPatience is how long a look waits for the leaders of partitions.
+	leaderPatience = 2 * time.Second
+)
+
+// groupWatch watches the groups that this node coordinates, and the locks of the share partitions that it leads. Only look uses it.
+type groupWatch struct {
+	n        *node
+	paces    map[string]*pace.Pace
+	timeouts map[string]lockTimeouts
+}
+
+// lockTimeouts is how many locks of a share group have expired, and when that number last rose.
+type lockTimeouts struct {
+	count int64
+	at    time.Time
+}
+
+func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
+	n, now := w.n, time.Now()
+	w.lookAtLocks(r, now)
+	readers := n.groups.Readers(ctx, now.Add(-watchedFor), watchedMost)
+	unknown := finding.Subject("check", "the groups") + "/" + finding.NodeSubject(n.nodeID)
+	switch {
+	case readers.Silent > 0:
+		r.See(finding.CheckUnknown, unknown, fmt.Sprintf("node %d cannot check some of its groups: their coordinators do not answer", n.nodeID))
+	case readers.Omitted > 0:
+		r.See(finding.CheckUnknown, unknown, fmt.Sprintf("node %d checks its groups in up to %s, and leaves out %s",
+			n.nodeID, amount.Of(watchedMost, "partition"), amount.Of(int64(readers.Omitted), "group")))
+	}
+	w.measure(ctx, readers.Groups, now)
+	before := w.paces
+	w.paces = make(map[string]*pace.Pace, len(readers.Groups))
+	for _, g := range readers.Groups {
+		p := before[g.Name]
+		if p == nil {
+			p = new(pace.Pace)
+		}
+		w.paces[g.Name] = p
+		judgeGroup(r, g, p, now)
+	}
+	return nil
+}
+
+// measure gives each partition of the groups its start, its end and the lag. Where a leader does not answer, the lag stays unknown.
+// Only a question for the start opens a cold log, so that is asked only where a running group is behind.
+func (w *groupWatch) measure(ctx context.Context, groups []*group.Reader, now time.Time) {
+	wanted := map[kafka.TopicPartition]bool{}
+	for _, g := range groups {
+		for tp := range g.Partitions {
+			wanted[tp] = true
+		}
+	}
+	ends := w.askLeaders(ctx, wanted, false)
+	clear(wanted)
+	for _, g := range groups {
+		running := len(g.Members) > 0 || now.Sub(g.LastCommit) < runningFor
+		for tp, l := range g.Partitions {
+			end, known := ends[tp]
+			if !known {
+				continue
+			}
+			l.End, l.Start = &end.Offset, l.At
+			// A single offset may be the marker of a transaction, which no consumer commits.
+			if running && (l.At == nil && end.Offset > 0 || l.At != nil && end.Offset-*l.At > 1) {
+				l.Start, wanted[tp] = nil, true
+			}
+		}
+	}
+	starts := w.askLeaders(ctx, wanted, true)
+	for _, g := range groups {
+		for tp, l := range g.Partitions {
+			if start, known := starts[tp]; known && l.Start == nil {
+				l.Start = &start.Offset
+			}
+			if l.Measure(g.Share); !g.Share { // a share group starts at the end unless it is configured otherwise
+				l.MeasureWholeLog()
+			}
+		}
+	}
+}
+
+func (w *groupWatch) askLeaders(ctx context.Context, partitions map[kafka.TopicPartition]bool, starts bool) map[kafka.TopicPartition]broker.End {
+	ctx, cancel := context.WithTimeout(ctx, leaderPatience)
+	defer cancel()
+	leaders := w.n.ends()
+	leaders.Here, leaders.Starts = w.n.replicas.PeekOffset, starts
+	return leaders.WithTimestamps(slices.Collect(maps.Keys(partitions)), nil)(ctx)
+}
+
+func judgeGroup(r *finding.Round, g *group.Reader, p *pace.Pace, now time.Time) {
+	lags := make([]pace.Lag, 0, len(g.Partitions))
+	for _, l := range g.Partitions {
+		lags = append(lags, *l)
+	}
+	slices.SortFunc(lags, func(a, b pace.Lag) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition)) })
+	p.Observe(&g.Group, lags, now)
+	f := p.Judge(&g.Group, lags)
+	if f == nil {
+		return
+	}
+	subject := finding.Subject("group", g.Name)
+	if f.Condition == pace.Stuck {
+		r.See(finding.GroupStuck, subject, fmt.Sprintf("the group %s is stuck. %s", g.Name, f.Reason))
+	}
+	if loss := p.Loss(&g.Group, lags); loss != nil {
+		r.See(finding.GroupLosingRecords, subject, fmt.Sprintf("the group %s loses records. %s", g.Name, loss.Reason))
+	}
+	if delay := p.Delay(); delay >= behindFor {
+		r.See(finding.GroupBehind, subject, fmt.Sprintf("records have waited %s for the group %s. %s", minutes(delay), g.Name, f.Reason))
+	}
+}
+
+func (w *groupWatch) lookAtLocks(r *finding.Round, now time.Time) {
+	counts := map[string]int64{}
+	for _, p := range w.n.shares.Stats().Partitions {
+		counts[p.Group] += p.TimedOut
+	}
+	before := w.timeouts
+	w.timeouts = make(map[string]lockTimeouts, len(counts))
+	for name, count := range counts {
+		t := lockTimeouts{count, before[name].at}
+		if count > before[name].count {
+			t.at = now
+		}
+		w.timeouts[name] = t
+		if now.Sub(t.at) < expiringFor {
+			r.See(finding.GroupLocksExpire, finding.Subject("group", name),
+				fmt.Sprintf("locks of the share group %s keep expiring on node %d, of %s so far", name, w.n.nodeID, amount.Of(count, "record")))
+		}
+	}
+}
+
+func (n *node) lookAtDeadLetters(r *finding.Round) {
+	for name, err := range n.deadLetters.Unusable() {
+		r.See(finding.GroupDeadLettersFailing, finding.Subject("group", name),
+			fmt.Sprintf("the dead letters of the group %s cannot be written: %s", name, *kafka.MessageOf(err)))
+	}
+}
+
+// noteLostLetters is sharepartition.Options.OnLost.
+func (s *Server) noteLostLetters(l sharepartition.LostLetters) {
+	s.board.Event(finding.GroupDeadLettersLost, finding.Subject("group", l.Group), fmt.Sprintf(
+		"the group %s has archived %s of %s-%d without dead letters, within the offsets %d to %d: %s",
+		l.Group, amount.Of(l.Count, "record"), l.Topic, l.Partition, l.First, l.Last, cause(l.Err)))
+}
