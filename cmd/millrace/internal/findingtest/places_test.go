@@ -261,7 +261,10 @@ func (s *scene) askMetrics() (list []finding.Finding, err error) {
 }
 
 // scrape returns the /metrics of a node, and nothing for one that does not run.
-func (s *scene) scrape(id int) (string, error) {
+func (s *scene) scrape(id int) (string, error) { return s.pageOf(id, "/metrics") }
+
+// pageOf is scrape for any path of the node's HTTP port.
+func (s *scene) pageOf(id int, path string) (string, error) {
 	node := s.cluster.Node(id)
 	if node == nil {
 		return "", nil
@@ -271,7 +274,7 @@ func (s *scene) scrape(id int) (string, error) {
 		DisableCompression: true,
 		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return node.DialHTTP(ctx) },
 	}}
-	response, err := scraper.Get("http://localhost/metrics")
+	response, err := scraper.Get("http://localhost" + path)
 	if err != nil {
 		return "", err
 	}
