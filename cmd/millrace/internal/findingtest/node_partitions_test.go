@@ -74,7 +74,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
 			restore := s.damageFirstSegment("orders-0")
-			s.seeSaying(ordersPartition+"/node/1", "is damaged in /data/orders-0/"+firstSegment)
+			s.seeSaying(ordersPartition+"/node/1", "is damaged in /data/orders-0/"+segmentZero)
 			s.byHand("restore the log's directory from a copy", restore)
 		},
 	}, scenario{
@@ -163,7 +163,7 @@ func init() {
 			s.writeSegments("orders", 3, time.Time{})
 			restore := s.damageFirstSegment("orders-0")
 			s.millrace("config", "set", "topic", "orders", "cleanup.policy=compact")
-			s.seeSaying(ordersPartition+"/node/1", firstSegment)
+			s.seeSaying(ordersPartition+"/node/1", segmentZero)
 			s.byHand("restore the file", restore)
 		},
 	}, scenario{
@@ -243,7 +243,7 @@ func init() {
 func (s *scene) damageFirstSegment(log string) (restore func()) {
 	s.cluster.StopNode(1)
 	putBack := s.keepFiles(func() *server.Disk { return s.disk(1) }, "/data/"+log)
-	s.must(s.disk(1).Damage("/data/"+log+"/"+firstSegment, 80))
+	s.must(s.disk(1).Damage("/data/"+log+"/"+segmentZero, 80))
 	s.cluster.StartNode(1)
 	return func() {
 		s.cluster.StopNode(1)

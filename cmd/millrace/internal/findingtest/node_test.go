@@ -187,7 +187,7 @@ func init() {
 			s.produce("orders", 10)
 			follower := s.leader("orders", 0)%3 + 1
 			s.cluster.StopNode(follower)
-			s.must(s.disk(follower).Damage("/data/orders-0/"+firstSegment, 100))
+			s.must(s.disk(follower).Damage("/data/orders-0/"+segmentZero, 100))
 			s.cluster.StartNode(follower)
 			s.see(finding.NodeSubject(int32(follower)) + "/dir/%2Fdata")
 			s.byHand("check the disk", func() {})
@@ -215,7 +215,7 @@ func init() {
 	})
 }
 
-const firstSegment = "00000000000000000000.log"
+const segmentZero = "00000000000000000000.log"
 
 // seeSaying is see for a finding whose sentence must have some words.
 func (s *scene) seeSaying(subject, words string) finding.Finding {
