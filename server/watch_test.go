@@ -1,0 +1,105 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/coordinator/group"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// A message that is reworded would give its condition a second finding, which stays for an hour.
+func TestErrorsWithCodesAreStillLogged(t *testing.T) {
+	var source []byte
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || path == "watch_errors.go" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		source = append(source, text...)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, start := range errorsWithCodes {
+		if !bytes.Contains(source, []byte(`"`+start)) {
+			t.Errorf("no message begins with %q", start)
+		}
+	}
+}
+
+func TestALoggedErrorIsAFindingWithoutItsDetails(t *testing.T) {
+	var logged bytes.Buffer
+	board := finding.NewBoard()
+	log := slog.New(errorWatch{slog.NewTextHandler(&logged, nil), board, 3}).With("listener", "SSL")
+	log.Warn("a warning")
+	log.Error("disk full: writes are refused")
+	log.Error("a request ended in a panic; its connection is closed", "topic", "orders", "panic", "swordfish", "err", errors.New("swordfish"))
+	list := board.List()
+	if len(list) != 1 || list[0].Subject != "node/3/error/a-request-ended-in-a-panic" ||
+		list[0].Text != "node 3 has logged: a request ended in a panic; its connection is closed; topic orders" {
+		t.Errorf("the findings are %+v", list)
+	}
+	if n := strings.Count(logged.String(), "listener=SSL"); n != 3 {
+		t.Errorf("the log has %d of 3 lines:\n%s", n, &logged)
+	}
+}
+
+// The table of findings has members of the consumer protocol. This test has the other kinds.
+func TestMembersOfAllKindsAreWatched(t *testing.T) {
+	t.Parallel()
+	s := memoryNode(t, vfs.NewMem(), "group.initial.rebalance.delay.ms", "0", "group.streams.initial.rebalance.delay.ms", "0",
+		"offsets.topic.num.partitions", "1", "share.coordinator.state.topic.num.partitions", "1")
+	client := clientOf(t, s)
+	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range []kgo.Opt{kgo.ConsumerGroup("classic"), kgo.ShareGroup("share")} {
+		member, err := kgo.NewClient(kgo.SeedBrokers(s.Addr("PLAINTEXT").String()), kgo.ConsumeTopics("t"), kgo.FetchMaxWait(100*time.Millisecond), kind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer member.Close()
+		go member.PollFetches(t.Context())
+	}
+	beat := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	beat.Group, beat.MemberID, beat.ProcessID, beat.RebalanceTimeoutMillis = "streams", kafka.NewUUID().String(), new("p"), 60_000
+	beat.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"t"}}},
+	}
+	readers := map[string]*group.Reader{}
+	for deadline := time.Now().Add(time.Minute); len(readers) < 3; time.Sleep(50 * time.Millisecond) {
+		if answer, err := beat.RequestWith(t.Context(), client.Broker(1)); err == nil && answer.ErrorCode == 0 {
+			beat.MemberEpoch, beat.Topology = answer.MemberEpoch, nil
+		}
+		for _, r := range s.node.groups.Readers(t.Context(), time.Now(), 10).Groups {
+			if l := r.Partitions[kafka.TopicPartition{Topic: "t"}]; l != nil && len(l.Members) == 1 && (!r.Share || l.Unfinished != nil) {
+				readers[r.Name] = r
+			}
+		}
+		if time.Now().After(deadline) {
+			testrun.TimedOut(t, "the groups with the partition are %v", readers)
+		}
+	}
+	if !readers["streams"].Streams || !readers["share"].Share || readers["classic"].Streams || readers["classic"].Share {
+		t.Errorf("the kinds are wrong: %+v, %+v, %+v", readers["streams"], readers["share"], readers["classic"])
+	}
+	if some := s.node.groups.Readers(t.Context(), time.Now(), 2); len(some.Groups) != 2 || some.Omitted != 1 {
+		t.Errorf("a limit of two partitions gives %d groups, and leaves out %d", len(some.Groups), some.Omitted)
+	}
+}
