@@ -34,7 +34,7 @@ func init() {
 			s.cluster.StartNode(odd)
 			s.see(fmt.Sprint("topic/orders/partition/0/node/", odd))
 			s.awaitISR(3)
-			s.says(s.follow("cluster recopy"), "Its old log stays in /data/orders-0.", "1 partition: 1 with equal replicas.")
+			s.prints(s.follow("cluster recopy"), "Its old log stays in /data/orders-0.", "1 partition: 1 with equal replicas.")
 		},
 	}, scenario{
 		code: finding.ReplicaDiffers, name: "the leader, found by verify", nodes: 3,
@@ -43,7 +43,7 @@ func init() {
 			s.produce("orders", 10)
 			odd := s.leader("orders", 0)
 			s.forge(odd)
-			s.says(s.exits(1, "cluster", "verify"), fmt.Sprintf("The replica on node %d has another batch at offset 0.", odd),
+			s.prints(s.exits(1, "cluster", "verify"), fmt.Sprintf("The replica on node %d has another batch at offset 0.", odd),
 				fmt.Sprint("millrace cluster recopy orders 0 --node ", odd))
 			s.see(fmt.Sprint("topic/orders/partition/0/node/", odd))
 			s.refuses("copy that one anew first", "cluster", "recopy", "orders", "0", "--node", strconv.Itoa(1+odd%3))
@@ -67,7 +67,7 @@ func init() {
 			away := 1 + s.leader("orders", 0)%3
 			s.cluster.StopNode(away)
 			s.see("topic/orders")
-			s.says(s.exits(3, s.printed("cluster verify")...), fmt.Sprintf("orders-0: node %d: its replica is not in sync", away))
+			s.prints(s.exits(3, s.printed("cluster verify")...), fmt.Sprintf("orders-0: node %d: its replica is not in sync", away))
 			s.cluster.StartNode(away)
 			s.awaitISR(3)
 			s.follow("cluster verify")
@@ -107,7 +107,7 @@ func (s *scene) awaitISR(size int) {
 	s.await(fmt.Sprint("an ISR of ", size), func() bool { return len(s.partition("orders", 0).ISR) == size })
 }
 
-func (s *scene) says(out string, parts ...string) {
+func (s *scene) prints(out string, parts ...string) {
 	s.Helper()
 	for _, part := range parts {
 		if !strings.Contains(out, part) {
@@ -128,7 +128,7 @@ func (s *scene) exits(code command.ExitCode, args ...string) string {
 func (s *scene) refuses(why string, args ...string) {
 	s.Helper()
 	_, err := s.tryMillrace(args...)
-	s.says(fmt.Sprint(err), why)
+	s.prints(fmt.Sprint(err), why)
 }
 
 func TestRecopyKeepsTheLastInSyncReplica(t *testing.T) {
@@ -139,7 +139,7 @@ func TestRecopyKeepsTheLastInSyncReplica(t *testing.T) {
 		s.refuses("has no partition 1", "cluster", "recopy", "orders", "1", "--node", "1")
 		s.refuses("node 3 has no replica", "cluster", "recopy", "orders", "0", "--node", "3")
 		s.forge(2)
-		s.says(s.exits(1, "cluster", "verify", "orders"), "No majority agrees", "recopy orders 0 --node 1", "recopy orders 0 --node 2")
+		s.prints(s.exits(1, "cluster", "verify", "orders"), "No majority agrees", "recopy orders 0 --node 1", "recopy orders 0 --node 2")
 		s.cluster.StopNode(2)
 		s.awaitISR(1)
 		s.refuses("no other replica is in sync", "cluster", "recopy", "orders", "0", "--node", "1", "--below-min-isr")
@@ -149,7 +149,7 @@ func TestRecopyKeepsTheLastInSyncReplica(t *testing.T) {
 		s.disk(2).LeaveFree(0.12)
 		s.refuses("would fill more than 85%", "cluster", "recopy", "orders", "0", "--node", "2", "--below-min-isr")
 		s.disk(2).Repair()
-		s.says(s.millrace("cluster", "recopy", "orders", "0", "--node", "2", "--below-min-isr"), "1 with equal replicas")
+		s.prints(s.millrace("cluster", "recopy", "orders", "0", "--node", "2", "--below-min-isr"), "1 with equal replicas")
 	})
 }
 
@@ -166,16 +166,16 @@ func TestVerifyChecksObjectStorage(t *testing.T) {
 				object = name
 			}
 		}
-		s.says(s.millrace("cluster", "verify", "--read-tier"), "1 with equal replicas")
+		s.prints(s.millrace("cluster", "verify", "--read-tier"), "1 with equal replicas")
 		s.must(s.store.Damage(object, 70))
 		s.millrace("cluster", "verify")
-		s.says(s.exits(1, "cluster", "verify", "--read-tier"), "Object storage has a damaged batch at offset 10")
+		s.prints(s.exits(1, "cluster", "verify", "--read-tier"), "Object storage has a damaged batch at offset 10")
 		s.must(s.store.Remove(object))
 		var printed struct {
 			Verdict    string
 			Partitions []struct{ Differences []struct{ Part string } }
 		}
 		s.must(json.Unmarshal([]byte(s.exits(1, "cluster", "verify", "--output", "json")), &printed))
-		s.says(fmt.Sprint(printed), "{differs [{[{tier}]}]}")
+		s.prints(fmt.Sprint(printed), "{differs [{[{tier}]}]}")
 	})
 }
