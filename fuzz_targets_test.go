@@ -31,6 +31,7 @@ var reachedThrough = map[string]string{
 	"connect/internal/capture/pgtypes.decodeVariableDecimal": "FuzzColumnTexts: by Column.Decode",
 
 	"internal/wire.decodeTyped":                         "FuzzStored: by DecodeMetadataRecord and its siblings",
+	"internal/finding.decode":                           "FuzzSubmission: by ParseSubmission",
 	"internal/record.ParseControlKey":                   "FuzzSnapshot: of the quorum",
 	"server/internal/commitlog.parseTextCheckpoint":     "FuzzCheckpoint: by ParseCheckpoint",
 	"server/internal/commitlog/segment.parseBatch":      "FuzzIndexes: by the scanner",
