@@ -190,7 +190,7 @@ func TestAKilledNodeAndALostMajorityAreNamed(t *testing.T) {
 	p.click("Mute it")
 	p.see("muted until")
 	p.click("Unmute")
-	p.see("Mute")
+	until[bool](p, "the end of the mute", "!text().includes('muted until')")
 	nodes[1].Kill()
 	p.see("1 of 3 controllers answers: no majority.", "quorum.no_leader", "Broker 2 advertises the address "+addrs[1])
 	p.pictures("findings")
