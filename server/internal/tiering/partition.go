@@ -195,6 +195,10 @@ func (t *Partition) local() (tier.Local, error) {
 		return ours, logError{err}
 	}
 	for _, e := range history {
+		// No record confirms an epoch at the end of a log. After a crash, that of an empty log may be from an outdated file.
+		if e.Start >= ours.End && e.Epoch != t.epoch {
+			continue
+		}
 		ours.Epochs = append(ours.Epochs, tier.Epoch{Epoch: e.Epoch, Start: e.Start})
 	}
 	return ours, nil
