@@ -213,4 +213,5 @@ var destructions = map[string]destruction{
 	"api.deleteShareGroupState":  {operatorCommand, "a request; the coordinator appends tombstones"},
 	"broker.NewShareState":       {operatorCommand, "passes on the deletion of a share group's state"},
 	"coordinator.Timers.Cancel":  {onlyInMemory, "a heap"},
+	"listener.Conn.depart":       {onlyInMemory, "leaves the census"},
 }

@@ -187,6 +187,8 @@ func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 		s.read(billing, 65*time.Second)
 		s.says("topic describe orders", `^Last read .* \(6\d s ago\) by billing at`, `^Last poll .* \([01] s ago\) by billing at`)
 		s.says("topic list --unused 30s", "!^orders", "1 topic without writes and reads, but with consumers that wait")
+		s.says("topic list --unused 30s --ignore-polls", "^orders", "!Not shown")
+		s.says("topic list --ignore-polls", "error: --ignore-polls needs --unused")
 		billing.Close()
 
 		// Another leader among the same replicas knows as much.

@@ -2,13 +2,11 @@ package topic
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
@@ -21,7 +19,7 @@ func listCommand() *cobra.Command {
 		c        command.Connection
 		out      command.OutputFlag
 		internal bool
-		unused   string
+		unused   unusedFlags
 	)
 	cmd := &cobra.Command{
 		Use:     "list [REGEXP]",
@@ -39,11 +37,10 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 	out.Flag(cmd, "table")
 	cmd.Flags().BoolVarP(&internal, "internal", "i", false,
 		"also list the brokers' internal topics and, on a terminal, those of services")
-	cmd.Flags().StringVar(&unused, "unused", "", "list only topics that no client has written, read or waited for in this `TIME`, such as 12h or 30d")
+	unused.flags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		idle, err := sizing.Span(unused)
-		if err != nil && cmd.Flags().Changed("unused") {
-			return command.Usagef("--unused %q: %w", unused, err)
+		if err := unused.check(cmd); err != nil {
+			return err
 		}
 		matches, err := command.NameFilter(args)
 		if err != nil {
@@ -78,8 +75,8 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 			topics = append(topics, d)
 		}
 		var notes []string
-		if idle > 0 {
-			if topics, notes, err = onlyUnused(cmd, cl, topics, time.Now().Add(-idle)); err != nil {
+		if unused.idle > 0 {
+			if topics, notes, err = unused.filter(cmd, cl, topics); err != nil {
 				return err
 			}
 		}
@@ -97,8 +94,8 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		if len(args) > 0 {
 			none = "No topic matches " + args[0] + "."
 		}
-		if idle > 0 {
-			none = "No topic is known to be unused for " + unused + "."
+		if unused.idle > 0 {
+			none = "No topic is known to be unused for " + unused.text + "."
 		}
 		if err := list.End(none); err != nil {
 			return err

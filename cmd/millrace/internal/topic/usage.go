@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/client/usage"
 )
 
@@ -43,8 +44,34 @@ func lastEvent(t *usage.Topic, e *usage.Event, now time.Time) string {
 	return text
 }
 
-// onlyUnused returns the topics that are known to be unused since a time, and notes about those that may be.
-func onlyUnused(cmd *cobra.Command, c *command.Cluster, topics []kadm.TopicDetail, since time.Time) (unused []kadm.TopicDetail, notes []string, _ error) {
+// unusedFlags are the flags by which `topic list` selects unused topics.
+type unusedFlags struct {
+	text        string
+	idle        time.Duration // what text says, from check on; 0 without --unused
+	ignorePolls bool
+}
+
+func (u *unusedFlags) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&u.text, "unused", "", "list only topics that no client has written, read or waited for in this `TIME`, such as 12h or 30d")
+	cmd.Flags().BoolVar(&u.ignorePolls, "ignore-polls", false, "with --unused, a consumer that waits for records is no use; backups, mirrors and links wait for all topics")
+}
+
+func (u *unusedFlags) check(cmd *cobra.Command) (err error) {
+	if !cmd.Flags().Changed("unused") {
+		if u.ignorePolls {
+			return command.Usagef("--ignore-polls needs --unused")
+		}
+		return nil
+	}
+	if u.idle, err = sizing.Span(u.text); err != nil {
+		return command.Usagef("--unused %q: %w", u.text, err)
+	}
+	return nil
+}
+
+// filter returns the topics that are known to be unused, and notes about those that may be.
+func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []kadm.TopicDetail) (unused []kadm.TopicDetail, notes []string, _ error) {
+	since := time.Now().Add(-u.idle)
 	all, err := usage.Topics(cmd.Context(), c.Client, topics...)
 	if err != nil {
 		return nil, nil, err
@@ -60,12 +87,12 @@ func onlyUnused(cmd *cobra.Command, c *command.Cluster, topics []kadm.TopicDetai
 		} else {
 			failure = t.Unknown
 		}
-		switch t.Since(since) {
-		case usage.Unused:
+		switch verdict := t.Since(since); {
+		case verdict == usage.Unused, verdict == usage.OnlyPolled && u.ignorePolls:
 			unused = append(unused, d)
-		case usage.OnlyPolled:
+		case verdict == usage.OnlyPolled:
 			polled++
-		case usage.NotKnown:
+		case verdict == usage.NotKnown:
 			unknown++
 			why = d.Topic + ": " + t.Unknown
 			if t.KnownSince != nil {
@@ -77,7 +104,7 @@ func onlyUnused(cmd *cobra.Command, c *command.Cluster, topics []kadm.TopicDetai
 		return nil, nil, fmt.Errorf("the last use of topics is unknown: %s", failure)
 	}
 	if polled > 0 {
-		notes = append(notes, "Not shown: "+command.Plural(polled, "topic")+" without writes and reads, but with consumers that wait for records.")
+		notes = append(notes, "Not shown: "+command.Plural(polled, "topic")+" without writes and reads, but with consumers that wait for records. --ignore-polls lists them.")
 	}
 	if unknown > 0 {
 		notes = append(notes, "Not shown: "+command.Plural(unknown, "topic")+" that the brokers have not watched for all of that time ("+why+").")
