@@ -6,12 +6,12 @@ type Allowance int64
 const (
 	// share is the part of a pass that pays for exchanges and tables. It is below a tenth, because the hashes of batches cost some too.
 	share = 16
-	// leastAllowance is about half a second. With it, a node that has little to scrub still compares its partitions.
+	// leastAllowance is about a third of a second. With it, a node that has little to scrub still compares its partitions.
 	leastAllowance = 1 << 30
-	// exchangeCost is that of the requests about one partition, and tableCost that of a byte of a table. The benchmarks of package digest
-	// measure the latter.
+	// exchangeCost is that of the requests about one partition, and tableCost that of a byte of a table. The benchmark of package digest
+	// measures 9 for the latter without compression, and 17 with LZ4.
 	exchangeCost = 1 << 20
-	tableCost    = 64
+	tableCost    = 32
 )
 
 // AllowanceFor returns the allowance of a pass over so many bytes.
