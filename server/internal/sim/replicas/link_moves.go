@@ -64,7 +64,10 @@ func (k *moving) drawReplicas(aging map[string]string) {
 
 func (k *moving) outcome(seed uint64, story func()) (Report, error) {
 	east, west := k.home, k.away
-	report, err := east.outcome(seed, story)
+	report, err := east.outcome(seed, func() {
+		story()
+		k.resting = true // also after a violation
+	})
 	report.Crashes, report.Moves = report.Crashes+west.report.Crashes, report.Moves+west.report.Moves
 	return report, err
 }
