@@ -63,9 +63,9 @@ func (r rig) awaitFinding(code string) (f finding) {
 // explain runs the command of a remedy.
 func (r rig) explain(f finding) string {
 	r.t.Helper()
-	_, command, _ := strings.Cut(f.Advice, "`millrace ")
+	_, command, _ := strings.Cut(f.Advice, "`")
 	command, _, _ = strings.Cut(command, "`")
-	out, stderr, err := node.Run(r.t, "", append(strings.Fields(command), "--url", r.w.URL())...)
+	out, stderr, err := node.Run(r.t, "", append(strings.Fields(command)[1:], "--url", r.w.URL())...)
 	if err != nil {
 		r.t.Fatalf("%s: %v: %s", command, err, stderr)
 	}
