@@ -84,6 +84,7 @@ func TestUpBacksUpAndUndeletes(t *testing.T) {
 	whileUp(t, "--backup "+location, func(out *commandtest.Output, _ string) { out.Await(t, "this is a new backup", nil) })
 	whileUp(t, "--backup off", func(_ *commandtest.Output, to string) {
 		wantOutput(t, 2, "no backup is named", "topic undelete orders"+to)
+		wantOutput(t, 1, "backup/", "cluster forget backup/"+location+to) // it has never enrolled, so the cluster does not miss it
 	})
 }
 

@@ -121,6 +121,7 @@ func init() {
 			s.must(err)
 			s.runBackup(dir, "--every", "2m")
 			s.millrace("acl", "deny", "*", "describe", "txn:*")
+			time.Sleep(finding.BackupNotExact.Kind().Delay) // it is cheaper than to ask all the time
 			s.see(finding.Subject("backup", dir))
 			s.says("lacks a right")
 			s.byHand("remove the cause", func() { s.millrace("acl", "remove", "*", "describe", "txn:*") })

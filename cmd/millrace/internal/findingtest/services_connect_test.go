@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/finding"
@@ -26,15 +28,32 @@ func (s *scene) workerFile(more ...string) string {
 	return s.file(append(append(all, "offset.storage.partitions=1", "status.storage.partitions=1"), more...)...)
 }
 
+func (s *scene) workerConfig(sink connect.Sink, url string) worker.Config {
+	properties, err := worker.ReadFile(s.workerFile("listeners=" + url))
+	s.must(err)
+	sink.Class = "Archive"
+	return worker.Config{Properties: properties, Plugins: []any{sink}, Kafka: s.options(), Log: s.logger()}
+}
+
+// severable is a connection that takes no request while its machine is lost.
+type severable struct {
+	net.Conn
+	lost *atomic.Bool
+}
+
+func (c severable) Write(b []byte) (int, error) {
+	if c.lost.Load() {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
+}
+
 // runWorker runs a worker with the sink "archive" of the topic orders. In real time it has a REST API, whose URL it returns.
 func (s *scene) runWorker(sink connect.Sink, connector ...string) (url string, stop func()) {
 	if s.row.realTime {
 		url = "http://" + testrun.Address(s.T)
 	}
-	properties, err := worker.ReadFile(s.workerFile("listeners=" + url))
-	s.must(err)
-	sink.Class = "Archive"
-	c := worker.Config{Properties: properties, Plugins: []any{sink}, Kafka: s.options(), Log: s.logger()}
+	c := s.workerConfig(sink, url)
 	files := []string{s.file(append([]string{"name=archive", "connector.class=Archive", "topics=orders"}, connector...)...)}
 	var running atomic.Bool
 	stop = s.background(func(ctx context.Context) error {
@@ -70,6 +89,9 @@ func (s *scene) explainsPrivately(url string) {
 		s.Errorf("the finding says %q, and explain:\n%s", s.seen.Text, out)
 	}
 }
+
+// unbalanced leaves a new broker without the replicas of the topics that exist.
+var unbalanced = settings{"balance.mode": "off"}
 
 var archive = finding.Subject("connector", "archive")
 
@@ -107,14 +129,38 @@ func init() {
 			s.explainsPrivately(url)
 			s.byHand("bring back", func() { back.Store(true) })
 		}},
-		scenario{code: finding.ConnectorStalled, name: "no leader", controllers: 1, waits: 2 * time.Minute, play: func(s *scene) {
-			second := s.cluster.AddBroker()
+		scenario{code: finding.ConnectorStalled, name: "no leader", controllers: 1, properties: unbalanced, waits: 2 * time.Minute, play: func(s *scene) {
+			var stored atomic.Bool
+			s.runWorker(sinkOf(func(*connect.SinkContext, []connect.SinkRecord) error { stored.Store(true); return nil }))
+			second := s.cluster.AddBroker() // it has none of the worker's topics
 			s.millrace("topic", "create", "orders", "--assignment", fmt.Sprint("1,", second))
+			s.produce("orders", 2)
+			s.await("the records", stored.Load)
 			s.cluster.KillNode(second)
-			s.runWorker(sinkOf(func(*connect.SinkContext, []connect.SinkRecord) error { return nil }))
 			s.see(archive)
 			s.says("orders-1")
 			s.byHand("bring back", func() { s.cluster.StartNode(second) })
+		}},
+		// The statuses of its tasks still say that they run.
+		scenario{code: finding.ConnectorStalled, name: "a worker is lost", waits: time.Minute, play: func(s *scene) {
+			s.cluster.CreateTopic("orders", 2)
+			sink := sinkOf(func(*connect.SinkContext, []connect.SinkRecord) error { return nil })
+			s.runWorker(sink, "tasks.max=2")
+			time.Sleep(10 * time.Second)
+			var lost atomic.Bool
+			c := s.workerConfig(sink, "")
+			c.Address = testrun.Address(s.T)
+			c.Kafka = s.options(kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := s.dial(ctx, network, address)
+				return severable{conn, &lost}, err
+			}))
+			s.background(func(ctx context.Context) error { return worker.Serve(ctx, c, nil, func(net.Listener) {}) })
+			time.Sleep(30 * time.Second)
+			lost.Store(true)
+			defer lost.Store(false)
+			s.see(archive)
+			s.says("waits for a worker; " + c.Address)
+			s.byHand("bring back", func() { lost.Store(false) })
 		}},
 		scenario{code: finding.ConnectorNeedsAttention, realTime: true, play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
