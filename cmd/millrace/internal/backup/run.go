@@ -30,7 +30,7 @@ func runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [LOCATION]",
 		Short: "Copy a cluster into a backup, until it is stopped",
-		Long: `Run reads the cluster as a client, and writes nothing there. It writes a last point when it is stopped, and continues from
+		Long: `Run reads the cluster as a client, and writes to no topic. It writes a last point when it is stopped, and continues from
 its last point after a stop or a kill. It deletes what is older than --keep, if the store allows that.
 
 ` + locationHelp,
