@@ -221,25 +221,15 @@ func (s *scene) get(h http.Handler, path string) (string, error) {
 	return response.Body.String(), nil
 }
 
-// scrapeAlso adds the /metrics of a service to those of the nodes.
-func (s *scene) scrapeAlso(service http.Handler) { s.services = append(s.services, service) }
-
 var gaugeSample = regexp.MustCompile(`^millrace_findings\{code="([^"]+)",muted="(true|false)",severity="(\w+)"\} ([1-9]\d*)\n`)
 
-// askMetrics returns a finding without a subject for each sample above 0, of all nodes that run and of the services.
+// askMetrics returns a finding without a subject for each sample above 0, of all nodes that run.
 func (s *scene) askMetrics() (list []finding.Finding, err error) {
 	var pages string
 	for _, id := range s.nodes() {
 		page, err := s.scrape(id)
 		if err != nil {
 			return nil, fmt.Errorf("node %d: %w", id, err)
-		}
-		pages += page
-	}
-	for _, service := range s.services {
-		page, err := s.get(service, "/metrics")
-		if err != nil {
-			return nil, err
 		}
 		pages += page
 	}

@@ -43,15 +43,10 @@ type scene struct {
 	admin   *kadm.Client
 	store   *server.Disk // the object storage of all nodes
 
-	// client has Kafka's properties for the commands and the console. A row in real time may set it before it calls see; they then use
-	// sockets, as TLS needs.
-	client settings
-
-	release  string // of the nodes that start from now on; empty for the real one
-	writer   *kgo.Client
-	written  int
-	console  http.Handler   // nil until it is asked
-	services []http.Handler // that have /metrics of their own
+	release string // of the nodes that start from now on; empty for the real one
+	writer  *kgo.Client
+	written int
+	console http.Handler // nil until it is asked
 
 	subject  string          // that see was given
 	seen     finding.Finding // as doctor printed it
@@ -197,46 +192,26 @@ func (s *scene) show(node int) {
 	delete(s.hidden, address)
 }
 
-func (s *scene) bootstrap() string {
-	if named := s.client["bootstrap.servers"]; named != "" {
-		return named
-	}
-	return strings.Join(s.cluster.Addrs(), ",")
-}
+func (s *scene) bootstrap() string { return strings.Join(s.cluster.Addrs(), ",") }
 
 // options returns what a client of the row's cluster needs.
 func (s *scene) options(more ...kgo.Opt) []kgo.Opt {
-	if s.client == nil {
-		return slices.Clip(append([]kgo.Opt{kgo.SeedBrokers(s.cluster.Addrs()...), kgo.Dialer(s.dial)}, more...))
-	}
-	properties := dial.Properties(maps.Clone(s.client))
-	properties["bootstrap.servers"] = s.bootstrap()
-	options, err := properties.Options()
-	s.must(err)
-	return slices.Clip(append(options, more...))
+	return slices.Clip(append([]kgo.Opt{kgo.SeedBrokers(s.cluster.Addrs()...), kgo.Dialer(s.dial)}, more...))
 }
 
 // execute runs a command line of millrace against the row's cluster.
 func (s *scene) execute(ctx context.Context, stdout io.Writer, args []string) error {
 	root := cli.Root()
 	root.Annotations = map[string]string{command.CalledKey: "millrace"}
-	if cmd, _, err := root.Find(args); err == nil && cmd.Flags().ShorthandLookup("b") != nil && !cmd.DisableFlagParsing {
-		args = slices.Clone(args)
-		if !slices.Contains(args, "-b") && !slices.Contains(args, "--bootstrap-server") {
-			args = append(args, "-b", s.bootstrap())
-		}
-		for key, value := range s.client {
-			args = append(args, "-X", key+"="+value)
-		}
-	}
-	if s.client == nil {
-		ctx = dial.Through(ctx, s.dial)
+	addressed := slices.Contains(args, "-b") || slices.Contains(args, "--bootstrap-server")
+	if cmd, _, err := root.Find(args); err == nil && !addressed && cmd.Flags().ShorthandLookup("b") != nil && !cmd.DisableFlagParsing {
+		args = append(slices.Clip(args), "-b", s.bootstrap())
 	}
 	root.SetArgs(args)
 	root.SetIn(strings.NewReader(""))
 	root.SetOut(stdout)
 	root.SetErr(s.Output())
-	return root.ExecuteContext(ctx)
+	return root.ExecuteContext(dial.Through(ctx, s.dial))
 }
 
 // tryMillrace runs a command, and returns what it printed.

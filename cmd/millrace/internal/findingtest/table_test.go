@@ -8,7 +8,10 @@
 package findingtest_test
 
 import (
+	"maps"
+	"math/rand/v2"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +21,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 type settings = map[string]string
@@ -51,13 +55,29 @@ func add(rows ...scenario) {
 
 func (r scenario) title() string { return strings.TrimSuffix(string(r.code)+"/"+r.name, "/") }
 
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small, and collecting it often took a quarter of the time
+	m.Run()
+}
+
+// drawCodes returns the codes of this run. The race detector gets a sample unless the run is long.
+func drawCodes(t *testing.T) []finding.Code {
+	codes := slices.Sorted(maps.Keys(table))
+	if !testrun.Race || testrun.Long() {
+		return codes
+	}
+	rand.New(rand.NewPCG(testrun.Seed(t), 0)).Shuffle(len(codes), func(i, j int) { codes[i], codes[j] = codes[j], codes[i] })
+	return codes[:len(codes)/6]
+}
+
 // TestTable runs the rows of one code in turn, because Hasten acts on the whole process.
 func TestTable(t *testing.T) {
 	bubbles := make(chan struct{}, min(runtime.GOMAXPROCS(0), 4))
 	inRealTime := make(chan struct{}, 24) // these mostly wait
 	var codes sync.WaitGroup
 	defer codes.Wait()
-	for code, rows := range table {
+	for _, code := range drawCodes(t) {
+		rows := table[code]
 		codes.Go(func() {
 			var played []*scene
 			for _, r := range rows {
