@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -75,7 +76,10 @@ func TestMembersOfAllKindsAreWatched(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer member.Close()
-		go member.PollFetches(t.Context())
+		go func() {
+			for !member.PollFetches(context.Background()).IsClientClosed() { // a share group has a position after its first acknowledgement
+			}
+		}()
 	}
 	beat := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	beat.Group, beat.MemberID, beat.ProcessID, beat.RebalanceTimeoutMillis = "streams", kafka.NewUUID().String(), new("p"), 60_000
@@ -84,6 +88,7 @@ func TestMembersOfAllKindsAreWatched(t *testing.T) {
 	}
 	readers := map[string]*group.Reader{}
 	for deadline := time.Now().Add(time.Minute); len(readers) < 3; time.Sleep(50 * time.Millisecond) {
+		client.Produce(t.Context(), &kgo.Record{Topic: "t"}, nil)
 		if answer, err := beat.RequestWith(t.Context(), client.Broker(1)); err == nil && answer.ErrorCode == 0 {
 			beat.MemberEpoch, beat.Topology = answer.MemberEpoch, nil
 		}
