@@ -130,7 +130,7 @@ func judgeGroup(r *finding.Round, g *group.Reader, p *pace.Pace, now time.Time) 
 		return
 	}
 	subject := finding.Subject("group", g.Name)
-	if f.Condition == pace.Stuck {
+	if f.Condition == pace.Stuck && !g.OfSink() { // a paused sink keeps its partitions, and only its worker knows of the pause
 		r.See(finding.GroupStuck, subject, fmt.Sprintf("the group %s is stuck. %s", g.Name, f.Reason))
 	}
 	if loss := p.Loss(&g.Group, lags); loss != nil {

@@ -2,7 +2,11 @@
 // client those of any Kafka.
 package pace
 
-import "github.com/millrace-io/millrace/kafka"
+import (
+	"strings"
+
+	"github.com/millrace-io/millrace/kafka"
+)
 
 // StreamsAssignor is the protocol of Kafka Streams in a classic group.
 const StreamsAssignor = "stream"
@@ -13,6 +17,9 @@ type Group struct {
 	Streams     bool // it is an application of Kafka Streams, of either protocol
 	Members     []Member
 }
+
+// OfSink reports whether the group has the name of a sink connector's.
+func (g *Group) OfSink() bool { return strings.HasPrefix(g.Name, "connect-") }
 
 // Member is a member of a group.
 type Member struct{ ID, Client, Host string }

@@ -184,7 +184,7 @@ func rebalances(g *Group) bool {
 func (p *Pace) patience(g *Group) time.Duration {
 	least := patienceLeast
 	switch {
-	case strings.HasPrefix(g.Name, "connect-"):
+	case g.OfSink():
 		least = patienceSink
 	case g.Streams:
 		least = patienceStreams

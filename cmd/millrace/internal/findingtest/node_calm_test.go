@@ -1,6 +1,7 @@
 package findingtest_test
 
 import (
+	"context"
 	"crypto/rand"
 	"slices"
 	"strings"
@@ -100,6 +101,15 @@ func TestWorkThatIsSlowOrNotDueIsNoFinding(t *testing.T) {
 			s.commit("billing", "orders", 0)
 			s.must(s.admin.CommitAllOffsets(s.Context(), "billing", ends.Offsets()))
 			s.background(s.idleConsumer)
+			s.staysUnseen()
+		},
+	}, {
+		code: finding.GroupStuck, name: "a paused sink",
+		play: func(s *scene) {
+			s.cluster.CreateTopic("orders", 1)
+			s.produce("orders", 10)
+			s.background(func(ctx context.Context) error { return s.idleMember(ctx, "connect-files") })
+			time.Sleep(2 * time.Minute) // a sink commits seldom
 			s.staysUnseen()
 		},
 	}} {

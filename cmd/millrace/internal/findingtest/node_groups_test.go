@@ -94,10 +94,13 @@ func init() {
 	})
 }
 
-// idleConsumer is a member of the group billing that has the partitions of orders, and reads nothing.
-func (s *scene) idleConsumer(ctx context.Context) error {
+// idleConsumer is idleMember of the group billing.
+func (s *scene) idleConsumer(ctx context.Context) error { return s.idleMember(ctx, "billing") }
+
+// idleMember is a member of a group that has the partitions of orders, and reads nothing.
+func (s *scene) idleMember(ctx context.Context, group string) error {
 	beat := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	beat.Group, beat.MemberID, beat.RebalanceTimeoutMillis = "billing", "AAAAAAAAAAAAAAAAAAAAAQ", 60_000
+	beat.Group, beat.MemberID, beat.RebalanceTimeoutMillis = group, "AAAAAAAAAAAAAAAAAAAAAQ", 60_000
 	beat.SubscribedTopicNames, beat.Topics = []string{"orders"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for ; ctx.Err() == nil; retry.Sleep(ctx, 3*time.Second) {
 		answer, err := beat.RequestWith(ctx, s.writer)
