@@ -123,7 +123,9 @@ func judgeGroup(r *finding.Round, g *group.Reader, p *pace.Pace, now time.Time) 
 	for _, l := range g.Partitions {
 		lags = append(lags, *l)
 	}
-	slices.SortFunc(lags, func(a, b pace.Lag) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition)) })
+	slices.SortFunc(lags, func(a, b pace.Lag) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	p.Observe(&g.Group, lags, now)
 	f := p.Judge(&g.Group, lags)
 	if f == nil {
