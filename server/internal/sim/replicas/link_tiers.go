@@ -106,6 +106,11 @@ func (k *moving) sameRecords() error {
 		if s := k.away.linkStatus(p); s.Why != linklead.Runs || s.State != metadata.LinkCopying {
 			return fmt.Errorf("partition %d is %+v", p, s)
 		}
+		// A copy that retention has outrun learns the source's start with its next fetch. Until then, consumers retry.
+		begins, _ := k.home.current(p).offsetAt(p, kafka.TimestampEarliest, consumer)
+		if start, _ := k.away.current(p).offsetAt(p, kafka.TimestampEarliest, consumer); start < begins {
+			return fmt.Errorf("partition %d begins at %d in the copy, and at %d at the source", p, start, begins)
+		}
 		theirs, _ := k.home.current(p).history(p)
 		if ours, _ := k.away.current(p).history(p); !maps.Equal(ours, theirs) {
 			return fmt.Errorf("partition %d has %d records in the copy, and %d or other ones at the source", p, len(ours), len(theirs))
