@@ -21,7 +21,10 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/clients"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/link"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/topic"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/usage"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -43,7 +46,7 @@ func inBubble(t *testing.T, test func(shell), options ...kafkatest.Option) {
 func (s shell) try(line string) (stdout, stderr string) {
 	root := &cobra.Command{Use: "millrace", SilenceUsage: true, SilenceErrors: true}
 	root.AddGroup(&cobra.Group{ID: command.ClientGroup})
-	root.AddCommand(clients.Command(), topic.Command())
+	root.AddCommand(clients.Command(), link.Command(), topic.Command())
 	var out, errs strings.Builder
 	root.SetOut(&out)
 	root.SetErr(&errs)
@@ -241,4 +244,40 @@ func TestShareGroupsRead(t *testing.T) {
 	if !slices.ContainsFunc(s.client("worker").Topics, usage.ClientTopic.Reads) {
 		t.Error("the member of a share group reads no topic")
 	}
+}
+
+func TestATopicThatIsNeededWithoutRequestsIsNotUnused(t *testing.T) {
+	s := shell{t, kafkatest.Start(t)}
+	for _, name := range []string{"paused", "shop-totals-changelog", "_schemas", "connect-configs", "jobs", "dlq.jobs", "gone-totals-changelog"} {
+		s.cluster.CreateTopic(name, 1)
+	}
+	s.must(configs.Editor{To: s.cluster.Client(), Kind: configs.Group}.Alter(t.Context(), "workers",
+		configs.To("errors.deadletterqueue.topic.name", new("dlq.jobs"))))
+	shop := s.cluster.Client(kgo.ConsumerGroup("shop"), kgo.ConsumeTopics("paused"))
+	shop.PauseFetchTopics("paused")
+	worker := s.cluster.Client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
+	for joined := false; !joined; {
+		s.read(worker, 100*time.Millisecond)
+		shops, workers := &groups.Group{Name: "shop", Type: groups.Classic}, &groups.Group{Name: "workers", Type: groups.Share}
+		groups.Describe(t.Context(), shop, shops, workers)
+		joined = shops.State == "Stable" && len(workers.Members) > 0
+	}
+	time.Sleep(time.Second) // the time of --unused
+	s.says("topic list --internal --unused 1s", "^gone-totals-changelog ", "!^paused ", "!^shop-", "!^_", "!^connect-", "!^jobs ", "!^dlq", "still needed")
+	s.says("topic list --unused 1s --ignore-polls", "^paused ", "!^shop-", "!^_", "!^connect-", "!^dlq")
+}
+
+func TestTheCopyOfALinkIsNotUnused(t *testing.T) {
+	source, s := kafkatest.Start(t), shell{t, kafkatest.Start(t)}
+	source.CreateTopic("orders", 1)
+	s.cluster.CreateTopic("spare", 1)
+	s.says("link create main --from "+source.Addrs()[0]+" --topics orders", "!error")
+	for listed := ""; !strings.Contains(listed, "orders") && !t.Failed(); time.Sleep(100 * time.Millisecond) {
+		stdout, stderr := s.try("topic list --unused 1s orders")
+		if strings.Contains(stdout, "orders ") {
+			t.Errorf("the copy is listed:\n%s", stdout)
+		}
+		_, listed, _ = strings.Cut(stderr, "still needed")
+	}
+	s.says("topic list --unused 1s", "^spare ", "orders: the link main copies into it")
 }

@@ -76,9 +76,19 @@ func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []ka
 	if err != nil {
 		return nil, nil, err
 	}
+	var quiet []string
+	for _, d := range topics {
+		if verdict := all[d.Topic].Since(since); verdict == usage.Unused || verdict == usage.OnlyPolled {
+			quiet = append(quiet, d.Topic)
+		}
+	}
+	needs, err := needsOf(cmd.Context(), c.Client, quiet)
+	if err != nil {
+		return nil, nil, fmt.Errorf("it is unknown what depends on the topics: %w", err)
+	}
 	var (
-		polled, unknown, answered int64
-		failure, why              string
+		polled, needed, unknown, answered int64
+		failure, need, why                string
 	)
 	for _, d := range topics {
 		t := all[d.Topic]
@@ -88,16 +98,20 @@ func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []ka
 			failure = t.Unknown
 		}
 		switch verdict := t.Since(since); {
-		case verdict == usage.Unused, verdict == usage.OnlyPolled && u.ignorePolls:
-			unused = append(unused, d)
-		case verdict == usage.OnlyPolled:
-			polled++
+		case verdict == usage.Used:
 		case verdict == usage.NotKnown:
 			unknown++
 			why = d.Topic + ": " + t.Unknown
 			if t.KnownSince != nil {
 				why = d.Topic + ": a broker started or a replica was placed at " + t.KnownSince.Format(time.DateTime)
 			}
+		case needs.why[d.Topic] != "":
+			needed++
+			need = d.Topic + ": " + needs.why[d.Topic]
+		case !u.ignorePolls && (verdict == usage.OnlyPolled || needs.subscribed[d.Topic]):
+			polled++
+		default:
+			unused = append(unused, d)
 		}
 	}
 	if answered == 0 && failure != "" {
@@ -105,6 +119,9 @@ func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []ka
 	}
 	if polled > 0 {
 		notes = append(notes, "Not shown: "+command.Plural(polled, "topic")+" without writes and reads, but with consumers that wait for records. --ignore-polls lists them.")
+	}
+	if needed > 0 {
+		notes = append(notes, "Not shown: "+command.Plural(needed, "topic")+" without writes and reads, but still needed ("+need+").")
 	}
 	if unknown > 0 {
 		notes = append(notes, "Not shown: "+command.Plural(unknown, "topic")+" that the brokers have not watched for all of that time ("+why+").")
