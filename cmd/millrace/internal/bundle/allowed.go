@@ -43,7 +43,8 @@ var allowedTexts = setOf(strings.Fields(`
 	ssl.keystore.type ssl.truststore.type`)...)
 
 // allowedSentences are the codes whose sentence is made of names, numbers and the errors of a node's own disks and sockets. The others
-// may quote a connector, another system or a line of the log, and those may quote a record.
+// may quote a connector, another system or a line of the log, and those may quote a record. Those about a group that is stuck or
+// behind quote a client id.
 var allowedSentences = setOf(
 	finding.NodeDown, finding.NodeUnreachable, finding.NodeAddressShared, finding.NodeStartStalled, finding.NodeMetadataStalled,
 	finding.NodeMemoryUsedUp, finding.ClusterMixedReleases, finding.ServiceSilent, finding.CoordinatorStalled,
@@ -52,7 +53,7 @@ var allowedSentences = setOf(
 	finding.PartitionStalled, finding.PartitionCompactionStalled, finding.PartitionCompactionLate, finding.PartitionTransactionHangs,
 	finding.ReplicaStalled, finding.ReplicaDamaged, finding.ReplicaRecordsCut, finding.TierHole, finding.TierNotConfigured,
 	finding.DiskFailed, finding.DiskFull, finding.DiskNearlyFull, finding.DiskStalled, finding.DiskSlow, finding.DiskDamageFound,
-	finding.DiskWorkStalled, finding.GroupStuck, finding.GroupLosingRecords, finding.GroupBehind, finding.GroupLocksExpire,
+	finding.DiskWorkStalled, finding.GroupLosingRecords, finding.GroupLocksExpire,
 	finding.AccessNoLogin, finding.AccessCertificateExpires,
 	finding.SettingsReplicationFactor, finding.SettingsOffsetsReplicas, finding.SettingsMinISR,
 )

@@ -19,6 +19,8 @@ func TestOnlyListedTextsPass(t *testing.T) {
 		Findings: []finding.Finding{
 			{Code: finding.ConnectorFailed, Severity: finding.Error, Text: "cannot convert PLANTED", Remedy: "PLANTED"},
 			{Code: finding.NodeErrorLogged, Severity: finding.Warning, Text: "PLANTED"},
+			{Code: finding.GroupStuck, Severity: finding.Warning, Text: "The client PLANTED at 10.0.0.1 has committed nothing"},
+			{Code: finding.GroupBehind, Severity: finding.Warning, Text: "The client PLANTED at 10.0.0.1 has committed nothing"},
 			{Code: "of.a_later_release", Severity: finding.Warning, Text: "PLANTED"},
 			{Code: finding.ServiceSilent, Severity: finding.Error, Subject: finding.Subject("service", "backup/"+location), Text: "SHOWN " + location},
 		},

@@ -11,13 +11,17 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/bundle"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/doctor"
+	"github.com/millrace-io/millrace/internal/client/health"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
@@ -162,6 +166,36 @@ func TestABundleNamesEachNodeThatDidNotAnswer(t *testing.T) {
 		if has != answers || named == answers || noted == answers {
 			t.Errorf("node %d: has stacks %v, named %v, in the summary %v\n%s", node, has, named, noted, said)
 		}
+	}
+}
+
+// profileHosts counts the answers that are as large as a profile, by the name under which the client knows their broker.
+type profileHosts struct{ named, advertised atomic.Int32 }
+
+func (p *profileHosts) OnBrokerRead(broker kgo.BrokerMetadata, key int16, bytes int, _, _ time.Duration, _ error) {
+	switch {
+	case key != kmsg.DescribeCluster.Int16() || bytes < 2000:
+	case broker.Host == "localhost":
+		p.named.Add(1)
+	default:
+		p.advertised.Add(1)
+	}
+}
+
+// A node without logins refuses profiles at its advertised address, unless that is a loopback address too.
+func TestANodeIsAskedAtTheLoopbackAddressThatTheUserNames(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	var hosts profileHosts
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Replace(c.Addrs()[0], "127.0.0.1", "localhost", 1)), kgo.WithHooks(&hosts))
+	must(t, err)
+	defer client.Close()
+	file, err := bundle.Create(filepath.Join(t.TempDir(), "bundle.zip"))
+	must(t, err)
+	defer file.Close()
+	must(t, file.Write(t.Context(), client, &health.Report{}, nil, io.Discard))
+	if named, advertised := hosts.named.Load(), hosts.advertised.Load(); named == 0 || advertised > 0 {
+		t.Errorf("%d profiles came from the named address, and %d from the advertised one", named, advertised)
 	}
 }
 

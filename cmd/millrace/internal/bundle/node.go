@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -36,6 +37,8 @@ type node struct {
 	Address string    `json:"address,omitempty"` // for clients
 	Version string    `json:"version,omitempty"` // Apache Kafka does not tell it
 	Started time.Time `json:"started,omitzero"`
+	// local is a loopback address at which the user has named the node; "" for none.
+	local string
 }
 
 func (n *node) setProcess(p wire.DescribeClusterResponseProcesses) {
@@ -79,6 +82,7 @@ var (
 // addNodes asks each broker at its own address, fenced ones too. Then a broker that has answered asks the other voters: controllers,
 // and nodes whose broker does not serve, such as one that hangs in its start.
 func (b *Bundle) addNodes(ctx context.Context, client *kgo.Client, nodes []*node) {
+	findLocal(ctx, client, nodes)
 	unreached := make([]error, len(nodes))
 	eachAtOnce(nodes, func(i int, n *node) {
 		unreached[i] = errNoAddress
@@ -112,6 +116,36 @@ func (b *Bundle) addNodes(ctx context.Context, client *kgo.Client, nodes []*node
 	})
 }
 
+// findLocal notes the nodes that the bootstrap servers name by a loopback address. A node without logins gives profiles only there.
+func findLocal(ctx context.Context, client *kgo.Client, nodes []*node) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	seeds, _ := client.OptValue(kgo.SeedBrokers).([]string)
+	for _, seed := range seeds {
+		host, _, _ := net.SplitHostPort(seed)
+		advertised := slices.ContainsFunc(nodes, func(n *node) bool { return n.Address == seed })
+		if advertised || host != "localhost" && !net.ParseIP(host).IsLoopback() {
+			continue
+		}
+		own, err := clientAt(client, seed)
+		if err != nil {
+			continue
+		}
+		r, _ := moves.DescribeCluster(ctx, own.SeedBrokers()[0], wire.DescribeClusterRequest{Processes: true})
+		own.Close()
+		for _, n := range nodes {
+			if len(r.Processes) > 0 && r.Processes[0].NodeID == n.ID { // the first one is the broker that answers
+				n.local = seed
+			}
+		}
+	}
+}
+
+// clientAt returns a client like another, whose only seed is an address.
+func clientAt(like *kgo.Client, address string) (*kgo.Client, error) {
+	return kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.RequestTimeoutOverhead(2*patience+cpuTime))...)
+}
+
 func eachAtOnce(nodes []*node, do func(int, *node)) {
 	places := make(chan struct{}, nodesAtOnce)
 	var all sync.WaitGroup
@@ -135,7 +169,7 @@ type visit struct {
 // addNode asks a node through a broker, which may be the node itself. It returns an error if the node does not answer at all.
 // Each node gets a connection of its own, since a broker answers the requests of a connection one after the other.
 func (b *Bundle) addNode(ctx context.Context, client *kgo.Client, n, through *node) error {
-	own, err := kgo.NewClient(append(slices.Clone(client.Opts()), kgo.SeedBrokers(through.Address), kgo.RequestTimeoutOverhead(2*patience+cpuTime))...)
+	own, err := clientAt(client, cmp.Or(through.local, through.Address))
 	if err != nil {
 		return err
 	}
