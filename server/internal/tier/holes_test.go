@@ -299,7 +299,7 @@ func TestWhatAFollowerHadDeletedIsNoHole(t *testing.T) {
 		"the copy had got that far":          {30, 30, 30, []string{indexSuffix, logSuffix}, "0 30 [{20 30}]"},
 		"a new replica, and a lost segment":  {20, 20, 20, []string{indexSuffix, logSuffix}, "0 20 [{10 20}]"},
 		"the first leader, and a lost index": {20, 20, 0, []string{indexSuffix}, "0 20 [{10 20}]"},
-		"it was tiered in an earlier period": {10, 30, 0, nil, "30 -1 []"},
+		"a log that was tiered at its start": {10, 30, 0, nil, "0 30 [{10 30}]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, store := (&local{}).grow(1, 41), NewMemory()

@@ -39,7 +39,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	if err != nil {
 		return p.fail("list the tiered segments of", err)
 	}
-	l := &loader{Partition: p, local: local, found: found}
+	l := &loader{Partition: p, local: local, found: found, knewEarlierEpochs: local.EpochAt(local.Start-1) >= 0}
 	l.indexed = slices.DeleteFunc(byLeader(found.segments), func(s *segment) bool { return s.indexSize == absent })
 	if again {
 		l.before = p.view.Load()
@@ -88,6 +88,8 @@ type loader struct {
 	found   listing
 	indexed []*segment // those with an index, in the order in which they were copied
 	before  *view      // nil unless readers have seen one
+	// knewEarlierEpochs is true if the local log itself has epochs below its start.
+	knewEarlierEpochs bool
 }
 
 func (l *loader) build(ctx context.Context) (*view, error) {

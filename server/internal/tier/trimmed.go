@@ -56,11 +56,12 @@ func (p *Partition) passTrimmed(end int64) {
 	}
 }
 
-// trimmedHere reports whether a hole is such a gap. The mark is the authority: retention had deleted up to it, so no record below
-// it is owed to a consumer. It applies only to a log that begins exactly there, and only until a copy has come that far.
+// trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, and the mark alone proves too little: a
+// leader also writes it if the store has lost the segment before a follower's start. So the log must begin exactly there, it must not
+// have been tiered when it got that start (it would have kept the epochs below), and no copy may have come that far.
 func (l *loader) trimmedHere(h Hole) bool {
 	start := l.local.Start
 	marked := slices.Contains(l.found.marks, mark{trimmedSuffix, start, undecided, -1})
 	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.base < start && start <= s.end })
-	return h.To == start && marked && !copied
+	return h.To == start && marked && !l.knewEarlierEpochs && !copied
 }

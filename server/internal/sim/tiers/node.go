@@ -209,13 +209,18 @@ func (n *node) trimAlone() {
 		return
 	}
 	start += 1 + w.dice.Int64N(end-start)
-	untiered := n.options.Config
-	untiered.Tiered = false
-	n.log.SetConfig(untiered)
-	w.must(n.log.AdvanceStart(start))
-	n.log.SetConfig(n.options.Config)
+	n.untiered(func() { w.must(n.log.AdvanceStart(start)) })
 	w.ledger.decide(w.epoch, start)
 	w.note("the retention of broker %d deletes below %d", n.id, start)
+}
+
+// untiered changes the log under the settings of a topic that is not tiered.
+func (n *node) untiered(change func()) {
+	config := n.options.Config
+	config.Tiered = false
+	n.log.SetConfig(config)
+	change()
+	n.log.SetConfig(n.options.Config)
 }
 
 func (n *node) fallBehind() {
