@@ -119,6 +119,8 @@ var destructions = map[string]destruction{
 	"logdir.room.give":            {noRecords, "the reserve"},
 	"retention.Janitor.DeleteDue": {noRecords, "only what a caller of Discard has given up"},
 
+	"replica.NoteMissingMetadata":      {noRecords, "an empty file"},
+	"replica.logDir.watchHistory":      {noRecords, "an empty file"},
 	"replica.Manager.deleteLog":        {itsCallers, "deletes the log of a replica"},
 	"replica.Manager.remove":           {itsCallers, "deletes a replica"},
 	"replica.Partition.truncateLog":    {itsCallers, "cuts the end of a log"},

@@ -6,6 +6,8 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/quorum"
+	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
 // The id of a history tells apart clusters that have the same cluster id (quorum/history.go). The first leader that finds none draws it.
@@ -49,4 +51,17 @@ func (s *Server) awaitFirstLeader(ctx context.Context, n *node) error {
 		return s.checkStaticVoters(ctx, n, stored.IDs)
 	}
 	return nil
+}
+
+// noteMissingMetadata marks logs whose metadata is gone, before the node gets any other. They may be of another history.
+func (s *Server) noteMissingMetadata(n *node) error {
+	blank, err := quorum.Blank(s.fs, s.cfg.MetadataLogDir)
+	if err != nil || !blank {
+		return err
+	}
+	marked, err := replica.NoteMissingMetadata(s.fs, n.dirs.logs)
+	if marked {
+		s.log.Warn("this node has logs of partitions and no metadata; each replica is compared with its leader before it counts as in sync")
+	}
+	return err
 }

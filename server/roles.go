@@ -133,6 +133,9 @@ func (s *Server) bringUp(ctx context.Context) (err error) {
 		return err
 	}
 	s.contract.watchNames()
+	if err := s.noteMissingMetadata(n); err != nil {
+		return err
+	}
 	if err := s.openQuorum(ctx, n); err != nil {
 		return err
 	}
@@ -355,7 +358,7 @@ func (s *Server) startBroker(ctx context.Context, n *node) error {
 		return err
 	}
 	s.startLinks(n, links)
-	recovered := broker.Recovered{Replicas: n.replicas, Load: n.replicas, Coordinators: []broker.Coordinator{n.shareStates, n.groups, n.txns, n.shares, n.links}, PreviousEpoch: n.replicas.PreviousBrokerEpoch()}
+	recovered := broker.Recovered{Replicas: n.replicas, Load: n.replicas, Coordinators: []broker.Coordinator{n.shareStates, n.groups, n.txns, n.shares, n.links}, PreviousEpoch: n.replicas.RegistrationEpoch()}
 	for _, d := range online {
 		recovered.Online = append(recovered.Online, d.ID)
 	}

@@ -71,7 +71,8 @@ type Recovered struct {
 	Load Load
 	// Online are the log directories that can be used.
 	Online []kafka.DirectoryID
-	// PreviousEpoch is the broker epoch of a clean stop before this start, -1 when it was not clean (KIP-966).
+	// PreviousEpoch is the broker epoch of a clean stop before this start, -1 when it was not clean (KIP-966), or
+	// replication.UnvouchedEpoch.
 	PreviousEpoch int64
 }
 

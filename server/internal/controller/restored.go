@@ -10,12 +10,14 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
 // A broker may start on a copy of a log directory from an earlier moment: a backup, or a snapshot of its volume. The copy has the
 // directory's id, and looks whole. If its replicas were elected as complete, the others would cut what they lack. Three rules prevent that:
 //
 //  1. A registration that shows an earlier moment than the controller knows loses its places in the ISR and the ELR (restoredDirs).
+//     So does one that asks for it (replication.UnvouchedEpoch).
 //  2. If no electable replica is left then, the partition waits until all replicas have reported where their logs end. The longest
 //     log leads (electLongest). Until then it has no leader and is "recovering", which is how the next controller knows the state.
 //  3. A copy from the last seconds of a broker that crashed looks like the disk itself. So an electable follower never cuts below its
@@ -117,6 +119,12 @@ func (c *Controller) saveStamps(l *leadership, now time.Time) {
 func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequest) (dirs []kafka.DirectoryID) {
 	if old == nil || r.PreviousBrokerEpoch == old.Epoch || planted.Enabled && v.trustsRestored {
 		return nil
+	}
+	if r.PreviousBrokerEpoch == replication.UnvouchedEpoch {
+		v.log.Warn("a broker does not vouch for its logs: it has started without its metadata, or after an unclean stop with "+
+			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the ELR. "+
+			"A partition without another such replica waits for all its brokers, and elects the longest log", "broker", r.BrokerID)
+		return r.LogDirs
 	}
 	warn := func(evidence ...any) {
 		v.log.Warn("a broker has started on an older copy of a log directory; its replicas leave the ISR and the ELR. "+

@@ -64,6 +64,7 @@
 //	millrace-manifest          a summary of every log at a clean stop, so that a start opens none of them (manifest.go)
 //	millrace-reserve           space that is given up when the disk is full (reserve.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
+//	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)
 //
 // # Locks
 //

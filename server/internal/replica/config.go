@@ -103,6 +103,8 @@ type BrokerConfig struct {
 	Fetcher fetcher.Config
 	// ReplicaLagMax is how long a member of an ISR may take to catch up.
 	ReplicaLagMax time.Duration
+	// DistrustsUncleanStop has the directories count as older copies after an unclean stop.
+	DistrustsUncleanStop bool
 	// FromFollowers lets consumers read from a follower in their own rack.
 	FromFollowers bool
 	// ProducerIDExpiration is how long an idle producer is remembered.
@@ -124,6 +126,7 @@ func DefaultBrokerConfig() BrokerConfig {
 // ParseBrokerConfig reads the broker's effective values, which get returns by key. "" selects the default.
 func ParseBrokerConfig(get func(brokerKey string) string) (BrokerConfig, error) {
 	v := config.NewTable(BrokerKeys()...).Values(get)
+	trusts, unreadable := config.ParseBool(get("unclean.shutdown.trust.enable")) // "" selects the default
 	c := BrokerConfig{
 		Config:                  logdir.ParseConfig(v),
 		Tier:                    tiering.ParseSettings(v),
@@ -134,6 +137,7 @@ func ParseBrokerConfig(get func(brokerKey string) string) (BrokerConfig, error) 
 		FetchMaxBytes:           int32(v.Int64("fetch.max.bytes")),
 		Fetcher:                 fetcher.ParseConfig(v),
 		ReplicaLagMax:           v.Millis("replica.lag.time.max.ms"),
+		DistrustsUncleanStop:    !trusts && unreadable == nil,
 		FromFollowers:           strings.TrimSpace(get("replica.selector.class")) == rackSelector,
 		ProducerIDExpiration:    v.Millis("producer.id.expiration.ms"),
 		ProducerExpirationCheck: v.Millis("producer.id.expiration.check.interval.ms"),
@@ -190,6 +194,9 @@ func BrokerKeys() []config.Key {
 			Doc: "The default of the topic setting min.insync.replicas."},
 		{Name: "unclean.leader.election.enable", Type: config.Bool, Default: config.Value("false"), Importance: config.High, Update: config.ClusterWide,
 			Doc: "The default of the topic setting unclean.leader.election.enable."},
+		{Name: "unclean.shutdown.trust.enable", Type: config.Bool, Default: config.Value("true"), Importance: config.Medium,
+			Doc: "Whether the replicas of a broker stay eligible as leaders after an unclean stop. Set it to false where volumes are restored from snapshots. " +
+				"A partition whose in-sync replicas have all crashed then waits for all its brokers, and elects the longest log."},
 		{Name: "max.incremental.fetch.session.cache.slots", Type: config.Int, Default: config.Value("1000"), Valid: config.AtLeast(0), Importance: config.Medium,
 			Doc: "How many incremental fetch sessions are kept (KIP-227)."},
 		{Name: "replica.lag.time.max.ms", Type: config.Long, Default: config.Value("30000"), Importance: config.High,

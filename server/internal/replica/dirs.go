@@ -66,6 +66,9 @@ func (d *logDir) start() {
 	d.manager.cleaner.Start(d.Dir)
 	d.After(b.ProducerExpirationCheck, d.expireProducers)
 	d.After(asideCheck, d.watchAside)
+	if d.manager.history.unregistered || d.manager.history.uncompared.Load() {
+		d.After(0, d.watchHistory)
+	}
 	if len(d.manager.dirs) > 1 {
 		d.After(0, d.watchSpace)
 	}

@@ -38,7 +38,7 @@ func (p follower) facts(epoch int32) replication.Follower {
 	r := p.currentRole()
 	f := replication.Follower{
 		Log: p.log, Epoch: epoch, Standing: r.standing(p.dir.manager.nodeID),
-		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, SeamDue: p.endsInCopy(r) && p.seamDue.Load() <= epoch,
+		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, SeamDue: p.hasSeam(r) && p.seamDue.Load() <= epoch,
 	}
 	if !r.linked() && r.epoch == epoch && !p.dir.manager.broken(BelievesLeader) {
 		f.Committed = p.high.Load()
@@ -154,6 +154,7 @@ func (p follower) decide(answer *fetcher.Answer) (do replication.Action, err err
 		p.basisDue.Store(epoch + 1)
 	case replication.VerifyingSeam:
 		p.seamDue.Store(epoch + 1)
+		p.uncompared.Store(false)
 	}
 	if do.Step == replication.StepAppend {
 		p.joinBasis(epoch, got.Basis)
@@ -327,6 +328,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 		return err
 	}
 	cut()
+	p.uncompared.Store(false)
 	p.changeBasis(func(replication.Basis) replication.Basis { return replication.Basis{} })
 	if _, err = p.dir.SaveStarts(); err != nil {
 		return err

@@ -67,6 +67,7 @@ func (m *Manager) hostNow(fresh []*Partition, now *metadata.Topic, wake *wakes) 
 	})
 	for _, p := range fresh {
 		p.unproven.Store(true)
+		p.uncompared.Store(p.log != nil && p.log.StartOffset() < p.log.EndOffset())
 		if m.mustTakeBack(p, now.Partitions[p.index]) && !slices.Contains(m.earlier[known:], p) {
 			m.earlier = append(m.earlier, p)
 		}

@@ -8,11 +8,13 @@ import (
 )
 
 // The last batch of a copy is its seam. A follower compares it with the leader's once in each leader epoch (replication.VerifyingSeam).
+// So does a follower whose log may be of another history (restored_history.go).
 
-// endsInCopy reports whether the last record of the log may have come from the source of a link.
-func (p follower) endsInCopy(r *role) bool {
+// hasSeam reports whether the last record of the log may have come from the source of a link, or from another history.
+func (p follower) hasSeam(r *role) bool {
 	promoted := r.epoch - r.epoch%linkproto.PromotedEpoch // the last promotion has no lower epoch
-	return (r.copies() || promoted > 0 && p.log.LastEpoch() < promoted) && p.log.StartOffset() < p.log.EndOffset()
+	copied := r.copies() || promoted > 0 && p.log.LastEpoch() < promoted
+	return (copied || p.mayBeForeign()) && p.log.StartOffset() < p.log.EndOffset()
 }
 
 // seamBytes returns the size of the batch that a follower asks for as its seam, or 0.
@@ -30,11 +32,16 @@ func (p *Partition) seamBytes(req *FetchRequest, it *FetchPartition) int {
 // compareSeam compares the first batch of an answer with the seam, and returns where that begins.
 func (p follower) compareSeam(answer *fetcher.Answer) (verdict replication.SeamVerdict, at int64, err error) {
 	records := answer.Response.Records
-	if len(records) == 0 || !p.endsInCopy(p.currentRole()) {
+	if len(records) == 0 || !p.hasSeam(p.currentRole()) {
 		return replication.NoSeam, 0, nil
 	}
 	theirs, _, err := record.Split(records)
-	if err != nil || theirs.BaseOffset >= answer.FetchOffset { // the append reports the error
+	if err != nil { // the append reports it
+		return replication.SeamAbsent, 0, nil
+	}
+	exact := p.needsSameSeam(answer)
+	// A leader that sends no seam has counted the position. From its watermark on, it may be taking this replica into the ISR.
+	if theirs.BaseOffset >= answer.FetchOffset && (!exact || answer.FetchOffset >= answer.Response.HighWatermark) {
 		return replication.SeamAbsent, 0, nil
 	}
 	ours, compare, err := p.log.LastBatch()
@@ -44,10 +51,16 @@ func (p follower) compareSeam(answer *fetcher.Answer) (verdict replication.SeamV
 	_, _, damage := record.SplitChecked(records)
 	_, agrees := replication.Seam(&ours, &replication.Vetted{Batches: records, First: theirs})
 	switch {
-	case !agrees && compare && damage == nil:
+	case exact && (!compare || theirs.BaseOffset != ours.BaseOffset || theirs.CRC != ours.CRC), !agrees && compare && damage == nil:
 		return replication.SeamDiffers, ours.BaseOffset, nil
 	case theirs.NextOffset() > answer.FetchOffset:
 		return replication.SeamReaches, ours.BaseOffset, nil
 	}
 	return replication.SeamAgrees, ours.BaseOffset, nil
+}
+
+// needsSameSeam reports whether only the very same batch shows that the logs agree. Compaction may have removed or thinned the batch
+// that would show another history, so the log is copied anew then. Records below the leader's start are deleted in any case.
+func (p follower) needsSameSeam(answer *fetcher.Answer) bool {
+	return p.mayBeForeign() && p.LogConfig().Compact && !p.electable() && answer.FetchOffset > answer.Response.LogStartOffset
 }

@@ -88,6 +88,7 @@ type Manager struct {
 	verifier verifier
 
 	reports reports
+	history history
 	onCut   func(Cut) // may be nil
 
 	throttles   throttles
@@ -159,12 +160,13 @@ func (m *Manager) Load(ctx context.Context, report func(done, total int)) error 
 		if !d.Offline() {
 			d.loadAside()
 			d.loadDifferences()
+			d.loadHistory()
 		}
 	}
 	return nil
 }
 
-// PreviousBrokerEpoch returns the broker epoch of the last stop if that was clean, and -1 otherwise. BrokerRegistration carries it.
+// PreviousBrokerEpoch returns the broker epoch of the last stop if that was clean, and -1 otherwise.
 func (m *Manager) PreviousBrokerEpoch() int64 { return m.disks.PreviousBrokerEpoch() }
 
 // Tailless returns the replicas that may lack acknowledged records: those of class cache in directories that were not stopped cleanly.

@@ -401,6 +401,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next.role.Store(r)
 	next.lead = lead
 	next.unproven.Store(p.unproven.Load())
+	next.uncompared.Store(p.uncompared.Load())
 	next.doubt.Store(p.doubt.Load())
 	next.log.SetWriter(r.epoch, r.leading)
 	next.retier(r, true)

@@ -46,7 +46,9 @@ type Partition struct {
 	generation int64
 	// seamDue is the first leader epoch in which this follower has yet to compare its last batch (link_seam.go).
 	seamDue atomic.Int32
-	// basisDue is the same for the basis of a partial copy (basis.go).
+	// uncompared is true for a log that the start has found, until it has agreed with a leader's or was emptied (restored_history.go).
+	uncompared atomic.Bool
+	// basisDue is as seamDue, for the basis of a partial copy (basis.go).
 	basisDue atomic.Int32
 	// leaderAwaits is true if the last answer of a leader said that it waits for the flushes of this follower.
 	leaderAwaits atomic.Bool

@@ -13,6 +13,10 @@ import (
 // while the leader has acknowledged no record of its own, so the leader acknowledges none meanwhile. Each objection takes one replica
 // out of the ISR and the ELR, so the longest log leads in the end. In all other cases the follower sets its surplus aside.
 
+// UnvouchedEpoch is the previous broker epoch of a registration that asks to count as an older copy. No broker has had it, since a
+// broker epoch is the offset of a record, and the metadata begins with others. Earlier releases and Kafka take it for an unclean stop.
+const UnvouchedEpoch = 0
+
 // Doubt is what a leader says about its own log. The values travel in Fetch.
 type Doubt int8
 

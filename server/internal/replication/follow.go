@@ -53,7 +53,8 @@ type Follower struct {
 	BasisDue bool
 	// Undecided is true if the log waits for the marker of a transaction. It may, although all its records are deleted.
 	Undecided bool
-	// SeamDue is true if the log may end with a batch from the source of a link, which was not compared in this epoch.
+	// SeamDue is true if the log may end with a batch from the source of a link or from another history of the metadata, which
+	// was not compared in this epoch.
 	SeamDue bool
 }
 
@@ -69,6 +70,7 @@ const (
 	VerifyingBasis
 	// VerifyingSeam asks for the follower's last batch. A source that was restored from a backup writes other records at the same
 	// offsets in the same epoch. The leader waits for its ISR before it copies (Lead.Agreed), so only other replicas ask.
+	// A broker that has started without its metadata asks too, since restored controllers give out leader epochs again.
 	VerifyingSeam
 )
 
@@ -176,7 +178,7 @@ const (
 	FalseEpoch             // a batch has an epoch that no leader has had
 	LostBasis              // the log lacks values in favour of records that the leader lacks
 	MissedTombstones       // the leader may lack tombstones or markers for records of this log
-	AnotherSeam            // the last batch of a copy is not the leader's
+	AnotherSeam            // the last batch is not the leader's
 	Requested              // an operator has asked for a new copy
 )
 
@@ -188,7 +190,7 @@ func (c Cause) String() string {
 		FalseEpoch:       "a batch has a damaged leader epoch",
 		LostBasis:        "compaction has removed values in favour of records that the leader lacks",
 		MissedTombstones: "compaction has removed tombstones or markers that this replica may need",
-		AnotherSeam:      "the leader has copied other records from the link's source",
+		AnotherSeam:      "the leader has another batch at the same offset and leader epoch",
 		Requested:        "an operator has asked for a new copy",
 	}[c]
 }

@@ -24,6 +24,8 @@ type mix struct {
 	compacted, tiered, transactional, unclean, cache bool
 	// slow is true if the run has slow events (slow.go).
 	slow bool
+	// wary is true if the brokers have unclean.shutdown.trust.enable=false.
+	wary bool
 	// unmanned is true if no operator acts.
 	unmanned bool
 	// acksOne is how many of four records are written with acks=1.
@@ -45,6 +47,7 @@ type mix struct {
 func RunDrawn(seed uint64, o Options) (Report, error) {
 	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug, Aftermath: o.Aftermath})
 	w.drawMix()
+	w.drawWary(seed%8 == 7)
 	return w.outcome(seed, w.drawnStory)
 }
 
@@ -73,7 +76,7 @@ func (m *mix) String() string {
 		fmt.Sprintf("acks1=%d/4", m.acksOne)}
 	for word, drawn := range map[string]bool{
 		"compacted": m.compacted, "tiered": m.tiered, "transactional": m.transactional, "unclean": m.unclean, "cache": m.cache,
-		"mixed": m.old != 0, "slow": m.slow, "forgets": m.forgets != nil,
+		"mixed": m.old != 0, "slow": m.slow, "wary": m.wary, "forgets": m.forgets != nil,
 	} {
 		if drawn {
 			words = append(words, word)
@@ -211,6 +214,7 @@ func (n *node) settings(image *metadata.Image, name string) (commitlog.Config, r
 func (n *node) equip(o *replica.Options) {
 	const often = 300 * time.Millisecond
 	o.Broker.RetentionCheckInterval, o.Broker.Tier.Interval = often, often
+	o.Broker.DistrustsUncleanStop = n.w.mix.wary
 	c := cleaner.DefaultConfig()
 	c.Backoff, c.MaxHold = often, time.Second
 	if f := n.w.mix.forgets; f != nil {

@@ -173,7 +173,7 @@ func (n *node) beat() {
 	}
 	if n.epoch < 0 {
 		r := &wire.BrokerRegistrationRequest{BrokerID: n.id, ClusterID: w.id, IncarnationID: n.incarnation,
-			PreviousBrokerEpoch: n.m.PreviousBrokerEpoch(), LogDirs: []kafka.DirectoryID{n.dir().ID},
+			PreviousBrokerEpoch: n.m.RegistrationEpoch(), LogDirs: []kafka.DirectoryID{n.dir().ID},
 			Listeners: []wire.BrokerRegistrationRequestListeners{{Name: "PLAINTEXT", Host: "h", Port: 9092}}}
 		for _, name := range []string{"metadata.version", "eligible.leader.replicas.version"} {
 			f := metadata.ServedFeatures()[name]

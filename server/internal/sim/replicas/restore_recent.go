@@ -17,6 +17,8 @@ import (
 //   - The partition may also go on without any witness: as many replicas have failed as min.insync.replicas counts on.
 //
 // In both cases clients have lost records, and the run ends as excused. Otherwise they lose nothing.
+//
+// Brokers that do not trust an unclean stop have no such excuse: every copy counts as noticed, and no record may be lost.
 
 // errExcused ends a run without a violation.
 var errExcused = errors.New("acknowledged records are lost, and no rule could prevent it")
@@ -30,6 +32,15 @@ type shortfall struct {
 	witnesses []int32
 	// since is when its disk was put back.
 	since time.Duration
+}
+
+// drawWary gives the brokers of a run that setting. It uses no dice, so that the other draws of the seed stay.
+func (w *world) drawWary(wary bool) {
+	if wary {
+		w.mix.wary = true
+		w.report.Mix = w.mix.String()
+		w.note("the brokers do not trust an unclean stop")
+	}
 }
 
 func (w *world) excuse(format string, args ...any) {

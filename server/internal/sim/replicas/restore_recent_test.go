@@ -18,6 +18,7 @@ func runRecentCopies(seed uint64, broken replica.Broken) (Report, error) {
 	w.mix.factor, w.mix.minISR, w.mix.cache, w.mix.slow = max(w.mix.factor, 2), 2, false, false
 	w.mix.calm, w.mix.unmanned = max(w.mix.calm, 4), true
 	w.Brokers, w.report.Mix = w.mix.factor, w.mix.String()
+	w.drawWary(seed%3 == 0 && broken == 0)
 	var again func()
 	again = func() {
 		lasts := 300 * time.Millisecond
@@ -42,6 +43,9 @@ func TestRecentCopies(t *testing.T) {
 			if v, ok := errors.AsType[*events.Violation](err); ok && seeds == 1 {
 				t.Log(strings.Join(v.Last, "\n"))
 			}
+		}
+		if r.Excused > 0 && strings.Contains(r.Mix, "wary") {
+			t.Errorf("seed %d is excused, although its brokers do not trust an unclean stop", seed)
 		}
 		witnessed, excused = witnessed+r.Witnessed, excused+r.Excused
 	}
