@@ -70,7 +70,8 @@ func (w *world) elected(before *metadata.Partition, r *wire.PartitionChangeRecor
 	}
 	switch {
 	case r.LeaderRecoveryState <= 0 || r.Leader <= 0:
-	case comparesLogs(before) && !w.mix.unclean:
+	// In class cache all logs may have lost their tails. Wary brokers compare them where the others elect the last leader uncleanly.
+	case comparesLogs(before) && !w.mix.unclean && !(w.mix.wary && w.mix.cache):
 		w.note("the longest log of partition %d is elected", p)
 		w.report.Compared++
 	default:
