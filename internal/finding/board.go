@@ -120,7 +120,7 @@ func (b *Board) Event(code Code, subject, text string) {
 	if _, known := b.events[key{code, subject}]; !known && len(b.events) >= maxEventSubjects {
 		subject = ""
 	}
-	e := event{New(code, subject, text), now}
+	e := event{draft(code, subject, text), now}
 	e.Since = now
 	if earlier, ok := b.events[key{code, subject}]; ok && earlier.lasts(now) {
 		e.Since = earlier.Since
@@ -192,7 +192,7 @@ func (b *Board) startRound() (calls []chan struct{}) {
 // List returns the findings of the last rounds, sorted and shortened.
 func (b *Board) List() []Finding { return Shorten(b.All()) }
 
-// All returns the findings of the last rounds with every subject, in no order.
+// All returns the findings of the last rounds with every subject, in no order. They get their remedies from Shorten.
 func (b *Board) All() []Finding {
 	now := time.Now()
 	b.mu.Lock()

@@ -150,7 +150,7 @@ func (c *condition) see(k key, seen sighting, listed bool, elapsed time.Duration
 	if listed || now.Sub(c.confirmed) < relapse {
 		since = c.finding.Since
 	}
-	c.finding = New(k.code, k.subject, seen.text)
+	c.finding = draft(k.code, k.subject, seen.text)
 	c.finding.Since = since
 	if seen.form == expected {
 		c.finding.Severity = Note

@@ -24,9 +24,25 @@ type Finding struct {
 
 // New returns a finding with the severity and the remedy of its code.
 func New(code Code, subject, text string) Finding {
-	kind := code.Kind()
-	return Finding{Code: code, Severity: kind.Severity, Subject: subject, Count: 1, Text: text, Remedy: kind.RemedyFor(subject)}
+	return draft(code, subject, text).finished()
 }
+
+// draft returns a finding without its remedy. A round may have 100,000 of them, and Shorten finishes the few that a list names.
+func draft(code Code, subject, text string) Finding {
+	return Finding{Code: code, Severity: code.Kind().Severity, Subject: subject, Count: 1, Text: text}
+}
+
+// finished returns the finding as it is shown. Its sentence may have a user's name for a group, which must not begin a line of its own.
+func (f Finding) finished() Finding {
+	f.Text = oneLine(f.Text, shownMost)
+	if f.Remedy == "" {
+		f.Remedy = f.Code.Kind().RemedyFor(f.Subject)
+	}
+	return f
+}
+
+// shownMost is the length of the longest sentence, in bytes.
+const shownMost = 4 * textMost
 
 // Subject joins nouns and their names: Subject("topic", "orders", "partition", "3") is "topic/orders/partition/3".
 func Subject(nounsAndNames ...string) string {
@@ -51,13 +67,12 @@ func Name(subject, noun string) (name string, ok bool) {
 // Sort puts the most severe findings first. The finding that counts the remaining subjects of a code follows the named ones.
 func Sort(list []Finding) {
 	slices.SortFunc(list, func(a, b Finding) int {
-		return cmp.Or(
-			cmp.Compare(b.Severity, a.Severity),
-			cmp.Compare(a.Code, b.Code),
-			cmp.Compare(min(len(b.Subject), 1), min(len(a.Subject), 1)),
-			compareSubjects(a.Subject, b.Subject),
-		)
+		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.Code, b.Code), bySubject(a, b))
 	})
+}
+
+func bySubject(a, b Finding) int {
+	return cmp.Or(cmp.Compare(min(len(b.Subject), 1), min(len(a.Subject), 1)), compareSubjects(a.Subject, b.Subject))
 }
 
 // compareSubjects compares part by part, with numbers by their value and before other names: partition 2 precedes partition 10.
@@ -72,8 +87,8 @@ func compareSubjects(a, b string) int {
 		var x, y string
 		x, a, _ = strings.Cut(a, "/")
 		y, b, _ = strings.Cut(b, "/")
-		if order := cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x, y)); order != 0 {
-			return order
+		if x != y {
+			return cmp.Or(cmp.Compare(rank(x), rank(y)), cmp.Compare(x, y))
 		}
 	}
 	return 0
@@ -82,37 +97,59 @@ func compareSubjects(a, b string) int {
 // MaxSubjects is how many subjects a list names for one code and severity.
 const MaxSubjects = 20
 
-// Shorten sorts a list, and replaces the subjects beyond MaxSubjects by one finding that counts them. It reuses the list.
+// Shorten returns a sorted list of finished findings, in which one finding counts the subjects beyond MaxSubjects. It sorts only those
+// that it names, and reuses the list.
 func Shorten(list []Finding) []Finding {
-	Sort(list)
-	short := list[:0]
-	for len(list) > 0 {
-		end := slices.IndexFunc(list, func(f Finding) bool { return f.Code != list[0].Code || f.Severity != list[0].Severity })
-		if end < 0 {
-			end = len(list)
+	selections := make(map[Series]*selection)
+	for _, f := range list {
+		series := Series{Code: f.Code, Severity: f.Severity}
+		if selections[series] == nil {
+			selections[series] = new(selection)
 		}
-		short = append(short, list[:min(end, MaxSubjects)]...)
-		if end > MaxSubjects {
-			short = append(short, summarize(list[MaxSubjects:end]))
-		}
-		list = list[end:]
+		selections[series].add(f)
 	}
+	short := list[:0]
+	for _, s := range selections {
+		for _, f := range s.named {
+			short = append(short, f.finished())
+		}
+		if s.rest.Code != "" {
+			s.rest.Text = fmt.Sprintf("and %d more", s.rest.Count)
+			short = append(short, s.rest.finished())
+		}
+	}
+	Sort(short)
 	return short
 }
 
-func summarize(rest []Finding) Finding {
-	sum := New(rest[0].Code, "", "")
-	sum.Severity = rest[0].Severity
-	sum.Since = rest[0].Since
-	sum.Count = 0
-	for _, f := range rest {
-		sum.Count += f.Count
-		if f.Since.Before(sum.Since) {
-			sum.Since = f.Since
+// selection has the first subjects of one code and severity, and the sum of the others.
+type selection struct {
+	named []Finding // sorted
+	rest  Finding
+}
+
+func (s *selection) add(f Finding) {
+	if len(s.named) == MaxSubjects {
+		last := s.named[MaxSubjects-1]
+		if bySubject(f, last) >= 0 {
+			s.count(f)
+			return
 		}
+		s.count(last)
+		s.named = s.named[:MaxSubjects-1]
 	}
-	sum.Text = fmt.Sprintf("and %d more", sum.Count)
-	return sum
+	place, _ := slices.BinarySearchFunc(s.named, f, bySubject)
+	s.named = slices.Insert(s.named, place, f)
+}
+
+func (s *selection) count(f Finding) {
+	if s.rest.Code == "" {
+		s.rest = Finding{Code: f.Code, Severity: f.Severity, Since: f.Since}
+	}
+	s.rest.Count += f.Count
+	if f.Since.Before(s.rest.Since) {
+		s.rest.Since = f.Since
+	}
 }
 
 // Severity says how urgent a finding is. A greater one is more urgent.

@@ -57,7 +57,13 @@ func (m *Mute) check() error {
 		return fmt.Errorf("a mute names at most %d subjects, with %d bytes in all", MaxSubjects, 4*subjectMost)
 	}
 	m.Severity = max(m.Severity, m.Code.Kind().Severity)
-	return checkText("the subject", m.Subject, subjectMost)
+	if err := checkText("the subject", m.Subject, subjectMost); err != nil {
+		return err
+	}
+	if m.Subject != "" && strings.Count(m.Subject, "/")%2 == 0 {
+		return fmt.Errorf("no finding can have the subject %.100q: a subject is NOUN/NAME, once or more, as node/3, and a / in a name is %%2F", m.Subject)
+	}
+	return nil
 }
 
 // Covers reports whether a finding has the mute's code and subject.
@@ -81,12 +87,25 @@ func (m Mute) Outgrown(list []Finding) bool {
 	return m.Count > 0 && count > m.Count
 }
 
-// ApplyMutes sets Muted in the findings that a mute covers, unless it has expired or is outgrown.
+// ApplyMutes sets Muted in the findings that a mute covers, unless it has expired or is outgrown. The lists of several nodes may outgrow
+// a mute together that each node has applied to its own, so that is taken back.
 func ApplyMutes(list []Finding, mutes []Mute, now time.Time) {
+	var holding []Mute
 	for _, m := range mutes {
-		if !now.Before(m.Until) || m.Outgrown(list) {
+		if !now.Before(m.Until) {
 			continue
 		}
+		if !m.Outgrown(list) {
+			holding = append(holding, m)
+			continue
+		}
+		for i, f := range list {
+			if m.Covers(f) && f.Muted.Equal(m.Until) {
+				list[i].Muted = time.Time{}
+			}
+		}
+	}
+	for _, m := range holding {
 		for i, f := range list {
 			if m.Covers(f) && m.Until.After(f.Muted) {
 				list[i].Muted = m.Until

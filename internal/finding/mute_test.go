@@ -60,3 +60,30 @@ func TestMutedFindingsHideNoOthers(t *testing.T) {
 		t.Errorf("a code without findings has the value %d, %t", zero, ok)
 	}
 }
+
+func TestTheListsOfSeveralNodesOutgrowAMuteTogether(t *testing.T) {
+	first, second := lagging("a", 0, 30), lagging("b", 0, 30)
+	m := NewMute(PartitionUnderReplicated, "", time.Hour, first)
+	m.Until = noon.Add(m.For)
+	ofB := Mute{Code: m.Code, Subject: "topic/b/partition/0", Severity: Warning, Until: noon.Add(time.Minute)}
+	mutes := []Mute{ofB, m}
+	ApplyMutes(first, mutes, noon)
+	ApplyMutes(second, mutes, noon)
+	merged := append(ShortenMuted(first), ShortenMuted(second)...)
+	ApplyMutes(merged, mutes, noon)
+	if loud := Tally(merged)[Series{m.Code, Warning, false}]; loud != 59 {
+		t.Errorf("%d findings are not muted, want 59", loud)
+	}
+}
+
+func TestAMuteThatCanCoverNothingIsRefused(t *testing.T) {
+	for subject, valid := range map[string]bool{
+		"": true, "node/3": true, "service/registry%2F_schemas": true, "topic/a/partition/1": true,
+		"3": false, "node/3/": false, "service/registry/_schemas": false,
+	} {
+		_, err := ParseSubmission(Submission{Mute: new(NewMute(NodeDown, subject, time.Hour, nil))}.Bytes())
+		if (err == nil) != valid {
+			t.Errorf("the subject %q gives the error %v", subject, err)
+		}
+	}
+}

@@ -65,7 +65,7 @@ type BalancerView struct {
 	Note    string // what holds back the whole balancer
 }
 
-// Judge returns what is wrong in the view now. The caller applies the delays.
+// Judge returns what is wrong in the view now. The caller applies the delays, and Shorten adds the remedies.
 func (v View) Judge() []Finding {
 	j := judgement{View: v, nodes: make(map[int32]NodeView, len(v.Nodes)), absorbed: make(map[int32]int)}
 	for _, n := range v.Nodes {
@@ -108,7 +108,7 @@ type judgement struct {
 }
 
 func (j *judgement) add(code Code, subject, text string, expected bool) {
-	f := New(code, subject, text)
+	f := draft(code, subject, text)
 	if expected {
 		f.Severity = Note
 	}

@@ -146,6 +146,9 @@ func (l *look) judgeControllers(v *verdict) {
 		case has && n.Leader && !report.Active && !l.judged():
 			v.changing = append(v.changing, found(finding.CheckUnknown, subject,
 				"node %d leads the metadata quorum, but has not judged the cluster and its services", n.ID))
+		case !has && n.ID == l.status.Leader && !l.judged():
+			v.changing = append(v.changing, found(finding.CheckUnknown, finding.Subject("check", "services"),
+				"the services were not checked, because node %d leads the metadata quorum and does not give its findings", n.ID))
 		}
 	}
 }
@@ -155,7 +158,9 @@ func (l *look) judgeMetadata(v *verdict) {
 	view, judged := l.view(), l.judged()
 	for _, f := range view.Judge() {
 		id, ofNode := nodeOf(f)
-		if judged || ofNode && l.resting(id) {
+		resting := ofNode && l.resting(id)
+		failed := f.Code == finding.NodeDown && !resting && l.lacksReplicasOf(id)
+		if resting || judged && !failed {
 			f = early(f)
 		}
 		if f.Code == finding.QuorumNoLeader && l.status.AsOf != nil {
@@ -167,6 +172,11 @@ func (l *look) judgeMetadata(v *verdict) {
 	if l.balancer != nil {
 		v.passed = append(v.passed, Passed{About: "balance", Text: fmt.Sprintf("balancing is on (%s)", l.balancer.Mode), refuted: []string{"balance."}})
 	}
+}
+
+// lacksReplicasOf reports whether a broker that has replicas is out of service. One that joins for the first time has none.
+func (l *look) lacksReplicasOf(id int32) bool {
+	return slices.ContainsFunc(l.status.Nodes, func(n Node) bool { return n.ID == id && n.Copies > 0 && (n.State == Fenced || n.State == Down) })
 }
 
 // passPartitions says that the partitions are whole, if they are and the metadata is current.

@@ -118,6 +118,20 @@ func TestTheOneList(t *testing.T) {
 			l.setPartition(1, 1, 2)
 			l.say(1, finding.New(finding.NodeDown, "node/3", ""))
 		}, "warning node.down node/3", "brokers settings"},
+		"a broker with replicas has failed": {func(l *look) {
+			l.fence(3)
+			l.status.Nodes[2].Copies = 1
+		}, "warning node.down node/3", "brokers partitions settings"},
+		"a broker with replicas has stopped cleanly": {func(l *look) {
+			l.fence(3)
+			l.status.Nodes[2].Copies = 1
+			l.nodes[1] = finding.NodeReport{Node: 1, Active: true, Resting: []int32{3}}
+		}, "note node.down node/3", "brokers partitions settings"},
+		"a broker joins": {func(l *look) { l.fence(3) }, "note node.down node/3", "brokers partitions settings"},
+		"a leader that rests and gives no findings": {func(l *look) {
+			l.fence(1)
+			l.nodes[2] = finding.NodeReport{Node: 2, Resting: []int32{1}}
+		}, "unknown check.unknown check/services; note node.down node/1", "brokers partitions settings"},
 		"a clean stop while no controller is active": {func(l *look) {
 			l.fence(1)
 			l.status.Leader = 2
