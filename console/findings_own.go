@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/health"
@@ -29,7 +28,7 @@ func (c *Console) ownFindings(r *call, report *health.Report) []finding.Finding 
 	all, err := c.allGroups(ctx)
 	list := groupFindings(all, err, report)
 	if slices.ContainsFunc(all, runsConnectors) { // `millrace up` starts its worker with the first request, and this should not start it
-		if workers, err = c.connect.getWithin(r.ctx, c.asks, workersFresh, freshMost, c.askWorkers); err != nil {
+		if workers, err = c.workerReports(r.ctx); err != nil {
 			list = append(list, unchecked("connect", "the console cannot read the connectors: %v", err))
 		}
 	}
@@ -98,8 +97,10 @@ func (c *Console) flowFindings(ctx context.Context) (list []finding.Finding) {
 	return list
 }
 
-// workersFresh is how long the answers of the Connect workers are used for findings.
-const workersFresh = 5 * time.Second
+// workerReports returns recent answers of the workers. A slow one is kept no longer than another: it says that a worker does not answer.
+func (c *Console) workerReports(ctx context.Context) ([]workerReport, error) {
+	return c.connect.getWithin(ctx, c.asks, healthFresh, healthFresh, c.askWorkers)
+}
 
 // workerReport is what a worker says about its Connect cluster.
 type workerReport struct {
