@@ -134,6 +134,7 @@ func TestListShowsWhoWritesAndReads(t *testing.T) {
 		time.Sleep(time.Second)
 		s.says("client list --all", "^shop", "!orders")
 		s.cluster.StopNode(3)
+		time.Sleep(3 * time.Second) // the other brokers learn of it
 		s.says("client list", "Some clients may be missing: broker 3 is down.")
 	}, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "3"))
 }
@@ -179,6 +180,7 @@ func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 			time.Sleep(3 * time.Second)
 		}
 		s.cluster.CreateTopic("orders", 1)
+		place(1) // it stays the leader, wherever the topic was created
 		place(1, 2)
 		s.says("topic describe orders", `^Last write +none since .*; the time before is unknown$`)
 		s.says("topic list --unused 1h", "!^orders", "1 topic that the brokers have not watched for all of that time")
@@ -204,9 +206,11 @@ func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 		s.says("topic describe orders", `^Last write .* by shop`)
 
 		s.cluster.StopNode(2)
+		time.Sleep(3 * time.Second) // the other brokers learn of it
 		s.says("topic describe orders", `^Last write .* by shop at 127\.0\.0\.1, or later: broker 2 is down$`)
 		s.says("topic list --unused 5s", "!^orders", "broker 2 is down")
 		s.cluster.StartNode(2)
+		time.Sleep(3 * time.Second) // the other brokers learn of it
 		s.says("topic describe orders", `^Last write +none since .* \(\d s ago\)`)
 		time.Sleep(10 * time.Second)
 		s.says("topic list --unused 9s", "^orders")
