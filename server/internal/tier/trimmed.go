@@ -4,15 +4,19 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // Before a topic is tiered, each replica applies retention by itself, so a follower's log may begin behind the leader's. If it leads
 // before the records between them are copied, it finds a gap that is no loss. The leader therefore marks where such logs begin.
+//
+// Only a leader that has found the store empty does so. It has made every copy itself, so it knows that none has led to that start. For
+// a later leader, a segment that the store has lost would look the same.
 
 // MarkTrimmed notes that a follower's log begins at an offset that the copy has not reached. It does not wait for an upload.
 func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
 	m := mark{trimmedSuffix, offset, undecided, -1}
-	if p.trimmed.has(m) {
+	if !p.trimmed.firstLeader.Load() || p.trimmed.has(m) {
 		return nil
 	}
 	if err := p.writeMark(ctx, m); err != nil {
@@ -24,6 +28,8 @@ func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
 
 // trimmedMarks are those that this leader has written, and that the copy has not reached.
 type trimmedMarks struct {
+	firstLeader atomic.Bool // the store had no object of the partition when this leadership began
+
 	mu      sync.Mutex
 	written []mark
 }
@@ -56,9 +62,9 @@ func (p *Partition) passTrimmed(end int64) {
 	}
 }
 
-// trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, and the mark alone proves too little: a
-// leader also writes it if the store has lost the segment before a follower's start. So the log must begin exactly there, it must not
-// have been tiered when it got that start (it would have kept the epochs below), and no copy may have come that far.
+// trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, and a store that has lost every object
+// looks empty too. So the log must begin exactly at the mark, it must not have been tiered when it got that start (it would have kept the
+// epochs below), and no copy may have come that far.
 func (l *loader) trimmedHere(h Hole) bool {
 	start := l.local.Start
 	marked := slices.Contains(l.found.marks, mark{trimmedSuffix, start, undecided, -1})

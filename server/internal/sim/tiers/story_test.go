@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A leader that has missed the last move of the start finds the last segment gone, and takes its predecessor's start for one that
-// retention has left. That mark must not delete the other segments when the predecessor leads again. The seeds seldom tell this story.
+// A leader that has missed the last move of the start finds the last segment gone, and its predecessor's start then looks like one that
+// retention has left. The other segments must stay when a new replica with that start leads. The seeds seldom tell this story.
 func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{Options: Options{Wait: synctest.Wait}, dice: rand.New(rand.NewPCG(1, 1)), begun: time.Now(), epoch: -1, tiered: true}
@@ -48,9 +48,7 @@ func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
 		}
 		b.config.CopyDisabled = true // or it leads for too short a time to copy the segment again
 		lead(b)
-		if !w.store.hasTrimmed(start) {
-			t.Error("the story needs a mark")
-		}
+		a.untiered(a.log.DropFalsePast) // a new replica knows no earlier epochs
 		lead(a)
 		w.consume()
 		if w.failure != nil {
