@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -33,6 +34,7 @@ type backlog struct {
 	*sink
 	progress   int64             // at the last look
 	firsts     map[reading]int64 // no record waits before these offsets
+	lanes      map[reading]lane  // at the last look
 	unmoved    int               // looks in a row with work that was due, and no progress
 	leaderless int               // looks in a row at which a leader did not answer
 }
@@ -49,13 +51,14 @@ type places struct {
 	taken    bool  // the connector has records that it should have completed
 	readings map[kafka.TopicPartition]reading
 	next     offsets.Map // the offset that is read next; -1: not known
+	open     offsets.Map // the first record that the connector should have completed, where there is one
 }
 
 func (b *backlog) watch(ctx context.Context, control *Control) {
 	for pause := backlogInterval; retry.Sleep(ctx, pause) == nil; {
 		var obstacle error
 		if paused, _ := control.state(); paused {
-			b.unmoved, b.leaderless = 0, 0
+			b.unmoved, b.leaderless, b.lanes = 0, 0, nil
 		} else {
 			obstacle = b.look(ctx)
 		}
@@ -68,7 +71,7 @@ func (b *backlog) watch(ctx context.Context, control *Control) {
 
 // look returns what the sink has waited for too long, or nil.
 func (b *backlog) look(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, backlogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, backlogTimeout+b.fetchWait())
 	defer cancel()
 	at := b.places()
 	leaders := offsets.Leaders{Client: b.reader.Client(), Committed: true}
@@ -82,16 +85,28 @@ func (b *backlog) look(ctx context.Context) error {
 		}
 	}
 	b.progress = at.progress
+	b.followLanes(at, ends)
 	b.unmoved = streak(b.unmoved, wait != "")
 	b.leaderless = streak(b.leaderless, len(failed) > 0)
 	switch {
 	case b.leaderless >= looksUsual:
 		return Wait("the leader of " + slices.MinFunc(slices.Collect(maps.Keys(failed)), offsets.Compare).String())
-	case b.unmoved >= patience:
+	case b.unmoved >= b.looks(patience):
+		return wait
+	}
+	if wait := b.stuckLane(ctx, at); wait != "" {
 		return wait
 	}
 	return nil
 }
+
+// fetchWait is fetch.max.wait.ms. For so long a broker may keep records back, and a fetch of the look may queue behind the consumer's.
+func (b *backlog) fetchWait() time.Duration {
+	return b.reader.Client().OptValue(kgo.FetchMaxWait).(time.Duration)
+}
+
+// looks adds to a number of looks those that one fetch may take.
+func (b *backlog) looks(usual int) int { return usual + int(b.fetchWait()/backlogInterval) }
 
 func streak(looks int, continues bool) int {
 	if continues {
@@ -101,7 +116,7 @@ func streak(looks int, continues bool) int {
 }
 
 func (b *backlog) places() places {
-	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}}
+	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}, open: offsets.Map{}}
 	if b.flusher != nil { // it completes records only at a commit
 		at.progress = b.Stats.Put.Load()
 	}
@@ -111,9 +126,13 @@ func (b *backlog) places() places {
 	for tp, p := range b.parts {
 		next, _ := p.window.Next()
 		at.progress += next + p.held
-		at.taken = at.taken || completes && p.window.Open() > 0 && next > p.held
+		open := completes && p.window.Open() > 0 && next > p.held
+		at.taken = at.taken || open
 		if p.gone {
 			continue
+		}
+		if open {
+			at.open[kafka.TopicPartition(tp)] = next
 		}
 		at.readings[kafka.TopicPartition(tp)] = reading{p, p.epoch}
 		if at.next[kafka.TopicPartition(tp)] = p.read; p.read == 0 {
@@ -129,6 +148,11 @@ func (b *backlog) unread(ctx context.Context, at places, ends offsets.Map) Wait 
 		return b.unjoined(ctx)
 	}
 	firsts := map[reading]int64{}
+	for _, r := range at.readings {
+		if first, known := b.firsts[r]; known {
+			firsts[r] = first
+		}
+	}
 	behind := map[string][]scan.Range{}
 	for _, tp := range ends.Sorted() {
 		first, known := b.firsts[at.readings[tp]]
@@ -143,8 +167,7 @@ func (b *backlog) unread(ctx context.Context, at places, ends offsets.Map) Wait 
 	}
 	b.firsts = firsts
 	for _, topic := range slices.Sorted(maps.Keys(behind)) {
-		tail := scan.Tail{Client: b.reader.Client(), Topic: topic}
-		_ = tail.Skip(ctx, behind[topic]) // what cannot be read counts as a record
+		b.skipEmpty(ctx, topic, behind[topic])
 		for _, left := range behind[topic] {
 			tp := kafka.TopicPartition{Topic: topic, Partition: left.Partition}
 			if firsts[at.readings[tp]] = left.From; left.From >= left.To {
@@ -157,6 +180,21 @@ func (b *backlog) unread(ctx context.Context, at places, ends offsets.Map) Wait 
 		}
 	}
 	return ""
+}
+
+// skipEmpty moves the start of each range to its first record. What cannot be read counts as a record.
+// Tail.Skip would give up before the consumer's fetch has returned.
+func (b *backlog) skipEmpty(ctx context.Context, topic string, ranges []scan.Range) {
+	tail := scan.Tail{Client: b.reader.Client(), Topic: topic}
+	_ = tail.Read(ctx, slices.Clone(ranges), func(p scan.Part) error {
+		left := &ranges[slices.IndexFunc(ranges, func(r scan.Range) bool { return r.Partition == p.Partition })]
+		if len(p.Records) == 0 {
+			left.From = p.Next
+			return nil
+		}
+		left.From = p.Records[0].Offset
+		return scan.ErrSkipPartition
+	})
 }
 
 // unjoined returns a wait if the sink has never been a member of its group, although one of its topics exists.

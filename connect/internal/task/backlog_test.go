@@ -23,10 +23,12 @@ func TestASinkStandsStillOnlyIfRecordsWait(t *testing.T) {
 		put      func(t *connect.SinkContext, last connect.Mark)
 		paused   bool
 		latest   bool
+		seldom   bool
 		waitsFor string
 	}{
 		"it has all records":      {put: done},
 		"it begins at the end":    {put: done, latest: true},
+		"it fetches seldom":       {put: done, seldom: true},
 		"it is paused":            {put: done, paused: true},
 		"it gathers a file":       {put: (*connect.SinkContext).Hold},
 		"it never stores a batch": {put: func(*connect.SinkContext, connect.Mark) {}, waitsFor: "the connector to store the records that it has taken"},
@@ -50,6 +52,9 @@ func TestASinkStandsStillOnlyIfRecordsWait(t *testing.T) {
 				}
 				write()
 				options := append(c.KafkaOpts(), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.FetchMaxWait(5*time.Second))
+				if row.seldom {
+					options = append(options, kgo.FetchMaxWait(100*time.Second), kgo.FetchMinBytes(1<<20))
+				}
 				if row.latest {
 					options = append(options, task.Reset(kgo.NewOffset().AtEnd())...)
 				}
@@ -75,6 +80,66 @@ func TestASinkStandsStillOnlyIfRecordsWait(t *testing.T) {
 				time.Sleep(time.Second)
 				write()
 				time.Sleep(6 * time.Minute)
+				if got := s.Health.Obstacle(time.Now()).WaitsFor; got != row.waitsFor {
+					t.Errorf("it waits for %q, want %q", got, row.waitsFor)
+				}
+			})
+		})
+	}
+}
+
+// TestOnePartitionOfASinkStandsStill writes to the partition 1 all the time, and twice to the partition 0.
+func TestOnePartitionOfASinkStandsStill(t *testing.T) {
+	for name, row := range map[string]struct {
+		put      func(t *connect.SinkContext, of0 connect.Mark)
+		waitsFor string
+	}{
+		"it has all records":       {put: (*connect.SinkContext).Done},
+		"it gathers a file":        {put: (*connect.SinkContext).Hold},
+		"it never stores a record": {put: func(*connect.SinkContext, connect.Mark) {}, waitsFor: "the connector to store a record of words-0"},
+		"its consumer gets nothing": {waitsFor: "the records that words-0 has", put: func(t *connect.SinkContext, m connect.Mark) {
+			t.Done(m)
+			t.Pause(m.TopicPartition())
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kafkatest.Start(t, kafkatest.InMemory())
+				c.CreateTopic("words", 2)
+				producer := c.Client(kgo.DefaultProduceTopic("words"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+				write := func(partition int32) {
+					if err := producer.ProduceSync(t.Context(), &kgo.Record{Partition: partition}).FirstErr(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				options := append(c.KafkaOpts(), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.FetchMaxWait(5*time.Second))
+				s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Second,
+					Class: connect.Sink{Async: true, Open: func(_ context.Context, _ connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+						return putFunc(func(records []connect.SinkRecord) {
+							for _, r := range records {
+								if r.Mark.TopicPartition().Partition == 0 {
+									row.put(t, r.Mark)
+								} else {
+									t.Done(r.Mark)
+								}
+							}
+						}), nil
+					}},
+					Consumer: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(append(options, more...)...) },
+				}
+				s.FlushInterval = time.Minute
+				ctx, stop := context.WithCancel(t.Context())
+				var running sync.WaitGroup
+				defer running.Wait()
+				defer stop()
+				running.Go(func() { _ = s.Run(ctx, task.NewControl(false)) })
+				for n := range 42 {
+					if n == 0 || n == 3 {
+						write(0)
+					}
+					write(1)
+					time.Sleep(10 * time.Second)
+				}
 				if got := s.Health.Obstacle(time.Now()).WaitsFor; got != row.waitsFor {
 					t.Errorf("it waits for %q, want %q", got, row.waitsFor)
 				}
