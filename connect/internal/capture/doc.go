@@ -7,7 +7,7 @@
 //
 //	decide, without I/O   position.go  runs.go  stream.go  chunk.go  signal.go  listing.go  gap.go
 //	talk to the server    session.go  catalog.go  publication.go  slot.go  trail.go  snapshot.go  follow.go  incremental.go
-//	talk to the user      config.go  probe.go  inspect.go  large.go  identity.go  progress.go  warnings.go  lookout.go
+//	talk to the user      config.go  probe.go  inspect.go  large.go  identity.go  progress.go  warnings.go  lookout.go  vigil.go
 //
 // The task confirms only positions that the worker has stored. So a slot that is ahead of the stored position proves that changes are
 // missing.

@@ -27,6 +27,7 @@ type session struct {
 	most  int // max.batch.size
 	// waiting, if set, keeps the report up to date while the worker takes no batch.
 	waiting func(waited time.Duration)
+	vigil   vigil
 
 	publication *publication
 	listing     listing

@@ -32,12 +32,15 @@ type run struct {
 
 // copyTables does one run. exported is the view of a slot that the session has created, or "".
 func (s *session) copyTables(exported string) error {
+	defer s.vigil.watch(s.ctx, s.host.Retrying)()
+	s.waiting = func(time.Duration) { s.vigil.steps.Add(1) } // the worker says why it takes no batch
 	if exported == "" && !s.midSnapshot {
 		if err := s.awaitWriters(); err != nil {
 			return err
 		}
 	}
 	s.midSnapshot = true
+	s.vigil.awaits(toBegin)
 	v, end, err := s.beginReading(exported, "insert")
 	if err != nil {
 		return err
@@ -60,6 +63,7 @@ func (s *session) copyTables(exported string) error {
 // awaitWriters waits for the transactions that are writing to the tables: see follower.settled.
 func (s *session) awaitWriters() error {
 	for _, j := range s.at.Snapshot {
+		s.vigil.awaits("the end of the transactions that write to " + s.byOID[j.Table].String())
 		open, err := s.writers(j.Table, nil)
 		for ; err == nil && len(open) > 0; open, err = s.writers(j.Table, open) {
 			s.say("waits for %d open transactions before it copies %s", len(open), s.byOID[j.Table])
@@ -173,6 +177,7 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 }
 
 func (r *run) copyTable(from *listed) error {
+	r.vigil.awaits("the database to send rows of " + from.String())
 	j := &r.at.Snapshot[r.done]
 	t, query, err := r.prepare(from, j)
 	if err != nil {
@@ -181,6 +186,7 @@ func (r *run) copyTable(from *listed) error {
 	r.report(r.at.Snapshot[r.done:])
 	rows := r.rows(query, j.After)
 	for rows.NextRow() {
+		r.vigil.steps.Add(1)
 		if err := r.makeRoom(t, j); err != nil {
 			return err // the session closes the connection
 		}
