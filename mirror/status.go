@@ -32,8 +32,9 @@ type Status struct {
 	Away    bool          // Err is that the source does not answer
 	Hidden  []string      // topics that the flow has read and may not see any more; the counts leave them out
 
-	waits    []wait // the first of Records in each partition whose turn it is
-	position int64  // changes when the flow stores progress
+	waits    []wait             // the first of Records in each partition whose turn it is
+	ends     kadm.ListedOffsets // of the source
+	position int64              // changes when the flow stores progress
 }
 
 // Doubt returns why the counts may be too low although the source answers, or nil.
@@ -108,6 +109,7 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 	if s.Gaps, err = r.gaps(ctx, s.Flow, u, stored, starts); err != nil {
 		return err
 	}
+	s.ends = ends
 	behind := map[string][]scan.Range{}
 	ends.Each(func(end kadm.ListedOffset) {
 		start, _ := starts.Lookup(end.Topic, end.Partition)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/amount"
@@ -21,7 +23,7 @@ import (
 const (
 	// lookInterval is the time between two looks at a flow. Each reads what `mirror status` reads.
 	lookInterval, lookTimeout = 30 * time.Second, 25 * time.Second
-	// starvedLooks is for how many looks one partition may stand still while others move. A flow that is far behind reads them in turns.
+	// starvedLooks is for how many looks one partition may stand still while others keep up.
 	starvedLooks = 20
 )
 
@@ -34,7 +36,9 @@ type watchdog struct {
 
 	// Only look uses these.
 	lost   int64
-	waited map[wait]int // looks in a row
+	gaps   map[Gap]bool       // of the last look, without their ends
+	waited map[wait]int       // looks at which the flow had time for the record
+	ends   kadm.ListedOffsets // of the source, at the last look
 }
 
 // wait is a record of the source that the flow copies next.
@@ -145,19 +149,52 @@ func (d *watchdog) judge(s Status, r *finding.Round) {
 		r.See(finding.MirrorStalled, subject, text("waits for a cluster: %v", faults.Explain(s.Err)))
 		return
 	}
+	s.Gaps = d.lasting(s.Gaps)
 	if lost := s.Lost(); lost > d.lost {
 		d.reporter.Board.Event(finding.MirrorLostRecords, subject, text("lacks %s; %v", amount.Of(lost, "offset"), s.Gaps[0]))
 	}
 	d.lost = s.Lost()
-	waited := make(map[wait]int, len(s.waits))
-	for _, w := range s.waits {
-		if waited[w] = d.waited[w] + 1; waited[w] > starvedLooks {
-			r.See(finding.MirrorStalled, subject, text("copies nothing of %s, whose offset %d waits", w.TopicPartition, w.offset))
-		}
+	if w, found := d.starved(s); found {
+		r.See(finding.MirrorStalled, subject, text("copies nothing of %s, whose offset %d waits", w.TopicPartition, w.offset))
 	}
-	d.waited = waited
 	if len(s.waits) > 0 {
 		r.Due(finding.MirrorStalled, subject, s.position,
 			text("copies nothing, and is behind by %s, as in %s", amount.Of(s.Records, "record"), s.waits[0].TopicPartition))
 	}
+}
+
+// lasting returns the gaps that the look before has had too. A flow stores its position a moment after its copies, so records that
+// the source deletes in that moment, as Kafka Streams does, look lost once.
+func (d *watchdog) lasting(gaps []Gap) (lasting []Gap) {
+	before := d.gaps
+	d.gaps = make(map[Gap]bool, len(gaps))
+	for _, g := range gaps {
+		start := g
+		start.Last = 0
+		if d.gaps[start] = true; before[start] {
+			lasting = append(lasting, g)
+		}
+	}
+	return lasting
+}
+
+// starved returns a record that has waited too long. A flow that is behind reads its partitions in turns, which may take very long.
+// So a look counts only if all partitions that move have reached the ends of the look before.
+func (d *watchdog) starved(s Status) (first wait, found bool) {
+	busy := slices.ContainsFunc(s.waits, func(w wait) bool {
+		_, unmoved := d.waited[w]
+		end, _ := d.ends.Lookup(w.Topic, w.Partition)
+		return !unmoved && w.offset < end.Offset
+	})
+	waited := make(map[wait]int, len(s.waits))
+	for _, w := range s.waits {
+		if waited[w] = d.waited[w]; !busy {
+			waited[w]++
+		}
+		if !found && waited[w] > starvedLooks {
+			first, found = w, true
+		}
+	}
+	d.waited, d.ends = waited, s.ends
+	return first, found
 }
