@@ -115,6 +115,10 @@ func (w *diskWatch) look(_ context.Context, r *finding.Round) error {
 			r.Due(finding.DiskWorkStalled, w.subject(d.Path, "work", "retention"), position,
 				"retention stands still in "+w.name(d.Path)+"; it waits for the disk or for a log")
 		}
+		if position, due := d.Scrub(); due {
+			r.Due(finding.DiskWorkStalled, w.subject(d.Path, "work", "scrub"), position,
+				"the scrubber stands still in "+w.name(d.Path)+"; it waits for the disk or for a log")
+		}
 		if position, due := d.Jobs(); due {
 			r.Due(finding.DiskWorkStalled, w.subject(d.Path, "work", "logs"), position,
 				"the creation and deletion of logs stands still in "+w.name(d.Path)+"; it waits for the disk or for a log")

@@ -190,7 +190,7 @@ groups:
         annotations:
           summary: disk.work_stalled on {{ $labels.instance }}
           description: >-
-            Retention, or the creation and deletion of logs, does not advance in a log directory. `millrace doctor` names the subject and the remedy.
+            Retention, the scrubber, or the creation and deletion of logs, does not advance in a log directory. `millrace doctor` names the subject and the remedy.
       - alert: MillraceGroupBehind
         expr: kafka_consumergroup_lag_seconds_max > 600 unless on (job, instance) (millrace_findings{code="group.behind",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.behind",muted="false",severity!="note"} > 0)
         for: 5m

@@ -91,7 +91,7 @@ var (
 		Code:     "disk.work_stalled",
 		Severity: Warning,
 		Delay:    2 * time.Minute,
-		Meaning:  "Retention, or the creation and deletion of logs, does not advance in a log directory.",
+		Meaning:  "Retention, the scrubber, or the creation and deletion of logs, does not advance in a log directory.",
 		Remedy:   "Repair the disk of {dir}. If the disk is well, restart node {node}.",
 	})
 )

@@ -87,7 +87,7 @@ func (a *attempt) compareTables(ctx context.Context) error {
 	if len(a.replicas) < 2 || a.highest(intactOf) <= a.highest(startOf) {
 		return nil
 	}
-	if a.ask.SkipTable && a.all(func(r *replica) bool { return !r.Marked }) {
+	if a.ask.SkipTable {
 		a.leaveOut(kafka.NoNode, "its compacted part costs more than the scrubber may spend")
 		return nil
 	}

@@ -1,6 +1,8 @@
 package compare
 
 import (
+	"slices"
+
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -8,6 +10,7 @@ import (
 // Witness is what another in-sync replica has said about itself.
 type Witness struct {
 	Node  int32
+	Leads bool
 	State verifyproto.State
 	Err   error
 }
@@ -16,7 +19,7 @@ type Witness struct {
 type Recopy struct {
 	verifyproto.RecopyAsk
 	// Marked says that a comparison has named it. InSync says that it is in the ISR.
-	Marked, InSync bool
+	Marked, InSync, Leads bool
 	// Others are all other in-sync replicas. Any of them may become the leader that it copies from.
 	Others []Witness
 	MinISR int
@@ -38,6 +41,13 @@ func (r *Recopy) Check() error {
 			return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "the last comparison has named the replica on node %d, and not this "+
 				"one; copy that one anew first", w.Node)
 		}
+	}
+	// A copy from another replica that was outvoted would give that one the majority.
+	namedSource := slices.IndexFunc(r.Others, func(w Witness) bool { return w.State.Marked && (w.Leads || r.Leads) })
+	unnamed := slices.IndexFunc(r.Others, func(w Witness) bool { return !w.State.Marked })
+	if namedSource >= 0 && unnamed >= 0 {
+		return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "the copy could come from node %d, which the last comparison has named "+
+			"too; make node %d the leader first", r.Others[namedSource].Node, r.Others[unnamed].Node)
 	}
 	if r.InSync && len(r.Others) < r.MinISR && !r.BelowMinISR {
 		return verifyproto.Refuse(kafka.NotEnoughReplicas, "min.insync.replicas is %d, and only %d would stay in sync: the partition would "+

@@ -50,7 +50,8 @@ func (p *Partition) acksEarly() bool {
 	r := p.role.Load()
 	m := p.dir.manager
 	single := r.alone() || r.factor() == 1 && !m.broken(AcksEarlyWhileMoving)
-	return r.leading && !single && !m.leaving.Load() && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.holds.Load())
+	leaves := m.leaving.Load() || p.recopying.Load()
+	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.holds.Load())
 }
 
 // onlyLeaderLeft reports whether a reassignment removes the leader, and every replica that stays is in sync.
@@ -122,6 +123,11 @@ func (p *Partition) handOver(now time.Duration) (asking bool) {
 func (p *Partition) giveUpHandover(h *handover, now time.Duration) {
 	h.holds.Store(false)
 	h.until = now + handoverPatience
+	p.answerHeld()
+}
+
+// answerHeld answers the appends with acks=1 that need not wait any more.
+func (p *Partition) answerHeld() {
 	p.dir.manager.spawn(func() {
 		wake := newWakes()
 		p.collect(wake)

@@ -263,15 +263,15 @@ func (all *links) throttled() map[string]bool {
 // DirWatch is a log directory for a watchdog.
 type DirWatch struct {
 	*logdir.Dir
-	// Retention is retention.Janitor.Progress.
-	Retention func() (position int64, due bool)
+	// Retention is retention.Janitor.Progress, and Scrub is scrub.Scrubber.Progress.
+	Retention, Scrub func() (position int64, due bool)
 }
 
 // WatchDirs returns the log directories, in the order of the configuration. It may be called before Load.
 func (m *Manager) WatchDirs() []DirWatch {
 	dirs := make([]DirWatch, len(m.dirs))
 	for i, d := range m.dirs {
-		dirs[i] = DirWatch{d.Dir, d.janitor.Progress}
+		dirs[i] = DirWatch{d.Dir, d.janitor.Progress, d.scrubber.Progress}
 	}
 	return dirs
 }

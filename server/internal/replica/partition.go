@@ -80,7 +80,7 @@ type Partition struct {
 	// so since the scrubber came by (verify_scrub.go).
 	comparedAt atomic.Int64
 	scrubbed   atomic.Bool
-	// recopying is set while the replica leaves the ISR to be copied anew (recopy.go).
+	// recopying is set while the replica leaves the ISR to be copied anew (recopy.go). acks=1 then waits for the watermark.
 	recopying atomic.Bool
 }
 

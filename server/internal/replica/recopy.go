@@ -13,7 +13,8 @@ import (
 
 // An operator has a replica copied anew. It leaves the ISR as a damaged one does (heal.go), so the controller keeps the last in-sync
 // replica whatever this node believes. Its log is then set aside as when a follower begins anew (cut.go): the replica takes it back if it
-// is elected before it is in sync, and keeps it for a day after that.
+// is elected before it is in sync, and keeps it for a day after that. A leader first takes steps 1 and 2 of handover.go, so no record
+// that it has acknowledged is lost.
 
 const (
 	// recopyPatience bounds a request up to the moment at which the log is set aside. It is below the clients' timeout.
@@ -56,6 +57,7 @@ func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*ver
 	if !p.recopying.CompareAndSwap(false, true) {
 		return nil, verifyproto.Refuse(kafka.ReassignmentInProgress, "another request is setting this replica aside")
 	}
+	defer p.answerHeld()
 	defer p.recopying.Store(false)
 	if err := p.mayRecopy(ctx, ask); err != nil {
 		return nil, err
@@ -87,6 +89,7 @@ func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*ver
 func (p *Partition) mayRecopy(ctx context.Context, ask verifyproto.RecopyAsk) error {
 	m, r := p.dir.manager, p.currentRole()
 	plan := compare.Recopy{RecopyAsk: ask, Marked: m.differs(p.key()), InSync: slices.Contains(r.isr, m.nodeID)}
+	plan.Leads = r.leader == m.nodeID
 	plan.MinISR = r.minISR(p.topic.settings.Load())
 	for _, node := range r.isr {
 		if node == m.nodeID {
@@ -94,7 +97,7 @@ func (p *Partition) mayRecopy(ctx context.Context, ask verifyproto.RecopyAsk) er
 		}
 		question := verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Epoch: r.epoch, State: &verifyproto.StateAsk{}}
 		answer, err := m.askNode(ctx, node, question, ctx.Err)
-		w := compare.Witness{Node: node, Err: err}
+		w := compare.Witness{Node: node, Leads: node == r.leader, Err: err}
 		if answer.State != nil {
 			w.State = *answer.State
 		}
@@ -117,6 +120,7 @@ func (p *Partition) mayRecopy(ctx context.Context, ask verifyproto.RecopyAsk) er
 // leaveISR returns when another replica leads, and this one cannot be elected.
 func (p *Partition) leaveISR(ctx context.Context) error {
 	m, reported := p.dir.manager, int32(-1)
+	acknowledged := p.log.EndOffset() // acks=1 waits for the watermark by now
 	for {
 		part, r := m.image.Load().TopicByID(p.topic.id).Partition(p.index), p.currentRole()
 		if part == nil || r.gone || !part.HasReplica(m.nodeID) {
@@ -128,15 +132,26 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 				return nil
 			}
 		case cureReport:
-			if reported != part.PartitionEpoch {
+			if reported != part.PartitionEpoch && p.hasPassedOn(acknowledged) {
 				reported = part.PartitionEpoch
 				m.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
 			}
 		default:
 			return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "no other replica is in sync any more; this one keeps its log")
 		}
-		if m.sleep(ctx, recopyLook) != nil {
+		switch {
+		case m.sleep(ctx, recopyLook) == nil:
+		case reported < 0 && r.leading:
+			return verifyproto.Refuse(kafka.RequestTimedOut, "its followers did not fetch its last records in time; it keeps its log")
+		default:
 			return verifyproto.Refuse(kafka.RequestTimedOut, "the controller did not take the replica out of the ISR in time; it keeps its log")
 		}
 	}
+}
+
+// hasPassedOn reports whether the ISR has the records before an offset, if this replica leads.
+func (p *Partition) hasPassedOn(offset int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lead == nil || p.isrHas(offset)
 }

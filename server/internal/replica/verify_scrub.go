@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
@@ -19,6 +20,9 @@ import (
 
 // The scrubber that comes to a partition first has its leader compare the replicas. That read is the scrub of each of them, so the
 // other scrubbers pass the partition by, and no byte is read twice. If the comparison is not due or fails, a scrubber reads its own log.
+
+// scrubIdleMost is how long a scrubber that has nothing to read waits for a leader's comparison.
+const scrubIdleMost = time.Hour
 
 // scrubPass is a scrub.Sharing.
 type scrubPass struct {
@@ -111,9 +115,16 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	if r.leading {
 		return p.compare(ctx, ask, new(atomic.Int64))
 	}
+	checked, moved := s.dir.scrubber.Checked(), m.now()
 	answer, err := m.askNode(ctx, r.leader, verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Compare: &ask}, func() error {
 		if now := p.currentRole(); now.gone || now.leader != r.leader {
 			return errors.New("it no longer leads")
+		}
+		if now := s.dir.scrubber.Checked(); now != checked {
+			checked, moved = now, m.now()
+		}
+		if m.now()-moved > scrubIdleMost {
+			return errors.New("its comparison has kept this scrubber waiting for an hour")
 		}
 		return nil
 	})

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/compare"
@@ -477,4 +479,97 @@ func TestARecopyThatTheControllerDoesNotAnswerKeepsTheLog(t *testing.T) {
 		check(t, "it takes the request back", assigned(), dir1.ID)
 		check(t, "its log", n.stored("t", 0), []string{"1"})
 	})
+}
+
+func TestALeaderThatIsCopiedAnewFirstPassesOnWhatItHasAcknowledged(t *testing.T) {
+	withTrio(t, nil, nil, func(c *trio) {
+		c.lead(1, 2, 3)
+		n := c.nodes[1]
+		check(t, "acks=1 before", n.append("t", 0, 1, "only here").Err, nil)
+		failed := make(chan error, 1)
+		go func() {
+			_, err := n.m.Recopy(c.t.Context(), idT, 0, verifyproto.RecopyAsk{})
+			failed <- err
+		}()
+		synctest.Wait()
+		meanwhile := n.appendAsync("t", 0, 1, scripted("=2", 0))
+		time.Sleep(time.Second)
+		n.cluster.mu.Lock()
+		check(t, "it asks to leave the ISR", n.cluster.assigned[kafka.TopicIDPartition{TopicID: idT}] == kafka.LostDirectory, false)
+		n.cluster.mu.Unlock()
+		check(t, "answers to acks=1 meanwhile", len(meanwhile), 0)
+		check(t, "the error", kafka.CodeOf(<-failed), kafka.RequestTimedOut)
+		check(t, "acks=1 afterwards", (<-meanwhile).Err, nil)
+	})
+}
+
+func TestNoReplicaIsCopiedFromOneThatWasOutvoted(t *testing.T) {
+	withTrio(t, nil, nil, func(c *trio) {
+		each("a=X b=2", "a=1 b=X", "a=1 b=2")(c)
+		check(t, "the result", summed(c.verify(verifyproto.CompareAsk{})), "differs: 1 batch@0, 2 batch@1")
+		for _, id := range []int32{1, 2} {
+			_, err := c.nodes[id].m.Recopy(c.t.Context(), idT, 0, verifyproto.RecopyAsk{})
+			check(t, fmt.Sprint("node ", id, ": ", err), strings.Contains(fmt.Sprint(err), "make node 3 the leader"), true)
+		}
+	})
+}
+
+func TestAPausedCleanerIsNoBacklog(t *testing.T) {
+	withTrio(t, nil, compacting, func(c *trio) {
+		c.writeAll("a=1 a=2 | b=1")
+		p := c.at(2)
+		p.tellState(&verifyproto.StateAsk{Pause: 1})
+		c.clean(2)
+		check(t, "the backlog", len(p.dir.manager.CompactionBacklog()), 0)
+		p.tellState(&verifyproto.StateAsk{Resume: 1})
+		check(t, "the backlog after the pause", len(p.dir.manager.CompactionBacklog()), 1)
+	})
+}
+
+func TestAReplicaThatDiffersDoesNotLiftTheAllowance(t *testing.T) {
+	withTrio(t, scrubbing, compacting, func(c *trio) {
+		each("a=1 a=2 | b=1", "a=1 a=X | b=1", "a=1 a=2 | b=1")(c)
+		c.clean(1)
+		check(t, "the result", summed(c.verify(verifyproto.CompareAsk{})), "differs: 2 key@1 a")
+		for id := range c.nodes {
+			c.at(id).comparedAt.Store(0)
+		}
+		check(t, "without the table", summed(c.verify(verifyproto.CompareAsk{Background: true, SkipTable: true})), "incomplete: without -1")
+		check(t, "it is remembered", len(c.nodes[2].m.Differences()), 1)
+	})
+}
+
+func TestAScrubberDoesNotWaitForALeaderForEver(t *testing.T) {
+	withTrio(t, scrubbing, nil, func(c *trio) {
+		c.writeAll("a=1")
+		c.lead(1, 2, 3)
+		done, _ := c.nodes[1].m.verifier.takeTurn(c.t.Context(), c.at(1)) // as a comparison that hangs
+		defer done()
+		time.Sleep(90 * time.Minute)
+		check(t, "its own log is scrubbed", c.nodes[2].m.Dirs()[0].Scrubbed, c.at(2).log.Size())
+		check(t, "left out", len(c.nodes[2].m.Uncompared()), 1)
+	})
+}
+
+func TestAScrubIsDueUnlessItWaitsForItsRate(t *testing.T) {
+	withTrio(t, nil, nil, func(c *trio) {
+		c.writeAll("a=1 b=2")
+		p, watch := c.at(1), c.nodes[1].m.WatchDirs()[0]
+		var seen []string
+		look := func() {
+			position, due := watch.Scrub()
+			seen = append(seen, fmt.Sprint(position, due))
+		}
+		look()
+		check(t, "the scrub", p.dir.scrubber.Check(c.t.Context(), p.disk, limiterFunc(look), func(*record.Header) { look() }), nil)
+		look()
+		check(t, "positions", seen, []string{"0 false", "1 false", "1 true", "2 false", "2 true", "2 false"})
+	})
+}
+
+type limiterFunc func()
+
+func (f limiterFunc) Wait(context.Context, int) error {
+	f()
+	return nil
 }

@@ -13,7 +13,7 @@ import (
 // components are the parts of the product that work for as long as their process runs. Each has a row that stalls it.
 var components = []string{
 	"start", "quorum", "metadata", "balancer", // of a node
-	"disk", "disk work", "leader", "follower", "cleaner", "uploader", "link", "coordinator", "dead letters", // of a broker
+	"disk", "disk work", "leader", "follower", "cleaner", "scrubber", "uploader", "link", "coordinator", "dead letters", // of a broker
 	"backup", "mirror", "connector", "capture", "registry", // services
 }
 
@@ -39,7 +39,7 @@ var partsOfANode = map[string][]string{
 	"the metadata loader":             {"metadata"},
 	"the controller":                  {"balancer"},
 	"the broker":                      {"start", "metadata"},
-	"the logs":                        {"disk", "disk work", "leader", "follower", "cleaner"},
+	"the logs":                        {"disk", "disk work", "leader", "follower", "cleaner", "scrubber"},
 	"object storage":                  {"uploader"},
 	"the links":                       {"link"},
 	"the coordinator of groups":       {"coordinator"},

@@ -212,6 +212,16 @@ func init() {
 			s.byHand("repair the disk", s.disk(1).Repair)
 		},
 		waits: 30 * time.Second, // until the first pass
+	}, scenario{
+		code: finding.DiskWorkStalled, name: "the scrubber", stalls: "scrubber", properties: scrubsOften, waits: 10 * time.Second,
+		play: func(s *scene) {
+			s.shortenDelay()
+			s.cluster.CreateTopic("orders", 1)
+			s.produce("orders", 10)
+			s.disk(1).Stall(server.DiskReads, "/data/orders-0/*.log")
+			s.seeSaying("node/1/dir/%2Fdata/work/scrub", "the scrubber stands still")
+			s.byHand("repair the disk", s.disk(1).Repair)
+		},
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 type Backlog struct {
 	Partition kafka.TopicPartition
 	// Running is true while a thread has the log, and Due if the last scan has found that it needs one. Both are false while
-	// the threads wait for log.cleaner.io.max.bytes.per.second.
+	// the threads wait for log.cleaner.io.max.bytes.per.second. A log that is paused is not due.
 	Running, Due bool
 	// Position changes while the log's pass advances or, for a log that waits, while any pass does.
 	Position int64
@@ -39,6 +39,9 @@ func (c *Cleaner) Backlog() (all []Backlog) {
 		}
 		if b.Running {
 			b.Position = j.moved.Load()
+		}
+		if b.Due && j.paused() {
+			b.Due = false
 		}
 		if throttled {
 			b.Running, b.Due = false, false

@@ -27,6 +27,8 @@ type Scrubber struct {
 	share    func([]*logdir.Log) Sharing
 	// damages and unread count the checks that have found damage, and those that the disk has failed.
 	damages, unread atomic.Int64
+	// reading counts the checks that do not wait for their limiter, and batches what all checks have come to.
+	reading, batches atomic.Int64
 }
 
 // Sharing lets a pass share its reads with comparisons of replicas.
@@ -74,6 +76,24 @@ func (s *Scrubber) Wait(ctx context.Context, n int) error {
 	return s.throttle.Wait(ctx, n)
 }
 
+// Progress returns a position that changes while checks advance. They are due unless all wait for their rates.
+func (s *Scrubber) Progress() (position int64, due bool) {
+	return s.batches.Load(), s.reading.Load() > 0
+}
+
+// watched is the limiter of a check, and keeps Progress.
+type watched struct {
+	scrubber *Scrubber
+	limiter  commitlog.Limiter
+}
+
+func (w watched) Wait(ctx context.Context, n int) error {
+	w.scrubber.batches.Add(1)
+	w.scrubber.reading.Add(-1)
+	defer w.scrubber.reading.Add(1)
+	return w.limiter.Wait(ctx, n)
+}
+
 // Pass checks every log once.
 func (s *Scrubber) Pass() {
 	d, log := s.dir, s.dir.Logger()
@@ -106,7 +126,9 @@ func (s *Scrubber) Pass() {
 // Check scrubs one log, reports what it finds, and returns the error of commitlog.Log.ScrubEach.
 func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.Limiter, visit func(*record.Header)) error {
 	d, log := s.dir, s.dir.Logger()
-	err := l.Records().ScrubEach(ctx, limiter, visit)
+	s.reading.Add(1)
+	err := l.Records().ScrubEach(ctx, watched{s, limiter}, visit)
+	s.reading.Add(-1)
 	switch {
 	case err == nil, errors.Is(err, context.Canceled), l.Removed():
 	case vfs.IsOutOfFiles(err): // the next pass reads it
