@@ -42,8 +42,8 @@ const (
 	Unused
 )
 
-// Since judges the use from a time on.
-func (t *Topic) Since(from time.Time) Verdict {
+// since judges the use from a time on.
+func (t *Topic) since(from time.Time) Verdict {
 	happened := func(e *Event) bool { return e != nil && !e.Time.Before(from) }
 	switch {
 	case happened(t.LastWrite) || happened(t.LastRead):
@@ -58,6 +58,15 @@ func (t *Topic) Since(from time.Time) Verdict {
 
 // Topics returns the last use of topics by their names. It asks the brokers that have replicas of them.
 func Topics(ctx context.Context, client *kgo.Client, topics ...kadm.TopicDetail) (map[string]*Topic, error) {
+	all, err := askHolders(ctx, client, topics, wire.DescribeClusterRequest{})
+	if err != nil {
+		return nil, err
+	}
+	return all.topics(topics), nil
+}
+
+// askHolders adds the question about topics to a request, and sends it to the brokers with their replicas.
+func askHolders(ctx context.Context, client *kgo.Client, topics []kadm.TopicDetail, request wire.DescribeClusterRequest) (answers, error) {
 	ids, holders := make([]kafka.TopicID, len(topics)), map[int32]bool{}
 	for i, t := range topics {
 		ids[i] = kafka.TopicID(t.ID)
@@ -65,12 +74,8 @@ func Topics(ctx context.Context, client *kgo.Client, topics ...kadm.TopicDetail)
 			holders[broker] = true
 		}
 	}
-	request := wire.DescribeClusterRequest{Usage: &wire.DescribeClusterRequestUsage{TopicIDs: ids}}
-	all, err := ask(ctx, client, func(broker int32) bool { return holders[broker] }, request)
-	if err != nil {
-		return nil, err
-	}
-	return all.topics(topics), nil
+	request.Usage = &wire.DescribeClusterRequestUsage{TopicIDs: ids}
+	return ask(ctx, client, func(broker int32) bool { return holders[broker] }, request)
 }
 
 func holdersOf(t kadm.TopicDetail) []int32 {

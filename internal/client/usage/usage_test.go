@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -94,12 +96,44 @@ func TestATopicIsUnusedOnlyIfEveryReplicaKnowsIt(t *testing.T) {
 		"no right":              {answers{1: {Response: denied}, 2: {Response: denied}}, NotKnown, "it needs Describe on the cluster"},
 	} {
 		got := test.all.topics([]kadm.TopicDetail{detail})["t"]
-		if got.Since(at(100)) != test.verdict || !strings.HasPrefix(got.Unknown, test.unknown) || (got.KnownSince == nil) != (test.unknown != "") {
-			t.Errorf("%s: verdict %d of %+v", name, got.Since(at(100)), got)
+		if got.since(at(100)) != test.verdict || !strings.HasPrefix(got.Unknown, test.unknown) || (got.KnownSince == nil) != (test.unknown != "") {
+			t.Errorf("%s: verdict %d of %+v", name, got.since(at(100)), got)
 		}
 	}
 	stale := answers{1: {Response: has(report{SinceMs: 10, WrittenMs: 50})}, 2: {Response: has(report{SinceMs: 60})}}
 	if got := stale.topics([]kadm.TopicDetail{detail})["t"]; got.LastWrite != nil {
 		t.Errorf("%v is called the last write, although broker 2 does not know the time after it", got.LastWrite)
+	}
+}
+
+func TestAWrongClockMakesNoTopicUnused(t *testing.T) {
+	const minute, day = 60_000, 86_400_000
+	detail := kadm.TopicDetail{Topic: "t", Partitions: kadm.PartitionDetails{0: {Replicas: []int32{1, 2}}}}
+	broker := func(clock, watches, idle int64) *moves.Description {
+		r := withClients(wire.DescribeClusterResponseCensus{Clients: []wire.DescribeClusterResponseClients{{LastMs: 2000}, {LastMs: clock}}})
+		report := wire.DescribeClusterResponseUsedTopics{SinceMs: clock - watches}
+		if idle < watches {
+			report.WrittenMs = clock - idle
+		}
+		r.Usage = &wire.DescribeClusterResponseUsage{UsedTopics: []wire.DescribeClusterResponseUsedTopics{report}}
+		return &moves.Description{Response: r}
+	}
+	quiet := broker(10*day, 5*day, 5*day)
+	for name, test := range map[string]struct {
+		first   *moves.Description
+		caller  int64
+		verdict Verdict // about an hour
+	}{
+		"idle":                        {broker(10*day, 5*day, 61*minute), 10 * day, Unused},
+		"idle, the caller is ahead":   {broker(10*day, 5*day, 61*minute), 11 * day, Unused},
+		"busy, the caller is ahead":   {broker(10*day, 5*day, minute), 11 * day, Used},
+		"busy, the broker is behind":  {broker(9*day, 5*day, minute), 10 * day, Used},
+		"new, the caller is ahead":    {broker(10*day, minute, minute), 11 * day, NotKnown},
+		"busy, the broker is in 1970": {broker(day, 2*minute, minute), 10 * day, NotKnown},
+	} {
+		got := answers{1: test.first, 2: quiet}.judge([]kadm.TopicDetail{detail}, time.Hour, at(test.caller))["t"]
+		if got.Verdict != test.verdict {
+			t.Errorf("%s: verdict %d of %+v", name, got.Verdict, got.Topic)
+		}
 	}
 }

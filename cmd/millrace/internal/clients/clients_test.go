@@ -252,7 +252,8 @@ func TestShareGroupsRead(t *testing.T) {
 
 func TestATopicThatIsNeededWithoutRequestsIsNotUnused(t *testing.T) {
 	s := shell{t, kafkatest.Start(t)}
-	for _, name := range []string{"paused", "shop-totals-changelog", "_schemas", "connect-configs", "jobs", "dlq.jobs", "gone-totals-changelog"} {
+	for _, name := range []string{"paused", "shop-totals-changelog", "_schemas", "connect-configs", "jobs", "dlq.jobs", "gone-totals-changelog",
+		"shop-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic"} {
 		s.cluster.CreateTopic(name, 1)
 	}
 	s.must(configs.Editor{To: s.cluster.Client(), Kind: configs.Group}.Alter(t.Context(), "workers",
@@ -269,6 +270,17 @@ func TestATopicThatIsNeededWithoutRequestsIsNotUnused(t *testing.T) {
 	time.Sleep(time.Second) // the time of --unused
 	s.says("topic list --internal --unused 1s", "^gone-totals-changelog ", "!^paused ", "!^shop-", "!^_", "!^connect-", "!^jobs ", "!^dlq", "still needed")
 	s.says("topic list --unused 1s --ignore-polls", "^paused ", "!^shop-", "!^_", "!^connect-", "!^dlq")
+}
+
+// A worker of Connect reads its topics at its start, and then only polls them.
+func TestACompactedTopicWithAConsumerIsNotUnused(t *testing.T) {
+	inBubble(t, func(s shell) {
+		s.cluster.CreateTopic("my_connect_configs", 1, "cleanup.policy", "compact")
+		s.cluster.CreateTopic("old-table", 1, "cleanup.policy", "compact")
+		s.cluster.CreateTopic("quiet", 1)
+		s.read(s.cluster.Client(kgo.ConsumeTopics("my_connect_configs", "quiet"), kgo.FetchMaxWait(time.Second)), 20*time.Second)
+		s.says("topic list --unused 10s --ignore-polls", "^quiet ", "^old-table ", "!^my_connect", "my_connect_configs: it is compacted")
+	})
 }
 
 func TestTheCopyOfALinkIsNotUnused(t *testing.T) {

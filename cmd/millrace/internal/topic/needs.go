@@ -24,11 +24,13 @@ type needs struct {
 	why map[string]string
 	// subscribed has the topics of the members of groups. A member that has paused a topic does not poll it.
 	subscribed map[string]bool
+	// compacted has the topics that may be the state of a program, which reads them at its start and then only polls them.
+	compacted map[string]bool
 }
 
 // needsOf looks at some topics. It returns an error if it cannot see all that may depend on them.
 func needsOf(ctx context.Context, from *kgo.Client, topics []string) (needs, error) {
-	n := needs{why: map[string]string{}, subscribed: map[string]bool{}}
+	n := needs{why: map[string]string{}, subscribed: map[string]bool{}, compacted: map[string]bool{}}
 	if len(topics) == 0 {
 		return n, nil
 	}
@@ -46,7 +48,12 @@ func needsOf(ctx context.Context, from *kgo.Client, topics []string) (needs, err
 	if err != nil {
 		return n, err
 	}
+	policies, err := settingOf(ctx, from, configs.Query{Kind: configs.Topic, Keys: []string{"cleanup.policy"}}, topics)
+	if err != nil {
+		return n, err
+	}
 	for _, topic := range topics {
+		n.compacted[topic] = strings.Contains(policies[topic], "compact")
 		switch {
 		case links[topic] != "":
 			n.why[topic] = "the link " + command.Printable(links[topic]) + " copies into it"
@@ -88,7 +95,11 @@ func (n needs) addGroup(g *groups.Group, topics []string) {
 // namedAsStateOf reports whether Kafka Streams would give the name to a topic of an application. A classic group does not list those.
 func namedAsStateOf(application, topic string) bool {
 	rest, found := strings.CutPrefix(topic, application)
-	return found && strings.HasPrefix(rest, "-") && (strings.HasSuffix(rest, "-changelog") || strings.HasSuffix(rest, "-repartition"))
+	if !found || !strings.HasPrefix(rest, "-") {
+		return false
+	}
+	ofJoin := strings.Contains(strings.ToLower(rest), "-subscription-") && strings.HasSuffix(rest, "-topic") // by a foreign key
+	return ofJoin || strings.HasSuffix(rest, "-changelog") || strings.HasSuffix(rest, "-repartition")
 }
 
 func (n needs) addDeadLetters(ctx context.Context, from *kgo.Client, live []*groups.Group) error {

@@ -71,14 +71,13 @@ func (u *unusedFlags) check(cmd *cobra.Command) (err error) {
 
 // filter returns the topics that are known to be unused, and notes about those that may be.
 func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []kadm.TopicDetail) (unused []kadm.TopicDetail, notes []string, _ error) {
-	since := time.Now().Add(-u.idle)
-	all, err := usage.Topics(cmd.Context(), c.Client, topics...)
+	all, err := usage.Judge(cmd.Context(), c.Client, u.idle, topics...)
 	if err != nil {
 		return nil, nil, err
 	}
 	var quiet []string
 	for _, d := range topics {
-		if verdict := all[d.Topic].Since(since); verdict == usage.Unused || verdict == usage.OnlyPolled {
+		if verdict := all[d.Topic].Verdict; verdict == usage.Unused || verdict == usage.OnlyPolled {
 			quiet = append(quiet, d.Topic)
 		}
 	}
@@ -97,9 +96,10 @@ func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []ka
 		} else {
 			failure = t.Unknown
 		}
-		switch verdict := t.Since(since); {
-		case verdict == usage.Used:
-		case verdict == usage.NotKnown:
+		awaited := t.Verdict == usage.OnlyPolled || needs.subscribed[d.Topic]
+		switch {
+		case t.Verdict == usage.Used:
+		case t.Verdict == usage.NotKnown:
 			unknown++
 			why = d.Topic + ": " + t.Unknown
 			if t.KnownSince != nil {
@@ -108,7 +108,10 @@ func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []ka
 		case needs.why[d.Topic] != "":
 			needed++
 			need = d.Topic + ": " + needs.why[d.Topic]
-		case !u.ignorePolls && (verdict == usage.OnlyPolled || needs.subscribed[d.Topic]):
+		case awaited && needs.compacted[d.Topic]:
+			needed++
+			need = d.Topic + ": it is compacted, so the consumer that waits for it may keep its state there"
+		case awaited && !u.ignorePolls:
 			polled++
 		default:
 			unused = append(unused, d)
