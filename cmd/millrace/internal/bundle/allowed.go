@@ -44,10 +44,10 @@ var allowedTexts = setOf(strings.Fields(`
 
 // allowedSentences are the codes whose sentence is made of names, numbers and the errors of a node's own disks and sockets. The others
 // may quote a connector, another system or a line of the log, and those may quote a record. Those about a group that is stuck or
-// behind quote a client id.
+// behind quote a client id, and a coordinator that cannot load its log may quote the key of a record.
 var allowedSentences = setOf(
 	finding.NodeDown, finding.NodeUnreachable, finding.NodeAddressShared, finding.NodeStartStalled, finding.NodeMetadataStalled,
-	finding.NodeMemoryUsedUp, finding.ClusterMixedReleases, finding.ServiceSilent, finding.CoordinatorStalled,
+	finding.NodeMemoryUsedUp, finding.ClusterMixedReleases, finding.ServiceSilent,
 	finding.QuorumNoLeader, finding.QuorumVoterLost, finding.QuorumNoMargin, finding.BalanceBlocked, finding.BalanceOff,
 	finding.PartitionNoLeader, finding.PartitionBelowMinISR, finding.PartitionUnderReplicated, finding.PartitionUncleanElection,
 	finding.PartitionStalled, finding.PartitionCompactionStalled, finding.PartitionCompactionLate, finding.PartitionTransactionHangs,

@@ -21,6 +21,7 @@ func TestOnlyListedTextsPass(t *testing.T) {
 			{Code: finding.NodeErrorLogged, Severity: finding.Warning, Text: "PLANTED"},
 			{Code: finding.GroupStuck, Severity: finding.Warning, Text: "The client PLANTED at 10.0.0.1 has committed nothing"},
 			{Code: finding.GroupBehind, Severity: finding.Warning, Text: "The client PLANTED at 10.0.0.1 has committed nothing"},
+			{Code: finding.CoordinatorStalled, Severity: finding.Error, Text: `record at offset 7: the transactional id "PLANTED": unknown transaction state 9`},
 			{Code: "of.a_later_release", Severity: finding.Warning, Text: "PLANTED"},
 			{Code: finding.ServiceSilent, Severity: finding.Error, Subject: finding.Subject("service", "backup/"+location), Text: "SHOWN " + location},
 		},
