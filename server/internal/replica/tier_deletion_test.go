@@ -70,6 +70,27 @@ func TestALateDeletionSparesATopicThatIsTieredAgain(t *testing.T) {
 	})
 }
 
+// In the next period, epochs below the start would say that object storage has those records (tier/trimmed.go).
+func TestALogForgetsTheEpochsBelowItsStartWhenTieringEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := tieredNode(t, vfs.NewMem(), tier.NewMemory(), nil)
+		defer n.close()
+		n.apply(topicRecords("t", idT, 1, tieredSettings...)...)
+		n.fill("t", 0, 20)
+		n.copied("t")
+		log := n.partition("t").log
+		hasPast := func() bool {
+			history, err := log.History()
+			check(t, "reading the epochs", err, nil)
+			return history[0].Start < log.StartOffset()
+		}
+		n.apply(settingsOfT("retention.ms", "3600000")...)
+		check(t, "a past after another change", hasPast(), true)
+		n.apply(settingsOfT("remote.log.delete.on.disable", "true", "remote.storage.enable", "false")...)
+		check(t, "a past without tiering", hasPast(), false)
+	})
+}
+
 // A leader learns of a lost segment from the first read of it.
 func TestALeaderReportsAHoleUntilItsRecordsAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
