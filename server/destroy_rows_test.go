@@ -120,6 +120,7 @@ var destructions = map[string]destruction{
 	"retention.Janitor.DeleteDue": {noRecords, "only what a caller of Discard has given up"},
 
 	"replica.NoteMissingMetadata":      {noRecords, "an empty file"},
+	"server.Server.withdrawNotes":      {noRecords, "an empty file"},
 	"replica.logDir.watchHistory":      {noRecords, "an empty file"},
 	"replica.Manager.deleteLog":        {itsCallers, "deletes the log of a replica"},
 	"replica.Manager.remove":           {itsCallers, "deletes a replica"},

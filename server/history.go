@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -59,9 +60,23 @@ func (s *Server) noteMissingMetadata(n *node) error {
 	if err != nil || !blank {
 		return err
 	}
-	marked, err := replica.NoteMissingMetadata(s.fs, n.dirs.logs)
-	if marked {
+	made, err := replica.NoteMissingMetadata(s.fs, n.dirs.logs)
+	if len(made) > 0 {
+		s.onClose("the note that the metadata is missing", func(context.Context) error { return s.withdrawNotes(made) })
 		s.log.Warn("this node has logs of partitions and no metadata; each replica is compared with its leader before it counts as in sync")
+	}
+	return err
+}
+
+// withdrawNotes removes the files of noteMissingMetadata if the node ends without any metadata. The next start may find the node's own,
+// as after a wrong metadata.log.dir. If it does not, it writes them again.
+func (s *Server) withdrawNotes(files []string) error {
+	blank, err := quorum.Blank(s.fs, s.cfg.MetadataLogDir)
+	if err != nil || !blank {
+		return err
+	}
+	for _, file := range files {
+		err = errors.Join(err, s.fs.Remove(file))
 	}
 	return err
 }

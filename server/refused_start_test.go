@@ -33,6 +33,8 @@ func TestARefusedStartChangesNoFile(t *testing.T) {
 		}
 		return disk
 	}
+	withLog := disk(withID, "")
+	withLog.MkdirAll("/data/t-0", 0o755)
 	for _, c := range []struct {
 		disk       *vfs.Mem
 		dirs, says string
@@ -45,6 +47,7 @@ func TestARefusedStartChangesNoFile(t *testing.T) {
 		{disk(withoutID, "version=1\nnode.id=2\ncluster.id=c\n"), "/data,/b,/c", "belongs to node 2"},
 		{disk(withID, withID), "/data,/b,/c", "a copy of the other"},
 		{disk(withoutID, ""), "/data", "no snapshot"},
+		{withLog, "/data", "no snapshot"},
 		{withFeature("millrace.version", 99), "/data", "millrace.version 99 is newer than"},
 		{withFeature("group.version", 2), "/data", "the release that the rest of the cluster runs"},
 		{withFeature("future.version", 1), "/data", "a feature that this version does not know"},

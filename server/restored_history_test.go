@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -164,6 +165,79 @@ func TestABrokerWithoutMetadataKeepsALogThatAgrees(t *testing.T) {
 		readWhole(t, c.Cluster, "t", c.written)
 		if logs := c.files(disk, "t-0"); len(logs) != 1 {
 			t.Errorf("the broker has %v", logs)
+		}
+	})
+}
+
+// A start does not find the metadata, as with a wrong metadata.log.dir, and ends before it has any other. The next start finds it.
+func TestABrokerThatFindsItsMetadataAgainVouchesForItsLogs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const metadata = "/data/__cluster_metadata-0"
+		c := newReplicaPair(t, "2")
+		c.write(10)
+		disk, elsewhere := c.Node(2).Files(), vfs.NewMem()
+		for _, id := range []int{1, 2, 3} {
+			c.StopNode(id)
+		}
+		copyDir(t, disk, elsewhere, metadata)
+		if err := disk.RemoveAll(metadata); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := c.LaunchNode(2)(ctx); err == nil {
+			t.Fatal("the broker has started without a controller")
+		}
+		if err := disk.RemoveAll(metadata); err != nil {
+			t.Fatal(err)
+		}
+		copyDir(t, elsewhere, disk, metadata)
+		c.StartNode(3)
+		c.StartNode(2)
+		time.Sleep(5 * time.Second)
+		if leader := partition(t, c.Client(), "t").Leader; leader != 2 {
+			t.Errorf("the leader is %d", leader)
+		}
+	})
+}
+
+// Each replica of a broker without metadata comes back in sync, although nobody writes.
+func TestIdleLogsOfEveryKindPassTheComparison(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newReplicaPair(t, "1", kafkatest.Property("replica.fetch.max.bytes", "1000"))
+		topics := map[string][]string{"empty": nil, "deleted": nil, "large": nil, "larger": nil, "compacted": {"cleanup.policy", "compact"}}
+		client := c.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+		for name, settings := range topics {
+			c.CreateTopic(name, 1, settings...)
+			if name == "empty" {
+				continue
+			}
+			r := &kgo.Record{Topic: name, Key: []byte("k"), Value: make([]byte, 1000*len(name))}
+			if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		disk := c.Node(2).Files()
+		c.StopNode(2)
+		var before kadm.Offsets
+		before.AddOffset("deleted", 0, 1, -1)
+		if deleted, err := kadm.NewClient(c.Client()).DeleteRecords(t.Context(), before); errors.Join(err, deleted.Error()) != nil {
+			t.Fatal(deleted, err)
+		}
+		if err := disk.RemoveAll("/data/__cluster_metadata-0"); err != nil {
+			t.Fatal(err)
+		}
+		c.StartNode(2)
+		time.Sleep(20 * time.Second)
+		for name := range topics {
+			if isr, logs := partition(t, c.Client(), name).ISR, c.files(disk, name+"-0"); len(isr) != 2 || len(logs) != 1 {
+				t.Errorf("%s has the ISR %v and the logs %v", name, isr, logs)
+			}
+		}
+		if left := c.files(disk, "uncompared"); len(left) > 0 {
+			t.Errorf("%v stays", left)
 		}
 	})
 }

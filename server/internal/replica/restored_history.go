@@ -39,9 +39,9 @@ type history struct {
 	uncompared atomic.Bool
 }
 
-// NoteMissingMetadata marks the directories that have logs, and reports whether there is one. A node calls it before it gets metadata
-// in the place of none.
-func NoteMissingMetadata(fsys vfs.FS, dirs []Dir) (marked bool, err error) {
+// NoteMissingMetadata marks the directories that have logs, and returns the files that are new, also with an error. A node calls it
+// before it gets metadata in the place of none.
+func NoteMissingMetadata(fsys vfs.FS, dirs []Dir) (made []string, err error) {
 	isLog := func(e fs.DirEntry) bool {
 		tp, ok := commitlog.ParseDirName(e.Name())
 		return ok && e.IsDir() && tp.Topic != kafka.MetadataTopic
@@ -51,12 +51,16 @@ func NoteMissingMetadata(fsys vfs.FS, dirs []Dir) (marked bool, err error) {
 		if !slices.ContainsFunc(entries, isLog) {
 			continue
 		}
-		if err := vfs.WriteFileAtomic(fsys, path.Join(d.Path, unregisteredFile), nil); err != nil {
-			return false, fmt.Errorf("note that the logs in %s have lost their metadata: %w", d.Path, err)
+		file := path.Join(d.Path, unregisteredFile)
+		_, before := fsys.Stat(file)
+		if err := vfs.WriteFileAtomic(fsys, file, nil); err != nil {
+			return made, fmt.Errorf("note that the logs in %s have lost their metadata: %w", d.Path, err)
 		}
-		marked = true
+		if errors.Is(before, fs.ErrNotExist) {
+			made = append(made, file)
+		}
 	}
-	return marked, nil
+	return made, nil
 }
 
 // hasFile reports whether the directory has a file, or cannot say.
