@@ -46,8 +46,8 @@ func (s *Server) connect(n *node) error {
 		return nil
 	})
 	type enter = func(context.Context, net.Conn, peer.Endpoint) (net.Conn, time.Time, error)
-	pool := func(enter enter, locate func(node int32) (peer.Endpoint, bool)) *peer.Pool {
-		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: s.network, Locate: locate, Enter: enter, Lend: n.budget.Lend, Log: s.log})
+	pool := func(over peer.Network, enter enter, locate func(node int32) (peer.Endpoint, bool)) *peer.Pool {
+		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: over, Locate: locate, Enter: enter, Lend: n.budget.Lend, Log: s.log})
 		s.onClose("the connections to other nodes", func(context.Context) error {
 			p.Close()
 			return nil
@@ -55,8 +55,8 @@ func (s *Server) connect(n *node) error {
 		return p
 	}
 	n.others = newControllers(s)
-	n.controllers = pool(toControllers, n.others.at)
-	n.brokers = pool(toBrokers, func(id int32) (peer.Endpoint, bool) {
+	n.controllers = pool(s.network, toControllers, n.others.at)
+	n.brokers = pool(s.brokerNetwork(n), toBrokers, func(id int32) (peer.Endpoint, bool) {
 		b := n.loader.Image().Broker(id)
 		if b == nil {
 			return peer.Endpoint{}, false
@@ -69,6 +69,36 @@ func (s *Server) connect(n *node) error {
 	})
 	n.remotes.Call = n.brokers.Call
 	return nil
+}
+
+// ownAddressPatience is how long the only broker tries its advertised address.
+const ownAddressPatience = time.Second
+
+// brokerNetwork reaches the brokers, this one included: it writes dead letters and decisions as a client. It reaches itself inside the
+// process if it has no sockets, or if it is the only broker and its advertised address does not answer, as behind a container's mapped port.
+func (s *Server) brokerNetwork(n *node) peer.Network {
+	if s.network != nil || !s.cfg.Broker {
+		return s.network
+	}
+	return network(func(ctx context.Context, address string) (net.Conn, error) {
+		image := n.loader.Image()
+		own := false
+		if b := image.Broker(s.cfg.NodeID); b != nil {
+			e, ok := b.Endpoint(s.cfg.InterBroker)
+			own = ok && address == peer.Endpoint{Host: e.Host, Port: int(e.Port)}.String()
+		}
+		var tcp net.Dialer
+		if !own || !s.noSockets && image.NumBrokers() > 1 {
+			return tcp.DialContext(ctx, "tcp", address)
+		}
+		if !s.noSockets {
+			tcp.Timeout = ownAddressPatience
+			if conn, err := tcp.DialContext(ctx, "tcp", address); err == nil {
+				return conn, nil
+			}
+		}
+		return s.Dial(ctx, s.cfg.InterBroker)
+	})
 }
 
 // reach is controller.Options.Reach.
