@@ -37,7 +37,7 @@ func (s *Server) startTier(n *node) (*tier.Tier, error) {
 	t := tier.New(tier.Options{
 		Store: tier.Metered(store), Prefix: settings.Prefix, ClusterID: s.clusterID, CacheBytes: settings.CacheBytes, Limits: settings.Limits,
 		Log:    s.log,
-		Stored: location.note,
+		Stored: location.note, StartGuessed: s.noteGuessedStart,
 	})
 	n.limitTier(t) // what was set while it ran holds from the start on
 	s.onClose("object storage", func(context.Context) error { return t.Close() })

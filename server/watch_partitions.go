@@ -130,3 +130,9 @@ func (s *Server) noteCut(c replica.Cut) {
 	s.board.Event(finding.ReplicaRecordsCut, s.node.replicaSubject(c.Partition), fmt.Sprintf(
 		"node %d has cut the committed offsets %d to %d from %s, because %s; %s", s.cfg.NodeID, c.From, c.To-1, c.Partition, c.Why, kept))
 }
+
+// noteGuessedStart is tier.Options.StartGuessed.
+func (s *Server) noteGuessedStart(tp kafka.TopicPartition, start int64) {
+	s.board.Event(finding.TierStartMissing, partitionSubject(tp),
+		fmt.Sprintf("object storage has no .start of %s, which therefore begins at offset %d; earlier records may be lost", tp, start))
+}

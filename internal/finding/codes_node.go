@@ -142,7 +142,8 @@ var (
 		Severity: Error,
 		Meaning:  "A replica lacks records that it had, or its log cannot be opened.",
 		Remedy: "Wait while the node copies the replica anew from its leader. If no other replica has the records, restore the log's " +
-			"directory from a copy and restart node {node}, or give them up with `millrace topic delete {topic}`.",
+			"directory from a copy and restart node {node}. The last resort is `millrace topic delete {topic}`, " +
+			"which deletes the sound partitions too; never use it on an internal topic.",
 		Alert: "MillraceReplicasOffline",
 	})
 	ReplicaRecordsCut = define(Kind{
@@ -167,8 +168,15 @@ var (
 		Severity: Error,
 		Meaning:  "Object storage lacks records that nothing has deleted, and consumers get an error for them.",
 		Remedy: "Put the objects back, and exempt them from the store's lifecycle rules. " +
-			"To give the records up, delete them with kafka-delete-records.",
+			"kafka-delete-records with the offset behind the hole gives the records up, and deletes all earlier ones too.",
 		Alert: "MillraceTieredRecordsMissing",
+	})
+	TierStartMissing = define(Kind{
+		Code:     "tier.start_missing",
+		Severity: Note,
+		Meaning: "Within the last hour, a leader has found no .start of a partition in object storage. " +
+			"That is expected after an upgrade, or when a topic is tiered again. Otherwise objects were deleted.",
+		Remedy: "If objects were deleted, exempt them from the store's lifecycle rules. The partition now begins behind them.",
 	})
 	TierUploadStalled = define(Kind{
 		Code:     "tier.upload_stalled",

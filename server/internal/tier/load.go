@@ -150,6 +150,9 @@ func (l *loader) warnOfGuessedStart(v *view) {
 	l.t.options.Log.Warn("object storage has no .start of a partition, which therefore begins at its oldest record. That is expected "+
 		"after an upgrade, or when a topic is tiered again; otherwise objects were deleted, and earlier records may be lost",
 		"partition", l.tp, "start", start, "directory", l.dir)
+	if report := l.t.options.StartGuessed; report != nil {
+		report(l.tp, start)
+	}
 }
 
 // findFloor sets the floor of a view. stored says that the partition begins exactly there.

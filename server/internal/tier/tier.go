@@ -25,6 +25,8 @@ type Options struct {
 	Log *slog.Logger // nil: none
 	// Stored is called after each object that was written; nil for none.
 	Stored func()
+	// StartGuessed is called when a partition begins at an offset that no object confirms. It must not block; nil for none.
+	StartGuessed func(tp kafka.TopicPartition, start int64)
 	// Broken plants bugs. It acts only in a build with the tag "planted".
 	Broken Broken
 }

@@ -193,6 +193,20 @@ func init() {
 			s.byHand("put the objects back", restore)
 		},
 	}, scenario{
+		code: finding.TierStartMissing, tiered: true, properties: often,
+		play: func(s *scene) {
+			s.tierSegments("orders", 2)
+			s.cluster.StopNode(1)
+			for _, name := range s.store.List(storeRoot) {
+				if strings.HasSuffix(name, ".start") || strings.HasSuffix(name, ".log") || strings.HasSuffix(name, ".index") {
+					s.must(s.store.Remove(name))
+				}
+			}
+			s.cluster.StartNode(1)
+			s.seeSaying(ordersPartition, "begins at offset 2")
+			s.byHand("exempt them from the store's lifecycle rules", func() {})
+		},
+	}, scenario{
 		code: finding.TierUploadStalled, name: "hangs", stalls: "uploader", tiered: true, properties: often,
 		play: func(s *scene) {
 			s.shortenDelay()
