@@ -20,6 +20,7 @@ import (
 //	watch_partitions.go  leaders, followers, compaction, object storage, transactions, coordinators
 //	watch_links.go       links
 //	watch_groups.go      groups and their dead letters
+//	watch_lags.go        the lags of those groups
 //	watch_errors.go      the errors in the log that have no code of their own
 //
 // The watches only read. Those of each round read memory; one that needs a disk or another node has an interval of its own.
@@ -34,9 +35,11 @@ func (s *Server) watchWork(n *node) {
 		{Name: "the certificates", Every: certificatesEvery, Look: s.lookAtCertificates},
 	}
 	if s.cfg.Broker {
+		groups, endGroups := endable((&groupWatch{n: n}).look) // it sends requests, which the stop waits for
+		s.onClose("the questions about groups", endGroups)
 		sources = append(sources,
 			finding.Source{Name: "the partitions", Look: (&partitionWatch{n: n, board: s.board}).look},
-			finding.Source{Name: "the groups", Every: groupsEvery, Look: (&groupWatch{n: n}).look})
+			finding.Source{Name: "the groups", Every: groupsEvery, Look: groups})
 	}
 	for _, source := range sources {
 		remove := s.board.Add(source)
@@ -44,6 +47,31 @@ func (s *Server) watchWork(n *node) {
 			remove()
 			return nil
 		})
+	}
+}
+
+type lookFunc = func(context.Context, *finding.Round) error
+
+// endable returns a look that end cancels. end waits for a running one, but not for long: a disk that hangs may hold it.
+func endable(look lookFunc) (guarded lookFunc, end func(context.Context) error) {
+	ended, cancel := context.WithCancel(context.Background())
+	turn := make(chan struct{}, 1)
+	guarded = func(_ context.Context, r *finding.Round) error {
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		if err := ended.Err(); err != nil {
+			return err
+		}
+		return look(ended, r)
+	}
+	return guarded, func(context.Context) error {
+		cancel()
+		select {
+		case turn <- struct{}{}:
+			<-turn
+		case <-time.After(time.Second):
+		}
+		return nil
 	}
 }
 

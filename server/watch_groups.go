@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -12,13 +11,12 @@ import (
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/pace"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/broker"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/sharepartition"
 )
 
 const (
-	// groupsEvery is the time between two looks at the groups. Each sends up to two requests to the leaders of their partitions.
+	// groupsEvery is the time between two looks at the groups. Each sends up to three requests to the leaders of their partitions.
 	groupsEvery = 10 * time.Second
 	// A group without members counts as running for runningFor after a commit, and is watched for watchedFor.
 	runningFor = 5 * time.Minute
@@ -29,8 +27,6 @@ const (
 	behindFor = 10 * time.Minute
 	// expiringFor is how long after an expired lock the locks of a share group count as expiring.
 	expiringFor = 5 * time.Minute
-	// leaderPatience is how long a look waits for the leaders of partitions.
-	leaderPatience = 2 * time.Second
 )
 
 // groupWatch watches the groups that this node coordinates, and the locks of the share partitions that it leads. Only look uses it.
@@ -38,6 +34,7 @@ type groupWatch struct {
 	n        *node
 	paces    map[string]*pace.Pace
 	timeouts map[string]lockTimeouts
+	lags     lagMeter
 }
 
 // lockTimeouts is how many locks of a share group have expired, and when that number last rose.
@@ -58,7 +55,7 @@ func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
 		r.See(finding.CheckUnknown, unknown, fmt.Sprintf("node %d checks its groups in up to %s, and leaves out %s",
 			n.nodeID, amount.Of(watchedMost, "partition"), amount.Of(int64(readers.Omitted), "group")))
 	}
-	w.measure(ctx, readers.Groups, now)
+	w.lags.measure(ctx, n, readers.Groups, now)
 	before := w.paces
 	w.paces = make(map[string]*pace.Pace, len(readers.Groups))
 	for _, g := range readers.Groups {
@@ -70,52 +67,6 @@ func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
 		judgeGroup(r, g, p, now)
 	}
 	return nil
-}
-
-// measure gives each partition of the groups its start, its end and the lag. Where a leader does not answer, the lag stays unknown.
-// Only a question for the start opens a cold log, so that is asked only where a running group is behind.
-func (w *groupWatch) measure(ctx context.Context, groups []*group.Reader, now time.Time) {
-	wanted := map[kafka.TopicPartition]bool{}
-	for _, g := range groups {
-		for tp := range g.Partitions {
-			wanted[tp] = true
-		}
-	}
-	ends := w.askLeaders(ctx, wanted, false)
-	clear(wanted)
-	for _, g := range groups {
-		running := len(g.Members) > 0 || now.Sub(g.LastCommit) < runningFor
-		for tp, l := range g.Partitions {
-			end, known := ends[tp]
-			if !known {
-				continue
-			}
-			l.End, l.Start = &end.Offset, l.At
-			// A single offset may be the marker of a transaction, which no consumer commits.
-			if running && (l.At == nil && end.Offset > 0 || l.At != nil && end.Offset-*l.At > 1) {
-				l.Start, wanted[tp] = nil, true
-			}
-		}
-	}
-	starts := w.askLeaders(ctx, wanted, true)
-	for _, g := range groups {
-		for tp, l := range g.Partitions {
-			if start, known := starts[tp]; known && l.Start == nil {
-				l.Start = &start.Offset
-			}
-			if l.Measure(g.Share); !g.Share { // a share group starts at the end unless it is configured otherwise
-				l.MeasureWholeLog()
-			}
-		}
-	}
-}
-
-func (w *groupWatch) askLeaders(ctx context.Context, partitions map[kafka.TopicPartition]bool, starts bool) map[kafka.TopicPartition]broker.End {
-	ctx, cancel := context.WithTimeout(ctx, leaderPatience)
-	defer cancel()
-	leaders := w.n.ends()
-	leaders.Here, leaders.Starts = w.n.replicas.PeekOffset, starts
-	return leaders.WithTimestamps(slices.Collect(maps.Keys(partitions)), nil)(ctx)
 }
 
 func judgeGroup(r *finding.Round, g *group.Reader, p *pace.Pace, now time.Time) {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,8 +19,10 @@ import (
 
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
+	"github.com/millrace-io/millrace/server/internal/peer"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -106,5 +109,34 @@ func TestMembersOfAllKindsAreWatched(t *testing.T) {
 	}
 	if some := s.node.groups.Readers(t.Context(), time.Now(), 2); len(some.Groups) != 2 || some.Omitted != 1 {
 		t.Errorf("a limit of two partitions gives %d groups, and leaves out %d", len(some.Groups), some.Omitted)
+	}
+}
+
+func TestAStopEndsTheLookThatRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ended := 0
+		look, end := endable(func(ctx context.Context, _ *finding.Round) error {
+			<-ctx.Done()
+			time.Sleep(time.Millisecond)
+			ended++
+			return nil
+		})
+		go look(t.Context(), nil)
+		synctest.Wait()
+		if err := end(t.Context()); err != nil || ended != 1 {
+			t.Fatalf("%d looks have ended: %v", ended, err)
+		}
+		if err := look(t.Context(), nil); err == nil || ended != 1 {
+			t.Error("a look has run after the end")
+		}
+	})
+}
+
+// Behind the mapped port of a container, the advertised address is one for clients alone.
+func TestTheOnlyBrokerReachesItselfWhateverItAdvertises(t *testing.T) {
+	t.Parallel()
+	s := memoryNode(t, vfs.NewMem(), "advertised.listeners", "PLAINTEXT://"+testrun.Address(t))
+	if _, err := s.node.brokers.Call(t.Context(), 1, peer.Requests, wire.NewMetadataRequest()); err != nil {
+		t.Error(err)
 	}
 }

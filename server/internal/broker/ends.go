@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -21,16 +22,11 @@ type Ends struct {
 	// Here is that of the replicas of this broker.
 	Here  func(replica.OffsetQuery) (replica.OffsetResult, error)
 	Peers *Peers
-	// Starts asks where the partitions begin, in place of where they end.
-	Starts bool
+	// Asks is a negative timestamp of ListOffsets, for another offset than the end. Zero asks for the end.
+	Asks int64
 }
 
-func (e *Ends) timestamp() int64 {
-	if e.Starts {
-		return kafka.TimestampEarliest
-	}
-	return kafka.TimestampLatest
-}
+func (e *Ends) timestamp() int64 { return cmp.Or(e.Asks, kafka.TimestampLatest) }
 
 // End is what a leader has answered for a partition.
 type End struct {
@@ -139,7 +135,7 @@ func (e *Ends) ask(leader int32, lane peer.Lane, partitions []kafka.TopicPartiti
 	}
 }
 
-// endsRequest asks for the high watermarks or the starts of partitions, and for the timestamps at some offsets.
+// endsRequest asks for one offset of each partition, and for the timestamps at some offsets.
 func endsRequest(partitions []kafka.TopicPartition, timestamp int64, at map[kafka.TopicPartition][]int64) *wire.ListOffsetsRequest {
 	request := wire.NewListOffsetsRequest()
 	request.ReplicaID, request.FromNode = kafka.NoNode, true

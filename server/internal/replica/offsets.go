@@ -29,6 +29,10 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	if err := p.checkReader(role, q.CurrentLeaderEpoch, q.ReplicaID != debuggingReplica); err != nil {
 		return none, err
 	}
+	if q.Timestamp == TimestampReadableEnd {
+		end, err := p.readableEnd()
+		return OffsetResult{Offset: end, Timestamp: -1, LeaderEpoch: -1}, err
+	}
 	if err := p.awaitTier(role); err != nil {
 		return none, err
 	}

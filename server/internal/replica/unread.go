@@ -3,9 +3,11 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
 // HighWatermark returns up to where consumers may read a partition, false unless this node leads it.
@@ -35,28 +37,86 @@ func (m *Manager) TimestampAt(topic string, partition int32, offset int64) (ms i
 	p.disk.Touch()
 	offset = max(offset, p.log.StartOffset()) // earlier records can no longer be read
 	for {
-		slice, err := p.log.Read(offset, 1, max(offset, p.clientEnd(p.high.Load())), true)
-		if err != nil {
-			return 0, false, p.readFailed(err)
-		}
-		if slice.Range == nil {
-			return 0, false, nil
-		}
-		batch := make([]byte, slice.Range.Len())
-		_, err = slice.Range.ReadAt(batch, 0)
-		slice.Range.Release()
-		if err != nil {
-			return 0, false, p.readFailed(err)
+		batch, next, err := p.batchFrom(offset, max(offset, p.clientEnd(p.high.Load())))
+		if batch == nil {
+			return 0, false, err
 		}
 		ms, found, err := timestampIn(batch, offset)
 		if err != nil {
 			return 0, false, fmt.Errorf("the timestamp of %s at offset %d: %w", p.tp(), offset, err)
 		}
-		if found || slice.NextOffset <= offset {
+		if found || next <= offset {
 			return ms, found, nil
 		}
-		offset = slice.NextOffset // compaction has taken the rest of that batch
+		offset = next // compaction has taken the rest of that batch
 	}
+}
+
+// batchFrom reads the first batch that ends above an offset, or returns nil if there is none below limit. next is the offset behind it.
+func (p *Partition) batchFrom(offset, limit int64) (batch []byte, next int64, err error) {
+	slice, err := p.log.Read(offset, 1, limit, true)
+	if err != nil {
+		return nil, 0, p.readFailed(err)
+	}
+	if slice.Range == nil {
+		return nil, 0, nil
+	}
+	defer slice.Range.Release()
+	batch = make([]byte, slice.Range.Len())
+	if _, err := slice.Range.ReadAt(batch, 0); err != nil {
+		return nil, 0, p.readFailed(err)
+	}
+	return batch, slice.NextOffset, nil
+}
+
+// TimestampReadableEnd asks ListOffsets for the offset behind the last record that a consumer with read_committed gets. Many clients
+// commit no later one. Only nodes may ask for it.
+const TimestampReadableEnd int64 = -20_400
+
+// readableEndReads bounds the search of readableEnd.
+const readableEndReads = 100
+
+// readableEnd goes back from the high watermark over markers, aborted records and what compaction has removed.
+func (p *Partition) readableEnd() (int64, error) {
+	p.disk.Touch()
+	high := p.high.Load()
+	end := high
+	for reads := 0; reads < readableEndReads && end > p.log.StartOffset(); reads++ {
+		batch, _, err := p.batchFrom(end-1, high)
+		if err != nil {
+			return 0, err
+		}
+		b, _, err := record.Next(batch)
+		switch {
+		case batch == nil || err == nil && b.BaseOffset() >= end:
+			end--
+			continue
+		case err != nil: // a format without transactions
+			return end, nil
+		}
+		if readable, err := p.readable(b); readable || err != nil {
+			return end, err
+		}
+		end = b.BaseOffset()
+	}
+	return end, nil
+}
+
+// readable reports whether a batch has records that a consumer with read_committed gets, now or when their transaction commits.
+func (p *Partition) readable(b record.Batch) (bool, error) {
+	if b.Control() || b.Count() == 0 {
+		return false, nil
+	}
+	if !b.Transactional() {
+		return true, nil
+	}
+	aborted, err := p.log.AbortedTxns(b.BaseOffset(), b.NextOffset())
+	if err != nil {
+		return false, p.readFailed(err)
+	}
+	return !slices.ContainsFunc(aborted, func(t commitlog.AbortedTxn) bool {
+		return t.ProducerID == b.ProducerID() && t.FirstOffset <= b.BaseOffset() && b.BaseOffset() < t.LastOffset
+	}), nil
 }
 
 // timestampIn finds the timestamp of the first record from an offset on in a batch.

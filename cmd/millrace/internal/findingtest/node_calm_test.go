@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/finding"
@@ -104,10 +105,34 @@ func TestWorkThatIsSlowOrNotDueIsNoFinding(t *testing.T) {
 			s.staysUnseen()
 		},
 	}, {
+		code: finding.GroupStuck, name: "a member that began at the end, and has had nothing to commit",
+		play: func(s *scene) {
+			s.cluster.CreateTopic("orders", 1)
+			s.produce("orders", 10)
+			s.background(s.idleConsumer)
+			s.staysUnseen()
+		},
+	}, {
+		code: finding.GroupStuck, name: "only markers and aborted records follow the commit", nodes: 2, controllers: 1,
+		play: func(s *scene) {
+			s.cluster.CreateTopic("orders", 2) // one leader is the coordinator's node, and one is not
+			producer := s.cluster.Client(kgo.TransactionalID("writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+			for _, outcome := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryAbort} {
+				s.must(producer.BeginTransaction())
+				s.must(producer.ProduceSync(s.Context(), &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders", Partition: 1}).FirstErr())
+				s.must(producer.EndTransaction(s.Context(), outcome))
+			}
+			s.commit("billing", "orders", 1)
+			s.must(s.admin.CommitAllOffsets(s.Context(), "billing", kadm.Offsets{"orders": {1: {Topic: "orders", Partition: 1, At: 1, LeaderEpoch: -1}}}))
+			s.background(s.idleConsumer)
+			s.staysUnseen()
+		},
+	}, {
 		code: finding.GroupStuck, name: "a paused sink",
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
+			s.commit("connect-files", "orders", 4)
 			s.background(func(ctx context.Context) error { return s.idleMember(ctx, "connect-files") })
 			time.Sleep(2 * time.Minute) // a sink commits seldom
 			s.staysUnseen()

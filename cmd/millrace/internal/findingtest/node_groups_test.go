@@ -32,6 +32,18 @@ func init() {
 			})
 		},
 	}, scenario{
+		code: finding.GroupStuck, name: "before its first commit",
+		play: func(s *scene) {
+			s.shortenDelay()
+			s.cluster.CreateTopic("orders", 1)
+			s.produce("orders", 10)
+			stop := s.background(s.idleConsumer)
+			time.Sleep(30 * time.Second)
+			s.produce("orders", 3)
+			s.seeSaying("group/billing", "where 3 records wait. The group has never committed there.")
+			s.byHand("restart that application", stop)
+		},
+	}, scenario{
 		code: finding.GroupLosingRecords,
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
@@ -68,7 +80,7 @@ func init() {
 			time.Sleep(5 * time.Minute)
 		},
 	}, scenario{
-		code: finding.GroupDeadLettersFailing, controllers: 1,
+		code: finding.GroupDeadLettersFailing,
 		play: func(s *scene) {
 			s.cluster.CreateTopic("dlq.jobs", 1)
 			s.queueJobs("errors.deadletterqueue.topic.name=dlq.jobs")
