@@ -145,7 +145,7 @@ func (m metrics) lacks(q query) (missing []string) {
 		want(match[1], match[0])
 	}
 	for _, match := range slices.Concat(grouping.FindAllStringSubmatch(q.expr, -1), shown.FindAllStringSubmatch(q.legend, -1)) {
-		for label := range strings.SplitSeq(match[1], ", ") {
+		for label := range strings.FieldsSeq(strings.ReplaceAll(match[1], ",", " ")) {
 			want(label, label+"=")
 		}
 	}

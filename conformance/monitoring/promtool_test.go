@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,7 @@ const (
 
 	controller = "kafka_controller_kafkacontroller_"
 	lastPoint  = "millrace_backup_last_point_timestamp_seconds{"
+	points     = "millrace_backup_points_total{"
 )
 
 // incidents are those of the rules that use other metrics than millrace_findings.
@@ -58,6 +60,23 @@ var incidents = map[string]incident{
 		lastPoint + nodeA + `,kind="loose"} 0+60x24 stale`,
 		lastPoint + nodeB + `,kind="loose",pod="1"} 0+60x9 stale`, lastPoint + nodeB + `,kind="loose",pod="2"} _x10 0 660+60x50`,
 	}, nodeA, "backup.stalled in m"},
+}
+
+// TestABackupThatKeepsRestartingIsOld has processes that end before the delay of their finding has passed.
+func TestABackupThatKeepsRestartingIsOld(t *testing.T) {
+	const cluster = `job="c",instance="c"`
+	all := alerts(t)
+	old := all[slices.IndexFunc(all, func(a alert) bool { return a.Alert == "MillraceBackupOld" })]
+	series := []string{
+		lastPoint + nodeA + `,kind="loose"} 0+60x24 1440x35`,
+		points + nodeA + `,kind="exact"} 1+1x24 0x35`, points + nodeA + `,kind="partial"} 0x24 1x35`,
+		lastPoint + nodeB + `,kind="loose"} 1x60`, points + nodeB + `,kind="exact"} 1x60`, // it writes a point every hour
+	}
+	loud := &unitTest{Name: "restarts", Interval: "1m"}
+	loud.add(t, old, incident{series, nodeA, "backup.stalled in m"})
+	muted := &unitTest{Name: "muted", Interval: "1m", Checks: []object{{"eval_time": "50m", "alertname": old.Alert}}}
+	muted.feed(append(series, findings("backup.stalled", "error", true, cluster)+"} 1x60"))
+	testRules(t, loud, muted)
 }
 
 // findings returns a series of the gauge, without its closing brace.
@@ -102,11 +121,16 @@ func TestEachAlertFires(t *testing.T) {
 	for name := range untested {
 		t.Errorf("there is no alert %s", name)
 	}
+	testRules(t, append(tests, ofGauge)...)
+}
+
+func testRules(t *testing.T, tests ...*unitTest) {
+	t.Helper()
 	rules, err := filepath.Abs(alertsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	promtool(t, object{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": append(tests, ofGauge)}, "test", "rules")
+	promtool(t, object{"rule_files": []string{rules}, "evaluation_interval": "1m", "tests": tests}, "test", "rules")
 }
 
 // unitTest is a test for promtool.
@@ -117,15 +141,19 @@ type unitTest struct {
 	Checks   []object `json:"alert_rule_test"`
 }
 
+func (u *unitTest) feed(lines []string) {
+	for _, line := range lines {
+		series, values, _ := strings.Cut(line, "} ")
+		u.Input = append(u.Input, object{"series": series + "}", "values": values})
+	}
+}
+
 func (u *unitTest) add(t *testing.T, a alert, i incident) {
 	wait, err := time.ParseDuration(cmp.Or(a.For, "0m"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range i.series {
-		series, values, _ := strings.Cut(line, "} ")
-		u.Input = append(u.Input, object{"series": series + "}", "values": values})
-	}
+	u.feed(i.series)
 	due := 30 + int(wait.Minutes())
 	for minute := range due {
 		u.Checks = append(u.Checks, object{"eval_time": fmt.Sprint(minute, "m"), "alertname": a.Alert})

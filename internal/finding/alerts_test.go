@@ -42,10 +42,16 @@ type release struct {
 	minutes  time.Duration // that the condition lasts before the alert fires
 	// named replaces the gauge, which has no names, where users route the alert by its labels. A mute still acts.
 	named, summary string
-	also           string // fires too, for a process that exports nothing any more
+	also           string // fires too, for a process that cannot raise the finding
 }
 
-const lastPoint = `millrace_backup_last_point_timestamp_seconds{kind="loose"}`
+const (
+	lastPoint = `millrace_backup_last_point_timestamp_seconds{kind="loose"}`
+	// unwatchedBackup has an old point and no process that has written a usable one. A process that is gone has no finding, nor has one
+	// that restarts within the delay. A mute is in the cluster's job, so no label ties it to the backup.
+	unwatchedBackup = "time() - max by (job, namespace, instance) (max_over_time(" + lastPoint + "[1w])) > 300 unless on (job, instance) " +
+		`(millrace_backup_points_total{kind!="partial"} > 0 or (` + lastPoint + ` and on () millrace_findings{code="backup.stalled",muted="true"} > 0))`
+)
 
 // released has the names that Kind.Alert gives to codes.
 var released = map[string]release{
@@ -71,8 +77,7 @@ var released = map[string]release{
 	"MillraceBackupNotExact":        {severity: "warning", minutes: 10},
 	"MillraceBackupMissedRecords":   {severity: "warning"},
 	"MillraceBackupWarns":           {severity: "warning", minutes: 15},
-	"MillraceBackupOld": {severity: "critical", minutes: 10, also: "time() - max by (job, namespace, instance) (max_over_time(" + lastPoint +
-		"[1w])) > 300 unless on (job, instance) " + lastPoint},
+	"MillraceBackupOld":             {severity: "critical", minutes: 10, also: unwatchedBackup},
 	"MillraceGroupBehind": {severity: "warning", minutes: 5, named: "kafka_consumergroup_lag_seconds_max > 600",
 		summary: "Group {{ $labels.group }} is behind in {{ $labels.topic }}"},
 	"MillraceShareLocksExpire": {severity: "warning", minutes: 10,

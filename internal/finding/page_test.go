@@ -70,7 +70,8 @@ func page() string {
 		case r.named != "":
 			fmt.Fprintf(&b, "| `%s` | For each group and topic with `%s`, unless the node has muted all its findings of `%s`. |\n", a.name, r.named, a.code)
 		case r.also != "":
-			fmt.Fprintf(&b, "| `%s` | For `%s`, and for a backup that Prometheus has scraped within the last week and that is gone. |\n", a.name, a.code)
+			fmt.Fprintf(&b, "| `%s` | For `%s`, and for a backup that Prometheus has scraped within the last week, if it is gone or has written "+
+				"no exact or loose point since its start. |\n", a.name, a.code)
 		}
 	}
 	b.WriteString("\n## Codes\n")

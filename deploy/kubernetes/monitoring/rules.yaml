@@ -56,7 +56,7 @@ spec:
             description: >-
               The recent points are loose, so a restore goes further back or repeats transactions. `millrace doctor` names the subject and the remedy.
         - alert: MillraceBackupOld
-          expr: max by (job, namespace) (millrace_findings{code="backup.stalled",muted="false",severity!="note"}) > 0 or time() - max by (job, namespace, instance) (max_over_time(millrace_backup_last_point_timestamp_seconds{kind="loose"}[1w])) > 300 unless on (job, instance) millrace_backup_last_point_timestamp_seconds{kind="loose"}
+          expr: max by (job, namespace) (millrace_findings{code="backup.stalled",muted="false",severity!="note"}) > 0 or time() - max by (job, namespace, instance) (max_over_time(millrace_backup_last_point_timestamp_seconds{kind="loose"}[1w])) > 300 unless on (job, instance) (millrace_backup_points_total{kind!="partial"} > 0 or (millrace_backup_last_point_timestamp_seconds{kind="loose"} and on () millrace_findings{code="backup.stalled",muted="true"} > 0))
           for: 8m
           labels: {severity: critical, code: backup.stalled}
           annotations:
