@@ -35,6 +35,7 @@ type backlog struct {
 	progress   int64             // at the last look
 	firsts     map[reading]int64 // no record waits before these offsets
 	lanes      map[reading]lane  // at the last look
+	busy       bool              // the sink was behind when it last moved
 	unmoved    int               // looks in a row with work that was due, and no progress
 	leaderless int               // looks in a row at which a leader did not answer
 }
@@ -51,6 +52,7 @@ type places struct {
 	taken    bool  // the connector has records that it should have completed
 	readings map[kafka.TopicPartition]reading
 	next     offsets.Map // the offset that is read next; -1: not known
+	done     offsets.Map // the first offset that the connector has neither completed nor taken over
 	open     offsets.Map // the first record that the connector should have completed, where there is one
 }
 
@@ -116,7 +118,7 @@ func streak(looks int, continues bool) int {
 }
 
 func (b *backlog) places() places {
-	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}, open: offsets.Map{}}
+	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}, done: offsets.Map{}, open: offsets.Map{}}
 	if b.flusher != nil { // it completes records only at a commit
 		at.progress = b.Stats.Put.Load()
 	}
@@ -134,6 +136,7 @@ func (b *backlog) places() places {
 		if open {
 			at.open[kafka.TopicPartition(tp)] = next
 		}
+		at.done[kafka.TopicPartition(tp)] = max(next, p.held+1)
 		at.readings[kafka.TopicPartition(tp)] = reading{p, p.epoch}
 		if at.next[kafka.TopicPartition(tp)] = p.read; p.read == 0 {
 			at.next[kafka.TopicPartition(tp)] = p.begins

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -177,4 +178,58 @@ func TestASourceWhosePositionsAreNotStoredStandsStill(t *testing.T) {
 			t.Errorf("it waits for %q", got)
 		}
 	})
+}
+
+// TestASlowSinkDoesNotStandStill has two partitions with a backlog, and a connector that stores a record in a second.
+func TestASlowSinkDoesNotStandStill(t *testing.T) {
+	for name, async := range map[string]bool{"it queues records": true, "it takes a batch in 29 s": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const each = 1000
+				c := kafkatest.Start(t, kafkatest.InMemory())
+				c.CreateTopic("words", 2)
+				var records []*kgo.Record
+				for n := range int32(2 * each) {
+					records = append(records, &kgo.Record{Topic: "words", Partition: n % 2})
+				}
+				if err := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+				ctx, stop := context.WithCancel(t.Context())
+				var running sync.WaitGroup
+				defer running.Wait()
+				defer stop()
+				open := func(_ context.Context, _ connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+					if !async {
+						return putFunc(func(records []connect.SinkRecord) { _ = retry.Sleep(ctx, time.Duration(len(records))*time.Second) }), nil
+					}
+					queue := make(chan connect.Mark, 2*each)
+					running.Go(func() {
+						for retry.Sleep(ctx, time.Second) == nil {
+							if len(queue) > 0 {
+								t.Done(<-queue)
+							}
+						}
+					})
+					return putFunc(func(records []connect.SinkRecord) {
+						for _, r := range records {
+							queue <- r.Mark
+						}
+					}), nil
+				}
+				options := append(c.KafkaOpts(), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.FetchMaxWait(5*time.Second))
+				s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Second, MaxPoll: 29, Class: connect.Sink{Async: async, Open: open},
+					Consumer: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(append(options, more...)...) },
+				}
+				s.FlushInterval = time.Minute
+				running.Go(func() { _ = s.Run(ctx, task.NewControl(false)) })
+				for minute := range 14 {
+					time.Sleep(time.Minute)
+					if o := s.Health.Obstacle(time.Now()); o.Err != nil {
+						t.Fatalf("in minute %d, with %d records put: %v", minute, s.Stats.Put.Load(), o.Err)
+					}
+				}
+			})
+		})
+	}
 }
