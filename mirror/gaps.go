@@ -103,6 +103,20 @@ type progress struct {
 	unlisted []string // topics that the flow has read, and that the source does not list now
 }
 
+// passed returns when the flow has stored its gaps. The keys have no First, which a later copy may move.
+func (p progress) passed() map[Gap]time.Time {
+	times := map[Gap]time.Time{}
+	for at, blocks := range p.index {
+		if at != gapPlace(at.TopicPartition, p.cluster) {
+			continue
+		}
+		for _, b := range blocks {
+			times[Gap{TopicPartition: at.TopicPartition, Last: b.first.up + b.first.n - 1}] = time.Unix(b.written, 0)
+		}
+	}
+	return times
+}
+
 // gaps returns the gaps that a flow has passed, and those that it is about to meet. starts are those of the source. A gap counts until
 // the target has deleted the records around it, too.
 func (r *Runner) gaps(ctx context.Context, f Flow, u *upstream, p progress, starts kadm.ListedOffsets) (gaps []Gap, err error) {

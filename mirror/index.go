@@ -98,6 +98,7 @@ type packed struct {
 	first, last run
 	epoch       int32
 	copy        copyID
+	written     int64  // in Unix seconds
 	value       []byte // nil: only first
 }
 
@@ -156,7 +157,7 @@ func (x index) add(record *kgo.Record) error {
 		}
 		return nil
 	}
-	b := packed{copy: copyIDOf(record)}
+	b := packed{copy: copyIDOf(record), written: record.Timestamp.Unix()}
 	runs := 0
 	err = eachRun(first, value, func(r run) bool {
 		if b.last = r; runs == 0 {

@@ -34,6 +34,7 @@ type Status struct {
 
 	waits    []wait             // the first of Records in each partition whose turn it is
 	ends     kadm.ListedOffsets // of the source
+	passed   map[Gap]time.Time  // when the flow has stored each gap that it has passed; the keys have no First
 	position int64              // changes when the flow stores progress
 }
 
@@ -110,6 +111,7 @@ func (r *Runner) status(ctx context.Context, s *Status) error {
 		return err
 	}
 	s.ends = ends
+	s.passed = stored.passed()
 	behind := map[string][]scan.Range{}
 	ends.Each(func(end kadm.ListedOffset) {
 		start, _ := starts.Lookup(end.Topic, end.Partition)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,10 +36,12 @@ type watchdog struct {
 	worker   atomic.Pointer[worker.Worker] // nil in a mesh
 
 	// Only look uses these.
-	lost   int64
-	gaps   map[Gap]bool       // of the last look, without their ends
-	waited map[wait]int       // looks at which the flow had time for the record
-	ends   kadm.ListedOffsets // of the source, at the last look
+	told     map[Gap]bool       // the lasting gaps of the last look, without their starts
+	gaps     map[Gap]bool       // of the last look, without their ends
+	waited   map[wait]int       // looks at which the flow had time for the record
+	ends     kadm.ListedOffsets // of the source, at the last look
+	position int64              // at the last look
+	busy     bool               // the flow was behind when it last moved
 }
 
 // wait is a record of the source that the flow copies next.
@@ -69,9 +72,11 @@ func (r *Runner) watch(flows []Flow) (stop func()) {
 	}
 	r.watchdogs.Store(&all)
 	return func() {
+		var stopping sync.WaitGroup // each may wait for its target
 		for _, d := range all {
-			d.reporter.Stop(nil)
+			stopping.Go(func() { d.reporter.Stop(nil) })
 		}
+		stopping.Wait()
 	}
 }
 
@@ -150,10 +155,9 @@ func (d *watchdog) judge(s Status, r *finding.Round) {
 		return
 	}
 	s.Gaps = d.lasting(s.Gaps)
-	if lost := s.Lost(); lost > d.lost {
-		d.reporter.Board.Event(finding.MirrorLostRecords, subject, text("lacks %s; %v", amount.Of(lost, "offset"), s.Gaps[0]))
+	if g, found := d.news(s); found {
+		d.reporter.Board.Event(finding.MirrorLostRecords, subject, text("lacks %s; %v", amount.Of(s.Lost(), "offset"), g))
 	}
-	d.lost = s.Lost()
 	if w, found := d.starved(s); found {
 		r.See(finding.MirrorStalled, subject, text("copies nothing of %s, whose offset %d waits", w.TopicPartition, w.offset))
 	}
@@ -178,20 +182,40 @@ func (d *watchdog) lasting(gaps []Gap) (lasting []Gap) {
 	return lasting
 }
 
+// news returns a gap that is new or has grown. One that the flow has passed long ago, before a restart, is not new.
+func (d *watchdog) news(s Status) (first Gap, found bool) {
+	told := d.told
+	d.told = make(map[Gap]bool, len(s.Gaps))
+	for _, g := range s.Gaps {
+		end := g
+		end.First = 0
+		d.told[end] = true
+		at, passed := s.passed[end]
+		old := passed && time.Since(at) > finding.EventLife
+		if !found && !told[end] && !old {
+			first, found = g, true
+		}
+	}
+	return first, found
+}
+
 // starved returns a record that has waited too long. A flow that is behind reads its partitions in turns, which may take very long.
-// So a look counts only if all partitions that move have reached the ends of the look before.
+// So a look counts only if all partitions that have moved last have reached the ends of the look before.
 func (d *watchdog) starved(s Status) (first wait, found bool) {
-	busy := slices.ContainsFunc(s.waits, func(w wait) bool {
+	behind := slices.ContainsFunc(s.waits, func(w wait) bool {
 		_, unmoved := d.waited[w]
 		end, _ := d.ends.Lookup(w.Topic, w.Partition)
 		return !unmoved && w.offset < end.Offset
 	})
+	if s.position != d.position { // a flow may not store its position between all looks
+		d.position, d.busy = s.position, behind
+	}
 	waited := make(map[wait]int, len(s.waits))
 	for _, w := range s.waits {
-		if waited[w] = d.waited[w]; !busy {
+		if waited[w] = d.waited[w]; !d.busy {
 			waited[w]++
 		}
-		if !found && waited[w] > starvedLooks {
+		if !found && !d.busy && waited[w] > starvedLooks {
 			first, found = w, true
 		}
 	}

@@ -1,9 +1,12 @@
 package mirror
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/reporter"
@@ -16,14 +19,64 @@ func TestAPartitionStarvesOnlyInAFlowThatHasTime(t *testing.T) {
 	for behind, want := range map[int64]bool{1: true, 1e6: false} {
 		var d watchdog
 		var got bool
-		for look := range int64(2 * starvedLooks) {
+		for look := range int64(4 * starvedLooks) {
+			stored := 100 * (look / 2) // without an index, once a minute
 			_, got = d.starved(Status{
-				waits: []wait{{still, 0}, {moving, 100 * look}},
-				ends:  kadm.ListedOffsets{"t": {0: {Offset: 5}, 1: {Offset: 100*look + behind}}},
+				waits:    []wait{{still, 0}, {moving, stored}},
+				ends:     kadm.ListedOffsets{"t": {0: {Offset: 5}, 1: {Offset: stored + behind}}},
+				position: stored,
 			})
 		}
 		if got != want {
 			t.Errorf("beside a partition that is behind by %d records, starved is %v", behind, got)
+		}
+	}
+}
+
+func TestNoPartitionStarvesWhileAFlowCatchesUpAfterAnOutage(t *testing.T) {
+	still, moving := connect.TopicPartition{Topic: "t"}, connect.TopicPartition{Topic: "t", Partition: 1}
+	var d watchdog
+	look := func(stored int64) bool {
+		_, found := d.starved(Status{waits: []wait{{still, 0}, {moving, stored}}, position: stored,
+			ends: kadm.ListedOffsets{"t": {0: {Offset: 5}, 1: {Offset: 1e6}}}})
+		return found
+	}
+	for range 2 * starvedLooks {
+		look(0)
+	}
+	if look(100) {
+		t.Error("a partition that awaits its turn starves")
+	}
+}
+
+func TestANewGapIsAFindingAlsoWhenALargerOneGoes(t *testing.T) {
+	d := watchdog{reporter: reporter.New(reporter.Config{})}
+	large, small := Gap{First: 0, Last: 999}, Gap{First: 2000, Last: 2001}
+	look := func(gaps ...Gap) { d.judge(Status{Gaps: gaps}, &finding.Round{}) }
+	look(large)
+	look(large, small)
+	d.reporter = reporter.New(reporter.Config{})
+	look(small)
+	if found := d.reporter.Board.List(); len(found) != 1 || !strings.Contains(found[0].Text, "offsets 2000 to 2001") {
+		t.Errorf("the findings are %v", found)
+	}
+}
+
+func TestARestartedMirrorReportsOnlyRecentGaps(t *testing.T) {
+	gap := Gap{TopicPartition: connect.TopicPartition{Topic: "t"}, First: 10, Last: 19}
+	b := block{place: gapPlace(gap.TopicPartition, ""), runs: []run{{10, 10, 10}}}
+	key, value := b.encode()
+	for age, want := range map[time.Duration]int{time.Minute: 1, 2 * time.Hour: 0} {
+		stored := progress{index: index{}}
+		if err := stored.index.add(&kgo.Record{Key: key, Value: value, Timestamp: time.Now().Add(-age)}); err != nil {
+			t.Fatal(err)
+		}
+		d := watchdog{reporter: reporter.New(reporter.Config{})}
+		for range 2 {
+			d.judge(Status{Gaps: []Gap{gap}, passed: stored.passed()}, &finding.Round{})
+		}
+		if found := d.reporter.Board.List(); len(found) != want {
+			t.Errorf("a gap that is %v old gives %v", age, found)
 		}
 	}
 }
