@@ -91,7 +91,7 @@ func (r *Reporter) Start(cluster []kgo.Opt) {
 		patience, cancel := context.WithTimeout(context.Background(), stopPatience)
 		defer cancel()
 		context.AfterFunc(patience, abandon)
-		if !r.taken.Load() {
+		if !r.taken.Load() && !r.enrolled.Load() { // the cluster will not miss the service
 			abandon()
 		}
 		end(cause)

@@ -33,6 +33,7 @@ const (
 	ignores
 	denies
 	hangs
+	lacksController
 )
 
 // cluster has two brokers that speak just enough of the protocol. It is also the log of its reporter.
@@ -106,6 +107,8 @@ func (c *cluster) answer(address string, frame []byte) []byte {
 	switch c.manners[address] {
 	case hangs:
 		return nil
+	case lacksController:
+		response.ErrorCode = kerr.NotController.Code
 	case denies:
 		response.ErrorCode = kerr.ClusterAuthorizationFailed.Code
 	case takes:
@@ -211,6 +214,21 @@ func TestTheLastReportSaysHowAServiceHasEnded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestACleanStopIsToldAlsoAfterAReportHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, r := start(t, takes, takes)
+		r.Enrol()
+		c.after(5 * time.Second)
+		c.set(lacksController, lacksController)
+		c.after(10 * time.Second)
+		c.set(takes, takes)
+		r.Stop(nil)
+		if got := c.after(time.Minute); len(got) != 1 || got[0].Phase != finding.Stopping {
+			t.Errorf("the cluster gets %+v", got)
+		}
+	})
 }
 
 func TestAServiceExportsWhatNoClusterTakes(t *testing.T) {
