@@ -133,7 +133,7 @@ var loadsExempt = []loadRow{
 	exempt("it has an entry for each log: the follower of growthRows loads it when it returns or recovers", strings.Fields(`
 		logdir.floorFile logdir.recoveryPointFile logdir.highWatermarkFile logdir.startOffsetFile
 		logdir.compactedFile logdir.manifestFile`)),
-	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.asideFile")),
+	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.asideFile replica.differsFile")),
 	exempt("it has a few values", strings.Fields(`
 		server.locationFile logdir.stampFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),
@@ -141,7 +141,7 @@ var loadsExempt = []loadRow{
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix
 		tier.startSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
 		commitlog.DeleteDirSuffix commitlog.FutureDirSuffix commitlog.StrayDirSuffix
-		logdir.lockFile logdir.reserveFile quorum.reserveFile`)),
+		logdir.lockFile logdir.reserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
 	exempt("a start removes it, or completes the one step that it is of", strings.Fields(`
 		commitlog.pendingFile commitlog.restartFile segment.DeletedSuffix segment.CleanedSuffix segment.SwapSuffix tier.tmpSuffix`)),
 }

@@ -85,7 +85,7 @@ func (n *node) lookAtCompaction(r *finding.Round) {
 	for _, b := range n.replicas.CompactionBacklog() {
 		subject, name := n.replicaSubject(b.Partition), fmt.Sprintf("the compaction of %s on node %d", b.Partition, n.nodeID)
 		switch {
-		case b.Err != nil && !b.Running:
+		case b.Err != nil: // also while it is retried, which would begin the delay anew
 			r.Due(finding.PartitionCompactionStalled, subject, -1, name+" fails: "+cause(b.Err))
 		case b.Running:
 			r.Due(finding.PartitionCompactionStalled, subject, b.Position, name+" stands still; it waits for the disk or for the log")
