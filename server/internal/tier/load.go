@@ -53,7 +53,7 @@ func (p *Partition) load(ctx context.Context, local Local, again bool) error {
 	}
 	if !again {
 		l.warnOfGuessedStart(v)
-		p.trimmed.firstLeader.Store(len(found.segments) == 0 && len(found.marks) == 0)
+		p.trimmed.firstLeader.Store(len(found.segments) == 0 && len(found.marks) == 0 && !l.knewEarlierEpochs)
 	}
 	p.objects, p.epoch, p.untidy, p.startAged = l.found, local.LeaderEpoch, true, true
 	p.publish(v)

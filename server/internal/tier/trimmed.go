@@ -28,7 +28,7 @@ func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
 
 // trimmedMarks are those that this leader has written, and that the copy has not reached.
 type trimmedMarks struct {
-	firstLeader atomic.Bool // the store had no object of the partition when this leadership began
+	firstLeader atomic.Bool // at the start of this leadership, neither the store nor the log showed an earlier copy
 
 	mu      sync.Mutex
 	written []mark
