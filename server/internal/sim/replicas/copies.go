@@ -23,7 +23,8 @@ import (
 // takeFetch has a broker store a response, and checks what that has removed.
 func (n *node) takeFetch(leader int32, response *wire.FetchResponse, err error) {
 	var checks []func()
-	if n.w.mix != nil && n.w.link == nil && len(n.w.worlds) == 1 && response != nil {
+	drawn := n.w.mix != nil && n.w.link == nil && len(n.w.worlds) == 1 && response != nil
+	if drawn {
 		for _, t := range response.Responses {
 			for i := range t.Partitions {
 				if a := &t.Partitions[i]; a.DivergingEpoch.Epoch >= 0 || a.ErrorCode == kafka.OffsetOutOfRange || a.Basis.Offset > 0 {
@@ -35,6 +36,22 @@ func (n *node) takeFetch(leader int32, response *wire.FetchResponse, err error) 
 	n.m.TakeFetch(leader, response, err)
 	for _, check := range checks {
 		check()
+	}
+	if drawn {
+		n.noteReliance(response)
+	}
+}
+
+// noteReliance notes up to where a replica must copy before it has a value for each key that compaction has thinned out at its leader.
+func (n *node) noteReliance(response *wire.FetchResponse) {
+	for _, t := range response.Responses {
+		for _, a := range t.Partitions {
+			relies := &n.w.ledger.relies[a.PartitionIndex][n.id-1]
+			*relies = max(*relies, a.Basis.Offset)
+			if *relies > 0 && n.logEnd(a.PartitionIndex) >= *relies {
+				*relies = 0
+			}
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -183,13 +184,24 @@ func (w *world) checkAlike(p int32) {
 				p, stable, n.id, n.localStart(p), wantStable, leader.localStart(p))
 		default:
 			for _, key := range slices.Sorted(maps.Keys(merged(got.table, want.table))) {
-				if got.table[key] != want.table[key] {
+				if got.table[key] != want.table[key] && !w.ledger.mayLack(p, got.table[key], want.table[key]) {
 					w.fail("partition %d has %q for the key %s on node %d, and %q on its leader",
 						p, got.table[key], key, n.id, want.table[key])
 				}
 			}
 		}
 	}
+}
+
+// mayLack reports whether the values of a key are all so old that an unclean leader may never have got them.
+func (l *promises) mayLack(p int32, values ...string) bool {
+	for _, value := range values {
+		digits, _, _ := strings.Cut(value, ":")
+		if offset, err := strconv.ParseInt(digits, 10, 64); err == nil && offset >= l.thinned[p] {
+			return false
+		}
+	}
+	return true
 }
 
 func merged(a, b map[string]string) map[string]string {

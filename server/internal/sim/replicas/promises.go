@@ -31,6 +31,10 @@ type promises struct {
 	terms [partitions][]*term
 	// since is the leader epoch of the last unclean election, which has voided all that clients knew before; 0 for none.
 	since [partitions]int32
+	// relies is the offset that a replica must reach to have every key; 0 once it has. thinned is the highest such offset of a replica
+	// that was elected uncleanly. Below it, other replicas may keep values that this leader never got.
+	relies  [partitions][mostBrokers]int64
+	thinned [partitions]int64
 	// aborted are the numbers of the records whose transactions abort. open counts the transactions without an acknowledged marker.
 	aborted map[int]bool
 	open    int
@@ -76,6 +80,7 @@ func (w *world) elected(before *metadata.Partition, r *wire.PartitionChangeRecor
 		w.report.Compared++
 	default:
 		w.note("the election of partition %d is unclean", p)
+		l.thinned[p] = max(l.thinned[p], l.relies[p][r.Leader-1])
 		if !w.mix.losesNothing() {
 			l.since[p], l.deletions.acknowledged[p] = before.LeaderEpoch+1, 0
 			l.known[p], l.end[p], l.read[p], l.epoch[p] = nil, 0, 0, l.since[p]

@@ -37,13 +37,18 @@ func (w *world) verify(p int32) (*verifyproto.Result, error) {
 func (w *world) checkVerified() {
 	for p := int32(0); p < partitions && w.failure == nil; p++ {
 		result, err := w.verify(p)
+		// The balancer may just have moved a replica or a leadership.
+		for until := w.now + 10*time.Second; (err != nil || len(result.LeftOut) > 0) && w.now < until && w.failure == nil; {
+			w.run(w.now + time.Second)
+			result, err = w.verify(p)
+		}
 		if err != nil {
 			w.fail("the replicas of partition %d cannot be compared: %v", p, err)
 			return
 		}
-		// An unclean election may leave a start that its leader never had. That difference is real.
+		// An unclean election may leave a start or a value that its leader never had. Those differences are real.
 		differences := slices.DeleteFunc(result.Differences, func(d verifyproto.Difference) bool {
-			return d.Part == verifyproto.InStart && w.ledger.since[p] > 0
+			return d.Part == verifyproto.InStart && w.ledger.since[p] > 0 || d.Part == verifyproto.InKey && d.Offset < w.ledger.thinned[p]
 		})
 		if len(differences) > 0 || len(result.LeftOut) > 0 {
 			w.fail("the comparison of partition %d finds %+v, and leaves out %+v", p, differences, result.LeftOut)
