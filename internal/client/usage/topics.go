@@ -31,42 +31,8 @@ type Event struct {
 	Client string    `json:"client,omitempty"` // "ID at ADDRESS"; empty for the broker itself, and for a client that it does not list
 }
 
-// Verdict says how a topic has been used since some time.
-type Verdict int
-
-// The verdicts.
-const (
-	NotKnown Verdict = iota // the brokers have seen no use, but they have not seen all of that time
-	Used
-	OnlyPolled // consumers have asked for records, and there were none
-	Unused
-)
-
-// since judges the use from a time on.
-func (t *Topic) since(from time.Time) Verdict {
-	happened := func(e *Event) bool { return e != nil && !e.Time.Before(from) }
-	switch {
-	case happened(t.LastWrite) || happened(t.LastRead):
-		return Used
-	case t.KnownSince == nil || t.KnownSince.After(from):
-		return NotKnown
-	case happened(t.LastPoll):
-		return OnlyPolled
-	}
-	return Unused
-}
-
 // Topics returns the last use of topics by their names. It asks the brokers that have replicas of them.
 func Topics(ctx context.Context, client *kgo.Client, topics ...kadm.TopicDetail) (map[string]*Topic, error) {
-	all, err := askHolders(ctx, client, topics, wire.DescribeClusterRequest{})
-	if err != nil {
-		return nil, err
-	}
-	return all.topics(topics), nil
-}
-
-// askHolders adds the question about topics to a request, and sends it to the brokers with their replicas.
-func askHolders(ctx context.Context, client *kgo.Client, topics []kadm.TopicDetail, request wire.DescribeClusterRequest) (answers, error) {
 	ids, holders := make([]kafka.TopicID, len(topics)), map[int32]bool{}
 	for i, t := range topics {
 		ids[i] = kafka.TopicID(t.ID)
@@ -74,8 +40,12 @@ func askHolders(ctx context.Context, client *kgo.Client, topics []kadm.TopicDeta
 			holders[broker] = true
 		}
 	}
-	request.Usage = &wire.DescribeClusterRequestUsage{TopicIDs: ids}
-	return ask(ctx, client, func(broker int32) bool { return holders[broker] }, request)
+	request := wire.DescribeClusterRequest{Usage: &wire.DescribeClusterRequestUsage{TopicIDs: ids}}
+	all, err := ask(ctx, client, func(broker int32) bool { return holders[broker] }, request)
+	if err != nil {
+		return nil, err
+	}
+	return all.topics(topics), nil
 }
 
 func holdersOf(t kadm.TopicDetail) []int32 {

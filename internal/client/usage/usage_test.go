@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -70,7 +68,7 @@ func TestAClientOfSeveralBrokersIsOne(t *testing.T) {
 	}
 }
 
-func TestATopicIsUnusedOnlyIfEveryReplicaKnowsIt(t *testing.T) {
+func TestTheLastUseIsKnownOnlyIfEveryReplicaAnswers(t *testing.T) {
 	detail := kadm.TopicDetail{Topic: "t", Partitions: kadm.PartitionDetails{0: {Replicas: []int32{1}}, 1: {Replicas: []int32{2}}}}
 	type report = wire.DescribeClusterResponseUsedTopics
 	has := func(reports ...report) wire.DescribeClusterResponse {
@@ -80,60 +78,37 @@ func TestATopicIsUnusedOnlyIfEveryReplicaKnowsIt(t *testing.T) {
 	denied := wire.DescribeClusterResponse{Usage: &wire.DescribeClusterResponseUsage{ErrorCode: kafka.ClusterAuthorizationFailed}}
 	for name, test := range map[string]struct {
 		all     answers
-		verdict Verdict // from 100 ms on
+		times   [4]int64 // of the last write, read and poll, and from when on they are known
 		unknown string
 	}{
-		"idle":                  {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 20, ReadMs: 99})}}, Unused, ""},
-		"written":               {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 20, WrittenMs: 100})}}, Used, ""},
-		"polled":                {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 20, PolledMs: 100})}}, OnlyPolled, ""},
-		"one has started since": {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 101})}}, NotKnown, ""},
-		"one is down":           {answers{1: {Response: idle}}, NotKnown, "broker 2 is down"},
-		"read, and one is down": {answers{1: {Response: has(report{SinceMs: 20, ReadMs: 100})}}, Used, "broker 2 is down"},
-		"one hangs":             {answers{1: {Response: idle}, 2: {Err: context.DeadlineExceeded}}, NotKnown, "broker 2 did not answer"},
-		"one is older":          {answers{1: {Response: idle}, 2: {}}, NotKnown, "broker 2 keeps no track"},
-		"one lacks the topic":   {answers{1: {Response: idle}, 2: {Response: has(report{TopicID: kafka.TopicID{9}})}}, NotKnown, "broker 2 does not have its replica"},
-		"all are older":         {answers{1: {}, 2: {}}, NotKnown, "Apache Kafka and earlier releases"},
-		"no right":              {answers{1: {Response: denied}, 2: {Response: denied}}, NotKnown, "it needs Describe on the cluster"},
+		"read":                  {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 20, ReadMs: 99})}}, [4]int64{0, 99, 0, 20}, ""},
+		"written":               {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 20, WrittenMs: 100})}}, [4]int64{100, 0, 0, 20}, ""},
+		"polled":                {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 20, PolledMs: 100})}}, [4]int64{0, 0, 100, 20}, ""},
+		"one has started since": {answers{1: {Response: idle}, 2: {Response: has(report{SinceMs: 101})}}, [4]int64{0, 0, 0, 101}, ""},
+		"one is down":           {answers{1: {Response: idle}}, [4]int64{}, "broker 2 is down"},
+		"read, and one is down": {answers{1: {Response: has(report{SinceMs: 20, ReadMs: 100})}}, [4]int64{0, 100, 0, 0}, "broker 2 is down"},
+		"one hangs":             {answers{1: {Response: idle}, 2: {Err: context.DeadlineExceeded}}, [4]int64{}, "broker 2 did not answer"},
+		"one is older":          {answers{1: {Response: idle}, 2: {}}, [4]int64{}, "broker 2 keeps no track"},
+		"one lacks the topic":   {answers{1: {Response: idle}, 2: {Response: has(report{TopicID: kafka.TopicID{9}})}}, [4]int64{}, "broker 2 does not have its replica"},
+		"all are older":         {answers{1: {}, 2: {}}, [4]int64{}, "Apache Kafka and earlier releases"},
+		"no right":              {answers{1: {Response: denied}, 2: {Response: denied}}, [4]int64{}, "it needs Describe on the cluster"},
 	} {
 		got := test.all.topics([]kadm.TopicDetail{detail})["t"]
-		if got.since(at(100)) != test.verdict || !strings.HasPrefix(got.Unknown, test.unknown) || (got.KnownSince == nil) != (test.unknown != "") {
-			t.Errorf("%s: verdict %d of %+v", name, got.since(at(100)), got)
+		var times [4]int64
+		for i, e := range []*Event{got.LastWrite, got.LastRead, got.LastPoll} {
+			if e != nil {
+				times[i] = e.Time.UnixMilli()
+			}
+		}
+		if got.KnownSince != nil {
+			times[3] = got.KnownSince.UnixMilli()
+		}
+		if times != test.times || !strings.HasPrefix(got.Unknown, test.unknown) || (got.Unknown == "") != (test.unknown == "") {
+			t.Errorf("%s: the times %v of %+v", name, times, got)
 		}
 	}
 	stale := answers{1: {Response: has(report{SinceMs: 10, WrittenMs: 50})}, 2: {Response: has(report{SinceMs: 60})}}
 	if got := stale.topics([]kadm.TopicDetail{detail})["t"]; got.LastWrite != nil {
 		t.Errorf("%v is called the last write, although broker 2 does not know the time after it", got.LastWrite)
-	}
-}
-
-func TestAWrongClockMakesNoTopicUnused(t *testing.T) {
-	const minute, day = 60_000, 86_400_000
-	detail := kadm.TopicDetail{Topic: "t", Partitions: kadm.PartitionDetails{0: {Replicas: []int32{1, 2}}}}
-	broker := func(clock, watches, idle int64) *moves.Description {
-		r := withClients(wire.DescribeClusterResponseCensus{Clients: []wire.DescribeClusterResponseClients{{LastMs: 2000}, {LastMs: clock}}})
-		report := wire.DescribeClusterResponseUsedTopics{SinceMs: clock - watches}
-		if idle < watches {
-			report.WrittenMs = clock - idle
-		}
-		r.Usage = &wire.DescribeClusterResponseUsage{UsedTopics: []wire.DescribeClusterResponseUsedTopics{report}}
-		return &moves.Description{Response: r}
-	}
-	quiet := broker(10*day, 5*day, 5*day)
-	for name, test := range map[string]struct {
-		first   *moves.Description
-		caller  int64
-		verdict Verdict // about an hour
-	}{
-		"idle":                        {broker(10*day, 5*day, 61*minute), 10 * day, Unused},
-		"idle, the caller is ahead":   {broker(10*day, 5*day, 61*minute), 11 * day, Unused},
-		"busy, the caller is ahead":   {broker(10*day, 5*day, minute), 11 * day, Used},
-		"busy, the broker is behind":  {broker(9*day, 5*day, minute), 10 * day, Used},
-		"new, the caller is ahead":    {broker(10*day, minute, minute), 11 * day, NotKnown},
-		"busy, the broker is in 1970": {broker(day, 2*minute, minute), 10 * day, NotKnown},
-	} {
-		got := answers{1: test.first, 2: quiet}.judge([]kadm.TopicDetail{detail}, time.Hour, at(test.caller))["t"]
-		if got.Verdict != test.verdict {
-			t.Errorf("%s: verdict %d of %+v", name, got.Verdict, got.Topic)
-		}
 	}
 }

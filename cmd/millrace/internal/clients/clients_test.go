@@ -21,10 +21,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/clients"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/cmd/millrace/internal/link"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/topic"
-	"github.com/millrace-io/millrace/internal/client/configs"
-	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/usage"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -46,7 +43,7 @@ func inBubble(t *testing.T, test func(shell), options ...kafkatest.Option) {
 func (s shell) try(line string) (stdout, stderr string) {
 	root := &cobra.Command{Use: "millrace", SilenceUsage: true, SilenceErrors: true}
 	root.AddGroup(&cobra.Group{ID: command.ClientGroup})
-	root.AddCommand(clients.Command(), link.Command(), topic.Command())
+	root.AddCommand(clients.Command(), topic.Command())
 	var out, errs strings.Builder
 	root.SetOut(&out)
 	root.SetErr(&errs)
@@ -167,6 +164,9 @@ func TestOldAndRefusedVersionsAreListed(t *testing.T) {
 	})
 }
 
+// minute matches a time of `topic list --last-use` in a bubble, in any time zone.
+const minute = `\d{4}-\d\d-\d\d \d\d:\d\d`
+
 func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 	inBubble(t, func(s shell) {
 		admin := kadm.NewClient(s.cluster.Client())
@@ -183,17 +183,14 @@ func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 		place(1) // it stays the leader, wherever the topic was created
 		place(1, 2)
 		s.says("topic describe orders", `^Last write +none since .*; the time before is unknown$`)
-		s.says("topic list --unused 1h", "!^orders", "1 topic that the brokers have not watched for all of that time")
+		s.says("topic list --last-use", `^orders .* none +none +none +`+minute+`$`, "!unknown")
 
 		s.write(s.cluster.Client(kgo.ClientID("shop")), "orders", 1)
 		s.says("topic describe orders", `^Last write .* \(0 s ago\) by shop at 127\.0\.0\.1$`, `^Last read +none since`, "!Last poll") // a follower has fetched it
-		s.says("topic list --unused 2s", "!^orders", "!Not shown")
+		s.says("topic list --last-use", `^orders .* `+minute+` +none +none +`+minute+`$`)
 		billing := s.cluster.Client(kgo.ClientID("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(time.Second))
 		s.read(billing, 65*time.Second)
 		s.says("topic describe orders", `^Last read .* \(6\d s ago\) by billing at`, `^Last poll .* \([01] s ago\) by billing at`)
-		s.says("topic list --unused 30s", "!^orders", "1 topic without writes and reads, but with consumers that wait")
-		s.says("topic list --unused 30s --ignore-polls", "^orders", "!Not shown")
-		s.says("topic list --ignore-polls", "error: --ignore-polls needs --unused")
 		billing.Close()
 
 		// Another leader among the same replicas knows as much.
@@ -202,23 +199,21 @@ func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 			_, err := admin.ElectLeaders(s.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{"orders": {0: {}}})
 			s.must(err)
 		}
-		s.says("topic list --unused 5s", "^orders")
 		s.says("topic describe orders", `^Last write .* by shop`)
 
 		s.cluster.StopNode(2)
 		time.Sleep(3 * time.Second) // the other brokers learn of it
 		s.says("topic describe orders", `^Last write .* by shop at 127\.0\.0\.1, or later: broker 2 is down$`)
-		s.says("topic list --unused 5s", "!^orders", "broker 2 is down")
+		s.says("topic list --last-use", `^orders .* (`+minute+` or later +){3}unknown$`, `1 topic is unknown \(orders: broker 2 is down\)`)
 		s.cluster.StartNode(2)
 		time.Sleep(3 * time.Second) // the other brokers learn of it
 		s.says("topic describe orders", `^Last write +none since .* \(\d s ago\)`)
 		time.Sleep(10 * time.Second)
-		s.says("topic list --unused 9s", "^orders")
+		s.says("topic describe orders", `^Last write +none since .* \(1\d s ago\)`)
 
 		// The broker that loses its replica may have served clients.
 		place(1)
-		s.says("topic list --unused 9s", "!^orders", "a replica was placed at")
-		s.says("topic list --unused 1m", "error: --unused")
+		s.says("topic describe orders", `^Last write +none since .* \(\d s ago\)`)
 	}, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "2"), kafkatest.Property("min.insync.replicas", "1"),
 		kafkatest.Property("balance.mode", "off"))
 }
@@ -250,50 +245,21 @@ func TestShareGroupsRead(t *testing.T) {
 	}
 }
 
-func TestATopicThatIsNeededWithoutRequestsIsNotUnused(t *testing.T) {
-	s := shell{t, kafkatest.Start(t)}
-	for _, name := range []string{"paused", "shop-totals-changelog", "_schemas", "connect-configs", "jobs", "dlq.jobs", "gone-totals-changelog",
-		"shop-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic"} {
-		s.cluster.CreateTopic(name, 1)
-	}
-	s.must(configs.Editor{To: s.cluster.Client(), Kind: configs.Group}.Alter(t.Context(), "workers",
-		configs.To("errors.deadletterqueue.topic.name", new("dlq.jobs"))))
-	shop := s.cluster.Client(kgo.ConsumerGroup("shop"), kgo.ConsumeTopics("paused"))
-	shop.PauseFetchTopics("paused")
-	worker := s.cluster.Client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
-	for joined := false; !joined; {
-		s.read(worker, 100*time.Millisecond)
-		shops, workers := &groups.Group{Name: "shop", Type: groups.Classic}, &groups.Group{Name: "workers", Type: groups.Share}
-		groups.Describe(t.Context(), shop, shops, workers)
-		joined = shops.State == "Stable" && len(workers.Members) > 0
-	}
-	time.Sleep(time.Second) // the time of --unused
-	s.says("topic list --internal --unused 1s", "^gone-totals-changelog ", "!^paused ", "!^shop-", "!^_", "!^connect-", "!^jobs ", "!^dlq", "still needed")
-	s.says("topic list --unused 1s --ignore-polls", "^paused ", "!^shop-", "!^_", "!^connect-", "!^dlq")
-}
-
-// A worker of Connect reads its topics at its start, and then only polls them.
-func TestACompactedTopicWithAConsumerIsNotUnused(t *testing.T) {
+func TestLastUseListsAllTopicsWithTheQuietestFirst(t *testing.T) {
 	inBubble(t, func(s shell) {
-		s.cluster.CreateTopic("my_connect_configs", 1, "cleanup.policy", "compact")
-		s.cluster.CreateTopic("old-table", 1, "cleanup.policy", "compact")
-		s.cluster.CreateTopic("quiet", 1)
-		s.read(s.cluster.Client(kgo.ConsumeTopics("my_connect_configs", "quiet"), kgo.FetchMaxWait(time.Second)), 20*time.Second)
-		s.says("topic list --unused 10s --ignore-polls", "^quiet ", "^old-table ", "!^my_connect", "my_connect_configs: it is compacted")
-	})
-}
-
-func TestTheCopyOfALinkIsNotUnused(t *testing.T) {
-	source, s := kafkatest.Start(t), shell{t, kafkatest.Start(t)}
-	source.CreateTopic("orders", 1)
-	s.cluster.CreateTopic("spare", 1)
-	s.says("link create main --from "+source.Addrs()[0]+" --topics orders", "!error")
-	for listed := ""; !strings.Contains(listed, "orders") && !t.Failed(); time.Sleep(100 * time.Millisecond) {
-		stdout, stderr := s.try("topic list --unused 1s orders")
-		if strings.Contains(stdout, "orders ") {
-			t.Errorf("the copy is listed:\n%s", stdout)
+		s.says("topic list --last-use", "There are no topics yet")
+		for _, name := range []string{"polled", "read", "written"} {
+			s.cluster.CreateTopic(name, 1)
 		}
-		_, listed, _ = strings.Cut(stderr, "still needed")
-	}
-	s.says("topic list --unused 1s", "^spare ", "orders: the link main copies into it")
+		writer := s.cluster.Client()
+		s.write(writer, "read", 1)
+		time.Sleep(time.Second)
+		s.write(writer, "written", 1)
+		time.Sleep(time.Second)
+		s.read(s.cluster.Client(kgo.ConsumeTopics("polled", "read"), kgo.FetchMaxWait(time.Second)), 3*time.Second)
+		s.cluster.CreateTopic("new", 1)
+		s.says("topic list --last-use", `^polled .* none +none +`+minute+` +`+minute+`\nwritten .*\nread .*( +`+minute+`){4}\nnew .* none +none +none `)
+		s.says("topic list --last-use -o json polled", `"usage":\{"lastWrite":null,"lastRead":null,"lastPoll":\{"time":`, "!written")
+		s.says("topic list -o json", "!usage")
+	})
 }

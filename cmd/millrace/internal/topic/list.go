@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/usage"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -19,7 +20,7 @@ func listCommand() *cobra.Command {
 		c        command.Connection
 		out      command.OutputFlag
 		internal bool
-		unused   unusedFlags
+		lastUse  bool
 	)
 	cmd := &cobra.Command{
 		Use:     "list [REGEXP]",
@@ -29,7 +30,7 @@ func listCommand() *cobra.Command {
 registry, Connect and mirrors keep their state, as the console does. A pipe, --output json and a REGEXP include these.`,
 		Example: `  millrace topic list
   millrace topic list '^orders-'
-  millrace topic list --unused 30d`,
+  millrace topic list --last-use`,
 		Args:              command.Arguments(0, 1, "at most one regular expression"),
 		ValidArgsFunction: command.CompleteTopics(&c, 1),
 	}
@@ -37,11 +38,8 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 	out.Flag(cmd, "table")
 	cmd.Flags().BoolVarP(&internal, "internal", "i", false,
 		"also list the brokers' internal topics and, on a terminal, those of services")
-	unused.flags(cmd)
+	cmd.Flags().BoolVar(&lastUse, "last-use", false, "show the last write, read and poll of each topic, and sort by the last write or read")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := unused.check(cmd); err != nil {
-			return err
-		}
 		matches, err := command.NameFilter(args)
 		if err != nil {
 			return err
@@ -57,7 +55,6 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		}
 		sizes := topicSizes(cmd.Context(), cl)
 		copies, _ := links.Of(cmd.Context(), cl.Client, all.Names()) // it takes a permission of its own
-		list := out.Listing(cmd, "TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
 		hideServices, hidden := !internal && !out.JSON && len(args) == 0 && command.Terminal(cmd.OutOrStdout()), int64(0)
 		var topics []kadm.TopicDetail
 		for _, d := range all.Sorted() {
@@ -74,34 +71,28 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 			}
 			topics = append(topics, d)
 		}
-		var notes []string
-		if unused.idle > 0 {
-			if topics, notes, err = unused.filter(cmd, cl, topics); err != nil {
+		var used map[string]*usage.Topic
+		if lastUse {
+			if used, err = usage.Topics(cmd.Context(), cl.Client, topics...); err != nil {
 				return err
 			}
 		}
-		for _, d := range topics {
-			line := topicLine{d.Topic, kafka.UUID(d.ID).String(), len(d.Partitions), d.Partitions.NumReplicas(), sizes[d.Topic], d.IsInternal, copies[d.Topic]}
-			list.Add(line, line.Topic, line.Partitions, line.ReplicationFactor, command.SizeOrDash(line.Size), line.ID, line.Link)
-		}
-		if len(copies) == 0 {
-			list.Drop("COPY OF")
-		}
-		if list.Width() > command.ScreenWidth && command.Terminal(cmd.OutOrStdout()) { // `topic describe` has the id
-			list.Drop("ID")
+		lines := make([]topicLine, len(topics))
+		for i, d := range topics {
+			lines[i] = topicLine{d.Topic, kafka.UUID(d.ID).String(), len(d.Partitions), d.Partitions.NumReplicas(), sizes[d.Topic], d.IsInternal,
+				copies[d.Topic], used[d.Topic]}
 		}
 		none := "There are no topics yet; " + c.Suggest("topic", "create", "NAME") + " creates one."
 		if len(args) > 0 {
 			none = "No topic matches " + args[0] + "."
 		}
-		if unused.idle > 0 {
-			none = "No topic is known to be unused for " + unused.text + "."
+		if lastUse {
+			err = printLastUse(cmd, out, lines, none)
+		} else {
+			err = printTopics(cmd, out, lines, len(copies) > 0, none)
 		}
-		if err := list.End(none); err != nil {
+		if err != nil {
 			return err
-		}
-		for _, note := range notes {
-			cmd.PrintErrln(note)
 		}
 		if hidden > 0 {
 			cmd.PrintErrf("Not shown: %s of the schema registry, Connect or mirrors. --internal lists all.\n", command.Plural(hidden, "topic"))
@@ -109,6 +100,20 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		return nil
 	}
 	return cmd
+}
+
+func printTopics(cmd *cobra.Command, out command.OutputFlag, lines []topicLine, hasCopies bool, none string) error {
+	list := out.Listing(cmd, "TOPIC", ">PARTITIONS", ">REPLICAS", ">SIZE", "ID", "COPY OF")
+	for _, line := range lines {
+		list.Add(line, line.Topic, line.Partitions, line.ReplicationFactor, command.SizeOrDash(line.Size), line.ID, line.Link)
+	}
+	if !hasCopies {
+		list.Drop("COPY OF")
+	}
+	if list.Width() > command.ScreenWidth && command.Terminal(cmd.OutOrStdout()) { // `topic describe` has the id
+		list.Drop("ID")
+	}
+	return list.End(none)
 }
 
 // topicLine is a line of `topic list --output json`.
@@ -120,6 +125,8 @@ type topicLine struct {
 	Size              *int64 `json:"size"` // of the largest replica of each partition, in bytes; null if no broker reported it
 	Internal          bool   `json:"internal"`
 	Link              string `json:"link,omitempty"` // that copies the topic from another cluster
+
+	Usage *usage.Topic `json:"usage,omitempty"` // with --last-use
 }
 
 // topicSizes returns the bytes of each topic, of the largest replica of each partition, as far as the brokers report them.

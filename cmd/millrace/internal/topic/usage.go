@@ -1,15 +1,15 @@
 package topic
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
 	"github.com/millrace-io/millrace/internal/client/usage"
 )
 
@@ -44,90 +44,68 @@ func lastEvent(t *usage.Topic, e *usage.Event, now time.Time) string {
 	return text
 }
 
-// unusedFlags are the flags by which `topic list` selects unused topics.
-type unusedFlags struct {
-	text        string
-	idle        time.Duration // what text says, from check on; 0 without --unused
-	ignorePolls bool
-}
-
-func (u *unusedFlags) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&u.text, "unused", "", "list only topics that no client has written, read or waited for in this `TIME`, such as 12h or 30d")
-	cmd.Flags().BoolVar(&u.ignorePolls, "ignore-polls", false, "with --unused, a consumer that waits for records is no use; backups, mirrors and links wait for all topics")
-}
-
-func (u *unusedFlags) check(cmd *cobra.Command) (err error) {
-	if !cmd.Flags().Changed("unused") {
-		if u.ignorePolls {
-			return command.Usagef("--ignore-polls needs --unused")
+// printLastUse is the table of `topic list --last-use`. It states what the brokers have seen, by their own clocks. Whether a topic is
+// needed does not follow from that.
+func printLastUse(cmd *cobra.Command, out command.OutputFlag, lines []topicLine, none string) error {
+	var (
+		unknown int64
+		example string
+	)
+	slices.SortStableFunc(lines, func(a, b topicLine) int { return compareLastUse(a.Usage, b.Usage) })
+	list := out.Listing(cmd, "TOPIC", ">SIZE", "LAST WRITE", "LAST READ", "LAST POLL", "KNOWN SINCE")
+	for _, line := range lines {
+		t, since := line.Usage, "unknown"
+		if t.KnownSince != nil {
+			since = t.KnownSince.Format(toTheMinute)
+		} else {
+			unknown++
+			example = cmp.Or(example, line.Topic+": "+t.Unknown)
 		}
-		return nil
+		list.Add(line, line.Topic, command.SizeOrDash(line.Size), eventCell(t, t.LastWrite), eventCell(t, t.LastRead), eventCell(t, t.LastPoll), since)
 	}
-	if u.idle, err = sizing.Span(u.text); err != nil {
-		return command.Usagef("--unused %q: %w", u.text, err)
+	if err := list.End(none); err != nil {
+		return err
+	}
+	if unknown > 0 {
+		cmd.PrintErrf("The last use of %s is unknown (%s).\n", command.Plural(unknown, "topic"), example)
 	}
 	return nil
 }
 
-// filter returns the topics that are known to be unused, and notes about those that may be.
-func (u *unusedFlags) filter(cmd *cobra.Command, c *command.Cluster, topics []kadm.TopicDetail) (unused []kadm.TopicDetail, notes []string, _ error) {
-	all, err := usage.Judge(cmd.Context(), c.Client, u.idle, topics...)
-	if err != nil {
-		return nil, nil, err
+const toTheMinute = "2006-01-02 15:04"
+
+func eventCell(t *usage.Topic, e *usage.Event) string {
+	switch {
+	case e == nil && t.KnownSince == nil:
+		return "unknown"
+	case e == nil:
+		return "none"
+	case t.KnownSince == nil:
+		return e.Time.Format(toTheMinute) + " or later"
 	}
-	var quiet []string
-	for _, d := range topics {
-		if verdict := all[d.Topic].Verdict; verdict == usage.Unused || verdict == usage.OnlyPolled {
-			quiet = append(quiet, d.Topic)
+	return e.Time.Format(toTheMinute)
+}
+
+// compareLastUse orders topics by how long they are known to be without a write and a read: the longest first, the unknown last.
+func compareLastUse(a, b *usage.Topic) int {
+	switch {
+	case a.KnownSince != nil && b.KnownSince != nil:
+		return quietSince(a).Compare(quietSince(b))
+	case a.KnownSince != nil:
+		return -1
+	case b.KnownSince != nil:
+		return 1
+	}
+	return 0
+}
+
+// quietSince needs KnownSince.
+func quietSince(t *usage.Topic) time.Time {
+	since := *t.KnownSince
+	for _, e := range []*usage.Event{t.LastWrite, t.LastRead} {
+		if e != nil && e.Time.After(since) {
+			since = e.Time
 		}
 	}
-	needs, err := needsOf(cmd.Context(), c.Client, quiet)
-	if err != nil {
-		return nil, nil, fmt.Errorf("it is unknown what depends on the topics: %w", err)
-	}
-	var (
-		polled, needed, unknown, answered int64
-		failure, need, why                string
-	)
-	for _, d := range topics {
-		t := all[d.Topic]
-		if t.KnownSince != nil {
-			answered++
-		} else {
-			failure = t.Unknown
-		}
-		awaited := t.Verdict == usage.OnlyPolled || needs.subscribed[d.Topic]
-		switch {
-		case t.Verdict == usage.Used:
-		case t.Verdict == usage.NotKnown:
-			unknown++
-			why = d.Topic + ": " + t.Unknown
-			if t.KnownSince != nil {
-				why = d.Topic + ": a broker started or a replica was placed at " + t.KnownSince.Format(time.DateTime)
-			}
-		case needs.why[d.Topic] != "":
-			needed++
-			need = d.Topic + ": " + needs.why[d.Topic]
-		case awaited && needs.compacted[d.Topic]:
-			needed++
-			need = d.Topic + ": it is compacted, so the consumer that waits for it may keep its state there"
-		case awaited && !u.ignorePolls:
-			polled++
-		default:
-			unused = append(unused, d)
-		}
-	}
-	if answered == 0 && failure != "" {
-		return nil, nil, fmt.Errorf("the last use of topics is unknown: %s", failure)
-	}
-	if polled > 0 {
-		notes = append(notes, "Not shown: "+command.Plural(polled, "topic")+" without writes and reads, but with consumers that wait for records. --ignore-polls lists them.")
-	}
-	if needed > 0 {
-		notes = append(notes, "Not shown: "+command.Plural(needed, "topic")+" without writes and reads, but still needed ("+need+").")
-	}
-	if unknown > 0 {
-		notes = append(notes, "Not shown: "+command.Plural(unknown, "topic")+" that the brokers have not watched for all of that time ("+why+").")
-	}
-	return unused, notes, nil
+	return since
 }
