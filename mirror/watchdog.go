@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/client/turns"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/redact"
 )
@@ -36,12 +37,9 @@ type watchdog struct {
 	worker   atomic.Pointer[worker.Worker] // nil in a mesh
 
 	// Only look uses these.
-	told     map[Gap]bool       // the lasting gaps of the last look, without their starts
-	gaps     map[Gap]bool       // of the last look, without their ends
-	waited   map[wait]int       // looks at which the flow had time for the record
-	ends     kadm.ListedOffsets // of the source, at the last look
-	position int64              // at the last look
-	busy     bool               // the flow was behind when it last moved
+	told  map[Gap]bool // the lasting gaps of the last look, without their starts
+	gaps  map[Gap]bool // of the last look, without their ends
+	turns turns.Watch[connect.TopicPartition]
 }
 
 // wait is a record of the source that the flow copies next.
@@ -199,26 +197,20 @@ func (d *watchdog) news(s Status) (first Gap, found bool) {
 	return first, found
 }
 
-// starved returns a record that has waited too long. A flow that is behind reads its partitions in turns, which may take very long.
-// So a look counts only if all partitions that have moved last have reached the ends of the look before.
+// starved returns a record that the flow leaves out although it has time.
 func (d *watchdog) starved(s Status) (first wait, found bool) {
-	behind := slices.ContainsFunc(s.waits, func(w wait) bool {
-		_, unmoved := d.waited[w]
-		end, _ := d.ends.Lookup(w.Topic, w.Partition)
-		return !unmoved && w.offset < end.Offset
+	places := map[connect.TopicPartition]turns.Place{}
+	s.ends.Each(func(end kadm.ListedOffset) {
+		places[connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}] = turns.Place{Next: end.Offset, End: end.Offset}
 	})
-	if s.position != d.position { // a flow may not store its position between all looks
-		d.position, d.busy = s.position, behind
-	}
-	waited := make(map[wait]int, len(s.waits))
 	for _, w := range s.waits {
-		if waited[w] = d.waited[w]; !d.busy {
-			waited[w]++
-		}
-		if !found && !d.busy && waited[w] > starvedLooks {
-			first, found = w, true
+		places[w.TopicPartition] = turns.Place{Next: w.offset, End: places[w.TopicPartition].End}
+	}
+	starved := d.turns.Look(places, starvedLooks)
+	for _, w := range s.waits {
+		if _, found := starved[w.TopicPartition]; found {
+			return w, true
 		}
 	}
-	d.waited, d.ends = waited, s.ends
-	return first, found
+	return wait{}, false
 }

@@ -23,7 +23,7 @@ func TestAPartitionStarvesOnlyInAFlowThatHasTime(t *testing.T) {
 			stored := 100 * (look / 2) // without an index, once a minute
 			_, got = d.starved(Status{
 				waits:    []wait{{still, 0}, {moving, stored}},
-				ends:     kadm.ListedOffsets{"t": {0: {Offset: 5}, 1: {Offset: stored + behind}}},
+				ends:     kadm.ListedOffsets{"t": {0: {Topic: "t", Offset: 5}, 1: {Topic: "t", Partition: 1, Offset: stored + behind}}},
 				position: stored,
 			})
 		}
@@ -38,7 +38,7 @@ func TestNoPartitionStarvesWhileAFlowCatchesUpAfterAnOutage(t *testing.T) {
 	var d watchdog
 	look := func(stored int64) bool {
 		_, found := d.starved(Status{waits: []wait{{still, 0}, {moving, stored}}, position: stored,
-			ends: kadm.ListedOffsets{"t": {0: {Offset: 5}, 1: {Offset: 1e6}}}})
+			ends: kadm.ListedOffsets{"t": {0: {Topic: "t", Offset: 5}, 1: {Topic: "t", Partition: 1, Offset: 1e6}}}})
 		return found
 	}
 	for range 2 * starvedLooks {
@@ -93,5 +93,21 @@ func TestRecordsAreLostOnlyIfTheirGapLasts(t *testing.T) {
 	}
 	if found := look(50, 99); len(found) != 1 || found[0].Code != finding.MirrorLostRecords {
 		t.Errorf("a gap that grows gives %v", found)
+	}
+}
+
+// TestNoPartitionStarvesInAFirstCopyOfManyPartitions has a flow that copies one whole partition between two looks.
+func TestNoPartitionStarvesInAFirstCopyOfManyPartitions(t *testing.T) {
+	ends := map[int32]kadm.ListedOffset{}
+	var waits []wait
+	for n := range int32(3 * starvedLooks) {
+		ends[n] = kadm.ListedOffset{Topic: "t", Partition: n, Offset: 100}
+		waits = append(waits, wait{connect.TopicPartition{Topic: "t", Partition: n}, 0})
+	}
+	var d watchdog
+	for look := range waits {
+		if w, found := d.starved(Status{waits: waits[look:], ends: kadm.ListedOffsets{"t": ends}, position: 100 * int64(look)}); found {
+			t.Fatalf("at look %d, %v starves", look, w)
+		}
 	}
 }

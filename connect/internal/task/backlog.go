@@ -34,10 +34,9 @@ type backlog struct {
 	*sink
 	progress   int64             // at the last look
 	firsts     map[reading]int64 // no record waits before these offsets
-	lanes      map[reading]lane  // at the last look
-	busy       bool              // the sink was behind when it last moved
-	unmoved    int               // looks in a row with work that was due, and no progress
-	leaderless int               // looks in a row at which a leader did not answer
+	lanes      lanes
+	unmoved    int // looks in a row with work that was due, and no progress
+	leaderless int // looks in a row at which a leader did not answer
 }
 
 // reading is a partition between two rewinds.
@@ -52,15 +51,15 @@ type places struct {
 	taken    bool  // the connector has records that it should have completed
 	readings map[kafka.TopicPartition]reading
 	next     offsets.Map // the offset that is read next; -1: not known
-	done     offsets.Map // the first offset that the connector has neither completed nor taken over
 	open     offsets.Map // the first record that the connector should have completed, where there is one
+	resumed  offsets.Map // the first record that was read since the last look of the lanes; nil if no such look is due
 }
 
 func (b *backlog) watch(ctx context.Context, control *Control) {
 	for pause := backlogInterval; retry.Sleep(ctx, pause) == nil; {
 		var obstacle error
 		if paused, _ := control.state(); paused {
-			b.unmoved, b.leaderless, b.lanes = 0, 0, nil
+			b.unmoved, b.leaderless, b.lanes = 0, 0, lanes{}
 		} else {
 			obstacle = b.look(ctx)
 		}
@@ -118,9 +117,12 @@ func streak(looks int, continues bool) int {
 }
 
 func (b *backlog) places() places {
-	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}, done: offsets.Map{}, open: offsets.Map{}}
+	at := places{readings: map[kafka.TopicPartition]reading{}, next: offsets.Map{}, open: offsets.Map{}}
 	if b.flusher != nil { // it completes records only at a commit
 		at.progress = b.Stats.Put.Load()
+	}
+	if b.laneLookIsDue() {
+		at.resumed = offsets.Map{}
 	}
 	completes := b.flusher == nil || b.flushing.Load()
 	b.mu.Lock()
@@ -133,10 +135,13 @@ func (b *backlog) places() places {
 		if p.gone {
 			continue
 		}
-		if open {
+		if open && b.flusher == nil { // a Flush that hangs stops all partitions
 			at.open[kafka.TopicPartition(tp)] = next
 		}
-		at.done[kafka.TopicPartition(tp)] = max(next, p.held+1)
+		if at.resumed != nil && p.resumed >= 0 {
+			at.resumed[kafka.TopicPartition(tp)] = p.resumed
+			p.resumed = -1
+		}
 		at.readings[kafka.TopicPartition(tp)] = reading{p, p.epoch}
 		if at.next[kafka.TopicPartition(tp)] = p.read; p.read == 0 {
 			at.next[kafka.TopicPartition(tp)] = p.begins

@@ -89,7 +89,8 @@ func TestASinkStandsStillOnlyIfRecordsWait(t *testing.T) {
 	}
 }
 
-// TestOnePartitionOfASinkStandsStill writes to the partition 1 all the time, and twice to the partition 0.
+// TestOnePartitionOfASinkStandsStill writes to the partition 1 all the time, and twice to the partition 0. Each write is a
+// transaction, so each log ends with a marker.
 func TestOnePartitionOfASinkStandsStill(t *testing.T) {
 	for name, row := range map[string]struct {
 		put      func(t *connect.SinkContext, of0 connect.Mark)
@@ -107,9 +108,11 @@ func TestOnePartitionOfASinkStandsStill(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := kafkatest.Start(t, kafkatest.InMemory())
 				c.CreateTopic("words", 2)
-				producer := c.Client(kgo.DefaultProduceTopic("words"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+				producer := c.Client(kgo.TransactionalID("words"), kgo.DefaultProduceTopic("words"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 				write := func(partition int32) {
-					if err := producer.ProduceSync(t.Context(), &kgo.Record{Partition: partition}).FirstErr(); err != nil {
+					_ = producer.BeginTransaction()
+					producer.ProduceSync(t.Context(), &kgo.Record{Partition: partition})
+					if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -134,7 +137,7 @@ func TestOnePartitionOfASinkStandsStill(t *testing.T) {
 				defer running.Wait()
 				defer stop()
 				running.Go(func() { _ = s.Run(ctx, task.NewControl(false)) })
-				for n := range 42 {
+				for n := range 66 {
 					if n == 0 || n == 3 {
 						write(0)
 					}
@@ -180,17 +183,23 @@ func TestASourceWhosePositionsAreNotStoredStandsStill(t *testing.T) {
 	})
 }
 
-// TestASlowSinkDoesNotStandStill has two partitions with a backlog, and a connector that stores a record in a second.
+// TestASlowSinkDoesNotStandStill has partitions with a backlog, and a connector that stores a record in a second.
 func TestASlowSinkDoesNotStandStill(t *testing.T) {
-	for name, async := range map[string]bool{"it queues records": true, "it takes a batch in 29 s": false} {
+	for name, row := range map[string]struct {
+		async            bool
+		partitions, each int32
+	}{
+		"it queues records":          {true, 2, 1000},
+		"it takes a batch in 29 s":   {false, 2, 1000},
+		"each turn ends a partition": {true, 400, 1},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const each = 1000
 				c := kafkatest.Start(t, kafkatest.InMemory())
-				c.CreateTopic("words", 2)
+				c.CreateTopic("words", row.partitions)
 				var records []*kgo.Record
-				for n := range int32(2 * each) {
-					records = append(records, &kgo.Record{Topic: "words", Partition: n % 2})
+				for n := range row.partitions * row.each {
+					records = append(records, &kgo.Record{Topic: "words", Partition: n % row.partitions})
 				}
 				if err := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 					t.Fatal(err)
@@ -200,10 +209,10 @@ func TestASlowSinkDoesNotStandStill(t *testing.T) {
 				defer running.Wait()
 				defer stop()
 				open := func(_ context.Context, _ connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
-					if !async {
+					if !row.async {
 						return putFunc(func(records []connect.SinkRecord) { _ = retry.Sleep(ctx, time.Duration(len(records))*time.Second) }), nil
 					}
-					queue := make(chan connect.Mark, 2*each)
+					queue := make(chan connect.Mark, len(records))
 					running.Go(func() {
 						for retry.Sleep(ctx, time.Second) == nil {
 							if len(queue) > 0 {
@@ -218,7 +227,7 @@ func TestASlowSinkDoesNotStandStill(t *testing.T) {
 					}), nil
 				}
 				options := append(c.KafkaOpts(), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"), kgo.FetchMaxWait(5*time.Second))
-				s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Second, MaxPoll: 29, Class: connect.Sink{Async: async, Open: open},
+				s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Second, MaxPoll: 29, Class: connect.Sink{Async: row.async, Open: open},
 					Consumer: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(append(options, more...)...) },
 				}
 				s.FlushInterval = time.Minute

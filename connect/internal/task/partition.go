@@ -26,6 +26,7 @@ type part struct {
 	window    track.Window
 	read      int64             // the offset after the last record in window, or the committed one at which reading began; else 0
 	begins    int64             // the offset at which reading begins, or has begun again; -1: not known
+	resumed   int64             // the first record that was read since the last look of the lanes; -1: none
 	put       int64             // the last offset that an asynchronous task has taken and not reported in Put
 	held      int64             // the last offset that the task has taken over, see SinkContext.Hold
 	committed int64             // -1: not known
@@ -64,6 +65,9 @@ func (f *fetched) last() int64 { return f.records[len(f.records)-1].Offset }
 // add adds the next record to the window.
 func (p *part) add(offset int64, leaderEpoch int32) {
 	p.window.Add(offset)
+	if p.resumed < 0 {
+		p.resumed = offset
+	}
 	if n := len(p.leaders); n == 0 || p.leaders[n-1].Epoch != leaderEpoch {
 		p.leaders = append(p.leaders, kgo.EpochOffset{Epoch: leaderEpoch, Offset: offset})
 	}
@@ -176,7 +180,7 @@ func (r *sink) assigned(added map[string][]int32) {
 	}
 	r.mu.Lock()
 	for _, tp := range partitions {
-		r.parts[tp] = &part{from: tp, put: -1, held: -1, committed: -1, begins: -1, fresh: true}
+		r.parts[tp] = &part{from: tp, put: -1, held: -1, committed: -1, begins: -1, resumed: -1, fresh: true}
 	}
 	r.wakeReader() // it ends the pauses of earlier assignments
 	r.mu.Unlock()

@@ -1,0 +1,67 @@
+// Package turns finds a partition that a consumer leaves out while it serves its others.
+//
+// A consumer that is behind serves its partitions in turns, which may take very long, so a long wait alone proves nothing. A partition
+// starves if its next record has waited through a number of looks in which the consumer has completed no late record of any partition.
+// So a consumer that works off a backlog has no starved partition, and one that has time for new records has no excuse.
+package turns
+
+// LateLooks is after how many looks a record that waits is late.
+const LateLooks = 5
+
+// Place is where a consumer is in one partition.
+type Place struct {
+	Next int64 // the first offset that the consumer has not completed
+	End  int64 // of the log
+	// EmptyBefore says that the offsets from the Next of the last look up to this one have no records. It may be 0.
+	EmptyBefore int64
+}
+
+// Watch follows the partitions of one consumer. Its zero value is ready.
+type Watch[K comparable] struct {
+	lanes map[K]lane
+}
+
+// lane is what the looks have seen of one partition.
+type lane struct {
+	next   int64
+	ends   [LateLooks]int64 // at the last looks, the oldest first
+	due    int64            // the end of the log when the wait began
+	waited int              // looks of that wait
+}
+
+// Look takes the places of all partitions, at even intervals. It returns those that have waited for more than patience looks, with
+// the offsets that have waited. If these have no records, the caller passes them at the next look, with EmptyBefore.
+func (w *Watch[K]) Look(places map[K]Place, patience int) (starved map[K]Place) {
+	lanes := make(map[K]lane, len(places))
+	busy := false
+	for key, at := range places {
+		l, known := w.lanes[key]
+		if !known || at.Next < l.next {
+			l = lane{next: at.Next}
+		}
+		oldest := max(l.next, at.EmptyBefore)
+		completed := oldest < at.Next
+		busy = busy || completed && oldest < l.ends[0]
+		if completed || at.Next >= min(l.due, at.End) {
+			l.due, l.waited = at.End, 0
+		}
+		if at.Next < at.End {
+			l.waited++
+		}
+		l.next = at.Next
+		copy(l.ends[:], l.ends[1:])
+		l.ends[LateLooks-1] = at.End
+		lanes[key] = l
+	}
+	starved = map[K]Place{}
+	for key, l := range lanes {
+		if busy {
+			l.due, l.waited = places[key].End, 0
+			lanes[key] = l
+		} else if l.waited > patience {
+			starved[key] = Place{Next: l.next, End: l.due}
+		}
+	}
+	w.lanes = lanes
+	return starved
+}
