@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,11 +37,16 @@ type watchdog struct {
 	flow     Flow
 	reporter *reporter.Reporter
 	worker   atomic.Pointer[worker.Worker] // nil in a mesh
+	// slack is by how many looks the flow stores its positions later than with the default offset.flush.interval.ms.
+	slack int
 
 	// Only look uses these.
 	told  map[Gap]bool // the lasting gaps of the last look, without their starts
 	gaps  map[Gap]bool // of the last look, without their ends
 	turns turns.Watch[connect.TopicPartition]
+	// still counts the looks in which records have waited at position.
+	still    int
+	position int64
 }
 
 // wait is a record of the source that the flow copies next.
@@ -60,6 +67,7 @@ func (r *Runner) watch(flows []Flow) (stop func()) {
 			c.Topic = r.Layout.worker(f.Source, f.Target)["offset.storage.topic"]
 		}
 		d := &watchdog{runner: r, flow: f, reporter: reporter.New(c)}
+		d.slack = slackOf(r.Layout.worker(f.Source, f.Target)["offset.flush.interval.ms"])
 		d.reporter.Board.Add(finding.Source{Name: "the flow " + f.String(), Every: lookInterval, Look: d.look})
 		target, err := r.options(f.Target, "producer") // its login has the right to write to the topic
 		if err != nil {
@@ -159,10 +167,27 @@ func (d *watchdog) judge(s Status, r *finding.Round) {
 	if w, found := d.starved(s); found {
 		r.See(finding.MirrorStalled, subject, text("copies nothing of %s, whose offset %d waits", w.TopicPartition, w.offset))
 	}
-	if len(s.waits) > 0 {
+	if d.overdue(s) {
 		r.Due(finding.MirrorStalled, subject, s.position,
 			text("copies nothing, and is behind by %s, as in %s", amount.Of(s.Records, "record"), s.waits[0].TopicPartition))
 	}
+}
+
+func slackOf(flushIntervalMs string) int {
+	ms, _ := strconv.ParseInt(strings.TrimSpace(flushIntervalMs), 10, 64) // the worker refuses a wrong value
+	return int((max(amount.Millis(ms), time.Minute) - time.Minute) / lookInterval)
+}
+
+// overdue reports whether records wait, and the flow has had the time to store a later position.
+func (d *watchdog) overdue(s Status) bool {
+	if len(s.waits) == 0 || s.position != d.position {
+		d.position = s.position
+		d.still = 0
+	}
+	if len(s.waits) > 0 {
+		d.still++
+	}
+	return d.still > d.slack
 }
 
 // lasting returns the gaps that the look before has had too. A flow stores its position a moment after its copies, so records that
@@ -206,7 +231,7 @@ func (d *watchdog) starved(s Status) (first wait, found bool) {
 	for _, w := range s.waits {
 		places[w.TopicPartition] = turns.Place{Next: w.offset, End: places[w.TopicPartition].End}
 	}
-	starved := d.turns.Look(places, starvedLooks)
+	starved := d.turns.Look(places, starvedLooks+d.slack)
 	for _, w := range s.waits {
 		if _, found := starved[w.TopicPartition]; found {
 			return w, true

@@ -111,3 +111,18 @@ func TestNoPartitionStarvesInAFirstCopyOfManyPartitions(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlowThatStoresItsPositionsSeldomHasThatLong(t *testing.T) {
+	for flushIntervalMs, want := range map[string]int{"": 1, "200": 1, "60000": 1, "600000": 19} {
+		d := watchdog{slack: slackOf(flushIntervalMs)}
+		for _, position := range []int64{0, 7} {
+			looks := 1
+			for !d.overdue(Status{waits: []wait{{}}, position: position}) {
+				looks++
+			}
+			if looks != want {
+				t.Errorf("with %q ms, position %d is overdue at look %d, want %d", flushIntervalMs, position, looks, want)
+			}
+		}
+	}
+}
