@@ -114,6 +114,8 @@ type Digest struct {
 	// Sums has the sum of the items' hashes in each bucket of the positions.
 	Sums  [Buckets]uint64 `json:"sums"`
 	Count int64           `json:"count"`
+	// Sparse is the offset behind the last gap between or inside batches, or 0. Only a digest of batches has it.
+	Sparse int64 `json:"sparse,omitempty"`
 	// Items are all of them, if List was set and Count is at most ItemsMost.
 	Items []Item `json:"items,omitempty"`
 	// Damage takes the place of all that if the scrub has found some.

@@ -99,6 +99,8 @@ type attempt struct {
 	// replicas take part. The leader's is the first, unless it is damaged.
 	replicas []*replica
 	result   verifyproto.Result
+	// thinned is the offset below which gaps count as the work of a cleaner, although no replica says so.
+	thinned int64
 }
 
 // replica has the last state that a node has told.
@@ -200,6 +202,9 @@ func (a *attempt) highest(of func(*replica) int64) (n int64) {
 func startOf(r *replica) int64  { return r.Start }
 func endOf(r *replica) int64    { return r.End }
 func intactOf(r *replica) int64 { return r.Intact }
+
+// intact returns the offset from which no replica is compacted.
+func (a *attempt) intact() int64 { return max(a.highest(intactOf), a.thinned) }
 
 func (a *attempt) stateOf(ctx context.Context, node int32, ask verifyproto.StateAsk) (verifyproto.State, error) {
 	answer, err := a.cluster.Ask(ctx, node, verifyproto.Ask{Epoch: a.Epoch, State: &ask})

@@ -72,6 +72,10 @@ func (a *attempt) compareBatches(ctx context.Context) error {
 	if err := s.run(ctx); err != nil {
 		return err
 	}
+	// Apache Kafka and earlier releases do not note how far the log was compacted that a replica has copied. Its gaps show that.
+	if len(s.found) > 0 && !a.all(func(r *replica) bool { return !r.Compacted }) {
+		a.thinned = s.sparse
+	}
 	// A pass also rewrites batches behind what it covers, to the end of that segment: they lose aborted records, and gain a horizon.
 	if len(s.found) > 0 && !a.all(func(r *replica) bool { return !r.Compacted && r.Intact == 0 }) {
 		s = &search{attempt: a, kind: verifyproto.OfRecords, offsets: offsets}
@@ -84,7 +88,7 @@ func (a *attempt) compareBatches(ctx context.Context) error {
 }
 
 func (a *attempt) compareTables(ctx context.Context) error {
-	if len(a.replicas) < 2 || a.highest(intactOf) <= a.highest(startOf) {
+	if len(a.replicas) < 2 || a.intact() <= a.highest(startOf) {
 		return nil
 	}
 	if a.ask.SkipTable {

@@ -24,6 +24,8 @@ type search struct {
 	offsets verifyproto.Range
 	rounds  int
 	found   []find
+	// sparse is the highest Sparse of the digests.
+	sparse int64
 }
 
 // find is a difference, and a node that has a record at its offset.
@@ -45,7 +47,7 @@ func (s *search) floor() int64 {
 	if s.kind == verifyproto.OfTable {
 		return 0
 	}
-	return max(s.offsets.Low, s.highest(startOf), s.highest(intactOf))
+	return max(s.offsets.Low, s.highest(startOf), s.intact())
 }
 
 func (s *search) within(ctx context.Context, positions verifyproto.Range) error {
@@ -111,12 +113,16 @@ func (s *search) read(ctx context.Context, positions verifyproto.Range) ([]*veri
 		return r.update(answer.Digest.After)
 	})
 	for i, d := range digests {
-		if d != nil && d.Damage != nil {
+		if d == nil {
+			continue
+		}
+		s.sparse = max(s.sparse, d.Sparse)
+		if d.Damage != nil {
 			text := fmt.Sprintf("is damaged at offset %d", d.Damage.Offset)
 			s.damaged = append(s.damaged, verifyproto.Difference{Part: verifyproto.InDamage, Node: s.replicas[i].node, Offset: d.Damage.Offset, Text: text})
 		}
 	}
-	if err == nil && s.kind == verifyproto.OfTable && (s.highest(startOf) > s.offsets.Low || s.highest(intactOf) > s.offsets.High) {
+	if err == nil && s.kind == verifyproto.OfTable && (s.highest(startOf) > s.offsets.Low || s.intact() > s.offsets.High) {
 		err = errChanged
 	}
 	return digests, err

@@ -71,6 +71,12 @@ func (s Source) batches(ctx context.Context, sum *sums) error {
 		item := verifyproto.Item{Position: max(h.BaseOffset, next), Offset: h.BaseOffset, Aborted: aborted.has(h)}
 		item.Hash = hashHeader(sum.ask.Seed, h)
 		sum.add(item)
+		switch {
+		case h.Count <= h.LastOffsetDelta:
+			sum.Sparse = h.NextOffset()
+		case h.BaseOffset > next:
+			sum.Sparse = h.BaseOffset
+		}
 		next = h.NextOffset()
 	}
 	if sum.ask.Scrub {

@@ -50,7 +50,7 @@ func (p *Partition) acksEarly() bool {
 	r := p.role.Load()
 	m := p.dir.manager
 	single := r.alone() || r.factor() == 1 && !m.broken(AcksEarlyWhileMoving)
-	leaves := m.leaving.Load() || p.recopying.Load()
+	leaves := m.leaving.Load() || p.mayLeave(r)
 	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.holds.Load())
 }
 

@@ -82,6 +82,8 @@ type Partition struct {
 	scrubbed   atomic.Bool
 	// recopying is set while the replica leaves the ISR to be copied anew (recopy.go). acks=1 then waits for the watermark.
 	recopying atomic.Bool
+	// leavesBefore is the partition epoch after the one in which it has last asked the controller for that, or 0.
+	leavesBefore atomic.Int32
 }
 
 // Durable implements logdir.Owner.

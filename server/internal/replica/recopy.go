@@ -134,6 +134,7 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 		case cureReport:
 			if reported != part.PartitionEpoch && p.hasPassedOn(acknowledged) {
 				reported = part.PartitionEpoch
+				p.leavesBefore.Store(reported + 1)
 				m.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
 			}
 		default:
@@ -147,6 +148,12 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 			return verifyproto.Refuse(kafka.RequestTimedOut, "the controller did not take the replica out of the ISR in time; it keeps its log")
 		}
 	}
+}
+
+// mayLeave reports whether a recopy may end this replica's leadership. The controller may accept a request after its time is over, so
+// one counts for the rest of its partition epoch. It does not while the ISR is too small: acks=1 would wait for ever.
+func (p *Partition) mayLeave(r *role) bool {
+	return p.recopying.Load() || r.partitionEpoch < p.leavesBefore.Load() && !r.short(p.topic.settings.Load())
 }
 
 // hasPassedOn reports whether the ISR has the records before an offset, if this replica leads.

@@ -114,6 +114,7 @@ func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
 const clockSkew = 5 * time.Minute
 
 // expendable returns verifyproto.State.Expendable. Retention by size keeps at least that size, unless compaction takes more away.
+// Compaction also takes young records out of a segment, which retention by age then deletes.
 func (p *Partition) expendable() (int64, error) {
 	c, high := p.LogConfig(), p.high.Load()
 	switch {
@@ -123,6 +124,8 @@ func (p *Partition) expendable() (int64, error) {
 		return high, nil
 	case c.RetentionMs < 0:
 		return 0, nil
+	case c.Compact:
+		return high, nil
 	}
 	kept, found, err := p.log.OffsetForTimestamp(max(p.dir.manager.wall().Add(clockSkew).UnixMilli()-c.RetentionMs, 0), high)
 	if !found {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/compare"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -170,7 +171,7 @@ func TestVerifyNames(t *testing.T) {
 			text[len(text)-2] ^= 1
 			check(c.t, "damage", vfs.WriteFile(c.nodes[3].fs, file, text), nil)
 		}, "differs: 3 damage@1, without 3"},
-		{"a key whose tombstone was missed", compacting, each("_ b=1 _ c=1", "a=1 b=1 _ c=1", "_ b=1 _ c=1"), "differs: 2 batch@0"},
+		{"a key whose tombstone was missed", compacting, each("_ b=1 _ c=1", "a=1 b=1 _ c=1", "_ b=1 _ c=1"), "differs: 2 key@0 a"},
 		{"the same after compaction", compacting, func(c *trio) {
 			each("a=1 b=1 a= | c=1", "a=1 b=1 _ _ c=1", "a=1 b=1 a= | c=1")(c)
 			c.write(1, "c=1")
@@ -572,4 +573,60 @@ type limiterFunc func()
 func (f limiterFunc) Wait(context.Context, int) error {
 	f()
 	return nil
+}
+
+// The segment of node 2 is old once its young record has gone in favour of a later one.
+func TestRetentionAfterCompactionIsNoDifference(t *testing.T) {
+	settings := []string{"cleanup.policy", "compact,delete", "retention.ms", "86400000", "segment.bytes", "1048576", "segment.ms", "864000000"}
+	withTrio(t, nil, settings, func(c *trio) {
+		o := record.NewBuilderOptions()
+		o.LeaderEpoch = 0
+		old := record.NewBuilder(o)
+		old.Append(record.Record{Key: []byte("b"), Value: []byte("1"), Timestamp: bubbleBegins - 2*86400000})
+		batch, large := old.Build(nil), "a="+strings.Repeat("x", 600<<10)
+		for id := range c.nodes {
+			check(t, "append", follower{c.at(id)}.appendFetched(c.at(id).currentRole().epoch, batch), nil)
+		}
+		c.writeAll(large + " | " + large + " | c=1")
+		c.lead(1, 2, 3)
+		c.clean(2)
+		for id := range c.nodes {
+			c.at(id).dir.janitor.Pass()
+		}
+		check(t, "the starts", []int64{c.at(1).log.StartOffset(), c.at(2).log.StartOffset()}, []int64{0, 2})
+		check(t, "the result", summed(c.verify(verifyproto.CompareAsk{})), "equal")
+	})
+}
+
+// Apache Kafka does not note how far the log was compacted that a replica has copied.
+func TestVerifyOfACopyOfACompactedLog(t *testing.T) {
+	runVerifyCases(t, []verifyCase{
+		{"with all keys", compacting, each("a=1 b=1 a=2 b= c=1", "_ _ a=2 _ c=1", "a=1 b=1 a=2 b= c=1"), "equal"},
+		{"with a thinned batch", compacting, func(c *trio) {
+			each("a=1,b=1 b=2", "", "a=1,b=1 b=2")(c)
+			thinned, err := new(record.Builder).Thin(nil, scripted("a=1,b=1", 0), 0, []bool{true, false}, new(record.Decompressor))
+			check(c.t, "thin", err, nil)
+			check(c.t, "append", follower{c.at(2)}.appendFetched(c.at(2).currentRole().epoch, thinned), nil)
+			c.write(2, "b=2")
+		}, "equal"},
+		{"without a key", compacting, each("a=1 b=1 a=2", "_ _ a=2", "a=1 b=1 a=2"), "differs: 2 key@1 b"},
+		{"with another record behind its gaps", compacting, each("a=1 a=2 a=3 a=4", "_ a=2 a=X a=4", "a=1 a=2 a=3 a=4"), "differs: 2 batch@2"},
+	})
+}
+
+func TestAfterARecopyWithoutAnAnswerAcks1WaitsForTheFollowers(t *testing.T) {
+	withTrio(t, nil, nil, func(c *trio) {
+		c.lead(1, 2, 3)
+		n := c.nodes[1]
+		_, err := n.m.Recopy(c.t.Context(), idT, 0, verifyproto.RecopyAsk{})
+		check(t, "the error", strings.Contains(fmt.Sprint(err), "the controller did not"), true)
+		held := n.appendAsync("t", 0, 1, scripted("=1", 0))
+		time.Sleep(time.Second)
+		check(t, "answers while the controller may still elect another leader", len(held), 0)
+		r := wire.NewPartitionChangeRecord()
+		r.TopicID, r.PartitionID, r.Isr = idT, 0, []int32{1, 2}
+		c.apply(r)
+		check(t, "acks=1 in the next partition epoch", n.append("t", 0, 1, "2").Err, nil)
+		check(t, "the earlier one", (<-held).Err, nil)
+	})
 }
