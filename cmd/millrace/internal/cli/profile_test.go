@@ -63,6 +63,7 @@ var withProfile = map[string]string{
 	"link resume": "none-such", "link status": "", "link verify": "none-such",
 	"logs add":      "nginx none.log --to http://127.0.0.1:1 --no-template",
 	"backup expire": "", "backup restore": "", "backup run": "", "backup serve": "", "backup status": "", "backup verify": "",
+	"cluster verify": "", "cluster recopy": "t 0 --node 1 --yes",
 	"cluster mute": "node.down --for 1m", "cluster unmute": "node.down none-such", "cluster forget": "none-such",
 	"cluster balance": "", "cluster drain": "99", "cluster roll": "--dry-run true {id}",
 	"client list":     "",
