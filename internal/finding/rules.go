@@ -53,6 +53,7 @@ type PartitionView struct {
 	Partition, Leader int32 // the leader is negative if there is none
 	Replicas, InSync  []int32
 	Moving            []int32 // the replicas that a reassignment adds or removes
+	Adding            int     // how many of those it adds
 	MinInSync         int
 }
 
@@ -118,7 +119,8 @@ func (j *judgement) add(code Code, subject, text string, expected bool) {
 // partition reports the worst that a partition lacks. The finding of a node that is down stands for the lag of its replicas.
 func (j *judgement) partition(p PartitionView) {
 	var behind []int32
-	settled, expected := 0, true
+	factor := len(p.Replicas) - p.Adding // as the leader counts when it refuses writes
+	expected := true
 	for _, id := range p.Replicas {
 		n, inSync := j.nodes[id], slices.Contains(p.InSync, id)
 		if n.Down {
@@ -127,7 +129,6 @@ func (j *judgement) partition(p PartitionView) {
 		if !inSync && slices.Contains(p.Moving, id) {
 			continue
 		}
-		settled++
 		if !inSync && !n.Down {
 			behind = append(behind, id)
 			expected = expected && n.Resting(j.Now)
@@ -140,9 +141,9 @@ func (j *judgement) partition(p PartitionView) {
 	switch {
 	case p.Leader < 0:
 		report(PartitionNoLeader, false, "is without a leader; its replicas are on %s", brokers(p.Replicas))
-	case len(p.InSync) < min(p.MinInSync, settled):
+	case len(p.InSync) < min(p.MinInSync, factor):
 		report(PartitionBelowMinISR, false, "has %d of %d replicas in sync and min.insync.replicas=%d, so writes with acks=all are refused",
-			len(p.InSync), settled, p.MinInSync)
+			len(p.InSync), factor, p.MinInSync)
 	case len(behind) > 0:
 		report(PartitionUnderReplicated, expected, "is not in sync on %s", brokers(behind))
 	}

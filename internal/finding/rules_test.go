@@ -31,7 +31,11 @@ func TestTheRulesAboutMetadata(t *testing.T) {
 	stopped := func(ago time.Duration) func(*View) { return func(v *View) { v.Nodes[2].Stopped = noon.Add(-ago) } }
 	started := func(v *View) { v.Nodes[2].Started = noon.Add(-time.Second) }
 	strict := func(v *View) { v.Partitions[0].MinInSync = 3 }
-	moving := func(v *View) { v.Partitions[0].Moving = []int32{3} }
+	moving := func(v *View) { v.Partitions[0].Moving, v.Partitions[0].Adding = []int32{3}, 1 }
+	replaced := func(v *View) {
+		p := &v.Partitions[0]
+		p.InSync, p.Moving, p.Adding = []int32{1}, []int32{2, 3}, 1
+	}
 	fourth := func(v *View) { v.Nodes = append(v.Nodes, NodeView{ID: 4, Voter: true}) }
 	blocked := func(v *View) { v.Balancer.Blocked = 2 }
 	off := func(v *View) { v.Balancer.Off = true }
@@ -44,6 +48,7 @@ func TestTheRulesAboutMetadata(t *testing.T) {
 	}{
 		"healthy":                      {nil, ""},
 		"a dead node absorbs the lag":  {changes{dies}, "warning node.down node/3"},
+		"a dead replica is replaced":   {changes{dies, replaced}, "error partition.below_min_isr" + orders + "; warning node.down node/3"},
 		"a clean stop":                 {changes{dies, stopped(time.Minute)}, "note node.down node/3"},
 		"a clean stop long ago":        {changes{dies, stopped(Grace)}, "warning node.down node/3"},
 		"a failure after a restart":    {changes{dies, stopped(time.Minute), started}, "warning node.down node/3"},

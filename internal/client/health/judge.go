@@ -208,7 +208,8 @@ func (l *look) view() finding.View {
 			}
 			move := l.moving[kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}]
 			view.Partitions = append(view.Partitions, finding.PartitionView{Topic: t.Topic, Partition: p.Partition, Leader: p.Leader,
-				Replicas: p.Replicas, InSync: p.ISR, Moving: slices.Concat(move.Adding, move.Removing), MinInSync: l.minInSync[t.Topic]})
+				Replicas: p.Replicas, InSync: p.ISR, MinInSync: l.minInSync[t.Topic],
+				Moving: slices.Concat(move.Adding, move.Removing), Adding: len(move.Adding)})
 		}
 	}
 	if l.status == nil {

@@ -115,7 +115,7 @@ func (w *Watch) View(status quorum.Status, minInSync func(*metadata.Image, strin
 			}
 			view.Partitions = append(view.Partitions, finding.PartitionView{
 				Topic: t.Name, Partition: int32(i), Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR,
-				Moving: slices.Concat(p.Adding, p.Removing), MinInSync: least,
+				Moving: slices.Concat(p.Adding, p.Removing), Adding: len(p.Adding), MinInSync: least,
 			})
 			nodes.addUnregistered(p.Replicas)
 		}
