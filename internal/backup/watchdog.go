@@ -35,6 +35,7 @@ type Watchdog struct {
 
 	mu       sync.Mutex
 	newest   Progress
+	whole    Progress  // the newest exact or loose point
 	behind   bool      // the newest point is partial because copying has not caught up
 	usable   time.Time // when this process wrote its last exact or loose point, or began
 	progress int64     // grows with each such point, and with the bytes of a backup that catches up
@@ -70,6 +71,7 @@ func (d *Watchdog) wrote(w *writer, p Progress, missed int64) {
 		switch {
 		case p.Kind <= format.Loose:
 			d.usable = time.Now()
+			d.whole = p
 			d.progress++
 		case d.behind && p.Bytes > d.newest.Bytes && time.Since(d.usable) < d.every+catchUpMost:
 			d.progress++
@@ -123,8 +125,8 @@ func (d *Watchdog) lookAtPoints(_ context.Context, r *finding.Round) error {
 	if time.Since(d.usable) > d.every {
 		r.Due(finding.BackupStalled, d.subject, d.progress, d.sentence("writes no exact or loose point", d.obstacle()))
 	}
-	if d.newest.Kind == format.Loose {
-		r.See(finding.BackupNotExact, d.subject, d.sentence("writes only loose points", d.newest.Reasons...))
+	if d.whole.Kind == format.Loose { // a partial point in between must not begin the delay anew
+		r.See(finding.BackupNotExact, d.subject, d.sentence("writes only loose points", d.whole.Reasons...))
 	}
 	if warnings := slices.Concat(d.newest.Warnings, d.status.Warnings); len(warnings) > 0 {
 		r.See(finding.BackupIncomplete, d.subject, d.sentence("has warnings", warnings...))
