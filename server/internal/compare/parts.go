@@ -91,7 +91,7 @@ func (a *attempt) compareTables(ctx context.Context) error {
 	if len(a.replicas) < 2 || a.intact() <= a.highest(startOf) {
 		return nil
 	}
-	if a.ask.SkipTable {
+	if a.ask.SkipTable && a.thinned <= a.highest(intactOf) { // only the keys can clear replicas whose batches differ
 		a.leaveOut(kafka.NoNode, "its compacted part costs more than the scrubber may spend")
 		return nil
 	}

@@ -614,6 +614,13 @@ func TestVerifyOfACopyOfACompactedLog(t *testing.T) {
 	})
 }
 
+func TestTheScrubberReadsTheKeysOfReplicasWithDifferentGaps(t *testing.T) {
+	withTrio(t, scrubbing, compacting, func(c *trio) {
+		each("a=1 b=1 a=2", "_ _ a=2", "a=1 b=1 a=2")(c)
+		check(t, "the result", summed(c.verify(verifyproto.CompareAsk{Background: true, SkipTable: true})), "differs: 2 key@1")
+	})
+}
+
 func TestAfterARecopyWithoutAnAnswerAcks1WaitsForTheFollowers(t *testing.T) {
 	withTrio(t, nil, nil, func(c *trio) {
 		c.lead(1, 2, 3)
