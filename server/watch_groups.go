@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,10 +32,11 @@ const (
 
 // groupWatch watches the groups that this node coordinates, and the locks of the share partitions that it leads. Only look uses it.
 type groupWatch struct {
-	n        *node
-	paces    map[string]*pace.Pace
-	timeouts map[string]lockTimeouts
-	lags     lagMeter
+	n          *node
+	paces      map[string]*pace.Pace
+	timeouts   map[string]lockTimeouts
+	lags       lagMeter
+	hadMembers map[string]time.Time // when each share group last had one
 }
 
 // lockTimeouts is how many locks of a share group have expired, and when that number last rose.
@@ -46,7 +48,8 @@ type lockTimeouts struct {
 func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
 	n, now := w.n, time.Now()
 	w.lookAtLocks(r, now)
-	readers := n.groups.Readers(ctx, now.Add(-watchedFor), watchedMost)
+	readers := n.groups.Readers(ctx, now.Add(-watchedFor), w.hadMembers, watchedMost)
+	w.noteMembers(readers.Groups, now)
 	unknown := finding.Subject("check", "the groups") + "/" + finding.NodeSubject(n.nodeID)
 	switch {
 	case readers.Silent > 0:
@@ -67,6 +70,19 @@ func (w *groupWatch) look(ctx context.Context, r *finding.Round) error {
 		judgeGroup(r, g, p, now)
 	}
 	return nil
+}
+
+// noteMembers keeps a share group watched for a while after its last worker has gone.
+func (w *groupWatch) noteMembers(groups []*group.Reader, now time.Time) {
+	if w.hadMembers == nil {
+		w.hadMembers = map[string]time.Time{}
+	}
+	maps.DeleteFunc(w.hadMembers, func(_ string, at time.Time) bool { return now.Sub(at) > watchedFor })
+	for _, g := range groups {
+		if g.Share && len(g.Members) > 0 {
+			w.hadMembers[g.Name] = now
+		}
+	}
 }
 
 func judgeGroup(r *finding.Round, g *group.Reader, p *pace.Pace, now time.Time) {

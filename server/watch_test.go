@@ -95,7 +95,7 @@ func TestMembersOfAllKindsAreWatched(t *testing.T) {
 		if answer, err := beat.RequestWith(t.Context(), client.Broker(1)); err == nil && answer.ErrorCode == 0 {
 			beat.MemberEpoch, beat.Topology = answer.MemberEpoch, nil
 		}
-		for _, r := range s.node.groups.Readers(t.Context(), time.Now(), 10).Groups {
+		for _, r := range s.node.groups.Readers(t.Context(), time.Now(), nil, 10).Groups {
 			if l := r.Partitions[kafka.TopicPartition{Topic: "t"}]; l != nil && len(l.Members) == 1 && (!r.Share || l.Unfinished != nil) {
 				readers[r.Name] = r
 			}
@@ -107,7 +107,7 @@ func TestMembersOfAllKindsAreWatched(t *testing.T) {
 	if !readers["streams"].Streams || !readers["share"].Share || readers["classic"].Streams || readers["classic"].Share {
 		t.Errorf("the kinds are wrong: %+v, %+v, %+v", readers["streams"], readers["share"], readers["classic"])
 	}
-	if some := s.node.groups.Readers(t.Context(), time.Now(), 2); len(some.Groups) != 2 || some.Omitted != 1 {
+	if some := s.node.groups.Readers(t.Context(), time.Now(), nil, 2); len(some.Groups) != 2 || some.Omitted != 1 {
 		t.Errorf("a limit of two partitions gives %d groups, and leaves out %d", len(some.Groups), some.Omitted)
 	}
 }

@@ -70,6 +70,20 @@ func init() {
 			s.follow("group delete billing")
 		},
 	}, scenario{
+		code: finding.GroupBehind, name: "the workers of a queue have died", waits: 10 * time.Minute,
+		play: func(s *scene) {
+			s.shortenDelay()
+			s.queueJobs("share.record.lock.duration.ms=30000")
+			stop := s.background(func(ctx context.Context) error { return s.work(ctx, 0, accept) })
+			time.Sleep(time.Minute)
+			stop()
+			time.Sleep(2 * time.Minute)
+			s.produce("jobs", 10)
+			time.Sleep(10 * time.Minute)
+			s.see("group/workers")
+			s.follow("group delete workers")
+		},
+	}, scenario{
 		code: finding.GroupLocksExpire, waits: 5 * time.Minute,
 		play: func(s *scene) {
 			s.shortenDelay()

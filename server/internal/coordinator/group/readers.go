@@ -32,9 +32,10 @@ type Readers struct {
 	Silent, Omitted int
 }
 
-// Readers returns the groups that have members, or that have committed since a time. It stops adding groups at a number of partitions.
-// It waits until ctx ends for a coordinator whose disk hangs.
-func (c *Coordinator) Readers(ctx context.Context, since time.Time, limit int) (all Readers) {
+// Readers returns the groups that have members, or that have committed since a time. A share group has no commits, so hadMembers
+// says when the caller last saw a member of it. Readers stops adding groups at a number of partitions. It waits until ctx ends for a
+// coordinator whose disk hangs.
+func (c *Coordinator) Readers(ctx context.Context, since time.Time, hadMembers map[string]time.Time, limit int) (all Readers) {
 	unserved := c.runtime.Unserved()
 	for _, p := range c.runtime.Partitions() {
 		if slices.ContainsFunc(unserved, func(u coordinator.Unserved) bool { return u.Partition == p }) {
@@ -42,6 +43,9 @@ func (c *Coordinator) Readers(ctx context.Context, since time.Time, limit int) (
 		}
 		some := c.readersOf(ctx, p, since, limit)
 		for _, r := range some.Groups {
+			if r.Share && len(r.Members) == 0 && hadMembers[r.Name].Before(since) {
+				continue
+			}
 			if r.Share && !c.addShareOffsets(ctx, r) {
 				all.Silent++
 				continue
@@ -80,7 +84,7 @@ func (c *Coordinator) readersOf(ctx context.Context, partition int32, since time
 func (s *Shard) readers(since, now time.Time, limit int) (all Readers) {
 	for id, g := range s.groups.All() {
 		last := s.lastCommit(id)
-		if g.Empty() && last.Before(since) {
+		if _, queue := g.(*share.Group); g.Empty() && !queue && last.Before(since) {
 			continue
 		}
 		if limit <= 0 {
