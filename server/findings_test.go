@@ -42,6 +42,7 @@ func findingsOf(t *testing.T, broker *kgo.Broker) finding.Answer {
 func expectFindings(t *testing.T, broker *kgo.Broker, after time.Duration, want ...string) {
 	t.Helper()
 	time.Sleep(after)
+	synctest.Wait() // a question does not wait for a round that the same moment has begun
 	var got []string
 	for _, node := range findingsOf(t, broker).Nodes {
 		for _, f := range node.Findings {

@@ -169,8 +169,8 @@ func TestGroupIsResetAfterAPreview(t *testing.T) {
 	}
 	p := open(t, web)
 	p.visit("/")
-	p.see("1 group with lag and no members", "billing: 3 records")
-	p.click("billing")
+	p.see("Group billing leaves records unread", "a lag of 3 records")
+	p.click("group billing")
 	p.click("Reset offsets")
 	p.choose("Reset to", "Shift by")
 	p.fill("Records", "-5")
