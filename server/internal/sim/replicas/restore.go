@@ -29,7 +29,7 @@ func (w *world) restore(n *node, _ int32) time.Duration {
 func (w *world) rollBack(n *node, age, head time.Duration) time.Duration {
 	snapshot, stamp := n.disk.CrashClone(vfs.CrashOptions{All: true}), n.m.Stamps()[0].Stamp
 	w.note("the disk of broker %d is copied", n.id)
-	deleting := w.ledger.deletions.pending > 0
+	deleting, since := w.ledger.deletions.pending > 0, w.ledger.since
 	w.after(age, func() {
 		if !w.chaos || !w.othersHaveAll(n) {
 			return
@@ -42,7 +42,7 @@ func (w *world) rollBack(n *node, age, head time.Duration) time.Duration {
 				other.keepDown(fencedAfter + head)
 			}
 		}
-		w.after(fencedAfter, func() { n.putBack(snapshot, stamp, before, deleting) })
+		w.after(fencedAfter, func() { n.putBack(snapshot, stamp, before, deleting || w.ledger.since != since) })
 	})
 	return age + fencedAfter + head
 }
@@ -56,8 +56,8 @@ func (w *world) othersHaveAll(n *node) bool {
 }
 
 // putBack replaces the disk of a broker that is down, unless replicas have moved since an image. A snapshot with the last stamp that the
-// controller knows goes unnoticed (restore_recent.go), and so would a deletion that it lacks.
-func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image, deleting bool) {
+// controller knows goes unnoticed (restore_recent.go), and so would a cut that it lacks: a deletion, or that after an unclean election.
+func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image, lacksCut bool) {
 	w := n.w
 	registered := w.head.image.Broker(n.id)
 	if registered == nil {
@@ -68,7 +68,7 @@ func (n *node) putBack(snapshot *vfs.Mem, stamp int64, before *metadata.Image, d
 		return slices.Equal(a.Replicas, b.Replicas)
 	})
 	noticed := w.mix.wary || len(known) > 0 && known[0].Stamp > stamp
-	if n.m != nil || !unmoved || !noticed && deleting || w.short != ([partitions]*shortfall{}) {
+	if n.m != nil || !unmoved || !noticed && lacksCut || w.short != ([partitions]*shortfall{}) {
 		return
 	}
 	w.note("broker %d gets the copy of its disk back", n.id)

@@ -98,7 +98,7 @@ func (w *world) watchShortfalls() {
 		part, id := w.head.partition(int32(p)), s.node.id
 		s.witnesses = slices.DeleteFunc(s.witnesses, func(id int32) bool { return !electable(part.ISR, part.ELR, id) })
 		switch {
-		case !electable(part.ISR, part.ELR, id), slices.Contains(part.ISR, id) && part.Leader != id:
+		case !electable(part.ISR, part.ELR, id), slices.Contains(part.ISR, id) && part.Leader > 0 && part.Leader != id:
 			w.short[p], s.node.lackedBefore[p] = nil, part.LeaderEpoch
 			w.report.Witnessed++
 		case len(s.witnesses) == 0:
