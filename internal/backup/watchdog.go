@@ -44,6 +44,8 @@ type Watchdog struct {
 	status   Status    // of the last upkeep
 	requests int       // to the store, under way
 	failure  error     // of the last of them, or of Run
+	missing  error     // the loss that has ended Run, until the next point
+	fault    string    // what the last probe has found
 }
 
 // NewWatchdog watches the backup of these options, whose Watchdog it should become.
@@ -80,6 +82,7 @@ func (d *Watchdog) wrote(w *writer, p Progress, missed int64) {
 		d.identity = w.identity.Encode()
 		d.settings = w.settingsRef
 		d.failure = nil
+		d.missing = nil
 		if missed > 0 {
 			d.board.Event(finding.BackupMissedRecords, d.subject,
 				fmt.Sprintf("the cluster has deleted %s before the backup to %s copied them", amount.Of(missed, "record"), d.store))
@@ -98,8 +101,14 @@ func (d *Watchdog) request() (done func(error)) {
 	}
 }
 
-// ended takes the error of Run.
-func (d *Watchdog) ended(err error) { d.update(func() { d.failure = err }) }
+// ended takes the error of Run. An object that the writer has missed is a finding at once, without waiting for the next probe.
+func (d *Watchdog) ended(err error) {
+	d.update(func() { d.failure = err })
+	if d != nil && d.board != nil && format.IsLoss(err) {
+		d.update(func() { d.missing = err })
+		d.board.Ask(context.Background())
+	}
+}
 
 // inspect reads the faults and the warnings that `backup status` would show.
 func (d *Watchdog) inspect(ctx context.Context, inv *inventory) {
@@ -124,6 +133,12 @@ func (d *Watchdog) lookAtPoints(_ context.Context, r *finding.Round) error {
 	defer d.mu.Unlock()
 	if time.Since(d.usable) > d.every {
 		r.Due(finding.BackupStalled, d.subject, d.progress, d.sentence("writes no exact or loose point", d.obstacle()))
+	}
+	switch {
+	case d.fault != "":
+		r.See(finding.BackupUnrestorable, d.subject, d.sentence("writes points that cannot be restored", d.fault))
+	case d.missing != nil:
+		r.See(finding.BackupUnrestorable, d.subject, d.sentence("has lost an object", d.missing.Error()))
 	}
 	if d.whole.Kind == format.Loose { // a partial point in between must not begin the delay anew
 		r.See(finding.BackupNotExact, d.subject, d.sentence("writes only loose points", d.whole.Reasons...))
@@ -153,8 +168,8 @@ func (d *Watchdog) sentence(predicate string, reasons ...string) string {
 	return fmt.Sprintf("the backup to %s %s: %s", d.store, predicate, redact.Text(strings.Join(reasons, "; ")))
 }
 
-// lookAtStore asks the store, since the writer believes in what it has written.
-func (d *Watchdog) lookAtStore(ctx context.Context, r *finding.Round) error {
+// lookAtStore asks the store, since the writer believes in what it has written. lookAtPoints reports what it finds.
+func (d *Watchdog) lookAtStore(ctx context.Context, _ *finding.Round) error {
 	d.mu.Lock()
 	identity, settings, faults := d.identity, d.settings, d.status.Faults
 	d.mu.Unlock()
@@ -166,9 +181,12 @@ func (d *Watchdog) lookAtStore(ctx context.Context, r *finding.Round) error {
 			return err
 		}
 	}
-	if len(faults) > 0 {
-		r.See(finding.BackupUnrestorable, d.subject, d.sentence("writes points that cannot be restored", faults[0]))
-	}
+	d.update(func() {
+		d.fault = ""
+		if len(faults) > 0 {
+			d.fault = faults[0]
+		}
+	})
 	return nil
 }
 

@@ -3,6 +3,7 @@ package backup
 import (
 	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -29,4 +30,21 @@ func TestOnlyAnExactPointEndsTheFindingOfLoosePoints(t *testing.T) {
 			t.Errorf("after a %v point the watchdog sees %+v", c.point, round)
 		}
 	}
+}
+
+func TestALossThatEndsTheWriterIsAFindingBeforeTheNextProbe(t *testing.T) {
+	s, err := store.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		board := finding.NewBoard()
+		d := NewWatchdog(board, Options{Store: s, Every: time.Hour})
+		go board.Run(t.Context())
+		time.Sleep(2 * time.Second)
+		d.ended(format.ErrDamaged)
+		if list := board.List(); len(list) != 1 || list[0].Code != finding.BackupUnrestorable {
+			t.Errorf("the findings are %v", list)
+		}
+	})
 }
