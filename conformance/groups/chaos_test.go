@@ -56,9 +56,6 @@ func TestChaos(t *testing.T) {
 		}
 	}
 	s.calm(t)
-	if n, ours := s.broker.(*node.Node); ours {
-		n.Verify(t)
-	}
 	t.Logf("%v, %d members, %d records a partition", s.done, s.joined, s.top.ends[0])
 }
 
@@ -225,6 +222,9 @@ func (s *storm) calm(t *testing.T) {
 	for _, g := range s.groups {
 		g.shared(t, 0, s.members[g]...)
 		g.finish(t, s.members[g]...)
+	}
+	if n, ours := s.broker.(*node.Node); ours {
+		n.Verify(t)
 	}
 	if err := s.broker.Stop(t, time.Minute); err != nil && !againstKafka() { // a JVM always ends so
 		t.Errorf("the broker did not stop in good order: %v", err)
