@@ -24,7 +24,7 @@ func TestAReplayInSeveralRequestsReachesAnEndThatIsCompactedAway(t *testing.T) {
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1)
 	c.CreateTopic("dead", 1)
-	letters := make([]*kgo.Record, 10_500) // more than one request replays
+	letters := make([]*kgo.Record, 11_500) // more than one request replays, with its last step
 	for i := range letters {
 		letters[i] = &kgo.Record{Topic: "dead", Key: fmt.Append(nil, i), Value: []byte("v")}
 	}
