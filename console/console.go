@@ -57,8 +57,8 @@ type Config struct {
 	RightsFile   string         // has the roles and the masks, and may change; "": every user has all rights
 	ViewerGroups []string       // the users of these groups are read-only
 
-	// Profiles serves Go's profiles of the process below /debug/pprof/: to users who may manage every cluster, or, without a login, to
-	// callers on this machine.
+	// Profiles serves Go's profiles of the process below /debug/pprof/. With a login, the caller needs the right to manage every
+	// cluster. Without one, the caller must be on this machine.
 	Profiles bool
 
 	UI  fs.FS // the pages; nil for the API alone

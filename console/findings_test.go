@@ -84,7 +84,8 @@ func TestTheConsoleAsksServicesWhereTheClusterTakesNoReports(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := awaitFinding(s, "error connector.failed connector/db")
-	for _, want := range []string{"no table", "error mirror.stalled mirror/a-%3Eb", "unknown check.unknown mirror/b-%3Ea", "unknown check.unknown check/findings",
+	for _, want := range []string{"no table", "error mirror.stalled mirror/a-%3Eb", "unknown check.unknown mirror/b-%3Ea",
+		"unknown check.unknown check/findings",
 		"it waits → " + finding.RegistryStalled.Kind().RemedyFor("registry/r")} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in\n%s", want, got)

@@ -129,7 +129,8 @@ func Start(t testing.TB, options ...Option) *Cluster {
 		c.log = slog.New(slog.NewTextHandler(&testWriter{t: t}, &slog.HandlerOptions{Level: c.set.logLevel}))
 	}
 	for i := range c.set.brokers + c.set.controllers {
-		n := &node{id: i + 1, disk: c.set.newDisk(), address: c.firstAddress(i + 1), broker: i < c.set.brokers, controller: i >= c.set.brokers || c.set.controllers == 0}
+		n := &node{id: i + 1, disk: c.set.newDisk(), address: c.firstAddress(i + 1), broker: i < c.set.brokers,
+			controller: i >= c.set.brokers || c.set.controllers == 0}
 		c.nodes = append(c.nodes, n)
 	}
 	c.start(c.nodes...)

@@ -26,7 +26,8 @@ func TestClientsNeedDescribeAndProfilesNeedAlter(t *testing.T) {
 		`org.apache.kafka.common.security.plain.PlainLoginModule required user_root="right" user_viewer="right" user_ada="right";`,
 		"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users", "User:ANONYMOUS"))
 	for user, operation := range map[string]kadm.ACLOperation{"root": kadm.OpAlter, "viewer": kadm.OpDescribe} {
-		if _, err := kadm.NewClient(clientOf(t, s)).CreateACLs(t.Context(), kadm.NewACLs().Clusters().Allow("User:"+user).Operations(operation).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
+		if _, err := kadm.NewClient(clientOf(t, s)).CreateACLs(t.Context(),
+			kadm.NewACLs().Clusters().Allow("User:"+user).Operations(operation).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,7 +52,8 @@ func TestClientsNeedDescribeAndProfilesNeedAlter(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		request := wire.DescribeClusterRequest{EndpointType: 1, Clients: true, Usage: &wire.DescribeClusterRequestUsage{}, Inspect: &wire.DescribeClusterRequestInspect{NodeID: 1, Kind: kind}}
+		request := wire.DescribeClusterRequest{EndpointType: 1, Clients: true, Usage: &wire.DescribeClusterRequestUsage{},
+			Inspect: &wire.DescribeClusterRequestInspect{NodeID: 1, Kind: kind}}
 		translated := &kmsg.DescribeClusterRequest{Version: 2}
 		if err := translated.ReadFrom(request.AppendTo(nil, 2)); err != nil {
 			t.Fatal(err)

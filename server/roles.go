@@ -358,7 +358,9 @@ func (s *Server) startBroker(ctx context.Context, n *node) error {
 		return err
 	}
 	s.startLinks(n, links)
-	recovered := broker.Recovered{Replicas: n.replicas, Load: n.replicas, Coordinators: []broker.Coordinator{n.shareStates, n.groups, n.txns, n.shares, n.links}, PreviousEpoch: n.replicas.RegistrationEpoch()}
+	recovered := broker.Recovered{Replicas: n.replicas, Load: n.replicas,
+		Coordinators:  []broker.Coordinator{n.shareStates, n.groups, n.txns, n.shares, n.links},
+		PreviousEpoch: n.replicas.RegistrationEpoch()}
 	for _, d := range online {
 		recovered.Online = append(recovered.Online, d.ID)
 	}

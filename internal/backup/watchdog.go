@@ -25,8 +25,8 @@ const (
 	catchUpMost = 8 * time.Minute
 )
 
-// Watchdog puts the findings of a backup on a board. It outlives Run, so a backup that has failed is a finding too. A nil one
-// ignores what it is told.
+// Watchdog puts the findings of a backup on a board. It outlives Run, so a backup that has failed is a finding too. The methods
+// that the writer calls do nothing on a nil Watchdog.
 type Watchdog struct {
 	board   *finding.Board
 	store   store.Store

@@ -21,7 +21,7 @@ const (
 	maxEventSubjects = 1000
 )
 
-// Board holds the findings of one process. It is safe for concurrent use. A nil board ignores what it is told.
+// Board holds the findings of one process. It is safe for concurrent use. Add, Begin and Event do nothing on a nil board.
 type Board struct {
 	mu      sync.Mutex
 	ctx     context.Context // of Run; nil while the board does not run

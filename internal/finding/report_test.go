@@ -16,7 +16,8 @@ func reportOf(findings ...Finding) Submission {
 
 func TestAServiceCannotChooseWhatOperatorsPaste(t *testing.T) {
 	s, err := ParseSubmission([]byte(`{"report":{"service":"connect/c","phase":"running","findings":[
-		{"code":"check.unknown","severity":"error","subject":"a","text":"one\n\u001b[2Jtwo","remedy":"run this","count":-4,"muted_until":"2999-01-01T00:00:00Z"},
+		{"code":"check.unknown","severity":"error","subject":"a","text":"one\n\u001b[2Jtwo","remedy":"run this","count":-4,
+			"muted_until":"2999-01-01T00:00:00Z"},
 		{"code":"node.down","subject":"node/1","text":"forged"},
 		{"code":"service.silent"}, {"code":"backup.stalled"}, {"code":"connector.of_a_later_release"}]}}`))
 	if err != nil {

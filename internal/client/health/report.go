@@ -127,7 +127,7 @@ type key struct {
 
 func keyOf(f finding.Finding) key { return key{f.Code, f.Subject} }
 
-// countsRest reports whether a finding stands for the subjects that finding.Shorten has left out.
+// countsRest reports whether a finding counts the subjects that finding.Shorten has left out.
 func countsRest(f finding.Finding) bool {
 	return f.Subject == "" && f.Text == fmt.Sprintf("and %d more", f.Count)
 }

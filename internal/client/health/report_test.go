@@ -34,7 +34,8 @@ func healthy() *look {
 	for id := int32(1); id <= 3; id++ {
 		address := fmt.Sprintf("b%d:1", id)
 		l.brokers = append(l.brokers, &visit{id: id, address: address, settings: entries(factorKey, "3", offsetsKey, "3", millraceKey, "1")})
-		l.status.Nodes = append(l.status.Nodes, Node{ID: id, Roles: []string{"broker", "controller"}, Voter: true, Leader: id == 1, State: Up, Address: address})
+		l.status.Nodes = append(l.status.Nodes, Node{ID: id, Roles: []string{"broker", "controller"}, Voter: true, Leader: id == 1,
+			State: Up, Address: address})
 		l.nodes[id] = finding.NodeReport{Node: id, Active: id == 1}
 	}
 	l.setPartition(1, 1, 2, 3)
@@ -185,7 +186,8 @@ func TestTheOneList(t *testing.T) {
 		"Kafka's disks": {func(l *look) {
 			l.becomeKafka()
 			l.status.Nodes[0].dirs = dirs
-		}, "error disk.failed node/1/dir/e; error disk.full node/1/dir/c; warning disk.nearly_full node/1/dir/b; " + unasked, "brokers partitions disks settings"},
+		}, "error disk.failed node/1/dir/e; error disk.full node/1/dir/c; warning disk.nearly_full node/1/dir/b; " + unasked,
+			"brokers partitions disks settings"},
 		"Kafka with too few brokers": {func(l *look) {
 			l.becomeKafka()
 			l.brokers[0].settings = entries(factorKey, "4", minInSyncKey, "5", offsetsKey, "4")

@@ -182,7 +182,8 @@ func (t *tally) add(broker int32, from *wire.DescribeClusterResponseClients) {
 	for _, one := range from.ClientTopics {
 		sum := t.topics[one.Name]
 		t.topics[one.Name] = ClientTopic{
-			Topic: one.Name, LastWrite: later(sum.LastWrite, one.WrittenMs), LastRead: later(sum.LastRead, one.ReadMs), LastPoll: later(sum.LastPoll, one.PolledMs),
+			Topic: one.Name, LastWrite: later(sum.LastWrite, one.WrittenMs), LastRead: later(sum.LastRead, one.ReadMs),
+			LastPoll:  later(sum.LastPoll, one.PolledMs),
 			WriteRate: sum.WriteRate + one.WrittenRate, ReadRate: sum.ReadRate + one.ReadRate,
 		}
 	}

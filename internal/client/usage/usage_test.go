@@ -30,7 +30,8 @@ func TestBrokersWithoutAListGiveASentence(t *testing.T) {
 }
 
 func TestCensusNamesWhatItLacks(t *testing.T) {
-	first := withClients(wire.DescribeClusterResponseCensus{Forgotten: 7, UnlistedConnections: 1, Clients: []wire.DescribeClusterResponseClients{{MoreTopics: true}}})
+	first := withClients(wire.DescribeClusterResponseCensus{Forgotten: 7, UnlistedConnections: 1,
+		Clients: []wire.DescribeClusterResponseClients{{MoreTopics: true}}})
 	first.Brokers = []wire.DescribeClusterResponseBrokers{{BrokerID: 4, IsFenced: true}}
 	census, err := answers{1: {Response: first}, 2: {}, 3: {Err: context.DeadlineExceeded}}.census()
 	if err != nil {
@@ -62,7 +63,8 @@ func TestAClientOfSeveralBrokersIsOne(t *testing.T) {
 		2: {Response: on(5000, sent(wire.KeyFetch, 9, false), sent(wire.KeyProduce, 2, true), sent(wire.KeyHeartbeat, 0, false))},
 	}.census()
 	c := census.Clients[0]
-	got := fmt.Sprint(len(census.Clients), c.Connections, c.Brokers, c.FirstSeen.Unix(), c.LastUse.Unix(), c.WriteRate, c.Topics[0].WriteRate, c.Topics[0].LastWrite.Unix(), c.OldVersions)
+	got := fmt.Sprint(len(census.Clients), c.Connections, c.Brokers, c.FirstSeen.Unix(), c.LastUse.Unix(), c.WriteRate,
+		c.Topics[0].WriteRate, c.Topics[0].LastWrite.Unix(), c.OldVersions)
 	if want := "1 4 [1 2] 5 9 20 20 9 [Fetch v9 Produce v2 (refused)]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -89,9 +91,10 @@ func TestTheLastUseIsKnownOnlyIfEveryReplicaAnswers(t *testing.T) {
 		"read, and one is down": {answers{1: {Response: has(report{SinceMs: 20, ReadMs: 100})}}, [4]int64{0, 100, 0, 0}, "broker 2 is down"},
 		"one hangs":             {answers{1: {Response: idle}, 2: {Err: context.DeadlineExceeded}}, [4]int64{}, "broker 2 did not answer"},
 		"one is older":          {answers{1: {Response: idle}, 2: {}}, [4]int64{}, "broker 2 keeps no track"},
-		"one lacks the topic":   {answers{1: {Response: idle}, 2: {Response: has(report{TopicID: kafka.TopicID{9}})}}, [4]int64{}, "broker 2 does not have its replica"},
-		"all are older":         {answers{1: {}, 2: {}}, [4]int64{}, "Apache Kafka and earlier releases"},
-		"no right":              {answers{1: {Response: denied}, 2: {Response: denied}}, [4]int64{}, "it needs Describe on the cluster"},
+		"one lacks the topic": {answers{1: {Response: idle}, 2: {Response: has(report{TopicID: kafka.TopicID{9}})}}, [4]int64{},
+			"broker 2 does not have its replica"},
+		"all are older": {answers{1: {}, 2: {}}, [4]int64{}, "Apache Kafka and earlier releases"},
+		"no right":      {answers{1: {Response: denied}, 2: {Response: denied}}, [4]int64{}, "it needs Describe on the cluster"},
 	} {
 		got := test.all.topics([]kadm.TopicDetail{detail})["t"]
 		var times [4]int64

@@ -195,7 +195,8 @@ func BrokerKeys() []config.Key {
 		{Name: "unclean.leader.election.enable", Type: config.Bool, Default: config.Value("false"), Importance: config.High, Update: config.ClusterWide,
 			Doc: "The default of the topic setting unclean.leader.election.enable."},
 		{Name: "unclean.shutdown.trust.enable", Type: config.Bool, Default: config.Value("true"), Importance: config.Medium,
-			Doc: "Whether the replicas of a broker stay eligible as leaders after an unclean stop. Set it to false where volumes are restored from snapshots. " +
+			Doc: "Whether the replicas of a broker stay eligible as leaders after an unclean stop. " +
+				"Set it to false where volumes are restored from snapshots. " +
 				"A partition whose in-sync replicas have all crashed then waits for all its brokers, and elects the longest log."},
 		{Name: "max.incremental.fetch.session.cache.slots", Type: config.Int, Default: config.Value("1000"), Valid: config.AtLeast(0), Importance: config.Medium,
 			Doc: "How many incremental fetch sessions are kept (KIP-227)."},

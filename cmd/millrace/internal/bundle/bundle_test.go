@@ -135,8 +135,9 @@ func TestABundleHasNoSecretsAndNoRecords(t *testing.T) {
 	}
 	for node := 1; node <= 2; node++ { // a broker and a controller
 		for name, texts := range map[string][]string{
-			"settings.json": {`"value": "7"`, "ssl.key.password", "sasl.oauthbearer.expected.issuer", "[hidden]"}, "metrics.txt": {"millrace_findings{", "go_goroutines"},
-			"cpu.pprof": {"nanoseconds"}, "heap.pprof": {"inuse_space"}, "goroutines.pprof": {"listener"}, "stacks.txt": {"goroutine profile"},
+			"settings.json": {`"value": "7"`, "ssl.key.password", "sasl.oauthbearer.expected.issuer", "[hidden]"},
+			"metrics.txt":   {"millrace_findings{", "go_goroutines"},
+			"cpu.pprof":     {"nanoseconds"}, "heap.pprof": {"inuse_space"}, "goroutines.pprof": {"listener"}, "stacks.txt": {"goroutine profile"},
 		} {
 			wanted[fmt.Sprintf("nodes/%d/%s", node, name)] = texts
 		}

@@ -88,7 +88,7 @@ func (s nodeSet) addBroker(id int32, host string, port int32) *node {
 	return n
 }
 
-// quorum is quorum.json. The leader is -1 if there is none.
+// quorum is the content of quorum.json. Leader is -1 while the quorum has no leader.
 type quorum struct {
 	Leader        int32    `json:"leader"`
 	Epoch         int32    `json:"epoch"`

@@ -138,7 +138,8 @@ func TestTopics(t *testing.T) {
 	s.run("one\ntwo\n", "produce", "orders", "-p", "1")
 	out = s.run("", "topic", "describe", "orders")
 	for _, want := range []string{
-		"Topic       orders\nId          " + id + "\nPartitions  3\nReplicas    1\nConfigs     retention.ms=3600000\n            segment.bytes=1048576\nLast write  ",
+		"Topic       orders\nId          " + id + "\nPartitions  3\nReplicas    1\nConfigs     retention.ms=3600000\n            " +
+			"segment.bytes=1048576\nLast write  ",
 		"PARTITION  LEADER  REPLICAS  IN SYNC  START  END  ",
 		"        1       1  1         1            0    2  ",
 	} {

@@ -186,7 +186,8 @@ func TestLastUseClaimsOnlyWhatTheBrokersKnow(t *testing.T) {
 		s.says("topic list --last-use", `^orders .* none +none +none +`+minute+`$`, "!unknown")
 
 		s.write(s.cluster.Client(kgo.ClientID("shop")), "orders", 1)
-		s.says("topic describe orders", `^Last write .* \(0 s ago\) by shop at 127\.0\.0\.1$`, `^Last read +none since`, "!Last poll") // a follower has fetched it
+		s.says("topic describe orders", `^Last write .* \(0 s ago\) by shop at 127\.0\.0\.1$`, `^Last read +none since`,
+			"!Last poll") // a follower has fetched it
 		s.says("topic list --last-use", `^orders .* `+minute+` +none +none +`+minute+`$`)
 		billing := s.cluster.Client(kgo.ClientID("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(time.Second))
 		s.read(billing, 65*time.Second)

@@ -76,7 +76,8 @@ without --check.`,
 		}
 		w := cmd.OutOrStdout()
 		if out.JSON {
-			err = command.PrintJSON(w, wholeStatus{status, report.Findings, append([]finding.Service{}, report.Services...), append([]finding.Mute{}, report.Mutes...)})
+			err = command.PrintJSON(w, wholeStatus{status, report.Findings, append([]finding.Service{}, report.Services...),
+				append([]finding.Mute{}, report.Mutes...)})
 		} else {
 			status.print(w)
 			printServices(w, report.Services)

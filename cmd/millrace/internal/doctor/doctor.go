@@ -57,7 +57,8 @@ The exit code is 1 if there is an error that is not muted, and otherwise 0. A ch
 	c.Flags(cmd)
 	machine.flags(cmd)
 	out.Flag(cmd, "text")
-	cmd.Flags().StringVar(&path, "bundle", "", "also write a new ZIP `FILE` for a bug report: findings, versions, settings, metrics and profiles; no records or secrets")
+	cmd.Flags().StringVar(&path, "bundle", "", "also write a new ZIP `FILE` for a bug report: findings, versions, settings, metrics "+
+		"and profiles; no records or secrets")
 	command.Exclusive(cmd, "bundle", "host")
 	cmd.RunE = func(cmd *cobra.Command, dirs []string) error {
 		if err := machine.check(dirs); err != nil {

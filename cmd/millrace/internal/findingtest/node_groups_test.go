@@ -182,7 +182,8 @@ func (s *scene) work(ctx context.Context, takes time.Duration, outcome int8) err
 		if answer, err := beat.RequestWith(ctx, s.writer); err == nil && answer.ErrorCode == 0 {
 			beat.MemberEpoch = answer.MemberEpoch
 			if a := answer.Assignment; a != nil && len(a.TopicPartitions) > 0 && fetch.Topics == nil {
-				fetch.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: a.TopicPartitions[0].TopicID, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}
+				fetch.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: a.TopicPartitions[0].TopicID,
+					Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}
 			}
 		}
 		if fetch.Topics == nil {

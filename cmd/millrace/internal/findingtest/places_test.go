@@ -173,7 +173,8 @@ func (s *scene) askDoctor() (list []finding.Finding, err error) {
 			return nil, fmt.Errorf("%w: %s", err, text)
 		}
 		if line.Code != "" {
-			list = append(list, finding.Finding{Code: line.Code, Severity: line.Level, Subject: line.Subject, Text: line.Text, Remedy: line.Advice, Muted: line.Muted})
+			list = append(list, finding.Finding{Code: line.Code, Severity: line.Level, Subject: line.Subject, Text: line.Text,
+				Remedy: line.Advice, Muted: line.Muted})
 		}
 	}
 	if failing(list) != (outcome != nil) {

@@ -74,7 +74,7 @@ func init() {
 			})
 			s.follow("backup status")
 		}},
-		// The backup goes on, and writes partial points.
+		// The backup keeps running, and writes partial points.
 		scenario{code: finding.BackupStalled, name: "no leader", nodes: 3, waits: time.Minute, play: func(s *scene) {
 			s.millrace("topic", "create", "single", "--assignment", "3")
 			s.runBackup(s.TempDir())

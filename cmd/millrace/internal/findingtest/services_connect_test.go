@@ -79,7 +79,7 @@ func sinkOf(put func(*connect.SinkContext, []connect.SinkRecord) error) connect.
 	}}
 }
 
-// cardNumber stands for the value of a record that an error quotes.
+// cardNumber is a record's value that an error quotes.
 const cardNumber = "4929-1234"
 
 // explainsPrivately follows the remedy, and checks that only `connect explain` has the connector's own words.

@@ -96,7 +96,8 @@ func TestServicesEnrolAndSayGoodbye(t *testing.T) {
 		}
 		awaitAll(finding.Reporting)
 		for _, address := range []string{schemas, connectors} {
-			if list, gauges := s.page(address, "/findings"), s.page(address, "/metrics"); list != `{"findings":[]}` || strings.Contains(gauges, "millrace_findings") {
+			list, gauges := s.page(address, "/findings"), s.page(address, "/metrics")
+			if list != `{"findings":[]}` || strings.Contains(gauges, "millrace_findings") {
 				t.Errorf("a service whose reports are taken has %s and\n%s", list, gauges)
 			}
 		}

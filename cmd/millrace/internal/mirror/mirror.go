@@ -109,11 +109,12 @@ func runMirror(cmd *cobra.Command, file string, clusters []string, metrics strin
 		log.Warn(fault)
 	}
 	var out sync.Mutex
-	r := mirror.Runner{Layout: layout, Targets: clusters, Client: command.ConnectClientIn(cmd.Context()), Log: log, Report: true, Started: func(source, target string) {
-		out.Lock()
-		defer out.Unlock()
-		fmt.Fprintf(cmd.OutOrStdout(), "The flow %s->%s runs.\n", source, target)
-	}}
+	r := mirror.Runner{Layout: layout, Targets: clusters, Client: command.ConnectClientIn(cmd.Context()), Log: log, Report: true,
+		Started: func(source, target string) {
+			out.Lock()
+			defer out.Unlock()
+			fmt.Fprintf(cmd.OutOrStdout(), "The flow %s->%s runs.\n", source, target)
+		}}
 	stop, err := command.ServeMetrics(cmd, "mirror", metrics, log, r.Metrics, r.ServeFindings)
 	if err != nil {
 		return err

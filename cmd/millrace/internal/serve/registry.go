@@ -197,7 +197,8 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 	WatchRegistry(reports.Board, r)
 	reports.Enrol()
 	api := reporter.Group{reports}.Beside(r.Handler())
-	web := front.New(front.Config{Name: "schema registry", Login: f.login, Profiles: f.login.Administrators(), JSON: true, Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, api)
+	web := front.New(front.Config{Name: "schema registry", Login: f.login, Profiles: f.login.Administrators(), JSON: true,
+		Hosts: []string{f.host}, HostKey: "host.name", Probes: []string{"/"}, Refuse: RefuseGuest, Log: log}, api)
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {
 			fmt.Fprintf(cmd.OutOrStdout(), "The schema registry answers on %s.\n", a.Listener.Addr())

@@ -276,7 +276,8 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 		return err
 	}
 	defer p.Close()
-	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true, Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
+	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true,
+		Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
 	web.OnClose(p.EndStreams)
 	reports := enrol("rest-proxy", f.Kafka, log)
 	defer func() { reports.Stop(err) }()
