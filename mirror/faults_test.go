@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -73,9 +74,7 @@ func TestRegionsThroughFaults(t *testing.T) {
 
 // longRun leaves a test that takes long to .ci/run.
 func longRun(t *testing.T) {
-	if os.Getenv("MIRROR_SECONDS") == "" {
-		t.Skip("MIRROR_SECONDS=6 runs it")
-	}
+	testrun.NeedsVariable(t, "MIRROR_SECONDS")
 }
 
 func throughFaults(t *testing.T, names []string, length time.Duration, seed uint64) {

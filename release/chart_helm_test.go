@@ -23,9 +23,8 @@ const testClusterID = "4L6g3nShT-eMCtK--X86sw"
 
 func chartForHelm(t *testing.T) string {
 	t.Helper()
-	if _, err := exec.LookPath("helm"); err != nil {
-		t.Skip("helm is not installed")
-	}
+	_, missing := exec.LookPath("helm")
+	needs(t, "helm", missing == nil)
 	t.Parallel()
 	files, err := currentChart()
 	return packChart(t, files, err)

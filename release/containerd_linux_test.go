@@ -26,10 +26,7 @@ func testContainerd(t *testing.T, dist, repository string) {
 // kafkaImageScript runs a script of testdata on the archive that RELEASE_KAFKA_IMAGE names, in namespaces of its own. It needs root,
 // and containerd, ctr, runc and ip in PATH.
 func kafkaImageScript(t *testing.T, dir, script string, args ...string) string {
-	archive := os.Getenv("RELEASE_KAFKA_IMAGE")
-	if archive == "" {
-		t.Skip("RELEASE_KAFKA_IMAGE is not set")
-	}
+	archive := needsVariable(t, "RELEASE_KAFKA_IMAGE")
 	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc",
 		"bash", must(filepath.Abs("testdata/"+script)), must(filepath.Abs(archive)))
 	cmd.Args, cmd.Dir = append(cmd.Args, args...), dir
@@ -77,9 +74,6 @@ func TestTheKafkaImageUnderContainerd(t *testing.T) {
 
 // TestFirstRecord measures. RELEASE_KAFKA_JARS is a directory with the jars of Apache Kafka's broker.
 func TestFirstRecord(t *testing.T) {
-	jars := os.Getenv("RELEASE_KAFKA_JARS")
-	if jars == "" {
-		t.Skip("RELEASE_KAFKA_JARS is not set")
-	}
+	jars := needsVariable(t, "RELEASE_KAFKA_JARS")
 	wantText(t, "the output", kafkaImageScript(t, t.TempDir(), "first-record.sh", jars), "median of millrace: ", "median of kafka: ")
 }

@@ -20,10 +20,8 @@ import (
 //
 // The part about the image also needs containerd, ctr and runc in PATH.
 func TestTheRealProgram(t *testing.T) {
-	before := os.Getenv("RELEASE_BEFORE")
-	if before == "" || os.Getenv("RELEASE_DEBIAN") == "" {
-		t.Skip("RELEASE_BEFORE or RELEASE_DEBIAN is not set")
-	}
+	before := needsVariable(t, "RELEASE_BEFORE")
+	needsVariable(t, "RELEASE_DEBIAN")
 	repository := startRegistry(t)
 	args := []string{"--commit=HEAD", "--version=1.4.0", "--arch", runtime.GOARCH, "--push", repository}
 	now := buildRelease(t, args...)

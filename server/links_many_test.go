@@ -18,9 +18,7 @@ import (
 
 // The test uses what the commands use: link create, link status and link promote --all.
 func TestALinkOfTenThousandTopicsIsPromoted(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("it takes a minute; LONG=1 runs it")
-	}
+	testrun.NeedsLong(t)
 	const topics = 10_000
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()

@@ -20,10 +20,7 @@ import (
 
 // In a rolling upgrade a broker with links joins a controller without them, and refuses a link by the controller's number.
 func TestALinkWaitsForTheUpgradeOfControllers(t *testing.T) {
-	program := os.Getenv("MILLRACE_WITHOUT_LINKS")
-	if program == "" {
-		t.Skip("MILLRACE_WITHOUT_LINKS does not name the program of an earlier release")
-	}
+	program := testrun.NeedsVariable(t, "MILLRACE_WITHOUT_LINKS")
 	dir, id, address := t.TempDir(), kafka.NewUUID().String(), testrun.Address(t)
 	file := filepath.Join(dir, "controller.properties")
 	lines := []string{"process.roles=controller", "node.id=9", "listeners=CONTROLLER://" + address, "controller.listener.names=CONTROLLER",

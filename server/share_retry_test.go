@@ -187,9 +187,7 @@ func TestShareGroupShowsWaitingRecords(t *testing.T) {
 
 // TestShareGroupRateBehindAWaitingRecord is a benchmark: it logs the rate beside that of a group without a delay.
 func TestShareGroupRateBehindAWaitingRecord(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("needs LONG=1")
-	}
+	testrun.NeedsLong(t)
 	const records, rounds = 1_000_000, 5
 	took := map[bool]time.Duration{}
 	for round := range 2 * rounds {

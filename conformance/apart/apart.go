@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const variable = "CONFORMANCE_APART"
@@ -41,9 +43,9 @@ func Run(t *testing.T) bool {
 	cmd.Env = append(os.Environ(), variable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	if err := cmd.Run(); errors.Is(err, fs.ErrPermission) {
-		t.Skipf("namespaces need root: %v", err)
-	} else if err != nil {
+	err := cmd.Run()
+	testrun.Needs(t, "root", !errors.Is(err, fs.ErrPermission))
+	if err != nil {
 		t.Fatalf("in namespaces: %v", err)
 	}
 	return false

@@ -36,9 +36,7 @@ func rawLog(t *testing.T, client *kgo.Client, topic string, partition int32) (lo
 }
 
 func TestTwentyKillsOfARestoreChangeNoByte(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("it takes a minute; set LONG=1")
-	}
+	testrun.NeedsLong(t)
 	const kills, topic = 20, "bulk-0"
 	data := bulk{1, 600 << 20}
 	source, target, dir := data.source(t), node.Start(t, small), t.TempDir()

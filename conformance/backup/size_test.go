@@ -127,8 +127,6 @@ func (k bulk) staysWithin(t *testing.T, limitMiB, points int) {
 func TestMemoryOfASmallIdleCluster(t *testing.T) { bulk{1, 1 << 20}.staysWithin(t, 64, 50) }
 
 func TestMemoryOfTenThousandPartitions(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("it writes 3 GB; set LONG=1")
-	}
+	testrun.NeedsLong(t)
 	bulk{100, 1000 << 20}.staysWithin(t, 512, 10)
 }

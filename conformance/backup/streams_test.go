@@ -23,9 +23,7 @@ import (
 
 // The run has a period for each point. At the end of a period, one of its points is restored while the source keeps running.
 func TestKafkaStreamsContinuesFromExactPointsBetweenKills(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("runs with LONG=1")
-	}
+	testrun.NeedsLong(t)
 	source, dir, seed := node.StartNodes(t, small), t.ArtifactDir(), testrun.Seed(t)
 	w := startWordCount(t, source.Addr, 200*time.Millisecond)
 	stopBackup := backUpBetweenKills(t, "--every 3s "+dir+" -b "+source.Addr)
@@ -57,9 +55,7 @@ func TestKafkaStreamsContinuesFromExactPointsBetweenKills(t *testing.T) {
 }
 
 func TestKafkaStreamsLosesNothingAfterLoosePointsOfApacheKafka(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("runs with LONG=1")
-	}
+	testrun.NeedsLong(t)
 	source, dir := oracle.Start(t, small), t.ArtifactDir()
 	w := startWordCount(t, source.Addr, 50*time.Millisecond)
 	plain(source.Addr).leaveAnOffsetUnstable(t)

@@ -17,9 +17,7 @@ import (
 )
 
 func TestReleasesOfApacheKafka(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("runs with LONG=1")
-	}
+	testrun.NeedsLong(t)
 	small := map[string]string{"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
 		"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1"}
 	t.Run("2.1 is refused", func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestThreeToFiveToThree: two brokers are filled and drained under load with acks=all, while the active controller is killed. Nothing is lost,
@@ -141,10 +142,7 @@ func TestAFullDiskIsRelieved(t *testing.T) {
 
 // TestARollingUpgrade: a cluster of a release without a balancer takes writes throughout, stays off, and drains once its controller can.
 func TestARollingUpgrade(t *testing.T) {
-	old := os.Getenv("BALANCE_OLD")
-	if old == "" {
-		t.Skip("this runs where BALANCE_OLD is set")
-	}
+	old := testrun.NeedsVariable(t, "BALANCE_OLD")
 	const partitions = 12
 	c := startCluster(t, old, 0)
 	c.createTopic(partitions, 3)

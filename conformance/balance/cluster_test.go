@@ -118,9 +118,7 @@ func (c *cluster) format(id int) {
 	c.must(os.Mkdir(n.dir, 0o755))
 	if c.disk > 0 {
 		err := syscall.Mount("tmpfs", n.dir, "tmpfs", 0, fmt.Sprint("size=", c.disk))
-		if errors.Is(err, syscall.EPERM) {
-			c.t.Skip("mounting a file system needs root; without it: unshare --map-root-user --mount go test ./balance")
-		}
+		testrun.Needs(c.t, "root", !errors.Is(err, syscall.EPERM))
 		c.must(err)
 		c.t.Cleanup(func() { syscall.Unmount(n.dir, syscall.MNT_DETACH) })
 	}

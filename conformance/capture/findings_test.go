@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // finding is a line of doctor.
@@ -19,9 +20,7 @@ type finding struct{ Code, Subject, Text, Advice string }
 
 // ownRig has a server of its own, with a connector that has copied the table a.
 func ownRig(t *testing.T) rig {
-	if os.Getenv("POSTGRES_URL") != "" {
-		t.Skip("the test changes its server")
-	}
+	testrun.Needs(t, "the default servers", os.Getenv("POSTGRES_URL") == "") // the test changes its server
 	t.Parallel()
 	c := startCluster(t)
 	r := rig{newDatabase(t, connect.StartPostgres(t)), c, c.worker()}

@@ -11,9 +11,7 @@ import (
 // The rows of a COPY share their places in the log. A bad row makes our task stop among them.
 // Java's worker has no exactly-once support here, so it would resume at the position of an aborted transaction.
 func TestHandBackToDebeziumInsideACopy(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("it starts Java's worker; LONG=1 runs it")
-	}
+	testrun.NeedsLong(t)
 	c := startCluster(t)
 	r := rig{newDatabase(t, connect.StartPostgres(t)), c, c.worker("exactly.once.source.support", "enabled")}
 	r.exec("CREATE TABLE a (id serial PRIMARY KEY, v bigserial, n numeric(5,2) NOT NULL)")

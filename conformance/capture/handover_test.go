@@ -21,9 +21,7 @@ type handover struct {
 // Debezium's worker is replaced by ours, and ours by Debezium's, under each offset.mismatch.strategy.
 // No row is lost, and the snapshot is not repeated.
 func TestHandOverFromDebeziumAndBack(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("Java's worker starts twice; LONG=1 runs it")
-	}
+	testrun.NeedsLong(t)
 	server, c := connect.StartPostgres(t), startCluster(t)
 	other, w := newDatabase(t, server), c.workerIn(debezium(t))
 	var all []handover

@@ -15,12 +15,11 @@ import (
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestLifeOfAConnector(t *testing.T) {
-	if os.Getenv("POSTGRES_URL") != "" {
-		t.Skip("the test changes the settings of its servers, and stops one")
-	}
+	testrun.Needs(t, "the default servers", os.Getenv("POSTGRES_URL") == "") // the test changes its server
 	t.Parallel()
 	server, c := connect.StartPostgres(t), startCluster(t)
 	w := c.worker()

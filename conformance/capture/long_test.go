@@ -28,9 +28,7 @@ func longSize(t *testing.T, variable string, long int) int {
 		check(t, err)
 		return n
 	}
-	if !testrun.Long() {
-		t.Skipf("set LONG=1 or %s", variable)
-	}
+	testrun.NeedsLong(t)
 	return long
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -165,9 +166,7 @@ func consoleReads(t *testing.T, addr, topic string, partition int, in *input) {
 // TestBulk writes CLIENT_BYTES with each client and reads them with the same one, or with the first where it only writes.
 func TestBulk(t *testing.T) {
 	size := number("CLIENT_BYTES", 0)
-	if size == 0 {
-		t.Skip("CLIENT_BYTES says how many bytes each client writes and reads: a run for nights")
-	}
+	testrun.Needs(t, "CLIENT_BYTES", size != 0)
 	in := newInput(t, "bulk", repeated(packageIndex(t), size), partitions)
 	addr := server(t)
 	clients := all(t)

@@ -31,9 +31,7 @@ const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthori
 
 // TestMove follows docs/move/from-kafka.md and the cut-over of docs/move/linking.md. Each application gets each record once, and no other.
 func TestMove(t *testing.T) {
-	if os.Getenv("LONG") == "" {
-		t.Skip("three moves take minutes; LONG=1 runs them")
-	}
+	testrun.NeedsLong(t)
 	settings := func(authorizer string) map[string]string {
 		return map[string]string{"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS",
 			"offsets.topic.num.partitions": "5", "transaction.state.log.num.partitions": "5"}

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 var (
@@ -90,8 +91,8 @@ func TestThePageOnClients(t *testing.T) {
 					if len(blocks[client]) != 2 {
 						t.Fatalf("the section has %d code blocks; it needs the example and its secure settings", len(blocks[client]))
 					}
-					if client == ".NET" && os.Getenv("CONFLUENT_KAFKA_DLL") == "" {
-						t.Skip("CONFLUENT_KAFKA_DLL is not set")
+					if client == ".NET" {
+						testrun.NeedsVariable(t, "CONFLUENT_KAFKA_DLL")
 					}
 					if err := must(node.Run(t, "", append([]string{"topic", "create", client}, reach...)...)); err != nil {
 						t.Fatal(err)

@@ -54,9 +54,7 @@ type mysqlServer struct {
 
 // mysqld returns MySQL's server: the program that MYSQLD names, or that of conda-forge.
 func mysqld(t *testing.T) string {
-	if !testrun.Long() {
-		t.Skip("MySQL runs with LONG=1")
-	}
+	testrun.NeedsLong(t)
 	if path := os.Getenv("MYSQLD"); path != "" {
 		return path
 	}
@@ -79,8 +77,8 @@ func startMySQL(t *testing.T, product string) *mysqlServer {
 	if product == "MySQL" {
 		program = mysqld(t)
 		install = exec.Command(program, append(args, "--initialize-insecure")...)
-	} else if missing != nil {
-		t.Skip("MariaDB is not installed")
+	} else {
+		testrun.Needs(t, "MariaDB", missing == nil)
 	}
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", install, err, out)

@@ -43,9 +43,7 @@ func kafkaWithPlugins(t *testing.T) (home, plugins string) {
 
 // The page's Debezium connector is created by a command, and a second plugin through the console. Both continue after a restart of `up`.
 func TestDebeziumUnderUp(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("Java's worker takes a minute to scan its plugins twice; LONG=1 runs it")
-	}
+	testrun.NeedsLong(t)
 	db := startPostgres(t).database(t)
 	db.exec("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)")
 	home, plugins := kafkaWithPlugins(t)

@@ -36,9 +36,7 @@ func runPostgres(t testing.TB, program string, args ...string) string {
 			bins = append(bins, path)
 		}
 	}
-	if len(bins) == 0 {
-		t.Skip("PostgreSQL is not installed")
-	}
+	testrun.Needs(t, "PostgreSQL", len(bins) > 0)
 	bin := filepath.Dir(bins[len(bins)-1])
 	dir, err := os.MkdirTemp("", "postgres") // the user postgres can't enter t.TempDir
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // pictured are the pages by the names of their pictures.
@@ -34,9 +35,7 @@ var pictured = map[string]string{
 // TestPictures saves a picture of each page into the directory PICTURES: light, dark and on a phone. Other tests save
 // the forms that they fill in.
 func TestPictures(t *testing.T) {
-	if os.Getenv("PICTURES") == "" {
-		t.Skip("PICTURES names no directory")
-	}
+	testrun.NeedsVariable(t, "PICTURES")
 	p := open(t, scene(t))
 	p.patience = 5 * time.Minute
 	p.visit("/groups")
@@ -51,10 +50,7 @@ func TestPictures(t *testing.T) {
 //
 //	PICTURES=$PWD/docs go test -C conformance ./console -run TestReadmePicture
 func TestReadmePicture(t *testing.T) {
-	dir := os.Getenv("PICTURES")
-	if dir == "" {
-		t.Skip("PICTURES names no directory")
-	}
+	dir := testrun.NeedsVariable(t, "PICTURES")
 	p := open(t, scene(t))
 	p.patience = 5 * time.Minute
 	p.visit("/groups")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"golang.org/x/sys/unix"
 )
@@ -134,9 +135,8 @@ func (p *power) explains(answer error) bool {
 // TestPowerCut is TestKill with the power cut each time, on the file systems that people keep their logs on: nothing
 // acknowledged is lost, changed or doubled. POWER_CUTS is how often on each, 6 unless told otherwise.
 func TestPowerCut(t *testing.T) {
-	if _, err := os.Stat("/dev/loop-control"); err != nil {
-		t.Skipf("this kernel makes no disk of a file: %v", err)
-	}
+	_, missing := os.Stat("/dev/loop-control")
+	testrun.Needs(t, "loop devices", missing == nil)
 	_, seed := kills(t)
 	n, err := strconv.Atoi(os.Getenv("POWER_CUTS"))
 	if err != nil {

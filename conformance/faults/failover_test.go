@@ -321,9 +321,7 @@ func TestFailover(t *testing.T) {
 // TestFailoverOfApacheKafka measures the same of Apache Kafka. A stalled disk costs it nothing here: it acknowledges before it syncs.
 func TestFailoverOfApacheKafka(t *testing.T) {
 	rounds := number("FAILOVER_ROUNDS", 0)
-	if rounds == 0 {
-		t.Skip("this is measured where FAILOVER_ROUNDS is set")
-	}
+	testrun.Needs(t, "FAILOVER_ROUNDS", rounds != 0)
 	p := apacheKafka(t)
 	if inNetwork(t) {
 		p.start(t).failover(rounds, chosen(), false)
@@ -338,9 +336,7 @@ func chosen() []failure {
 // TestNoFalseFencing has three nodes under full load for FENCING_SECONDS. Each is late then, and none may be taken for dead.
 func TestNoFalseFencing(t *testing.T) {
 	seconds := number("FENCING_SECONDS", 0)
-	if seconds == 0 {
-		t.Skip("this runs where FENCING_SECONDS is set")
-	}
+	testrun.Needs(t, "FENCING_SECONDS", seconds != 0)
 	p := millrace(t)
 	if !inNetwork(t) {
 		return
@@ -417,9 +413,7 @@ func (c *trio) metric(id int, name string) float64 {
 // two replicas of each to another node: all get there, and nothing that was acknowledged is lost.
 func TestReassignmentUnderLoad(t *testing.T) {
 	seconds := number("REASSIGNMENT_SECONDS", 0)
-	if seconds == 0 {
-		t.Skip("this runs where REASSIGNMENT_SECONDS is set")
-	}
+	testrun.Needs(t, "REASSIGNMENT_SECONDS", seconds != 0)
 	p := millrace(t)
 	if !inNetwork(t) {
 		return

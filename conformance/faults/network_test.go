@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // network is a network of the test's own: a bridge, and a namespace for each node with an address on it. The test runs in a namespace,
@@ -37,9 +39,9 @@ func inNetwork(t *testing.T) bool {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	var output strings.Builder
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
-	if err := cmd.Run(); errors.Is(err, fs.ErrPermission) {
-		t.Skipf("a network namespace needs root: %v", err)
-	} else if err != nil {
+	err := cmd.Run()
+	testrun.Needs(t, "root", !errors.Is(err, fs.ErrPermission))
+	if err != nil {
 		t.Fatalf("in a network namespace: %v\n%s", err, messages(output.String()))
 	}
 	return false
@@ -55,9 +57,10 @@ func address(node int) string { return fmt.Sprintf("10.77.0.%d", node) }
 
 func newNetwork(t *testing.T, nodes int) *network {
 	n := &network{t: t, holders: map[int]*exec.Cmd{}}
-	if out, err := exec.Command("ip", "link", "add", "mill", "type", "bridge").CombinedOutput(); err != nil && (strings.Contains(string(out), "Unknown device type") || strings.Contains(string(out), "not supported")) {
-		t.Skipf("the kernel has no bridges: %s", out)
-	} else if err != nil {
+	out, err := exec.Command("ip", "link", "add", "mill", "type", "bridge").CombinedOutput()
+	unsupported := strings.Contains(string(out), "Unknown device type") || strings.Contains(string(out), "not supported")
+	testrun.Needs(t, "bridges", err == nil || !unsupported)
+	if err != nil {
 		t.Fatalf("a bridge: %v\n%s", err, out)
 	}
 	n.run("ip link set lo up", "ip addr add 10.77.0.254/24 dev mill", "ip link set mill up")

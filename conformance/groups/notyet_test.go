@@ -16,9 +16,8 @@ import (
 // A consumer may come before its topic: it asks for it, which makes it, and reads what is written then. kafka-go takes a
 // topic of which it is told nothing for one without partitions, and looks again only when their number changes.
 func TestATopicThatIsNotThereYet(t *testing.T) {
-	if againstKafka() {
-		t.Skip("Apache Kafka tells of a topic as unknown while it makes it: now and then a consumer of this library waits for ever")
-	}
+	// Apache Kafka reports a topic as unknown while it creates it, and then a consumer of this library may wait for ever.
+	testrun.Needs(t, "the default servers", !againstKafka())
 	addr := server(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

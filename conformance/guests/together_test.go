@@ -30,9 +30,7 @@ import (
 // The costliest inputs of the broker, the sources, the sinks and SQL arrive together for a minute. The kernel limits the data of the
 // process to 1 GiB, and its open files to fewer than there are senders.
 func TestAllCostlyInputsAtOnce(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("it takes several minutes; set LONG=1")
-	}
+	testrun.NeedsLong(t)
 	u := start(t, "sh", "-c", fmt.Sprintf(`ulimit -d %d && ulimit -n 4096 && exec "$@"`, memoryMost>>10), "sh")
 	client, err := kgo.NewClient(kgo.SeedBrokers(u.kafka), kgo.AllowAutoTopicCreation())
 	if err != nil {

@@ -51,9 +51,10 @@ type Cluster struct {
 func NewCluster(t testing.TB, binary string, objects *Objects) *Cluster {
 	t.Helper()
 	c := &Cluster{Namespace: "streams", Secrets: map[string]map[string][]byte{}, t: t, binary: binary, dir: t.TempDir(), objects: objects, pods: map[string]*Pod{}}
-	if out, err := exec.Command("ip", "link", "add", "pods", "type", "bridge").CombinedOutput(); err != nil && (strings.Contains(string(out), "Unknown device type") || strings.Contains(string(out), "not supported")) {
-		t.Skipf("the kernel has no bridges: %s", out)
-	} else if err != nil {
+	out, err := exec.Command("ip", "link", "add", "pods", "type", "bridge").CombinedOutput()
+	unsupported := strings.Contains(string(out), "Unknown device type") || strings.Contains(string(out), "not supported")
+	testrun.Needs(t, "bridges", err == nil || !unsupported)
+	if err != nil {
 		t.Fatalf("a bridge: %v\n%s", err, out)
 	}
 	run(t, "ip addr add "+gateway+"/24 dev pods", "ip link set pods up")

@@ -8,14 +8,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestFromPlaintextToTLS takes running nodes through the five updates of docs/operate/kubernetes.md while clients write with acks=all. No write fails,
 // none is lost, and no partition falls below min.insync.replicas.
 func TestFromPlaintextToTLS(t *testing.T) {
-	if os.Getenv("KUBERNETES_LONG") == "" {
-		t.Skip("five rolling updates take minutes; KUBERNETES_LONG=1 runs them")
-	}
+	testrun.NeedsVariable(t, "KUBERNETES_LONG")
 	if !inNamespaces(t) {
 		return
 	}

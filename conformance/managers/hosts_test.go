@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const gateway = "10.79.0.254" // the test's own address; it forwards nothing
@@ -37,9 +38,7 @@ type hosts []*host
 // variable names in /srv, under the name of the variable. It returns nil in the process that is outside of the namespaces.
 func bootHosts(t *testing.T, variables ...string) hosts {
 	for _, name := range append(variables, "MANAGERS_DEBIAN") {
-		if os.Getenv(name) == "" {
-			t.Skipf("%s is not set; see doc.go", name)
-		}
+		testrun.Needs(t, "process managers", os.Getenv(name) != "")
 	}
 	if !apart.Run(t) {
 		return nil

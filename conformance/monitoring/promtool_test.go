@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // An incident is what makes one alert fire. Its series have a sample a minute: healthy up to minute 29, and not from minute 30 on.
@@ -181,9 +182,8 @@ func TestTheDashboardIsPromQL(t *testing.T) {
 // promtool runs a command of promtool on a file with the given content.
 func promtool(t *testing.T, content object, command ...string) {
 	t.Helper()
-	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("promtool is not installed; Debian's package prometheus has it")
-	}
+	_, missing := exec.LookPath("promtool")
+	testrun.Needs(t, "promtool", missing == nil)
 	text, err := yaml.Marshal(content)
 	if err != nil {
 		t.Fatal(err)

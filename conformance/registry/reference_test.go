@@ -6,19 +6,17 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // reference is the URL of the reference registry.
 func reference(t *testing.T) string {
-	url := os.Getenv("REFERENCE_REGISTRY")
-	if url == "" {
-		t.Skip("REFERENCE_REGISTRY names no registry to compare with")
-	}
+	url := testrun.NeedsVariable(t, "REFERENCE_REGISTRY")
 	return strings.TrimSuffix(url, "/")
 }
 

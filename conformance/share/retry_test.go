@@ -30,9 +30,8 @@ func (q *queue) command(t *testing.T, args ...string) string {
 
 // delaying starts a cluster, for a test that Apache Kafka cannot pass.
 func delaying(t *testing.T) *node.Node {
-	if os.Getenv("SHARE_SERVER") == "kafka" {
-		t.Skip("Kafka has no retry delay")
-	}
+	// Kafka has no retry delay.
+	testrun.Needs(t, "the default servers", os.Getenv("SHARE_SERVER") != "kafka")
 	return server(t, time.Minute)
 }
 
@@ -117,9 +116,7 @@ func TestRetryDelayThroughKills(t *testing.T) {
 
 // TestKafkaTakesOverALongRange exports a state that spans fifty times Kafka's limit on locks.
 func TestKafkaTakesOverALongRange(t *testing.T) {
-	if !testrun.Long() {
-		t.Skip("needs LONG=1")
-	}
+	testrun.NeedsLong(t)
 	const records = 100_000
 	n := node.Start(t, nil)
 	q := newQueue(t, n.Addr, "long", 1)

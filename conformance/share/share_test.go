@@ -381,9 +381,8 @@ func TestAMemberThatDies(t *testing.T) {
 // TestAServerThatDies keeps what was acknowledged, and gives out again what was not.
 func TestAServerThatDies(t *testing.T) {
 	n := server(t, time.Minute)
-	if os.Getenv("SHARE_SERVER") == "kafka" {
-		t.Skip("a Kafka that is killed is not started again here")
-	}
+	// The test cannot restart a killed Kafka.
+	testrun.Needs(t, "the default servers", os.Getenv("SHARE_SERVER") != "kafka")
 	q := newQueue(t, n.Addr, "restart", 2)
 	q.mayFail = true
 	q.java(t, "java")

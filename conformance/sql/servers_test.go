@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const patience = 2 * time.Minute
@@ -40,9 +41,7 @@ func (m mill) client(t testing.TB, options ...kgo.Opt) *kgo.Client {
 // postgres starts the PostgreSQL that is installed. It orders texts by their bytes, and its times are in UTC.
 func postgres(t *testing.T) *pgx.Conn {
 	bins, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
-	if len(bins) == 0 {
-		t.Skip("PostgreSQL is not installed")
-	}
+	testrun.Needs(t, "PostgreSQL", len(bins) > 0)
 	dir := must(os.MkdirTemp("", "postgres"))(t) // the user postgres can't enter t.TempDir
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	must(0, os.Chmod(dir, 0o777))(t)

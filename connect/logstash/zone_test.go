@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestZonesOfMachines(t *testing.T) {
@@ -14,9 +16,8 @@ func TestZonesOfMachines(t *testing.T) {
 	if err := os.WriteFile(copied, []byte(data), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink("../usr/share/zoneinfo/Asia/Tokyo", link); err != nil {
-		t.Skip(err)
-	}
+	linkErr := os.Symlink("../usr/share/zoneinfo/Asia/Tokyo", link)
+	testrun.Needs(t, "symbolic links", linkErr == nil)
 	for _, c := range []struct {
 		tz, want string
 		warns    bool

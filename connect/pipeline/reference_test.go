@@ -20,9 +20,8 @@ import (
 const referenceDir = "../../../shared/data/logs"
 
 func needReference(t testing.TB) {
-	if _, err := os.Stat(referenceDir); err != nil {
-		t.Skip("the reference documents are missing:", err)
-	}
+	_, missing := os.Stat(referenceDir)
+	testrun.Needs(t, "Logstash's output", missing == nil)
 }
 
 func readLines(t testing.TB, path ...string) [][]byte {

@@ -67,9 +67,7 @@ func BenchmarkAccessLog(b *testing.B) {
 }
 
 func TestCommonFiltersDoNotAllocate(t *testing.T) {
-	if testrun.Race {
-		t.Skip("under the race detector, sync.Pool drops what it holds")
-	}
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector makes sync.Pool drop values
 	p := mustCompile(t, `filter {`+webFilters+`
 		json { source => "app" target => "app" }
 		kv { source => "[url][original]" field_split => "?&" target => "query" }

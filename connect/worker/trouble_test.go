@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -73,9 +74,8 @@ func TestATaskSaysThatItRetriesOrHasSkippedRecords(t *testing.T) {
 	}))
 	defer store.Close()
 	dir := t.TempDir()
-	if err := os.Symlink("loop.log", filepath.Join(dir, "loop.log")); err != nil {
-		t.Skip(err)
-	}
+	linkErr := os.Symlink("loop.log", filepath.Join(dir, "loop.log"))
+	testrun.Needs(t, "symbolic links", linkErr == nil)
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1)
 	if err := c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("line")}).FirstErr(); err != nil {

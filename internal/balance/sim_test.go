@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // check returns the invariant that a move breaks. honest is a model of what the decider was told, without a planted bug.
@@ -234,9 +235,7 @@ func TestALargeSimulatedClusterKeepsTheInvariants(t *testing.T) {
 }
 
 func TestPlantedBugsAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, c := range []struct {
 		name string
 		bug  bug

@@ -120,9 +120,7 @@ func BenchmarkRecompress(b *testing.B) {
 
 // TestValidateMakesNoGarbage is goal 22's other half: nothing is allocated per batch, let alone per record.
 func TestValidateMakesNoGarbage(t *testing.T) {
-	if testrun.Race {
-		t.Skip("the race detector makes sync.Pool forget at random")
-	}
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector makes sync.Pool drop values
 	for codec := CodecNone; codec <= CodecZstd; codec++ {
 		batch := benchBatch(codec, 100)
 		o := &ValidateOptions{Partition: kafka.TopicPartition{Topic: "t"}, ProduceVersion: 9, Now: caseNow, BeforeMaxMs: 1 << 62, AfterMaxMs: 1 << 62}

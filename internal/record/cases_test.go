@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // validateCase is one batch as a producer may send it, for Kafka's validator and ours.
@@ -301,10 +303,7 @@ func validateCases(t testing.TB) []validateCase {
 
 // TestWriteCases writes the cases for testdata/Validate.java to the file that RECORD_CASES names.
 func TestWriteCases(t *testing.T) {
-	name := os.Getenv("RECORD_CASES")
-	if name == "" {
-		t.Skip("RECORD_CASES is not set: nothing to write")
-	}
+	name := testrun.NeedsVariable(t, "RECORD_CASES")
 	var out strings.Builder
 	out.WriteString("# What Apache Kafka 4.4.0 makes of batches: see Validate.java for the columns.\n")
 	seen := map[string]bool{}

@@ -16,9 +16,7 @@ import (
 // TestLz4FramesOfLargeBlocks reads frames that claim blocks of 4 MiB, as Go's clients write them: their small blocks
 // must not cost 4 MiB each, and none is refused however well it was compressed.
 func TestLz4FramesOfLargeBlocks(t *testing.T) {
-	if testrun.Race {
-		t.Skip("the race detector makes sync.Pool forget at random")
-	}
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector makes sync.Pool drop values
 	rnd := rand.New(rand.NewPCG(1, 2))
 	text := func(n int) []byte {
 		var b []byte

@@ -52,9 +52,7 @@ var failures = map[string]struct {
 // TestThatFails is the test that .ci/run sees in TestCIRepeatsOnlyATimeout.
 func TestThatFails(t *testing.T) {
 	failure, ok := failures[os.Getenv("FAILURE")]
-	if !ok {
-		t.Skip("run by TestCIRepeatsOnlyATimeout")
-	}
+	Needs(t, "a parent test", ok)
 	first := filepath.Join(os.Getenv("STATE"), "seed")
 	seed, err := os.ReadFile(first)
 	if err == nil && string(seed) != fmt.Sprint(Seed(t)) {

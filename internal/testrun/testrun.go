@@ -1,4 +1,5 @@
-// Package testrun is what tests and .ci/run agree on: the seed of a run, its size, its ports, and which failure may be repeated.
+// Package testrun is what tests and .ci/run agree on: the seed of a run, its size, its ports, what a test needs, and which failure
+// may be repeated.
 package testrun
 
 import (
@@ -35,9 +36,7 @@ func Long() bool { return os.Getenv("LONG") != "" }
 // there and makes it ten times slower, so only a long run has it with the detector.
 func Sequential(t testing.TB) {
 	t.Helper()
-	if Race && !Long() {
-		t.Skip("sequential: it runs without -race")
-	}
+	Needs(t, "a run without -race", !Race || Long())
 }
 
 // TimedOut ends a test whose wait has passed its limit. A paused or busy machine can cause that, so .ci/run repeats
@@ -55,7 +54,8 @@ func TimedOut(t testing.TB, format string, args ...any) {
 	if file == "" || inBubble() {
 		t.Fatal(message)
 	}
-	if err := note(file, t.Name(), message); err != nil {
+	top, _, _ := strings.Cut(t.Name(), "/")
+	if err := note(file, top+"\n\t"+strings.ReplaceAll(message, "\n", "\n\t")); err != nil {
 		t.Fatalf("%s\n%v", message, err)
 	}
 	t.Skip(message)
@@ -64,7 +64,8 @@ func TimedOut(t testing.TB, format string, args ...any) {
 // packageDir is where go test starts the tests. Some of them change the directory later.
 var packageDir, _ = os.Getwd()
 
-func note(file, test, message string) error {
+// note appends the directory of the package, a tab and the entry to a file.
+func note(file, entry string) error {
 	dir, err := filepath.EvalSymlinks(packageDir)
 	if err != nil {
 		return err
@@ -73,8 +74,7 @@ func note(file, test, message string) error {
 	if err != nil {
 		return err
 	}
-	top, _, _ := strings.Cut(test, "/")
-	_, err = fmt.Fprintf(f, "%s\t%s\n\t%s\n", dir, top, strings.ReplaceAll(message, "\n", "\n\t"))
+	_, err = fmt.Fprintf(f, "%s\t%s\n", dir, entry)
 	return errors.Join(err, f.Close())
 }
 

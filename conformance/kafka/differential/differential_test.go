@@ -164,9 +164,7 @@ var policies = []string{"disabled", "upgrade", "downgrade"}
 // TestMigrations is the comparison of groups that go from one protocol to the other, where it is not as free as by
 // default.
 func TestMigrations(t *testing.T) {
-	if *only != "" || *version >= 0 || *kind != "" {
-		t.Skip("a part of TestDifferential was asked for")
-	}
+	testrun.Needs(t, "all APIs", *only == "" && *version < 0 && *kind == "")
 	first := drawn(t)
 	for _, policy := range policies {
 		t.Run(policy, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	rec "github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -16,9 +17,7 @@ import (
 // TestWaits compares for how long fetches wait. The two sides have the same log, of several segments, and each answers a fetch
 // at once or when its time is over.
 func TestWaits(t *testing.T) {
-	if !chosen(wire.KeyFetch) {
-		t.Skip("other APIs were asked for")
-	}
+	testrun.Needs(t, "all APIs", chosen(wire.KeyFetch))
 	first := drawn(t)
 	t.Logf("seed %d: go test ./kafka/differential -run TestWaits -seed %d", first, first)
 	const partitions, fetches, wait = 3, 100, 500 * time.Millisecond

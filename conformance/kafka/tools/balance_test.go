@@ -17,9 +17,7 @@ import (
 // Apache Kafka carries out a plan of `millrace cluster balance`, and its own tool reads the plan's file.
 func TestKafkaCarriesOutAPlan(t *testing.T) {
 	t.Setenv("NODES", cmp.Or(os.Getenv("NODES"), "2"))
-	if oracle.Nodes(t) < 2 {
-		t.Skip("one broker is always even")
-	}
+	testrun.Needs(t, "the default servers", oracle.Nodes(t) >= 2) // one broker is always even
 	k := oracle.StartNodes(t, map[string]string{"min.insync.replicas": "1"})
 	ours := func(input string, args ...string) string {
 		t.Helper()
@@ -39,9 +37,8 @@ func TestKafkaCarriesOutAPlan(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "plan.json")
 	out := ours("", "cluster", "balance", "--execute", "--file", file)
-	if t.Log(out); strings.Contains(out, "no disk that could take") {
-		t.Skip("the disk of this machine is too full for a plan")
-	}
+	t.Log(out)
+	testrun.Needs(t, "free disk space", !strings.Contains(out, "no disk that could take"))
 	place{broker: k.Addr, kafka: true}.awaitCaughtUp(t)
 	verified := startJava(t).run(t, "", "kafka-reassign-partitions",
 		[]string{"--bootstrap-server", k.Addr, "--verify", "--preserve-throttles", "--reassignment-json-file", file}).stdout

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/connect/internal/confine"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Neither .. nor a symbolic link leads out of the directories, when a configuration is checked and when the file is opened.
@@ -26,9 +27,8 @@ func TestFilesStayInTheirDirectories(t *testing.T) {
 		"in/absolute": filepath.Join(inside, "log"), "in/relative": "log", "in/leaves": filepath.Join(outside, "secret"), "in/climbs": "../out/secret", "in/away": outside,
 		"in/new": filepath.Join(outside, "made"), "out/back": inside, "named": inside,
 	} {
-		if err := os.Symlink(to, filepath.Join(base, filepath.FromSlash(link))); err != nil {
-			t.Skip(err) // Windows asks for a right
-		}
+		linkErr := os.Symlink(to, filepath.Join(base, filepath.FromSlash(link)))
+		testrun.Needs(t, "symbolic links", linkErr == nil)
 	}
 	source, sink := In([]string{filepath.Join(base, "none"), filepath.Join(base, "named")})
 	for _, test := range []struct {
@@ -92,9 +92,8 @@ func TestARotationDoesNotLeadOut(t *testing.T) {
 	if err := os.Rename(name, name+".1"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(filepath.Join(outside, "secret"), name); err != nil {
-		t.Skip(err)
-	}
+	linkErr := os.Symlink(filepath.Join(outside, "secret"), name)
+	testrun.Needs(t, "symbolic links", linkErr == nil)
 	if err := s.Err(); !strings.Contains(err.Error(), "outside the directories") {
 		t.Error(err)
 	}

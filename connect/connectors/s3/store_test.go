@@ -14,15 +14,14 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connecttest"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // The store of S3_URL, such as http://NAME:PASSWORD@127.0.0.1:9000, gets each record in one file, through crashes, files in parts, and parts that the
 // store has dropped.
 func TestRealStore(t *testing.T) {
 	address, err := url.Parse(os.Getenv("S3_URL"))
-	if err != nil || address.User == nil {
-		t.Skip("S3_URL names no store with a login")
-	}
+	testrun.Needs(t, "S3_URL", err == nil && address.User != nil)
 	password, _ := address.User.Password()
 	store, err := minio.NewCore(address.Host, &minio.Options{Creds: credentials.NewStaticV4(address.User.Username(), password, ""), Secure: address.Scheme == "https"})
 	if err != nil {

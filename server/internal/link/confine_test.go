@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestALinkReadsOnlyWhatTheBrokerAllows(t *testing.T) {
@@ -17,9 +18,8 @@ func TestALinkReadsOnlyWhatTheBrokerAllows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Symlink(bad, symlink); err != nil {
-		t.Skip(err)
-	}
+	linkErr := os.Symlink(bad, symlink)
+	testrun.Needs(t, "symbolic links", linkErr == nil)
 	t.Setenv("LINK_FAR", "value")
 	t.Setenv("BROKER_SECRET", "value")
 	providers, err := config.PropertiesOf("config.providers", "file,env",

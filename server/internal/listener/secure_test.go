@@ -202,9 +202,7 @@ func TestCloseInAnAnswerWhileTheKeyChanges(t *testing.T) {
 	if err := above.Handshake(); err != nil {
 		t.Fatal(err)
 	}
-	if suite := above.ConnectionState().CipherSuite; suite != tls.TLS_AES_128_GCM_SHA256 {
-		t.Skipf("the test does not speak %s", tls.CipherSuiteName(suite))
-	}
+	testrun.Needs(t, "AES instructions", above.ConnectionState().CipherSuite == tls.TLS_AES_128_GCM_SHA256)
 	c.send(frame(wire.KeyFetch, 12, 1))
 	r, update := <-requests, keyUpdate(t, keys.String(), 1)
 	write(update[:1]) // from here on another goroutine than the reader writes

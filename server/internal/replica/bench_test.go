@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -43,9 +44,7 @@ func TestAppendAllocates(t *testing.T) {
 // TestPartitionMemory bounds what an idle replica takes on the heap, its log included (goal 13; metadata's share
 // comes on top).
 func TestPartitionMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("makes thousands of partitions")
-	}
+	testrun.Needs(t, "a run without -short", !testing.Short())
 	const partitions = 4000
 	mem := vfs.NewMem()
 	n := newNode(t, mem, nil).load()

@@ -266,9 +266,7 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 
 // The test above can fail: a node whose rounds do not sync must be found out.
 func TestCrashFindsPlantedAcknowledgementsBeforeTheSync(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	r := &crashRun{t: t}
 	r.run(7, func(m *Manager) {
 		for _, d := range m.dirs {

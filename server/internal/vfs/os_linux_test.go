@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestBlockUnit: what virtiofs says of the disk of a Mac, for one: a MiB is the best transfer, and the blocks have 4 KiB.
@@ -29,9 +31,7 @@ func TestBlockUnit(t *testing.T) {
 // TestLongSyncs: the kernel is asked for a sync that has much to write, and for no other.
 func TestLongSyncs(t *testing.T) {
 	a := parked.get()
-	if a == nil {
-		t.Skip("this kernel cannot be asked for a sync, or this process may not")
-	}
+	testrun.Needs(t, "asynchronous I/O", a != nil)
 	parked.put(a) // who asks next gets it
 	for _, c := range []struct {
 		what  string

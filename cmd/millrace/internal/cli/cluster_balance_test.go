@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -24,9 +25,8 @@ func lopsided(t *testing.T) *shell {
 	s.run("", "topic", "create", "t", "--assignment", strings.Repeat("1:2,", 11)+"1:2")
 	s.agree()
 	s.run("one\ntwo\n", "produce", "t")
-	if strings.Contains(s.run("", "cluster", "balance", "--plan"), "no disk that could take") {
-		t.Skip("the disk of this machine is too full to take replicas")
-	}
+	plan := s.run("", "cluster", "balance", "--plan")
+	testrun.Needs(t, "free disk space", !strings.Contains(plan, "no disk that could take"))
 	return s
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/cgroup"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // TestAWrongMachine makes a machine wrong in many ways at once, and then right. It runs only with HOST_FAULTS set to a control group of the
@@ -23,9 +24,7 @@ import (
 // The faults are real where they can be confined to the test: it runs in mount and network namespaces of its own. The kernel's version,
 // swap and the clock belong to the whole machine, so their readings are fed.
 func TestAWrongMachine(t *testing.T) {
-	if os.Getenv("HOST_FAULTS") == "" {
-		t.Skip("set HOST_FAULTS to run it")
-	}
+	testrun.NeedsVariable(t, "HOST_FAULTS")
 	if os.Getenv("HOST_FAULTS_CONFINED") == "" {
 		again := exec.Command("unshare", "--mount", "--net", os.Args[0], "-test.run=^TestAWrongMachine$", "-test.v")
 		again.Env = append(os.Environ(), "HOST_FAULTS_CONFINED=yes")

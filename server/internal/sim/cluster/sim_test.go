@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
@@ -70,9 +71,7 @@ func TestSeedsOfSlowEvents(t *testing.T) {
 }
 
 func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for name, broken := range map[string]quorum.Broken{
 		"tells clusters apart by the cluster id": quorum.IgnoresHistories | quorum.TrustsSnapshots,
 		"compares only index and term":           quorum.IgnoresForks,
@@ -111,9 +110,7 @@ func TestASeedRepeatsItself(t *testing.T) {
 // Each rule that is broken on purpose is found out within 1,000 seeds. To be quick the search for the rarest begins shortly before the
 // seed that finds it now.
 func TestPlantedBugsAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
 		broken quorum.Broken

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
@@ -52,9 +53,7 @@ func TestSeedsWithLinkedTables(t *testing.T) {
 }
 
 func TestPlantedBugsOfCopiesAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name string
 		Options

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
@@ -100,9 +101,7 @@ func TestASeedRepeatsItselfOnASlowMachine(t *testing.T) {
 
 // Each of these bugs is found within 500 seeds, by the invariant that is meant for it.
 func TestPlantedBugsOfMovesAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, c := range []struct {
 		name      string
 		bugs      Options

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
@@ -56,9 +57,7 @@ func TestRecentCopies(t *testing.T) {
 }
 
 func TestPlantedBugsOfRecentCopiesAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for says, broken := range map[string]replica.Broken{
 		"its log continues the leader's": replica.TrustsOwnLog,
 		"has not set it aside":           replica.KeepsNothingAside,

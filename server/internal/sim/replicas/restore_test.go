@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -60,9 +61,7 @@ func TestAFollowerObjectsToALeaderOnAnOlderDisk(t *testing.T) {
 }
 
 func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for name, c := range map[string]struct {
 		bugs Options
 		says string

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
@@ -99,9 +100,7 @@ func TestSeedsWithALink(t *testing.T) {
 }
 
 func TestAPlantedPromotionThatDoesNotWaitIsFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for seed := uint64(1); seed <= 200; seed++ {
 		if _, err := RunLinked(seed, replica.OpensAtOnce); err != nil {
 			t.Logf("found by %v", err)
@@ -124,9 +123,7 @@ func TestASeedRepeatsItself(t *testing.T) {
 // Each rule that is broken on purpose is found out within 3,000 seeds. To be quick the search begins shortly before a seed that finds it
 // now.
 func TestPlantedBugsAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
 		broken replica.Broken

@@ -6,15 +6,14 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
 // Some planted bugs leave in-sync replicas that differ, and the comparison must say so. The others lose records on all replicas alike:
 // it must then overlook nothing that the dumb twin sees.
 func TestPlantedBugsThatMakeReplicasDifferAreFoundByVerify(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	drawn := func(word string) func(*testing.T, uint64, Options) (Report, error) {
 		return func(_ *testing.T, seed uint64, o Options) (Report, error) {
 			if mix := strings.Fields(mixOf(seed)); !slices.Contains(mix, word) || slices.Contains(mix, "replicas=1") {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace-io/millrace/internal/planted"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/tier"
 )
 
@@ -80,9 +81,7 @@ func TestASeedRepeatsItself(t *testing.T) {
 
 // Each bug is found within 2,000 seeds, by each of the invariants that are meant for it.
 func TestPlantedBugsAreFound(t *testing.T) {
-	if !planted.Enabled {
-		t.Skip("needs the build tag planted")
-	}
+	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
 		broken tier.Broken

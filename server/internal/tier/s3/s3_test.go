@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/tier/tiertest"
 )
@@ -50,9 +51,7 @@ func TestStore(t *testing.T) {
 // The store of S3_URL, such as http://NAME:PASSWORD@127.0.0.1:9000, keeps the contract.
 func TestRealStore(t *testing.T) {
 	address, err := url.Parse(os.Getenv("S3_URL"))
-	if err != nil || address.User == nil {
-		t.Skip("S3_URL names no store with a login")
-	}
+	testrun.Needs(t, "S3_URL", err == nil && address.User != nil)
 	password, _ := address.User.Password()
 	s := open(t, tier.S3{Bucket: fmt.Sprintf("tier-%d", os.Getpid()), Endpoint: address.Scheme + "://" + address.Host, PartBytes: 5 << 20, AccessKey: address.User.Username(), SecretKey: password})
 	if err := s.client.MakeBucket(t.Context(), s.bucket, minio.MakeBucketOptions{}); err != nil {

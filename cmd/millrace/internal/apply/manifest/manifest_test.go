@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func read(text string) (*Set, error) {
@@ -209,9 +211,8 @@ func TestDirectories(t *testing.T) {
 		"schemas/order.YML":  document(KindSchema, "{file: order.json}"),
 		"schemas/order.json": "\ufeff" + `{"type": "object"}`,
 	})
-	if err := os.Symlink(dir, filepath.Join(dir, "schemas", "loop")); err != nil {
-		t.Skip(err)
-	}
+	linkErr := os.Symlink(dir, filepath.Join(dir, "schemas", "loop"))
+	testrun.Needs(t, "symbolic links", linkErr == nil)
 	set, _, err := Source{Paths: []string{dir, filepath.Join(dir, "topic.json")}}.Read()
 	if err != nil {
 		t.Fatal(err)
