@@ -25,6 +25,9 @@ type Source struct {
 	// NoBoundaries says that tasks never call [SourceContext.Commit]. A worker with exactly-once support then refuses
 	// transaction.boundary=connector, with which no transaction would end.
 	NoBoundaries bool
+	// NeverWaits says that Poll does not wait for new records, but returns io.EOF if there are none. The worker then reports a call
+	// that lasts as a task that stands still.
+	NeverWaits bool
 	// InFlightBytes lowers how much of a task's records may wait for Kafka's acknowledgement before the next Poll, for a source that reads
 	// faster than Kafka writes. 0: the task's share of the worker's memory.budget.bytes.
 	InFlightBytes int64

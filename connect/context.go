@@ -149,7 +149,7 @@ func (t *SinkContext) Resume(partitions ...TopicPartition) { t.host.Resume(parti
 // RequestCommit asks for offsets to be committed soon, not only at the next offset.flush.interval.ms.
 func (t *SinkContext) RequestCommit() { t.host.RequestCommit() }
 
-// TaskHost is implemented by what runs tasks: the worker, and package connecttest.
+// TaskHost is implemented by what runs tasks: the worker, and package connecttest. For its optional method see [ReservationHost].
 type TaskHost interface {
 	Go(what string, f func(ctx context.Context) error)
 	Event(what string, args ...any)

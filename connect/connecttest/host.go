@@ -35,13 +35,14 @@ type life struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	group  sync.WaitGroup
+	memory *Memory
 
 	mu     sync.Mutex
 	failed error
 }
 
-func newLife(t testing.TB) *life {
-	l := &life{t: t}
+func newLife(t testing.TB, memory *Memory) *life {
+	l := &life{t: t, memory: memory}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -75,6 +76,7 @@ func (l *life) end(task any) {
 		}
 	}
 	l.group.Wait()
+	l.memory.hold(-l.memory.Reserved())
 }
 
 // call turns a panic into an error, as a worker does.

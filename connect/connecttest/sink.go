@@ -33,6 +33,8 @@ type Sink struct {
 	config connect.Config
 	// Strict refuses rejected records, as errors.tolerance=none does: Reject returns the error.
 	Strict bool
+	// Memory limits and counts what the task reserves.
+	Memory Memory
 
 	*life
 	task connect.SinkTask
@@ -146,7 +148,7 @@ func (s *Sink) open() error {
 	if s.task != nil {
 		return nil
 	}
-	s.life = newLife(s.t)
+	s.life = newLife(s.t, &s.Memory)
 	for _, l := range s.logs {
 		l.next, l.paused, l.done, l.rejected = l.committed, false, map[int64]bool{}, map[int64]error{}
 	}

@@ -18,6 +18,8 @@ type Source struct {
 	t      testing.TB
 	class  connect.Source
 	config connect.Config
+	// Memory limits and counts what the task reserves.
+	Memory Memory
 
 	*life
 	task connect.SourceTask
@@ -113,7 +115,7 @@ func (s *Source) open() error {
 	if s.task != nil {
 		return nil
 	}
-	s.life = newLife(s.t)
+	s.life = newLife(s.t, &s.Memory)
 	s.parts = map[string]*connect.Partition{}
 	c := connect.NewSourceContext(logger(s.t), s.config.Name(), 0, sourceHost{s.life, s})
 	return again(s.t, "Open", func() (err error) {

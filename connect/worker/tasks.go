@@ -26,12 +26,13 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 	}
 	spec := task.Spec{
 		Connector: r.unit.Connector, Task: r.unit.Task, Config: c, Events: &r.events, Stats: &r.stats, Started: r.running,
-		Health:        &task.Health{},
+		Health:        &task.Health{Loans: w.memory.NewLoans()},
 		Log:           r.secrets.log(w.log).With("connector", r.unit.Connector, "task", r.unit.Task),
 		FlushInterval: keyFlushInterval.Get(w.settings), FlushTimeout: w.stopTimeout(), MaxBytes: w.share(),
 		Errors: task.Errors{Tolerate: plugin.Tolerance.Get(common) == "all", RetryTimeout: plugin.RetryTimeout.Get(common), RetryMax: plugin.RetryDelay.Get(common),
 			Log: plugin.LogErrors.Get(common), LogRecords: plugin.LogRecords.Get(common)},
 	}
+	defer spec.Health.Loans.Close()
 	defer r.watch(spec.Health)()
 	for key, to := range map[string]struct {
 		use  connect.Use

@@ -26,6 +26,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/redact"
@@ -64,6 +65,7 @@ type Worker struct {
 	log       *slog.Logger
 	levels    levels
 	clients   clients
+	memory    *task.Memory  // that tasks reserve
 	overrides plugin.Policy // what connectors may change of their clients
 	own       secrets       // passwords that the worker's file takes from config providers
 
@@ -152,7 +154,7 @@ func New(c Config) (*Worker, error) {
 	w := &Worker{
 		config: c, props: maps.Clone(props), providers: elsewhere, settings: parsed, plugins: plugins, shared: shared, overrides: overrides,
 		statuses: store.NewStatuses(), offsets: store.NewOffsets(), ready: make(chan struct{}),
-		runs: map[herder.Unit]*run{}, history: map[herder.Unit]*history{},
+		runs: map[herder.Unit]*run{}, history: map[herder.Unit]*history{}, memory: task.NewMemory(keyMemory.Get(parsed)),
 	}
 	if w.props["bootstrap.servers"] == "" {
 		w.props["bootstrap.servers"] = keyBootstrap.Get(parsed)

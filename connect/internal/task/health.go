@@ -105,6 +105,8 @@ type Health struct {
 	Producer atomic.Pointer[Stall]
 	// Report is what the task has last said about itself.
 	Report atomic.Pointer[connect.Report]
+	// Loans has the task's reservations. It is set before the task starts; nil: they have no limit.
+	Loans *Loans
 
 	own      Stall // reported by the connector
 	call     Stall // of a method of the task
@@ -170,6 +172,9 @@ func (h *Health) Obstacle(now time.Time) (o Obstacle) {
 	lasting(&h.record, "a converter, a transform or memory")
 	lasting(&h.call, "the other system")
 	lasting(&h.own, "the other system")
+	if since := h.Loans.waiting(); !since.IsZero() && now.Sub(since) >= stallShown {
+		meet(since, waitsForMemory, "")
+	}
 	return o
 }
 

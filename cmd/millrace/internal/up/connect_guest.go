@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -84,6 +85,7 @@ func connectGuest(all *doors, d *door) func(context.Context) (guest, error) {
 		if err != nil {
 			return nil, err
 		}
+		properties["memory.budget.bytes"] = strconv.FormatInt(max(all.memory.Size(), 16<<20), 10)
 		mirrors := &mirror.Connectors{Client: command.ConnectClient, Log: all.log}
 		w, err := worker.New(worker.Config{Properties: properties, Log: all.log, Address: reached.Host, Client: all.workerClient,
 			Plugins: mirrors.Plugins(), Metrics: mirrors.Metrics, CrashFile: filepath.Join(all.dir, "connect-crashes.json"), Report: true})
