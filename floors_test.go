@@ -1,11 +1,13 @@
-// Package millrace_test holds the house to its floor plan.
+// Package millrace_test checks the rules that hold for the whole repository.
 package millrace_test
 
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"sort"
 	"strings"
 	"testing"
@@ -13,113 +15,88 @@ import (
 
 const module = "github.com/millrace-io/millrace"
 
-// floors is the table of ARCHITECTURE.md. A room may import rooms on lower floors; on its own floor only
-// its own parts (folders below it). A key ending in "/..." covers every folder below it.
-var floors = map[string]int{
-	"internal/testrun": -1, "internal/testrun/...": -1, // any test may import them
+// level is a layer of the node, 0 to 9, or one of the groups above the node. ARCHITECTURE.md explains both.
+type level int
 
-	"kafka": 0, "config": 0, "internal/javaregex": 0, "internal/jaas": 0, "internal/amount": 0, "internal/cgroup": 0, "internal/yield": 0,
+const (
+	testAids level = -1 // any test may import them
+	nodeTop  level = 9
+)
 
-	"internal/retry": 0, "internal/planted": 0, "internal/smallfile": 0, "internal/redact": 0, "internal/metrics": 0, "internal/work": 0,
-	"internal/jsoncount": 0,
+// The groups.
+const (
+	clientGroup level = nodeTop + 1 + iota
+	enginesGroup
+	servicesGroup
+	commandsGroup
+)
 
-	"internal/linkproto": 1, "internal/pace": 1, "internal/footprint": 10, "internal/avrojson": 11, "connect/internal/weight": 11,
-	"internal/backupproto": 1, "internal/finding": 1, "internal/backup/serve": 12, "internal/backup/restore": 13,
-
-	"internal/record": 1, "internal/wire": 1, "internal/wire/...": 1, "internal/keystore": 1, "internal/balance": 1,
-	"internal/aws": 1, "internal/gssapi": 1, "internal/gssapi/...": 1, "internal/oauth": 2, "internal/front": 2, "internal/s3client": 2,
-
-	"internal/client/unpack": 2,
-
-	"server/internal/census": 2, "internal/profile": 0, "internal/bundleproto": 1, "internal/client/usage": 12,
-
-	"server/internal/streak": 1,
-	"server/internal/vfs":    2, "server/internal/peer": 2, "server/internal/budget": 2, "server/internal/quota": 2,
-
-	"server/internal/commitlog": 3, "server/internal/commitlog/segment": 3, "server/internal/tier": 3, "server/internal/tier/...": 3, "server/internal/fetchsession": 3,
-
-	"server/internal/quorum": 4, "server/internal/metadata": 4,
-	"server/internal/logdir": 4, "server/internal/logdir/...": 4, "server/internal/tiering": 4, "server/internal/replication": 4, "server/internal/fetcher": 4,
-
-	"internal/verifyproto": 1, "server/internal/compare": 2, "internal/client/replicas": 11, "server/internal/digest": 4,
-	"server/internal/replica/linklead": 5,
-
-	"server/internal/replica": 5, "server/internal/coordinator": 5, "server/internal/coordinator/memlog": 5, "server/internal/coordinator/stage": 5, "server/internal/auth": 5, "server/internal/login": 5,
-
-	"server/internal/verdict": 5,
-
-	"server/internal/controller": 6, "server/internal/link": 6, "server/internal/coordinator/group": 6, "server/internal/coordinator/group/...": 6, "server/internal/coordinator/group/assign": 5, "server/internal/coordinator/group/tasks": 5, "server/internal/coordinator/group/history": 5,
-	"server/internal/coordinator/group/embedded": 5,
-	"server/internal/coordinator/txn":            6, "server/internal/coordinator/share": 6, "server/internal/sharepartition": 6,
-
-	"server/internal/listener": 7, "server/internal/api": 7,
-
-	"server/internal/broker": 8, "server/internal/sim": 8, "server/internal/sim/cluster": 8, "server/internal/sim/replicas": 8, "server/internal/sim/events": 7,
-	"server/internal/sim/tiers": 8,
-
-	"server": 9, "server/offline": 9, "server/simulate": 9,
-
-	// Guests, from the SDKs that users import up to the programs that run them.
-	"internal/client": 10, "internal/client/...": 10, "internal/client/streamsgroups": 11, "internal/client/service": 11, "internal/client/moves": 11, "internal/client/groups": 12, "internal/client/links": 12, "connect": 10, "registry/format": 10, "streams/state": 10, "streams/codec": 10,
-	"connect/connecttest": 11, "connect/internal/track": 11, "connect/internal/ssl": 11, "registry/format/...": 11, "streams/internal/...": 11,
-	"connect/internal/pattern": 10, "connect/internal/confine": 10, "connect/internal/rotation": 10, "connect/internal/unavailable": 11,
-	"internal/columns":          11,
-	"connect/internal/skiptest": 11,
-	"connect/internal/jdbc":     11,
-	"connect/internal/lines":    11, "connect/internal/accept": 11, "connect/internal/javadate": 11, "connect/pipeline": 13, "connect/logstash": 14,
-	"connect/connectors/...": 12, "connect/internal/task": 12, "connect/internal/herder": 12, "connect/internal/plugin": 12, "connect/internal/store": 12, "registry/serde": 12, "registry/internal/...": 12, "streams": 12,
-	"connect/internal/envelope": 11, "connect/internal/capture/pgtypes": 12, "connect/internal/capture": 13,
-	"connect/convert": 13, "connect/transform": 13, "connect/internal/group": 13, "connect/internal/rest": 13,
-	"registry": 13, "streams/...": 13, "streams/examples/...": 14, "restproxy": 13, "console": 13, "console/...": 13,
-	"connect/worker":       14,
-	"internal/client/live": 11, "internal/client/access": 11, "internal/client/subjects": 11, "internal/client/scan": 11,
-	"internal/client/health": 12, "internal/client/reporter": 11, "sql/syntax": 10, "sql/plan": 11, "sql/query": 12, "sql/query/decode": 12,
-	"mirror": 15, "mirror/...": 15, "client": 15,
-	"kafkatest": 16,
-
-	"internal/backup/store": 10, "internal/backup/store/storetest": 10, "internal/backup/format": 11, "internal/backup": 12,
-
-	"internal/client/offsets": 11, "internal/client/configs": 11, "internal/client/topics": 11,
-	"internal/client/producer": 11, "internal/client/txns": 12, "internal/client/connectors": 12,
-
-	// The command line. Kafka's tools are above the nouns, so only cli imports them.
-	"cmd/millrace/internal/textfile": 14, "cmd/millrace/internal/dial": 15, "cmd/millrace/internal/command": 17, "cmd/millrace/...": nouns,
-	"cmd/millrace/internal/container/variables": 14,
-
-	"cmd/millrace/internal/kafkatools/tool": 19, "cmd/millrace/internal/kafkatools/...": 20, "cmd/millrace/internal/kafkatools": 20,
-	"cmd/millrace/internal/cli": 21, "cmd/millrace/internal/lifetest": 22, "cmd/millrace/internal/findingtest": 22, "cmd/millrace": 22,
+func (l level) String() string {
+	if l <= nodeTop {
+		return fmt.Sprintf("layer %d", int(l))
+	}
+	return "group " + [...]string{"client", "engines", "services", "commands"}[l-clientGroup]
 }
 
-// nouns is the floor of the packages of commands. They may import each other.
-const nouns = 18
+// levels has the packages of each level. A pattern that ends in "/..." covers a package and all below it. The longest pattern decides.
+var levels = map[level][]string{
+	testAids: {"internal/testrun/..."},
 
-// gates may import each other: api implements listener.Handler, so it names listener's types.
-// The same holds of the node, whose offline work is a part of it.
-var sameFloor = map[[2]string]bool{
-	{"server/internal/api", "server/internal/listener"}: true,
-	{"server", "server/offline"}:                        true,
+	0: {
+		"kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
+		"internal/metrics", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/smallfile",
+		"internal/work", "internal/yield",
+	},
+	1: {
+		"internal/aws", "internal/backupproto", "internal/balance", "internal/bundleproto", "internal/finding", "internal/gssapi/...",
+		"internal/keystore", "internal/linkproto", "internal/pace", "internal/record", "internal/verifyproto", "internal/wire/...",
+		"server/internal/streak",
+	},
+	2: {
+		"internal/client/unpack", "internal/front", "internal/oauth", "internal/s3client", "server/internal/budget",
+		"server/internal/census", "server/internal/compare", "server/internal/peer", "server/internal/quota", "server/internal/vfs",
+	},
+	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/tier/..."},
+	4: {
+		"server/internal/digest", "server/internal/fetcher", "server/internal/logdir/...", "server/internal/metadata",
+		"server/internal/quorum", "server/internal/replication", "server/internal/tiering",
+	},
+	5: {
+		"server/internal/auth", "server/internal/coordinator", "server/internal/coordinator/group/assign",
+		"server/internal/coordinator/group/embedded", "server/internal/coordinator/group/history",
+		"server/internal/coordinator/group/tasks", "server/internal/coordinator/memlog", "server/internal/coordinator/stage",
+		"server/internal/login", "server/internal/replica/...", "server/internal/verdict",
+	},
+	6: {
+		"server/internal/controller", "server/internal/coordinator/group/...", "server/internal/coordinator/share",
+		"server/internal/coordinator/txn", "server/internal/link", "server/internal/sharepartition",
+	},
+	7:       {"server/internal/api", "server/internal/listener", "server/internal/sim/events"},
+	8:       {"server/internal/broker", "server/internal/sim/..."},
+	nodeTop: {"server", "server/offline", "server/simulate"},
+
+	clientGroup: {"client", "internal/client/...", "registry/format"},
+	enginesGroup: {
+		"connect/...", "internal/avrojson", "internal/backup/format", "internal/backup/store/...", "internal/columns",
+		"internal/footprint", "registry/format/...", "registry/serde", "sql/...", "streams/...",
+	},
+	servicesGroup: {"connect/worker", "console/...", "internal/backup/...", "mirror/...", "registry/...", "restproxy/..."},
+	commandsGroup: {"cmd/millrace/...", "kafkatest"},
+}
+
+// sameLayer has the imports within a layer of the node, beyond those of a package's own subfolders.
+var sameLayer = map[[2]string]bool{
+	{"server/internal/api", "server/internal/listener"}: true, // api implements listener.Handler
 	{"config", "internal/javaregex"}:                    true, // for allowlist.pattern
 	{"config", "internal/smallfile"}:                    true,
 	{"internal/jaas", "internal/smallfile"}:             true,
 	{"internal/javaregex", "internal/work"}:             true,
 	{"internal/work", "internal/amount"}:                true,
-	{"kafkatest", "server"}:                             true,
 	// s3 implements tier.Store, and tiertest tests those that do, so they name its types.
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
 	{"server/internal/tier/tiertest", "server/internal/tier"}:               true,
-	{"connect/internal/jdbc", "connect/internal/ssl"}:                       true, // addresses of MySQL name Java's key stores
-	{"connect/internal/jdbc", "connect/internal/unavailable"}:               true, // several sinks know the placeholder
-	{"connect/internal/jdbc", "connect/convert"}:                            true, // it compares keys with their copies in headers
-	{"connect/transform", "connect/convert"}:                                true, // InsertHeader reads its value as a header is read
-	{"connect/connectors/s3", "connect/convert"}:                            true, // files have the JSON of JsonConverter
 	{"server/internal/coordinator/share", "server/internal/sharepartition"}: true, // in its tests, which run both ends of a write
-	// storetest tests the implementations of store.Store.
-	{"internal/backup/store/storetest", "internal/backup/store"}: true,
-	// These build on the basic operations.
-	{"internal/client/scan", "internal/client/offsets"}:  true,
-	{"internal/client/moves", "internal/client/offsets"}: true,
-	{"internal/client/moves", "internal/client/configs"}: true,
 	// These work on the logs of a directory, so they name its types.
 	{"server/internal/logdir/retention", "server/internal/logdir"}: true,
 	{"server/internal/logdir/cleaner", "server/internal/logdir"}:   true,
@@ -130,33 +107,17 @@ var sameFloor = map[[2]string]bool{
 	{"server/internal/coordinator/group/streams", "server/internal/coordinator/group/rebalance"}:  true,
 }
 
-// testsAbove are the higher rooms that the outside tests of a room import.
+// testsAbove has the higher packages that the external tests of the node's packages import, beside kafkatest.
 var testsAbove = map[[2]string]bool{
 	{"server", "internal/client/health"}: true, // the status of a voter that has lost its disk
-	{"connect/worker", "mirror"}:         true, // the page of settings and the connector files cover every plugin
 	{"server", "internal/client/moves"}:  true, // its tests read the balancer as a client does
 	{"server", "internal/client/links"}:  true, // and promote links as the commands do
-
-	// A benchmark restores what the writer stored under a false clock.
-	{"internal/backup", "internal/backup/restore"}: true,
-
-	// One table has every source that listens.
-	{"connect/internal/accept", "connect/connectors/beats"}:  true,
-	{"connect/internal/accept", "connect/connectors/listen"}: true,
-	{"connect/internal/accept", "connect/connectors/syslog"}: true,
 }
 
-// generators write code of a room and are built by nobody else; they may read only the room's own parts.
-func generator(room string) bool { return parent(room) != "" }
+// kafkaTools are Kafka's scripts. They keep Kafka's options and output, so no command of ours builds on them.
+const kafkaTools = "cmd/millrace/internal/kafkatools/..."
 
-// firstGuest is the lowest floor of the guests.
-const firstGuest = 10
-
-// guests may reach the node only where the floor plan says so: all others speak the Kafka protocol.
-var guestsOfServer = []string{"cmd/millrace/...", "kafkatest"}
-
-// heavy libraries and the rooms that may link them; everything else on floors 0 to 6 needs the standard
-// library, golang.org/x/sys and what is named here.
+// libraries has each outside library, with the packages that may import it.
 var libraries = map[string][]string{
 	"github.com/klauspost/compress":           {"internal/record"},
 	"github.com/dlclark/regexp2/v2":           {"internal/javaregex"},
@@ -196,8 +157,9 @@ var libraries = map[string][]string{
 	"github.com/prometheus/common":             {"internal/metrics"},
 }
 
-// franzGo are the rooms that are clients.
-var franzGo = []string{"internal/backup", "internal/backup/restore", "internal/client/...", "client", "restproxy", "console", "kafkatest", "cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
+// franzGo are the packages that are clients.
+var franzGo = []string{"internal/backup", "internal/backup/restore", "internal/client/...", "client", "restproxy", "console", "kafkatest",
+	"cmd/millrace/...", "connect/...", "registry/...", "streams/...", "mirror/...", "sql/query/..."}
 
 type pkg struct {
 	ImportPath                         string
@@ -206,60 +168,93 @@ type pkg struct {
 
 func TestFloors(t *testing.T) {
 	for _, p := range list(t) {
-		room, ours := roomOf(p.ImportPath)
-		if !ours || room == "" {
+		from, _ := ownPath(p.ImportPath)
+		if _, known := levelOf(from); from != "" && !known && !generator(from) {
+			t.Errorf("%s has no level: give the package a place in floors_test.go and in ARCHITECTURE.md", from)
 			continue
 		}
-		floor, known := floorOf(room)
-		if !known && !generator(room) {
-			t.Errorf("%s has no floor: give the room a place in floors_test.go and in ARCHITECTURE.md", room)
-			continue
-		}
-		for _, imported := range append(p.Imports, p.TestImports...) {
-			other, ours := roomOf(imported)
-			if !ours {
-				continue
-			}
-			otherFloor, _ := floorOf(other)
-			switch {
-			case generator(room) && strings.HasPrefix(other, parent(room)),
-				otherFloor < floor,
-				floor == nouns && otherFloor == nouns,
-				strings.HasPrefix(other, room+"/"),
-				sameFloor[[2]string{room, other}]:
-			default:
-				t.Errorf("%s (floor %d) imports %s (floor %d): imports point down", room, floor, other, otherFloor)
+		for _, to := range ownPaths(slices.Concat(p.Imports, p.TestImports)) {
+			if rule := brokenRule(from, to); rule != "" {
+				t.Errorf("%s imports %s: %s", from, to, rule)
 			}
 		}
-		for _, imported := range p.XTestImports { // outside tests may also drive a whole cluster
-			if other, ours := roomOf(imported); ours && other != room && other != "kafkatest" && !testsAbove[[2]string{room, other}] {
-				if otherFloor, _ := floorOf(other); otherFloor > floor {
-					t.Errorf("the tests of %s (floor %d) import %s (floor %d)", room, floor, other, otherFloor)
-				}
-			}
-		}
-		if floor >= firstGuest && !matches(room, guestsOfServer) {
-			for _, imported := range p.Imports {
-				if other, ours := roomOf(imported); ours && (other == "server" || strings.HasPrefix(other, "server/")) {
-					t.Errorf("%s imports %s: guests speak the Kafka protocol and nothing else", room, other)
-				}
+		for _, to := range ownPaths(p.XTestImports) {
+			fromLevel, _ := levelOf(from)
+			toLevel, _ := levelOf(to)
+			if from != "" && fromLevel <= nodeTop && toLevel > fromLevel && to != "kafkatest" && !testsAbove[[2]string{from, to}] {
+				t.Errorf("the tests of %s (%v) import %s (%v)", from, fromLevel, to, toLevel)
 			}
 		}
 	}
 }
 
-func TestLibrariesStayInTheirRooms(t *testing.T) {
+// brokenRule returns the rule that forbids an import, or "".
+func brokenRule(from, to string) string {
+	fromLevel, _ := levelOf(from)
+	toLevel, _ := levelOf(to)
+	switch {
+	case generator(from) && strings.HasPrefix(to, parent(from)):
+		return ""
+	case toLevel > fromLevel:
+		return fmt.Sprintf("%v is below %v, and imports point down", fromLevel, toLevel)
+	case toLevel == fromLevel && fromLevel <= nodeTop && !strings.HasPrefix(to, from+"/") && !sameLayer[[2]string{from, to}]:
+		return fmt.Sprintf("within %v, a package imports only its subfolders", fromLevel)
+	case fromLevel > nodeTop && fromLevel < commandsGroup && covers("server/...", to):
+		return "services reach a node only by Kafka's protocol"
+	case covers(kafkaTools, to) && !covers(kafkaTools, from) && from != "cmd/millrace/internal/cli":
+		return "only cli imports Kafka's scripts"
+	}
+	return ""
+}
+
+func TestFloorsRefuseEachKindOfImport(t *testing.T) {
+	for _, c := range []struct{ from, to, want string }{
+		{"server/internal/replica", "server/internal/commitlog", ""},
+		{"server/internal/commitlog", "server/internal/commitlog/segment", ""},
+		{"connect/transform", "connect/convert", ""},
+		{"kafkatest", "server", ""},
+		{"server/internal/commitlog", "server/internal/replica", "layer 3 is below layer 5"},
+		{"server/internal/quorum", "server/internal/metadata", "within layer 4"},
+		{"server", "internal/client", "layer 9 is below group client"},
+		{"internal/client/topics", "registry/format/avro", "group client is below group engines"},
+		{"connect/convert", "connect/worker", "group engines is below group services"},
+		{"console", "kafkatest", "group services is below group commands"},
+		{"console", "server", "Kafka's protocol"},
+		{"cmd/millrace/internal/topic", "cmd/millrace/internal/kafkatools/tool", "only cli"},
+	} {
+		if got := brokenRule(c.from, c.to); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s imports %s: the broken rule is %q; want %q", c.from, c.to, got, c.want)
+		}
+	}
+}
+
+func TestEachPatternOfTheLevelsCoversAPackage(t *testing.T) {
+	var paths []string
 	for _, p := range list(t) {
-		room, ours := roomOf(p.ImportPath)
-		if !ours || room == "" || generator(room) {
+		paths = append(paths, p.ImportPath)
+	}
+	paths = ownPaths(paths)
+	for _, patterns := range levels {
+		for _, pattern := range patterns {
+			if !slices.ContainsFunc(paths, func(path string) bool { return covers(pattern, path) }) {
+				t.Errorf("%s names no package: take it out of floors_test.go and ARCHITECTURE.md", pattern)
+			}
+		}
+	}
+}
+
+func TestLibrariesStayInTheirPackages(t *testing.T) {
+	for _, p := range list(t) {
+		path, _ := ownPath(p.ImportPath)
+		if path == "" || generator(path) {
 			continue
 		}
 		for _, imported := range p.Imports {
-			if _, ours := roomOf(imported); ours || standard(imported) {
+			if _, ours := ownPath(imported); ours || standard(imported) {
 				continue
 			}
-			if library := libraryOf(imported); !matches(room, libraries[library]) {
-				t.Errorf("%s imports %s: a library has named rooms (libraries in floors_test.go) and a line of why in ARCHITECTURE.md", room, imported)
+			if !slices.ContainsFunc(libraries[libraryOf(imported)], func(pattern string) bool { return covers(pattern, path) }) {
+				t.Errorf("%s imports %s: add it to libraries here, and the reason to ARCHITECTURE.md", path, imported)
 			}
 		}
 	}
@@ -287,45 +282,56 @@ func list(t *testing.T) []pkg {
 	}
 }
 
-func roomOf(importPath string) (string, bool) {
+// ownPath returns an import path without the module's name, and whether it lies in the module.
+func ownPath(importPath string) (string, bool) {
 	if importPath == module {
 		return "", true
 	}
 	return strings.CutPrefix(importPath, module+"/")
 }
 
-func floorOf(room string) (int, bool) {
-	if floor, ok := floors[room]; ok {
-		return floor, true
-	}
-	nearest, found := 0, 0
-	for key, floor := range floors {
-		if prefix, wild := strings.CutSuffix(key, "/..."); wild && strings.HasPrefix(room, prefix+"/") && len(prefix) > found {
-			nearest, found = floor, len(prefix)
+func ownPaths(importPaths []string) (paths []string) {
+	for _, importPath := range importPaths {
+		if path, ours := ownPath(importPath); ours {
+			paths = append(paths, path)
 		}
 	}
-	return nearest, found > 0
+	return paths
 }
 
-// parent is the room whose generator this is, and "" for a room that is no generator.
-func parent(room string) string {
+func levelOf(path string) (found level, known bool) {
+	longest := 0
+	for l, patterns := range levels {
+		for _, pattern := range patterns {
+			if pattern == path {
+				return l, true
+			}
+			if covers(pattern, path) && len(pattern) > longest {
+				found, longest = l, len(pattern)
+			}
+		}
+	}
+	return found, longest > 0
+}
+
+func covers(pattern, path string) bool {
+	prefix, wild := strings.CutSuffix(pattern, "/...")
+	return path == prefix || wild && strings.HasPrefix(path, prefix+"/")
+}
+
+// generator reports whether a package writes the code of another. It may import that package and its subfolders.
+func generator(path string) bool { return parent(path) != "" }
+
+// parent returns the package whose generator this is, and "" for a package that is no generator.
+func parent(path string) string {
 	at := ""
-	for element := range strings.SplitSeq(room, "/") {
+	for element := range strings.SplitSeq(path, "/") {
 		if strings.HasSuffix(element, "gen") {
 			return strings.TrimSuffix(at, "/internal")
 		}
 		at = strings.TrimPrefix(at+"/"+element, "/")
 	}
 	return ""
-}
-
-func matches(room string, patterns []string) bool {
-	for _, pattern := range patterns {
-		if prefix, wild := strings.CutSuffix(pattern, "/..."); room == pattern || wild && (room == prefix || strings.HasPrefix(room, prefix+"/")) {
-			return true
-		}
-	}
-	return false
 }
 
 func standard(importPath string) bool {
