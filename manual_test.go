@@ -25,11 +25,17 @@ var (
 	// privateWord matches the words that only the source code uses. Released names that have one stand in code spans.
 	privateWord = regexp.MustCompile(`(?i)\b(guest|room|floor|gate|seat|seam)s?\b`)
 
+	// earlierRelease matches what a task page must leave to the changelog: a new user has no earlier release.
+	earlierRelease = regexp.MustCompile(`(?i)\b(earlier|older|previous|former)\s+releases?\b`)
+
 	sourceSuffixes = strings.Fields(".go .js .html .yaml .yml .json .tsv .txt .hcl .pp .rb .j2 .ini .properties .service .sh .conf")
 )
 
 // maxPictureBytes keeps the README quick to load.
 const maxPictureBytes = 300_000
+
+// maxUpgradeRows keeps the table that an operator must read before an upgrade short enough to be read.
+const maxUpgradeRows = 15
 
 func TestManual(t *testing.T) {
 	for _, problem := range checkManual(t, os.DirFS(".")) {
@@ -40,14 +46,16 @@ func TestManual(t *testing.T) {
 func TestManualCheckFindsEachProblem(t *testing.T) {
 	const page = "docs/use/a.md"
 	for want, change := range map[string]struct{ file, text string }{
-		"":                          {page, "# A\n\n`guests` [b](#a) [c](https://example.com/docs/c)\n```\n[d](d.md) room\n```\n"},
-		"docs/use/b.md is missing":  {page, "# A\n\n[b](b.md)"},
-		"has no heading for #b":     {page, "# A\n\n[b](#b)\n```\n# B\n```\n"},
-		`private word "Guests"`:     {page, "# A\n\nGuests log in."},
-		"is not in docs/README.md":  {"docs/use/new.md", "# New"},
-		"docs/a.md is missing":      {"cmd/main.go", `const hint = "see docs/a.md."`},
-		"has no heading for #other": {"deploy/site.yml", "# docs/use/a.md#other"},
-		"is larger than":            {"docs/console.png", strings.Repeat("x", maxPictureBytes+1)},
+		"":                           {page, "# A\n\n`guests` [b](#a) [c](https://example.com/docs/c)\n```\n[d](d.md) room\n```\n"},
+		"docs/use/b.md is missing":   {page, "# A\n\n[b](b.md)"},
+		"has no heading for #b":      {page, "# A\n\n[b](#b)\n```\n# B\n```\n"},
+		`private word "Guests"`:      {page, "# A\n\nGuests log in."},
+		"is not in docs/README.md":   {"docs/use/new.md", "# New"},
+		"docs/a.md is missing":       {"cmd/main.go", `const hint = "see docs/a.md."`},
+		"has no heading for #other":  {"deploy/site.yml", "# docs/use/a.md#other"},
+		`"earlier\nrelease" belongs`: {page, "# A\n\nAn earlier\nrelease hangs."},
+		"16 rows to check":           {"CHANGELOG.md", "### Check before you upgrade\n\n" + strings.Repeat("| a |\n", 2+16) + "\n| b |\n"},
+		"is larger than":             {"docs/console.png", strings.Repeat("x", maxPictureBytes+1)},
 	} {
 		tree := fstest.MapFS{
 			"docs/README.md": {Data: []byte("[a](use/a.md#a)")},
@@ -104,11 +112,28 @@ func (c *manualCheck) page(file string) {
 	for _, target := range linksOf(file, prose) {
 		c.reference(file, target)
 	}
+	if file == "CHANGELOG.md" {
+		c.upgradeTables(file, prose)
+	}
+	if folder := path.Dir(file); path.Dir(folder) == "docs" && folder != "docs/reference" {
+		for _, words := range earlierRelease.FindAllString(prose, -1) {
+			c.report(file, "the sentence with %q belongs in CHANGELOG.md", words)
+		}
+	}
 	if file == "ARCHITECTURE.md" || file == "CONTRIBUTING.md" { // these explain the source code's words
 		return
 	}
 	for _, word := range privateWord.FindAllString(linkTarget.ReplaceAllString(codeSpan.ReplaceAllString(prose, ""), ""), -1) {
 		c.report(file, "replace the private word %q by the one that users of Kafka know", word)
+	}
+}
+
+func (c *manualCheck) upgradeTables(file, prose string) {
+	for _, rest := range strings.Split(prose, "### Check before you upgrade\n\n")[1:] {
+		table, _, _ := strings.Cut(rest, "\n\n")
+		if rows := strings.Count(table, "\n|") - 1; rows > maxUpgradeRows {
+			c.report(file, "an entry has %d rows to check; keep the %d that can stop a node or change data", rows, maxUpgradeRows)
+		}
 	}
 }
 

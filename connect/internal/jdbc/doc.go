@@ -18,6 +18,7 @@
 // transaction ends. The rows' xmin would not do: a transaction can take an id before it has a transaction id, the two can be in opposite order, and
 // views have no xmin.
 //
-// A standby does not see the locks of the primary. There the source waits for transaction ids, which is weaker; docs/connect/jdbc.md has the limits.
+// A standby does not see the locks of the primary. There the source waits for transaction ids, which is weaker;
+// docs/reference/jdbc-details.md has the limits.
 // mysql_fence.go describes MySQL's list.
 package jdbc

@@ -278,7 +278,7 @@ func (k *moving) advise() {
 }
 
 // epochIsGone reports whether compaction may have removed the copy's last leader epoch from the source. A replica that was moved after that
-// does not know the epoch, so the copy seems to have records that the source lacks. docs/move/linking.md names this limit.
+// does not know the epoch, so the copy seems to have records that the source lacks. docs/reference/known-issues.md has this.
 func (k *moving) epochIsGone(p int32) bool {
 	if k.home.current(p) == nil {
 		return k.compacted
