@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/s3"
 	"github.com/millrace-io/millrace/connect/connecttest"
 	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/testrun/s3mock"
 )
 
@@ -67,6 +68,13 @@ func TestTheFilesOfTheS3Sink(t *testing.T) {
 		}
 	}
 	python(t, "testdata/sink.py", "check", dir)
+	t.Run("Spark", func(t *testing.T) {
+		testrun.NeedsLong(t)
+		if err := os.Remove(filepath.Join(dir, "brotli.parquet")); err != nil { // Spark has no such codec
+			t.Fatal(err)
+		}
+		ReadWithSpark(t, dir)
+	})
 }
 
 func TestTheFilesOfSQL(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package files has DuckDB, pyarrow and fastavro read the Parquet and Avro files that Millrace writes.
+// Package files has DuckDB, pyarrow, fastavro and Spark read the Parquet and Avro files that Millrace writes.
 package files
 
 import (
@@ -15,12 +15,18 @@ import (
 //go:embed requirements.txt
 var requirements string
 
-// Python returns the path of a Python that has the three readers.
+// Python returns the path of a Python that has DuckDB, pyarrow and fastavro.
 func Python(t testing.TB) string {
 	t.Helper()
-	const install = `python3 -m venv "$0" && "$0/bin/pip" -q --disable-pip-version-check install --no-deps --no-compile -r /dev/stdin`
-	env, err := cache.Dir("file-readers", []byte(requirements), func(env string) error {
-		if _, said, err := process.RunInput(10*time.Minute, requirements, "sh", "-c", install, env); err != nil {
+	return install(t, "file-readers", requirements)
+}
+
+// install returns the path of a Python that has these packages.
+func install(t testing.TB, name, requirements string) string {
+	t.Helper()
+	const script = `python3 -m venv "$0" && "$0/bin/pip" -q --disable-pip-version-check install --no-deps --no-compile -r /dev/stdin`
+	env, err := cache.Dir(name, []byte(requirements), func(env string) error {
+		if _, said, err := process.RunInput(10*time.Minute, requirements, "sh", "-c", script, env); err != nil {
 			return fmt.Errorf("pip: %w\n%s", err, said)
 		}
 		return nil

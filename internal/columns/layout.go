@@ -22,6 +22,13 @@ const (
 	columnsMost = 10_000
 	levelMost   = 200     // a level has one byte
 	cellsMost   = 1 << 22 // of one value: each null in an array of structs has a cell in all their columns
+
+	// cellBytes is the memory for a cell while its row group is written, beside its bytes in the entry.
+	cellBytes = 40
+	// entryCopies is how often an entry is in memory: itself, among the pending ones, and in the pages of its columns.
+	entryCopies = 3
+	// costStep is the cost up to which an entry needs no reservation, and the least that it reserves at a time.
+	costStep = 256 << 10
 )
 
 // Layout maps the values of one schema to columns. It is immutable.
@@ -29,6 +36,7 @@ type Layout struct {
 	root   *node
 	leaves []*node
 	schema *parquet.Schema
+	spark  string // see sparkSchema
 }
 
 // node is a part of the schema.
@@ -58,6 +66,12 @@ func NewLayout(s *connect.Schema, name string) (*Layout, error) {
 		top = parquet.Group{name: top}
 	}
 	l.schema = parquet.NewSchema("record", top)
+	if isRow {
+		l.spark = l.sparkSchema(l.root.parts...)
+	} else {
+		l.root.name = name
+		l.spark = l.sparkSchema(l.root)
+	}
 	return l, nil
 }
 
@@ -121,20 +135,39 @@ func (g orderedGroup) Fields() []parquet.Field { return g.fields }
 
 // Append appends the entry of a value. An error names the field that does not fit its column.
 func (l *Layout) Append(dst []byte, v connect.Value) ([]byte, error) {
-	e := entry{data: dst}
+	return l.AppendWithin(dst, v, nil)
+}
+
+// Reserve is told how much memory the work in hand needs in all, before that is allocated. Its error ends the work.
+type Reserve func(bytes int) error
+
+// AppendWithin is Append, and reserves what it takes to make and to write a large entry. A small value can have millions of cells.
+func (l *Layout) AppendWithin(dst []byte, v connect.Value, reserve Reserve) ([]byte, error) {
+	e := entry{data: dst, start: len(dst), reserve: reserve, reserved: costStep}
 	err := e.add(l.root, v, 0)
 	return e.data, err
 }
 
 type entry struct {
-	data  []byte
-	cells int
+	data         []byte
+	start, cells int
+	reserve      Reserve // nil: there is no limit
+	reserved     int
 }
+
+// cost returns the memory that an entry takes until its row group is written.
+func cost(cells, size int) int { return cells*cellBytes + size*entryCopies }
 
 // levels begins a cell in each column of a node.
 func (e *entry) levels(n *node, repeated, defined byte) error {
 	if e.cells += n.to - n.from; e.cells > cellsMost {
 		return fmt.Errorf("the record has more than %d values and nulls", cellsMost)
+	}
+	if need := cost(e.cells, len(e.data)-e.start); need > e.reserved && e.reserve != nil {
+		e.reserved = need + costStep
+		if err := e.reserve(e.reserved); err != nil {
+			return err
+		}
 	}
 	for column := n.from; column < n.to; column++ {
 		e.data = append(binary.AppendUvarint(e.data, uint64(column)), repeated, defined)

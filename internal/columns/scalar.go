@@ -30,35 +30,36 @@ const (
 type scalar struct {
 	column parquet.Node
 	append func(dst []byte, v connect.Value) ([]byte, error) // the length and the value of a cell
+	spark  sparkType
 }
 
 // scalarOf reports false for a schema whose parts have columns of their own.
 func scalarOf(s *connect.Schema) (scalar, bool) {
 	switch s.Type() {
 	case connect.TypeBoolean:
-		return scalar{parquet.Leaf(parquet.BooleanType), appendBool}, true
+		return scalar{parquet.Leaf(parquet.BooleanType), appendBool, "boolean"}, true
 	case connect.TypeInt8:
-		return scalar{parquet.Int(8), appendInt32}, true
+		return scalar{parquet.Int(8), appendInt32, "byte"}, true
 	case connect.TypeInt16:
-		return scalar{parquet.Int(16), appendInt32}, true
+		return scalar{parquet.Int(16), appendInt32, "short"}, true
 	case connect.TypeInt32:
-		return scalar{int32Column(s.Name()), appendInt32}, true
+		return int32Scalar(s.Name()), true
 	case connect.TypeInt64:
 		return int64Scalar(s.Name()), true
 	case connect.TypeFloat32:
-		return scalar{parquet.Leaf(parquet.FloatType), appendFloat32}, true
+		return scalar{parquet.Leaf(parquet.FloatType), appendFloat32, "float"}, true
 	case connect.TypeFloat64:
-		return scalar{parquet.Leaf(parquet.DoubleType), appendFloat64}, true
+		return scalar{parquet.Leaf(parquet.DoubleType), appendFloat64, "double"}, true
 	case connect.TypeString:
 		if s.Name() == InstantText {
-			return scalar{parquet.Timestamp(parquet.Microsecond), appendInstant}, true
+			return scalar{parquet.Timestamp(parquet.Microsecond), appendInstant, "timestamp"}, true
 		}
 		return text(connect.Value.Str), true
 	case connect.TypeBytes:
 		if s.IsDecimal() {
 			return decimal(s), true
 		}
-		return scalar{parquet.Encoded(parquet.Leaf(parquet.ByteArrayType), &parquet.Plain), appendBytes}, true
+		return scalar{parquet.Encoded(parquet.Leaf(parquet.ByteArrayType), &parquet.Plain), appendBytes, "binary"}, true
 	case connect.TypeStruct:
 		if s.Name() == "io.debezium.data.VariableScaleDecimal" {
 			return text(variableDecimal), true
@@ -70,32 +71,32 @@ func scalarOf(s *connect.Schema) (scalar, bool) {
 	return scalar{}, false
 }
 
-func int32Column(name string) parquet.Node {
+func int32Scalar(name string) scalar {
 	switch name {
 	case connect.DateSchema.Name(), debeziumTime + "Date":
-		return parquet.Date()
+		return scalar{parquet.Date(), appendInt32, "date"}
 	case connect.TimeSchema.Name(), debeziumTime + "Time":
-		return parquet.TimeAdjusted(parquet.Millisecond, false)
+		return scalar{parquet.TimeAdjusted(parquet.Millisecond, false), appendInt32, asInteger}
 	}
-	return parquet.Int(32)
+	return scalar{parquet.Int(32), appendInt32, "integer"}
 }
 
 func int64Scalar(name string) scalar {
 	switch name {
 	case connect.TimestampSchema.Name():
-		return scalar{parquet.Timestamp(parquet.Millisecond), appendTimestamp}
+		return scalar{parquet.Timestamp(parquet.Millisecond), appendMillis, "timestamp"}
 	case debeziumTime + "Timestamp":
-		return scalar{parquet.TimestampAdjusted(parquet.Millisecond, false), appendTimestamp}
+		return scalar{parquet.TimestampAdjusted(parquet.Millisecond, false), appendMillis, "timestamp_ntz"}
 	case LocalMicros:
-		return scalar{parquet.TimestampAdjusted(parquet.Microsecond, false), appendTimestamp}
+		return scalar{parquet.TimestampAdjusted(parquet.Microsecond, false), appendMicros, "timestamp_ntz"}
 	case debeziumTime + "NanoTimestamp":
-		return scalar{parquet.TimestampAdjusted(parquet.Nanosecond, false), appendInt64}
+		return scalar{parquet.TimestampAdjusted(parquet.Nanosecond, false), appendInt64, asLong}
 	case debeziumTime + "MicroTime":
-		return scalar{parquet.TimeAdjusted(parquet.Microsecond, false), appendInt64}
+		return scalar{parquet.TimeAdjusted(parquet.Microsecond, false), appendInt64, asLong}
 	case debeziumTime + "NanoTime":
-		return scalar{parquet.TimeAdjusted(parquet.Nanosecond, false), appendInt64}
+		return scalar{parquet.TimeAdjusted(parquet.Nanosecond, false), appendInt64, asLong}
 	}
-	return scalar{parquet.Int(64), appendInt64}
+	return scalar{parquet.Int(64), appendInt64, "long"}
 }
 
 func appendBool(dst []byte, v connect.Value) ([]byte, error) {
@@ -134,15 +135,27 @@ func text(of func(connect.Value) string) scalar {
 			s = strings.ToValidUTF8(s, "\uFFFD")
 		}
 		return append(binary.AppendUvarint(dst, uint64(len(s))), s...), nil
-	}}
+	}, "string"}
 }
 
 // infinite and its negative are the infinite timestamps of DuckDB. Debezium's numbers for them vary, but lie beyond finiteMost.
 const infinite, finiteMost = math.MaxInt64, 9_223_372_036_000_000_000
 
-func appendTimestamp(dst []byte, v connect.Value) ([]byte, error) {
+func appendMicros(dst []byte, v connect.Value) ([]byte, error) {
 	if n := v.Int(); n > finiteMost || n < -finiteMost {
 		v = connect.Int64Value(n / finiteMost * infinite)
+	}
+	return appendInt64(dst, v)
+}
+
+// farthestMillis is the earliest time that DuckDB holds, 290309 BC, without its sign. Spark and DuckDB convert milliseconds to
+// microseconds, and Spark fails if that overflows.
+const farthestMillis = 9_223_372_022_400_000
+
+// appendMillis stores an infinite timestamp as the farthest finite one.
+func appendMillis(dst []byte, v connect.Value) ([]byte, error) {
+	if n := v.Int(); n > finiteMost || n < -finiteMost {
+		v = connect.Int64Value(n / finiteMost * farthestMillis)
 	}
 	return appendInt64(dst, v)
 }
@@ -209,5 +222,5 @@ func decimal(s *connect.Schema) scalar {
 			dst = append(dst, sign)
 		}
 		return append(dst, digits[max(0, len(digits)-size):]...), nil
-	}}
+	}, sparkType(fmt.Sprintf("decimal(%d,%d)", precision, scale))}
 }

@@ -21,6 +21,13 @@ var Codecs = map[string]Codec{
 	"lz4": {".lz4.parquet", &parquet.Lz4Raw}, "brotli": {".br.parquet", &parquet.Brotli},
 }
 
+const (
+	// batchBytes is how many bytes of entries are spread over the columns at a time. An entry is never divided.
+	batchBytes = 32 << 10
+	// columnBytes is the memory for the buffers of a column.
+	columnBytes = 32 << 10
+)
+
 // Writer writes one file. Its bytes depend only on the entries and the fields here.
 type Writer struct {
 	Out        io.Writer
@@ -28,14 +35,19 @@ type Writer struct {
 	Codec      Codec
 	GroupBytes int               // a row group ends when its entries have this size
 	Metadata   map[string]string // for the footer
+	Reserve    Reserve           // is called before a row group is written; may be nil
 
 	pending []byte // the entries of the open row group
+	largest int    // the highest cost of one of them
 	// file has buffers for each column. It is made with the first row group, so that many small open files stay cheap.
 	file *parquet.GenericWriter[any]
 }
 
 // Write adds one entry of the layout.
 func (w *Writer) Write(entry []byte) (int, error) {
+	if len(entry) > batchBytes {
+		w.largest = max(w.largest, cost(w.Layout.cells(entry), len(entry)))
+	}
 	if w.pending = append(w.pending, entry...); len(w.pending) >= w.GroupBytes {
 		return len(entry), w.writeGroup()
 	}
@@ -64,6 +76,9 @@ func (w *Writer) open() {
 			options = append(options, parquet.SkipPageBounds(path...))
 		}
 	}
+	if w.Layout.spark != "" {
+		options = append(options, parquet.KeyValueMetadata(sparkKey, w.Layout.spark))
+	}
 	for key, value := range w.Metadata {
 		options = append(options, parquet.KeyValueMetadata(key, value))
 	}
@@ -71,6 +86,11 @@ func (w *Writer) open() {
 }
 
 func (w *Writer) writeGroup() error {
+	if w.Reserve != nil {
+		if err := w.Reserve(len(w.pending) + w.largest + len(w.Layout.leaves)*columnBytes); err != nil {
+			return err
+		}
+	}
 	if w.file == nil {
 		w.open()
 	}
@@ -84,13 +104,12 @@ func (w *Writer) writeGroup() error {
 			values[i] = values[i][:0]
 		}
 	}
-	w.pending = w.pending[:0]
+	w.pending, w.largest = w.pending[:0], 0
 	return w.file.Flush()
 }
 
 // spread appends the cells of the first entries to their columns, and returns the other entries.
 func (l *Layout) spread(values [][]parquet.Value, entries []byte) []byte {
-	const batchBytes = 32 << 10
 	for enough := len(entries) - batchBytes; len(entries) > 0; {
 		column, n := binary.Uvarint(entries)
 		leaf, repeated, defined := l.leaves[column], entries[n], entries[n+1]
@@ -106,4 +125,18 @@ func (l *Layout) spread(values [][]parquet.Value, entries []byte) []byte {
 		values[column] = append(values[column], v.Level(int(repeated), int(defined), int(column)))
 	}
 	return entries
+}
+
+// cells counts the cells of an entry.
+func (l *Layout) cells(entry []byte) (count int) {
+	for ; len(entry) > 0; count++ {
+		column, n := binary.Uvarint(entry)
+		defined := entry[n+1]
+		entry = entry[n+2:]
+		if defined == l.leaves[column].defined {
+			size, n := binary.Uvarint(entry)
+			entry = entry[n:][size:]
+		}
+	}
+	return count
 }

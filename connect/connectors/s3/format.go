@@ -19,9 +19,9 @@ type layout struct {
 	schema *connect.Schema // nil: any
 	zipped bool
 	// append appends the entry of a record. An error is that of the record.
-	append func(dst []byte, d connect.Datum) ([]byte, error)
+	append func(dst []byte, d connect.Datum, reserve columns.Reserve) ([]byte, error)
 	// open returns the writer that takes one entry with each call. It is nil if the entries are the content of the file.
-	open func(body io.Writer) (io.WriteCloser, error)
+	open func(body io.Writer, reserve columns.Reserve) (io.WriteCloser, error)
 }
 
 // fileFormat is a value of format.class.
@@ -42,11 +42,14 @@ func newFormat(c connect.Config, class, what string) (fileFormat, error) {
 		return fileFormat{".avro", bySchema(what, avroFiles{avroCodec.Get(c), avroMetaData.Get(c)})}, nil
 	}
 	encode, ending, err := newEncoder(c, class, what)
-	l := &layout{append: encode, zipped: compression.Get(c) == "gzip"}
+	l := &layout{zipped: compression.Get(c) == "gzip"}
+	l.append = func(dst []byte, d connect.Datum, _ columns.Reserve) ([]byte, error) { return encode(dst, d) }
 	if l.zipped {
 		level := gzipLevel.Get(c)
 		ending += ".gz"
-		l.open = func(body io.Writer) (io.WriteCloser, error) { return gzip.NewWriterLevel(body, level) }
+		l.open = func(body io.Writer, _ columns.Reserve) (io.WriteCloser, error) {
+			return gzip.NewWriterLevel(body, level)
+		}
 	}
 	return fileFormat{ending, func(connect.Datum) (*layout, error) { return l, nil }}, err
 }
@@ -89,9 +92,11 @@ func (p parquetFiles) layout(s *connect.Schema) (*layout, error) {
 	}
 	return &layout{
 		schema: s,
-		append: func(dst []byte, d connect.Datum) ([]byte, error) { return l.Append(dst, d.Value) },
-		open: func(body io.Writer) (io.WriteCloser, error) {
-			return &columns.Writer{Out: body, Layout: l, Codec: columns.Codecs[p.codec], GroupBytes: p.groupBytes}, nil
+		append: func(dst []byte, d connect.Datum, reserve columns.Reserve) ([]byte, error) {
+			return l.AppendWithin(dst, d.Value, reserve)
+		},
+		open: func(body io.Writer, reserve columns.Reserve) (io.WriteCloser, error) {
+			return &columns.Writer{Out: body, Layout: l, Codec: columns.Codecs[p.codec], GroupBytes: p.groupBytes, Reserve: reserve}, nil
 		},
 	}, nil
 }
@@ -121,8 +126,12 @@ func (a avroFiles) layout(s *connect.Schema) (*layout, error) {
 	}
 	return &layout{
 		schema: s,
-		append: func(dst []byte, d connect.Datum) ([]byte, error) { return convert.AppendAvro(dst, s, d.Value) },
-		open:   func(body io.Writer) (io.WriteCloser, error) { return ocf.NewWriter(body, parsed, options...) },
+		append: func(dst []byte, d connect.Datum, _ columns.Reserve) ([]byte, error) {
+			return convert.AppendAvro(dst, s, d.Value)
+		},
+		open: func(body io.Writer, _ columns.Reserve) (io.WriteCloser, error) {
+			return ocf.NewWriter(body, parsed, options...)
+		},
 	}, nil
 }
 

@@ -25,7 +25,7 @@ func (v *view) project(value connect.Value, to *layout) bool {
 	if !ok {
 		return false
 	}
-	entry, err := to.append(nil, connect.Datum{Schema: to.schema, Value: value})
+	entry, err := to.append(nil, connect.Datum{Schema: to.schema, Value: value}, v.reserve)
 	if err == nil {
 		v.entry = entry
 	}

@@ -20,6 +20,7 @@ type sink struct {
 	rotation    rotation
 	views       []*view
 	watch       *unavailable.Watch
+	memory      memory
 
 	onNull, tombstoneDir string
 	reportNull           bool
@@ -44,11 +45,11 @@ type part struct {
 // longestName is the limit of S3 for the key of an object, in bytes.
 const longestName = 1024
 
-func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
+func open(ctx context.Context, c connect.Config, t *connect.SinkContext) (connect.SinkTask, error) {
 	s := &sink{
 		t: t, parts: map[connect.TopicPartition]*part{}, onNull: onNull.Get(c), tombstoneDir: tombstoneDir.Get(c), reportNull: reportNull.Get(c),
 		fileDelim: fileDelim.Get(c), padWidth: padWidth.Get(c), projects: compatibility.Get(c) != "NONE",
-		watch: unavailable.NewWatch(c, t),
+		watch: unavailable.NewWatch(c, t), memory: memory{ctx, t.NewReservation()},
 	}
 	if top := topicsDir.Get(c); top != "" {
 		s.prefix = top + dirDelim.Get(c)
@@ -61,7 +62,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 		return nil, err
 	}
 	s.rotation = newRotation(c, s.partitioner.pattern != nil)
-	if s.views, err = newViews(c); err != nil {
+	if s.views, err = newViews(c, s.memory.forRecord); err != nil {
 		return nil, err
 	}
 	if s.store, err = newStore(c, t.Log); err != nil {
@@ -130,8 +131,11 @@ func (s *sink) take(ctx context.Context, p *part, r *connect.SinkRecord) error {
 	if tombstone {
 		views = views[1:]
 	}
+	defer s.forgetRecord()
 	at, err := s.encode(r, views)
-	if err != nil {
+	if errors.Is(err, context.Canceled) { // the task has ended while it waited for memory
+		return err
+	} else if err != nil {
 		p.next = offset + 1
 		return s.t.Reject(r.Mark, err)
 	}
@@ -212,7 +216,7 @@ func (s *sink) openFiles(first connect.Mark, views []*view) (files []*file, err 
 			return nil, fmt.Errorf("the name of the record's file has %d bytes, and S3 allows %d", len(f.name), longestName)
 		}
 		if v.layout.open != nil {
-			if f.writer, err = v.layout.open(&f.body); err != nil {
+			if f.writer, err = v.layout.open(&f.body, s.memory.forGroup); err != nil {
 				return nil, err
 			}
 		}
@@ -245,7 +249,7 @@ func (s *sink) upload(ctx context.Context, p *part) error {
 				return err
 			}
 		}
-		if err := b.files[0].close(); err != nil {
+		if err := s.closeFile(b.files[0]); err != nil {
 			return err
 		}
 		if err := s.store.finish(ctx, b.files[0]); err != nil {

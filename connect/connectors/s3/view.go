@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/columns"
 )
 
 // view is what one file has of each record: the value, the key or the headers. Entry n of the files of one directory belongs to the same record.
@@ -12,12 +13,14 @@ type view struct {
 	fileFormat
 	of func(r *connect.SinkRecord) (connect.Datum, error)
 
+	reserve columns.Reserve
+
 	layout *layout // of the current record
 	entry  []byte
 }
 
 // newViews returns the view of values, and then the others that the configuration asks for.
-func newViews(c connect.Config) (views []*view, err error) {
+func newViews(c connect.Config, reserve columns.Reserve) (views []*view, err error) {
 	converter, err := convert.Simple.New(connect.Config{}, connect.ForHeader)
 	if err != nil {
 		return nil, err
@@ -43,7 +46,7 @@ func newViews(c connect.Config) (views []*view, err error) {
 			return nil, err
 		}
 		f.ending = v.infix + f.ending
-		views = append(views, &view{fileFormat: f, of: v.of})
+		views = append(views, &view{fileFormat: f, of: v.of, reserve: reserve})
 	}
 	return views, nil
 }
@@ -57,7 +60,7 @@ func (v *view) encode(r *connect.SinkRecord) error {
 	if v.layout, err = v.layoutOf(d); err != nil {
 		return err
 	}
-	v.entry, err = v.layout.append(v.entry[:0], d)
+	v.entry, err = v.layout.append(v.entry[:0], d, v.reserve)
 	return err
 }
 

@@ -1,0 +1,44 @@
+package s3
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// keptEntry is the largest buffer that a view keeps for its next record.
+const keptEntry = 1 << 20
+
+// memory is what a task has reserved for the cells of Parquet, while it takes one record or closes one file.
+type memory struct {
+	ctx context.Context // of the task
+	*connect.Reservation
+}
+
+// forRecord raises the reservation to n bytes, or refuses the record.
+func (m memory) forRecord(n int) error {
+	if err := m.Reserve(m.ctx, n-m.Bytes()); err != nil {
+		return fmt.Errorf("the record has too many values and nulls for Parquet: %w", err)
+	}
+	return nil
+}
+
+// forGroup raises the reservation for a row group. Its records were accepted, so one beyond the limit takes all that a task may.
+func (m memory) forGroup(n int) error { return m.Reserve(m.ctx, min(n, m.Max())-m.Bytes()) }
+
+// forgetRecord frees the memory of the current record.
+func (s *sink) forgetRecord() {
+	for _, v := range s.views {
+		if cap(v.entry) > keptEntry {
+			v.entry = nil
+		}
+	}
+	s.memory.Release()
+}
+
+// closeFile releases what the last row group has reserved, since the upload that follows can take long.
+func (s *sink) closeFile(f *file) error {
+	defer s.memory.Keep(s.memory.Bytes())
+	return f.close()
+}
