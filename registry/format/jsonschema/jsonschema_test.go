@@ -290,3 +290,6 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// Programs may compare schemas, so this must compile.
+var _ map[Schema]bool

@@ -22,11 +22,14 @@ type Schema struct {
 	compiled  *library.Schema
 	meter     *meter
 	expansion int64
-	branches  int                     // about the most that are tried on one value
-	brief     func() (*Schema, error) // a copy for large values; see brevity
+	branches  int        // about the most that are tried on one value
+	brief     *briefCopy // a pointer, because programs compare schemas
 
 	instructions int64 // of its patterns, for each place that has one
 }
+
+// briefCopy parses the copy of a schema for large values at its first use; see parseBrief.
+type briefCopy struct{ get func() (*Schema, error) }
 
 // home is the address of a schema that gives itself none. Nothing is fetched from anywhere.
 const home = "schema:///schema.json"
@@ -89,7 +92,7 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 		s.branches += stepsEach / 4 // those of a recursion, as far as the meter allows
 	}
 	references = slices.Clone(references)
-	s.brief = sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) })
+	s.brief = &briefCopy{sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) })}
 	return s, nil
 }
 

@@ -39,7 +39,7 @@ func (s *Schema) Validate(v any) (err error) {
 	}
 	unmetered := s.meter == nil && s.instructions > matchingFree/(1+x.bytes) // a brief copy always has a meter
 	if unmetered || x.values > errorsMost/(1+s.branches)/(1+x.depth/stepLevels+x.digits/500) {
-		if s, err = s.brief(); err != nil {
+		if s, err = s.brief.get(); err != nil {
 			return err
 		}
 	}

@@ -18,7 +18,7 @@ func bothCopies(t *testing.T, text string) (s, brief *Schema) {
 	t.Helper()
 	s, err := Parse(text, nil)
 	if err == nil {
-		brief, err = s.brief()
+		brief, err = s.brief.get()
 	}
 	if err != nil {
 		t.Fatal(err)
