@@ -20,16 +20,18 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 )
 
-// fleet is five nodes: 1 is a controller alone, 2 and 3 have both roles, 4 and 5 are brokers alone.
+// fleet is a cluster whose nodes can be restarted with another binary.
 type fleet struct {
-	t       *testing.T
-	members []oracle.Member
-	running []*process.Process
-	addrs   []string
+	t          *testing.T
+	members    []oracle.Member
+	running    []*process.Process
+	addrs      []string
+	beforeStop func() // roll calls it for each node, when all nodes are in sync
 }
 
+// startFleet starts five nodes: 1 is a controller alone, 2 and 3 have both roles, 4 and 5 are brokers alone.
 func startFleet(t *testing.T, binary string) *fleet {
-	f := &fleet{t: t, members: oracle.Members(t, 5, nil), running: make([]*process.Process, 5)}
+	f := &fleet{t: t, members: oracle.Members(t, 5, nil)}
 	var voters []string
 	for i, m := range f.members[:3] {
 		voters = append(voters, fmt.Sprintf("%d@%s", i+1, m.ControllerAddr))
@@ -45,17 +47,32 @@ func startFleet(t *testing.T, binary string) *fleet {
 		if err := os.WriteFile(m.Properties, []byte(oracle.Properties(m.Addr, m.ControllerAddr, m.Dir, own)), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if out, errOut, err := process.Run(time.Minute, binary, "storage", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", m.Properties); err != nil {
-			t.Fatalf("format: %v\n%s%s", err, out, errOut)
+	}
+	f.launch(binary)
+	return f
+}
+
+// launch formats and starts all nodes.
+func (f *fleet) launch(binary string) {
+	f.running = make([]*process.Process, len(f.members))
+	for i, m := range f.members {
+		out, errOut, err := process.Run(time.Minute, binary, "storage", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", m.Properties)
+		if err != nil {
+			f.t.Fatalf("format: %v\n%s%s", err, out, errOut)
 		}
 		f.start(i, binary)
 	}
-	oracle.AwaitBrokers(t, f.addrs, time.Minute)
-	return f
+	oracle.AwaitBrokers(f.t, f.addrs, time.Minute)
 }
 
 func (f *fleet) start(i int, binary string) {
 	f.running[i] = process.Start(f.t, fmt.Sprint("node ", i+1), exec.Command(binary, "server", f.members[i].Properties))
+}
+
+func (f *fleet) stop(i int) {
+	if err := f.running[i].Stop(f.t, time.Minute); err != nil {
+		f.t.Errorf("node %d ended with %v", i+1, err)
+	}
 }
 
 // roll runs `cluster roll` with a command that returns at once and leaves the restart to the test, as one that only signals a supervisor does.
@@ -68,9 +85,10 @@ func (f *fleet) roll(binary string, flags ...string) (order, output string, err 
 			if os.Remove(filepath.Join(asked, fmt.Sprint(i+1))) != nil {
 				continue
 			}
-			if err := f.running[i].Stop(f.t, time.Minute); err != nil {
-				f.t.Errorf("node %d ended with %v", i+1, err)
+			if f.beforeStop != nil {
+				f.beforeStop()
 			}
+			f.stop(i)
 			f.start(i, binary)
 			order += fmt.Sprint(i + 1)
 		}
