@@ -68,7 +68,7 @@ func listedNeeds(t *testing.T) map[string]bool {
 			t.Fatalf(".ci/needs: %q does not have three columns", line)
 		}
 		need, step := strings.TrimSpace(columns[0]), strings.TrimSpace(columns[1])
-		if step != "all" && step != "none" && step != "upgrade" && !bytes.Contains(script, []byte("\nrun_"+step+"()")) {
+		if step != "all" && step != "none" && !bytes.Contains(script, []byte("\nrun_"+step+"()")) {
 			t.Errorf(".ci/needs: %s names the step %q, which .ci/run does not have", need, step)
 		}
 		listed[need] = true

@@ -1,0 +1,178 @@
+//go:build unix
+
+package testrun
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// fakes stand in for the programs that .ci/run calls. Each notes its call in the file $CALLS.
+var fakes = map[string]string{
+	"go": `[ "$1" != -C ] || { cd "$2"; shift 2; }
+case $1 in
+env) [ "$2" != GOCACHE ] || echo "$HOME/cache" ;;
+list) for file in "$PWD"/*.go "$PWD"/[a-z]/*.go; do [ ! -f "$file" ] || echo "${file%/*}"; done ;;
+install) mkdir -p "$GOBIN" ;;
+build) mkdir -p "${5%/*}"; cp "$0" "$5" ;;
+mod) [ "$2" != tidy ] || [ "${PWD##*/}" != "$UNTIDY" ] ;;
+test) [ -z "$NEED" ] || "$BINARY" -test.run '^TestThatNeeds$' ;;
+esac`,
+	"apidiff": `if [ "$2" = -w ]; then touch "$3"; else echo "Ignoring internal package a" >&2; printf %s "$INCOMPATIBLE"; fi`,
+	"apt-get": `[ "$1" != install ] || cp "$0" "${0%/*}/gcc"`,
+	"gofmt":   ``,
+	"sudo":    `exec "$@"`,
+}
+
+// utilities are the real programs on the PATH of a checkout. A compiler is not among them.
+const utilities = "awk basename bash cat cp cut dirname env git grep id mkdir mktemp mv od paste rm sed sort tar touch tr uniq wc xargs"
+
+// A checkout is a repository with .ci, four modules, and the packages a, b and c. Its one commit is also the last release.
+type checkout struct {
+	t         *testing.T
+	home, dir string
+}
+
+func newCheckout(t *testing.T) checkout {
+	t.Parallel()
+	_, missing := exec.LookPath("git")
+	Needs(t, "git", missing == nil)
+	home, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := checkout{t, home, filepath.Join(home, "repository")}
+	setup := `mkdir bin repository; for name in ` + utilities + `; do ln -s "$(command -v $name)" bin; done
+		cp -R "$0" repository; cd repository; mkdir a b c c/testdata bench conformance conformance/d release
+		touch go.mod bench/go.mod conformance/go.mod release/go.mod root.go a/a.go b/b.go c/c.go c/testdata/old conformance/d/d.go
+		git init -q -b main; git add .; git -c user.name=a -c user.email=a@example.com commit -qm first
+		git tag "$(sed -n 's/^LAST_RELEASE=\([^ ]*\).*/\1/p' .ci/run)"`
+	for name, script := range fakes {
+		setup += "\ncat >../bin/" + name + " <<'END'\n#!/bin/sh\necho \"${0##*/} $*\" >>\"$CALLS\"\n" + script + "\nEND\nchmod +x ../bin/" + name
+	}
+	cmd := exec.Command("sh", "-ec", setup, filepath.Join(packageDir, "../../.ci"))
+	cmd.Dir, cmd.Env = home, []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return c
+}
+
+// run runs a shell command without a terminal. It returns the output, and the calls of the fakes.
+func (c checkout) run(command string, wantPass bool) (out, calls string) {
+	c.t.Helper()
+	binary, err := os.Executable()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	log := filepath.Join(c.t.TempDir(), "calls")
+	cmd := exec.Command("sh", "-ec", command)
+	cmd.Dir, cmd.Env = c.dir, []string{"HOME=" + c.home, "PATH=" + filepath.Join(c.home, "bin"), "BINARY=" + binary, "CALLS=" + log}
+	printed, err := cmd.CombinedOutput()
+	if passed := err == nil; passed != wantPass {
+		c.t.Errorf("%s: passed: %t, want %t\n%s", command, passed, wantPass, printed)
+	}
+	called, err := os.ReadFile(log)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return string(printed), strings.ReplaceAll(string(called), c.dir, ".")
+}
+
+func wantMatch(t *testing.T, text, pattern string) {
+	t.Helper()
+	if !regexp.MustCompile(pattern).MatchString(text) {
+		t.Errorf("%q does not match:\n%s", pattern, text)
+	}
+}
+
+// TestThatNeeds is the test that .ci/run sees in TestCIFailsForAMissingNeed.
+func TestThatNeeds(t *testing.T) {
+	need := os.Getenv("NEED")
+	Needs(t, "a parent test", need != "")
+	for _, name := range []string{"first", "second"} {
+		t.Run(name, func(t *testing.T) {
+			Needs(t, "root", true)
+			Needs(t, need, false)
+			t.Error("the test runs without its need")
+		})
+	}
+}
+
+func TestCIFailsForAMissingNeed(t *testing.T) {
+	c := newCheckout(t)
+	for command, passes := range map[string]bool{
+		"CI=true NEED=helm bash .ci/run test":                 false,
+		"CI=true NEED=unlisted bash .ci/run test":             false,
+		"CI=true NEED='planted bugs' bash .ci/run sim":        false,
+		"CI=true NEED=MILLRACE_PREVIOUS bash .ci/run upgrade": false,
+		"CI=true NEED='planted bugs' bash .ci/run test":       true,
+		"CI=true NEED=S3_URL bash .ci/run test sim":           true,
+		"NEED=helm bash .ci/run test":                         true,
+	} {
+		out, _ := c.run(command, passes)
+		wantMatch(t, out, `; skipped tests: 2; .*\n$`)
+		if !passes {
+			wantMatch(t, out, `TestThatNeeds/first was skipped without .*, which CI must have`)
+		}
+	}
+}
+
+func TestOnlyCIInstallsUnasked(t *testing.T) {
+	c := newCheckout(t)
+	out, calls := c.run("echo y | bash .ci/run race", false)
+	wantMatch(t, out, "Not done: Install Debian's package build-essential")
+	if strings.Contains(calls, "apt-get") {
+		t.Errorf("without CI and without a terminal it has called:\n%s", calls)
+	}
+	_, calls = c.run("CI=true bash .ci/run race", true)
+	wantMatch(t, calls, `apt-get install .* build-essential\n`)
+}
+
+func TestQuickChecksWhatDiffersFromMain(t *testing.T) {
+	c := newCheckout(t)
+	_, calls := c.run("bash .ci/run quick", true)
+	wantMatch(t, calls, `\ngo test -short -vet=off \.\n`)
+
+	_, calls = c.run(`git checkout -qb work; echo 1 >a/a.go; git -c user.name=a -c user.email=a@example.com commit -qam second
+		rm c/testdata/old; touch conformance/d/new.go README.md; bash .ci/run quick`, true)
+	wantMatch(t, calls, `\ngofmt -l a/a.go conformance/d/new.go\n`)
+	wantMatch(t, calls, `\ngo test -short -vet=off \. \./a \./c\n`)
+	wantMatch(t, calls, `\ngo -C conformance vet \./conformance/d\n`)
+
+	c.run("BASE=nowhere bash .ci/run quick", false)
+	out, _ := c.run("UNTIDY=bench bash .ci/run quick", false)
+	wantMatch(t, out, "bench/go.mod or its go.sum is not tidy")
+}
+
+func TestUpgradeBuildsTheReleaseOnceAndComparesItsAPI(t *testing.T) {
+	c := newCheckout(t)
+	_, calls := c.run("bash .ci/run upgrade", true)
+	wantMatch(t, calls, `(?s) build .*\napidiff -m -incompatible .*\ngo test .*TestUpgrade`)
+
+	out, calls := c.run("INCOMPATIBLE='- Start: removed' bash .ci/run upgrade", false)
+	wantMatch(t, out, "\n- Start: removed\n")
+	if strings.Contains(calls, " build ") {
+		t.Errorf("the second run has built the release again:\n%s", calls)
+	}
+}
+
+func TestWorkflowsRunEveryStep(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile(filepath.Join(packageDir, "../..", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	workflows := read(".github/workflows/ci.yml") + read(".github/workflows/nightly.yml")
+	for _, match := range regexp.MustCompile(`(?m)^run_(\w+)\(\)`).FindAllStringSubmatch(read(".ci/run"), -1) {
+		if step := match[1]; step != "quick" && step != "prebuild" && !strings.Contains(workflows, `"`+step+`"`) {
+			t.Errorf("no workflow runs the step %s", step)
+		}
+	}
+}
