@@ -31,7 +31,8 @@ func TestMySQL(t *testing.T) {
 		"Growth": testMySQLGrowth, "TLS": testMySQLTLS, "Files": testMySQLFiles, "LogicalTypes": testMySQLLogicalTypes,
 		"Scheduler": testMySQLScheduler, "MyISAM": testMyISAM, "ChainedCommits": testMySQLChainedCommits, "Routines": testMySQLRoutines,
 		"Isolation": testMySQLIsolation, "WidenedColumns": testMySQLWidenedColumns, "Expressions": testMySQLExpressions,
-		"KilledQuery": testMySQLKilledQuery,
+		"KilledQuery": testMySQLKilledQuery, "LargeRows": testMySQLLargeRows, "InvisibleKey": testMySQLInvisibleKey,
+		"Signal": testMySQLSignal,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *mysqlDatabase) { test(t, db) }

@@ -34,7 +34,7 @@ func TestPostgres(t *testing.T) {
 		"LogicalTypes": testPostgresLogicalTypes, "TableOfAnotherTask": testTableOfAnotherTask, "Rounding": testPostgresRounding,
 		"WidenedColumns": testWidenedColumns, "SinksInWorker": testSinksInWorker, "RetryLimit": testRetryLimit,
 		"ManyShapes": testManyShapes, "Encoding": testEncoding, "RetriedKeyChange": testRetriedKeyChange,
-		"RevokedKeyChange": testRevokedKeyChange, "NumbersForTimes": testNumbersForTimes,
+		"RevokedKeyChange": testRevokedKeyChange, "NumbersForTimes": testNumbersForTimes, "LargeRows": testPostgresLargeRows,
 	}
 	for name, test := range commonCases {
 		cases[name] = func(t *testing.T, db *database) { test(t, db) }

@@ -43,6 +43,11 @@ func classify(err error) errorClass {
 }
 
 func mysqlClass(answer *mysql.MySQLError) errorClass {
+	// A trigger's SIGNAL may have any number and state. The class 45 is for that alone, and no server sends numbers this high.
+	const ownNumbers = 20_000
+	if string(answer.SQLState[:2]) == "45" {
+		return badRecord
+	}
 	switch answer.Number {
 	case 1265, 1364, 1366, 1369, 1526, 1644, 3819: // truncated, no default, wrong value, CHECK OPTION, no partition, SIGNAL, CHECK
 		return badRecord
@@ -58,6 +63,9 @@ func mysqlClass(answer *mysql.MySQLError) errorClass {
 		return badRecord
 	case "08", "40", "70": // connection, deadlock, KILL
 		return transient
+	}
+	if answer.Number >= ownNumbers {
+		return badRecord
 	}
 	return fatal
 }

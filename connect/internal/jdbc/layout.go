@@ -11,6 +11,7 @@ import (
 // layout is what the source knows about the columns of a table or query. It is read again for each poll, because tables change.
 type layout struct {
 	from    string          // what follows FROM
+	columns string          // the select list: * lacks the invisible columns of MySQL
 	notNull map[string]bool // by column
 	zone    zone
 	db      reader
@@ -53,7 +54,7 @@ const (
 
 // describe reads the layout of a table, and checks that it has the columns that the mode needs.
 func (s *source) describe(t *table) (*layout, error) {
-	l := &layout{db: s.db, from: s.db.quote(t.Schema, t.Name), zone: s.zone, notNull: map[string]bool{}}
+	l := &layout{db: s.db, columns: "*", from: s.db.quote(t.Schema, t.Name), zone: s.zone, notNull: map[string]bool{}}
 	if t.isQuery() {
 		l.from = "(" + strings.TrimRight(queryOf(s.c), "; \t\r\n") + "\n) AS query" // the line feed ends a comment
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/pgwire"
 )
 
 // mysqlReading lets a result wait for a slow worker, and lets a position be a zero date. Other modes stay, for the user's query.
@@ -58,7 +59,8 @@ type mysqlReader struct {
 }
 
 func (a *mysqlAddress) reader(s *source) reader {
-	return &mysqlReader{source: s, mysqlSession: mysqlSession{address: a}, declared: map[*table][]mysqlColumn{}}
+	session := mysqlSession{address: a, dialer: s.intake.dialMySQL}
+	return &mysqlReader{source: s, mysqlSession: session, declared: map[*table][]mysqlColumn{}}
 }
 
 func (s *mysqlReader) dial(ctx context.Context) error {
@@ -97,13 +99,22 @@ func (s *mysqlReader) inspect(t *table, l *layout) (_ []resultColumn, err error)
 		if c.primary {
 			l.key = append(l.key, c.name)
 		}
+		if c.invisible && s.orders(t, c) {
+			l.columns += ", " + s.quote(c.name)
+		}
 	}
-	rows, err := s.query(t, "SELECT * FROM "+l.from+" LIMIT 0", nil)
+	rows, err := s.query(t, "SELECT "+l.columns+" FROM "+l.from+" LIMIT 0", nil)
 	if err != nil {
 		return nil, err
 	}
 	_, err = rows.next()
 	return rows.columns(), err
+}
+
+// orders reports whether a column gives the position of a row.
+func (s *mysqlReader) orders(t *table, c mysqlColumn) bool {
+	named := func(name string) bool { return strings.EqualFold(name, c.name) }
+	return usesID(s.c) && (named(t.id) || t.id == "" && c.serial) || usesTime(s.c) && slices.ContainsFunc(t.times, named)
 }
 
 func (s *mysqlReader) spellings(name string, among []resultColumn) (all []string) {
@@ -200,6 +211,9 @@ func (c *mysqlCursor) next() ([][]byte, error) {
 		return nil, err
 	}
 	for i, v := range c.values {
+		if cap(c.row[i]) >= pgwire.Large { // it is no longer reserved
+			c.row[i] = nil
+		}
 		text := appendDriverValue(c.row[i][:0], v)
 		switch {
 		case v == nil:

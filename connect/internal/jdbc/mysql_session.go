@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"regexp"
 	"slices"
 	"strconv"
@@ -36,7 +37,8 @@ type mysqlConn interface {
 type mysqlSession struct {
 	address *mysqlAddress
 	writes  bool
-	conn    mysqlConn // nil: not connected
+	conn    mysqlConn                                                            // nil: not connected
+	dialer  func(ctx context.Context, network, address string) (net.Conn, error) // nil: the driver's
 
 	local        *time.Location // db.timezone
 	offset       int            // of the session, in seconds east of UTC
@@ -56,6 +58,7 @@ func (m *mysqlSession) login(ctx context.Context, c connect.Config, application,
 		config.Passwd = string(password.Get(c))
 	}
 	config.ConnectionAttributes, config.MultiStatements = "program_name:"+application, m.writes
+	config.DialFunc = m.dialer
 	config.AllowFallbackToPlaintext = m.address.sslMode == "PREFERRED"
 	if config.TLS, err = m.address.tlsConfig(); err != nil {
 		return errorf(fatal, "the TLS parameters of connection.url: %w", err)
@@ -203,7 +206,7 @@ func appendDriverValue(dst []byte, v driver.Value) []byte {
 type mysqlColumn struct {
 	name string
 	columnType
-	notNull, primary, serial, oneBit bool
+	notNull, primary, serial, oneBit, invisible bool
 }
 
 var mysqlDeclaration = regexp.MustCompile(`^(\w*)(?:\((\d+)(?:,(\d+))?\))?`)
@@ -213,6 +216,7 @@ func (m *mysqlSession) showColumns(ctx context.Context, table string) (all []mys
 	rows, err := m.all(ctx, "SHOW FULL COLUMNS FROM "+table)
 	for _, r := range rows { // Field, Type, Collation, Null, Key, Default, Extra
 		c := mysqlColumn{name: r[0], notNull: r[3] == "NO", primary: r[4] == "PRI", serial: strings.Contains(r[6], "auto_increment")}
+		c.invisible = strings.Contains(r[6], "INVISIBLE")
 		parts := mysqlDeclaration.FindStringSubmatch(r[1])
 		c.declared, c.anyCase, c.oneBit = parts[1], strings.HasSuffix(r[2], "_ci"), r[1] == "bit(1)"
 		c.scale, _ = strconv.Atoi(parts[3])

@@ -161,6 +161,15 @@ func (c timedConn) Read(b []byte) (int, error) {
 
 // dial connects once. application is the session's application_name, unless the address has one.
 func (a *postgresAddress) dial(ctx context.Context, c connect.Config, application string) (*pgx.Conn, error) {
+	config, err := a.login(c, application)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.ConnectConfig(ctx, config)
+}
+
+// login returns the settings of a new connection.
+func (a *postgresAddress) login(c connect.Config, application string) (*pgx.ConnConfig, error) {
 	config, err := parsePostgres(a.text) // reads the certificates again, which may have been renewed
 	if err != nil {
 		return nil, err
@@ -175,7 +184,7 @@ func (a *postgresAddress) dial(ctx context.Context, c connect.Config, applicatio
 		config.RuntimeParams["application_name"] = application
 	}
 	config.RuntimeParams["client_encoding"] = "UTF8" // the default is the encoding of the database
-	return pgx.ConnectConfig(ctx, config.ConnConfig)
+	return config.ConnConfig, nil
 }
 
 func (a *postgresAddress) database() string { return a.Database }

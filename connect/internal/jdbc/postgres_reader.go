@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/pgwire"
 )
 
 // tableTypes are JDBC's names for the values of pg_class.relkind.
@@ -61,8 +62,13 @@ func (a *postgresAddress) reader(s *source) reader {
 	return &postgresReader{source: s, postgresSession: postgresSession{address: a}}
 }
 
-func (s *postgresReader) dial(ctx context.Context) (err error) {
-	if s.conn, err = s.address.dial(ctx, s.c, sourceApplication); err != nil {
+func (s *postgresReader) dial(ctx context.Context) error {
+	config, err := s.address.login(s.c, sourceApplication)
+	if err != nil {
+		return err
+	}
+	pgwire.Attach(&config.Config).OnLarge = s.intake.onLarge
+	if s.conn, err = pgx.ConnectConfig(ctx, config); err != nil {
 		return err
 	}
 	// The texts of values depend on the first four.

@@ -87,14 +87,17 @@ func (s *source) read(t *table, sql string, args [][]byte) (*reading, error) {
 
 // take returns the next records, and whether there are more. The table's position moves with the records that it returns, also beside an error.
 func (r *reading) take(most int) (out []connect.SourceRecord, more bool, err error) {
-	for len(out) < most {
+	for len(out) == 0 || len(out) < most && !r.s.intake.full() {
 		var next *connect.SourceRecord
 		var nextAt position
 		row, err := r.rows.next()
 		if err != nil {
-			return out, false, err
+			return out, false, r.s.intake.explain(err, r.afterHeld)
 		}
 		if row != nil {
+			if err := r.s.intake.admit(row); err != nil {
+				return out, false, r.s.intake.explain(err, func() string { return r.keyOf(row) })
+			}
 			if next, err = r.record(row); err != nil {
 				return out, false, err
 			}
@@ -147,4 +150,16 @@ func (r *reading) keyOf(row [][]byte) string {
 		}
 	}
 	return " of the row with " + strings.Join(parts, ", ")
+}
+
+// afterHeld names a row that could not be read, by the position of the one before it.
+func (r *reading) afterHeld() string {
+	at := r.table.position
+	if r.held != nil {
+		at = r.heldAt
+	}
+	if place := strings.TrimSpace(at.time + " " + at.id); place != "" {
+		return fmt.Sprintf(" of the row after %.100q", place)
+	}
+	return " of a row"
 }

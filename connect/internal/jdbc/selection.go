@@ -61,7 +61,7 @@ func (q *selection) through(p position) *selection {
 }
 
 // rows returns the query for all selected rows, in order.
-func (q *selection) rows() string { return q.sql("*", " ASC") }
+func (q *selection) rows() string { return q.sql(q.columns, " ASC") }
 
 // newest returns the query for the columns that give the position of the last selected row.
 func (q *selection) newest() string {

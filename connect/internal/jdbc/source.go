@@ -21,6 +21,7 @@ type source struct {
 	tables  []*table
 	turn    int             // the index of the next table
 	warned  map[string]bool // see warnOnce
+	intake  intake
 
 	db        reader          // the fields below belong to its connection
 	open      *reading        // nil: no query is being read
@@ -52,7 +53,7 @@ func (t *table) String() string {
 }
 
 func openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
-	s := &source{ctx: ctx, t: t, c: c, warned: map[string]bool{}}
+	s := &source{ctx: ctx, t: t, c: c, warned: map[string]bool{}, intake: intake{ctx: ctx, memory: t.NewReservation()}}
 	d, err := parseAddress(address.Get(c))
 	if err != nil {
 		return nil, err
@@ -110,6 +111,7 @@ func (s *source) Close() error { return s.db.hangUp() }
 
 // Poll continues the query that is being read, or polls the tables that are due until one has rows.
 func (s *source) Poll(context.Context) ([]connect.SourceRecord, error) {
+	s.intake.begin(s.open != nil)
 	for range s.tables {
 		t := s.tables[s.turn]
 		if s.open == nil && time.Now().Before(t.next) {

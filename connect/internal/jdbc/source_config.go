@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
@@ -18,6 +19,7 @@ import (
 var Source = connect.Source{
 	Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: "1.0", Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "PostgresSourceConnector"},
 	Doc: "The rows of tables in PostgreSQL, MySQL or MariaDB become records.", Validate: validateSource, Plan: plan, Watch: watch, Open: openSource, ExactlyOnce: usesID,
+	NeverWaits: true,
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
 		mode, incrementing, incrementingMapping, timestamps, timestampMapping, initial, delay, maxWait, nonNull,
 		whitelist, blacklist, includeList, excludeList, sourceTypes, schemaPattern, catalogPattern, query, maskedQuery, suffix, prefix,
@@ -135,7 +137,7 @@ type tablePatterns []*javaregex.Expression
 
 func compilePatterns(list []string) (all tablePatterns, err error) {
 	for _, text := range list {
-		p, err := javaregex.Parse(text)
+		p, err := expression.Parse(text)
 		if err != nil {
 			return nil, err
 		}
