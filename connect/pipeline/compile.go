@@ -24,6 +24,8 @@ func compile(t *Tree, s Settings) (*Pipeline, []Problem) {
 	s.Zone = cmp.Or(s.Zone, time.UTC)
 	p := &Pipeline{settings: s, bytes: eventBytes, work: eventSteps, compiled: allowance{pool: work.Process().Pipelines}}
 	defer p.compiled.lock()()
+	p.compiled.compiling = true
+	defer func() { p.compiled.compiling = false }()
 	p.result.event.account = work.Account{Pool: work.Process().Records, Free: keptBytes}
 	c := &compiler{pipeline: p, settings: &p.settings}
 	p.body = c.sections(t, "filter", c.filter)
@@ -40,7 +42,7 @@ func compile(t *Tree, s Settings) (*Pipeline, []Problem) {
 	}
 	if s.ofTask {
 		p.compiled.used += c.constants.account.Used()
-		p.crowded = p.compiled.join()
+		p.crowded = cmp.Or(p.crowded, p.compiled.join())
 	}
 	slices.SortStableFunc(c.problems, func(a, b Problem) int { return a.Offset - b.Offset })
 	return p, slices.Compact(c.problems)
@@ -58,6 +60,9 @@ func (c *compiler) sections(t *Tree, kind string, plugin func(*Plugin) statement
 // body leaves out a plugin for which plugin returns nil.
 func (c *compiler) body(statements []Statement, plugin func(*Plugin) statement) (all []statement) {
 	for _, s := range statements {
+		if c.pipeline.compiled.spent {
+			break
+		}
 		var made statement
 		if s.Plugin != nil {
 			made = plugin(s.Plugin)

@@ -11,14 +11,19 @@ import (
 	"github.com/millrace-io/millrace/internal/work"
 )
 
+// What a compiled filter and a compiled reference to a field take, beside their texts.
+const filterBytes, fieldBytes = 2 << 10, 192
+
 // allowance is the memory of a compiled pipeline: its expressions, dictionaries and lists.
 //
 // A pipeline is compiled within the size of the pool, whatever the others have taken, so that a running connector can be validated.
 // It takes its memory from the pool when a task starts to run it.
 type allowance struct {
-	pool   *work.Pool // nil: no limit
-	used   int64
-	joined bool // the pool has lent used
+	pool      *work.Pool // nil: no limit
+	used      int64
+	joined    bool // the pool has lent used
+	compiling bool // files that are read again later do not end the pipeline
+	spent     bool // the compiling has exceeded the limit, so it makes nothing more
 }
 
 // loading lets one pipeline at a time compile, read a file or take from the pool. So all of them use at most twice the pool.
@@ -63,6 +68,9 @@ func (a *allowance) limit() int64 {
 // load calls build with an event that has the rest of the allowance. held is what an earlier result of build takes, which this one replaces.
 // build must change nothing before its last charge.
 func (a *allowance) load(held *int64, build func(memory *event) error) (err error) {
+	if a.spent {
+		return a.exceeded()
+	}
 	memory := &event{}
 	if a.joined { // otherwise compile has the lock
 		defer a.lock()()
@@ -75,8 +83,7 @@ func (a *allowance) load(held *int64, build func(memory *event) error) (err erro
 			if cause := recover(); cause != (overdrawn{}) {
 				panic(cause)
 			}
-			err = fmt.Errorf("the expressions and files of this pipeline need more than %s of memory; raise --memory, or run it on a worker",
-				amount.Bytes(a.limit()))
+			a.spent, err = a.compiling, a.exceeded()
 		} else if err == nil {
 			joined := a.joined
 			a.leave()
@@ -87,6 +94,19 @@ func (a *allowance) load(held *int64, build func(memory *event) error) (err erro
 		memory.account = work.Account{} // the nodes keep their owner
 	}()
 	return build(memory)
+}
+
+func (a *allowance) exceeded() error {
+	return fmt.Errorf("the expressions and files of this pipeline need more than %s of memory; raise --memory, or run it on a worker",
+		amount.Bytes(a.limit()))
+}
+
+// take charges a part of the pipeline that its text does not bound.
+func (a *allowance) take(bytes int) error {
+	return a.load(new(int64), func(memory *event) error {
+		memory.take(bytes)
+		return nil
+	})
 }
 
 // regexp compiles an expression of the pipeline's text.

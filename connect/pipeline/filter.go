@@ -48,6 +48,10 @@ func (c *compiler) filter(plugin *Plugin) statement {
 	if a.refuseUnknown(); !a.check() {
 		return nil
 	}
+	if err := c.pipeline.compiled.take(filterBytes); err != nil {
+		a.reject(plugin.Start, "%v.", err)
+		return nil
+	}
 	a.step = &step{name: plugin.Name, at: plugin.Start, common: newCommon(a), canFail: a.option("tag_on_failure") != nil}
 	a.step.filter = filters[i].compile(a)
 	c.pipeline.steps = append(c.pipeline.steps, a.step)

@@ -2,11 +2,14 @@ package pipeline
 
 import (
 	"cmp"
+	"errors"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/millrace-io/millrace/connect"
 )
 
 // DefaultGeoIPDatabase is where geoipupdate puts the free database of cities.
@@ -37,6 +40,10 @@ type geoip struct {
 
 func newGeoIP(a *arguments) run {
 	name := geoTarget(a)
+	if err := a.pipeline.compiled.take(len(geoFacts) * (fieldBytes + len(name))); err != nil {
+		a.reject(a.plugin.Start, "%v.", err)
+		return nil
+	}
 	source, target, tags := a.field("source"), a.fieldAt(a.at("target"), name), a.texts("tag_on_failure")
 	g := &geoip{targets: map[string]*field{}, legacy: a.legacy(), cacheEntries: int(a.number("cache_size"))}
 	for _, fact := range geoFacts {
@@ -91,14 +98,20 @@ func (g *geoip) open(a *arguments) (refresh func()) {
 			path = filepath.Join(filepath.Dir(path), "GeoLite2-ASN.mmdb")
 		}
 	}
+	pool := a.pipeline.compiled.pool
 	refresh, err := files.watch(path, everySeconds, func(f *openFile) error {
-		database, err := shareGeoDatabase(f)
+		database, err := shareGeoDatabase(f, pool)
 		if err == nil {
 			g.use(database)
 		}
 		return err
 	})
-	if err != nil {
+	switch {
+	case errors.Is(err, connect.ErrRetriable):
+		a.pipeline.crowded = err
+	case errors.Is(err, errGeoMemory):
+		a.reject(a.at("database"), "%v.", err)
+	case err != nil:
 		a.reject(a.at("database"), "%v. Millrace brings no database: get GeoLite2 with MaxMind's geoipupdate, and name the file in database "+
 			"or in the setting geoip.database.", err)
 	}

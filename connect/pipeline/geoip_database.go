@@ -10,6 +10,10 @@ import (
 	"sync"
 
 	"github.com/oschwald/maxminddb-golang/v2"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/work"
 )
 
 // geoDatabase is one version of a file, shared by the filters of the process. It is read into memory: with a mapping, a file that is
@@ -18,15 +22,19 @@ type geoDatabase struct {
 	reader  *maxminddb.Reader
 	kind    *geoKind
 	version fileVersion
-	users   int // guarded by geoDatabases
+	users   int        // guarded by geoDatabases
+	pool    *work.Pool // has lent the size of the file; nil: none
 }
+
+var errGeoMemory = errors.New("raise --memory, or run the pipeline on a worker")
 
 var geoDatabases struct {
 	sync.Mutex
 	open []*geoDatabase
 }
 
-func shareGeoDatabase(f *openFile) (*geoDatabase, error) {
+// shareGeoDatabase takes the memory for a new file from the pool, unless that is nil. The error is retriable if other tasks have it.
+func shareGeoDatabase(f *openFile, pool *work.Pool) (*geoDatabase, error) {
 	geoDatabases.Lock()
 	defer geoDatabases.Unlock()
 	for _, d := range geoDatabases.open {
@@ -35,28 +43,51 @@ func shareGeoDatabase(f *openFile) (*geoDatabase, error) {
 			return d, nil
 		}
 	}
-	const largest, metadataBytes = 1 << 30, 128 << 10
+	const metadataBytes = 128 << 10
 	end := make([]byte, min(f.version.size, metadataBytes))
 	if _, err := f.ReadAt(end, f.version.size-int64(len(end))); err != nil {
 		return nil, err
 	} else if !bytes.Contains(end, []byte("\xab\xcd\xefMaxMind.com")) { // another large file must not be read into memory
 		return nil, errors.New("it is no MaxMind DB file")
 	}
+	if size := f.version.size; pool != nil && size > pool.Size() {
+		return nil, fmt.Errorf("it has %s, and pipelines have %s of memory; %w", amount.Bytes(size), amount.Bytes(pool.Size()), errGeoMemory)
+	} else if pool != nil && !pool.TryAcquire(size) {
+		return nil, connect.Retry(fmt.Errorf("it has %s, and running pipelines have %s of %s of memory; raise --memory, or use a worker",
+			amount.Bytes(size), amount.Bytes(pool.Used()), amount.Bytes(pool.Size())))
+	}
+	reader, kind, err := readGeoDatabase(f)
+	d := &geoDatabase{reader: reader, kind: kind, version: f.version, users: 1, pool: pool}
+	if err != nil {
+		d.repay()
+		return nil, err
+	}
+	geoDatabases.open = append(geoDatabases.open, d)
+	return d, nil
+}
+
+func (d *geoDatabase) repay() {
+	if d.pool != nil {
+		d.pool.Release(d.version.size)
+	}
+}
+
+func readGeoDatabase(f *openFile) (*maxminddb.Reader, *geoKind, error) {
+	const largest = 1 << 30
 	content, err := f.read(largest)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	reader, err := maxminddb.OpenBytes(content)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	i := slices.IndexFunc(geoKinds, func(k geoKind) bool { return strings.Contains(reader.Metadata.DatabaseType, k.name) })
 	if i < 0 {
-		return nil, fmt.Errorf("its type %.100q is not one of City, Country, ASN, ISP, Domain, Enterprise, Anonymous-IP", reader.Metadata.DatabaseType)
+		return nil, nil, fmt.Errorf("its type %.100q is not one of City, Country, ASN, ISP, Domain, Enterprise, Anonymous-IP",
+			reader.Metadata.DatabaseType)
 	}
-	d := &geoDatabase{reader, &geoKinds[i], f.version, 1}
-	geoDatabases.open = append(geoDatabases.open, d)
-	return d, nil
+	return reader, &geoKinds[i], nil
 }
 
 // release does nothing for nil.
@@ -67,6 +98,7 @@ func (d *geoDatabase) release() {
 	geoDatabases.Lock()
 	defer geoDatabases.Unlock()
 	if d.users--; d.users == 0 {
+		d.repay()
 		geoDatabases.open = slices.DeleteFunc(geoDatabases.open, func(other *geoDatabase) bool { return other == d })
 	}
 }

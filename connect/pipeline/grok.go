@@ -83,9 +83,11 @@ func newGrokExpression(a *arguments, library pattern.Library, l Literal) (x grok
 		a.reject(l.Start, "match takes a text or an array of texts for each field.")
 		return x
 	}
-	err := a.pipeline.compiled.load(new(int64), func(memory *event) (err error) {
-		if x.Grok, err = library.Compile(a.textOf(l)); err == nil {
-			memory.take(x.Size())
+	err := a.pipeline.compiled.load(new(int64), func(memory *event) error {
+		compiled, err := library.Compile(a.textOf(l))
+		if err == nil {
+			memory.take(compiled.Size() + len(compiled.Fields)*(fieldBytes+len(a.text("target"))))
+			x.Grok = compiled
 		}
 		return err
 	})

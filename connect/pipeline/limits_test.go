@@ -70,30 +70,32 @@ func TestALargeDictionaryOfExpressionsTakesALongLine(t *testing.T) {
 	}
 }
 
-// Each filter has a large ordinary input here. Ten times the input may cost about ten times the memory and the steps.
+// filterInputs has options and a part of a large ordinary input for each filter.
+var filterInputs = map[string]struct{ options, part string }{
+	"geoip":       {`source => "message" target => "at"`, "%d:"},
+	"cidr":        {`address => "%{message}" network => "10.0.0.0/8"`, "%d."},
+	"csv":         {``, `"a""%d",`},
+	"date":        {`match => [ "message", "ISO8601" ]`, "%d"},
+	"de_dot":      {`nested => true recursive => true`, `"a.%[1]d.b":{"c.%[1]d":1},`},
+	"dissect":     {`mapping => { "message" => "%{a} %{+a} %{b}" }`, "%d "},
+	"drop":        {``, "%d"},
+	"fingerprint": {`concatenate_all_fields => true`, "%d"},
+	"grok":        {`match => { "message" => "%{COMBINEDAPACHELOG}" }`, `%d - "`},
+	"json":        {`source => "message" target => "a"`, `{"a":[%d]} `},
+	"kv":          {``, `k%d="a b" `},
+	"mutate":      {`gsub => [ "message", "\d", "x" ] uppercase => "message" split => { "message" => "," }`, "ä%d,"},
+	"prune":       {`blacklist_values => { "message" => "\d+x" }`, "%d x"},
+	"syslog_pri":  {`syslog_pri_field_name => "message"`, "%d"},
+	"translate":   {`source => "message" exact => false dictionary => { "1" => "one" }`, "%d"},
+	"urldecode":   {``, "%%2%d"},
+	"useragent":   {`source => "message"`, "Chrome/%d "},
+	"uuid":        {`target => "id"`, "%d"},
+}
+
+// Ten times the input may cost about ten times the memory and the steps.
 func TestFiltersGrowLinearly(t *testing.T) {
 	database := filepath.Join(t.TempDir(), "city.mmdb")
 	writeFile(t, database, cityDatabase("Here"))
-	inputs := map[string]struct{ options, part string }{
-		"geoip":       {`source => "message" target => "at"`, "%d:"},
-		"cidr":        {`address => "%{message}" network => "10.0.0.0/8"`, "%d."},
-		"csv":         {``, `"a""%d",`},
-		"date":        {`match => [ "message", "ISO8601" ]`, "%d"},
-		"de_dot":      {`nested => true recursive => true`, `"a.%[1]d.b":{"c.%[1]d":1},`},
-		"dissect":     {`mapping => { "message" => "%{a} %{+a} %{b}" }`, "%d "},
-		"drop":        {``, "%d"},
-		"fingerprint": {`concatenate_all_fields => true`, "%d"},
-		"grok":        {`match => { "message" => "%{COMBINEDAPACHELOG}" }`, `%d - "`},
-		"json":        {`source => "message" target => "a"`, `{"a":[%d]} `},
-		"kv":          {``, `k%d="a b" `},
-		"mutate":      {`gsub => [ "message", "\d", "x" ] uppercase => "message" split => { "message" => "," }`, "ä%d,"},
-		"prune":       {`blacklist_values => { "message" => "\d+x" }`, "%d x"},
-		"syslog_pri":  {`syslog_pri_field_name => "message"`, "%d"},
-		"translate":   {`source => "message" exact => false dictionary => { "1" => "one" }`, "%d"},
-		"urldecode":   {``, "%%2%d"},
-		"useragent":   {`source => "message"`, "Chrome/%d "},
-		"uuid":        {`target => "id"`, "%d"},
-	}
 	grows := func(name, filter string, s Settings, text func(n int) string) {
 		p := mustCompile(t, "filter { "+filter+" }", s)
 		defer p.Close()
@@ -112,9 +114,9 @@ func TestFiltersGrowLinearly(t *testing.T) {
 			t.Errorf("%s: from %d to %d bytes, and from %d to %d steps", name, charged[0], charged[2], charged[1], charged[3])
 		}
 	}
-	members := func(n int) string { return "{" + numbered(n, inputs["de_dot"].part) + `"z":1}` }
+	members := func(n int) string { return "{" + numbered(n, filterInputs["de_dot"].part) + `"z":1}` }
 	for _, f := range filters {
-		in, has := inputs[f.name]
+		in, has := filterInputs[f.name]
 		text := func(n int) string { return strings.Repeat(numbered(9, in.part), n/10) }
 		if f == &deDotFilter { // it reads the names of fields
 			text = members

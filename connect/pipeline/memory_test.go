@@ -148,3 +148,74 @@ func TestKeysWithinATextMatchAsAlternativesDo(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatAFilterKeepsIsCharged(t *testing.T) {
+	limitPipelines(t, 1<<30)
+	database := filepath.Join(t.TempDir(), "city.mmdb")
+	writeFile(t, database, cityDatabase("Here"))
+	for _, f := range filters {
+		const copies = 50
+		text := strings.Repeat(f.name+" { "+filterInputs[f.name].options+" }\n", copies)
+		tree, err := Parse("", "filter {"+text+"}")
+		if err != nil {
+			t.Fatal(err)
+		}
+		settings := Settings{GeoIPDatabase: database}
+		Check(tree, settings) // loads what all pipelines share
+		before := liveBytes()
+		p, err := Compile(tree, settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if kept := int64(liveBytes() - before); kept > p.compiled.used*3/2+int64(16*len(text)) {
+			t.Errorf("%s keeps %d bytes, and %d are charged", f.name, kept/copies, p.compiled.used/copies)
+		}
+		p.Close()
+	}
+}
+
+func TestCompilingEndsAtTheLimit(t *testing.T) {
+	limitPipelines(t, 1<<20)
+	tree, err := Parse("", "filter {"+numbered(1000, `grok { match => { "message" => "%%{COMBINEDAPACHELOG} %d" } }`)+"}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, problems := compile(tree, Settings{})
+	if len(p.steps) > 20 || len(problems) != 1 || !strings.Contains(problems[0].Message, "raise --memory") {
+		t.Errorf("%d filters are compiled, with the problems %.300v", len(p.steps), problems)
+	}
+}
+
+func TestAGeoIPDatabaseCountsOnceForAllTasks(t *testing.T) {
+	database, path := cityDatabase("Here"), filepath.Join(t.TempDir(), "city.mmdb")
+	writeFile(t, path, database)
+	settings := map[string]string{"pipeline": `filter { geoip { source => "ip" target => "at" } }`, "geoip.database": path}
+	open := func() (connect.Transform, error) {
+		c, err := Transform.Config.Parse(settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := Transform.Config.Review(settings); len(found) > 0 {
+			t.Fatal(found)
+		}
+		return Transform.New(c)
+	}
+	pool := limitPipelines(t, 1<<20)
+	pool.TryAcquire(1<<20 - 1)
+	if _, err := open(); !errors.Is(err, connect.ErrRetriable) || !strings.Contains(err.Error(), "city.mmdb") {
+		t.Errorf("while other tasks have the memory: %v", err)
+	}
+	pool.Release(1<<20 - 1)
+	first, _ := open()
+	second, _ := open()
+	if want := int64(len(database)) + 2*first.(*transform).compiled.used; pool.Used() != want {
+		t.Errorf("two tasks have %d bytes, want %d", pool.Used(), want)
+	}
+	if err := errors.Join(first.(io.Closer).Close(), second.(io.Closer).Close()); err != nil || pool.Used() != 0 {
+		t.Errorf("%d bytes are not returned: %v", pool.Used(), err)
+	}
+	writeFile(t, path, strings.Repeat("\x00", 1<<20)+database)
+	if found := Transform.Config.Review(settings); len(found) != 1 || !strings.Contains(found[0].Message, "raise --memory") {
+		t.Errorf("a database beyond the limit: %v", found)
+	}
+}

@@ -45,6 +45,8 @@ func In(within []string) connect.TransformClass {
 		p, err := fromConfig(c, within, false)
 		if err == nil {
 			p.release()
+		} else if errors.Is(err, connect.ErrRetriable) { // other tasks have the memory now
+			return nil
 		}
 		return err
 	}))
