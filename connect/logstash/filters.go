@@ -18,7 +18,7 @@ const maxDictionary = 64 << 10
 // filters checks the filters, and copies what they read from files into the text, so that workers need no files.
 func (m *mover) filters() {
 	for _, f := range m.files {
-		m.report(m.missingPatterns(f, pipeline.Check(f.only("filter"), m.settingsOf(f))))
+		m.report(refuseDetectedHeaders(m.missingPatterns(f, pipeline.Check(f.only("filter"), m.settingsOf(f)))))
 		for _, plugin := range f.Plugins("filter") {
 			switch {
 			case plugin.Name == "grok" && plugin.Get("patterns_dir") != nil:
@@ -30,6 +30,17 @@ func (m *mover) filters() {
 			}
 		}
 	}
+}
+
+// refuseDetectedHeaders makes a refusal of the warning about autodetect_column_names. The moved rows go through several partitions
+// and tasks, so most would get wrong names.
+func refuseDetectedHeaders(problems []pipeline.Problem) []pipeline.Problem {
+	for i, p := range problems {
+		if p.Plugin == "csv" && strings.Contains(p.Message, "first row for the header") {
+			problems[i].Refused, problems[i].Message = true, "autodetect_column_names is not supported. "+p.Message
+		}
+	}
+	return problems
 }
 
 // missingPatterns replaces the problems of undefined patterns with their cause, if that is a patterns_dir without files.
