@@ -49,6 +49,8 @@ func (t *input) Poll(ctx context.Context) (records []connect.SourceRecord, err e
 		if !add(text, more) {
 			return nil, io.EOF
 		}
+	case <-time.After(time.Second): // the worker reports a Poll that lasts
+		return nil, nil
 	case <-ctx.Done():
 		return nil, nil
 	}

@@ -29,6 +29,7 @@ var Source = connect.Source{
 		return openSource(c, t, nil)
 	}, CheckOffsets: checkOffsets,
 	ExactlyOnce: func(c connect.Config) bool { return sourceFile.Get(c) != "" },
+	NeverWaits:  true,
 }
 
 var (

@@ -23,7 +23,7 @@ func In(directories []string) connect.Source {
 		Config: slices.Concat(connect.ConfigDef{paths, exclude, start, ignoreOlder, sincedbPaths, scanInterval, lastLine},
 			lines.EventKeys, lines.TextKeys),
 		Validate: func(_ context.Context, c connect.Config) []connect.KeyError { return validate(c, within) },
-		Plan:     lines.Plan,
+		Plan:     lines.Plan, NeverWaits: true,
 		Open: func(_ context.Context, c connect.Config, t *connect.SourceContext) (connect.SourceTask, error) {
 			return open(c, t, within)
 		},

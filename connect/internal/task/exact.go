@@ -97,7 +97,7 @@ func (s *Source) RunExact(ctx context.Context, control *Control, x *Exact) error
 		}
 	}
 	r.group.Wait()
-	return err
+	return s.withRemedy(err)
 }
 
 // exactHost notes where the connector wants its transactions to end.
@@ -207,18 +207,14 @@ func (r *source) transact(control *Control, x *Exact, h *exactHost) (err error) 
 }
 
 // pollUntil polls, at most until the transaction has to end.
-func (r *source) pollUntil(x *Exact, t *transaction) (records []connect.SourceRecord, err error) {
+func (r *source) pollUntil(x *Exact, t *transaction) ([]connect.SourceRecord, error) {
 	ctx := r.ctx
 	if t.open && x.Interval > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, t.began.Add(x.Interval))
 		defer cancel()
 	}
-	err = guard(func() (err error) {
-		records, err = r.task.Poll(ctx)
-		return err
-	})
-	return records, err
+	return r.callPoll(ctx)
 }
 
 func (r *source) begin(x *Exact, t *transaction) error {
@@ -298,7 +294,7 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 		return fmt.Errorf("writing the records of a transaction: %w", err)
 	}
 	if f := t.failed.Load(); f != nil {
-		return fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
+		return writeErrorOf(f)
 	}
 	failed := make(chan error, len(t.at)+1)
 	for p, at := range t.at {
@@ -338,12 +334,12 @@ func (r *source) commitTransaction(ctx context.Context, x *Exact, t *transaction
 	t.sent, t.done = nil, nil
 	clear(t.at)
 	if r.deliverer != nil && len(done) > 0 {
-		if err := r.stubborn(ctx, "Delivered", func() error { return r.deliverer.Delivered(ctx, done) }); err != nil {
+		if err := r.inform(ctx, "Delivered", func() error { return r.deliverer.Delivered(ctx, done) }); err != nil {
 			return err
 		}
 	}
 	if r.committer != nil && len(at) > 0 {
-		return r.stubborn(ctx, "Committed", func() error { return r.committer.Committed(ctx, at) })
+		return r.inform(ctx, "Committed", func() error { return r.committer.Committed(ctx, at) })
 	}
 	return nil
 }

@@ -30,6 +30,8 @@ const (
 	ackOverdue = 10 * time.Second
 	// storeOverdue is how long an attempt to store offsets may take.
 	storeOverdue = 30 * time.Second
+	// hungCall is how long a call to a source may take. A query may sort a large table before its first row.
+	hungCall = 2 * time.Minute
 )
 
 // Stall is a series of failures of one operation. As a hook of a client, it has the failures to connect and to log in.
@@ -118,6 +120,7 @@ type Health struct {
 	overdue     atomic.Int64 // when offsets that are not stored become an obstacle, in Unix milliseconds; 0: none wait
 	sent, acked atomic.Int64 // records for Kafka
 	putting     atomic.Int64 // when the Put under way began, in Unix milliseconds; 0: none is
+	calling     atomic.Int64 // the same for a call to a source that has no reason to wait
 
 	mu       sync.Mutex
 	seen     int64     // acked, at the last look
@@ -158,6 +161,9 @@ func (h *Health) Obstacle(now time.Time) (o Obstacle) {
 	}
 	if began := h.putting.Load(); began != 0 && now.Sub(time.UnixMilli(began)) >= hungPut {
 		meet(time.UnixMilli(began), errors.New("the connector takes no more records"), "the connector to take more records")
+	}
+	if began := h.calling.Load(); began != 0 && now.Sub(time.UnixMilli(began)) >= hungCall {
+		meet(time.UnixMilli(began), Wait("the connector to return from a call; look for a lock or a slow query in the other system"), "")
 	}
 	since, err := h.unacknowledged(now)
 	meet(since, err, "the brokers to acknowledge its records")

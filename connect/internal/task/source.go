@@ -66,6 +66,7 @@ type source struct {
 
 	commits sync.Mutex // one commit at a time
 	topics  map[string]bool
+	largest map[string]int32 // by topic: see sendAlone
 }
 
 // inFlight is a record on its way. The producer's promise gets a pointer to its first field.
@@ -93,13 +94,20 @@ func (r *source) flightsOf(records []connect.SourceRecord) []inFlight {
 }
 
 // shed drops the bytes of a record that is written or left out. It shares an allocation with all of its Poll, which may have grown much.
-func (f *inFlight) shed() { f.Key, f.Value, f.Headers = nil, nil, nil }
+// The key of a record that is too large stays for its error.
+func (f *inFlight) shed() {
+	f.Value, f.Headers = nil, nil
+	if f.err == nil || !tooLarge(f.err) {
+		f.Key = nil
+	}
+}
 
 // Run runs the task until ctx ends, or it fails.
 func (s *Source) Run(ctx context.Context, control *Control) error {
 	r := &source{
 		Source: s, host: newHost(ctx, &s.Spec), wake: make(chan struct{}, 1), parts: map[string]*connect.Partition{},
 		progress: map[*connect.Partition]*track.Positions[connect.Fields]{}, topics: map[string]bool{},
+		largest: map[string]int32{},
 	}
 	defer r.cancel(nil)
 	sending, abandon := context.WithCancel(context.WithoutCancel(ctx))
@@ -121,7 +129,7 @@ func (s *Source) Run(ctx context.Context, control *Control) error {
 	} else if ctx.Err() != nil {
 		err = nil
 	}
-	return r.end(ctx, err)
+	return s.withRemedy(r.end(ctx, err))
 }
 
 // end lets what is in flight arrive, stores the positions and closes the task.
@@ -240,7 +248,7 @@ func (r *source) rest(d time.Duration) {
 }
 
 // poll asks the task for records. A task that wants to know what was delivered is interrupted to be told.
-func (r *source) poll() (records []connect.SourceRecord, err error) {
+func (r *source) poll() ([]connect.SourceRecord, error) {
 	ctx := r.ctx
 	if r.deliverer != nil || r.committer != nil {
 		var cancel context.CancelFunc
@@ -256,6 +264,15 @@ func (r *source) poll() (records []connect.SourceRecord, err error) {
 				r.signal()
 			}
 		}()
+	}
+	return r.callPoll(ctx)
+}
+
+// callPoll notes the call in the task's health, unless it may last because the source has no records.
+func (r *source) callPoll(ctx context.Context) (records []connect.SourceRecord, err error) {
+	if r.Class.NeverWaits {
+		r.Health.calling.Store(time.Now().UnixMilli())
+		defer r.Health.calling.Store(0)
 	}
 	err = guard(func() (err error) {
 		records, err = r.task.Poll(ctx)
@@ -295,6 +312,12 @@ func (r *source) produce(records []connect.SourceRecord) error {
 			}
 			keep = false
 		}
+		if keep && r.isLargest(f) {
+			if err := r.sendAlone(f, rec); err != nil {
+				return err
+			}
+			continue
+		}
 		r.add(f, rec)
 		if !keep {
 			f.drop = true
@@ -316,7 +339,7 @@ func fieldsOf(p *connect.Partition) string {
 
 // add notes a record before it is sent.
 func (r *source) add(f *inFlight, rec *connect.SourceRecord) {
-	f.size = int32(len(f.Record.Key)+len(f.Record.Value)) + 100
+	f.size = sizeOf(&f.Record)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bytes += int64(f.size)
@@ -332,8 +355,9 @@ func (r *source) add(f *inFlight, rec *connect.SourceRecord) {
 // acknowledged is the promise of the producer.
 func (r *source) acknowledged(rec *kgo.Record, err error) {
 	f := (*inFlight)(unsafe.Pointer(rec)) // rec is its first field
+	f.err = err
 	f.shed()
-	if f.err = err; !f.drop {
+	if !f.drop {
 		r.Health.acked.Add(1)
 	}
 	// Only a fault of the record itself may be tolerated: with any other error, all records would be left out.
@@ -364,7 +388,7 @@ func (r *source) settle() {
 			if r.err != nil || !f.fatal && r.sending.Err() != nil {
 				continue // its position stays
 			}
-			err := fmt.Errorf("writing to topic %s: %w", f.Record.Topic, f.err)
+			err := error(writeErrorOf(f))
 			if live.Refused(err) {
 				err = r.tolerated(&stageError{stageProduce, "the producer", err}, func() []any { return []any{"topic", f.Record.Topic} })
 			} else {
@@ -416,7 +440,7 @@ func (r *source) tell(ctx context.Context) error {
 		}
 		r.mu.Unlock()
 		if len(done) > 0 {
-			if err := r.stubborn(ctx, "Delivered", func() error { return r.deliverer.Delivered(ctx, done) }); err != nil && ctx.Err() == nil {
+			if err := r.inform(ctx, "Delivered", func() error { return r.deliverer.Delivered(ctx, done) }); err != nil && ctx.Err() == nil {
 				return fmt.Errorf("the task was told what is delivered: %w", err)
 			}
 		}
@@ -427,10 +451,17 @@ func (r *source) tell(ctx context.Context) error {
 		r.committed = nil
 		r.mu.Unlock()
 		if len(at) > 0 {
-			if err := r.stubborn(ctx, "Committed", func() error { return r.committer.Committed(ctx, at) }); err != nil && ctx.Err() == nil {
+			if err := r.inform(ctx, "Committed", func() error { return r.committer.Committed(ctx, at) }); err != nil && ctx.Err() == nil {
 				return fmt.Errorf("the task was told what is committed: %w", err)
 			}
 		}
 	}
 	return nil
+}
+
+// inform calls Delivered or Committed. Neither has a reason to wait, so the task's health shows a call that lasts.
+func (r *source) inform(ctx context.Context, what string, call func() error) error {
+	r.Health.calling.Store(time.Now().UnixMilli())
+	defer r.Health.calling.Store(0)
+	return r.stubborn(ctx, what, call)
 }
