@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -94,6 +95,8 @@ type registered[T any] struct {
 
 	ids   memo.Memo[registeredKey, int]
 	known memo.Memo[int, T]
+
+	counted sync.Once // in schemaKeepers
 }
 
 type registeredKey struct {
@@ -103,6 +106,9 @@ type registeredKey struct {
 
 func newRegistered[T any](c connect.Config, use connect.Use, parse func(format.Parsed) (T, error)) (*registered[T], error) {
 	schemas, err := serde.Dial(c.Map())
+	if err == nil {
+		chargeAnswers(schemas)
+	}
 	return &registered[T]{schemas: schemas, use: use, parse: parse}, err
 }
 
@@ -138,7 +144,7 @@ func (r *registered[T]) written(data []byte) (made T, rest []byte, err error) {
 		if made, err = r.parse(parsed); err != nil {
 			return made, fmt.Errorf("schema %d: %w", id, err)
 		}
-		weigh := func(s *connect.Schema) { r.known.Weigh(id, int64(weight.OfSchema(s)), cacheBytes) }
+		weigh := func(s *connect.Schema) { r.known.Weigh(id, int64(weight.OfSchema(s)), r.cacheShare()) }
 		switch made := any(made).(type) {
 		case *connect.Schema:
 			weigh(made)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 )
 
 var (
@@ -32,7 +32,7 @@ var Predicates = []connect.PredicateClass{
 	{
 		Class: javaPackage + "predicates.TopicNameMatches", Version: version, Doc: "True for a record of a topic whose whole name matches.", Config: connect.ConfigDef{topicPattern},
 		New: func(c connect.Config) (connect.Predicate, error) {
-			p, err := javaregex.Parse(topicPattern.Get(c))
+			p, err := expression.Parse(topicPattern.Get(c))
 			if err != nil {
 				return nil, err
 			}

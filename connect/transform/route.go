@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/connect/internal/javadate"
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
@@ -54,7 +55,7 @@ var (
 )
 
 func checkRegex(text string) error {
-	_, err := javaregex.Parse(text)
+	_, err := expression.Parse(text)
 	return err
 }
 
@@ -65,7 +66,7 @@ type renamer struct {
 }
 
 func newRenamer(regex, replacement string) (r renamer, err error) {
-	if r.from, err = javaregex.Parse(regex); err == nil {
+	if r.from, err = expression.Parse(regex); err == nil {
 		r.to, err = r.from.Substitution(replacement)
 	}
 	return r, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -13,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
 // kind says what a client is for: the prefix of its properties.
@@ -43,10 +44,13 @@ type sharedProducer struct {
 	users int
 }
 
+// fetchBytes is the default of fetch.max.bytes, unless a task's share of the worker's memory is less.
+const fetchBytes = 16 << 20
+
 // Kafka Connect's defaults for the clients of tasks. A record waits for its cluster as long as it takes.
 var (
 	producerDefaults = client.Properties{"delivery.timeout.ms": "2147483647", "buffer.memory": "67108864", "max.request.size": "1073741824"}
-	consumerDefaults = client.Properties{"auto.offset.reset": "earliest", "fetch.max.bytes": "16777216", "allow.auto.create.topics": "false"}
+	consumerDefaults = client.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false"}
 )
 
 // options returns the options of a client: the worker's properties, and what a connector has under override. The connector may be older than
@@ -61,6 +65,9 @@ func (c *clients) options(k kind, override map[string]string, clientID string, m
 	delete(props, "interceptor.classes") // the check of a new connector refuses it
 	if props["client.id"] == "" {
 		props["client.id"] = clientID
+	}
+	if k == consumer && props["fetch.max.bytes"] == "" {
+		props["fetch.max.bytes"] = strconv.FormatInt(min(c.w.share(), fetchBytes), 10)
 	}
 	var all []kgo.Opt
 	for _, translate := range slices.Concat([]translation{c.w.config.Client}, map[kind][]translation{producer: {writer}, consumer: {reader}}[k], more) {
@@ -192,7 +199,7 @@ func (c *clients) consumer(connector string, n int, props map[string]string) fun
 
 // byPattern returns a consumer of the topics that match topics.regex.
 func (c *clients) byPattern(connector, regex string, opts []kgo.Opt) (*kgo.Client, error) {
-	pattern, err := javaregex.Parse(regex)
+	pattern, err := expression.Parse(regex)
 	if err != nil {
 		return nil, permanent{err}
 	}

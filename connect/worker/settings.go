@@ -30,7 +30,7 @@ var (
 	keyTopicCreation    = connect.Optional("topic.creation.enable", true, "Whether topic.creation.* of a source makes topics.")
 	keyTopicTracking    = connect.Optional("topic.tracking.enable", true, "Whether workers note which topics a connector uses.")
 	keyTopicReset       = connect.Optional("topic.tracking.allow.reset", true, "Whether that may be reset.")
-	keyMemory           = connect.Optional("memory.budget.bytes", int64(256<<20), "Memory for records in flight, shared by all tasks.", connect.AtLeast(1<<20))
+	keyMemory           = connect.Optional("memory.budget.bytes", int64(256<<20), "Memory for records in flight, shared by all tasks, and the most that one may reserve.", connect.AtLeast(1<<20))
 	keyConfigTopic      = connect.Optional("config.storage.topic", "", "The topic for the configurations of connectors.")
 	keyConfigReplicas   = connect.Optional[int16]("config.storage.replication.factor", 3, "Its replication factor.")
 	keyOffsetTopic      = connect.Optional("offset.storage.topic", "", "The topic for the positions of sources.")

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -206,7 +207,7 @@ func creationRules(props map[string]string) ([]creation, error) {
 			case "include", "exclude":
 				for text := range strings.SplitSeq(value, ",") {
 					var p *javaregex.Expression
-					if p, err = javaregex.Parse(strings.TrimSpace(text)); err != nil {
+					if p, err = expression.Parse(strings.TrimSpace(text)); err != nil {
 						break
 					}
 					if key == "include" {

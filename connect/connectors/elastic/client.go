@@ -31,6 +31,7 @@ type client struct {
 	user, pass string
 	apiKey     string // encoded
 	compress   bool
+	task       *connect.TaskContext // reserves the answers; nil outside a task
 }
 
 func newClient(c connect.Config) (*client, error) {
@@ -136,7 +137,7 @@ func (c *client) do(ctx context.Context, method, path string, body []byte, out a
 	if out == nil {
 		return nil
 	}
-	return json.NewDecoder(answer.Body).Decode(out)
+	return c.decode(ctx, answer.Body, out)
 }
 
 func newStatusError(status int, text []byte) *statusError {

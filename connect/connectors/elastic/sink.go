@@ -46,6 +46,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 	if err != nil {
 		return nil, err
 	}
+	client.task = &t.TaskContext
 	s := &sink{
 		SinkContext: t, builder: newBuilder(c), client: client, watch: unavailable.NewWatch(c, t),
 		documents: batchSize.Get(c), allowed: inFlight.Get(c), senders: inFlight.Get(c), retries: retries.Get(c), bytes: bulkBytes.Get(c),

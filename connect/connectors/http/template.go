@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
@@ -101,7 +102,7 @@ func newRewrites(c connect.Config, patterns string) (all []rewrite, err error) {
 	}
 	for i := range from {
 		w := rewrite{replacement: to[i]}
-		if w.pattern, err = javaregex.Parse(from[i]); err != nil {
+		if w.pattern, err = expression.Parse(from[i]); err != nil {
 			return nil, fmt.Errorf("regex.patterns: %w", err)
 		}
 		if w.fixed, err = w.substitution("", ""); err != nil {

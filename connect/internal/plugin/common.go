@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 )
 
 // The keys that every connector has. Names, types, defaults and groups are Kafka's; consoles show them in this order.
@@ -117,6 +117,6 @@ func foldValid(words ...string) connect.Option {
 }
 
 func checkRegex(text string) error {
-	_, err := javaregex.Parse(text)
+	_, err := expression.Parse(text)
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 )
 
 // Infos is the outcome of a validation, in the JSON of Kafka's REST API.
@@ -366,7 +366,7 @@ func (v *validation) sink(rules Rules) {
 		both("Must configure one of topics or topics.regex")
 	case dead == "":
 	case regex != "":
-		p, err := javaregex.Parse(regex)
+		p, err := expression.Parse(regex)
 		if err != nil {
 			break // the check of the key reports it
 		}
