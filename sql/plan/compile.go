@@ -21,13 +21,13 @@ func (e Eval) Holds(row []Value) (bool, error) {
 }
 
 // uses says what an expression reads. One that reads nothing is a constant.
-type uses uint8
+type uses uint32
 
 const (
-	usesLeft     uses = 1 << iota // the first source
-	usesRight                     // the second
-	usesRecords                   // more than the number of the partition
+	usesRecords  uses = 1 << iota // more than the number of the partition
 	usesElements                  // of an unnest
+	usesOuter                     // a column of the select around a subquery
+	usesSource                    // the first source; each further one has the next bit
 )
 
 // node is a compiled expression.
@@ -42,6 +42,9 @@ func constant(v Value) node {
 	return node{eval: func([]Value) (Value, error) { return v, nil }, constant: v}
 }
 
+// varying is an operand that keeps an expression from being computed as a constant.
+var varying = node{eval: constant(integer(0)).eval, uses: usesRecords}
+
 func slot(i int, u uses, number numberType) node {
 	return node{eval: func(row []Value) (Value, error) { return row[i], nil }, uses: u, number: number}
 }
@@ -53,6 +56,8 @@ type scope struct {
 	grouped bool          // rows are groups: their keys, then their aggregates
 	aliases []syntax.Item // that a name may stand for
 	opened  *syntax.Expr  // the expression to which a subscript applies
+
+	takesWindows bool // window functions are allowed
 }
 
 func (s scope) compile(e *syntax.Expr) node {
@@ -71,8 +76,11 @@ func (s scope) compile(e *syntax.Expr) node {
 		}
 		return slot(c.slot, u, c.numberType())
 	}
+	if s.isOuter(e) {
+		return s.parameter(e)
+	}
 	if e.Kind == syntax.Name { // of using, in a full join
-		e = s.ofBoth(syntax.Call, "coalesce", e)
+		e = s.merged(e, len(s.Sources))
 	}
 	return typeAs(e, s.computed(e))
 }
@@ -106,6 +114,10 @@ func (s scope) computed(e *syntax.Expr) node {
 		return s.cast(e)
 	case syntax.Case:
 		return s.cases(e)
+	case syntax.Subquery:
+		return s.nested(e)
+	case syntax.List:
+		s.fail(e, "a list in parentheses stands only in count(distinct (a, b)); compare its columns one by one, in a subquery with exists")
 	}
 	s.fail(e, "* stands only in select and in count(*)")
 	return node{}
@@ -134,7 +146,7 @@ func Condition(e *syntax.Expr) bool {
 	case "+", "-", "*", "/", "%", "^", "||", "[]", "->>":
 		return false
 	}
-	return e.Kind == syntax.Operator
+	return e.Kind == syntax.Operator || e.Kind == syntax.Subquery && e.Text != ""
 }
 
 // combine makes the node of an expression that is computed from others. Of constants it makes a constant.

@@ -8,12 +8,27 @@ import (
 	"github.com/millrace-io/millrace/sql/syntax"
 )
 
+// from compiles the sources and their joins. Each on sees only the sources up to its own.
+func (r *resolver) from(s *syntax.Select) {
+	if s.Union != nil {
+		r.addUnion(s)
+	}
+	joins := s.Joins()
+	for side, t := range s.From {
+		r.addSource(side, t)
+		if side > 0 {
+			r.addJoin(joins[side-1])
+		}
+	}
+}
+
 func (r *resolver) addSource(side int, t syntax.Table) {
-	s := &Source{Topic: t.Topic, Latest: t.Latest, Bounds: unbounded(), side: side, uses: usesLeft << side}
+	s := &Source{Topic: t.Topic, Latest: t.Latest, Bounds: unbounded(), side: side, uses: usesSource << side}
 	s.alias = cmp.Or(t.Alias, t.Topic[strings.LastIndexByte(t.Topic, '.')+1:])
 	if t.Select != nil {
 		s.alias = cmp.Or(t.Alias, "subquery")
 		s.Topic, s.Inner = s.alias, r.resolve(t.Select)
+		s.numbers = s.Inner.numbers
 	}
 	if partOf(name{text: s.alias}) != partField { // a topic called key or value
 		if s.alias += "_"; t.Alias != "" {
@@ -24,6 +39,38 @@ func (r *resolver) addSource(side int, t syntax.Table) {
 		r.fail(&syntax.Expr{At: t.At}, "both topics are called %s; give one of them another name with as", s.alias)
 	}
 	r.Sources = append(r.Sources, s)
+}
+
+// addUnion makes one source of the selects of a union. The first one names the columns.
+func (r *resolver) addUnion(tree *syntax.Select) {
+	s := &Source{Topic: "union", alias: "union", Bounds: unbounded(), uses: usesSource}
+	for _, part := range tree.Union {
+		p, at := r.resolve(part), part.Items[0].Expr
+		if s.Inner == nil {
+			s.Inner, s.numbers = p, slices.Clone(p.numbers)
+		}
+		first := s.Inner.Columns
+		if (p.sampled || s.Inner.sampled) && !slices.EqualFunc(p.Columns, first, strings.EqualFold) {
+			r.fail(at, "a union pairs columns by their order, and * gives %.100s beside %.100s; name the columns",
+				strings.Join(first, ", "), strings.Join(p.Columns, ", "))
+		}
+		if len(p.Columns) != len(first) {
+			r.fail(at, "the first select of the union has %d columns, and this one has %d", len(first), len(p.Columns))
+		}
+		for i, number := range p.numbers {
+			s.numbers[i] = max(s.numbers[i], number)
+		}
+		s.Union = append(s.Union, p)
+	}
+	r.Sources = append(r.Sources, s)
+}
+
+// Selects returns the plans that make the rows of a source, none for a topic.
+func (s *Source) Selects() []*Plan {
+	if s.Inner == nil || s.Union != nil {
+		return s.Union
+	}
+	return []*Plan{s.Inner}
 }
 
 // innerColumn returns the index of the column of an inner select that has a name, -1 for none.
@@ -38,6 +85,9 @@ func (s *Source) innerColumn(n name) int {
 func (s *Source) Take(row, inner []Value) {
 	for _, c := range s.columns {
 		row[c.slot] = inner[c.index]
+		if s.Union != nil && s.numbers[c.index] == typeNumeric {
+			row[c.slot] = row[c.slot].widened()
+		}
 	}
 }
 
@@ -48,52 +98,6 @@ func qualified(s *Source, at *syntax.Expr, names ...name) *syntax.Expr {
 		e = &syntax.Expr{Kind: syntax.Member, Text: n.text, Quoted: n.quoted, Args: []*syntax.Expr{e}, At: at.At, End: at.End}
 	}
 	return e
-}
-
-// ofBoth returns an operator or a call of the columns that a name is in the two sources.
-func (r *resolver) ofBoth(kind syntax.Kind, text string, e *syntax.Expr) *syntax.Expr {
-	args := []*syntax.Expr{qualified(r.Sources[0], e, nameOf(e)), qualified(r.Sources[1], e, nameOf(e))}
-	return &syntax.Expr{Kind: kind, Text: text, Args: args, At: e.At, End: e.End}
-}
-
-// on returns the condition of the join, nil if there is no join.
-func (r *resolver) on() *syntax.Expr {
-	if r.statement.Using == nil {
-		return r.statement.On
-	}
-	all := &syntax.Expr{Kind: syntax.Operator, Text: "and"}
-	for _, e := range r.statement.Using {
-		all.Args = append(all.Args, r.ofBoth(syntax.Operator, "=", e))
-	}
-	return all
-}
-
-// shared reports whether using has a name. The two sources then have one column of that name.
-func (r *resolver) shared(n name) bool {
-	return slices.ContainsFunc(r.statement.Using, func(e *syntax.Expr) bool {
-		return name{e.Text, e.Quoted && n.quoted}.fits(n.text) != fitsNot
-	})
-}
-
-func (r *resolver) join(on *syntax.Expr) {
-	in, kind := scope{resolver: r, clause: "on"}, r.statement.Join
-	r.Join = &Join{Condition: in.condition(on).eval}
-	r.Join.Outer = [2]bool{kind == syntax.Left || kind == syntax.Full, kind == syntax.Right || kind == syntax.Full}
-	for _, e := range conjuncts(on) {
-		if e.Kind != syntax.Operator || e.Text != "=" {
-			continue
-		}
-		a, b := in.compile(e.Args[0]), in.compile(e.Args[1])
-		if a.uses&usesRight != 0 {
-			a, b = b, a
-		}
-		if a.uses&^usesRecords == usesLeft && b.uses&^usesRecords == usesRight {
-			r.Join.Keys[0], r.Join.Keys[1] = append(r.Join.Keys[0], a.eval), append(r.Join.Keys[1], b.eval)
-		}
-	}
-	if len(r.Join.Keys[0]) == 0 {
-		r.fail(on, "on needs an equation between the two topics, such as %s.id = %s.key", r.Sources[0].alias, r.Sources[1].alias)
-	}
 }
 
 // Unnest makes a row of each element of an array.
@@ -112,7 +116,10 @@ func (r *resolver) addUnnest(tree syntax.Unnest) {
 	}
 	in := scope{resolver: r, clause: "unnest"}
 	array := in.strict(tree.Array, []node{in.compile(tree.Array)}, func(v []Value) (Value, error) { return asArray(v[0]) })
-	u := &Unnest{Array: array.eval, syntax: tree, source: &Source{side: 2 + len(r.Unnests), uses: usesElements}}
+	if array.uses&usesOuter != 0 && len(r.Sources) > 0 {
+		r.fail(tree.Array, "an array of the outer select cannot be joined with a table; unnest it in a subquery of its own")
+	}
+	u := &Unnest{Array: array.eval, syntax: tree, source: &Source{side: len(r.Sources) + len(r.Unnests), uses: usesElements}}
 	u.slot, r.Unnests = r.column(u.reference()).slot, append(r.Unnests, u)
 }
 

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -32,12 +33,14 @@ var comparing = map[string]struct {
 
 // timeArguments has, for each function that takes a number as milliseconds since 1970, the index of that argument.
 var timeArguments = map[string]int{"date_trunc": 1, "date_bin": 1, "extract": 1, "date_part": 1, "from_unixtime": 0,
-	"date": 0, "timezone": 1, "to_char": 0}
+	"date": 0, "timezone": 1, "to_char": 0, "age": 0}
 
 // hints has what to write in place of a function of another database.
 var hints = map[string]string{
 	"any": "any stands behind a comparison, as in 'red' = any(tags)", "all": "all stands behind a comparison, as in 0 < all(prices)",
 	"array_length": "jsonb_array_length counts the elements of an array",
+	"rollup":       "rollup stands in group by, as in group by rollup(region, city)",
+	"cube":         "group by rollup(a, b) gives subtotals, and union all adds further ones",
 }
 
 const many = math.MaxInt
@@ -70,10 +73,12 @@ var functions = sync.OnceValue(func() map[string]function {
 		"mod":   {2, 2, func(v []Value) (Value, error) { return arithmetic('%', v[0], v[1]) }, false},
 		"power": {2, 2, typed(power, asNumber), false},
 		"sqrt":  ofFloat(math.Sqrt), "exp": ofFloat(math.Exp), "ln": ofFloat(math.Log), "log": ofFloat(math.Log10),
+		"width_bucket": {4, 4, typed(widthBucket, asNumber, asNumber, asNumber, asInt), false},
 
 		"date_trunc":    {2, 3, typed(dateTrunc, asText, asTime, asText), false},
 		"date_bin":      {2, 3, typed(dateBin, asInterval, asTime), false},
 		"extract":       {2, 2, typed(datePart, asText, asAny), false},
+		"age":           {1, 2, typed(age, asTime), false},
 		"date":          {1, 1, func(v []Value) (Value, error) { return caster("date")(v[0]) }, false},
 		"timezone":      {2, 2, typed(atTimeZone, asText, asTime), false},
 		"to_char":       {2, 2, typed(toChar, asAny, asText), false},
@@ -97,6 +102,12 @@ var functions = sync.OnceValue(func() map[string]function {
 func (s scope) call(e *syntax.Expr) node {
 	f, known := functions()[e.Text]
 	switch {
+	case e.Over != nil:
+		return s.windowCall(e)
+	case e.Text == "grouping":
+		return s.grouping(e)
+	case windowFunctions[e.Text].compute != nil:
+		s.fail(e, "%s needs a window; write %[1]s(…) over (order by …)", e.Text)
 	case aggregateOf(e) != nil:
 		s.fail(e, "an aggregate is not allowed in %s", s.clause)
 	case syntax.UnnestFunction(e.Text):
@@ -104,15 +115,9 @@ func (s scope) call(e *syntax.Expr) node {
 	case hints[e.Text] != "":
 		s.fail(e, "there is no function %s; %s", e.Text, hints[e.Text])
 	case !known:
-		names := slices.AppendSeq(slices.Collect(maps.Keys(functions())), maps.Keys(aggregates()))
-		slices.Sort(names)
-		if near := config.Nearest(e.Text, slices.Values(names)); near != "" {
-			s.fail(e, "there is no function %s; did you mean %s?", e.Text, near)
-		}
-		s.fail(e, "there is no function %s", e.Text)
-	case e.Distinct || e.Filter != nil:
-		s.fail(e, "%s is not an aggregate, so it takes neither distinct nor filter", e.Text)
+		s.failUnknown(e)
 	}
+	s.refuseAggregateWords(e)
 	s.count(e, f.least, f.most)
 	args := s.all(e.Args)
 	switch e.Text {
@@ -123,6 +128,11 @@ func (s scope) call(e *syntax.Expr) node {
 		f.body = s.watching(e, sawZoneAbbreviation, func(v []Value) bool { return ambiguousZone(v[0].s) }, f.body)
 	case "date_trunc":
 		f.body = s.watching(e, sawZoneAbbreviation, func(v []Value) bool { return len(v) > 2 && ambiguousZone(v[2].s) }, f.body)
+	case "age":
+		if len(args) == 1 {
+			args = []node{constant(instant(floorTo(s.now.UnixMicro(), day))), args[0]}
+		}
+		f.body = s.takingTime(e, 1, f.body)
 	case "extract", "date_part":
 		f.body = s.watching(e, sawCarry, splitsCarried, f.body)
 	case "substring":
@@ -148,6 +158,26 @@ func (s scope) call(e *syntax.Expr) node {
 		}
 		return v, err
 	})
+}
+
+// failUnknown refuses a function that does not exist. It suggests another only for what looks like a slip of the finger: among short
+// names, any is near to some other.
+func (r *resolver) failUnknown(e *syntax.Expr) {
+	names := slices.Concat(slices.Collect(maps.Keys(functions())), slices.Collect(maps.Keys(aggregates())),
+		slices.Collect(maps.Keys(windowFunctions)))
+	slices.Sort(names)
+	near := config.Nearest(e.Text, slices.Values(names))
+	if len(e.Text) > 3 && near != "" && near[0] == e.Text[0] && config.Mistyped(e.Text, near) {
+		r.fail(e, "there is no function %s; did you mean %s?", e.Text, near)
+	}
+	r.fail(e, "there is no function %s", e.Text)
+}
+
+// refuseAggregateWords checks the call of a function that is no aggregate.
+func (r *resolver) refuseAggregateWords(e *syntax.Expr) {
+	if e.Distinct || e.Filter != nil || e.Order != nil {
+		r.fail(e, "%s is not an aggregate, so it takes neither distinct, filter nor order by", e.Text)
+	}
 }
 
 // count checks the number of arguments.
@@ -213,6 +243,30 @@ func rounder(how rounding) body {
 
 func ofFloat(f func(float64) float64) function {
 	return function{1, 1, typed(func(v []Value) (Value, error) { return finite(f(v[0].float())) }, asNumber), false}
+}
+
+// widthBucket returns in which of some equal parts of a range a number lies. They count from 1, and 0 is before the range.
+func widthBucket(v []Value) (Value, error) {
+	x, from, to, count := v[0], v[1], v[2], v[3]
+	direction := compareNumbers(to, from)
+	switch {
+	case direction == 0 || count.n <= 0 || count.n >= math.MaxInt32:
+		return Value{}, errors.New("the ends of the range must differ, and the number of buckets must be from 1 to 2147483646")
+	case compareNumbers(x, from) == -direction:
+		return integer(0), nil
+	case compareNumbers(x, to) != -direction:
+		return integer(count.n + 1), nil
+	}
+	x, errX := x.exact()
+	from, errFrom := from.exact()
+	to, errTo := to.exact()
+	if cmp.Or(errX, errFrom, errTo) != nil || max(x.Kind, from.Kind, to.Kind) == Float {
+		return Value{}, errRange
+	}
+	scale := max(x.scale, from.scale, to.scale)
+	n, width := x.digits(scale), to.digits(scale)
+	n.Mul(n.Sub(n, from.digits(scale)), count.digits(0))
+	return integer(n.Quo(n, width.Sub(width, from.digits(scale))).Int64() + 1), nil
 }
 
 func dateTrunc(v []Value) (Value, error) {

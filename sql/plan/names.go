@@ -48,14 +48,18 @@ func (r *resolver) has(s *Source, n name) bool {
 
 // reference returns the column that an expression is, if it is one.
 func (r *resolver) reference(e *syntax.Expr) (reference, bool) {
+	if r.isOuter(e) {
+		return reference{}, false
+	}
 	if e.Kind == syntax.Name {
 		if u := r.element("", nameOf(e)); u != nil {
 			return u.reference(), true
 		}
-		if r.statement.Join == syntax.Full && r.shared(nameOf(e)) { // it is the column of either source
+		owners := r.owners(e, len(r.Sources))
+		if len(owners) > 1 {
 			return reference{}, false
 		}
-		return r.named(r.owner(e), e), true
+		return r.named(owners[0], e), true
 	}
 	if e.Kind != syntax.Member {
 		return reference{}, false
@@ -84,7 +88,8 @@ func (r *resolver) named(s *Source, e *syntax.Expr) reference {
 		if i < 0 {
 			r.fail(e, "%s has no column %s; it has %.200s", s.alias, e.Text, strings.Join(s.Inner.Columns, ", "))
 		}
-		if column := s.Inner.Columns[i]; !strings.HasSuffix(r.text(e), "*") && slices.Contains(s.Inner.headings[i+1:], column) {
+		if column := s.Inner.Columns[i]; s.Union == nil && !strings.HasSuffix(r.text(e), "*") &&
+			slices.Contains(s.Inner.headings[i+1:], column) {
 			r.note(fmt.Sprintf("%s has several columns called %.40q. The name stands for the first; as gives the others names.",
 				s.alias, column))
 		}
@@ -106,31 +111,49 @@ func (r *resolver) note(text string) {
 	}
 }
 
-// owner returns the source of a name that stands alone.
-func (r *resolver) owner(e *syntax.Expr) *Source {
-	switch len(r.Sources) {
+// owners returns the source of a name that stands alone, among the first count sources. A name of using in a full join has several:
+// it is the first of their columns that is not null.
+func (r *resolver) owners(e *syntax.Expr, count int) []*Source {
+	switch count {
 	case 0:
 		r.fail(e, "there is no column %s, since the statement has no from", e.Text)
 	case 1:
-		return r.Sources[0]
+		return r.Sources[:1:1]
 	}
-	a, b := r.Sources[0], r.Sources[1]
-	if r.shared(nameOf(e)) {
-		if r.statement.Join == syntax.Right {
-			return b
+	n, last := nameOf(e), r.Sources[count-1]
+	if j := r.joins[count-2]; j.shares(n) {
+		switch j.tree.Kind {
+		case syntax.Right:
+			return []*Source{last}
+		case syntax.Full:
+			return append(r.owners(e, count-1), last)
 		}
-		return a
+		return r.owners(e, count-1)
 	}
-	switch inA, inB := r.has(a, nameOf(e)), r.has(b, nameOf(e)); {
-	case inA && !inB:
-		return a
-	case inB && !inA:
-		return b
-	case !inA:
-		r.fail(e, "the newest records of neither topic have a field %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, a.alias, b.alias)
+	earlier := slices.IndexFunc(r.Sources[:count-1], func(s *Source) bool { return r.has(s, n) })
+	inEarlier := earlier >= 0 || slices.ContainsFunc(r.joins[:count-2], func(j *joining) bool { return j.shares(n) })
+	first := r.Sources[max(0, earlier)]
+	switch inLast := r.has(last, n); {
+	case inEarlier && inLast:
+		r.fail(e, "both topics have %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, first.alias, last.alias)
+	case inLast:
+		return []*Source{last}
+	case !inEarlier:
+		r.fail(e, "the newest records of no topic have a field %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, first.alias, last.alias)
 	}
-	r.fail(e, "both topics have %s; write %s.%[1]s or %[3]s.%[1]s", e.Text, a.alias, b.alias)
-	return nil
+	return r.owners(e, count-1)
+}
+
+// merged returns an expression with qualified columns for a name that stands alone, among the first count sources.
+func (r *resolver) merged(e *syntax.Expr, count int) *syntax.Expr {
+	var columns []*syntax.Expr
+	for _, s := range r.owners(e, count) {
+		columns = append(columns, qualified(s, e, nameOf(e)))
+	}
+	if len(columns) == 1 {
+		return columns[0]
+	}
+	return &syntax.Expr{Kind: syntax.Call, Text: "coalesce", Args: columns, At: e.At, End: e.End}
 }
 
 // column gives a reference its place in the row.
@@ -162,7 +185,19 @@ func (c *column) markWritten(hides bool) {
 func (r *resolver) canonical(e *syntax.Expr) string {
 	r.charge(e, 0)
 	ref, is := r.reference(e)
-	if !is {
+	switch {
+	case is:
+	case r.isOuter(e):
+		return "^" + e.String()
+	case e.Kind == syntax.Name: // of using, in a full join
+		return r.canonical(r.merged(e, len(r.Sources)))
+	case e.Kind == syntax.Subquery:
+		text := fmt.Sprintf("$%p", r.subqueryOf(e))
+		for _, subject := range e.Args {
+			text += "(" + r.canonical(subject) + ")"
+		}
+		return text
+	default:
 		return e.Format(r.canonical)
 	}
 	if !ref.name.quoted {
@@ -182,7 +217,7 @@ func (r *resolver) expand(items []syntax.Item) (all []syntax.Item) {
 		case star.Text != "":
 			sources = []*Source{r.source(name{text: star.Text})}
 		}
-		if len(sources) == 0 || sources[0] == nil {
+		if len(sources)+len(r.statement.Unnests) == 0 || slices.Contains(sources, nil) {
 			r.fail(star, "%s names no topic of from", r.text(star))
 		}
 		if star.Text == "" {
@@ -197,28 +232,38 @@ func (r *resolver) expand(items []syntax.Item) (all []syntax.Item) {
 	return all
 }
 
-// starOfAll returns the columns of using, the other columns of the sources, and the elements of each unnest.
+// starOfAll returns the columns of the sources, and the elements of each unnest. Each join puts the columns of its using first.
 func (r *resolver) starOfAll(star *syntax.Expr) (all []syntax.Item) {
-	add := func(n name) {
-		all = append(all, syntax.Item{Expr: &syntax.Expr{Kind: syntax.Name, Text: n.text, Quoted: n.quoted, At: star.At, End: star.End}})
+	named := func(n name) *syntax.Expr {
+		return &syntax.Expr{Kind: syntax.Name, Text: n.text, Quoted: n.quoted, At: star.At, End: star.End}
 	}
-	for _, e := range r.statement.Using {
-		add(nameOf(e))
-	}
-	for _, s := range r.Sources {
-		all = append(all, slices.DeleteFunc(r.starOf(s, star), func(item syntax.Item) bool {
+	for side, s := range r.Sources {
+		all = append(all, r.starOf(s, star)...)
+		if side == 0 {
+			continue
+		}
+		j := r.joins[side-1]
+		var shared []syntax.Item
+		for _, e := range j.tree.Using {
+			shared = append(shared, syntax.Item{Expr: r.merged(named(nameOf(e)), side+1), Alias: e.Text})
+		}
+		all = append(shared, slices.DeleteFunc(all, func(item syntax.Item) bool {
+			if item.Alias != "" {
+				return j.shares(name{text: item.Alias})
+			}
 			hidden := item.Expr.Args[0].Kind == syntax.Member && partOf(nameOf(item.Expr)) != partField // value.key is not key
-			return !hidden && r.shared(nameOf(item.Expr))
+			return !hidden && j.shares(nameOf(item.Expr))
 		})...)
 	}
 	for _, u := range r.statement.Unnests {
-		add(name{u.Name, true})
+		all = append(all, syntax.Item{Expr: named(name{u.Name, true})})
 	}
 	return all
 }
 
 func (r *resolver) starOf(s *Source, star *syntax.Expr) (all []syntax.Item) {
 	add := func(names ...name) { all = append(all, syntax.Item{Expr: qualified(s, star, names...)}) }
+	r.sampled = r.sampled || s.Inner == nil || s.Inner.sampled
 	if s.Inner != nil {
 		for _, column := range s.Inner.Columns {
 			add(name{column, true})
@@ -250,6 +295,10 @@ func (r *resolver) heading(e *syntax.Expr) string {
 		return r.heading(e.Args[0])
 	case e.Kind == syntax.Operator && e.Text == "->>" && e.Args[1].Kind == syntax.String:
 		return e.Args[1].Text
+	case e.Kind == syntax.Subquery && e.Text == "":
+		return r.subqueryOf(e).Plan.Columns[0]
+	case e.Kind == syntax.Subquery && e.Text == "exists":
+		return e.Text
 	}
 	return r.text(e)
 }

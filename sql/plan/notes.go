@@ -21,6 +21,9 @@ func (p *Plan) Notes() []string {
 	for _, s := range p.Sources {
 		notes = append(notes, s.notes()...)
 	}
+	for _, s := range p.Subqueries {
+		notes = append(notes, s.Plan.Notes()...)
+	}
 	for _, w := range p.watchers {
 		notes = append(notes, w.note())
 	}
@@ -37,7 +40,10 @@ func (p *Plan) Notes() []string {
 
 func (s *Source) notes() (notes []string) {
 	if s.Inner != nil {
-		return s.Inner.Notes()
+		for _, p := range s.Selects() {
+			notes = append(notes, p.Notes()...)
+		}
+		return notes
 	}
 	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	for _, c := range s.columns {

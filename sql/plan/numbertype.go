@@ -20,7 +20,7 @@ func (c *column) numberType() numberType {
 	case c.part == partOffset:
 		return typeBigint
 	case c.source.Inner != nil:
-		return c.source.Inner.numbers[c.index]
+		return c.source.numbers[c.index]
 	}
 	return typeNumeric
 }
@@ -38,8 +38,8 @@ func typeAs(e *syntax.Expr, n node) node {
 		}
 	case syntax.Cast, syntax.Call:
 		switch e.Text {
-		case "abs", "mod", "min", "max", "percentile_disc":
-		case "coalesce", "ifnull", "nullif", "greatest", "least":
+		case "abs", "mod", "min", "max", "percentile_disc", "mode", "first_value", "last_value", "nth_value":
+		case "coalesce", "ifnull", "nullif", "greatest", "least", "lag", "lead":
 			return n.widened()
 		case "sum":
 			n.number = min(n.number+1, typeNumeric)
@@ -47,10 +47,10 @@ func typeAs(e *syntax.Expr, n node) node {
 		case "sign":
 			n.number = typeNumeric
 			return n.widened()
-		case "count", "bigint", "int8":
+		case "count", "bigint", "int8", "row_number", "rank", "dense_rank":
 			n.number = typeBigint
 		case "int", "integer", "smallint", "int2", "int4", "date", "length", "char_length", "len", "octet_length", "strpos",
-			"jsonb_array_length", "json_array_length", "cardinality":
+			"jsonb_array_length", "json_array_length", "cardinality", "ntile", "width_bucket", "grouping":
 			n.number = typeInt
 		default:
 			n.number = typeNumeric

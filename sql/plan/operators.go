@@ -42,6 +42,10 @@ func (s scope) operator(e *syntax.Expr) node {
 		return s.apply(e, args, false, distinct(s.comparer(e, forEquality).against(args[1])))
 	case "like", "ilike", "~", "~*", "!~", "!~*":
 		return s.match(e, args)
+	case "@>":
+		return s.strict(e, args, func(v []Value) (Value, error) { return contains(s.Account, v[0], v[1]) })
+	case "<@":
+		return s.strict(e, args, func(v []Value) (Value, error) { return contains(s.Account, v[1], v[0]) })
 	case "||":
 		return s.strict(e, args, concatenate)
 	case "^":
@@ -145,34 +149,41 @@ func (s scope) membership(e *syntax.Expr, args []node) node {
 
 // quantified compares a value with any or all elements of an array. The result of one comparison is decisive: true for any, false for all.
 func (s scope) quantified(e *syntax.Expr, op string, decisive bool, args []node) node {
-	var subject, element Value
-	held := args[0]
-	if held.uses != 0 {
-		held.eval = func([]Value) (Value, error) { return subject, nil }
-	}
-	test := s.comparison(e, op, held, node{eval: func([]Value) (Value, error) { return element, nil }, uses: usesRecords}).eval
+	test := s.pairTest(e, op, args[0])
 	return s.apply(e, args, false, func(v []Value) (Value, error) {
 		if v[1].Kind == Null {
 			return Value{}, nil
 		}
 		array, err := asArray(v[1])
 		result := boolean(!decisive)
-		subject = v[0]
 		array.elements(func(_ int64, json string) {
 			if err != nil || result == boolean(decisive) {
 				return
 			}
 			var holds Value
-			element = fromJSON(json)
-			if holds, err = test(nil); holds != boolean(!decisive) {
+			if holds, err = test(v[0], fromJSON(json)); holds != boolean(!decisive) {
 				result = holds
 			}
 		})
-		if subject, element = (Value{}), (Value{}); err != nil {
+		if err != nil {
 			return Value{}, cause(err)
 		}
 		return result, nil
 	})
+}
+
+// pairTest compiles a comparison of two values that the caller has. The first is that of the node left.
+func (s scope) pairTest(e *syntax.Expr, op string, left node) func(a, b Value) (Value, error) {
+	pair := make([]Value, 2)
+	if left.uses != 0 {
+		left = slot(0, usesRecords, left.number)
+	}
+	test := s.comparison(e, op, left, slot(1, usesRecords, typeInt)).eval
+	return func(a, b Value) (Value, error) {
+		defer clear(pair)
+		pair[0], pair[1] = a, b
+		return test(pair)
+	}
 }
 
 // valueSet has the constants of an in: texts, or exact numbers.
@@ -248,6 +259,9 @@ func (s scope) subscript(e *syntax.Expr) node {
 	s.opened = e.Args[0]
 	args := s.all(e.Args)
 	p := s.path(e)
+	if of := e.Args[0]; of.Kind == syntax.Call && of.Text == "array_agg" && args[1].constant.n > 0 {
+		s.note(fmt.Sprintf("%.80s: the first element is [0], while PostgreSQL's array_agg counts from 1.", s.text(e)))
+	}
 	return s.apply(e, args, false, func(v []Value) (Value, error) {
 		if v[1].Kind == Null {
 			return Value{}, nil

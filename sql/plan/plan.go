@@ -16,54 +16,46 @@ import (
 
 // Plan is a statement that can run once.
 type Plan struct {
-	Sources []*Source // none, one, or the two of a join
-	Width   int       // of the rows that the sources fill
-	Join    *Join     // nil for none
+	Subqueries []*Subquery // of all expressions below
+
+	Sources []*Source
+	Width   int     // of the rows that the sources fill
+	Join    *Join   // of the first two sources; nil for none
+	Further []*Join // of the third source, and of each after it
 	Unnests []*Unnest
 	Where   Eval // what the filters of the sources leave of where
 
 	// If Grouped is set, what follows Aggregates computes on rows that have the keys and then the aggregates of a group.
 	Grouped    bool
 	Keys       []Eval
+	Rollup     *Rollup // nil for none
 	Aggregates []*Aggregate
 	Having     Eval
 
-	Columns  []string
-	Outputs  []Eval // the columns, then the keys of the order that are none of them
-	Distinct bool
-	Order    []Order
-	Offset   int64
-	Limit    int64 // -1: none
+	// If there are windows, the rows grow to WindowWidth. The further places have the keys of the windows and their results.
+	Windows     []*Window
+	WindowWidth int
+
+	Columns    []string
+	Outputs    []Eval // the columns, then the keys of the order and of distinct on that are none of them
+	Distinct   bool
+	DistinctOn []int // indexes of Outputs
+	Order      []Order
+	Offset     int64
+	Limit      int64 // -1: none
 
 	// Account is charged with the texts that the evals make, and with their steps. An eval returns its error when it is exhausted.
 	// It has no limits until the caller sets them; that caller resets it after each row.
-	// The plans of the selects in from charge the account of the outermost plan.
+	// The plans of inner selects charge the account of the outermost plan.
 	Account work.Account
 
 	headings    []string     // Columns before those that repeat were numbered
 	numbers     []numberType // of Columns
+	sampled     bool         // a star over a topic has decided the order of Columns
 	notes       []string
 	watchers    []watcher
 	mergedTimes bool
 }
-
-// Join pairs the rows of two sources.
-type Join struct {
-	Keys      [2][]Eval // of each source; they are equal in a pair
-	Condition Eval      // all of on
-	Outer     [2]bool   // the rows of this source count without a partner, too
-}
-
-// Order is a key of the order.
-type Order struct {
-	Output                 int
-	Descending, NullsFirst bool
-
-	comparer *comparer
-}
-
-// Compare orders two values of the key that are not null, ascending.
-func (o Order) Compare(a, b *Value) (int, error) { return o.comparer.compare(a, b) }
 
 // Sample returns the shape of the newest records of a topic. Resolve calls it only for a star, for ts, and for names that may mean two things.
 type Sample func(topic string) (*Shape, error)
@@ -71,14 +63,23 @@ type Sample func(topic string) (*Shape, error)
 // resolver makes a plan. Its methods panic with a failure, which Resolve returns.
 type resolver struct {
 	*Plan
-	Account    *work.Account // of the outermost plan
-	statement  *syntax.Select
-	sample     Sample
-	now        time.Time
-	columns    map[reference]*column
-	groupSlots map[string]node  // by canonical text
-	paths      map[string]*path // likewise
-	constants  int              // bytes of the texts that were computed
+	Account     *work.Account // of the outermost plan
+	statement   *syntax.Select
+	sample      Sample
+	now         time.Time
+	columns     map[reference]*column
+	groupSlots  map[string]node    // by canonical text
+	paths       map[string]*path   // likewise
+	joins       []*joining         // as far as they are compiled
+	windows     map[string]*Window // by the canonical text of their keys
+	windowCalls map[string]node    // by canonical text
+
+	subqueries  map[subqueryKey]*Subquery
+	selectTexts map[*syntax.Select]string
+	outer       *resolver // of the select in whose expression this one stands, directly or in a from; nil for none
+	subquery    *Subquery // that this select is; nil for the statement, and for a select in from
+
+	constants int // bytes of the texts that were computed
 }
 
 const (
@@ -125,7 +126,11 @@ func Resolve(s *syntax.Select, sample Sample, now time.Time) (p *Plan, err error
 
 // resolve makes the plan of a select in from.
 func (r *resolver) resolve(s *syntax.Select) *Plan {
-	inner := &resolver{Plan: new(Plan), Account: r.Account, statement: s, sample: r.sample, now: r.now}
+	return r.resolveBelow(s, r.outer, nil)
+}
+
+func (r *resolver) resolveBelow(s *syntax.Select, outer *resolver, subquery *Subquery) *Plan {
+	inner := &resolver{Plan: new(Plan), Account: r.Account, statement: s, sample: r.sample, now: r.now, outer: outer, subquery: subquery}
 	inner.build()
 	return inner.Plan
 }
@@ -134,69 +139,14 @@ func (r *resolver) build() {
 	s := r.statement
 	r.Distinct, r.Limit, r.Offset = s.Distinct, s.Limit, s.Offset
 	r.columns, r.groupSlots, r.paths = make(map[reference]*column), make(map[string]node), make(map[string]*path)
-	for side, t := range s.From {
-		r.addSource(side, t)
-	}
+	r.windows, r.windowCalls = make(map[string]*Window), make(map[string]node)
+	r.subqueries, r.selectTexts = make(map[subqueryKey]*Subquery), make(map[*syntax.Select]string)
+	r.from(s)
 	items := r.expand(s.Items)
 	r.filters(s)
 	r.groups(s, items)
 	r.outputs(s, items)
-}
-
-// conjuncts returns the conditions that and combines.
-func conjuncts(e *syntax.Expr) (all []*syntax.Expr) {
-	switch {
-	case e == nil:
-		return nil
-	case e.Kind != syntax.Operator || e.Text != "and":
-		return []*syntax.Expr{e}
-	}
-	for _, a := range e.Args {
-		all = append(all, conjuncts(a)...)
-	}
-	return all
-}
-
-// filters compiles on, unnest and where. A condition on one source alone goes to that source, unless the join adds rows of nulls for it.
-func (r *resolver) filters(s *syntax.Select) {
-	in := scope{resolver: r, clause: "where; having filters groups"}
-	var of [3][]node // each source, and the rest
-	distribute := func(conditions *syntax.Expr) {
-		for _, e := range conjuncts(conditions) {
-			n, to := in.condition(e), 2
-			for side, source := range r.Sources {
-				if n.uses&^usesRecords&^source.uses == 0 && (r.Join == nil || !r.Join.Outer[1-side]) {
-					to = side
-					in.bound(source, e, n)
-					break
-				}
-			}
-			of[to] = append(of[to], n)
-		}
-	}
-	if on := r.on(); on != nil {
-		if r.join(on); s.Join == syntax.Inner {
-			distribute(on)
-		}
-	}
-	for _, u := range s.Unnests {
-		r.addUnnest(u)
-	}
-	distribute(s.Where)
-	for side, source := range r.Sources {
-		source.Filter = in.allOf(of[side])
-	}
-	r.Where = in.allOf(of[2])
-}
-
-func (s scope) allOf(conditions []node) Eval {
-	switch len(conditions) {
-	case 0:
-		return nil
-	case 1:
-		return conditions[0].eval
-	}
-	return s.logic(&syntax.Expr{}, conditions, false).eval
+	r.placeWindows()
 }
 
 // aliased returns the expression of the item whose alias is a name, nil for none.
@@ -229,27 +179,8 @@ func (r *resolver) position(e *syntax.Expr, items []syntax.Item) int {
 	return n - 1
 }
 
-func (r *resolver) groups(s *syntax.Select, items []syntax.Item) {
-	r.Grouped = s.GroupBy != nil || s.Having != nil ||
-		slices.ContainsFunc(items, func(i syntax.Item) bool { return hasAggregate(i.Expr) }) ||
-		slices.ContainsFunc(s.OrderBy, func(o syntax.Order) bool { return hasAggregate(o.Expr) })
-	for _, e := range s.GroupBy {
-		if i := r.position(e, items); i >= 0 {
-			e = items[i].Expr
-		} else if item := aliased(items, e); item != nil && !r.isField(e) {
-			e = item
-		}
-		text, n := r.canonical(e), scope{resolver: r, clause: "group by"}.compile(e)
-		r.groupSlots[text] = slot(len(r.Keys), usesRecords, n.number)
-		r.Keys = append(r.Keys, r.grouped(e, n.eval))
-	}
-	if s.Having != nil {
-		r.Having = scope{resolver: r, grouped: true, aliases: items}.condition(s.Having).eval
-	}
-}
-
 func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
-	in, names := scope{resolver: r, grouped: r.Grouped}, make([]string, len(items))
+	in, names := scope{resolver: r, grouped: r.Grouped, takesWindows: true}, make([]string, len(items))
 	for i, item := range items {
 		n := in.compile(item.Expr)
 		names[i] = cmp.Or(item.Alias, r.heading(item.Expr))
@@ -267,9 +198,14 @@ func (r *resolver) outputs(s *syntax.Select, items []syntax.Item) {
 			}
 			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(o.Expr).eval)
 		}
-		c := r.comparer(o.Expr, forSorting)
-		c.expr = "order by " + c.expr
-		r.Order = append(r.Order, Order{at, o.Descending, o.NullsFirst, c})
+		r.Order = append(r.Order, r.order(o, at))
+	}
+	for _, e := range s.DistinctOn {
+		at := r.output(e, items, names)
+		if at < 0 {
+			at, r.Outputs = len(r.Outputs), append(r.Outputs, in.compile(e).eval)
+		}
+		r.Outputs[at], r.DistinctOn = r.grouped(e, r.Outputs[at]), append(r.DistinctOn, at)
 	}
 }
 
@@ -285,7 +221,7 @@ func (r *resolver) output(e *syntax.Expr, items []syntax.Item, names []string) i
 		}
 		at = i
 	}
-	if at >= 0 || !r.Distinct {
+	if at >= 0 || !r.Distinct && r.statement.DistinctOn == nil {
 		return at
 	}
 	text := r.canonical(e)

@@ -75,17 +75,20 @@ type column struct {
 
 // Source is a topic or a select in from, and what the statement reads of it.
 type Source struct {
-	Topic  string // of a select: its alias
-	Inner  *Plan  // of a select; nil for a topic
-	Latest bool   // only the last record of each key counts
-	Filter Eval   // of its rows alone; nil for none
-	Bounds Bounds // a part of the filter that shortens what is read
+	Topic  string  // of a select: its alias
+	Inner  *Plan   // of a select; nil for a topic
+	Union  []*Plan // of a union: its selects, of which Inner is the first
+	Latest bool    // only the last record of each key counts
+	Filter Eval    // of its rows alone; nil for none
+	Bounds Bounds  // a part of the filter that shortens what is read
 	// Key and Value say what Fill needs decoded.
 	Key, Value bool
 
 	alias   string
 	side    int
 	uses    uses
+	numbers []numberType // of the columns of a select
+	filters []node       // the parts of Filter
 	shape   *Shape
 	columns []*column
 	fields  []*column // those of the columns that are fields

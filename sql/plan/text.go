@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -32,7 +33,7 @@ func textFunctions() map[string]function {
 		}, asText), false}
 	}
 	return map[string]function{
-		"lower": mapped(strings.ToLower), "upper": mapped(strings.ToUpper),
+		"lower": mapped(strings.ToLower), "upper": mapped(strings.ToUpper), "initcap": mapped(initcap),
 		"trim":         trimmer(strings.Trim, strings.TrimFunc),
 		"ltrim":        trimmer(strings.TrimLeft, strings.TrimLeftFunc),
 		"rtrim":        trimmer(strings.TrimRight, strings.TrimRightFunc),
@@ -43,6 +44,8 @@ func textFunctions() map[string]function {
 		"substr":       {2, 3, typed(substr, asText, asInt), false},
 		"left":         {2, 2, typed(left, asText, asInt), false},
 		"right":        {2, 2, typed(right, asText, asInt), false},
+		"lpad":         {2, 3, padder(func(s, fill string) string { return fill + s }), false},
+		"rpad":         {2, 3, padder(func(s, fill string) string { return s + fill }), false},
 		"replace":      {3, 3, typed(replace, asText), false},
 		"split_part":   {3, 3, typed(splitPart, asText, asText, asInt), false},
 		"concat":       {1, many, func(v []Value) (Value, error) { return join("", v) }, true},
@@ -104,6 +107,38 @@ func right(v []Value) (Value, error) {
 	}
 	_, s := cut(v[0].s, skip)
 	return TextOf(s), nil
+}
+
+func initcap(s string) string {
+	inWord := false
+	return strings.Map(func(c rune) rune {
+		first := !inWord
+		inWord = unicode.IsLetter(c) || unicode.IsDigit(c)
+		if first {
+			return unicode.ToUpper(c)
+		}
+		return unicode.ToLower(c)
+	}, s)
+}
+
+// padder returns a function that cuts or fills a text to a number of characters.
+func padder(place func(s, fill string) string) body {
+	return typed(func(v []Value) (Value, error) {
+		s, _ := cut(v[0].s, v[1].n)
+		missing, fill := max(0, v[1].n)-length(s), " "
+		if len(v) > 2 {
+			fill = v[2].s
+		}
+		if fill == "" {
+			return TextOf(s), nil
+		}
+		times := missing / length(fill)
+		rest, _ := cut(fill, missing%length(fill))
+		if times > int64((textMost-len(s)-len(rest))/len(fill)) {
+			return Value{}, errTextLength
+		}
+		return TextOf(place(s, strings.Repeat(fill, int(times))+rest)), nil
+	}, asText, asInt, asText)
 }
 
 func replace(v []Value) (Value, error) {

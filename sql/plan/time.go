@@ -242,6 +242,22 @@ func shift(t, by Value, sign int64) (Value, error) {
 	return v, err
 }
 
+// age returns the first time minus the second in months, days and hours. A month that is broken up has the days of the earlier time's.
+func age(v []Value) (Value, error) {
+	later, earlier, sign := v[0], v[1], int64(1)
+	if later.n < earlier.n {
+		later, earlier, sign = earlier, later, -1
+	}
+	sinceMonth := func(t Value) int64 { return int64(t.time().Day())*day + t.n - floorTo(t.n, day) }
+	to, from := later.time(), earlier.time()
+	months, us := int64(12*(to.Year()-from.Year())+int(to.Month()-from.Month())), sinceMonth(later)-sinceMonth(earlier)
+	if us < 0 {
+		days := time.Date(from.Year(), from.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day()
+		months, us = months-1, us+int64(days)*day
+	}
+	return Value{Kind: Interval, scale: int32(sign * months), n: sign * us}, nil
+}
+
 func floorTo(n, step int64) int64 { return n - (n%step+step)%step }
 
 // truncate returns the beginning of the unit of time in which t lies.
@@ -284,8 +300,12 @@ func extract(part string, v Value) (Value, error) {
 		n = clock % day / hour
 	case v.Kind == Interval && us == day:
 		n = v.n / day
+	case v.Kind == Interval && months == 12:
+		n = int64(v.scale / 12)
+	case v.Kind == Interval && months == 1:
+		n = int64(v.scale % 12)
 	case v.Kind == Interval:
-		return Value{}, fmt.Errorf("%q is not a field of an interval; they are epoch, day, hour, minute and second", part)
+		return Value{}, fmt.Errorf("%q is not a field of an interval; they are epoch, year, month, day, hour, minute and second", part)
 	case us == day:
 		n = int64(t.Day())
 	case us == 7*day:

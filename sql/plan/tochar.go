@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -49,14 +48,14 @@ var timeFields = []timeField{
 	{"PM", 2, nil, meridiem},
 }
 
-// toChar writes a time by a pattern of PostgreSQL. It refuses a letter that it does not know, where PostgreSQL may read a field.
+// toChar writes a time or a number by a pattern of PostgreSQL. It refuses an unknown letter, where PostgreSQL may read a field.
 func toChar(v []Value) (Value, error) {
 	rest := v[1].s
 	if len(rest) > patternMost {
 		return Value{}, errPatternLength
 	}
 	if v[0].Kind.Numeric() && strings.ContainsAny(rest, "09") {
-		return Value{}, errors.New("to_char formats only times; round(x, 2) formats a number")
+		return formatNumber(v[0], rest)
 	}
 	at, err := asTime(v[0])
 	if err != nil {

@@ -38,10 +38,25 @@ func (q *Query) explainSteps() {
 			q.answer.Rows = append(q.answer.Rows, Row{plan.TextOf(fmt.Sprintf(format, args...))})
 		}
 	}
+	for _, s := range q.subqueries {
+		s.explainSteps()
+		switch {
+		case !s.Correlated():
+			say(true, "These are the rows of a subquery, which runs once.")
+		case len(s.inputs) == 0:
+			say(true, "That is a subquery, which runs for each outer row.")
+		case len(s.Lookup.Keys[0]) > 0:
+			say(true, "That is a subquery. Keep the rows of its from in memory, and look them up for each outer row.")
+		default:
+			say(true, "That is a subquery. Keep the rows of its from in memory, and go through all of them for each outer row.")
+		}
+	}
 	say(len(q.inputs) == 0, "Read no topic.")
 	for _, in := range q.inputs {
 		if in.inner != nil {
-			in.inner.explainSteps()
+			for _, inner := range in.inner {
+				inner.explainSteps()
+			}
 			say(true, "These are the rows of %s.", in.Topic)
 			continue
 		}
@@ -58,16 +73,20 @@ func (q *Query) explainSteps() {
 			"The conditions shorten nothing. Only those on rowtime, rowoffset and rowpartition can.")
 	}
 	p := q.plan
-	if p.Join != nil {
-		held := q.smaller()
-		say(true, "Keep the rows of %s in memory, and look up those of %s.", q.inputs[held].Topic, q.inputs[1-held].Topic)
+	for i, join := range p.Joins() {
+		sides, held := sidesOf(q.inputs[:i+2])
+		kept, other := nameOf(sides[held]), nameOf(sides[1-held])
+		say(len(join.Keys[0]) > 0, "Keep the rows of %s in memory, and look up those of %s.", kept, other)
+		say(len(join.Keys[0]) == 0, "Keep the rows of %s in memory, and pair all of them with each row of %s.", kept, other)
 	}
 	say(len(p.Unnests) > 0, "Make a row of each element of the arrays.")
 	say(len(p.Keys) > 0, "Keep the groups in memory.")
-	say(p.Distinct, "Keep the distinct rows in memory.")
-	say(len(p.Order) > 0 && p.Limit < 0, "Sort all rows in memory.")
-	say(len(p.Order) > 0 && p.Limit >= 0, "Keep the first %s rows of the order in memory.", amount.Grouped(p.Limit+p.Offset))
-	say(len(p.Order) == 0 && !p.Grouped && p.Limit >= 0, "Stop after %s rows.", amount.Grouped(p.Limit+p.Offset))
+	say(len(p.Windows) > 0, "Keep all rows in memory for the window functions.")
+	say(p.Distinct || p.DistinctOn != nil, "Keep the distinct rows in memory.")
+	sortsAll := p.Limit < 0 || p.DistinctOn != nil
+	say(len(p.Order) > 0 && sortsAll, "Sort all rows in memory.")
+	say(len(p.Order) > 0 && !sortsAll, "Keep the first %s rows of the order in memory.", amount.Grouped(p.Limit+p.Offset))
+	say(len(p.Order) == 0 && !p.Grouped && len(p.Windows) == 0 && p.Limit >= 0, "Stop after %s rows.", amount.Grouped(p.Limit+p.Offset))
 }
 
 func timeText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }

@@ -10,15 +10,33 @@ import (
 	"github.com/millrace-io/millrace/sql/syntax"
 )
 
-// openAll finds the topics of a select and of the selects in its from.
+// openAll finds the topics of a select and of all selects within it.
 func openAll(ctx context.Context, cfg Config, s *syntax.Select, shared *progress) (*Query, error) {
 	q := &Query{progress: shared, cfg: cfg, explain: s.Explain, describe: s.Describe}
 	cfg.Rows = 0 // only the answer has this limit
-	for _, t := range s.From {
-		var err error
+	openSelects := func(selects ...*syntax.Select) (*input, error) {
 		in := new(input)
+		for _, s := range selects {
+			inner, err := openAll(ctx, cfg, s, shared)
+			if err != nil {
+				return nil, err
+			}
+			in.inner = append(in.inner, inner)
+		}
+		return in, nil
+	}
+	if s.Union != nil {
+		in, err := openSelects(s.Union...)
+		if err != nil {
+			return nil, err
+		}
+		q.inputs = append(q.inputs, in)
+	}
+	for _, t := range s.From {
+		var in *input
+		var err error
 		if t.Select != nil {
-			in.inner, err = openAll(ctx, cfg, t.Select, shared)
+			in, err = openSelects(t.Select)
 		} else {
 			in, err = open(ctx, cfg, t)
 		}
@@ -27,16 +45,31 @@ func openAll(ctx context.Context, cfg Config, s *syntax.Select, shared *progress
 		}
 		q.inputs = append(q.inputs, in)
 	}
+	for _, tree := range s.Subqueries() {
+		inner, err := openAll(ctx, cfg, tree, shared)
+		if err != nil {
+			return nil, err
+		}
+		q.subqueries = append(q.subqueries, &subquery{Query: inner, tree: tree})
+	}
 	return q, nil
 }
 
-// bind gives a query and those in its from their plans.
+// bind gives a query and those within it their plans. It drops the subqueries that the plan does not need, such as repeated ones.
 func (q *Query) bind(p *plan.Plan) {
 	q.plan = p
 	for i, in := range q.inputs {
-		if in.Source = p.Sources[i]; in.inner != nil {
-			in.inner.bind(in.Inner)
+		in.Source = p.Sources[i]
+		for k, inner := range in.Selects() {
+			in.inner[k].bind(inner)
 		}
+	}
+	opened := q.subqueries
+	q.subqueries = nil
+	for _, planned := range p.Subqueries {
+		s := opened[slices.IndexFunc(opened, func(s *subquery) bool { return s.tree == planned.Select })]
+		s.Subquery, q.subqueries = planned, append(q.subqueries, s)
+		s.bind(planned.Plan)
 	}
 }
 
@@ -45,26 +78,47 @@ func (q *Query) topics() (all []*input) {
 	for _, in := range q.inputs {
 		if in.inner == nil {
 			all = append(all, in)
-		} else {
-			all = append(all, in.inner.topics()...)
 		}
+		for _, inner := range in.inner {
+			all = append(all, inner.topics()...)
+		}
+	}
+	for _, s := range q.subqueries {
+		all = append(all, s.topics()...)
 	}
 	return all
 }
 
-// size returns the number of offsets that an input reads.
-func (in *input) size() (n int64) {
-	if in.inner == nil {
-		return scan.Size(in.ranges)
-	}
-	for _, below := range in.inner.inputs {
-		n += below.size()
+// size estimates the rows of some inputs by the offsets that they read.
+func size(inputs []*input) (n int64) {
+	for _, in := range inputs {
+		n += scan.Size(in.ranges)
+		for _, inner := range in.inner {
+			switch p := inner.plan; {
+			case p.Grouped && len(p.Keys) == 0:
+				n++
+			case p.Limit >= 0:
+				n += min(p.Limit, size(inner.inputs))
+			default:
+				n += size(inner.inputs)
+			}
+		}
 	}
 	return n
 }
 
+// readSelects hands out the rows of the selects of an input, one select after the other. It ends with one that is incomplete.
+func (q *Query) readSelects(ctx context.Context, in *input, row Row, next func(Row) error) error {
+	for _, selected := range in.inner {
+		if err := q.readSelect(ctx, in, selected, row, next); err != nil || len(q.answer.Incomplete) > 0 {
+			return err
+		}
+	}
+	return nil
+}
+
 // readSelect hands out the rows of a select in from as that makes them. It keeps none.
-func (q *Query) readSelect(ctx context.Context, in *input, row Row, next func(Row) error) error {
+func (q *Query) readSelect(ctx context.Context, in *input, selected *Query, row Row, next func(Row) error) error {
 	pass := func(inner Row) error {
 		size := 0
 		for i := range inner {
@@ -81,7 +135,7 @@ func (q *Query) readSelect(ctx context.Context, in *input, row Row, next func(Ro
 		return cmp.Or(err, q.tick(ctx))
 	}
 	var halted error // of the outer steps; the inner ones see only that no more rows are needed
-	err := in.inner.execute(ctx, func(inner Row) error {
+	err := selected.execute(ctx, func(inner Row) error {
 		if halted == nil {
 			halted = pass(inner)
 		}

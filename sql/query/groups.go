@@ -51,14 +51,6 @@ func (g *groups) group(n int) (b *block, keys Row, states []plan.State) {
 	return b, b.keys[n*k : (n+1)*k], b.states[n*a : (n+1)*a]
 }
 
-func (g *groups) keep(size *int, bytes int) error {
-	err := g.meter.Keep(bytes)
-	if err == nil {
-		*size += bytes
-	}
-	return err
-}
-
 // find returns the number of the group of a row.
 func (g *groups) find(row Row) (n int, err error) {
 	if len(g.values) == 0 {
@@ -85,18 +77,18 @@ func (g *groups) create() (int, error) {
 	n := g.count
 	if n == len(g.blocks)*g.perBlock {
 		var b block
-		if err := g.keep(&b.size, plan.Allocated(g.perBlock*g.groupSize())+2*listSize); err != nil {
+		if err := g.keepIn(&b.size, plan.Allocated(g.perBlock*g.groupSize())+2*listSize); err != nil {
 			return 0, err
 		}
 		b.keys, b.states = make(Row, g.perBlock*len(g.plan.Keys)), make([]plan.State, g.perBlock*len(g.plan.Aggregates))
 		g.blocks = append(g.blocks, b)
 	}
-	if err := g.keep(&g.maps, entrySize+plan.Allocated(len(g.key))); err != nil {
+	if err := g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key))); err != nil {
 		return 0, err
 	}
 	b, keys, _ := g.group(n)
 	for i, v := range g.values {
-		if err := g.keep(&b.size, v.Size()); err != nil {
+		if err := g.keepIn(&b.size, v.Size()); err != nil {
 			return 0, err
 		}
 		keys[i] = v.Clone()
@@ -106,6 +98,19 @@ func (g *groups) create() (int, error) {
 }
 
 func (g *groups) add(row Row) error {
+	rollup := g.plan.Rollup
+	if rollup == nil {
+		return g.addToGroup(row)
+	}
+	for rollup.Level = rollup.Levels; rollup.Level >= 0; rollup.Level-- {
+		if err := g.addToGroup(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *groups) addToGroup(row Row) error {
 	n, err := g.find(row)
 	if err != nil {
 		return err
@@ -124,7 +129,7 @@ func (g *groups) add(row Row) error {
 			return g.fail(err)
 		}
 		if grown != 0 {
-			if err := g.keep(&b.size, grown); err != nil {
+			if err := g.keepIn(&b.size, grown); err != nil {
 				return err
 			}
 		}
@@ -148,11 +153,17 @@ func (g *groups) argument(group, aggregate int, row Row) (plan.Value, error) {
 		return plan.Value{}, nil
 	}
 	g.seen[string(g.key)] = plan.Spelling(v)
-	return v, g.keep(&g.maps, entrySize+plan.Allocated(len(g.key)))
+	return v, g.keepIn(&g.maps, entrySize+plan.Allocated(len(g.key)))
 }
 
 // finish hands out the groups in the order in which they came first. The memory that it gives back makes room for the rows of the answer.
 func (g *groups) finish(ctx context.Context) (err error) {
+	if rollup := g.plan.Rollup; rollup != nil && rollup.Total && g.count == 0 {
+		rollup.Level = 0
+		if _, err := g.find(nil); err != nil {
+			return err
+		}
+	}
 	g.index, g.seen = nil, nil
 	g.release(g.maps)
 	next, row := g.filter(g.plan.Having, g.next), make(Row, len(g.plan.Keys)+len(g.plan.Aggregates))

@@ -27,7 +27,7 @@ const (
 // input reads the topic or the select of a source.
 type input struct {
 	*plan.Source
-	inner *Query // of a select; the other fields are of a topic
+	inner []*Query // a select, or those of a union; the other fields are of a topic
 
 	name    string
 	topic   *scan.Topic
@@ -214,7 +214,7 @@ func Narrow(ctx context.Context, topic *scan.Topic, ranges []scan.Range, bounds 
 func (q *Query) read(ctx context.Context, in *input, row Row, next func(Row) error) error {
 	next = q.filter(in.Filter, next)
 	if in.inner != nil {
-		return q.readSelect(ctx, in, row, next)
+		return q.readSelects(ctx, in, row, next)
 	}
 	if in.Latest {
 		return q.readLatest(ctx, in, row, next)

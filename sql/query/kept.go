@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -12,6 +13,7 @@ import (
 // What the runtime needs at most, in bytes, with the room that a map or a slice has after it has grown.
 const (
 	entrySize = 64 // an entry of a map with a string as its key, without the bytes of the string
+	seenSize  = 80 // such an entry with a seenRow
 	listSize  = 56 // a slice in a slice
 	keptSize  = 80 // a kept, and a pointer to it in a slice
 )
@@ -63,6 +65,20 @@ func (k *kept) load(row Row, slots []int) {
 	for i, slot := range slots {
 		row[slot] = k.values[i]
 	}
+}
+
+// has reports whether the values are those of a row. The kept may be nil.
+func (k *kept) has(row Row, slots []int) bool {
+	return k != nil && slices.EqualFunc(k.values, slots, func(v plan.Value, slot int) bool { return v == row[slot] })
+}
+
+// keepIn takes memory from the budget, and adds it to a sum.
+func (q *Query) keepIn(sum *int, bytes int) error {
+	err := q.meter.Keep(bytes)
+	if err == nil {
+		*sum += bytes
+	}
+	return err
 }
 
 func (q *Query) release(bytes int) { _ = q.meter.Keep(-bytes) } // giving back cannot fail

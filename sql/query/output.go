@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -17,22 +16,33 @@ type output struct {
 	*Query
 	emit func(Row) error // nil: the answer keeps the rows
 
-	row  Row
-	key  []byte
-	seen map[string]uint64 // for distinct: the spelling of each row
+	row       Row
+	distinct  []int // the outputs that distinct or distinct on compares
+	key       []byte
+	seen      map[string]seenRow
+	seenBytes int
 
+	sorter   plan.Sorter
 	sorted   []Row
 	wanted   int64 // how many rows of the order can get into the answer
 	worst    Row   // the last of them, once there are enough
 	examples Row   // of each key of the order, the first value that is not null
-	mixed    error // two values that could not be compared
 
 	skipped, delivered int64
 }
 
+// seenRow is the first row that had a key of distinct.
+type seenRow struct {
+	spelling uint64
+	index    int // in sorted, for distinct on
+}
+
 func newOutput(q *Query, emit func(Row) error) *output {
-	o := &output{Query: q, emit: emit, row: make(Row, len(q.plan.Outputs)), seen: make(map[string]uint64),
-		examples: make(Row, len(q.plan.Order))}
+	o := &output{Query: q, emit: emit, row: make(Row, len(q.plan.Outputs)), seen: make(map[string]seenRow),
+		distinct: q.plan.DistinctOn, sorter: plan.Sorter{Order: q.plan.Order, Account: q.account}, examples: make(Row, len(q.plan.Order))}
+	for i := 0; q.plan.Distinct && i < len(o.row); i++ {
+		o.distinct = append(o.distinct, i)
+	}
 	o.wanted = math.MaxInt64 / 8
 	if q.plan.Limit >= 0 {
 		o.wanted = q.plan.Limit
@@ -41,6 +51,9 @@ func newOutput(q *Query, emit func(Row) error) *output {
 		o.wanted = min(o.wanted, q.cfg.Rows+1) // one more shows that there are more
 	}
 	o.wanted += q.plan.Offset
+	if q.plan.DistinctOn != nil { // a later row may replace any row
+		o.wanted = math.MaxInt64 / 8
+	}
 	return o
 }
 
@@ -50,19 +63,23 @@ func (o *output) add(row Row) (err error) {
 			return o.fail(err)
 		}
 	}
-	if o.plan.Distinct {
+	if err := o.checkTypes(); err != nil {
+		return err
+	}
+	if o.distinct != nil {
 		o.key = o.key[:0]
-		for i := range o.row {
-			o.key = o.row[i].AppendKey(o.key)
+		var spelling uint64
+		for _, i := range o.distinct {
+			o.key, spelling = o.row[i].AppendKey(o.key), 31*spelling+plan.Spelling(o.row[i])
 		}
 		if first, seen := o.seen[string(o.key)]; seen {
-			o.plan.Merged(first, plan.Spelling(o.row...))
-			return nil
+			o.plan.Merged(first.spelling, spelling)
+			return o.replace(first.index)
 		}
-		if err := o.meter.Keep(entrySize + plan.Allocated(len(o.key))); err != nil {
+		if err := o.keepIn(&o.seenBytes, seenSize+plan.Allocated(len(o.key))); err != nil {
 			return err
 		}
-		o.seen[string(o.key)] = plan.Spelling(o.row...)
+		o.seen[string(o.key)] = seenRow{spelling, len(o.sorted)}
 	}
 	if len(o.plan.Order) > 0 {
 		return o.hold()
@@ -70,8 +87,20 @@ func (o *output) add(row Row) (err error) {
 	return o.deliver(o.row, false)
 }
 
-// hold keeps the row until all are there. With a limit it keeps only those that can still get into the answer.
-func (o *output) hold() error {
+// replace keeps the present row in place of the one with the same key of distinct on, if it comes earlier in the order.
+func (o *output) replace(index int) error {
+	if o.plan.DistinctOn == nil || len(o.plan.Order) == 0 || o.sorter.Compare(o.row, o.sorted[index]) >= 0 {
+		return nil
+	}
+	if err := o.meter.Keep(rowSize(o.row) - rowSize(o.sorted[index])); err != nil {
+		return err
+	}
+	o.sorted[index] = Clone(o.row)
+	return nil
+}
+
+// checkTypes fails if the present row cannot be compared with the earlier ones. The error of the sort could not name the record.
+func (o *output) checkTypes() error {
 	for i, key := range o.plan.Order {
 		switch v := o.row[key.Output]; {
 		case v.Kind == plan.Null || v.Kind == o.examples[i].Kind:
@@ -83,15 +112,20 @@ func (o *output) hold() error {
 			}
 		}
 	}
-	if o.worst != nil && o.compare(o.row, o.worst) >= 0 {
+	return nil
+}
+
+// hold keeps the row until all are there. With a limit it keeps only those that can still get into the answer.
+func (o *output) hold() error {
+	if o.worst != nil && o.sorter.Compare(o.row, o.worst) >= 0 {
 		return nil
 	}
 	if err := o.meter.Keep(listSize + rowSize(o.row)); err != nil {
 		return err
 	}
 	if o.sorted = append(o.sorted, Clone(o.row)); int64(len(o.sorted)) >= 2*o.wanted+16 && o.wanted > 0 {
-		if err := o.sort(); err != nil {
-			return err
+		if err := o.sorter.Sort(o.sorted); err != nil {
+			return o.fail(err)
 		}
 		for _, row := range o.sorted[o.wanted:] {
 			o.release(listSize + rowSize(row))
@@ -101,50 +135,12 @@ func (o *output) hold() error {
 	return nil
 }
 
-// sort orders the rows that are held. If the account ends it, they are all there, in any order.
-func (o *output) sort() error {
-	const keySteps = 16
-	slices.SortFunc(o.sorted, func(a, b Row) int {
-		for _, key := range o.plan.Order {
-			if !o.account.Step(keySteps + a[key.Output].Size() + b[key.Output].Size()) {
-				return 0 // equal rows are sorted at once
-			}
-		}
-		return o.compare(a, b)
-	})
-	return o.account.Err()
-}
-
-func (o *output) compare(a, b Row) int {
-	for _, key := range o.plan.Order {
-		x, y := &a[key.Output], &b[key.Output]
-		if nullX, nullY := x.Kind == plan.Null, y.Kind == plan.Null; nullX || nullY {
-			switch {
-			case nullX && nullY:
-				continue
-			case nullX == key.NullsFirst:
-				return -1
-			}
-			return 1
-		}
-		order, err := key.Compare(x, y)
-		if o.mixed = cmp.Or(o.mixed, err); key.Descending {
-			order = -order
-		}
-		if order != 0 {
-			return order
-		}
-	}
-	return 0
-}
-
 func (o *output) finish(context.Context) error {
+	o.seen = nil
+	o.release(o.seenBytes)
 	o.account.Reset() // grants the first steps, so a few rows are sorted however late it is
-	if err := o.sort(); err != nil {
-		return err
-	}
-	if o.mixed != nil {
-		return o.fail(fmt.Errorf("order by: %w", o.mixed))
+	if err := o.sorter.Sort(o.sorted); err != nil {
+		return o.fail(err)
 	}
 	if o.emit == nil && len(o.sorted) > 0 {
 		o.answer.Rows = o.sorted[:0] // each row moves to its own place or an earlier one

@@ -20,7 +20,7 @@ func TestALateSortEndsWithoutRows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := newOutput(&Query{plan: p, progress: &progress{account: &p.Account}}, nil)
+	o := newOutput(&Query{plan: p, progress: &progress{account: &p.Account, meter: scan.Budget{}.Start()}}, nil)
 	for n := range 10_000 {
 		o.sorted = append(o.sorted, Row{plan.TextOf(strconv.Itoa(n))})
 	}

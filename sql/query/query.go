@@ -2,12 +2,14 @@
 //
 // Rows are pushed through the steps of a plan, on one goroutine:
 //
-//	input.go   records → mask → decode → row → the last of each key → the filter of the source
-//	from.go    or the rows of a select in from, which has these steps itself
-//	join.go    pairs of rows; the smaller topic is kept in memory
-//	from.go    a row of each element of an array
-//	groups.go  keys and aggregates
-//	output.go  columns → distinct → order → offset and limit
+//	subquery.go  first the selects within expressions, which have these steps themselves
+//	input.go     records → mask → decode → row → the last of each key → the filter of the source
+//	from.go      or the rows of a select in from, or of the selects of a union, which have these steps, too
+//	join.go      pairs of rows, source by source; the smaller side is kept in memory
+//	from.go      a row of each element of an array
+//	groups.go    keys and aggregates
+//	windows.go   window functions; all rows are kept in memory
+//	output.go    columns → distinct → order → offset and limit
 //
 // Everything that a step keeps is taken from the budget first, and each row and each decoded record has an account of what it may cost.
 // When the reading stops early, the later steps still finish, and the answer says why it is incomplete.
@@ -74,14 +76,16 @@ type Failure struct{ error }
 
 func (f *Failure) Unwrap() error { return f.error }
 
-// Query is a statement that is ready to run, once. Each select in its from is a Query, too.
+// Query is a statement that is ready to run, once. Each select within it is a Query, too.
 type Query struct {
 	*progress
-	cfg      Config
-	plan     *plan.Plan
-	explain  bool
-	describe bool
-	inputs   []*input
+	cfg        Config
+	plan       *plan.Plan
+	explain    bool
+	describe   bool
+	inputs     []*input
+	subqueries []*subquery
+	perRow     bool // the steps run for a row of an outer select, within the time that this row has
 }
 
 // progress is what all selects of a statement share.
@@ -93,6 +97,7 @@ type progress struct {
 	at      place // of the record that is being looked at
 
 	ticks, timedTicks int
+	cached            int // bytes of the results that correlated subqueries keep
 }
 
 // Prepare parses a statement, and finds its topics and columns. The error is a *syntax.Error, a *scan.Missing, that of Admit, or that of
@@ -103,8 +108,12 @@ func Prepare(ctx context.Context, cfg Config, statement string) (*Query, error) 
 		return nil, err
 	}
 	q, err := prepare(ctx, cfg, s)
-	if err == nil && cfg.Follow && !q.explain && (!q.Streams() || len(s.From) != 1 || s.From[0].Latest || s.From[0].Select != nil) {
-		err = &Failure{errors.New("only a select of one topic without aggregates, order by or table(…) can follow new records")}
+	if err != nil || !cfg.Follow || q.explain {
+		return q, err
+	}
+	if !q.Streams() || len(q.subqueries) > 0 || len(s.From) != 1 || s.From[0].Latest || s.From[0].Select != nil {
+		const plain = "a select of one topic without aggregates, windows, subqueries, order by or table(…)"
+		err = &Failure{errors.New("only " + plain + " can follow new records")}
 	}
 	return q, err
 }
@@ -145,7 +154,7 @@ func (q *Query) Columns() []string {
 
 // Streams reports whether rows are known before all records are read.
 func (q *Query) Streams() bool {
-	return !q.explain && !q.describe && !q.plan.Grouped && len(q.plan.Order) == 0
+	return !q.explain && !q.describe && !q.plan.Grouped && len(q.plan.Windows) == 0 && len(q.plan.Order) == 0
 }
 
 // Collect runs the query and keeps its rows, within the budget of memory. A query that stops early has an answer that is incomplete.
@@ -214,17 +223,15 @@ func (q *Query) run(ctx context.Context, emit func(Row) error) error {
 
 // execute runs the steps of one select. After the reading, grace gives the time for the rows that are kept.
 func (q *Query) execute(ctx context.Context, emit func(Row) error, grace func() *scan.Meter) error {
-	out := newOutput(q, emit)
-	next, finish := out.add, func(context.Context) error { return nil }
-	if q.plan.Grouped {
-		g := newGroups(q, out.add)
-		next, finish = g.add, g.finish
+	if ready, err := q.runSubqueries(ctx); !ready {
+		return err
 	}
+	next, finish := q.steps(emit)
 	if err := q.stopped(ctx, q.rows(ctx, q.unnest(ctx, q.filter(q.plan.Where, next)))); err != nil {
 		return err
 	}
 	q.at = place{}
-	for _, step := range []func(context.Context) error{finish, out.finish} {
+	for _, step := range finish {
 		if ctx.Err() != nil {
 			ctx = context.WithoutCancel(ctx) // an interrupted query shows what it has
 		}
@@ -236,16 +243,30 @@ func (q *Query) execute(ctx context.Context, emit func(Row) error, grace func() 
 	return nil
 }
 
+// steps returns the steps behind where: next takes each row, and then each function of finish hands on what a step has kept.
+func (q *Query) steps(emit func(Row) error) (next func(Row) error, finish []func(context.Context) error) {
+	out := newOutput(q, emit)
+	next, finish = out.add, append(finish, out.finish)
+	if len(q.plan.Windows) > 0 {
+		w := newWindows(q, next)
+		next, finish = w.add, append(finish, w.finish)
+	}
+	if q.plan.Grouped {
+		g := newGroups(q, next)
+		next, finish = g.add, append(finish, g.finish)
+	}
+	slices.Reverse(finish)
+	return next, finish
+}
+
 // rows hands out the rows of from.
 func (q *Query) rows(ctx context.Context, next func(Row) error) error {
 	row := make(Row, q.plan.Width)
 	switch {
 	case q.plan.Limit == 0:
 		return nil
-	case q.plan.Join != nil:
-		return q.join(ctx, row, next)
-	case len(q.inputs) == 1:
-		return q.read(ctx, q.inputs[0], row, next)
+	case len(q.inputs) > 0:
+		return q.readAll(ctx, q.inputs, row, next)
 	}
 	return next(row)
 }
@@ -263,11 +284,16 @@ func (q *Query) filter(condition plan.Eval, next func(Row) error) func(Row) erro
 	}
 }
 
-// fail makes a Failure of the error of an expression, with the record at which it came. Nil and the end of a budget stay
-// as they are.
+// fail makes a Failure of the error of an expression, with the record at which it came. Nil, the end of a budget or of the
+// context, and the Failure of a subquery stay as they are.
 func (q *Query) fail(err error) error {
+	if err == nil {
+		return nil
+	}
+	_, failed := errors.AsType[*Failure](err)
+	_, exhausted := errors.AsType[*scan.Exhausted](err)
 	switch {
-	case err == nil, err == q.account.Err():
+	case failed, exhausted, err == q.account.Err(), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case q.at.in == nil, q.at.in.inner != nil:
 		return &Failure{err}
@@ -286,6 +312,9 @@ func (q *Query) tick(ctx context.Context) error {
 
 // tickInTime is tick for a loop that makes more rows than any budget of bytes limits, such as a join. It also looks at the time.
 func (q *Query) tickInTime(ctx context.Context) error {
+	if q.perRow {
+		return q.tickInStep()
+	}
 	if err := q.tick(ctx); err != nil {
 		return err
 	}
@@ -293,6 +322,16 @@ func (q *Query) tickInTime(ctx context.Context) error {
 		return nil
 	}
 	return cmp.Or(ctx.Err(), q.meter.Late())
+}
+
+// tickInStep is tick for a loop whose time is that of the account, which the present step has set.
+func (q *Query) tickInStep() error {
+	q.account.Reset()
+	q.timedTicks++
+	if q.timedTicks%256 != 0 {
+		return nil
+	}
+	return q.account.Check()
 }
 
 // stopped notes in the answer why a step has ended early. It returns the errors after which there is no answer.

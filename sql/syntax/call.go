@@ -34,23 +34,31 @@ func (p *parser) call(name token) *Expr {
 			args = append(args, p.expr())
 		}
 	}
-	if p.token.word == "order" {
-		p.fail(p.token.at, "order by within an aggregate is not supported")
-	}
+	order := p.orderBy()
 	p.expect(")")
-	if strings.HasPrefix(function, "percentile_") && p.accept("within") {
-		p.expect("group", "(", "order", "by")
+	if p.token.word == "within" && p.peek().word == "group" {
+		if !strings.HasPrefix(function, "percentile_") && function != "mode" {
+			p.fail(p.token.at, "%.40s takes no within group; write an aggregate's order as in string_agg(name, ',' order by name)", function)
+		}
+		p.expect("within", "group", "(", "order", "by")
 		args = append([]*Expr{p.expr()}, args...)
 		p.accept("asc")
 		p.expect(")")
 	}
 	e := p.node(Call, function, name.at, args...)
-	if e.Distinct = distinct; p.token.word == "filter" && p.peek().word == "(" {
+	e.Distinct, e.Order = distinct, order
+	if p.token.word == "filter" && p.peek().word == "(" {
 		p.expect("filter", "(", "where")
 		e.Filter = p.expr()
 		p.expect(")")
 		p.below(e, e.Filter)
-		e.End = p.last
 	}
+	if p.token.word == "over" {
+		p.over(e)
+	}
+	for _, key := range append(keysOf(order), e.Over.exprs()...) {
+		p.below(e, key)
+	}
+	e.End = p.last
 	return e
 }

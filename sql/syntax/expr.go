@@ -31,7 +31,7 @@ func (p *parser) level() int {
 		return levelCompare
 	case "not", "between", "in", "like", "ilike":
 		return levelRange
-	case "||", "~", "~*", "!~", "!~*":
+	case "||", "~", "~*", "!~", "!~*", "@>", "<@":
 		return levelOther
 	case "+", "-":
 		return levelSum
@@ -59,6 +59,9 @@ func (p *parser) node(kind Kind, text string, at int, args ...*Expr) *Expr {
 func (p *parser) below(e, child *Expr) {
 	if e.depth = max(e.depth, child.depth+1); e.depth > depthMost {
 		p.fail(e.At, "the expression is nested more than %d deep", depthMost)
+	}
+	if p.current != nil {
+		p.spend(cost{depth: e.depth}, e.At)
 	}
 }
 
@@ -112,21 +115,26 @@ func (p *parser) binary(least int) *Expr {
 	return left
 }
 
-// quantified reads any(array) or all(array) behind a comparison. Only here is array[1, 2] an array; elsewhere array may be a field.
+// quantified reads any or all of an array or a select. Only here is array[1, 2] an array; elsewhere array may be a field.
 func (p *parser) quantified(at int, op string, left *Expr) *Expr {
 	op += " " + strings.Replace(p.next().word, "some", "any", 1)
 	p.expect("(")
-	var array *Expr
 	if first := p.token; first.word == "array" && p.peek().word == "[" {
 		p.expect("array", "[")
 		elements := p.exprs()
 		p.expect("]")
-		array = p.node(Call, "jsonb_build_array", first.at, elements...)
-	} else {
-		array = p.expr()
+		array := p.node(Call, "jsonb_build_array", first.at, elements...)
+		p.expect(")")
+		return p.node(Operator, op, at, left, array)
 	}
-	p.expect(")")
-	return p.node(Operator, op, at, left, array)
+	s, list := p.selectOrList()
+	if s != nil {
+		return p.selectNode(op, at, s, left)
+	}
+	if len(list) > 1 {
+		p.fail(list[1].At, "any and all take one array or a select; write a list as array[1, 2]")
+	}
+	return p.node(Operator, op, at, left, list[0])
 }
 
 func (p *parser) negated(not bool, e *Expr) *Expr {
@@ -157,8 +165,11 @@ func (p *parser) membership(at int, left *Expr) *Expr {
 	switch {
 	case p.accept("in"):
 		p.expect("(")
-		args = append(args, p.exprs()...)
-		p.expect(")")
+		s, list := p.selectOrList()
+		if s != nil {
+			return p.negated(not, p.selectNode("= any", at, s, left))
+		}
+		args = append(args, list...)
 	case p.accept("between"):
 		args = append(args, p.binary(levelRange+1))
 		p.expect("and")
@@ -242,17 +253,30 @@ func (p *parser) primary() *Expr {
 	case t.kind == tokenString:
 		return p.node(String, p.next().text, t.at)
 	case p.accept("("):
-		e := p.expr()
-		p.expect(")")
-		return e
+		s, list := p.selectOrList()
+		if s != nil {
+			return p.selectNode("", t.at, s)
+		}
+		if len(list) > 1 {
+			return p.node(List, "", t.at, list...)
+		}
+		return list[0]
+	case t.word == "exists" && p.peek().word == "(":
+		p.next()
+		s := p.subquery()
+		p.include(s, t.at)
+		return p.selectNode("exists", t.at, s)
 	case p.accept("case"):
 		return p.cases(t.at)
 	case t.kind == tokenWord && reserved(t.word):
 		if t.word == "offset" {
 			p.fail(t.at, `offset is a word of SQL; the offset of a record is rowoffset, and a field of that name is "offset"`)
 		}
-		if refusal(t.word) == "" && p.peek().word == "=" {
+		if p.peek().word == "=" {
 			p.fail(t.at, `%s is a word of SQL; write the field as "%s" or value.%s`, t.text, t.text, t.text)
+		}
+		if t.word == "select" {
+			p.fail(t.at, "a select is no expression; put it in parentheses of its own")
 		}
 		fallthrough
 	case t.kind != tokenWord && t.kind != tokenQuoted:

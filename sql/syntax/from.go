@@ -37,21 +37,13 @@ func (p *parser) name() *Expr {
 	return e
 }
 
-// subquery reads a select in parentheses.
-func (p *parser) subquery() *Select {
-	if p.nesting++; p.nesting >= selectsMost {
-		p.fail(p.token.at, "a statement has at most %d selects", selectsMost)
-	}
-	p.expect("(")
-	s := p.query()
-	p.expect(")")
-	p.nesting--
-	return s
-}
-
 func (p *parser) from(s *Select) {
-	p.table(s)
-	for {
+	if p.unnests() {
+		s.Unnests = append(s.Unnests, p.unnest(Cross))
+	} else {
+		p.table(s)
+	}
+	for listed := false; ; {
 		at, kind := p.token.at, joinKind(p.token.word)
 		switch {
 		case kind != "":
@@ -62,21 +54,27 @@ func (p *parser) from(s *Select) {
 			kind = Inner
 		case p.accept("cross"):
 			p.expect("join")
-		case !p.accept(","):
+			kind = Cross
+		case p.accept(","):
+			kind, listed = Cross, true
+		default:
 			return
+		}
+		if p.token.word == "lateral" && p.peek().word == "(" {
+			p.fail(p.token.at, "a lateral select is not supported; a subquery among the columns can name those of from")
 		}
 		if p.token.word == "lateral" && UnnestFunction(p.peek().word) {
 			p.next()
 		}
 		switch {
-		case UnnestFunction(p.token.word) && p.peek().word == "(":
+		case p.unnests():
 			s.Unnests = append(s.Unnests, p.unnest(kind))
-		case kind == "":
-			p.fail(at, "a list of topics and cross join are not supported; write join … on")
-		case len(s.From) > 1:
-			p.fail(at, "a select joins at most two topics; put one join into a select in from")
+		case len(s.From) == maxTables:
+			p.fail(at, "a select joins at most %d tables", maxTables)
 		case len(s.Unnests) > 0:
 			p.fail(at, "a join comes before unnest; to join the elements, put unnest into a select in from")
+		case listed && (kind == Right || kind == Full): // SQL would apply this join before the comma
+			p.fail(at, "a %s join cannot follow a comma; put it first, and the other tables behind it", kind)
 		default:
 			p.join(s, kind)
 		}
@@ -84,18 +82,29 @@ func (p *parser) from(s *Select) {
 }
 
 func (p *parser) join(s *Select, kind Join) {
-	s.Join = kind
-	if p.table(s); !p.accept("using") {
+	p.table(s)
+	j := Joining{Kind: kind}
+	switch {
+	case kind == Cross:
+	case p.accept("using"):
+		p.expect("(")
+		for more := true; more; more = p.accept(",") {
+			j.Using = append(j.Using, p.name())
+		}
+		p.expect(")")
+	default:
 		p.expect("on")
-		s.On = p.expr()
-		return
+		j.On = p.expr()
 	}
-	p.expect("(")
-	for more := true; more; more = p.accept(",") {
-		s.Using = append(s.Using, p.name())
+	if len(s.From) == 2 {
+		s.Join, s.On, s.Using = j.Kind, j.On, j.Using
+	} else {
+		s.Further = append(s.Further, j)
 	}
-	p.expect(")")
 }
+
+// unnests reports whether a call of unnest follows.
+func (p *parser) unnests() bool { return UnnestFunction(p.token.word) && p.peek().word == "(" }
 
 // UnnestFunction reports whether a name in lower case is that of a function which makes a row of each element of an array.
 func UnnestFunction(name string) bool {
@@ -103,7 +112,7 @@ func UnnestFunction(name string) bool {
 	return name == "unnest" || name == "explode" || plain == "jsonb_array_elements" || plain == "json_array_elements"
 }
 
-// unnest reads the call and its alias. The kind is that of the join before it, "" for a comma.
+// unnest reads the call and its alias. The kind is that of the join before it.
 func (p *parser) unnest(kind Join) Unnest {
 	function := p.next()
 	p.expect("(")
@@ -119,7 +128,7 @@ func (p *parser) unnest(kind Join) Unnest {
 		u.Table, u.Name = u.Name, p.name().Text
 		p.expect(")")
 	}
-	if kind == Right || kind == Full || kind != "" && !(p.accept("on") && p.accept("true")) {
+	if kind == Right || kind == Full || kind != Cross && !(p.accept("on") && p.accept("true")) {
 		p.fail(function.at, "unnest follows a comma, or stands in left join unnest(…) as name on true")
 	}
 	return u
@@ -143,18 +152,15 @@ func (p *parser) table(s *Select) {
 		for _, named := range slices.Backward(p.with) {
 			if strings.EqualFold(named.Alias, t.Topic) {
 				t.Topic, t.Select, t.Alias = "", named.Select, named.Alias
-				s.copied += t.Select.length
+				p.spend(cost{copied: t.Select.length}, t.At)
 				break
 			}
 		}
 	}
 	if t.Select != nil {
-		if s.inner += 1 + t.Select.inner; s.inner >= selectsMost {
-			p.fail(t.At, "a statement has at most %d selects; one of with counts each time that it is used", selectsMost)
-		}
-		if s.copied += t.Select.copied; s.copied > 2*LengthMost {
-			p.fail(t.At, "the selects of with have more than %d bytes; each counts each time that it is used", 2*LengthMost)
-		}
+		p.include(t.Select, t.At)
+	} else {
+		p.spend(cost{topics: 1}, t.At)
 	}
 	p.keyFormat(&t)
 	p.refuseOtherJoin()

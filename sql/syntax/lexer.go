@@ -28,9 +28,11 @@ type token struct {
 type parser struct {
 	source  string
 	token   token
-	last    int // the end of the token before
-	nesting int
-	with    []Table // the names of with that are in scope, the innermost last
+	last    int      // the end of the token before
+	nesting int      // of expressions
+	selects int      // that have begun and not ended
+	current *reading // nil in a condition that stands alone
+	with    []Table  // the names of with that are in scope, the innermost last
 }
 
 func (p *parser) fail(at int, format string, args ...any) {
@@ -48,7 +50,7 @@ func (p *parser) next() token {
 func (p *parser) peek() token { return p.scan(p.token.end) }
 
 // symbols lists the longer ones first.
-const symbols = "!~* ->> !~ ~* -> <> != <= >= == || :: + - * / % ^ = < > ~ ( ) [ ] , . ;"
+const symbols = "!~* ->> @> <@ !~ ~* -> <> != <= >= == || :: + - * / % ^ = < > ~ ( ) [ ] , . ;"
 
 func (p *parser) scan(from int) token {
 	at := p.skipSpace(from)
@@ -181,21 +183,23 @@ func refusal(word string) string {
 	case "emit":
 		return "emit changes and emit final are not supported; millrace sql --follow prints new records"
 	case "window":
-		return "window is not supported; group by date_trunc('hour', rowtime) or date_bin('5 minutes', rowtime) gives tumbling windows"
+		return "the windows of ksqlDB are not supported; group by date_trunc('hour', rowtime) or date_bin('5 minutes', rowtime) gives tumbling windows"
 	case "within":
 		return "a join within a time is not supported; add a condition on rowtime to on"
 	case "partition":
-		return "partition by is not supported: statements only read"
-	case "with", "select":
-		return "a select within an expression is not supported; join with it in from"
+		return "partition by is not supported here; it stands first in over (…)"
 	case "over":
-		return "window functions (over) are not supported"
-	case "union", "intersect", "except", "escape", "similar", "collate":
+		return "over is not supported here; it follows a call, as in round(avg(amount) over (), 2)"
+	case "intersect":
+		return "intersect is not supported; write select distinct … where exists (select …)"
+	case "except":
+		return "except is not supported; write select distinct … where not exists (select …)"
+	case "escape", "similar", "collate":
 		return word + " is not supported"
 	case "isnull", "notnull":
 		return word + " is not supported; write is null, or is not null"
-	case "cross", "natural":
-		return word + " join is not supported; write join … on"
+	case "natural":
+		return "natural join is not supported; write join … using (name, …)"
 	}
 	return ""
 }

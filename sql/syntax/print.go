@@ -5,60 +5,90 @@ import (
 	"strings"
 )
 
+// printer writes the parts of a tree.
+type printer struct{ strings.Builder }
+
+// clause writes a part if the tree has it.
+func (b *printer) clause(has bool, format string, args ...any) {
+	if has {
+		fmt.Fprintf(b, format, args...)
+	}
+}
+
 // String prints the statement, so that Parse gives the same tree.
 func (s *Select) String() string {
-	var b strings.Builder
-	clause := func(has bool, format string, args ...any) {
-		if has {
-			fmt.Fprintf(&b, format, args...)
-		}
-	}
-	keyFormat := func(t Table) { clause(t.KeyFormat != "", " with (key_format = '%s')", t.KeyFormat) }
+	var b printer
 	if s.Describe {
-		b.WriteString("describe " + quote(s.From[0].Topic, `"`))
-		keyFormat(s.From[0])
+		b.WriteString("describe ")
+		b.table(s.From[0])
 		return b.String()
 	}
-	clause(s.Explain, "explain ")
-	b.WriteString("select ")
-	clause(s.Distinct, "distinct ")
-	for i, item := range s.Items {
-		clause(i > 0, ", ")
-		b.WriteString(item.Expr.String())
-		clause(item.Alias != "", " as %s", quote(item.Alias, `"`))
+	b.clause(s.Explain, "explain ")
+	for i, part := range s.Union {
+		b.clause(i > 0, " union ")
+		b.clause(i > 0 && !s.Distinct, "all ")
+		b.WriteString("(" + part.String() + ")")
 	}
-	for i, t := range s.From {
-		clause(i == 0, " from ")
-		clause(i > 0, " %s join ", s.Join)
-		clause(t.Latest, "table(%s)", quote(t.Topic, `"`))
-		clause(t.Select != nil, "(%v)", t.Select)
-		clause(t.Select == nil && !t.Latest, "%s", quote(t.Topic, `"`))
-		keyFormat(t)
-		clause(t.Alias != "", " as %s", quote(t.Alias, `"`))
+	if s.Union == nil {
+		b.plain(s)
 	}
-	clause(s.On != nil, " on %v", s.On)
-	clause(s.Using != nil, " using (%s)", list(s.Using, ", ", (*Expr).String))
-	for _, u := range s.Unnests {
-		clause(u.Outer, " left")
-		clause(u.AsText, " join jsonb_array_elements_text(%v) as ", u.Array)
-		clause(!u.AsText, " join unnest(%v) as ", u.Array)
-		clause(u.Table != "", "%s(%s) on true", quote(u.Table, `"`), quote(u.Name, `"`))
-		clause(u.Table == "", "%s on true", quote(u.Name, `"`))
-	}
-	clause(s.Where != nil, " where %v", s.Where)
-	clause(s.GroupBy != nil, " group by %s", list(s.GroupBy, ", ", (*Expr).String))
-	clause(s.Having != nil, " having %v", s.Having)
-	for i, o := range s.OrderBy {
-		clause(i == 0, " order by ")
-		clause(i > 0, ", ")
-		b.WriteString(o.Expr.String())
-		clause(o.Descending, " desc")
-		clause(o.NullsFirst && !o.Descending, " nulls first")
-		clause(!o.NullsFirst && o.Descending, " nulls last")
-	}
-	clause(s.Limit >= 0, " limit %d", s.Limit)
-	clause(s.Offset > 0, " offset %d", s.Offset)
+	b.orderBy(s.OrderBy, (*Expr).String)
+	b.clause(s.Limit >= 0, " limit %d", s.Limit)
+	b.clause(s.Offset > 0, " offset %d", s.Offset)
 	return b.String()
+}
+
+func (b *printer) plain(s *Select) {
+	b.WriteString("select ")
+	b.clause(s.Distinct, "distinct ")
+	b.clause(s.DistinctOn != nil, "distinct on (%s) ", list(s.DistinctOn, ", ", (*Expr).String))
+	for i, item := range s.Items {
+		b.clause(i > 0, ", ")
+		b.WriteString(item.Expr.String())
+		b.clause(item.Alias != "", " as %s", quote(item.Alias, `"`))
+	}
+	b.clause(len(s.From)+len(s.Unnests) > 0, " from ")
+	if len(s.From) > 0 {
+		b.table(s.From[0])
+	}
+	for i, j := range s.Joins() {
+		b.WriteString(" " + string(j.Kind) + " join ")
+		b.table(s.From[i+1])
+		b.clause(j.On != nil, " on %v", j.On)
+		b.clause(j.Using != nil, " using (%s)", list(j.Using, ", ", (*Expr).String))
+	}
+	for i, u := range s.Unnests {
+		joined := i+len(s.From) > 0
+		b.clause(u.Outer, " left")
+		b.clause(joined, " join ")
+		b.clause(u.AsText, "jsonb_array_elements_text(%v) as ", u.Array)
+		b.clause(!u.AsText, "unnest(%v) as ", u.Array)
+		b.clause(u.Table != "", "%s(%s)", quote(u.Table, `"`), quote(u.Name, `"`))
+		b.clause(u.Table == "", "%s", quote(u.Name, `"`))
+		b.clause(joined, " on true")
+	}
+	b.clause(s.Where != nil, " where %v", s.Where)
+	b.clause(s.GroupBy != nil, " group by %s", list(s.GroupBy, ", ", (*Expr).String))
+	b.clause(s.Having != nil, " having %v", s.Having)
+}
+
+func (b *printer) table(t Table) {
+	b.clause(t.Latest, "table(%s)", quote(t.Topic, `"`))
+	b.clause(t.Select != nil, "(%v)", t.Select)
+	b.clause(t.Select == nil && !t.Latest, "%s", quote(t.Topic, `"`))
+	b.clause(t.KeyFormat != "", " with (key_format = '%s')", t.KeyFormat)
+	b.clause(t.Alias != "", " as %s", quote(t.Alias, `"`))
+}
+
+func (b *printer) orderBy(order []Order, sub func(*Expr) string) {
+	for i, o := range order {
+		b.clause(i == 0, " order by ")
+		b.clause(i > 0, ", ")
+		b.WriteString(sub(o.Expr))
+		b.clause(o.Descending, " desc")
+		b.clause(o.NullsFirst && !o.Descending, " nulls first")
+		b.clause(!o.NullsFirst && o.Descending, " nulls last")
+	}
 }
 
 // String prints the expression with parentheses around each operation.
@@ -85,6 +115,13 @@ func (e *Expr) Format(sub func(*Expr) string) string {
 		return "(" + e.operation(sub) + ")"
 	case Call:
 		return e.call(sub)
+	case List:
+		return "(" + list(e.Args, ", ", sub) + ")"
+	case Subquery:
+		if len(e.Args) > 0 {
+			return fmt.Sprintf("(%s %s (%v))", sub(e.Args[0]), e.Text, e.Select)
+		}
+		return fmt.Sprintf("%s(%v)", e.Text, e.Select)
 	case Cast:
 		if len(e.Args) > 1 {
 			return fmt.Sprintf("cast(%s as %s(%s))", sub(e.Args[0]), e.Text, list(e.Args[1:], ", ", sub))
@@ -130,15 +167,35 @@ func (e *Expr) operation(sub func(*Expr) string) string {
 }
 
 func (e *Expr) call(sub func(*Expr) string) string {
-	text := quote(e.Text, `"`) + "("
-	if e.Distinct {
-		text += "distinct "
-	}
-	text += list(e.Args, ", ", sub) + ")"
+	var b printer
+	b.WriteString(quote(e.Text, `"`) + "(")
+	b.clause(e.Distinct, "distinct ")
+	b.WriteString(list(e.Args, ", ", sub))
+	b.orderBy(e.Order, sub)
+	b.WriteString(")")
 	if e.Filter != nil {
-		text += " filter (where " + sub(e.Filter) + ")"
+		b.WriteString(" filter (where " + sub(e.Filter) + ")")
 	}
-	return text
+	if w := e.Over; w != nil {
+		fmt.Fprintf(&b, " over (%s %s between %s and %s)", w.FormatKeys(sub), w.Unit, w.Start.format(sub), w.End.format(sub))
+	}
+	return b.String()
+}
+
+// FormatKeys prints partition by and order by, and has sub print their expressions.
+func (w *Window) FormatKeys(sub func(*Expr) string) string {
+	var b printer
+	b.clause(w.PartitionBy != nil, "partition by %s", list(w.PartitionBy, ", ", sub))
+	b.orderBy(w.OrderBy, sub)
+	return strings.TrimPrefix(b.String(), " ")
+}
+
+func (b Bound) format(sub func(*Expr) string) string {
+	word := [...]string{"unbounded preceding", "preceding", "current row", "following", "unbounded following"}[b.Kind]
+	if b.Offset != nil {
+		return "(" + sub(b.Offset) + ") " + word
+	}
+	return word
 }
 
 func list(all []*Expr, between string, sub func(*Expr) string) string {

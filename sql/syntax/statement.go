@@ -12,6 +12,10 @@ const (
 	depthMost = 100
 	// selectsMost is the number of selects that a statement can have.
 	selectsMost = 32
+	// maxTables is the number of tables that one select can join.
+	maxTables = 16
+	// maxTopics is the number of times that a statement can read a topic.
+	maxTopics = 64
 )
 
 // Parse reads a statement. The error is an *Error.
@@ -94,42 +98,77 @@ func (p *parser) statement() (s *Select) {
 	return s
 }
 
-// query reads a select, with the names of with before it.
+// query reads a select or a union, with the names of with before it.
 func (p *parser) query() *Select {
 	outer, at := len(p.with), p.token.at
 	if p.accept("with") {
 		p.names()
 	}
-	s := &Select{Source: p.source, Limit: -1}
-	p.expect("select")
-	if s.Distinct = p.accept("distinct"); s.Distinct && p.token.word == "on" {
-		p.fail(p.token.at, "distinct on is not supported; table(TOPIC) has the last record of each key")
-	}
-	for more := true; more; more = p.accept(",") {
-		s.Items = append(s.Items, p.item())
-	}
-	if p.accept("from") {
-		p.from(s)
-	}
-	if p.accept("where") {
-		s.Where = p.expr()
-	}
-	if p.accept("group") {
-		p.expect("by")
-		s.GroupBy = p.exprs()
-	}
-	if p.accept("having") {
-		s.Having = p.expr()
-	}
-	if p.accept("order") {
-		p.expect("by")
-		for more := true; more; more = p.accept(",") {
-			s.OrderBy = append(s.OrderBy, p.order())
+	var s *Select
+	if p.token.word == "(" {
+		s = p.union(p.subquery())
+	} else {
+		s = p.plain(p.ending)
+		if p.token.word == "union" {
+			if s.OrderBy != nil || s.Limit >= 0 || s.Offset > 0 {
+				p.fail(p.token.at, "order by and limit end a union; put a select that has its own in parentheses")
+			}
+			s = p.union(s)
 		}
 	}
-	p.limits(s)
 	p.with, s.length = p.with[:outer], p.last-at
 	return s
+}
+
+// plain reads a select up to its order by, and has rest read what follows.
+func (p *parser) plain(rest func(*Select)) *Select {
+	s := &Select{Source: p.source, Limit: -1}
+	p.within(s, func() {
+		p.expect("select")
+		s.Distinct = p.accept("distinct")
+		if s.Distinct && p.accept("on") {
+			p.expect("(")
+			s.Distinct, s.DistinctOn = false, p.exprs()
+			p.expect(")")
+		}
+		for more := true; more; more = p.accept(",") {
+			s.Items = append(s.Items, p.item())
+		}
+		if p.accept("from") {
+			p.from(s)
+		}
+		if p.accept("where") {
+			s.Where = p.expr()
+		}
+		if p.accept("group") {
+			p.expect("by")
+			s.GroupBy = p.exprs()
+		}
+		if p.accept("having") {
+			s.Having = p.expr()
+		}
+		p.namedWindows()
+		rest(s)
+	})
+	return s
+}
+
+// ending reads order by and the limits.
+func (p *parser) ending(s *Select) {
+	s.OrderBy = p.orderBy()
+	p.limits(s)
+}
+
+// orderBy reads order by, if that follows.
+func (p *parser) orderBy() (all []Order) {
+	if !p.accept("order") {
+		return nil
+	}
+	p.expect("by")
+	for more := true; more; more = p.accept(",") {
+		all = append(all, p.order())
+	}
+	return all
 }
 
 func (p *parser) item() Item {
@@ -152,7 +191,7 @@ func (p *parser) alias() string {
 	case p.token.kind == tokenQuoted, p.token.kind == tokenWord && given:
 	case given:
 		p.expected("a name")
-	case p.token.kind != tokenWord, reserved(word), refusal(word) != "", joinKind(word) != "", word == "using":
+	case p.token.kind != tokenWord, reserved(word), refusal(word) != "", joinKind(word) != "", word == "using", word == "cross", p.fetches():
 		return ""
 	}
 	return p.next().text
@@ -169,18 +208,47 @@ func (p *parser) order() Order {
 	return o
 }
 
-// limits reads limit and offset, in either order.
+// limits reads limit or fetch, and offset, in either order.
 func (p *parser) limits(s *Select) {
-	early := p.accept("offset")
-	if early {
-		s.Offset = p.count()
-	}
-	if p.accept("limit") && !p.accept("all") {
+	early := p.offset(s)
+	switch {
+	case p.fetches():
+		p.next()
+		p.next()
+		s.Limit = 1
+		if p.token.kind == tokenNumber {
+			s.Limit = p.count()
+		}
+		if !p.accept("row") {
+			p.expect("rows")
+		}
+		if p.token.word == "with" {
+			p.fail(p.token.at, "with ties is not supported; filter by rank() over (order by …) of a select in from")
+		}
+		p.expect("only")
+	case p.accept("limit") && !p.accept("all"):
 		s.Limit = p.count()
 	}
-	if !early && p.accept("offset") {
-		s.Offset = p.count()
+	if !early {
+		p.offset(s)
 	}
+}
+
+// fetches reports whether fetch first follows. Elsewhere fetch is a name.
+func (p *parser) fetches() bool {
+	return p.token.word == "fetch" && (p.peek().word == "first" || p.peek().word == "next")
+}
+
+// offset reads offset, and reports whether it was there.
+func (p *parser) offset(s *Select) bool {
+	if !p.accept("offset") {
+		return false
+	}
+	s.Offset = p.count()
+	if !p.accept("rows") {
+		p.accept("row")
+	}
+	return true
 }
 
 func (p *parser) count() int64 {

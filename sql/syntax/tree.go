@@ -5,33 +5,73 @@ package syntax
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
 // Select is a statement.
 type Select struct {
-	Source   string // the text that was parsed; places count its bytes
-	Explain  bool
-	Describe bool // describe TOPIC: only From is set
-	Distinct bool
-	Items    []Item
-	From     []Table // none, one, or the two of a join
-	Join     Join
-	On       *Expr
-	Using    []*Expr  // names, in place of On
-	Unnests  []Unnest // apply to the rows of From, in this order
-	Where    *Expr
-	GroupBy  []*Expr
-	Having   *Expr
-	OrderBy  []Order
-	Limit    int64 // -1: none
-	Offset   int64
+	Source     string // the text that was parsed; places count its bytes
+	Explain    bool
+	Describe   bool // describe TOPIC: only From is set
+	Distinct   bool
+	DistinctOn []*Expr // in place of Distinct
+	Items      []Item
+	From       []Table
+	Union      []*Select // in place of From: the rows of all these. Items is then a star, and Distinct is set for a union without all.
+	Join       Join      // of the first two tables; Joins returns all
+	On         *Expr
+	Using      []*Expr   // names, in place of On
+	Further    []Joining // of the third table, and of each after it
+	Unnests    []Unnest  // apply to the rows of From, in this order
+	Where      *Expr
+	GroupBy    []*Expr
+	Having     *Expr
+	OrderBy    []Order
+	Limit      int64 // -1: none
+	Offset     int64
 
-	// A name of with counts at each use, since each use is planned and run.
-	inner  int // the number of selects below this one
+	cost   cost
 	length int // of its text
-	copied int // the length of the selects of with that it uses, at any depth
+}
+
+// Joining says how a table is joined to all tables before it.
+type Joining struct {
+	Kind  Join
+	On    *Expr
+	Using []*Expr // names, in place of On
+}
+
+// Joins returns the join of each table but the first.
+func (s *Select) Joins() []Joining {
+	if len(s.From) < 2 {
+		return nil
+	}
+	return append([]Joining{{s.Join, s.On, s.Using}}, s.Further...)
+}
+
+// Subqueries returns the selects in the expressions of a select, without those below them.
+func (s *Select) Subqueries() (all []*Select) {
+	exprs := slices.Concat(s.DistinctOn, s.GroupBy, []*Expr{s.Where, s.Having}, keysOf(s.OrderBy))
+	for _, item := range s.Items {
+		exprs = append(exprs, item.Expr)
+	}
+	for _, j := range s.Joins() {
+		exprs = append(exprs, j.On)
+	}
+	for _, u := range s.Unnests {
+		exprs = append(exprs, u.Array)
+	}
+	for _, e := range exprs {
+		e.Walk(func(e *Expr) bool {
+			if e.Select != nil && !slices.Contains(all, e.Select) {
+				all = append(all, e.Select)
+			}
+			return true
+		})
+	}
+	return all
 }
 
 // Item is a column of the answer, or a star.
@@ -82,6 +122,7 @@ const (
 	Left  Join = "left"
 	Right Join = "right"
 	Full  Join = "full"
+	Cross Join = "cross" // also a comma
 )
 
 // Order is a key of order by.
@@ -89,6 +130,13 @@ type Order struct {
 	Expr       *Expr
 	Descending bool
 	NullsFirst bool
+}
+
+func keysOf(order []Order) (keys []*Expr) {
+	for _, o := range order {
+		keys = append(keys, o.Expr)
+	}
+	return keys
 }
 
 // Kind is what a node of an expression is.
@@ -106,6 +154,8 @@ const (
 	Call                 // Text: the function in lower case; Args
 	Cast                 // Text: the type; Args[0], then the precision and the scale if they are given
 	Case                 // Text: "of" if Args[0] is compared, else ""; then pairs of when and then; then the else
+	Subquery             // Select. Text: "" for its value, "exists", or a comparison of Args[0] with its rows; in is "= any"
+	List                 // Args: two or more in parentheses
 )
 
 // Expr is a node of an expression.
@@ -113,15 +163,19 @@ type Expr struct {
 	Kind     Kind
 	Text     string
 	Args     []*Expr
-	Quoted   bool  // of a name or a member: the case of its letters counts
-	Distinct bool  // of a call
-	Filter   *Expr // of a call
-	At, End  int   // the place in the text
+	Quoted   bool    // of a name or a member: the case of its letters counts
+	Distinct bool    // of a call
+	Filter   *Expr   // of a call
+	Order    []Order // of a call of an aggregate
+	Over     *Window // of a call
+	Select   *Select // of a subquery
+	At, End  int     // the place in the text
 
 	depth int
 }
 
 // Walk calls visit for the node and for all below it, until visit returns false. It reports whether visit never did.
+// It does not enter the select of a subquery.
 func (e *Expr) Walk(visit func(*Expr) bool) bool {
 	if e == nil {
 		return true
@@ -130,6 +184,11 @@ func (e *Expr) Walk(visit func(*Expr) bool) bool {
 		return false
 	}
 	for _, a := range e.Args {
+		if !a.Walk(visit) {
+			return false
+		}
+	}
+	for _, a := range append(keysOf(e.Order), e.Over.exprs()...) {
 		if !a.Walk(visit) {
 			return false
 		}

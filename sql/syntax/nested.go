@@ -1,0 +1,139 @@
+package syntax
+
+// This file reads selects within selects, and bounds what they cost together.
+
+// cost is what a select and those below it ask of the planner. A name of with counts at each use, since each use is planned and run.
+type cost struct {
+	selects int // below this one
+	topics  int
+	copied  int // the length of the texts that the names of with and of window stand for
+	depth   int // of the deepest expression
+}
+
+// reading is what the parser has of the select that it is in.
+type reading struct {
+	cost     cost
+	windows  map[string]namedWindow // by their names in lower case
+	uses     []windowUse            // they come before the definitions
+	inWindow bool                   // the parser is between the parentheses of a window
+}
+
+// within calls read for the clauses of a select.
+func (p *parser) within(s *Select, read func()) {
+	outer := p.current
+	p.current = new(reading)
+	read()
+	p.bindWindows()
+	s.cost, p.current = p.current.cost, outer
+}
+
+// spend adds to the cost of the current select.
+func (p *parser) spend(more cost, at int) {
+	c := &p.current.cost
+	*c = cost{c.selects + more.selects, c.topics + more.topics, c.copied + more.copied, max(c.depth, more.depth)}
+	switch {
+	case c.selects >= selectsMost:
+		p.fail(at, "a statement has at most %d selects; one of with counts each time that it is used", selectsMost)
+	case c.topics > maxTopics:
+		p.fail(at, "a statement reads at most %d topics; each counts each time that it is used", maxTopics)
+	case c.copied > 2*LengthMost:
+		p.fail(at, "the selects of with have more than %d bytes, with the named windows; each counts each time that it is used", 2*LengthMost)
+	}
+}
+
+// include counts a select as a part of the current one.
+func (p *parser) include(s *Select, at int) {
+	if p.current == nil {
+		p.fail(at, "a search takes no subquery; write a whole statement: select * from TOPIC where …")
+	}
+	c := s.cost
+	c.selects++
+	p.spend(c, at)
+}
+
+// subquery reads a select in parentheses.
+func (p *parser) subquery() *Select {
+	p.expect("(")
+	s := p.nested()
+	p.expect(")")
+	return s
+}
+
+func (p *parser) nested() *Select {
+	p.selects++
+	if p.selects >= selectsMost {
+		p.fail(p.token.at, "a statement has at most %d selects", selectsMost)
+	}
+	s := p.query()
+	p.selects--
+	return s
+}
+
+// selectOrList reads a select or expressions behind an opening parenthesis, and the closing one.
+func (p *parser) selectOrList() (s *Select, list []*Expr) {
+	at := p.token.at
+	if p.token.word == "select" || p.token.word == "with" {
+		s = p.nested()
+	} else {
+		var before cost
+		if p.current != nil {
+			before = p.current.cost
+		}
+		list = p.exprs()
+		if first := list[0]; len(list) == 1 && first.Kind == Subquery && first.Text == "" { // as in ((select 1) union (select 2))
+			p.current.cost = before
+			s, list = p.union(first.Select), nil
+		}
+	}
+	if s != nil {
+		p.include(s, at)
+	}
+	p.expect(")")
+	return s, list
+}
+
+// selectNode makes the node of a subquery. The expressions of the select count as nested in it.
+func (p *parser) selectNode(text string, at int, s *Select, args ...*Expr) *Expr {
+	e := p.node(Subquery, text, at, args...)
+	e.Select = s
+	p.below(e, &Expr{depth: s.cost.depth})
+	return e
+}
+
+// union reads what follows the first select of a union. It returns that select if nothing does.
+func (p *parser) union(first *Select) *Select {
+	if word := p.token.word; word != "union" && word != "order" && word != "limit" && word != "offset" && !p.fetches() {
+		return first
+	}
+	star := &Expr{Kind: Star, At: p.token.at, End: p.token.end}
+	begin := func(first *Select) *Select {
+		return &Select{Source: p.source, Limit: -1, Items: []Item{{Expr: star}}, Union: []*Select{first}}
+	}
+	includeParts := func(s *Select) {
+		for _, part := range s.Union {
+			p.include(part, star.At)
+		}
+	}
+	s := begin(first)
+	for p.accept("union") {
+		all := p.accept("all")
+		if !all {
+			p.accept("distinct")
+		}
+		if all && s.Distinct { // the rows so far are distinct, and the further ones are not
+			p.within(s, func() { includeParts(s) })
+			s = begin(s)
+		}
+		s.Distinct = !all
+		if p.token.word == "(" {
+			s.Union = append(s.Union, p.subquery())
+		} else {
+			s.Union = append(s.Union, p.plain(func(*Select) {}))
+		}
+	}
+	p.within(s, func() {
+		includeParts(s)
+		p.ending(s)
+	})
+	return s
+}
