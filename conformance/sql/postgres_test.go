@@ -65,6 +65,12 @@ func TestAnswersAreThoseOfPostgres(t *testing.T) {
 			j.compare(t, g.statement(3), "orders", false)
 		}
 	})
+	t.Run("Nested", func(t *testing.T) {
+		g := generator{rand.New(rand.NewPCG(uint64(setting(t, "SQL_SEED", 1)), 3)), nestedRules()}
+		for range setting(t, "SQL_STATEMENTS", 300) {
+			j.compare(t, g.statement(2), "orders", false)
+		}
+	})
 	t.Run("Mixed", func(t *testing.T) { compareMixed(t, j) })
 	t.Run("Command", func(t *testing.T) {
 		for _, topic := range []string{"orders", "orders_avro", "orders_proto"} {
@@ -89,7 +95,9 @@ var (
 	forPostgres = strings.NewReplacer("table(prices)", "latest_prices", "any(tags)", "any(array(select jsonb_array_elements_text(tags)))",
 		"all(tags)", "all(array(select jsonb_array_elements_text(tags)))")
 	// inexact finds what PostgreSQL computes with other numbers of digits, or with floats.
-	inexact = regexp.MustCompile(`/|\^|avg|stddev|variance|percentile_cont|ratio|sqrt|float`)
+	inexact = regexp.MustCompile(`/|\^|avg|stddev|variance|percentile_cont|ratio|sqrt|float|corr`)
+	// innermost finds parentheses that have no others in them.
+	innermost = regexp.MustCompile(`\([^()]*\)`)
 )
 
 // compare runs a statement on both sides, with another topic for orders.
@@ -137,7 +145,7 @@ func difference(statement string, ours *query.Answer, theirs *pgconn.Result) str
 			return fmt.Sprintf("%d columns, PostgreSQL has %d", len(row), len(theirs.FieldDescriptions))
 		}
 	}
-	if !strings.Contains(strings.ReplaceAll(statement, "(order by", ""), "order by") {
+	if !isOrdered(statement) {
 		for _, rows := range [][][]cell{got, want} {
 			slices.SortFunc(rows, func(a, b []cell) int { return slices.CompareFunc(a, b, cell.compare) })
 		}
@@ -148,6 +156,14 @@ func difference(statement string, ours *query.Answer, theirs *pgconn.Result) str
 		}
 	}
 	return ""
+}
+
+// isOrdered reports whether a statement has an order by outside of all parentheses.
+func isOrdered(statement string) bool {
+	for innermost.MatchString(statement) {
+		statement = innermost.ReplaceAllString(statement, "")
+	}
+	return strings.Contains(statement, "order by")
 }
 
 // cell is a value in a form that is the same for both sides.

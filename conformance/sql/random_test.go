@@ -11,7 +11,7 @@ type generator struct {
 	rules grammar
 }
 
-// grammar has for each symbol what it may become. The forms before "" name no symbol, so they end the recursion. S is a statement.
+// grammar has for each symbol what it may become. The forms before "" end the recursion. S is a statement.
 type grammar map[string][]string
 
 // typedRules make statements whose types are right, and whose results are exact.
@@ -44,8 +44,8 @@ func (g generator) expand(text string, depth int) string {
 	return symbol.ReplaceAllStringFunc(text, func(s string) string {
 		forms := g.rules[s[1:2]]
 		for i := range forms {
-			if forms[i] == "" && depth == 0 {
-				return oneOf(g.dice, forms[:i]...)
+			if forms[i] == "" && depth <= 0 {
+				return g.expand(oneOf(g.dice, forms[:i]...), 0)
 			}
 		}
 		if form := oneOf(g.dice, forms...); form != "" {

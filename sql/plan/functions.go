@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/millrace-io/millrace/config"
@@ -160,17 +161,26 @@ func (s scope) call(e *syntax.Expr) node {
 	})
 }
 
-// failUnknown refuses a function that does not exist. It suggests another only for what looks like a slip of the finger: among short
-// names, any is near to some other.
+// failUnknown refuses a function that does not exist.
 func (r *resolver) failUnknown(e *syntax.Expr) {
 	names := slices.Concat(slices.Collect(maps.Keys(functions())), slices.Collect(maps.Keys(aggregates())),
 		slices.Collect(maps.Keys(windowFunctions)))
 	slices.Sort(names)
-	near := config.Nearest(e.Text, slices.Values(names))
-	if len(e.Text) > 3 && near != "" && near[0] == e.Text[0] && config.Mistyped(e.Text, near) {
+	if near := config.Nearest(e.Text, slices.Values(names)); near != "" && mistyped(e.Text, near) {
 		r.fail(e, "there is no function %s; did you mean %s?", e.Text, near)
 	}
 	r.fail(e, "there is no function %s", e.Text)
+}
+
+// mistyped reports whether a name looks like a slip for another. The distance alone does not say so: any short name is near to some other.
+func mistyped(name, meant string) bool {
+	foreign := 0
+	for _, c := range name {
+		if !strings.ContainsRune(meant, c) {
+			foreign++
+		}
+	}
+	return len(name) > 3 && name[0] == meant[0] && foreign <= 1 && config.Mistyped(name, meant)
 }
 
 // refuseAggregateWords checks the call of a function that is no aggregate.

@@ -27,7 +27,7 @@ func spend(t *testing.T, expr, value string, limits work.Account) (Value, *work.
 
 func TestEachFunctionAndOperatorChargesALongText(t *testing.T) {
 	exprs := []string{"a || a", "a = a", "a < a", "a in (a, a)", "a between a and a", "a is distinct from a",
-		"a like '%b%'", "a ~ 'b'", "a::text", "a = any(a)"}
+		"a like '%b%'", "a ~ 'b'", "a::text", "a = any(a)", "a @> a", "a <@ a"}
 	for name, f := range functions() {
 		// now and coalesce read no text; extract is date_part with a syntax of its own
 		if name != "now" && name != "coalesce" && name != "ifnull" && name != "extract" {
@@ -127,7 +127,7 @@ func TestACaseComputesItsSubjectOnce(t *testing.T) {
 
 func TestEachComparisonWithALongTextIsCharged(t *testing.T) {
 	value := `{"a":"` + strings.Repeat("9", 1000) + `","l":[` + strings.Repeat("1,", 500) + `1]}`
-	for _, expr := range []string{"array_contains(l, value->>'a')", "greatest(a" + strings.Repeat(", '1'", 500) + ")"} {
+	for _, expr := range []string{"array_contains(l, value->>'a')", "greatest(a" + strings.Repeat(", '1'", 500) + ")", "l @> l"} {
 		if _, _, err := spend(t, expr, value, work.Account{Steps: 100_000}); !errors.As(err, new(*work.Exhausted)) {
 			t.Errorf("%.30s: %v", expr, err)
 		}

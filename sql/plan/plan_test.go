@@ -74,7 +74,8 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"rowtime - 1000":                       "the number 1000 is not an interval",
 		"lowr(name)":                           "column 8: there is no function lowr; did you mean lower?",
 		"name::varchar(3)":                     "only numeric takes a precision",
-		"to_char(price, '999D99')":             "formats only times",
+		"to_char(price, '999PR')":              "cannot write a number as",
+		"lpad(name, 1e9)":                      "longer than 16 MiB",
 		"to_char(at, 'DDTH')":                  `no field at "TH"`,
 		"at::timestamp at time zone 'UTC'":     "the type timestamp is ambiguous",
 		"regexp_replace(name, 'a', '', 'x')":   "there are g for all matches",
@@ -167,6 +168,11 @@ func FuzzStatement(f *testing.F) {
 	f.Add("select 3 <> all(array[1, null])")
 	f.Add("select e.x from t left join jsonb_array_elements_text(tags) e(x) on true where at::time > time '08:00' and x = any(tags)")
 	f.Add("describe shop.orders")
+	f.Add("select distinct on (a.name) (select total from u where key = a.key), 1 < all (select 2) from t a, t b left join t c on true")
+	f.Add("(select 1 from t where exists (select 1 from unnest(t.tags) x) limit 1) union all select 2 union select 3 order by 1")
+	f.Add("select lag(total, 2) over w, sum(price) over (order by at range '1 day' preceding) from t window w as (partition by name)")
+	f.Add("select grouping(name), string_agg(key, ',' order by at), count(distinct (name, at)), corr(1, 2) from t group by rollup(name)")
+	f.Add(`select after @> '{"id": 7}', to_char(price, 'FM9,990.0'), age(at), mode() within group (order by 1) over () from t`)
 	f.Fuzz(func(t *testing.T, text string) {
 		parts, errParts := syntax.Split(text)
 		s, err := syntax.Parse(text)
@@ -182,6 +188,13 @@ func FuzzStatement(f *testing.F) {
 		p, err := resolve(text)
 		if err != nil {
 			return
+		}
+		for _, s := range p.Subqueries {
+			s.Run = func() (*Result, error) {
+				r := new(Result)
+				_, _, err := s.Add(r, []Value{integer(1)})
+				return r, err
+			}
 		}
 		row := make([]Value, p.Width)
 		for _, source := range p.Sources {
@@ -200,6 +213,12 @@ func FuzzStatement(f *testing.F) {
 			row = groupOf(p, row)
 		}
 		p.Having.Holds(row)
+		row = append(row, make([]Value, p.WindowWidth-len(row))...)
+		for _, w := range p.Windows {
+			if w.Fill(row) == nil {
+				w.Compute([][]Value{row, slices.Clone(row)}, Budget{func(int) error { return nil }, func() error { return nil }})
+			}
+		}
 		for _, output := range p.Outputs {
 			if v, err := output(row); err == nil && !json.Valid(v.AppendJSON(nil)) {
 				t.Errorf("%q gives %s, which is no JSON", text, v.AppendJSON(nil))
@@ -263,6 +282,7 @@ func TestOddOperands(t *testing.T) {
 	operands := strings.Split("null|true|0|-1|(-9223372036854775807 - 1)|9223372036854775807|huge|0.000000000000000000001|1e308|1e999|''|'day'|'1e999'|name|"+
 		"tags|after|rowtime|date '0001-01-01'|interval '-9000 years'|interval '1 us'", "|")
 	forms := []string{"A + B", "A - B", "A * B", "A / B", "A % B", "A ^ B", "A < B", "A || B", "A like B", "(A)[B]", "(A)::int + (B)::numeric(5, 2)",
+		"A @> B", "width_bucket(A, B, 5, 3)", "width_bucket(1, A, 9, B)", "to_char(A, 'FM9,990.9')",
 		"A < any(B)", "(A)::time", "concat((A)::date, (B)::json)", "concat((A)::float, (B)::bool)"}
 	for name, f := range functions() {
 		for n := max(1, f.least); n <= min(3, f.most); n++ {

@@ -17,9 +17,10 @@ var numberPattern = sync.OnceValue(func() *regexp.Regexp {
 func formatNumber(v Value, pattern string) (Value, error) {
 	parts := numberPattern().FindStringSubmatch(pattern)
 	if parts == nil {
-		return Value{}, fmt.Errorf("to_char cannot write a number as %.40q; it knows 9, 0, the comma, the point and FM, as in FM9,990.00", pattern)
+		return Value{}, fmt.Errorf("to_char cannot write a number as %.40q; it knows 9, 0, comma, point and FM, as in FM9,990.00", pattern)
 	}
-	padded, before, places, hasPoint, decimals, after := parts[1] == "", parts[2], parts[3], parts[4] != "", parts[5], parts[6]
+	padded, before, places, decimals, after := parts[1] == "", parts[2], parts[3], parts[5], parts[6]
+	showsPoint := decimals != ""
 	v, err := round(v, int64(len(decimals)), nearest)
 	if err != nil {
 		return Value{}, err
@@ -29,11 +30,11 @@ func formatNumber(v Value, pattern string) (Value, error) {
 	if !padded {
 		fraction = fraction[:max(len(strings.TrimRight(fraction, "0")), strings.LastIndexByte(decimals, '0')+1)]
 	}
-	if whole == "0" && (fraction != "" || places == "") {
-		whole = ""
-	}
 	if room := strings.Count(places, "9") + strings.Count(places, "0"); len(whole) > room {
 		whole, fraction = strings.Repeat("#", room), strings.Repeat("#", len(decimals))
+		showsPoint = parts[4] != ""
+	} else if whole == "0" && fraction != "" {
+		whole = ""
 	}
 	number := fillPlaces(places, whole)
 	blanks := len(places) - len(number)
@@ -45,7 +46,7 @@ func formatNumber(v Value, pattern string) (Value, error) {
 	if padded {
 		number = strings.Repeat(" ", blanks) + number
 	}
-	if hasPoint && decimals != "" {
+	if showsPoint {
 		number += "." + fraction
 	}
 	return TextOf(before + number + after), nil

@@ -256,12 +256,17 @@ func TestEveryRecordPassesTheMask(t *testing.T) {
 	m.is("select * from t", "[[a 0]]", "")
 	m.is("select count(*) from table(t) where pin = 1234 or value like '%1234%'", "[[0]]", "")
 	m.is("select * from (select pin from t)", "[[]]", "")
+	m.is("select 1234 in (select t.pin from t), (select u.pin from t u where u.key = t.key) from t", "[[ ]]", "")
 	if rows := m.is("describe t", "*", "").Rows; strings.Contains(fmt.Sprint(rows), "pin") {
 		t.Error(rows)
 	}
 	m.is("select a.pin, b.pin from t a join t b on a.key = b.key", "[[ ]]", "")
 	for _, statement := range []string{"explain select 1 from secret", "select 1 from t join secret s on t.key = s.key",
-		"select 1 from missing", "describe secret", "with t as (select 1 from (select 1 from secret)) select 1 from t"} {
+		"select 1 from missing", "describe secret", "with t as (select 1 from (select 1 from secret)) select 1 from t",
+		"select (select 1 from secret)", "select 1 union all select 1 from secret", "select 1 from t, t u, secret",
+		"select 1 from t join t u on exists (select 1 from secret)", "select distinct on ((select 1 from secret)) 1",
+		"select 1 order by 1 in (select 1 from secret)", "select 1 from unnest((select value from secret)) x",
+		"select rank() over w window w as (order by (select 1 from secret))", "select array_agg(1 order by (select 1 from secret))"} {
 		if _, err := m.try(t.Context(), statement); err != refused {
 			t.Errorf("%s: %v", statement, err)
 		}
@@ -308,7 +313,10 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 		return int64(stats.HeapAlloc)
 	}
 	for _, statement := range []string{"select key, count(*), sum(n), min(key) from t group by key", "select key, n from t order by n", "select n from table(t)",
-		"select count(distinct key) from t", "select 1 from t a join t b on a.key = b.key"} {
+		"select count(distinct key) from t", "select 1 from t a join t b on a.key = b.key", "select 1 where '' in (select key from t)",
+		"select 1 from t a where exists (select 1 from t b where b.key = a.key)",
+		"select lag(key) over (partition by n order by key) from t",
+		"select distinct on (key) n from t order by key", "select count(array_agg) from (select array_agg(n order by key) from t)"} {
 		last := m.is(statement, "*", "memory").Read - 1
 		read, before, after := int64(0), int64(0), int64(0)
 		m.onRecord(func(*record.Record) {

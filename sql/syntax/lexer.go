@@ -183,7 +183,7 @@ func refusal(word string) string {
 	case "emit":
 		return "emit changes and emit final are not supported; millrace sql --follow prints new records"
 	case "window":
-		return "the windows of ksqlDB are not supported; group by date_trunc('hour', rowtime) or date_bin('5 minutes', rowtime) gives tumbling windows"
+		return "ksqlDB's window is not supported; group by date_bin('5 minutes', rowtime) gives tumbling windows"
 	case "within":
 		return "a join within a time is not supported; add a condition on rowtime to on"
 	case "partition":

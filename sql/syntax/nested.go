@@ -37,7 +37,7 @@ func (p *parser) spend(more cost, at int) {
 	case c.topics > maxTopics:
 		p.fail(at, "a statement reads at most %d topics; each counts each time that it is used", maxTopics)
 	case c.copied > 2*LengthMost:
-		p.fail(at, "the selects of with have more than %d bytes, with the named windows; each counts each time that it is used", 2*LengthMost)
+		p.fail(at, "the selects of with have more than %d bytes, with the named windows; each counts each time it is used", 2*LengthMost)
 	}
 }
 

@@ -177,7 +177,8 @@ func (e *Expr) call(sub func(*Expr) string) string {
 		b.WriteString(" filter (where " + sub(e.Filter) + ")")
 	}
 	if w := e.Over; w != nil {
-		fmt.Fprintf(&b, " over (%s %s between %s and %s)", w.FormatKeys(sub), w.Unit, w.Start.format(sub), w.End.format(sub))
+		frame := fmt.Sprintf("%s between %s and %s", w.Unit, w.Start.format(sub), w.End.format(sub))
+		b.WriteString(" over (" + strings.TrimPrefix(w.FormatKeys(sub)+" "+frame, " ") + ")")
 	}
 	return b.String()
 }

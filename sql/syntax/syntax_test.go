@@ -16,6 +16,12 @@ func TestStatementsPrintBack(t *testing.T) {
 		"select a not between 1 and 2 and b is not null":                 `select ((not (a between 1 and 2)) and (not (b is null)))`,
 		"select interval '2' hours, date, timestamp '2026-01-01'":        `select cast('2 hours' as interval), date, cast('2026-01-01' as timestamp)`,
 
+		"select 1 from a, b join c using (d)":                     `select 1 from "a" cross join "b" inner join "c" using (d)`,
+		"select a not in ((select 1)), exists (select 2), exists": `select (not (a = any (select 1))), exists(select 2), exists`,
+		"select 1 union select 2 union all select 3 limit 1":      `((select 1) union (select 2)) union all (select 3) limit 1`,
+		"select b fetch offset 1 row fetch next row only":         `select b as "fetch" limit 1 offset 1`,
+		"select f() over w window w as (rows 2 preceding)":        `select "f"() over (rows between (2) preceding and current row)`,
+
 		"describe my.topic":                                            `describe "my.topic"`,
 		"select -a at time zone b ^ 2, at":                             `select ("timezone"(b, (- a)) ^ 2), at`,
 		"select c <> ALL(array[1])":                                    `select (c <> all ("jsonb_build_array"(1)))`,
@@ -42,14 +48,11 @@ func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 		"select 1 from t where group = 1":       `write the field as "group" or value.group`,
 		"select 1; select 2":                    "only one statement",
 		"select 1 limit 1.5":                    "expected a whole number",
-		"select 1 from a, b":                    "write join … on",
-		"select 1 from a join b on x join c":    "at most two topics",
 		"select 1 from a join b using (a.id)":   "expected ), but found .",
 		"select 1 from a outer join b on x":     "outer join is not supported",
 		"select 1 from a asof left join b on x": "asof join is not supported",
 		"select x notnull from a":               "write is null, or is not null",
 		"select 1 from a anti join b on x":      "anti join is not supported",
-		"select 1 from a cross join b":          "write join … on",
 		"select 1 from a, unnest(b)":            "the elements need a name",
 		"select 1 from a, unnest(b) c join d":   "a join comes before unnest",
 		"select 1 from a full join unnest(b) c": "unnest follows a comma",
@@ -57,10 +60,12 @@ func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 
 		"with t as (select 1) select 1 from table(t)": "t is a name of with",
 
+		"select f() over (rows 1 following)":         "the frame ends before it begins",
+		"select f() over (groups 1 preceding)":       "groups is not supported",
+		"select 1 window w as (), W as ()":           "two windows are called W",
+		"select 1 window w as (order by f() over w)": "a window function is not allowed here",
+
 		"select 1 from t where offset > 5":     "rowoffset",
-		"select 1 where a in (select 1)":       "a select within an expression is not supported",
-		"select sum(a) over () from t":         "window functions",
-		"select 1 union select 2":              "union is not supported",
 		"delete from t":                        "statements only read",
 		"CREATE STREAM s AS SELECT * FROM t":   "create is not supported",
 		"insert into s select * from t":        "insert is not supported",
@@ -77,8 +82,18 @@ func TestMistakesHaveAPlaceAndAReason(t *testing.T) {
 		strings.Repeat("select 1 from (", 1000):                                               "at most 32 selects",
 		strings.Repeat("with a as (", 1000):                                                   "at most 32 selects",
 		"with a as (select 1)" + strings.Repeat(", a as (select 1 from a join a b on x)", 50): "counts each time",
-		"select 1" + strings.Repeat("+1", 10_000):                                             "nested more than 100 deep",
-		"select " + strings.Repeat("1", LengthMost):                                           "65536 are allowed",
+		"select " + strings.Repeat("(select ", 1000):                                          "at most 32 selects",
+		"select 1" + strings.Repeat(", (select 1)", 32):                                       "at most 32 selects",
+		"select 1" + strings.Repeat(" union all select 1", 32):                                "at most 32 selects",
+		strings.Repeat("(", 1000):                                                             "at most 32 selects",
+		"select 1 from t" + strings.Repeat(", t", 16):                                         "at most 16 tables",
+		"select 1" + strings.Repeat(", (select 1 from a, b, c)", 22):                          "at most 64 topics",
+		"select (select 1" + strings.Repeat("+1", 60) + ")" + strings.Repeat("+1", 60):        "nested more than 100 deep",
+
+		"select 1" + strings.Repeat(", f() over w", 99) + " window w as (order by 1" + strings.Repeat(",1", 999) + ")": "named windows",
+
+		"select 1" + strings.Repeat("+1", 10_000):   "nested more than 100 deep",
+		"select " + strings.Repeat("1", LengthMost): "65536 are allowed",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.50s: %v, want %s", text, err, want)

@@ -61,7 +61,7 @@ type windowUse struct{ call, name *Expr }
 // over reads over and the window of a call.
 func (p *parser) over(call *Expr) {
 	if p.current == nil || p.current.inWindow {
-		p.fail(p.token.at, misplacedWindow)
+		p.fail(p.token.at, "a window function is not allowed here; compute it in a select in from, and name its column")
 	}
 	p.expect("over")
 	if p.token.word == "(" {
@@ -70,8 +70,6 @@ func (p *parser) over(call *Expr) {
 		p.current.uses = append(p.current.uses, windowUse{call, p.name()})
 	}
 }
-
-const misplacedWindow = "a window function is not allowed here; compute it in a select in from, and name its column"
 
 // namedWindows reads window name as (…), …, if that follows.
 func (p *parser) namedWindows() {
@@ -97,7 +95,7 @@ func (p *parser) bindWindows() {
 	for _, use := range p.current.uses {
 		w, defined := p.current.windows[strings.ToLower(use.name.Text)]
 		if !defined {
-			p.fail(use.name.At, "there is no window %.40s; define it before order by, as in window w as (partition by region)", use.name.Text)
+			p.fail(use.name.At, "there is no window %.40s; define it before order by: window w as (partition by a)", use.name.Text)
 		}
 		p.spend(cost{copied: w.length}, use.name.At)
 		use.call.Over = w.Window

@@ -1,4 +1,4 @@
--- One statement in each line. Rows are compared in order if it has "order by". Both sides must refuse a line that begins with !.
+-- One statement in each line. Rows are compared in order if it ends with "order by". Both sides must refuse a line that begins with !.
 
 -- Constants
 select 1 + 2 * 3, (1 + 2) * 3, 2 - 3 - 4, 2 ^ 3 ^ 2, -2 ^ 2, 7 / 2, -7 / 2, 7 % 3, -7 % 3
@@ -448,3 +448,111 @@ select address->>'city', count(*) from (select address from orders) t group by 1
 select one from (select 1 as one) t
 !select amount from (select id from orders) t
 !select 1 / n from (select qty as n from orders) t
+
+-- Subqueries
+select id from orders where amount > (select avg(amount) * 1.9 from orders)
+select (select 1), (select 1 where false), (select (select 2) + 1), exists (select 1 where false), (select 7) / 2, (select 7.0) / 2
+select 1 in (select null::int), 1 not in (select 2 where false), null::int in (select 1 where false), null::int in (select 1)
+select 1 in ((select 1) union (select 2)), 3 in ((select 3)), ((select 4) union all (select 5) order by 1 desc limit 1), ((select 1) + 1)
+select id from orders where customer in (select id from customers where vip)
+select id from customers where id not in (select customer from orders)
+select id from customers where key in (select customer::text from orders)
+select id from customers c where not exists (select 1 from orders o where o.customer = c.id)
+select id from customers where exists (select 1 from orders where amount > credit + 900)
+select id, (select max(price) from table(prices) p where p.key = 'item-' || o.qty) from orders o
+select id from orders o where exists (select 1 from orders p where p.customer = o.customer offset 8)
+select id from orders o where exists (select max(id) from customers c where c.id = o.customer)
+select id from orders o where exists (select 1 from customers c where c.id = o.customer limit 0)
+select id, (select o.rowoffset / 2), (select o.qty / 2) from orders o
+select id, (select rank() over (order by p.amount) from orders p where p.customer = o.customer order by p.id limit 1) from orders o
+select id from orders order by (select name from customers c where c.id = customer), id limit 9
+select (select name from customers c where c.id = customer), count(*) from orders group by 1
+select customer, (select name from customers c where c.id = o.customer) from orders o group by customer
+select o.id, c.id from orders o left join customers c on c.id = o.customer and c.credit > (select avg(credit) from customers)
+select o.id, c.id from orders o join customers c on c.id = (select min(d.id) from customers d where d.region = o.region)
+with big as (select * from customers where credit > 500) select id, customer in (select id from big), (select count(*) from big) from orders
+select id from orders where false and id = (select id from orders)
+select id from orders where rowoffset > (select 60) and rowpartition = (select 1) and rowtime > (select min(rowtime) from orders)
+select case when exists (select 1 from customers c where c.id = customer) then 'known' else 'new' end, count(*) from orders group by 1
+!select (select id from orders)
+!select (select id from customers c where c.region = o.region) from orders o
+!select (select id, qty from orders limit 1)
+!select id from orders where region in (select id from customers)
+!select (select o.amount) from orders o group by region
+
+-- Windows
+select id, sum(amount) over (order by id), avg(amount) over (order by id rows 6 preceding), stddev(qty) over (order by id rows 3 preceding) from orders
+select id, rank() over w, sum(qty) over w, count(*) over v from orders window w as (partition by region order by qty), v as ()
+select region, round(100 * sum(amount) / sum(sum(amount)) over (), 1) from orders group by 1
+select id, row_number() over (order by id) / 2, ntile(300) over (order by id), sum(rowpartition) over () / 7, lag(1, 1, 2.5) over (order by id) / 2 from orders
+select id, rowtime - lag(rowtime) over (partition by customer order by rowtime, id), lag(id, null) over () from orders
+select distinct region, count(*) over (partition by region) from orders
+select id from orders order by rank() over (order by qty), id limit 5
+select count(*) over (), row_number() over ()
+select sum(qty) over () from orders where false
+select id, sum((select credit from customers c where c.id = customer)) over (order by id) from orders
+!select rank() from orders
+!select id from orders where rank() over () = 1
+!select region from orders group by 1 having rank() over () = 1
+!select sum(rank() over ()) from orders
+!select lag(rank() over ()) over () from orders
+!select count(distinct qty) over () from orders
+!select lower(region) over () from orders
+!select sum(amount) over () from orders group by region
+!select ntile(0) over () from orders
+!select nth_value(id, 0) over () from orders
+!select sum(qty) over (rows -1 preceding) from orders
+!select sum(qty) over (rows id preceding) from orders
+!select sum(qty) over (order by id, qty range 1 preceding) from orders
+!select sum(qty) over (order by region range 1 preceding) from orders
+
+-- distinct on, union, fetch
+select distinct on (customer) customer, id from orders order by customer, created desc, id
+select distinct on (region, paid) id from orders order by paid, region desc, amount, id limit 5 offset 2
+select distinct on (qty) qty from orders
+select distinct on (count(*)) count(*), customer from orders group by customer order by count(*), customer
+select 'sales' as t, count(*) from orders union all select 'customers', count(*) from customers
+select id, region from orders union select id, region from customers order by region, id desc limit 40
+select 1 union select 1 union all select 1
+select 1 union all select 1 union distinct select 1.0
+select count(*), count(*) from orders union all select 1, 2
+select * from customers union select * from customers
+with a as (select 1 as n union all select 2) select n from a union all select n + 2 from a order by n
+(select id from orders) order by id desc limit 2
+select id from orders order by id offset 2 rows fetch first 3 rows only
+select id from orders order by id fetch next row only
+!select 1, 2 union all select 1
+!select 1 limit 1 union select 2
+
+-- Several tables
+select count(*) from orders cross join customers
+with t as (select avg(amount) a from orders) select count(*) from orders, t where amount > a
+with t as (select avg(amount) a from orders) select count(*) from t join orders on amount > a
+select o.id, c.id from orders o left join customers c on c.credit between o.amount and o.amount + 5
+select c.name, sum(p.price) from orders o join customers c on c.id = o.customer join table(prices) p on p.key = 'item-' || o.qty group by 1
+select o.id, d.id from orders o, customers c left join customers d on d.id = c.id + 20 where c.id = o.customer
+select id, count(*) from orders full join customers a using (id) full join (select id + 190 as id from customers) b using (id) group by id
+select * from (select id, qty from orders) a join (select id, vip from customers) b using (id) join customers c on c.id = a.id + 1
+select x from jsonb_array_elements_text('["a", "b"]'::jsonb) t(x)
+!select name from orders o join customers c on c.id = o.customer join customers d on d.id = c.id
+
+-- Subtotals, ordered aggregates, and further functions
+select region, paid, sum(amount), grouping(region, paid), grouping(paid) from orders group by rollup(region, paid)
+select region, paid, count(distinct qty) from orders group by region, rollup(paid, region)
+select region, count(*) from orders where false group by rollup(region)
+select region, count(*) from orders where false group by region, rollup(paid)
+select region, paid, count(*) from orders group by (region, paid)
+select string_agg(id::text, ',' order by created desc nulls last, id) filter (where paid), sum(qty order by id) from orders
+select region, corr(qty, amount), corr(id, 1), mode() within group (order by qty) from orders group by 1
+select id from orders where tags @> '["sale"]' and tags @> '"new"' and address @> '{"city": "Oslo"}' and tags <@ '["new", "sale"]'
+select '[{"a": 1.0, "b": [1, 2]}]'::jsonb @> '[{"b": [2], "a": 1}]', '[[1]]'::jsonb @> '[1]', '{"a": [1]}'::jsonb @> '{"a": 1}', '{"a": null}'::jsonb @> '{"a": null}', '{}'::jsonb @> '{"a": null}', '[1]'::jsonb @> '{}', '["1"]'::jsonb @> '[1]', '1'::jsonb @> '1'
+select initcap('hello wORLD-wide 2nd o''clock'), lpad('abc', 2), lpad('a', 4), rpad('ä', 6, 'xyü'), lpad('a', -1), rpad('a', 3, '')
+select width_bucket(5, 10, 0, 4.0::int), width_bucket(10, 0, 10, 5), width_bucket(0, 0, 10, 5), width_bucket(11, 10, 0, 5), width_bucket(0, 10, 0, 5), width_bucket(7, 0, 10, 5) / 3
+select age(date '2026-03-01', date '2025-01-31'), age(date '2024-02-29', date '2026-12-30'), extract(year from age(date '2026-03-01', date '1990-06-15')), extract(month from interval '14 months')
+select age(current_date - 3)
+select to_char(0, '999'), to_char(12, 'FM9.'), to_char(0.5, '.99'), to_char(0, 'FM9.9'), to_char(-0.001, '9.99'), to_char(-1234, '99.9'), to_char(1234567.891, 'FM999,999,990.00')
+!select grouping(region) from orders group by rollup(paid)
+!select string_agg(distinct region, ',' order by id) from orders
+!select lower(region order by id) from orders
+!select width_bucket(1, 2, 2, 3)
+!select id from orders where tags @> 'red'
