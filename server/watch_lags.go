@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -38,7 +39,7 @@ type readerPlace struct {
 // tail is the end of a log at the last look.
 type tail struct {
 	end      int64
-	readable int64 // see replica.TimestampReadableEnd; end until it is read
+	readable int64 // see replica.TimestampReadableEnd; end until a leader has answered
 	read     bool
 }
 
@@ -53,6 +54,10 @@ func (m *lagMeter) measure(ctx context.Context, n *node, groups []*group.Reader,
 		for tp, l := range g.Partitions {
 			place := readerPlace{g.Name, tp}
 			end, known := ends[tp]
+			if g.Share { // its position passes markers and aborted records
+				end = m.tails[tp].end
+			}
+			known = known && end != replica.ReadableEndPending
 			from, seen := before[place]
 			switch {
 			case l.At != nil:
@@ -65,11 +70,8 @@ func (m *lagMeter) measure(ctx context.Context, n *node, groups []*group.Reader,
 			if !known {
 				continue
 			}
-			l.End, l.Start = &end, &from
-			if g.Share { // its position passes markers and aborted records
-				l.End = new(m.tails[tp].end)
-			}
-			if running && *l.End-from > 1 { // a single offset may be the marker of a transaction
+			l.End, l.Start = cmp.Or(l.End, &end), &from // a share group's lag was counted up to its own end
+			if running && *l.End-from > 1 {             // a single offset may be the marker of a transaction
 				l.Start, wanted[tp] = nil, true
 			}
 		}
@@ -88,7 +90,7 @@ func (m *lagMeter) measure(ctx context.Context, n *node, groups []*group.Reader,
 }
 
 // readableEnds returns the ends of the groups' partitions. Where a log has not grown since the last look and a group stays behind, the
-// leader reads once whether the rest has any record for a consumer.
+// leader reads whether the rest has any record for a consumer. The end is replica.ReadableEndPending while it searches.
 func (m *lagMeter) readableEnds(ctx context.Context, n *node, groups []*group.Reader) map[kafka.TopicPartition]int64 {
 	lowest := map[kafka.TopicPartition]int64{}
 	wanted := map[kafka.TopicPartition]bool{}
@@ -120,7 +122,7 @@ func (m *lagMeter) readableEnds(ctx context.Context, n *node, groups []*group.Re
 	}
 	for tp, readable := range m.ask(ctx, n, unread, replica.TimestampReadableEnd) {
 		end := m.tails[tp].end
-		m.tails[tp] = tail{end: end, readable: min(end, readable.Offset), read: true}
+		m.tails[tp] = tail{end: end, readable: min(end, readable.Offset), read: readable.Offset != replica.ReadableEndPending}
 	}
 	ends := make(map[kafka.TopicPartition]int64, len(answers))
 	for tp := range answers {

@@ -110,6 +110,19 @@ func TestMembersOfAllKindsAreWatched(t *testing.T) {
 	if some := s.node.groups.Readers(t.Context(), time.Now(), nil, 2); len(some.Groups) != 2 || some.Omitted != 1 {
 		t.Errorf("a limit of two partitions gives %d groups, and leaves out %d", len(some.Groups), some.Omitted)
 	}
+
+	// Records that arrive between the question for a share group's lag and that for the ends are no progress of the group.
+	later := make([]*kgo.Record, 100)
+	for i := range later {
+		later[i] = &kgo.Record{Topic: "t"}
+	}
+	if err := client.ProduceSync(t.Context(), later...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	new(lagMeter).measure(t.Context(), s.node, []*group.Reader{readers["share"]}, time.Now())
+	if l := readers["share"].Partitions[kafka.TopicPartition{Topic: "t"}]; *l.End-*l.Unfinished > later[0].Offset {
+		t.Errorf("the share group has finished %d of %d records", *l.End-*l.Unfinished, later[0].Offset)
+	}
 }
 
 func TestAStopEndsTheLookThatRuns(t *testing.T) {

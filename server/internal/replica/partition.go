@@ -76,6 +76,9 @@ type Partition struct {
 
 	cleaning cleaner.Slot
 
+	// tailSearch is where readableEnd continues; nil unless a search was too long for one question.
+	tailSearch atomic.Pointer[tailSearch]
+
 	// comparedAt is when a comparison last began to scrub the log, by the manager's clock; 0 for never. scrubbed is true if one has done
 	// so since the scrubber came by (verify_scrub.go).
 	comparedAt atomic.Int64

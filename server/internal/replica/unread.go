@@ -73,19 +73,39 @@ func (p *Partition) batchFrom(offset, limit int64) (batch []byte, next int64, er
 // commit no later one. Only nodes may ask for it.
 const TimestampReadableEnd int64 = -20_400
 
-// readableEndReads bounds the search of readableEnd.
-const readableEndReads = 100
+// ReadableEndPending is the answer to TimestampReadableEnd while the search has found no such record. The next question continues it.
+const ReadableEndPending int64 = -1
+
+// readableEndReads and readableEndBytes bound the search for one question.
+const (
+	readableEndReads = 2000
+	readableEndBytes = 32 << 20
+)
+
+// tailSearch says that a log has nothing to read from end to high.
+type tailSearch struct {
+	epoch     int32
+	end, high int64
+}
 
 // readableEnd goes back from the high watermark over markers, aborted records and what compaction has removed.
-func (p *Partition) readableEnd() (int64, error) {
+func (p *Partition) readableEnd(epoch int32) (int64, error) {
 	p.disk.Touch()
 	high := p.high.Load()
 	end := high
-	for reads := 0; reads < readableEndReads && end > p.log.StartOffset(); reads++ {
+	if before := p.tailSearch.Load(); before != nil && before.epoch == epoch && before.high == high {
+		end = before.end
+	}
+	for reads, bytes := 0, 0; end > p.log.StartOffset(); reads++ {
+		if reads == readableEndReads || bytes >= readableEndBytes {
+			p.tailSearch.Store(&tailSearch{epoch, end, high})
+			return ReadableEndPending, nil
+		}
 		batch, _, err := p.batchFrom(end-1, high)
 		if err != nil {
 			return 0, err
 		}
+		bytes += len(batch)
 		b, _, err := record.Next(batch)
 		switch {
 		case batch == nil || err == nil && b.BaseOffset() >= end:

@@ -21,7 +21,8 @@ type Reader struct {
 	pace.Group
 	Share      bool
 	LastCommit time.Time // zero in a share group
-	// Partitions are those that a member has, or in which the group has an offset. They lack the ends of the logs.
+	// Partitions are those that a member has, or in which the group has an offset. Only those of a share group have the
+	// ends of the logs.
 	Partitions map[kafka.TopicPartition]*pace.Lag
 }
 
@@ -139,7 +140,17 @@ func (c *Coordinator) addShareOffsets(ctx context.Context, r *Reader) bool {
 	defer cancel()
 	answer := make(chan wire.DescribeShareGroupOffsetsResponseGroups, 1)
 	request := &wire.DescribeShareGroupOffsetsRequestGroups{GroupID: r.Name}
-	c.DescribeShareGroupOffsets(request, true, func(g wire.DescribeShareGroupOffsetsResponseGroups, _ error) { answer <- g })
+	// The group's progress is an end minus the lag. With any later end, a topic that grows would look like progress.
+	ends := map[kafka.TopicPartition]int64{}
+	noteEnds := func(partitions []kafka.TopicPartition, done func([]int64, []error)) {
+		c.o.EndOffsets(partitions, func(offsets []int64, errs []error) {
+			for i, tp := range partitions {
+				ends[tp] = offsets[i]
+			}
+			done(offsets, errs)
+		})
+	}
+	c.describeShareOffsets(request, noteEnds, func(g wire.DescribeShareGroupOffsetsResponseGroups, _ error) { answer <- g })
 	select {
 	case g := <-answer:
 		for _, t := range g.Topics {
@@ -147,6 +158,7 @@ func (c *Coordinator) addShareOffsets(ctx context.Context, r *Reader) bool {
 				if p.ErrorCode == kafka.None && p.StartOffset >= 0 && p.Lag >= 0 {
 					l := r.partition(t.TopicName, p.PartitionIndex)
 					l.At, l.Unfinished, l.Waiting = new(p.StartOffset), new(p.Lag), int64(p.Waiting)
+					l.End = new(ends[l.TopicPartition])
 				}
 			}
 		}

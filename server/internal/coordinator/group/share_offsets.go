@@ -19,6 +19,16 @@ const unknownLag = int64(-1)
 // DescribeShareGroupOffsets returns the start offsets of a share group in the requested partitions or, with nil topics, in all that
 // have a state. With lag it also returns how many records are left there. Partitions without a state have NoOffset.
 func (c *Coordinator) DescribeShareGroupOffsets(request *wire.DescribeShareGroupOffsetsRequestGroups, lag bool, done func(wire.DescribeShareGroupOffsetsResponseGroups, error)) {
+	var ends EndOffsets
+	if lag {
+		ends = c.o.EndOffsets
+	}
+	c.describeShareOffsets(request, ends, done)
+}
+
+// describeShareOffsets counts each lag up to the offset that endOffsets gives. With nil the lags stay unknown.
+func (c *Coordinator) describeShareOffsets(request *wire.DescribeShareGroupOffsetsRequestGroups, endOffsets EndOffsets,
+	done func(wire.DescribeShareGroupOffsetsResponseGroups, error)) {
 	refuse := func(err error) { done(wire.DescribeShareGroupOffsetsResponseGroups{GroupID: request.GroupID}, err) }
 	if err := c.checkShares(); err != nil {
 		refuse(err)
@@ -26,7 +36,7 @@ func (c *Coordinator) DescribeShareGroupOffsets(request *wire.DescribeShareGroup
 	}
 	if request.Topics != nil {
 		summary, answer := c.summaryOf(request)
-		c.summarize(summary, answer, lag, done)
+		c.summarize(summary, answer, endOffsets, done)
 		return
 	}
 	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
@@ -45,7 +55,7 @@ func (c *Coordinator) DescribeShareGroupOffsets(request *wire.DescribeShareGroup
 				refuse(err)
 				return
 			}
-			c.summarize(summary, wire.DescribeShareGroupOffsetsResponseGroups{GroupID: request.GroupID}, lag, done)
+			c.summarize(summary, wire.DescribeShareGroupOffsetsResponseGroups{GroupID: request.GroupID}, endOffsets, done)
 		}
 	}, refuse)
 }
@@ -81,7 +91,8 @@ func nowhere(partition int32) wire.DescribeShareGroupOffsetsResponsePartitions {
 
 // summarize asks the share coordinators, and adds their results to an answer. As in Kafka, a partition that they do not know, or
 // cannot report on now, has no offset. Deleted topics are left out.
-func (c *Coordinator) summarize(summary *wire.ReadShareGroupStateSummaryRequest, answer wire.DescribeShareGroupOffsetsResponseGroups, lag bool, done func(wire.DescribeShareGroupOffsetsResponseGroups, error)) {
+func (c *Coordinator) summarize(summary *wire.ReadShareGroupStateSummaryRequest, answer wire.DescribeShareGroupOffsetsResponseGroups,
+	endOffsets EndOffsets, done func(wire.DescribeShareGroupOffsetsResponseGroups, error)) {
 	if len(summary.Topics) == 0 {
 		done(answer, nil)
 		return
@@ -102,7 +113,7 @@ func (c *Coordinator) summarize(summary *wire.ReadShareGroupStateSummaryRequest,
 					one.StartOffset, one.LeaderEpoch, one.Waiting = p.StartOffset, p.LeaderEpoch, p.Waiting
 				}
 				topic.Partitions[i] = one
-				if lag && one.StartOffset != kafka.NoOffset && p.DeliveryCompleteCount >= 0 {
+				if endOffsets != nil && one.StartOffset != kafka.NoOffset && p.DeliveryCompleteCount >= 0 {
 					topic.Partitions[i].Lag = -p.StartOffset - int64(p.DeliveryCompleteCount)
 					begun, left = append(begun, kafka.TopicPartition{Topic: known.Name, Partition: p.Partition}), append(left, &topic.Partitions[i])
 				}
@@ -114,7 +125,7 @@ func (c *Coordinator) summarize(summary *wire.ReadShareGroupStateSummaryRequest,
 			done(answer, nil)
 			return
 		}
-		c.o.EndOffsets(begun, func(ends []int64, errs []error) {
+		endOffsets(begun, func(ends []int64, errs []error) {
 			for i, p := range left {
 				if errs[i] != nil {
 					*p = wire.DescribeShareGroupOffsetsResponsePartitions{PartitionIndex: p.PartitionIndex, Lag: unknownLag, ErrorCode: kafka.CodeOf(errs[i]), ErrorMessage: kafka.MessageOf(errs[i])}
