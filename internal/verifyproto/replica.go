@@ -54,7 +54,7 @@ type Kind string
 const (
 	// OfBatches has each batch at its first offset, and whether a reader is told that it was aborted.
 	OfBatches Kind = "batches"
-	// OfRecords has each record that was not aborted at its offset.
+	// OfRecords has no sums. It lists a page of records from the first position on, with aborted ones and markers.
 	OfRecords Kind = "records"
 	// OfTable has the last committed record of each key, unless that is a tombstone. Its position is a hash of the key below Keys.
 	OfTable Kind = "table"
@@ -114,8 +114,9 @@ type Digest struct {
 	// Sums has the sum of the items' hashes in each bucket of the positions.
 	Sums  [Buckets]uint64 `json:"sums"`
 	Count int64           `json:"count"`
-	// Sparse is the offset behind the last gap between or inside batches, or 0. Only a digest of batches has it.
-	Sparse int64 `json:"sparse,omitempty"`
+	// Records are those from the first position to just before Next. Only a digest of records has them.
+	Records Records `json:"records,omitempty"`
+	Next    int64   `json:"next,omitempty"`
 	// Items are all of them, if List was set and Count is at most ItemsMost.
 	Items []Item `json:"items,omitempty"`
 	// Damage takes the place of all that if the scrub has found some.
@@ -124,7 +125,7 @@ type Digest struct {
 	After State `json:"after"`
 }
 
-// Item is a batch, a record or a key.
+// Item is a batch or a key.
 type Item struct {
 	Position int64  `json:"p"`
 	Offset   int64  `json:"o"`

@@ -8,10 +8,10 @@ const (
 	share = 16
 	// leastAllowance is about a third of a second. With it, a node that has little to scrub still compares its partitions.
 	leastAllowance = 1 << 30
-	// exchangeCost is that of the requests about one partition, and tableCost that of a byte of a table. The benchmark of package digest
-	// measures 9 for the latter without compression, and 17 with LZ4.
+	// exchangeCost is that of the requests about one partition, and tableCost that of a byte of a compacted log, for its table and its
+	// records. The benchmark of package digest measures 17 for both without compression, and up to 40 with LZ4.
 	exchangeCost = 1 << 20
-	tableCost    = 32
+	tableCost    = 64
 )
 
 // AllowanceFor returns the allowance of a pass over so many bytes.

@@ -68,7 +68,7 @@ func Partition(ctx context.Context, cluster Cluster, ask verifyproto.CompareAsk)
 		if why = err; err != nil { // a damaged leader has resigned
 			break
 		}
-		a := &attempt{comparison: c, Members: members, seed: cluster.Seed()}
+		a := &attempt{comparison: c, Members: members, seed: cluster.Seed(), gaps: map[int32]int64{}}
 		switch why = a.run(ctx); {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -99,8 +99,8 @@ type attempt struct {
 	// replicas take part. The leader's is the first, unless it is damaged.
 	replicas []*replica
 	result   verifyproto.Result
-	// thinned is the offset below which gaps count as the work of a cleaner, although no replica says so.
-	thinned int64
+	// gaps has the first offset at which each node lacks a record that no cleaner is known to have removed.
+	gaps map[int32]int64
 }
 
 // replica has the last state that a node has told.
@@ -121,12 +121,13 @@ func (a *attempt) run(ctx context.Context) error {
 		return errNotDue
 	}
 	a.begun = true
-	for _, step := range []func(context.Context) error{a.compareEnds, a.compareBatches, a.compareOpen, a.compareTables, a.compareStarts} {
+	for _, step := range []func(context.Context) error{a.compareEnds, a.compareBatches, a.compareOpen, a.compareCompacted, a.compareStarts} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
 	if len(a.result.Differences) == 0 {
+		a.leaveGapsOut()
 		return nil
 	}
 	return a.checkUnchanged(ctx)
@@ -204,7 +205,10 @@ func endOf(r *replica) int64    { return r.End }
 func intactOf(r *replica) int64 { return r.Intact }
 
 // intact returns the offset from which no replica is compacted.
-func (a *attempt) intact() int64 { return max(a.highest(intactOf), a.thinned) }
+func (a *attempt) intact() int64 { return a.highest(intactOf) }
+
+// floor returns the offset below which replicas may lack records, because retention or compaction has been there.
+func (a *attempt) floor() int64 { return max(a.highest(startOf), a.intact()) }
 
 func (a *attempt) stateOf(ctx context.Context, node int32, ask verifyproto.StateAsk) (verifyproto.State, error) {
 	answer, err := a.cluster.Ask(ctx, node, verifyproto.Ask{Epoch: a.Epoch, State: &ask})

@@ -1,16 +1,25 @@
 // Package compare decides whether the replicas of a partition are equal, and which one is not. It has no clock, goroutine or file: a
 // Cluster carries its questions.
 //
+// Invariant: the verdict is "equal" only if all of this holds between the offsets From and To.
+//
+//  1. Two replicas that have a record or a marker at an offset have the same one, and agree whether it was aborted.
+//  2. A replica lacks a record that another one serves only below the offset up to which some replica reports compaction.
+//  3. All replicas give a consumer with read_committed the same table of keys.
+//
+// A gap that breaks only rule 2 in a compacted topic is named as left out: Apache Kafka does not note how far the log was compacted that
+// a replica has copied. TestEqualMeansCompared checks the invariant on random histories.
+//
 // The leader takes its high watermark as the end, and waits until each in-sync replica has reached it. One attempt then compares:
 //
 //	start ........................ intact ....................... end
-//	  │                              │ batches, by their headers    │   or their records, if a cleaner may have rewritten them
+//	  │ the records                  │ batches, by their headers    │   or their records, if a cleaner may have rewritten them
 //	  │ the table of keys, if anything was compacted                │   with the cleaners paused, and an end chosen after that
 //	  the starts                               the open transactions
 //
-// Each replica answers with sums over 64 buckets. An unequal bucket is asked for again, until its items are few enough to be listed
-// (search.go). Equal sums end the comparison after one attempt. A difference counts only if the next attempt, which has another seed,
-// names the same replica for the same part. An attempt is void if the leader epoch, the ISR or a log changes under it.
+// For batches and keys, each replica answers with sums over 64 buckets. An unequal bucket is asked for again, until its items are few
+// enough to be listed (search.go). Records are listed page by page (records.go). A difference counts only if the next attempt, which has
+// another seed, names the same replica for the same part. An attempt is void if the leader epoch, the ISR or a log changes under it.
 //
 // The minority is named, and all replicas if there is no majority. Nothing is repaired, because a majority can be wrong.
 package compare

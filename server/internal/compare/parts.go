@@ -72,26 +72,20 @@ func (a *attempt) compareBatches(ctx context.Context) error {
 	if err := s.run(ctx); err != nil {
 		return err
 	}
-	// Apache Kafka and earlier releases do not note how far the log was compacted that a replica has copied. Its gaps show that.
-	if len(s.found) > 0 && !a.all(func(r *replica) bool { return !r.Compacted }) {
-		a.thinned = s.sparse
-	}
 	// A pass also rewrites batches behind what it covers, to the end of that segment: they lose aborted records, and gain a horizon.
 	if len(s.found) > 0 && !a.all(func(r *replica) bool { return !r.Compacted && r.Intact == 0 }) {
-		s = &search{attempt: a, kind: verifyproto.OfRecords, offsets: offsets}
-		if err := s.run(ctx); err != nil {
-			return err
-		}
+		return a.compareRecords(ctx, offsets, verifyproto.Range{Low: s.floor(), High: offsets.High})
 	}
 	s.report(ctx)
 	return nil
 }
 
-func (a *attempt) compareTables(ctx context.Context) error {
-	if len(a.replicas) < 2 || a.intact() <= a.highest(startOf) {
+// compareCompacted compares the tables, and the records in the compacted part.
+func (a *attempt) compareCompacted(ctx context.Context) error {
+	if len(a.replicas) < 2 || a.intact() <= a.highest(startOf) && len(a.gaps) == 0 {
 		return nil
 	}
-	if a.ask.SkipTable && a.thinned <= a.highest(intactOf) { // only the keys can clear replicas whose batches differ
+	if a.ask.SkipTable && len(a.gaps) == 0 { // only the keys tell whether a gap is a loss
 		a.leaveOut(kafka.NoNode, "its compacted part costs more than the scrubber may spend")
 		return nil
 	}
@@ -116,7 +110,7 @@ func (a *attempt) compareTables(ctx context.Context) error {
 		return err
 	}
 	s.report(ctx)
-	return nil
+	return a.compareRecords(ctx, s.offsets, verifyproto.Range{Low: s.offsets.Low, High: a.intact()})
 }
 
 // holds reports whether a replica has a transaction open. One whose log begins inside it knows a later first offset, so a transaction

@@ -24,8 +24,6 @@ type search struct {
 	offsets verifyproto.Range
 	rounds  int
 	found   []find
-	// sparse is the highest Sparse of the digests.
-	sparse int64
 }
 
 // find is a difference, and a node that has a record at its offset.
@@ -47,7 +45,7 @@ func (s *search) floor() int64 {
 	if s.kind == verifyproto.OfTable {
 		return 0
 	}
-	return max(s.offsets.Low, s.highest(startOf), s.intact())
+	return max(s.offsets.Low, s.attempt.floor())
 }
 
 func (s *search) within(ctx context.Context, positions verifyproto.Range) error {
@@ -100,24 +98,12 @@ func (s *search) read(ctx context.Context, positions verifyproto.Range) ([]*veri
 	}
 	s.rounds++
 	digests := make([]*verifyproto.Digest, len(s.replicas))
-	err := s.each(func(i int, r *replica) error {
-		answer, err := s.cluster.Ask(ctx, r.node, verifyproto.Ask{Epoch: s.Epoch, Digest: &ask})
-		switch digests[i] = answer.Digest; {
-		case err != nil:
-			return err
-		case answer.Digest == nil:
-			return verifyproto.ErrUnsupported
-		case answer.Digest.Damage != nil:
-			return errDamaged
-		}
-		return r.update(answer.Digest.After)
+	err := s.each(func(i int, r *replica) (err error) {
+		digests[i], err = s.digestOf(ctx, r, &ask)
+		return err
 	})
 	for i, d := range digests {
-		if d == nil {
-			continue
-		}
-		s.sparse = max(s.sparse, d.Sparse)
-		if d.Damage != nil {
+		if d != nil && d.Damage != nil {
 			text := fmt.Sprintf("is damaged at offset %d", d.Damage.Offset)
 			s.damaged = append(s.damaged, verifyproto.Difference{Part: verifyproto.InDamage, Node: s.replicas[i].node, Offset: d.Damage.Offset, Text: text})
 		}
@@ -126,6 +112,20 @@ func (s *search) read(ctx context.Context, positions verifyproto.Range) ([]*veri
 		err = errChanged
 	}
 	return digests, err
+}
+
+// digestOf asks one replica, and takes its new state. A digest with damage comes with an error.
+func (a *attempt) digestOf(ctx context.Context, r *replica, ask *verifyproto.DigestAsk) (*verifyproto.Digest, error) {
+	answer, err := a.cluster.Ask(ctx, r.node, verifyproto.Ask{Epoch: a.Epoch, Digest: ask})
+	switch {
+	case err != nil:
+		return nil, err
+	case answer.Digest == nil:
+		return nil, verifyproto.ErrUnsupported
+	case answer.Digest.Damage != nil:
+		return answer.Digest, errDamaged
+	}
+	return answer.Digest, r.update(answer.Digest.After)
 }
 
 // entry is what one replica has at a position.

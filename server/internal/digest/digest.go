@@ -5,6 +5,7 @@ package digest
 
 import (
 	"context"
+	"errors"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/verifyproto"
@@ -71,12 +72,6 @@ func (s Source) batches(ctx context.Context, sum *sums) error {
 		item := verifyproto.Item{Position: max(h.BaseOffset, next), Offset: h.BaseOffset, Aborted: aborted.has(h)}
 		item.Hash = hashHeader(sum.ask.Seed, h)
 		sum.add(item)
-		switch {
-		case h.Count <= h.LastOffsetDelta:
-			sum.Sparse = h.NextOffset()
-		case h.BaseOffset > next:
-			sum.Sparse = h.BaseOffset
-		}
 		next = h.NextOffset()
 	}
 	if sum.ask.Scrub {
@@ -95,19 +90,38 @@ func (s Source) batches(ctx context.Context, sum *sums) error {
 	return aborted.err
 }
 
+var errPageFull = errors.New("the page is full")
+
+// records lists one page. It may end inside a batch.
 func (s Source) records(ctx context.Context, sum *sums) error {
 	within := sum.ask.Positions
 	aborted := newAborts(s.Log, sum.ask.Offsets)
+	sum.Next = within.High
 	var unpack unpacker
 	err := s.walk(ctx, within, func(h *record.Header, batch []byte) error {
-		if h.Control() || aborted.has(h) {
-			return nil
+		role, seed := verifyproto.Served, sum.ask.Seed
+		switch {
+		case h.Control():
+			role = verifyproto.Marker
+		case aborted.has(h):
+			role = verifyproto.Aborted
 		}
-		return unpack.each(batch, within, func(r *record.Record) {
-			sum.add(verifyproto.Item{Position: r.Offset, Offset: r.Offset, Hash: hashRecord(sum.ask.Seed, r)})
+		if h.Transactional() {
+			seed = mix(seed, uint64(h.ProducerID))
+		}
+		err := unpack.each(batch, within, func(r *record.Record) {
+			if sum.Records.Len() == verifyproto.RecordsMost {
+				sum.Next = min(sum.Next, r.Offset)
+				return
+			}
+			sum.Records = sum.Records.Append(verifyproto.Record{Offset: r.Offset, Hash: uint32(hashRecord(seed, r)), Role: role})
 		})
+		if err == nil && sum.Next < within.High {
+			return errPageFull
+		}
+		return err
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, errPageFull) {
 		return err
 	}
 	return aborted.err

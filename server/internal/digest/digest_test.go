@@ -79,9 +79,40 @@ func (s Source) whole(t testing.TB, kind verifyproto.Kind, scrub bool) *verifypr
 	if ask.Positions = ask.Offsets; kind == verifyproto.OfTable {
 		ask.Positions.High = verifyproto.Keys
 	}
-	d, err := s.Of(t.Context(), &ask)
-	must(t, err)
-	return d
+	for {
+		d, err := s.Of(t.Context(), &ask)
+		must(t, err)
+		if kind != verifyproto.OfRecords || d.Next == ask.Positions.High {
+			return d
+		}
+		ask.Positions.Low = d.Next
+	}
+}
+
+func TestPagesHaveEachRecordOnce(t *testing.T) {
+	s, _ := sourceOf(t, vfs.NewMem(), "t-0", filling(5<<20, 700, 100, record.CodecNone)) // a page ends inside a batch
+	all := verifyproto.Range{High: s.Log.EndOffset()}
+	ask := verifyproto.DigestAsk{Kind: verifyproto.OfRecords, Offsets: all, Positions: all}
+	next, pages := int64(0), 0
+	for ; next < all.High; pages++ {
+		ask.Positions.Low = next
+		d, err := s.Of(t.Context(), &ask)
+		must(t, err)
+		answer, err := verifyproto.ParseAnswer(new(verifyproto.Answer{Digest: d}).Bytes())
+		must(t, err)
+		for r, rest, ok := answer.Digest.Records.Cut(); ok; r, rest, ok = rest.Cut() {
+			if r.Offset != next {
+				t.Fatalf("offset %d is listed in place of %d", r.Offset, next)
+			}
+			next++
+		}
+		if d.Next != next {
+			t.Fatalf("a page ends at %d, and its records at %d", d.Next, next)
+		}
+	}
+	if pages != 2 {
+		t.Errorf("%d records take %d pages", all.High, pages)
+	}
 }
 
 func TestAScrubAndAWalkGiveTheSameSumsInOneRead(t *testing.T) {
@@ -131,6 +162,8 @@ func BenchmarkAgainstScrub(b *testing.B) {
 		{"plain/batches of 16 KB", verifyproto.OfBatches, 150, record.CodecNone, 1.5},
 		{"plain/batches of one record", verifyproto.OfBatches, 1, record.CodecNone, 1.5},
 		{"table/uncompressed", verifyproto.OfTable, 150, record.CodecNone, 0},
+		{"records/uncompressed", verifyproto.OfRecords, 150, record.CodecNone, 0},
+		{"records/lz4", verifyproto.OfRecords, 150, record.CodecLz4, 0},
 		{"table/lz4", verifyproto.OfTable, 150, record.CodecLz4, 0},
 	} {
 		b.Run(c.name, func(b *testing.B) {

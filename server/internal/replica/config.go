@@ -259,7 +259,7 @@ type Options struct {
 	// Cluster may be nil for a node on its own.
 	Cluster Cluster
 	Log     *slog.Logger
-	// Budget pays for the small appends that logs hold in memory. nil: none is held.
+	// Budget pays for the small appends that logs hold in memory, and for the keys of a comparison. nil: no append is held.
 	Budget *budget.Budget
 	// Handles is how many files may be open at a time, over all directories. The default is 1024.
 	Handles int

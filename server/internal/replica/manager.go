@@ -123,7 +123,7 @@ func New(o Options) *Manager {
 		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
 	})
 	m.onCut = o.OnCut
-	m.verifier.init(o.AskBroker)
+	m.verifier.init(o.AskBroker, o.Budget)
 	m.alter.init(m, m.changeISRs)
 	m.links.sources, m.links.rate = o.Sources, o.LinkRate
 	m.links.asks.init(m, m.askController)

@@ -142,6 +142,7 @@ func (p *Partition) digest(ctx context.Context, ask *verifyproto.DigestAsk, read
 	if ask.Background {
 		pace.limiter = p.dir.scrubber
 	}
+	source := digest.Source{Log: p.log, Limiter: pace}
 	if ask.Kind == verifyproto.OfTable {
 		select {
 		case m.verifier.tables <- struct{}{}:
@@ -149,9 +150,10 @@ func (p *Partition) digest(ctx context.Context, ask *verifyproto.DigestAsk, read
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+		keys, release := m.reserveKeys(ask.Offsets.High - ask.Offsets.Low)
+		defer release()
+		source.KeysMost = int(keys)
 	}
-	const keysLeast = 1024
-	source := digest.Source{Log: p.log, Limiter: pace, KeysMost: max(int(m.cleanerConfig().DedupeBytes/digest.KeyBytes), keysLeast)}
 	source.Scrub = func(ctx context.Context, visit func(*record.Header)) error {
 		if _, err := p.log.History(); err != nil { // wakes the log, or the scrub would let it go cold before the rest is read
 			return err
@@ -173,4 +175,26 @@ func (p *Partition) digest(ctx context.Context, ask *verifyproto.DigestAsk, read
 	}
 	d.After = p.state(p.openTransactions())
 	return d, nil
+}
+
+// keysLeast is how many keys a table may have when no memory is free.
+const keysLeast = 1024
+
+// reserveKeys takes the memory for the table of so many offsets. It leaves clients three quarters of the budget, and does not wait: a
+// table with less memory takes more reads.
+func (m *Manager) reserveKeys(offsets int64) (keys int64, release func()) {
+	keys = max(min(offsets, m.cleanerConfig().DedupeBytes/digest.KeyBytes), keysLeast)
+	memory := m.verifier.memory
+	if memory == nil {
+		return keys, func() {}
+	}
+	release = func() { memory.Release(keys * digest.KeyBytes) }
+	for keys = min(keys, memory.Limit()/4/digest.KeyBytes); keys > keysLeast; keys /= 2 {
+		if memory.TryAcquire(keys * digest.KeyBytes) {
+			return keys, release
+		}
+	}
+	keys = keysLeast
+	memory.Charge(keys * digest.KeyBytes)
+	return keys, release
 }

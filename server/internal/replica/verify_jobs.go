@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/quota"
@@ -19,7 +20,8 @@ const jobsMost = 256
 
 // verifier is what the comparisons on this node share.
 type verifier struct {
-	ask AskBroker
+	ask    AskBroker
+	memory *budget.Budget // may be nil
 	// tables holds a token while a table is in memory.
 	tables chan struct{}
 
@@ -43,8 +45,8 @@ type sharedThrottle struct {
 	users int
 }
 
-func (v *verifier) init(ask AskBroker) {
-	v.ask, v.tables = ask, make(chan struct{}, 1)
+func (v *verifier) init(ask AskBroker, memory *budget.Budget) {
+	v.ask, v.memory, v.tables = ask, memory, make(chan struct{}, 1)
 	v.jobs, v.turns = map[uint64]*verifyJob{}, map[*Partition]chan struct{}{}
 	v.pauses, v.throttles = map[pause]time.Duration{}, map[int64]*sharedThrottle{}
 }

@@ -14,7 +14,10 @@ import (
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/compare"
+	"github.com/millrace-io/millrace/server/internal/digest"
+	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -183,6 +186,17 @@ func TestVerifyNames(t *testing.T) {
 			each("a=1 a=2 b=1 | c=1", "a=1 a=2 b=1 | c=1", "a=1 _ b=1 | c=1")(c)
 			c.clean(1)
 		}, "differs: 3 key@0 a"},
+		{"an older value in the compacted part", compacting, func(c *trio) {
+			c.writeAll("x=1 x=2")
+			each("a=1 | b=1 | a=2", "a=X | b=1 | a=2", "a=1 | b=1 | a=2")(c)
+			c.clean(1)
+		}, "differs: 2 batch@2"},
+		{"an older value that only two replicas still have", compacting, func(c *trio) {
+			each("a=1 a=2 | b=1", "a=X a=2 | b=1", "a=1 a=2 | b=1")(c)
+			c.clean(1)
+		}, "differs: 2 batch@0?, 3 batch@0?"},
+		{"an older value below a gap", compacting, each("a=1 a=2 a=3", "a=X _ a=3", "a=1 a=2 a=3"), "differs: 2 batch@0"},
+		{"another aborted record", compacting, each("7:a=1 7- b=1", "7:a=X 7- b=1", "7:a=1 7- b=1"), "differs: 2 batch@0"},
 		{"a missed marker", compacting, func(c *trio) {
 			each("7:a=1 7- b=1 | c=1", "7:a=1 7- b=1 | c=1", "7:a=1 _ b=1 | c=1")(c)
 			c.clean(1)
@@ -242,7 +256,8 @@ func TestVerifyAgreesWithADumbTwin(t *testing.T) {
 			named := false
 			for _, d := range result.Differences {
 				named = named || d.Part == verifyproto.InKey
-				if d.Node != odd || d.Tie {
+				ofRecord := d.Part == verifyproto.InBatch || d.Part == verifyproto.InAborted // which only two replicas may have
+				if d.Tie && !ofRecord || !d.Tie && d.Node != odd {
 					t.Errorf("seed %d: node %d is odd, and the result is %s", seed, odd, summed(result))
 				}
 			}
@@ -601,14 +616,18 @@ func TestRetentionAfterCompactionIsNoDifference(t *testing.T) {
 // Apache Kafka does not note how far the log was compacted that a replica has copied.
 func TestVerifyOfACopyOfACompactedLog(t *testing.T) {
 	runVerifyCases(t, []verifyCase{
-		{"with all keys", compacting, each("a=1 b=1 a=2 b= c=1", "_ _ a=2 _ c=1", "a=1 b=1 a=2 b= c=1"), "equal"},
+		{"with all keys", compacting, each("a=1 b=1 a=2 b= c=1", "_ _ a=2 _ c=1", "a=1 b=1 a=2 b= c=1"), "incomplete: without 2"},
+		{"whose source reports its compaction", compacting, func(c *trio) {
+			each("a=1 a=2 | c=1", "_ a=2 | c=1", "a=1 a=2 | c=1")(c)
+			c.clean(1)
+		}, "equal"},
 		{"with a thinned batch", compacting, func(c *trio) {
 			each("a=1,b=1 b=2", "", "a=1,b=1 b=2")(c)
 			thinned, err := new(record.Builder).Thin(nil, scripted("a=1,b=1", 0), 0, []bool{true, false}, new(record.Decompressor))
 			check(c.t, "thin", err, nil)
 			check(c.t, "append", follower{c.at(2)}.appendFetched(c.at(2).currentRole().epoch, thinned), nil)
 			c.write(2, "b=2")
-		}, "equal"},
+		}, "incomplete: without 2"},
 		{"without a key", compacting, each("a=1 b=1 a=2", "_ _ a=2", "a=1 b=1 a=2"), "differs: 2 key@1 b"},
 		{"with another record behind its gaps", compacting, each("a=1 a=2 a=3 a=4", "_ a=2 a=X a=4", "a=1 a=2 a=3 a=4"), "differs: 2 batch@2"},
 	})
@@ -635,5 +654,37 @@ func TestAfterARecopyWithoutAnAnswerAcks1WaitsForTheFollowers(t *testing.T) {
 		c.apply(r)
 		check(t, "acks=1 in the next partition epoch", n.append("t", 0, 1, "2").Err, nil)
 		check(t, "the earlier one", (<-held).Err, nil)
+	})
+}
+
+func TestTheKeysOfATableAreWithinTheBudget(t *testing.T) {
+	const limit = 16 << 20
+	memory := budget.New(limit)
+	m := &Manager{cleanerConfig: func() *cleaner.Config { return &cleaner.Config{DedupeBytes: 128 << 20} }}
+	m.verifier.init(nil, memory)
+	for _, c := range []struct{ used, offsets, keys int64 }{
+		{0, 1 << 30, limit / 4 / digest.KeyBytes}, {0, 5000, 5000},
+		{limit - 1<<20, 1 << 30, 1 << 20 / digest.KeyBytes}, {limit, 1 << 30, keysLeast},
+	} {
+		memory.Charge(c.used)
+		keys, release := m.reserveKeys(c.offsets)
+		check(t, "the keys", keys, c.keys)
+		check(t, "their memory", memory.InUse()-c.used, keys*digest.KeyBytes)
+		release()
+		check(t, "the memory afterwards", memory.InUse(), c.used)
+		memory.Release(c.used)
+	}
+}
+
+func TestTheReadableEndIsFoundBehindAnyTail(t *testing.T) {
+	withTrio(t, nil, nil, func(c *trio) {
+		c.write(1, "a=1 "+strings.Repeat("7:a=2 ", readableEndReads+10)+"7-")
+		c.lead(1)
+		query := OffsetQuery{Topic: "t", CurrentLeaderEpoch: kafka.NoEpoch, Timestamp: TimestampReadableEnd}
+		for _, want := range []int64{ReadableEndPending, 1, 1} {
+			found, err := c.nodes[1].m.ListOffsets(query)
+			check(t, "the error", err, nil)
+			check(t, "the end", found.Offset, want)
+		}
 	})
 }

@@ -1,0 +1,235 @@
+package compare
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+)
+
+// written is a batch with one record, or a marker.
+type written struct {
+	key, value int64 // the value 0 is a tombstone
+	role       verifyproto.Role
+	marker     int64 // the offset of the marker of its transaction; 0 outside of one
+}
+
+func (w written) hash() uint64 { return uint64(w.key<<16|w.value) + 1 }
+
+// history is the log of one replica.
+type history struct {
+	log           map[int64]written
+	start, intact int64
+}
+
+// drawLog has two transactional producers beside a plain one. All their transactions end.
+func drawLog(dice *rand.Rand) map[int64]written {
+	log, open := map[int64]written{}, make([][]int64, 2)
+	end := func(producer int) {
+		marker, role := int64(len(log)), verifyproto.Role(dice.IntN(2))
+		for _, offset := range open[producer] {
+			log[offset] = written{log[offset].key, log[offset].value, role, marker}
+		}
+		log[marker], open[producer] = written{key: 99, value: int64(role), role: verifyproto.Marker}, nil
+	}
+	for range 5 + dice.IntN(60) {
+		offset, producer := int64(len(log)), dice.IntN(5)
+		if producer < len(open) && dice.IntN(3) == 0 {
+			end(producer)
+			continue
+		}
+		if producer < len(open) {
+			open[producer] = append(open[producer], offset)
+		}
+		log[offset] = written{key: dice.Int64N(8), value: dice.Int64N(5)}
+	}
+	end(0)
+	end(1)
+	return log
+}
+
+// compact removes some of what a cleaner may remove below an offset, and some aborted records behind it.
+func (h *history) compact(dice *rand.Rand, to int64) {
+	purges, last := dice.IntN(2) == 0, map[int64]int64{}
+	for offset := range to {
+		if w, has := h.log[offset]; has && w.role == verifyproto.Served {
+			last[w.key] = offset
+		}
+	}
+	rewritten := to + dice.Int64N(5)
+	maps.DeleteFunc(h.log, func(offset int64, w written) bool {
+		served := w.role == verifyproto.Served && offset < to
+		return w.role == verifyproto.Aborted && offset < rewritten || served && (offset < last[w.key] || purges && w.value == 0)
+	})
+	needed := map[int64]bool{}
+	for _, w := range h.log {
+		needed[w.marker] = true
+	}
+	maps.DeleteFunc(h.log, func(offset int64, w written) bool {
+		return purges && w.role == verifyproto.Marker && offset < to && !needed[offset]
+	})
+	h.intact = max(h.intact, to)
+}
+
+// table returns the offset and the hash of each key's last value, from an offset on.
+func (h *history) table(from int64) map[int64]verifyproto.Item {
+	table := map[int64]verifyproto.Item{}
+	for _, offset := range slices.Sorted(maps.Keys(h.log)) {
+		switch w := h.log[offset]; {
+		case offset < from || w.role != verifyproto.Served:
+		case w.value == 0:
+			delete(table, w.key)
+		default:
+			table[w.key] = verifyproto.Item{Position: w.key << 55, Offset: offset, Hash: w.hash()<<16 | uint64(offset)}
+		}
+	}
+	return table
+}
+
+// histories is a Cluster of such logs.
+type histories struct {
+	*model
+	replicas  []*history
+	compacted bool
+	pageMost  int
+}
+
+func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
+	h := c.replicas[node]
+	state := verifyproto.State{Start: h.start, End: c.end, High: c.end, Intact: h.intact, Compacted: c.compacted, Expendable: c.end}
+	if ask.Digest == nil {
+		return verifyproto.Answer{State: &state}, nil
+	}
+	within := ask.Digest.Positions
+	d := &verifyproto.Digest{After: state, Next: within.High}
+	var items []verifyproto.Item
+	for _, offset := range slices.Sorted(maps.Keys(h.log)) {
+		w := h.log[offset]
+		items = append(items, verifyproto.Item{Position: offset, Offset: offset, Hash: w.hash(), Aborted: w.role == verifyproto.Aborted})
+		switch {
+		case !within.Has(offset):
+		case d.Records.Len() == c.pageMost:
+			d.Next = min(d.Next, offset)
+		default:
+			d.Records = d.Records.Append(verifyproto.Record{Offset: offset, Hash: uint32(w.hash()), Role: w.role})
+		}
+	}
+	if ask.Digest.Kind == verifyproto.OfTable {
+		items = slices.Collect(maps.Values(h.table(ask.Digest.Offsets.Low)))
+	}
+	for _, item := range items {
+		if !within.Has(item.Position) {
+			continue
+		}
+		sum := item.Hash * uint64(2*item.Offset+1)
+		if item.Aborted {
+			sum = ^sum
+		}
+		d.Sums[(item.Position-within.Low)/within.Width()] += sum
+		d.Count++
+		d.Items = append(d.Items, item)
+	}
+	return verifyproto.Answer{Digest: d}, nil
+}
+
+// drawHistories gives each replica the same log, and then its own compactions and its own start.
+func drawHistories(dice *rand.Rand) (c *histories, log map[int64]written) {
+	log = drawLog(dice)
+	c = &histories{model: newModel(dice, 2+dice.IntN(3), 0), compacted: dice.IntN(4) > 0, pageMost: 1 + dice.IntN(20)}
+	c.end = int64(len(log))
+	everCompacted, start := c.compacted || dice.IntN(2) == 0, int64(0)
+	for range c.logs {
+		h := &history{log: maps.Clone(log), start: start}
+		for passes := dice.IntN(3); everCompacted && passes > 0; passes-- {
+			h.compact(dice, 1+dice.Int64N(c.end))
+		}
+		if dice.IntN(4) == 0 {
+			h.start += dice.Int64N(c.end / 3)
+		}
+		maps.DeleteFunc(h.log, func(offset int64, _ written) bool { return offset < h.start })
+		c.replicas = append(c.replicas, h)
+		start = c.replicas[0].start
+	}
+	return c, log
+}
+
+// plant changes one offset of a replica: it loses the record, gets another one, or takes it for aborted or not.
+func plant(dice *rand.Rand, h *history, offset int64, original written) {
+	switch dice.IntN(3) {
+	case 0:
+		delete(h.log, offset)
+		return
+	case 1:
+		original.value += 100
+	default:
+		if original.role != verifyproto.Marker {
+			original.role = verifyproto.Aborted - original.role
+		}
+	}
+	h.log[offset] = original
+}
+
+// brokenRule is the invariant as the package's comment has it. It returns the first of its rules 1, 3 and 2 that is broken, or 0.
+func (c *histories) brokenRule() (rule int) {
+	var from, intact int64
+	for _, h := range c.replicas {
+		from, intact = max(from, h.start), max(intact, h.intact)
+	}
+	for _, a := range c.replicas {
+		for _, b := range c.replicas {
+			for offset, own := range a.log {
+				theirs, has := b.log[offset]
+				if offset >= from && has && theirs != own {
+					return 1
+				}
+				if offset >= max(from, intact) && !has && own.role == verifyproto.Served && rule == 0 {
+					rule = 2
+				}
+			}
+			if !maps.Equal(a.table(from), b.table(from)) {
+				rule = 3
+			}
+		}
+	}
+	return rule
+}
+
+func TestEqualMeansCompared(t *testing.T) {
+	rules, gaps := map[int]int{}, 0
+	for seed := range uint64(2000) {
+		dice := rand.New(rand.NewPCG(seed, 3))
+		c, log := drawHistories(dice)
+		compare := func() *verifyproto.Result {
+			result, err := Partition(t.Context(), c, verifyproto.CompareAsk{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return result
+		}
+		healthy := compare()
+		if healthy.Verdict != verifyproto.Equal {
+			t.Fatalf("seed %d: a false alarm: %+v", seed, healthy)
+		}
+		odd, offset := dice.IntN(len(c.replicas)), healthy.From+dice.Int64N(healthy.To-healthy.From)
+		plant(dice, c.replicas[odd], offset, log[offset])
+		rule, result := c.brokenRule(), compare()
+		rules[rule]++
+		named := slices.ContainsFunc(result.Differences, func(d verifyproto.Difference) bool { return d.Node == int32(odd) })
+		switch {
+		case rule == 0: // compaction could have done it, or no other replica has that offset
+		case rule == 2 && c.compacted && result.Verdict == verifyproto.Incomplete:
+			gaps++
+		case !named:
+			t.Errorf("seed %d: node %d breaks rule %d at offset %d, and the result is %+v", seed, odd, rule, offset, result)
+		}
+		if slices.ContainsFunc(result.Differences, func(d verifyproto.Difference) bool { return d.Node != int32(odd) && !d.Tie }) {
+			t.Errorf("seed %d: only node %d is odd, and the result is %+v", seed, odd, result)
+		}
+	}
+	if min(rules[0], rules[1], rules[2], rules[3], gaps) < 30 {
+		t.Errorf("the seeds are one-sided: they break the rules %v times, with %d gaps that are left out", rules, gaps)
+	}
+}

@@ -1,0 +1,131 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+)
+
+// page is what is left of the last list of one replica. It has all its records before next.
+type page struct {
+	records verifyproto.Records
+	next    int64
+}
+
+// slot is what one replica has at an offset.
+type slot struct {
+	verifyproto.Record
+	present bool
+}
+
+func (s slot) entry() entry {
+	return entry{verifyproto.Item{Offset: s.Offset, Hash: uint64(s.Hash), Aborted: s.Role == verifyproto.Aborted}, s.present}
+}
+
+// compareRecords merges the replicas' lists of the records in a range. It reads each log once, and keeps one page of each in memory.
+// committed are the offsets whose markers count.
+func (a *attempt) compareRecords(ctx context.Context, committed, within verifyproto.Range) error {
+	pages := slices.Repeat([]page{{next: within.Low}}, len(a.replicas))
+	row := make([]slot, len(pages))
+	for listed := within.Low; listed < within.High; {
+		err := a.each(func(i int, r *replica) (err error) {
+			if pages[i].next == listed {
+				pages[i], err = a.pageOf(ctx, r, committed, verifyproto.Range{Low: listed, High: within.High})
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		listed = within.High
+		for _, p := range pages {
+			listed = min(listed, p.next)
+		}
+		for offset := takeRow(pages, row, listed); offset < listed; offset = takeRow(pages, row, listed) {
+			a.judgeRecord(offset, row)
+		}
+	}
+	return nil
+}
+
+func (a *attempt) pageOf(ctx context.Context, r *replica, committed, within verifyproto.Range) (page, error) {
+	d, err := a.digestOf(ctx, r, &verifyproto.DigestAsk{
+		Kind: verifyproto.OfRecords, Offsets: committed, Positions: within, Seed: a.seed, Rate: a.ask.Rate, Background: a.ask.Background,
+	})
+	if err != nil {
+		return page{}, err
+	}
+	if d.Next <= within.Low {
+		return page{}, errors.New("its list of records does not advance")
+	}
+	return page{d.Records, d.Next}, nil
+}
+
+// takeRow moves the records with the lowest offset from the pages to the row, and returns that offset. It returns limit if none is lower.
+func takeRow(pages []page, row []slot, limit int64) (lowest int64) {
+	lowest = limit
+	for _, p := range pages {
+		if first, _, ok := p.records.Cut(); ok {
+			lowest = min(lowest, first.Offset)
+		}
+	}
+	if lowest == limit {
+		return limit
+	}
+	for i := range pages {
+		row[i] = slot{}
+		if first, rest, ok := pages[i].records.Cut(); ok && first.Offset == lowest {
+			row[i], pages[i].records = slot{first, true}, rest
+		}
+	}
+	return lowest
+}
+
+// judgeRecord applies the rules 1 and 2 of the invariant to one offset.
+func (a *attempt) judgeRecord(offset int64, row []slot) {
+	if !slices.ContainsFunc(row, func(s slot) bool { return s != row[0] }) || offset < a.highest(startOf) {
+		return
+	}
+	needed := offset >= a.floor() && slices.ContainsFunc(row, func(s slot) bool { return s.present && s.Role == verifyproto.Served })
+	compacted := !a.all(func(r *replica) bool { return !r.Compacted })
+	nodes, votes := make([]int32, 0, 8), make([]slot, 0, 8)
+	for i, s := range row {
+		node := a.replicas[i].node
+		if s.present || needed && !compacted {
+			nodes, votes = append(nodes, node), append(votes, s)
+		} else if _, noted := a.gaps[node]; needed && !noted {
+			a.gaps[node] = offset
+		}
+	}
+	if slices.ContainsFunc(votes, func(s slot) bool { return s != votes[0] }) {
+		a.nameForRecord(offset, nodes, votes)
+	}
+}
+
+// nameForRecord names the nodes that are outvoted, unless they differ elsewhere too. Such a node causes no tie.
+func (a *attempt) nameForRecord(offset int64, nodes []int32, votes []slot) {
+	named, tie := outvoted(votes)
+	fresh := slices.DeleteFunc(slices.Clone(named), func(i int) bool {
+		return slices.ContainsFunc(a.result.Differences, func(d verifyproto.Difference) bool { return d.Node == nodes[i] })
+	})
+	if tie && !slices.ContainsFunc(fresh, func(i int) bool { return votes[i] != votes[fresh[0]] }) {
+		return
+	}
+	for _, i := range fresh {
+		d := verifyproto.Difference{Node: nodes[i], Offset: offset, Tie: tie}
+		d.Part, d.Text = describe(verifyproto.OfRecords, votes[i].entry(), other(votes, named, votes[i]).entry())
+		a.add(d)
+	}
+}
+
+// leaveGapsOut names the gaps that the tables have not shown to be losses.
+func (a *attempt) leaveGapsOut() {
+	for _, node := range slices.Sorted(maps.Keys(a.gaps)) {
+		const text = "it lacks records from offset %d on that no cleaner is known to have removed; the last value of each key is there"
+		a.leaveOut(node, fmt.Sprintf(text, a.gaps[node]))
+	}
+}
