@@ -45,7 +45,7 @@ type mix struct {
 // RunDrawn runs one seed, which also draws the kind of the topic, the acks of the producers, and what an operator does beside the
 // faults. Of the options only the planted bugs count.
 func RunDrawn(seed uint64, o Options) (Report, error) {
-	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug, Aftermath: o.Aftermath})
+	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug})
 	w.drawMix()
 	w.drawWary(seed%8 == 7)
 	return w.outcome(seed, w.drawnStory)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -24,8 +25,6 @@ type Options struct {
 	// Broken and Bug plant faults, in the replicas and in the brokers around them.
 	Broken replica.Broken
 	Bug    Bug
-	// Aftermath has the replicas compared after a violation (verify.go).
-	Aftermath bool
 }
 
 // Bug is a fault that is planted in the brokers, to see that the simulator finds it.
@@ -50,6 +49,8 @@ const (
 	SharesProducerIDs
 	// TrustsRestored has the controller take an older copy of a disk for the disk itself. It needs the build tag "planted".
 	TrustsRestored
+	// FindsAllEqual has the comparison of replicas find no difference.
+	FindsAllEqual
 )
 
 // Report says what a run did. Refused counts the questions about missing records that a leader would not answer, Late the forwarded
@@ -62,7 +63,7 @@ const (
 // Restores counts the disks that were replaced by older copies, and Compared the elections of the longest log.
 // Emptied counts the logs that were copied anew, and Recalled those whose replica was elected meanwhile.
 // Witnessed counts the replicas on unnoticed copies that have cost no record, and Excused is 1 if one has (restore_recent.go).
-// Differing counts the partitions in which the product finds a difference in the aftermath, and Overlooked those in which it misses one.
+// Differing counts the partitions in which the product finds a difference in the aftermath of a violation (verify.go).
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -72,7 +73,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused                                                            int
-	Differing, Overlooked                                                         int
+	Differing                                                                     int
 	Hash                                                                          uint64
 }
 
@@ -154,13 +155,22 @@ func (w *world) addNode(f file) *node {
 
 // outcome runs a story, and returns the report of this world and the first violation.
 func (w *world) outcome(seed uint64, story func()) (report Report, err error) {
+	conclude := func() {
+		w.report.Hash = w.transcript.Hash()
+		if report = w.report; w.failure != nil && w.failure != errExcused {
+			err = w.transcript.Violation(seed, w.now, w.failure)
+		}
+	}
+	var overlooked error
 	defer func() {
 		if p := recover(); p != nil { // a broken invariant of the controller or of a log
 			w.fail("%v\n%s", p, debug.Stack())
 		}
-		w.report.Hash = w.transcript.Hash()
-		if report = w.report; w.failure != nil && w.failure != errExcused {
-			err = w.transcript.Violation(seed, w.now, w.failure)
+		if err == nil {
+			conclude()
+		}
+		if overlooked != nil { // an error would count as the discovery of the planted bug
+			panic(fmt.Sprintf("%v, after %v", overlooked, err))
 		}
 	}()
 	story()
@@ -169,15 +179,16 @@ func (w *world) outcome(seed uint64, story func()) (report Report, err error) {
 			side.checkVerified()
 		}
 	}
-	if w.Aftermath && w.failure != nil {
-		w.aftermath()
+	if planted.Enabled && w.failure != nil && w.failure != errExcused {
+		conclude()
+		report.Differing, overlooked = w.aftermath()
 	}
 	for _, w := range w.worlds {
 		for _, n := range w.nodes {
 			n.end()
 		}
 	}
-	return report, nil
+	return report, err
 }
 
 // Run runs one seed. A broken invariant is an *events.Violation.

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -11,8 +12,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Every run ends with the product's own comparison of replicas, which must find them equal. With Options.Aftermath a run that has broken
-// an invariant goes on until it rests. The report then says what the comparison finds, and what a dumb twin finds.
+// Every run ends with the product's own comparison of replicas, which must find them equal.
+//
+// With the build tag "planted", every run that has broken an invariant goes on until it rests. Invariant: if the simulator then sees
+// in-sync replicas that differ, the comparison finds a difference too. So each test of a planted bug also tests the comparison.
 
 // examine carries a question of a comparison. It takes no time, and is never lost.
 func (w *world) examine(id int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
@@ -27,6 +30,9 @@ func (w *world) verify(p int32) (*verifyproto.Result, error) {
 	leader := w.head.partition(p).Leader
 	if leader < 1 {
 		return nil, kafka.LeaderNotAvailable
+	}
+	if w.Bug == FindsAllEqual {
+		return &verifyproto.Result{Verdict: verifyproto.Equal}, nil
 	}
 	ask := verifyproto.Ask{Topic: w.head.image.Topic(topic).ID, Partition: p, Compare: &verifyproto.CompareAsk{ReadTier: true}}
 	answer, err := w.examine(leader, ask)
@@ -56,10 +62,9 @@ func (w *world) checkVerified() {
 	}
 }
 
-// aftermath lets the clusters come to rest, whatever else breaks, and compares their replicas in both ways.
-func (w *world) aftermath() {
-	violation := w.failure
-	defer func() { w.failure = violation }()
+// aftermath lets the clusters come to rest, whatever else breaks, and compares their replicas in both ways. It returns the number
+// of partitions in which the product finds a difference.
+func (w *world) aftermath() (differing int, overlooked error) {
 	for _, side := range w.worlds {
 		side.endFaults()
 		side.rest = true
@@ -72,15 +77,14 @@ func (w *world) aftermath() {
 			}
 			unlike := side.unlike(p)
 			result, err := side.verify(p)
-			differs := err == nil && result.Verdict == verifyproto.Differs
-			if differs {
-				w.report.Differing++
-			}
-			if unlike && !differs && side.unlike(p) {
-				w.report.Overlooked++
+			if err == nil && result.Verdict == verifyproto.Differs {
+				differing++
+			} else if unlike && side.unlike(p) {
+				overlooked = fmt.Errorf("%sthe comparison overlooks a difference in partition %d: %+v, %v", side.name, p, result, err)
 			}
 		}
 	}
+	return differing, overlooked
 }
 
 // heedless lets time pass, and ignores violations.
@@ -91,38 +95,43 @@ func (w *world) heedless(d time.Duration) {
 	w.failure = nil
 }
 
-// unlike is the dumb twin: it reports whether the in-sync replicas give different bytes or tables, from where all have the records.
+// unlike is the dumb twin. It reports whether two in-sync replicas differ from where all have the records: in their batches or, if they
+// are compacted, in their tables or in a record that both have.
 func (w *world) unlike(p int32) bool {
 	defer func() { w.failure = nil }()
-	from, isr := int64(0), w.head.partition(p).ISR
-	for _, id := range isr {
-		if w.nodes[id-1].m == nil {
-			return false
-		}
+	from, part := int64(0), w.head.partition(p)
+	if part.Leader < 1 || slices.ContainsFunc(part.ISR, func(id int32) bool { return w.nodes[id-1].m == nil }) {
+		return false
+	}
+	for _, id := range part.ISR {
 		from = max(from, w.nodes[id-1].localStart(p))
 	}
-	var firstBytes []byte
+	var firstBatches []byte
 	var firstTable map[string]string
-	for i, id := range isr {
-		var batches []byte
-		var view committedView
-		var err error
-		if n := w.nodes[id-1]; w.mix != nil && w.mix.compacted {
-			view, _ = n.committed(p, from)
-		} else {
-			batches, err = n.whole(p, everything)
-		}
+	values, differs := map[int64]string{}, false
+	for i, id := range part.ISR {
+		n := w.nodes[id-1]
+		batches, err := n.whole(p, everything)
 		for b, rest, _ := record.Next(batches); b != nil && b.NextOffset() <= from; b, rest, _ = record.Next(rest) {
 			batches = rest
 		}
-		switch {
-		case err != nil || w.failure != nil:
-			return false
-		case i == 0:
-			firstBytes, firstTable = batches, view.table
-		case !bytes.Equal(firstBytes, batches) || !maps.Equal(firstTable, view.table):
-			return true
+		var view committedView
+		if w.mix != nil && w.mix.compacted {
+			w.each(batches, func(offset int64, value string) {
+				other, known := values[offset]
+				differs = differs || known && offset >= from && other != value
+				values[offset] = value
+			}, from)
+			batches = nil
+			view, _ = n.committed(p, from)
 		}
+		if err != nil || w.failure != nil {
+			return false
+		}
+		if i == 0 {
+			firstBatches, firstTable = batches, view.table
+		}
+		differs = differs || !bytes.Equal(firstBatches, batches) || !maps.Equal(firstTable, view.table)
 	}
-	return false
+	return differs
 }
