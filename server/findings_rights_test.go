@@ -26,7 +26,8 @@ func TestTheRightsToFindings(t *testing.T) {
 	for user, acl := range map[string]*kadm.ACLBuilder{
 		"reader":   kadm.NewACLs().Clusters().Operations(kadm.OpDescribe),
 		"operator": kadm.NewACLs().Clusters().Operations(kadm.OpAlterConfigs),
-		"worker":   kadm.NewACLs().Topics("configs").Operations(kadm.OpWrite),
+		"worker":   kadm.NewACLs().Topics("configs").Groups("c").Operations(kadm.OpWrite, kadm.OpRead),
+		"service":  kadm.NewACLs().Topics(finding.ServicesTopic, "mm2-offsets.a.internal").Operations(kadm.OpWrite),
 		"other":    kadm.NewACLs().Topics("orders").Operations(kadm.OpWrite),
 	} {
 		created, err := admin.CreateACLs(t.Context(), acl.ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:"+user).AllowHosts())
@@ -50,6 +51,13 @@ func TestTheRightsToFindings(t *testing.T) {
 		{"reader", report("connect/c", "configs"), kafka.TopicAuthorizationFailed},
 		{"worker", report("connect/c", "configs"), kafka.None},
 		{"other", report("connect/c", "orders"), kafka.TopicAuthorizationFailed},
+		{"other", report("connect/new", "orders"), kafka.TopicAuthorizationFailed},
+		{"other", report("registry/_schemas", "orders"), kafka.TopicAuthorizationFailed},
+		{"other", report("mirror/a->b", "orders"), kafka.TopicAuthorizationFailed},
+		{"other", report("console/new", "orders"), kafka.TopicAuthorizationFailed},
+		{"other", report("registry/orders", "orders"), kafka.None},
+		{"service", report("mirror/a->b", "mm2-offsets.a.internal"), kafka.None},
+		{"service", report("console/new", finding.ServicesTopic), kafka.None},
 		{"worker", report("console/c", ""), kafka.ClusterAuthorizationFailed},
 		{"operator", report("console/c", ""), kafka.None},
 		{"worker", report("backup/b", "configs"), kafka.ClusterAuthorizationFailed},

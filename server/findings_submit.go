@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -76,10 +77,26 @@ func (f *findings) admitReport(caller controller.Caller, r *finding.ServiceRepor
 		return kafka.ClusterAuthorizationFailed.Errorf("the reports of a service without a topic need AlterConfigs on the cluster")
 	case !writes(r.Topic):
 		return kafka.TopicAuthorizationFailed.Errorf("the reports of %s need Write on the topic %s", r.Service, r.Topic)
+	case !f.isTopicOf(caller, r) && !writes(finding.ServicesTopic):
+		return kafka.TopicAuthorizationFailed.Errorf("Write on %s is no right to report as %s; grant Write on the name %s",
+			r.Topic, r.Service, finding.ServicesTopic)
 	case enrolled && !writes(entry.Topic):
 		return kafka.TopicAuthorizationFailed.Errorf("%s is the name of a service with another topic; `millrace cluster forget` frees it", r.Service)
 	}
 	return nil
+}
+
+// isTopicOf reports whether the topic of a report can be that of its service. Otherwise any producer could invent a service.
+func (f *findings) isTopicOf(caller controller.Caller, r *finding.ServiceReport) bool {
+	switch kind, name, _ := strings.Cut(r.Service, "/"); kind {
+	case "registry":
+		return name == r.Topic
+	case "connect": // the name is that of the workers' group
+		return f.shows(caller, api.OpRead, api.ResGroup, name)
+	case "mirror":
+		return strings.HasPrefix(r.Topic, "mm2-") && strings.HasSuffix(r.Topic, ".internal")
+	}
+	return false
 }
 
 // decide answers, on a controller, what a node has sent or forwarded. The sender has checked the rights of its client. As with other

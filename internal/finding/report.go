@@ -128,6 +128,10 @@ const (
 	OneOff   Phase = "one-off"  // the findings count, but the roster does not change: a single run, or a start that is not done
 )
 
+// ServicesTopic is the name on which a service without a topic needs the right to write. No such topic has to exist, so the right gives
+// the clients of a proxy or a console nothing else.
+const ServicesTopic = "_millrace-services"
+
 // BackupKind is the kind of service that has a right of its own.
 const BackupKind = "backup"
 

@@ -29,10 +29,6 @@ const (
 	stopPatience = 2 * time.Second
 )
 
-// anyTopic is the name on which a service without a topic needs the right to write. No such topic has to exist, so the right gives
-// the clients of a proxy or a console nothing else.
-const anyTopic = "_millrace-services"
-
 // Config describes a service.
 type Config struct {
 	Service string // KIND/NAME; all processes of a service have the same
@@ -58,7 +54,7 @@ type Reporter struct {
 // New returns a reporter that does nothing before Start.
 func New(c Config) *Reporter {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	c.Topic = cmp.Or(c.Topic, anyTopic)
+	c.Topic = cmp.Or(c.Topic, finding.ServicesTopic)
 	return &Reporter{Board: finding.NewBoard(), config: c, process: rand.Text()}
 }
 

@@ -44,6 +44,8 @@ func ails(p *metadata.Partition) bool { return p.Leader < 0 || len(p.ISR) < len(
 func (w *Watch) Publish(image *metadata.Image, delta *metadata.Delta, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	recent := func(i *metadata.Image) bool { return now.Sub(time.UnixMilli(i.TimestampMs())) < finding.Grace }
+	previous := w.image
 	w.image = image
 	for before, after := range delta.ChangedTopics() {
 		if before != nil {
@@ -60,7 +62,10 @@ func (w *Watch) Publish(image *metadata.Image, delta *metadata.Delta, now time.T
 		l := w.lives[after.ID]
 		switch {
 		case after.InControlledShutdown && (before == nil || !before.InControlledShutdown): // an earlier release sends no notice
-			l.stopped = now
+			// A controller that starts reads old stops too. One that is over lies anywhere between the two images.
+			if recent(image) && (!after.Fenced || recent(previous)) {
+				l.stopped = now
+			}
 		case !after.Fenced && (before == nil || before.Incarnation != after.Incarnation || before.Fenced && l.stopped.After(l.started)):
 			l.started = now
 		}

@@ -31,7 +31,8 @@ type watched struct {
 	latest *metadata.Image
 	status quorum.Status
 	now    time.Time
-	looked int // topics
+	late   time.Duration // how long ago the records were written that it reads
+	looked int           // topics
 }
 
 func newWatched(t *testing.T) *watched {
@@ -49,7 +50,7 @@ func (w *watched) replay(records ...wire.Message) {
 			w.t.Fatal(err)
 		}
 	}
-	w.latest = d.Apply(w.latest.Offset()+1, 1, 1)
+	w.latest = d.Apply(w.latest.Offset()+1, 1, w.now.Add(-w.late).UnixMilli())
 	w.Publish(w.latest, d, w.now)
 	w.now = w.now.Add(time.Second)
 }
@@ -127,6 +128,19 @@ func TestACleanStopIsANoteForSomeTime(t *testing.T) {
 			t.Errorf("%s: %v still rest", name, resting)
 		}
 	}
+}
+
+func TestAnOldCleanStopExcusesNothingAfterARestart(t *testing.T) {
+	stop, fence := &wire.BrokerRegistrationChangeRecord{BrokerID: 2, InControlledShutdown: 1}, &wire.FenceBrokerRecord{ID: 2}
+	w := newWatched(t)
+	w.late = 2 * finding.Grace
+	w.replay(stop)
+	w.replay(fence)
+	w.expect("when it reads record by record", "warning node.down node/2")
+
+	w = newWatched(t)
+	w.replay(stop, fence)
+	w.expect("when it reads all at once, up to a new record", "warning node.down node/2")
 }
 
 func TestVotersThatTheLeaderDoesNotHear(t *testing.T) {
