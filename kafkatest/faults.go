@@ -2,31 +2,47 @@ package kafkatest
 
 import (
 	"context"
+	"fmt"
 	"net"
 
+	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/server"
 )
 
-// BreakableDisks gives each node a disk that the test can stall, fail and fill: see Disk.
-func BreakableDisks() Option { return func(s *settings) { s.newDisk = server.NewBreakableDisk } }
+var servers = rig.OfServer.(rig.Server[*server.Disk, server.Option, *server.Server])
 
-// ServerOptions passes options to the server of every node.
-func ServerOptions(options ...server.Option) Option {
-	return func(s *settings) { s.ofServers = append(s.ofServers, options...) }
+func init() {
+	rig.OfKafkatest = rig.Kafkatest[Option, *Cluster]{
+		NewDisk: func() rig.Disk { return servers.Faults(servers.NewDisk()) },
+		With:    withSetup,
+		Control: func(c *Cluster) rig.Cluster { return rigged{c} },
+	}
 }
 
-// Addresses sets host:port of the brokers, in the order of their ids, those of AddBroker included. Two clusters in memory need it to
-// have different addresses.
-func Addresses(addresses ...string) Option { return func(s *settings) { s.addresses = addresses } }
+func withSetup(setup rig.Setup) Option {
+	return func(s *settings) {
+		s.newDisk, s.addresses = servers.NewDisk, setup.Addresses
+		s.ofServers = append(s.ofServers, servers.Surround(setup.Surroundings))
+	}
+}
 
-// Disk returns the disk of a node. KillNode, Crash and ReplaceDisk give the node another one.
-func (c *Cluster) Disk(id int) *server.Disk {
+// rigged is the rig.Cluster of a cluster.
+type rigged struct{ *Cluster }
+
+func (c rigged) Disk(id int) rig.Disk {
 	c.t.Helper()
-	return c.node(id).disk
+	return servers.Faults(c.node(id).disk)
 }
 
-// ReplaceDisk gives an empty disk to a node that does not run.
-func (c *Cluster) ReplaceDisk(id int) {
+func (c rigged) DialHTTP(ctx context.Context, id int) (net.Conn, error) {
+	s := c.Node(id)
+	if s == nil {
+		return nil, fmt.Errorf("node %d does not run", id)
+	}
+	return servers.DialHTTP(ctx, s)
+}
+
+func (c rigged) ReplaceDisk(id int) {
 	c.t.Helper()
 	if c.Node(id) != nil {
 		c.t.Fatalf("kafkatest: node %d runs", id)
@@ -34,16 +50,13 @@ func (c *Cluster) ReplaceDisk(id int) {
 	c.node(id).disk = c.set.newDisk()
 }
 
-// SetProperty sets a property of a node, from its next start on.
-func (c *Cluster) SetProperty(id int, key, value string) {
+func (c rigged) SetProperty(id int, key, value string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	NodeProperty(id, key, value)(&c.set)
 }
 
-// LaunchNode is StartNode for a start that may hang or fail. It returns at once. The function that it returns waits for the outcome,
-// and abandons the start if ctx ends first.
-func (c *Cluster) LaunchNode(id int) (wait func(ctx context.Context) error) {
+func (c rigged) LaunchNode(id int) (wait func(ctx context.Context) error) {
 	c.t.Helper()
 	n := c.node(id)
 	starting, abandon := context.WithCancel(c.t.Context())
@@ -82,20 +95,17 @@ type peerConn struct {
 	listener string
 }
 
-// CutNode cuts the network between a node and all other nodes. Clients still reach the node.
-func (c *Cluster) CutNode(id int) {
+func (c rigged) CutNode(id int) {
 	c.t.Helper()
 	c.isolate(id, fromAll)
 }
 
-// CutReplication cuts the network between a broker and the other brokers. Controllers and clients still reach it.
-func (c *Cluster) CutReplication(id int) {
+func (c rigged) CutReplication(id int) {
 	c.t.Helper()
 	c.isolate(id, fromBrokers)
 }
 
-// RejoinNode ends CutNode and CutReplication.
-func (c *Cluster) RejoinNode(id int) {
+func (c rigged) RejoinNode(id int) {
 	c.t.Helper()
 	c.isolate(id, fromNothing)
 }

@@ -91,7 +91,7 @@ func WithDisk(d *Disk) Option { return func(s *Server) { s.fs = d.files() } }
 // Disk is a disk in memory. It outlives the servers on it.
 type Disk struct {
 	fs     *vfs.Mem
-	faults *breakable // over fs; nil unless NewBreakableDisk made the disk
+	faults *breakable // over fs; nil unless newBreakableDisk made the disk
 }
 
 // NewMemoryDisk returns an empty disk.

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 
+	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/server/internal/peer"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -16,24 +18,24 @@ type surroundings struct {
 	http    *memoryListener // in place of http.listeners; may be nil
 }
 
-// WithSourceNetwork has the node reach the sources of its links by a function, rather than over TCP.
-func WithSourceNetwork(dial func(ctx context.Context, address string) (net.Conn, error)) Option {
-	return func(s *Server) { s.around.sources = network(dial) }
+func init() {
+	rig.OfServer = rig.Server[*Disk, Option, *Server]{
+		NewDisk: newBreakableDisk, Faults: func(d *Disk) rig.Disk { return riggedDisk{d} }, Surround: surround, DialHTTP: dialHTTP,
+	}
 }
 
-// WithStoreDisk has the directory for tiered segments lie on another disk than the machine's. Several nodes may share the disk.
-func WithStoreDisk(d *Disk) Option { return func(s *Server) { s.around.store = d.files() } }
-
-// AsRelease has the node tell its cluster another version than its own, so that a test can mix releases.
-func AsRelease(version string) Option { return func(s *Server) { s.version = version } }
-
-// WithMemoryHTTP has the node serve metrics and health to DialHTTP, in place of http.listeners.
-func WithMemoryHTTP() Option {
-	return func(s *Server) { s.around.http = newMemoryListener(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}) }
+func surround(around rig.Surroundings) Option {
+	return func(s *Server) {
+		s.version = cmp.Or(around.Release(), s.version)
+		s.around.store = around.Store.(riggedDisk).files()
+		s.around.http = newMemoryListener(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		if around.Sources != nil {
+			s.around.sources = network(around.Sources)
+		}
+	}
 }
 
-// DialHTTP connects to the HTTP port of a node that was made with WithMemoryHTTP. It waits until the start has opened the port.
-func (s *Server) DialHTTP(ctx context.Context) (net.Conn, error) {
+func dialHTTP(ctx context.Context, s *Server) (net.Conn, error) {
 	if s.around.http == nil {
 		return nil, errors.New("the node has no HTTP port in memory")
 	}
