@@ -109,7 +109,10 @@ func scrape(t *testing.T, address string) metrics {
 	if _, err := io.Copy(&text, answer.Body); err != nil {
 		t.Fatal(err)
 	}
-	served := metrics{"up": ""} // Prometheus adds it
+	served := metrics{"up": ""}                             // Prometheus adds it
+	for _, name := range []string{"retained", "headroom"} { // a worker serves these: see conformance/capture
+		served["kafka_connect_capture_slot_"+name+"_bytes"] = ""
+	}
 	for _, match := range series.FindAllStringSubmatch(text.String(), -1) {
 		served[match[1]] += "," + match[2]
 	}
@@ -118,7 +121,7 @@ func scrape(t *testing.T, address string) metrics {
 
 var (
 	grouping = regexp.MustCompile(`\b(?:by|on|ignoring) \(([^)]*)\)`)
-	matcher  = regexp.MustCompile(`(\w+)=~?"[^"]*"`)
+	matcher  = regexp.MustCompile(`(\w+)=~?"([^"]*)"`)
 	shown    = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
 	noMetric = regexp.MustCompile(grouping.String() + `|\{[^}]*\}|\[[^\]]*\]|\w+\(|\b(?:sum|max|count|and|or|unless|offset)\b`)
 	name     = regexp.MustCompile(`\b[a-z]\w*`)
@@ -142,9 +145,12 @@ func (m metrics) lacks(q query) (missing []string) {
 		}
 	}
 	for _, match := range matcher.FindAllStringSubmatch(q.expr, -1) {
-		want(match[1], match[0])
+		for value := range strings.SplitSeq(match[2], "|") {
+			want(match[1], match[1]+`="`+value+`"`)
+		}
 	}
-	for _, match := range slices.Concat(grouping.FindAllStringSubmatch(q.expr, -1), shown.FindAllStringSubmatch(q.legend, -1)) {
+	legend := strings.NewReplacer("{{ else }}", "", "{{ end }}", "").Replace(q.legend)
+	for _, match := range slices.Concat(grouping.FindAllStringSubmatch(q.expr, -1), shown.FindAllStringSubmatch(legend, -1)) {
 		for label := range strings.FieldsSeq(strings.ReplaceAll(match[1], ",", " ")) {
 			want(label, label+"=")
 		}

@@ -36,7 +36,7 @@ const (
 	points     = "millrace_backup_points_total{"
 )
 
-// incidents are those of the rules that use other metrics than millrace_findings.
+// incidents are of metrics other than millrace_findings. The table of findings fires each released alert with those of real nodes.
 var incidents = map[string]incident{
 	"MillraceNodeDown": {[]string{
 		"up{" + nodeA + "} 1x29 0x30", "millrace_build_info{" + nodeA + `,version="v1"} 1x29 stale`,
@@ -57,6 +57,20 @@ var incidents = map[string]incident{
 		"kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total{" + ofGroup + "} 0x4 1x24 2+1x30",
 		findings("group.locks_expire", "warning", true, nodeA) + "} 1x60", findings("group.locks_expire", "warning", false, nodeA) + becomes1,
 	}, ofGroup, "Locks of share group billing expire in orders"},
+	"MillraceUnderReplicated": {[]string{ // a node is down in two clusters, and one has muted that
+		"kafka_server_replicamanager_underreplicatedpartitions{" + nodeA + becomes1,
+		findings("node.down", "warning", false, nodeA) + becomes1,
+		`kafka_server_replicamanager_underreplicatedpartitions{job="n",instance="c"} 1x60`,
+		findings("node.down", "warning", true, `job="n",instance="d"`) + "} 1x60",
+	}, `job="m"`, "partition.under_replicated in m"},
+	"MillraceCaptureSlotGrows": {[]string{ // the cluster exports the finding too
+		`kafka_connect_capture_slot_retained_bytes{connector="shop",` + nodeA + "} 0x29 6000000000x30",
+		findings("capture.slot_grows", "warning", false, `job="c",instance="c"`) + becomes1,
+	}, nodeA + `,connector="shop"`, "capture.slot_grows in m"},
+	"MillraceCaptureSlotNearlyLost": {[]string{
+		`kafka_connect_capture_slot_retained_bytes{connector="shop",` + nodeA + "} 4x29 6x30",
+		`kafka_connect_capture_slot_headroom_bytes{connector="shop",` + nodeA + "} 6x29 4x30",
+	}, nodeA + `,connector="shop"`, "capture.slot_at_risk in m"},
 	"MillraceBackupOld": {[]string{ // one backup dies; the pod of another is replaced
 		lastPoint + nodeA + `,kind="loose"} 0+60x24 stale`,
 		lastPoint + nodeB + `,kind="loose",pod="1"} 0+60x9 stale`, lastPoint + nodeB + `,kind="loose",pod="2"} _x10 0 660+60x50`,

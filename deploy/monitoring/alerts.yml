@@ -28,22 +28,23 @@ groups:
           description: >-
             A certificate of a listener has expired, or expires within 30 days and is in the last quarter of its life. `millrace doctor` names the subject and the remedy.
       - alert: MillraceBackupWarns
-        expr: max by (job, namespace) (millrace_findings{code="backup.incomplete",muted="false",severity!="note"}) > 0
-        for: 10m
+        expr: millrace_backup_warnings > 0 unless on (namespace) (millrace_findings{code="backup.incomplete",muted="true"} > 0 unless on (namespace) millrace_findings{code="backup.incomplete",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="backup.incomplete",muted="false",severity!="note"}) > 0
+        for: 15m
         labels: {severity: warning, code: backup.incomplete}
         annotations:
           summary: backup.incomplete in {{ $labels.job }}
           description: >-
             The points lack something, such as a topic or the keys of users. `millrace doctor` names the subject and the remedy.
       - alert: MillraceBackupMissedRecords
-        expr: max by (job, namespace) (millrace_findings{code="backup.missed_records",muted="false",severity!="note"}) > 0
+        expr: max by (job, namespace, instance) (millrace_backup_missed_offsets_total) > max by (job, namespace, instance) (max_over_time(millrace_backup_missed_offsets_total[1w] offset 15m)) unless on (namespace) (millrace_findings{code="backup.missed_records",muted="true"} > 0 unless on (namespace) millrace_findings{code="backup.missed_records",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="backup.missed_records",muted="false",severity!="note"}) > 0
         labels: {severity: warning, code: backup.missed_records}
         annotations:
           summary: backup.missed_records in {{ $labels.job }}
           description: >-
             The cluster has deleted records before the backup copied them. `millrace doctor` names the subject and the remedy.
       - alert: MillraceBackupNotExact
-        expr: max by (job, namespace) (millrace_findings{code="backup.not_exact",muted="false",severity!="note"}) > 0
+        expr: millrace_backup_last_point_timestamp_seconds{kind="loose"} - ignoring (kind) millrace_backup_last_point_timestamp_seconds{kind="exact"} > 300 unless on (namespace) (millrace_findings{code="backup.not_exact",muted="true"} > 0 unless on (namespace) millrace_findings{code="backup.not_exact",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="backup.not_exact",muted="false",severity!="note"}) > 0
+        for: 10m
         labels: {severity: warning, code: backup.not_exact}
         annotations:
           summary: backup.not_exact in {{ $labels.job }}
@@ -51,7 +52,7 @@ groups:
             The recent points are loose, so a restore goes further back or repeats transactions. `millrace doctor` names the subject and the remedy.
       - alert: MillraceBackupOld
         expr: max by (job, namespace) (millrace_findings{code="backup.stalled",muted="false",severity!="note"}) > 0 or time() - max by (job, namespace, instance) (max_over_time(millrace_backup_last_point_timestamp_seconds{kind="loose"}[1w])) > 300 unless on (job, instance) (millrace_backup_points_total{kind!="partial"} > 0 or (millrace_backup_last_point_timestamp_seconds{kind="loose"} and on () millrace_findings{code="backup.stalled",muted="true"} > 0))
-        for: 8m
+        for: 5m
         labels: {severity: critical, code: backup.stalled}
         annotations:
           summary: backup.stalled in {{ $labels.job }}
@@ -73,7 +74,7 @@ groups:
           description: >-
             The balancer should move replicas and cannot. It is a note during a roll, and while the moves only wait for their time. `millrace doctor` names the subject and the remedy.
       - alert: MillraceCaptureSlotNearlyLost
-        expr: max by (job, namespace) (millrace_findings{code="capture.slot_at_risk",muted="false",severity!="note"}) > 0
+        expr: kafka_connect_capture_slot_headroom_bytes < kafka_connect_capture_slot_retained_bytes unless on (namespace) (millrace_findings{code="capture.slot_at_risk",muted="true"} > 0 unless on (namespace) millrace_findings{code="capture.slot_at_risk",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="capture.slot_at_risk",muted="false",severity!="note"}) > 0
         for: 2m
         labels: {severity: critical, code: capture.slot_at_risk}
         annotations:
@@ -81,7 +82,8 @@ groups:
           description: >-
             A slot has used half of max_slot_wal_keep_size, or all of it. At that limit the database gives it up, and changes are lost. `millrace doctor` names the subject and the remedy.
       - alert: MillraceCaptureSlotGrows
-        expr: max by (job, namespace) (millrace_findings{code="capture.slot_grows",muted="false",severity!="note"}) > 0
+        expr: kafka_connect_capture_slot_retained_bytes > 5e9 unless on (namespace) (millrace_findings{code="capture.slot_grows",muted="true"} > 0 unless on (namespace) millrace_findings{code="capture.slot_grows",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="capture.slot_grows",muted="false",severity!="note"}) > 0
+        for: 10m
         labels: {severity: warning, code: capture.slot_grows}
         annotations:
           summary: capture.slot_grows in {{ $labels.job }}
@@ -141,28 +143,28 @@ groups:
           description: >-
             A coordinator does not finish loading its partition, so the groups or transactions in it are not served. `millrace doctor` names the subject and the remedy.
       - alert: MillraceRecordsDamaged
-        expr: max by (job, namespace, instance) (millrace_findings{code="disk.damage_found",muted="false",severity!="note"}) > 0
+        expr: increase(millrace_log_directory_damage_total[1h]) > 0 unless on (job, namespace, instance) (millrace_findings{code="disk.damage_found",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code="disk.damage_found",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="disk.damage_found",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: disk.damage_found}
         annotations:
           summary: disk.damage_found on {{ $labels.instance }}
           description: >-
             Within the last hour, a node has found damaged or unreadable records. A replica may have been copied anew since. `millrace doctor` names the subject and the remedy.
       - alert: MillraceDiskFailed
-        expr: max by (job, namespace, instance) (millrace_findings{code="disk.failed",muted="false",severity!="note"}) > 0
+        expr: kafka_log_logmanager_offlinelogdirectorycount > 0 unless on (job, namespace, instance) (millrace_findings{code="disk.failed",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code="disk.failed",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="disk.failed",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: disk.failed}
         annotations:
           summary: disk.failed on {{ $labels.instance }}
           description: >-
             A log directory is offline, and its replicas with it. `millrace doctor` names the subject and the remedy.
       - alert: MillraceDiskFull
-        expr: max by (job, namespace, instance) (millrace_findings{code="disk.full",muted="false",severity!="note"}) > 0
+        expr: millrace_log_directory_full == 1 unless on (job, namespace, instance) (millrace_findings{code="disk.full",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code="disk.full",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="disk.full",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: disk.full}
         annotations:
           summary: disk.full on {{ $labels.instance }}
           description: >-
             A disk refuses writes, or less than 1 % of it is free. Reads and deletion continue. `millrace doctor` names the subject and the remedy.
       - alert: MillraceDiskNearlyFull
-        expr: max by (job, namespace, instance) (millrace_findings{code="disk.nearly_full",muted="false",severity!="note"}) > 0
+        expr: millrace_log_directory_free_bytes / millrace_log_directory_total_bytes < 0.1 unless on (job, namespace, instance) (millrace_findings{code=~"disk.nearly_full|disk.full",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code=~"disk.nearly_full|disk.full",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="disk.nearly_full",muted="false",severity!="note"}) > 0
         for: 5m
         labels: {severity: warning, code: disk.nearly_full}
         annotations:
@@ -170,7 +172,8 @@ groups:
           description: >-
             Less than 10 % of a disk is free. `millrace doctor` names the subject and the remedy.
       - alert: MillraceDiskSlow
-        expr: max by (job, namespace, instance) (millrace_findings{code="disk.slow",muted="false",severity!="note"}) > 0
+        expr: histogram_quantile(0.99, rate(millrace_log_directory_sync_seconds_bucket[5m])) > 0.5 unless on (job, namespace, instance) (millrace_findings{code="disk.slow",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code="disk.slow",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="disk.slow",muted="false",severity!="note"}) > 0
+        for: 10m
         labels: {severity: warning, code: disk.slow}
         annotations:
           summary: disk.slow on {{ $labels.instance }}
@@ -192,11 +195,11 @@ groups:
           description: >-
             Retention, the scrubber, or the creation and deletion of logs, does not advance in a log directory. `millrace doctor` names the subject and the remedy.
       - alert: MillraceGroupBehind
-        expr: kafka_consumergroup_lag_seconds_max > 600 unless on (job, instance) (millrace_findings{code="group.behind",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.behind",muted="false",severity!="note"} > 0)
+        expr: kafka_consumergroup_lag_seconds_max > 600 unless on (job, instance) (millrace_findings{code="group.behind",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.behind",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.behind",muted="false",severity!="note"}) > 0
         for: 5m
         labels: {severity: warning, code: group.behind}
         annotations:
-          summary: Group {{ $labels.group }} is behind in {{ $labels.topic }}
+          summary: '{{ if $labels.group }}Group {{ $labels.group }} is behind in {{ $labels.topic }}{{ else }}group.behind in {{ $labels.job }}{{ end }}'
           description: >-
             Records have waited for over ten minutes for a group that has members, or that has committed within a day. `millrace doctor` names the subject and the remedy.
       - alert: MillraceGroupDeadLettersFailing
@@ -216,11 +219,11 @@ groups:
           description: >-
             Within the last hour, failed records of a share group were archived without a dead letter. `millrace doctor` names the subject and the remedy.
       - alert: MillraceShareLocksExpire
-        expr: rate(kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total[5m]) > 0 unless on (job, instance) (millrace_findings{code="group.locks_expire",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.locks_expire",muted="false",severity!="note"} > 0)
+        expr: rate(kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total[5m]) > 0 unless on (job, instance) (millrace_findings{code="group.locks_expire",muted="true"} > 0 unless on (job, instance) millrace_findings{code="group.locks_expire",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.locks_expire",muted="false",severity!="note"}) > 0
         for: 10m
         labels: {severity: warning, code: group.locks_expire}
         annotations:
-          summary: Locks of share group {{ $labels.group }} expire in {{ $labels.topic }}
+          summary: '{{ if $labels.group }}Locks of share group {{ $labels.group }} expire in {{ $labels.topic }}{{ else }}group.locks_expire in {{ $labels.job }}{{ end }}'
           description: >-
             Members of a share group keep taking longer than their locks last, or die, so records are delivered again. `millrace doctor` names the subject and the remedy.
       - alert: MillraceGroupLosingRecords
@@ -292,7 +295,7 @@ groups:
           description: >-
             A flow has lost its rights to topics that it has copied before, so it copies them no more. `millrace doctor` names the subject and the remedy.
       - alert: MillraceBrokerFenced
-        expr: max by (job, namespace) (millrace_findings{code="node.down",muted="false",severity!="note"}) > 0
+        expr: max by (job, namespace) (kafka_controller_kafkacontroller_fencedbrokercount) > 0 unless on (job, namespace) (millrace_findings{code="node.down",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="node.down",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="node.down",muted="false",severity!="note"}) > 0
         for: 10m
         labels: {severity: warning, code: node.down}
         annotations:
@@ -308,7 +311,8 @@ groups:
           description: >-
             Within the last hour, a node has logged an error that has no code of its own. `millrace doctor` names the subject and the remedy.
       - alert: MillraceMemoryUsedUp
-        expr: max by (job, namespace, instance) (millrace_findings{code="node.memory_used_up",muted="false",severity!="note"}) > 0
+        expr: millrace_memory_used_bytes / millrace_memory_budget_bytes > 0.9 unless on (job, namespace, instance) (millrace_findings{code="node.memory_used_up",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code="node.memory_used_up",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="node.memory_used_up",muted="false",severity!="note"}) > 0
+        for: 5m
         labels: {severity: warning, code: node.memory_used_up}
         annotations:
           summary: node.memory_used_up on {{ $labels.instance }}
@@ -337,7 +341,7 @@ groups:
           description: >-
             New TLS files or settings cannot be used. The former ones stay until the node stops, and it would not start again. `millrace doctor` names the subject and the remedy.
       - alert: MillraceUnderMinISR
-        expr: max by (job, namespace) (millrace_findings{code="partition.below_min_isr",muted="false",severity!="note"}) > 0
+        expr: kafka_server_replicamanager_underminisrpartitioncount > 0 unless on (job, namespace) (millrace_findings{code="partition.below_min_isr",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="partition.below_min_isr",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.below_min_isr",muted="false",severity!="note"}) > 0
         for: 2m
         labels: {severity: critical, code: partition.below_min_isr}
         annotations:
@@ -345,22 +349,23 @@ groups:
           description: >-
             A partition has fewer replicas in sync than min.insync.replicas, so writes with acks=all are refused. `millrace doctor` names the subject and the remedy.
       - alert: MillraceCompactionLate
-        expr: max by (job, namespace) (millrace_findings{code="partition.compaction_late",muted="false",severity!="note"}) > 0
+        expr: kafka_log_logcleaner_max_compaction_delay_secs > 3600 unless on (job, namespace) (millrace_findings{code=~"partition.compaction_late|partition.compaction_stalled",muted="true"} > 0 unless on (job, namespace) millrace_findings{code=~"partition.compaction_late|partition.compaction_stalled",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.compaction_late",muted="false",severity!="note"}) > 0
+        for: 15m
         labels: {severity: warning, code: partition.compaction_late}
         annotations:
           summary: partition.compaction_late in {{ $labels.job }}
           description: >-
             Records stay uncompacted for over an hour beyond max.compaction.lag.ms. `millrace doctor` names the subject and the remedy.
       - alert: MillraceCompactionFails
-        expr: max by (job, namespace) (millrace_findings{code="partition.compaction_stalled",muted="false",severity!="note"}) > 0
-        for: 10m
+        expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0 unless on (job, namespace) (millrace_findings{code="partition.compaction_stalled",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="partition.compaction_stalled",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.compaction_stalled",muted="false",severity!="note"}) > 0
+        for: 15m
         labels: {severity: warning, code: partition.compaction_stalled}
         annotations:
           summary: partition.compaction_stalled in {{ $labels.job }}
           description: >-
             The compaction of a log fails or does not advance, so the log grows. A failed one is tried again every ten minutes. `millrace doctor` names the subject and the remedy.
       - alert: MillracePartitionsOffline
-        expr: max by (job, namespace) (millrace_findings{code="partition.no_leader",muted="false",severity!="note"}) > 0
+        expr: max by (job, namespace) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0 unless on (job, namespace) (millrace_findings{code="partition.no_leader",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="partition.no_leader",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.no_leader",muted="false",severity!="note"}) > 0
         for: 1m
         labels: {severity: critical, code: partition.no_leader}
         annotations:
@@ -375,7 +380,7 @@ groups:
           description: >-
             The leader of a partition does not advance, and requests wait for it. `millrace doctor` names the subject and the remedy.
       - alert: MillraceTransactionHangs
-        expr: max by (job, namespace) (millrace_findings{code="partition.transaction_hangs",muted="false",severity!="note"}) > 0
+        expr: kafka_server_replicamanager_partitionswithlatetransactionscount > 0 unless on (job, namespace) (millrace_findings{code="partition.transaction_hangs",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="partition.transaction_hangs",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.transaction_hangs",muted="false",severity!="note"}) > 0
         for: 5m
         labels: {severity: critical, code: partition.transaction_hangs}
         annotations:
@@ -383,14 +388,14 @@ groups:
           description: >-
             A transaction is open for longer than any may be. Consumers with read_committed get nothing after it. `millrace doctor` names the subject and the remedy.
       - alert: MillraceUncleanElection
-        expr: max by (job, namespace) (millrace_findings{code="partition.unclean_election",muted="false",severity!="note"}) > 0
+        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[1h]) > 0 unless on (job, namespace) (millrace_findings{code="partition.unclean_election",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="partition.unclean_election",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.unclean_election",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: partition.unclean_election}
         annotations:
           summary: partition.unclean_election in {{ $labels.job }}
           description: >-
             A replica that was not in sync became the leader within the last hour. Acknowledged records may be lost. `millrace doctor` names the subject and the remedy.
       - alert: MillraceUnderReplicated
-        expr: max by (job, namespace) (millrace_findings{code="partition.under_replicated",muted="false",severity!="note"}) > 0
+        expr: sum by (job, namespace) (kafka_server_replicamanager_underreplicatedpartitions) > 0 unless on (job, namespace) (millrace_findings{code=~"partition.under_replicated|node.down|partition.below_min_isr",muted="true"} > 0 unless on (job, namespace) millrace_findings{code=~"partition.under_replicated|node.down|partition.below_min_isr",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="partition.under_replicated",muted="false",severity!="note"}) > 0
         for: 15m
         labels: {severity: warning, code: partition.under_replicated}
         annotations:
@@ -398,7 +403,7 @@ groups:
           description: >-
             A replica on a running broker is not in sync. For 5 minutes after a clean stop of that broker this is a note. `millrace doctor` names the subject and the remedy.
       - alert: MillraceNoController
-        expr: max by (job, namespace) (millrace_findings{code="quorum.no_leader",muted="false",severity!="note"}) > 0
+        expr: sum by (job, namespace) (kafka_controller_kafkacontroller_activecontrollercount) == 0 unless on (job, namespace) (millrace_findings{code="quorum.no_leader",muted="true"} > 0 unless on (job, namespace) millrace_findings{code="quorum.no_leader",muted="false",severity!="note"} > 0) or on (job, namespace) max by (job, namespace) (millrace_findings{code="quorum.no_leader",muted="false",severity!="note"}) > 0
         for: 2m
         labels: {severity: critical, code: quorum.no_leader}
         annotations:
@@ -428,7 +433,7 @@ groups:
           description: >-
             A schema registry cannot read its topic to the end, has no leader, or has its schemas only in memory. `millrace doctor` names the subject and the remedy.
       - alert: MillraceReplicasOffline
-        expr: max by (job, namespace, instance) (millrace_findings{code="replica.damaged",muted="false",severity!="note"}) > 0
+        expr: kafka_server_replicamanager_offlinereplicacount > 0 unless on (job, namespace, instance) (millrace_findings{code=~"replica.damaged|disk.failed",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code=~"replica.damaged|disk.failed",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="replica.damaged",muted="false",severity!="note"}) > 0
         for: 5m
         labels: {severity: critical, code: replica.damaged}
         annotations:
@@ -472,9 +477,8 @@ groups:
           summary: service.start_stalled in {{ $labels.job }}
           description: >-
             A Connect worker or a schema registry does not finish its start, so it runs no connector and answers no request. `millrace doctor` names the subject and the remedy.
-      - alert: MillraceTieredRecordsMissing
+      - alert: MillraceTierHole
         expr: max by (job, namespace) (millrace_findings{code="tier.hole",muted="false",severity!="note"}) > 0
-        for: 5m
         labels: {severity: critical, code: tier.hole}
         annotations:
           summary: tier.hole in {{ $labels.job }}

@@ -2,8 +2,10 @@ package finding
 
 import (
 	"cmp"
+	_ "embed"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -36,54 +38,42 @@ var scrapeAlerts = []alert{
 	},
 }
 
-// release is what an alert keeps from before it had a code.
-type release struct {
-	severity string
-	minutes  time.Duration // that the condition lasts before the alert fires
-	// named replaces the gauge, which has no names, where users route the alert by its labels. A mute still acts.
-	named, summary string
-	also           string // fires too, for a process that cannot raise the finding
+// releasedFile is the alerts.yml of the last release without findings.
+//
+//go:embed testdata/alerts-161ef72c.yml
+var releasedFile string
+
+var releasedRule = regexp.MustCompile(`alert: (\w+)\n +expr: (.*)\n(?: +for: (\w+)\n)? +labels: \{severity: (\w+)\}\n.*\n +summary: (.*)\n`)
+
+// released has the rules of that file by name.
+//
+// Invariant: a released alert keeps its expression, its wait and its severity. So it fires whenever it did, with the same labels, unless
+// its finding is muted. The finding only adds conditions. MillraceBackupOld is the exception: see unwatchedBackup.
+var released = func() map[string]alert {
+	rules := map[string]alert{}
+	for _, m := range releasedRule.FindAllStringSubmatch(releasedFile, -1) {
+		wait, _ := time.ParseDuration(m[3]) // 0 without one
+		rules[m[1]] = alert{name: m[1], expr: m[2], wait: wait, severity: m[4], summary: m[5]}
+	}
+	return rules
+}()
+
+// standsFor has the codes that are reported in place of another one. Their mutes act on its alert too.
+var standsFor = map[Code][]Code{
+	DiskNearlyFull:           {DiskFull},
+	ReplicaDamaged:           {DiskFailed},
+	PartitionUnderReplicated: {NodeDown, PartitionBelowMinISR},
+	PartitionCompactionLate:  {PartitionCompactionStalled},
 }
 
 const (
 	lastPoint = `millrace_backup_last_point_timestamp_seconds{kind="loose"}`
-	// unwatchedBackup has an old point and no process that has written a usable one. A process that is gone has no finding, nor has one
-	// that restarts within the delay. A mute is in the cluster's job, so no label ties it to the backup.
+	// unwatchedBackup is the released expression without the backups whose process has written a usable point: their watchdog knows
+	// --every, and judges them. A process that is gone has no finding, nor has one that restarts within the delay. A mute is in the
+	// cluster's job, so no label ties it to the backup.
 	unwatchedBackup = "time() - max by (job, namespace, instance) (max_over_time(" + lastPoint + "[1w])) > 300 unless on (job, instance) " +
 		`(millrace_backup_points_total{kind!="partial"} > 0 or (` + lastPoint + ` and on () millrace_findings{code="backup.stalled",muted="true"} > 0))`
 )
-
-// released has the names that Kind.Alert gives to codes.
-var released = map[string]release{
-	"MillraceNoController":          {severity: "critical", minutes: 2},
-	"MillraceBrokerFenced":          {severity: "warning", minutes: 10},
-	"MillracePartitionsOffline":     {severity: "critical", minutes: 1},
-	"MillraceUnderMinISR":           {severity: "critical", minutes: 2},
-	"MillraceUnderReplicated":       {severity: "warning", minutes: 15},
-	"MillraceUncleanElection":       {severity: "critical"},
-	"MillraceReplicasOffline":       {severity: "critical", minutes: 5},
-	"MillraceTieredRecordsMissing":  {severity: "critical", minutes: 5},
-	"MillraceDiskFailed":            {severity: "critical"},
-	"MillraceDiskFull":              {severity: "critical"},
-	"MillraceDiskNearlyFull":        {severity: "warning", minutes: 5},
-	"MillraceDiskSlow":              {severity: "warning", minutes: 10},
-	"MillraceRecordsDamaged":        {severity: "critical"},
-	"MillraceTransactionHangs":      {severity: "critical", minutes: 5},
-	"MillraceMemoryUsedUp":          {severity: "warning", minutes: 5},
-	"MillraceCaptureSlotGrows":      {severity: "warning", minutes: 10},
-	"MillraceCaptureSlotNearlyLost": {severity: "critical", minutes: 2},
-	"MillraceCompactionFails":       {severity: "warning", minutes: 15},
-	"MillraceCompactionLate":        {severity: "warning", minutes: 15},
-	"MillraceBackupNotExact":        {severity: "warning", minutes: 10},
-	"MillraceBackupMissedRecords":   {severity: "warning"},
-	"MillraceBackupWarns":           {severity: "warning", minutes: 15},
-	"MillraceBackupOld":             {severity: "critical", minutes: 10, also: unwatchedBackup},
-	"MillraceGroupBehind": {severity: "warning", minutes: 5, named: "kafka_consumergroup_lag_seconds_max > 600",
-		summary: "Group {{ $labels.group }} is behind in {{ $labels.topic }}"},
-	"MillraceShareLocksExpire": {severity: "warning", minutes: 10,
-		named:   "rate(kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total[5m]) > 0",
-		summary: "Locks of share group {{ $labels.group }} expire in {{ $labels.topic }}"},
-}
 
 // ofOneNode reports whether the node that exports a code is the one that has the fault. Other findings move with a leader, and their
 // alerts must not start anew then.
@@ -114,17 +104,36 @@ func alertOf(k Kind) (a alert, ok bool) {
 	if !kept {
 		return a, true
 	}
-	a.severity = r.severity
-	a.wait = max(0, r.minutes*time.Minute-k.Delay).Round(time.Minute)
-	if r.also != "" {
-		a.expr += " or " + r.also
+	a.severity, a.wait = r.severity, r.wait
+	if k.Code == BackupStalled {
+		a.expr += " or " + unwatchedBackup
+		return a, true
 	}
-	if r.named != "" {
-		a.expr = fmt.Sprintf(`%s unless on (job, instance) (millrace_findings{code=%q,muted="true"} > 0 unless on (job, instance) %s > 0)`,
-			r.named, k.Code, loud)
-		a.wait, a.summary = r.minutes*time.Minute, r.summary
+	// The finding of the same place must not raise a second alert.
+	sameMute, sameAlert := by, by
+	switch family, _, _ := strings.Cut(string(k.Code), "."); family {
+	case "backup", "capture": // the service has a job of its own
+		sameMute, sameAlert = "namespace", "namespace"
+	case "group":
+		sameMute = "job, instance"
+		a.summary = fmt.Sprintf("'{{ if $labels.group }}%s{{ else }}%s{{ end }}'", r.summary, a.summary)
 	}
+	a.expr = fmt.Sprintf("%s unless on (%s) %s or on (%s) %s", r.expr, sameMute, allMuted(k.Code, sameMute), sameAlert, a.expr)
 	return a, true
+}
+
+// allMuted selects the places that have findings of a code, and have muted them all.
+func allMuted(code Code, place string) string {
+	codes := fmt.Sprintf("code=%q", code)
+	if others := standsFor[code]; others != nil {
+		pattern := string(code)
+		for _, other := range others {
+			pattern += "|" + string(other)
+		}
+		codes = fmt.Sprintf("code=~%q", pattern)
+	}
+	const text = `(millrace_findings{%s,muted="true"} > 0 unless on (%s) millrace_findings{%[1]s,muted="false",severity!="note"} > 0)`
+	return fmt.Sprintf(text, codes, place)
 }
 
 // alertName turns "disk.work_stalled" into "MillraceDiskWorkStalled".
@@ -146,16 +155,21 @@ func allAlerts() []alert {
 	return all
 }
 
-func TestEachReleasedAlertHasOneCode(t *testing.T) {
-	rules := map[string]int{}
+func TestEachReleasedAlertKeepsItsCondition(t *testing.T) {
+	if all := strings.Count(releasedFile, "- alert:"); len(released) != all {
+		t.Fatalf("%d of %d released rules were read", len(released), all)
+	}
+	rules := map[string]alert{}
 	for _, a := range allAlerts() {
-		if rules[a.name]++; rules[a.name] == 2 {
+		if _, taken := rules[a.name]; taken {
 			t.Errorf("two rules have the name %s", a.name)
 		}
+		rules[a.name] = a
 	}
 	for _, name := range slices.Sorted(maps.Keys(released)) {
-		if !slices.ContainsFunc(Catalogue(), func(k Kind) bool { return k.Alert == name }) || rules[name] == 0 {
-			t.Errorf("no code with an alert has the released name %s", name)
+		was, is := released[name], rules[name]
+		if !strings.Contains(is.expr, was.expr) || is.wait != was.wait || is.severity != was.severity {
+			t.Errorf("%s was\n%+v\nand is\n%+v", name, was, is)
 		}
 	}
 	for _, k := range Catalogue() {

@@ -169,7 +169,6 @@ var (
 		Meaning:  "Object storage lacks records that nothing has deleted, and consumers get an error for them.",
 		Remedy: "Put the objects back, and exempt them from the store's lifecycle rules. " +
 			"kafka-delete-records with the offset behind the hole gives the records up, and deletes all earlier ones too.",
-		Alert: "MillraceTieredRecordsMissing",
 	})
 	TierStartMissing = define(Kind{
 		Code:     "tier.start_missing",

@@ -54,7 +54,8 @@ such as an unclean election, stays for %s. A printed remedy has the real names i
 'code'. Notes and muted findings raise no alert. The gauge has no names of topics or groups: 'millrace doctor' prints them.
 A service reports to its cluster, whose active controller exports the findings. Beside Apache Kafka, scrape the service itself.
 
-These rules use other metrics too:
+An alert that is older than the findings also fires on the metrics that it had, with their labels, unless all findings of its code are
+muted. So it works without an active controller, and for nodes of an earlier release. These rules differ:
 
 | alert | fires |
 |---|---|
@@ -64,12 +65,10 @@ func page() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, strings.ReplaceAll(pageHead, "'", "`"), span(Linger), span(EventLife))
 	for _, a := range allAlerts() {
-		switch r := released[a.name]; {
-		case a.code == "":
+		switch a.code {
+		case "":
 			fmt.Fprintf(&b, "| `%s` | %s It is %s after %s, and cannot be muted. |\n", a.name, a.description, a.severity, span(a.wait))
-		case r.named != "":
-			fmt.Fprintf(&b, "| `%s` | For each group and topic with `%s`, unless the node has muted all its findings of `%s`. |\n", a.name, r.named, a.code)
-		case r.also != "":
+		case BackupStalled:
 			fmt.Fprintf(&b, "| `%s` | For `%s`, and for a backup that Prometheus has scraped within the last week, if it is gone or has written "+
 				"no exact or loose point since its start. |\n", a.name, a.code)
 		}

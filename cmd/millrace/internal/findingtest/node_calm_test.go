@@ -128,6 +128,23 @@ func TestWorkThatIsSlowOrNotDueIsNoFinding(t *testing.T) {
 			s.staysUnseen()
 		},
 	}, {
+		code: finding.GroupStuck, name: "thousands of aborted batches follow the commit", nodes: 2, controllers: 1, properties: oneReplica,
+		play: func(s *scene) {
+			s.cluster.CreateTopic("orders", 1)
+			s.produce("orders", 1)
+			s.commit("billing", "orders", 1)
+			producer := s.cluster.Client(kgo.TransactionalID("writer"), kgo.ProducerBatchMaxBytes(512))
+			s.must(producer.BeginTransaction())
+			var records []*kgo.Record
+			for range 2100 { // more than a leader reads for one look
+				records = append(records, &kgo.Record{Topic: "orders", Value: make([]byte, 300)})
+			}
+			s.must(producer.ProduceSync(s.Context(), records...).FirstErr())
+			s.must(producer.EndTransaction(s.Context(), kgo.TryAbort))
+			s.background(s.idleConsumer)
+			s.staysUnseen()
+		},
+	}, {
 		code: finding.GroupStuck, name: "a paused sink",
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)

@@ -60,6 +60,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.GroupBehind, waits: 10 * time.Minute,
+		alerts: []string{"MillraceGroupBehind"},
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.cluster.CreateTopic("orders", 1)
@@ -85,6 +86,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.GroupLocksExpire, waits: 5 * time.Minute,
+		alerts: []string{"MillraceShareLocksExpire"},
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.queueJobs("share.record.lock.duration.ms=15000")

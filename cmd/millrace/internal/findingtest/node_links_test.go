@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/server"
 )
 
 const ordersCopy = "link/eu/" + ordersPartition
@@ -32,10 +32,10 @@ func init() {
 			source := s.linkOrders()
 			s.millrace("link", "pause", "eu")
 			s.writeAt(source, 10)
-			source.Disk(1).Stall(server.DiskReads, "/data/orders-0/*.log")
+			rigs.Control(source).Disk(1).Stall(rig.DiskReads, "/data/orders-0/*.log")
 			s.millrace("link", "resume", "eu")
 			s.see(ordersCopy)
-			s.byHand("repair the source", source.Disk(1).Repair)
+			s.byHand("repair the source", rigs.Control(source).Disk(1).Repair)
 		},
 	}, scenario{
 		code: finding.LinkStopped,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/server"
+	"github.com/millrace-io/millrace/internal/rig"
 )
 
 const ordersPartition = "topic/orders/partition/0"
@@ -26,7 +26,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
 			s.cluster.StopNode(1)
-			s.disk(1).Stall(server.DiskReads, "/data/orders-0")
+			s.disk(1).Stall(rig.DiskReads, "/data/orders-0")
 			s.cluster.StartNode(1)
 			s.produceAside("orders", 1)
 			s.seeSaying(ordersPartition, "its idle log in /data to be opened")
@@ -39,7 +39,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
 			follower := 3 - s.leader("orders", 0)
-			s.disk(follower).Stall(server.DiskSyncs, "/data/*")
+			s.disk(follower).Stall(rig.DiskSyncs, "/data/*")
 			s.produceAside("orders", 1)
 			s.seeSaying(ordersPartition, fmt.Sprintf("its followers on the nodes %d to confirm offset 10", follower))
 			s.byHand("repair the disk or the follower", s.disk(follower).Repair)
@@ -63,7 +63,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
 			to := s.otherDir("orders")
-			s.disk(1).Stall(server.DiskWrites, to+"/orders-0*")
+			s.disk(1).Stall(rig.DiskWrites, to+"/orders-0*")
 			s.moveReplica("orders", to)
 			s.seeSaying(ordersPartition+"/node/1", "its copy in "+to)
 			s.byHand("repair the disk", s.disk(1).Repair)
@@ -79,6 +79,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.ReplicaDamaged, name: "a lost directory",
+		alerts: []string{"MillraceReplicasOffline"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
@@ -108,6 +109,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.PartitionTransactionHangs, properties: settings{"transaction.partition.verification.enable": "false"}, waits: time.Minute,
+		alerts: []string{"MillraceTransactionHangs"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 3)
@@ -124,7 +126,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.commit("billing", "orders", 0)
 			s.cluster.StopNode(1)
-			s.disk(1).Stall(server.DiskReads, "/data/__consumer_offsets-0/*.log")
+			s.disk(1).Stall(rig.DiskReads, "/data/__consumer_offsets-0/*.log")
 			s.cluster.StartNode(1)
 			s.seeSaying("topic/__consumer_offsets/partition/0", "does not finish loading")
 			s.byHand("repair the disk", s.disk(1).Repair)
@@ -148,7 +150,7 @@ func init() {
 		code: finding.PartitionCompactionStalled, name: "hangs", stalls: "cleaner",
 		play: func(s *scene) {
 			s.shortenDelay()
-			s.disk(1).Stall(server.DiskWrites, "*.cleaned")
+			s.disk(1).Stall(rig.DiskWrites, "*.cleaned")
 			s.cluster.CreateTopic("orders", 1, "cleanup.policy", "compact", "segment.ms", "1000")
 			s.writeSegments("orders", 5, time.Time{})
 			s.await("a write of the cleaner", func() bool { return s.disk(1).Stalled() > 0 })
@@ -157,6 +159,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.PartitionCompactionStalled, name: "fails",
+		alerts: []string{"MillraceCompactionFails"},
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.cluster.CreateTopic("orders", 1, "segment.ms", "1000")
@@ -168,6 +171,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.PartitionCompactionLate, properties: settings{"log.cleaner.io.max.bytes.per.second": "1"},
+		alerts: []string{"MillraceCompactionLate"},
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.cluster.CreateTopic("orders", 1, "cleanup.policy", "compact", "segment.ms", "1000", "max.compaction.lag.ms", "60000")
@@ -185,7 +189,7 @@ func init() {
 		code: finding.TierHole, tiered: true, properties: often, waits: time.Minute,
 		play: func(s *scene) {
 			objects := s.tierSegments("orders", 3)
-			restore := s.keepFiles(func() *server.Disk { return s.store }, storeRoot)
+			restore := s.keepFiles(func() rig.Disk { return s.store }, storeRoot)
 			s.cluster.StopNode(1)
 			s.must(s.store.Remove(objects[1]))
 			s.cluster.StartNode(1)
@@ -211,7 +215,7 @@ func init() {
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.tierSegments("orders", 1)
-			s.store.Stall(server.DiskWrites, "")
+			s.store.Stall(rig.DiskWrites, "")
 			s.writeSegments("orders", 1, time.Time{})
 			s.await("a copy", func() bool { return s.store.Stalled() > 0 })
 			s.seeSaying(ordersPartition, "object storage to take an object")
@@ -232,7 +236,7 @@ func init() {
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.tierSegments("orders", 1)
-			s.store.Fail(server.DiskWrites, "")
+			s.store.Fail(rig.DiskWrites, "")
 			s.writeSegments("orders", 1, time.Time{})
 			s.seeSaying(ordersPartition, "fails its requests")
 			s.byHand("repair object storage", s.store.Repair)
@@ -256,7 +260,7 @@ func init() {
 // damageFirstSegment restarts node 1 with a bad byte in a log, and returns a function that restarts it with the log as it was.
 func (s *scene) damageFirstSegment(log string) (restore func()) {
 	s.cluster.StopNode(1)
-	putBack := s.keepFiles(func() *server.Disk { return s.disk(1) }, "/data/"+log)
+	putBack := s.keepFiles(func() rig.Disk { return s.disk(1) }, "/data/"+log)
 	s.must(s.disk(1).Damage("/data/"+log+"/"+segmentZero, 80))
 	s.cluster.StartNode(1)
 	return func() {
@@ -283,7 +287,7 @@ func (s *scene) writeSegments(topic string, n int, from time.Time) {
 func (s *scene) tierSegments(topic string, n int) (objects []string) {
 	s.cluster.CreateTopic(topic, 1, "remote.storage.enable", "true", "segment.ms", "1000", "local.retention.bytes", "1", "file.delete.delay.ms", "0")
 	s.writeSegments(topic, n+1, time.Time{})
-	segments := func(d *server.Disk, dir string) []string {
+	segments := func(d rig.Disk, dir string) []string {
 		return slices.DeleteFunc(d.List(dir), func(name string) bool { return !strings.HasSuffix(name, ".log") })
 	}
 	s.await("the copies", func() bool {

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/keystore"
 	"github.com/millrace-io/millrace/internal/retry"
-	"github.com/millrace-io/millrace/server"
+	"github.com/millrace-io/millrace/internal/rig"
 )
 
 var (
@@ -33,7 +33,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
 			s.cluster.KillNode(3)
-			s.disk(3).Stall(server.DiskReads, "/data/orders-0/*.log")
+			s.disk(3).Stall(rig.DiskReads, "/data/orders-0/*.log")
 			started := s.cluster.LaunchNode(3)
 			s.seeSaying("node/3", "it reads /data/orders-0")
 			s.byHand("repair its disk", s.disk(3).Repair)
@@ -61,13 +61,14 @@ func init() {
 	}, scenario{
 		code: finding.NodeMetadataStalled, name: "disk", stalls: "metadata", nodes: 2, controllers: 1, properties: settings{"metadata.log.dir": "/metadata"},
 		play: func(s *scene) {
-			s.disk(2).Stall(server.DiskWrites, "/metadata/*/*.log")
+			s.disk(2).Stall(rig.DiskWrites, "/metadata/*/*.log")
 			s.start("topic", "create", "orders")
 			s.seeSaying("node/2", "it waits for its metadata log")
 			s.byHand("repair the disk of its metadata log", s.disk(2).Repair)
 		},
 	}, scenario{
 		code: finding.NodeMemoryUsedUp, properties: settings{"memory.budget.bytes": "16777216"},
+		alerts: []string{"MillraceMemoryUsedUp"},
 		play: func(s *scene) {
 			s.shortenDelay()
 			stop := s.background(func(ctx context.Context) error { return s.sendPartsOfRequests(ctx, 15) })
@@ -95,7 +96,7 @@ func init() {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
 			to := s.otherDir("orders")
-			s.disk(1).Fail(server.DiskWrites, to+"/orders-0*")
+			s.disk(1).Fail(rig.DiskWrites, to+"/orders-0*")
 			s.moveReplica("orders", to)
 			s.seeSaying("node/1/error/a-replica-could-not-be-moved", "; partition orders-0")
 			s.byHand("read that line in the log", s.disk(1).Repair)
@@ -107,24 +108,27 @@ func init() {
 func init() {
 	add(scenario{
 		code: finding.DiskFailed, name: "while it runs", properties: twoDirs,
+		alerts: []string{"MillraceDiskFailed", "MillraceReplicasOffline"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 2)
-			s.disk(1).Fail(server.DiskSyncs, "/more/*")
+			s.disk(1).Fail(rig.DiskSyncs, "/more/*")
 			s.produceAside("orders", 2)
 			s.seeSaying("node/1/dir/%2Fmore", "input/output error")
 			s.byHand("restart node 1", func() { s.repairAndRestart(1) })
 		},
 	}, scenario{
 		code: finding.DiskFailed, name: "at the start", properties: twoDirs,
+		alerts: []string{"MillraceDiskFailed"},
 		play: func(s *scene) {
 			s.cluster.StopNode(1)
-			s.disk(1).Fail(server.DiskReads, "/more/meta.properties")
+			s.disk(1).Fail(rig.DiskReads, "/more/meta.properties")
 			s.cluster.StartNode(1)
 			s.seeSaying("node/1/dir/%2Fmore", "input/output error")
 			s.byHand("restart node 1", func() { s.repairAndRestart(1) })
 		},
 	}, scenario{
 		code: finding.DiskFull, properties: settings{"metadata.log.dir": "/metadata"},
+		alerts: []string{"MillraceDiskFull", "MillraceDiskNearlyFull"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 1)
@@ -136,6 +140,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.DiskNearlyFull, name: "log directory",
+		alerts: []string{"MillraceDiskNearlyFull"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1, "file.delete.delay.ms", "0")
 			s.produce("orders", 10_000)
@@ -154,19 +159,20 @@ func init() {
 		code: finding.DiskStalled, stalls: "disk", properties: settings{"metadata.log.dir": "/metadata"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
-			s.disk(1).Stall(server.DiskSyncs, "/data/*")
+			s.disk(1).Stall(rig.DiskSyncs, "/data/*")
 			s.produceAside("orders", 1)
 			s.seeSaying("node/1/dir/%2Fdata", "a sync hangs")
 			s.byHand("repair the disk", s.disk(1).Repair)
 		},
 	}, scenario{
-		code: finding.DiskSlow,
+		code:   finding.DiskSlow,
+		alerts: []string{"MillraceDiskSlow"},
 		play: func(s *scene) {
 			s.shortenDelay()
 			s.cluster.CreateTopic("orders", 1)
 			stop := s.background(func(ctx context.Context) error {
 				for ctx.Err() == nil {
-					s.disk(1).Stall(server.DiskSyncs, "/data/*")
+					s.disk(1).Stall(rig.DiskSyncs, "/data/*")
 					s.writer.Produce(ctx, &kgo.Record{Topic: "orders"}, nil)
 					time.Sleep(time.Second)
 					s.disk(1).Repair()
@@ -182,6 +188,7 @@ func init() {
 		},
 	}, scenario{
 		code: finding.DiskDamageFound, nodes: 3, properties: scrubsOften,
+		alerts: []string{"MillraceRecordsDamaged"},
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
@@ -196,7 +203,7 @@ func init() {
 		code: finding.DiskWorkStalled, name: "new logs", stalls: "disk work",
 		play: func(s *scene) {
 			s.shortenDelay()
-			s.disk(1).Stall(server.DiskWrites, "/data/orders-0")
+			s.disk(1).Stall(rig.DiskWrites, "/data/orders-0")
 			s.start("topic", "create", "orders")
 			s.seeSaying("node/1/dir/%2Fdata/work/logs", "the creation and deletion of logs")
 			s.byHand("repair the disk", s.disk(1).Repair)
@@ -207,7 +214,7 @@ func init() {
 			s.shortenDelay()
 			s.cluster.CreateTopic("orders", 1, "retention.ms", "1000")
 			s.produce("orders", 10)
-			s.disk(1).Stall(server.DiskWrites, "/data/orders-0/*.log")
+			s.disk(1).Stall(rig.DiskWrites, "/data/orders-0/*.log")
 			s.see("node/1/dir/%2Fdata/work/retention")
 			s.byHand("repair the disk", s.disk(1).Repair)
 		},
@@ -218,7 +225,7 @@ func init() {
 			s.shortenDelay()
 			s.cluster.CreateTopic("orders", 1)
 			s.produce("orders", 10)
-			s.disk(1).Stall(server.DiskReads, "/data/orders-0/*.log")
+			s.disk(1).Stall(rig.DiskReads, "/data/orders-0/*.log")
 			s.seeSaying("node/1/dir/%2Fdata/work/scrub", "the scrubber stands still")
 			s.byHand("repair the disk", s.disk(1).Repair)
 		},
@@ -268,7 +275,7 @@ func (s *scene) repairAndRestart(node int) {
 }
 
 // keepFiles copies the files below a directory, and returns a function that puts them back in place of the present ones.
-func (s *scene) keepFiles(disk func() *server.Disk, dir string) (restore func()) {
+func (s *scene) keepFiles(disk func() rig.Disk, dir string) (restore func()) {
 	files := map[string][]byte{}
 	for _, name := range disk().List(dir) {
 		data, err := disk().ReadFile(name)
@@ -286,7 +293,7 @@ func (s *scene) keepFiles(disk func() *server.Disk, dir string) (restore func())
 // restoreController starts the only controller on an earlier copy of its disk, and calls stopped before that. undo gives it the later
 // disk back.
 func (s *scene) restoreController(id int, stopped func()) (undo func()) {
-	disk := func() *server.Disk { return s.disk(id) }
+	disk := func() rig.Disk { return s.disk(id) }
 	s.cluster.StopNode(id)
 	earlier := s.keepFiles(disk, "/data")
 	s.cluster.StartNode(id)

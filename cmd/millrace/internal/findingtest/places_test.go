@@ -81,6 +81,9 @@ func (s *scene) seeThat(subject, how string, wanted func(finding.Finding) bool) 
 		testrun.TimedOut(s.T, "%s of %q is not shown %s: %v", s.row.code, subject, how, err)
 	}
 	s.Logf("%s %s %s: %s → %s", s.seen.Severity, s.seen.Code, s.seen.Subject, s.seen.Text, s.seen.Remedy)
+	if s.seen.Severity != finding.Note && s.seen.Muted.IsZero() {
+		s.scrapeIncident()
+	}
 	return s.seen
 }
 
@@ -256,14 +259,13 @@ func (s *scene) scrape(id int) (string, error) { return s.pageOf(id, "/metrics")
 
 // pageOf is scrape for any path of the node's HTTP port.
 func (s *scene) pageOf(id int, path string) (string, error) {
-	node := s.cluster.Node(id)
-	if node == nil {
+	if s.cluster.Node(id) == nil {
 		return "", nil
 	}
 	scraper := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives:  true,
 		DisableCompression: true,
-		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return node.DialHTTP(ctx) },
+		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return s.cluster.DialHTTP(ctx, id) },
 	}}
 	response, err := scraper.Get("http://localhost" + path)
 	if err != nil {

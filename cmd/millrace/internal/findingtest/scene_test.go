@@ -1,7 +1,6 @@
 package findingtest_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,21 +26,31 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
-	"github.com/millrace-io/millrace/server"
 )
 
 // storeRoot is the directory of tiered segments on scene.store.
 const storeRoot = "/store"
 
+var rigs = rig.OfKafkatest.(rig.Kafkatest[kafkatest.Option, *kafkatest.Cluster])
+
+type controls = rig.Cluster
+
+// riggedCluster is a cluster with the controls that are no public API.
+type riggedCluster struct {
+	*kafkatest.Cluster
+	controls
+}
+
 // scene is the cluster of a row, and what the row has done so far.
 type scene struct {
 	*testing.T
 	row     scenario
-	cluster *kafkatest.Cluster
+	cluster riggedCluster
 	admin   *kadm.Client
-	store   *server.Disk // the object storage of all nodes
+	store   rig.Disk // the object storage of all nodes
 
 	release string // of the nodes that start from now on; empty for the real one
 	writer  *kgo.Client
@@ -51,6 +60,7 @@ type scene struct {
 	subject  string          // that see was given
 	seen     finding.Finding // as doctor printed it
 	followed []string        // the commands of the remedy that were run
+	scrapes  []samples       // of the row's start, and of the last time that it saw its finding
 	byHands  bool            // a part of the remedy was carried out that is no command
 
 	mu       sync.Mutex
@@ -60,7 +70,7 @@ type scene struct {
 }
 
 func newScene(t *testing.T, r scenario) *scene {
-	s := &scene{T: t, row: r, store: server.NewBreakableDisk(), hidden: map[string]bool{}, conns: map[string][]net.Conn{}}
+	s := &scene{T: t, row: r, store: rigs.NewDisk(), hidden: map[string]bool{}, conns: map[string][]net.Conn{}}
 	properties := settings{}
 	if r.tiered {
 		s.must(s.store.WriteFile(storeRoot+"/file", nil)) // creates the directory
@@ -68,7 +78,8 @@ func newScene(t *testing.T, r scenario) *scene {
 		properties = settings{"remote.log.storage.system.enable": "true", "rsm.config.storage.root": storeRoot}
 	}
 	maps.Copy(properties, r.properties)
-	s.cluster = s.startCluster(max(r.nodes, 1), r.controllers, properties)
+	c := s.startCluster(max(r.nodes, 1), r.controllers, properties)
+	s.cluster = riggedCluster{c, rigs.Control(c)}
 	s.admin = kadm.NewClient(s.cluster.Client(kgo.MetadataMinAge(10 * time.Millisecond)))
 	s.writer = s.cluster.Client(kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerLinger(0))
 	return s
@@ -85,16 +96,15 @@ func (s *scene) startCluster(brokers, controllers int, more settings) *kafkatest
 		properties[of+".num.partitions"] = "1"
 	}
 	properties["default.replication.factor"] = strconv.Itoa(replicas)
-	options := []kafkatest.Option{
-		kafkatest.Brokers(brokers), kafkatest.Controllers(controllers), kafkatest.BreakableDisks(), kafkatest.Log(slog.LevelWarn),
-		kafkatest.Addresses(s.reserve(brokers + controllers + 2)...),
-		kafkatest.ServerOptions(server.WithMemoryHTTP(), server.WithStoreDisk(s.store), s.setRelease),
-	}
+	options := []kafkatest.Option{kafkatest.Brokers(brokers), kafkatest.Controllers(controllers), kafkatest.Log(slog.LevelWarn)}
+	around := rig.Surroundings{Store: s.store, Release: func() string { return s.release }}
 	if s.row.realTime {
 		properties["broker.session.timeout.ms"] = "10000" // the other rows keep the machine busy
 	} else {
-		options = append(options, kafkatest.InMemory(), kafkatest.ServerOptions(server.WithSourceNetwork(s.dialTCP)))
+		options = append(options, kafkatest.InMemory())
+		around.Sources = s.dialTCP
 	}
+	options = append(options, rigs.With(rig.Setup{Surroundings: around, Addresses: s.reserve(brokers + controllers + 2)}))
 	maps.Copy(properties, more)
 	for key, value := range properties {
 		options = append(options, kafkatest.Property(key, value))
@@ -113,10 +123,6 @@ func (s *scene) startCluster(brokers, controllers int, more settings) *kafkatest
 	return c
 }
 
-func (s *scene) setRelease(node *server.Server) {
-	server.AsRelease(cmp.Or(s.release, server.Version()))(node)
-}
-
 // reserve returns addresses that no other program has, so that a socket that is opened by mistake reaches nothing.
 func (s *scene) reserve(n int) (addresses []string) {
 	for range n {
@@ -133,9 +139,9 @@ func nodesOf(c *kafkatest.Cluster, controllers int) (ids []int) {
 }
 
 // nodes returns the ids of the row's nodes, also of those that do not run.
-func (s *scene) nodes() []int { return nodesOf(s.cluster, s.row.controllers) }
+func (s *scene) nodes() []int { return nodesOf(s.cluster.Cluster, s.row.controllers) }
 
-func (s *scene) disk(node int) *server.Disk { return s.cluster.Disk(node) }
+func (s *scene) disk(node int) rig.Disk { return s.cluster.Disk(node) }
 
 func (s *scene) repairDisks() {
 	s.store.Repair()
@@ -144,7 +150,7 @@ func (s *scene) repairDisks() {
 	}
 	for _, c := range s.clusters[1:] {
 		for _, id := range nodesOf(c, 0) {
-			c.Disk(id).Repair()
+			rigs.Control(c).Disk(id).Repair()
 		}
 	}
 }

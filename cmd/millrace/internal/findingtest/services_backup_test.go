@@ -59,29 +59,31 @@ func (s *scene) backupOfOrders() string {
 
 func init() {
 	add(
-		scenario{code: finding.BackupStalled, name: "store fails", stalls: "backup", waits: 20 * time.Second, play: func(s *scene) {
-			dir := s.backupOfOrders()
-			s.runBackup(dir)
-			points := filepath.Join(dir, "points")
-			s.must(os.Rename(points, points+".away"))
-			s.must(os.WriteFile(points, nil, 0o600))
-			s.see(finding.Subject("backup", dir))
-			s.says("not a directory")
-			s.byHand("bring back the store", func() {
-				synctest.Wait()
-				s.must(os.Remove(points))
-				s.must(os.Rename(points+".away", points))
-			})
-			s.follow("backup status")
-		}},
+		scenario{code: finding.BackupStalled, name: "store fails", stalls: "backup", waits: 20 * time.Second,
+			alerts: []string{"MillraceBackupOld"}, play: func(s *scene) {
+				dir := s.backupOfOrders()
+				s.runBackup(dir)
+				points := filepath.Join(dir, "points")
+				s.must(os.Rename(points, points+".away"))
+				s.must(os.WriteFile(points, nil, 0o600))
+				s.see(finding.Subject("backup", dir))
+				s.says("not a directory")
+				s.byHand("bring back the store", func() {
+					synctest.Wait()
+					s.must(os.Remove(points))
+					s.must(os.Rename(points+".away", points))
+				})
+				s.follow("backup status")
+			}},
 		// The backup keeps running, and writes partial points.
-		scenario{code: finding.BackupStalled, name: "no leader", nodes: 3, waits: time.Minute, play: func(s *scene) {
-			s.millrace("topic", "create", "single", "--assignment", "3")
-			s.runBackup(s.TempDir())
-			s.cluster.KillNode(3)
-			s.see("backup/")
-			s.byHand("the leaders", func() { s.cluster.StartNode(3) })
-		}},
+		scenario{code: finding.BackupStalled, name: "no leader", nodes: 3, waits: time.Minute,
+			alerts: []string{"MillraceBackupOld"}, play: func(s *scene) {
+				s.millrace("topic", "create", "single", "--assignment", "3")
+				s.runBackup(s.TempDir())
+				s.cluster.KillNode(3)
+				s.see("backup/")
+				s.byHand("the leaders", func() { s.cluster.StartNode(3) })
+			}},
 		scenario{code: finding.BackupUnrestorable, name: "settings", waits: 30 * time.Second, play: func(s *scene) {
 			dir := s.backupOfOrders()
 			stop := s.runBackup(dir)
@@ -105,36 +107,39 @@ func init() {
 			s.byHand("put it back", func() { s.must(os.Rename(away, identity)) })
 			s.follow("backup verify")
 		}},
-		scenario{code: finding.BackupMissedRecords, play: func(s *scene) {
-			dir := s.backupOfOrders()
-			s.runBackup(dir)()
-			s.produce("orders", 10)
-			s.deleteRecords(s.admin, "orders", 17)
-			s.runBackup(dir)
-			s.see(finding.Subject("backup", dir))
-			s.says("7 records")
-			s.byHand("raise the retention", func() { s.millrace("config", "set", "topic", "orders", "retention.ms=-1") })
-		}},
-		scenario{code: finding.BackupNotExact, properties: withACLs, waits: 3 * time.Minute, play: func(s *scene) {
-			dir := s.backupOfOrders()
-			_, _, err := s.cluster.Client(kgo.TransactionalID("billing")).ProducerID(s.Context()) // the cluster has transactions
-			s.must(err)
-			s.runBackup(dir, "--every", "2m")
-			s.millrace("acl", "deny", "*", "describe", "txn:*")
-			time.Sleep(finding.BackupNotExact.Kind().Delay) // it is cheaper than to ask all the time
-			s.see(finding.Subject("backup", dir))
-			s.says("lacks a right")
-			s.byHand("remove the cause", func() { s.millrace("acl", "remove", "*", "describe", "txn:*") })
-			s.follow("backup status")
-		}},
-		scenario{code: finding.BackupIncomplete, waits: time.Minute, play: func(s *scene) {
-			dir := s.backupOfOrders()
-			s.runBackup(dir, "--topics", "orders,payments", "--every", "1m")
-			s.see(finding.Subject("backup", dir))
-			s.says("payments")
-			s.byHand("remove the cause", func() { s.cluster.CreateTopic("payments", 1) })
-			s.follow("backup status")
-		}},
+		scenario{code: finding.BackupMissedRecords,
+			alerts: []string{"MillraceBackupMissedRecords"}, play: func(s *scene) {
+				dir := s.backupOfOrders()
+				s.runBackup(dir)()
+				s.produce("orders", 10)
+				s.deleteRecords(s.admin, "orders", 17)
+				s.runBackup(dir)
+				s.see(finding.Subject("backup", dir))
+				s.says("7 records")
+				s.byHand("raise the retention", func() { s.millrace("config", "set", "topic", "orders", "retention.ms=-1") })
+			}},
+		scenario{code: finding.BackupNotExact, properties: withACLs, waits: 3 * time.Minute,
+			alerts: []string{"MillraceBackupNotExact"}, play: func(s *scene) {
+				dir := s.backupOfOrders()
+				_, _, err := s.cluster.Client(kgo.TransactionalID("billing")).ProducerID(s.Context()) // the cluster has transactions
+				s.must(err)
+				s.runBackup(dir, "--every", "2m")
+				s.millrace("acl", "deny", "*", "describe", "txn:*")
+				time.Sleep(finding.BackupNotExact.Kind().Delay) // it is cheaper than to ask all the time
+				s.see(finding.Subject("backup", dir))
+				s.says("lacks a right")
+				s.byHand("remove the cause", func() { s.millrace("acl", "remove", "*", "describe", "txn:*") })
+				s.follow("backup status")
+			}},
+		scenario{code: finding.BackupIncomplete, waits: time.Minute,
+			alerts: []string{"MillraceBackupWarns"}, play: func(s *scene) {
+				dir := s.backupOfOrders()
+				s.runBackup(dir, "--topics", "orders,payments", "--every", "1m")
+				s.see(finding.Subject("backup", dir))
+				s.says("payments")
+				s.byHand("remove the cause", func() { s.cluster.CreateTopic("payments", 1) })
+				s.follow("backup status")
+			}},
 		scenario{code: finding.ServiceSilent, name: "a backup ends with an error", waits: time.Minute, play: func(s *scene) {
 			dir := s.backupOfOrders()
 			s.runBackup(dir)

@@ -41,6 +41,10 @@ type scenario struct {
 	waits time.Duration    // what the condition needs to arise or to end, beyond the delay of the code
 	notIn map[place]string // the places that cannot show the finding, with the reason
 
+	// alerts are the released alerts whose condition the row causes. With undiscovered, a node that does not run is no target of Prometheus.
+	alerts       []string
+	undiscovered bool
+
 	// play causes the condition, calls see, and then follow or byHand.
 	play func(*scene)
 }
@@ -75,7 +79,7 @@ func TestTable(t *testing.T) {
 	bubbles := make(chan struct{}, min(runtime.GOMAXPROCS(0), 4))
 	inRealTime := make(chan struct{}, 24) // these mostly wait
 	var codes sync.WaitGroup
-	defer codes.Wait()
+	var incidents incidents
 	for _, code := range drawCodes(t) {
 		rows := table[code]
 		codes.Go(func() {
@@ -90,6 +94,7 @@ func TestTable(t *testing.T) {
 					r.run(t, func(s *scene) {
 						s.playRow()
 						played = append(played, s)
+						incidents.add(s)
 					})
 				})
 				<-places
@@ -100,6 +105,8 @@ func TestTable(t *testing.T) {
 			}
 		})
 	}
+	codes.Wait()
+	incidents.check(t)
 }
 
 // run starts the row's cluster and calls do, in a bubble unless the row needs real time.
@@ -167,6 +174,7 @@ func (s *scene) playRow() {
 	if s.row.realTime {
 		s.hasten(max(s.row.code.Kind().Delay, finding.DefaultDelay), 2*time.Second)
 	}
+	s.scrapes = []samples{s.scrapeAll()}
 	s.row.play(s)
 	switch {
 	case s.seen.Code == "":
