@@ -44,8 +44,8 @@ var levels = map[level][]string{
 
 	0: {
 		"kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
-		"internal/metrics", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig", "internal/smallfile",
-		"internal/work", "internal/yield",
+		"internal/metrics", "internal/ordered", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
+		"internal/smallfile", "internal/work", "internal/yield",
 	},
 	1: {
 		"internal/aws", "internal/backupproto", "internal/balance", "internal/bundleproto", "internal/finding", "internal/gssapi/...",
@@ -132,7 +132,7 @@ var libraries = map[string][]string{
 		"console/internal/example"},
 	"github.com/bufbuild/protocompile":         {"registry/format/protobuf"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"registry/format/jsonschema"},
-	"github.com/google/btree":                  {"server/internal/metadata", "server/internal/controller", "registry/internal/state", "streams/state"},
+	"github.com/google/btree":                  {"internal/ordered", "streams/state"},
 	"github.com/cockroachdb/pebble":            {"streams/state"},
 	"github.com/twmb/murmur3":                  {"streams", "connect/pipeline"},
 	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},

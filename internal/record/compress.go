@@ -24,11 +24,16 @@ const (
 type Compressor struct {
 	gzip      *gzip.Writer
 	gzipLevel int
-	zstd      *zstd.Encoder
+	zstd      zstdEncoder
 	zstdLevel zstd.EncoderLevel
 	lz4       lz4.Compressor
 	lz4HC     lz4.CompressorHC
 	scratch   []byte
+}
+
+// zstdEncoder is a *zstd.Encoder. It is an interface for the same reason as zstdReader.
+type zstdEncoder interface {
+	EncodeAll(src, dst []byte) []byte
 }
 
 // NewCompressor returns a Compressor; its encoders are made when they are needed.

@@ -44,7 +44,7 @@ type Decompressor struct {
 	plain  plainBytes
 	gzip   *gzip.Reader
 	gzipIn bytes.Reader
-	zstd   *zstd.Decoder
+	zstd   zstdReader
 	zstdIn bytes.Reader
 	lz4    lz4Frame
 	snappy snappyBlocks
@@ -53,6 +53,12 @@ type Decompressor struct {
 	scan   scanner
 	carry  []byte
 	header []RecordHeader
+}
+
+// zstdReader is a *zstd.Decoder. With that type in a field, each importer would compile its generic parts again.
+type zstdReader interface {
+	io.Reader
+	Reset(io.Reader) error
 }
 
 // Pool lends Decompressors. It is safe for concurrent use; the zero value is ready.
@@ -196,19 +202,25 @@ func (d *Decompressor) open(payload []byte, codec Codec, magic int8) (blocks, er
 			return &d.plain, err
 		}
 		d.zstdIn.Reset(payload)
-		var err error
-		if d.zstd == nil {
-			d.zstd, err = zstd.NewReader(&d.zstdIn, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
-				zstd.WithDecoderMaxWindow(zstdMaxWindow), zstd.WithDecoderMaxMemory(math.MaxInt64))
-		} else {
-			err = d.zstd.Reset(&d.zstdIn)
-		}
-		if err != nil {
+		if err := d.resetZstd(); err != nil {
 			return nil, fmt.Errorf("%w: %v", ErrDecompress, err)
 		}
 		return d.streamed(d.zstd), nil
 	}
 	return nil, fmt.Errorf("%w: %v", ErrDecompress, codec)
+}
+
+// resetZstd makes d.zstd read d.zstdIn.
+func (d *Decompressor) resetZstd() error {
+	if d.zstd != nil {
+		return d.zstd.Reset(&d.zstdIn)
+	}
+	dec, err := zstd.NewReader(&d.zstdIn, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+		zstd.WithDecoderMaxWindow(zstdMaxWindow), zstd.WithDecoderMaxMemory(math.MaxInt64))
+	if err == nil {
+		d.zstd = dec
+	}
+	return err
 }
 
 func (d *Decompressor) streamed(r io.Reader) blocks {

@@ -59,12 +59,17 @@ func appendStringPtr(dst []byte, v *string, flex, nullable bool) []byte {
 	return append(dst, 0xff, 0xff)
 }
 
-// appendCount appends the number of elements of a slice, or of bytes.
-func appendCount[T any](dst []byte, v []T, flex, nullable bool) []byte {
-	if v == nil && nullable {
+// appendArrayLen appends the number of elements of an array, or a null.
+func appendArrayLen(dst []byte, n int, flex, null bool) []byte {
+	if null {
 		return appendLen(dst, -1, flex)
 	}
-	return appendLen(dst, len(v), flex)
+	return appendLen(dst, n, flex)
+}
+
+// appendCount appends the number of elements of a slice, or of bytes.
+func appendCount[T any](dst []byte, v []T, flex, nullable bool) []byte {
+	return appendArrayLen(dst, len(v), flex, v == nil && nullable)
 }
 
 func appendBytes(dst, v []byte, flex, nullable bool) []byte {

@@ -84,8 +84,14 @@ func (m *LeaderChangeMessage) Decode(r *Reader, version int16) {
 func (m *LeaderChangeMessage) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, m.Version)
 	dst = appendInt32(dst, m.LeaderID)
-	dst = appendArray(dst, m.Voters, version, true, false)
-	dst = appendArray(dst, m.GrantingVoters, version, true, false)
+	dst = appendArrayLen(dst, len(m.Voters), true, false)
+	for i := range m.Voters {
+		dst = m.Voters[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.GrantingVoters), true, false)
+	for i := range m.GrantingVoters {
+		dst = m.GrantingVoters[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -209,7 +215,10 @@ func (m *SnapshotHeaderRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasEpochStarts {
 		dst = openTag(dst, 20400)
 		at := len(dst)
-		dst = appendArray(dst, m.EpochStarts, version, true, false)
+		dst = appendArrayLen(dst, len(m.EpochStarts), true, false)
+		for i := range m.EpochStarts {
+			dst = m.EpochStarts[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -319,7 +328,10 @@ func (m *VotersRecord) Decode(r *Reader, version int16) {
 
 func (m *VotersRecord) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, m.Version)
-	dst = appendArray(dst, m.Voters, version, true, false)
+	dst = appendArrayLen(dst, len(m.Voters), true, false)
+	for i := range m.Voters {
+		dst = m.Voters[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -343,7 +355,10 @@ func (m *VotersRecordVoters) decode(r *Reader, version int16) {
 func (m *VotersRecordVoters) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.VoterID)
 	dst = appendUUID(dst, m.VoterDirectoryID)
-	dst = appendArray(dst, m.Endpoints, version, true, false)
+	dst = appendArrayLen(dst, len(m.Endpoints), true, false)
+	for i := range m.Endpoints {
+		dst = m.Endpoints[i].appendTo(dst, version)
+	}
 	dst = m.KraftVersionFeature.appendTo(dst, version)
 	dst = append(dst, 0)
 	return dst
@@ -432,7 +447,10 @@ func (m *ConsumerProtocolSubscription) AppendTo(dst []byte, version int16) []byt
 	dst = appendStrings(dst, m.Topics, false, false)
 	dst = appendBytes(dst, m.UserData, false, true)
 	if version >= 1 {
-		dst = appendArray(dst, m.OwnedPartitions, version, false, false)
+		dst = appendArrayLen(dst, len(m.OwnedPartitions), false, false)
+		for i := range m.OwnedPartitions {
+			dst = m.OwnedPartitions[i].appendTo(dst, version)
+		}
 	}
 	if version >= 2 {
 		dst = appendInt32(dst, m.GenerationID)
@@ -485,7 +503,10 @@ func (m *ConsumerProtocolAssignment) Decode(r *Reader, version int16) {
 }
 
 func (m *ConsumerProtocolAssignment) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.AssignedPartitions, version, false, false)
+	dst = appendArrayLen(dst, len(m.AssignedPartitions), false, false)
+	for i := range m.AssignedPartitions {
+		dst = m.AssignedPartitions[i].appendTo(dst, version)
+	}
 	dst = appendBytes(dst, m.UserData, false, true)
 	return dst
 }
@@ -588,7 +609,10 @@ func (m *ProducerSnapshot) Decode(r *Reader, version int16) {
 
 func (m *ProducerSnapshot) AppendTo(dst []byte, version int16) []byte {
 	dst = appendUint32(dst, m.Crc)
-	dst = appendArray(dst, m.ProducerEntries, version, false, false)
+	dst = appendArrayLen(dst, len(m.ProducerEntries), false, false)
+	for i := range m.ProducerEntries {
+		dst = m.ProducerEntries[i].appendTo(dst, version)
+	}
 	return dst
 }
 
@@ -870,7 +894,10 @@ func (m *BrokerRegistrationChangeRecord) AppendTo(dst []byte, version int16) []b
 	if hasStamps {
 		dst = openTag(dst, 20000)
 		at := len(dst)
-		dst = appendArray(dst, m.Stamps, version, true, false)
+		dst = appendArrayLen(dst, len(m.Stamps), true, false)
+		for i := range m.Stamps {
+			dst = m.Stamps[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -946,7 +973,10 @@ func (m *ClientQuotaRecord) Decode(r *Reader, version int16) {
 }
 
 func (m *ClientQuotaRecord) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Entity, version, true, false)
+	dst = appendArrayLen(dst, len(m.Entity), true, false)
+	for i := range m.Entity {
+		dst = m.Entity[i].appendTo(dst, version)
+	}
 	dst = appendString(dst, m.Key, true)
 	dst = appendFloat64(dst, m.Value)
 	dst = appendBool(dst, m.Remove)
@@ -1599,8 +1629,14 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 	}
 	dst = appendUUID(dst, m.IncarnationID)
 	dst = appendInt64(dst, m.BrokerEpoch)
-	dst = appendArray(dst, m.EndPoints, version, true, false)
-	dst = appendArray(dst, m.Features, version, true, false)
+	dst = appendArrayLen(dst, len(m.EndPoints), true, false)
+	for i := range m.EndPoints {
+		dst = m.EndPoints[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Features), true, false)
+	for i := range m.Features {
+		dst = m.Features[i].appendTo(dst, version)
+	}
 	dst = appendStringPtr(dst, m.Rack, true, true)
 	dst = appendBool(dst, m.Fenced)
 	if version >= 1 {
@@ -1635,7 +1671,10 @@ func (m *RegisterBrokerRecord) AppendTo(dst []byte, version int16) []byte {
 	if hasStamps {
 		dst = openTag(dst, 20000)
 		at := len(dst)
-		dst = appendArray(dst, m.Stamps, version, true, false)
+		dst = appendArrayLen(dst, len(m.Stamps), true, false)
+		for i := range m.Stamps {
+			dst = m.Stamps[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -1742,8 +1781,14 @@ func (m *RegisterControllerRecord) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ControllerID)
 	dst = appendUUID(dst, m.IncarnationID)
 	dst = appendBool(dst, m.ZkMigrationReady)
-	dst = appendArray(dst, m.EndPoints, version, true, false)
-	dst = appendArray(dst, m.Features, version, true, false)
+	dst = appendArrayLen(dst, len(m.EndPoints), true, false)
+	for i := range m.EndPoints {
+		dst = m.EndPoints[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Features), true, false)
+	for i := range m.Features {
+		dst = m.Features[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2194,8 +2239,14 @@ func (m *ConsumerGroupCurrentMemberAssignmentValue) AppendTo(dst []byte, version
 	dst = appendInt32(dst, m.MemberEpoch)
 	dst = appendInt32(dst, m.PreviousMemberEpoch)
 	dst = appendInt8(dst, m.State)
-	dst = appendArray(dst, m.AssignedPartitions, version, true, false)
-	dst = appendArray(dst, m.PartitionsPendingRevocation, version, true, false)
+	dst = appendArrayLen(dst, len(m.AssignedPartitions), true, false)
+	for i := range m.AssignedPartitions {
+		dst = m.AssignedPartitions[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.PartitionsPendingRevocation), true, false)
+	for i := range m.PartitionsPendingRevocation {
+		dst = m.PartitionsPendingRevocation[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2407,7 +2458,10 @@ func (m *ConsumerGroupMemberMetadataValueClassicMemberMetadata) decode(r *Reader
 
 func (m *ConsumerGroupMemberMetadataValueClassicMemberMetadata) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.SessionTimeoutMs)
-	dst = appendArray(dst, m.SupportedProtocols, version, true, false)
+	dst = appendArrayLen(dst, len(m.SupportedProtocols), true, false)
+	for i := range m.SupportedProtocols {
+		dst = m.SupportedProtocols[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2561,7 +2615,10 @@ func (m *ConsumerGroupPartitionMetadataValue) Decode(r *Reader, version int16) {
 }
 
 func (m *ConsumerGroupPartitionMetadataValue) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2586,7 +2643,10 @@ func (m *ConsumerGroupPartitionMetadataValueTopics) appendTo(dst []byte, version
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendString(dst, m.TopicName, true)
 	dst = appendInt32(dst, m.NumPartitions)
-	dst = appendArray(dst, m.PartitionMetadata, version, true, false)
+	dst = appendArrayLen(dst, len(m.PartitionMetadata), true, false)
+	for i := range m.PartitionMetadata {
+		dst = m.PartitionMetadata[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2735,7 +2795,10 @@ func (m *ConsumerGroupTargetAssignmentMemberValue) Decode(r *Reader, version int
 }
 
 func (m *ConsumerGroupTargetAssignmentMemberValue) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2910,7 +2973,10 @@ func (m *GroupMetadataValue) AppendTo(dst []byte, version int16) []byte {
 	if version >= 2 {
 		dst = appendInt64(dst, m.CurrentStateTimestamp)
 	}
-	dst = appendArray(dst, m.Members, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Members), flex, false)
+	for i := range m.Members {
+		dst = m.Members[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3235,7 +3301,10 @@ func (m *ShareGroupCurrentMemberAssignmentValue) AppendTo(dst []byte, version in
 	dst = appendInt32(dst, m.MemberEpoch)
 	dst = appendInt32(dst, m.PreviousMemberEpoch)
 	dst = appendInt8(dst, m.State)
-	dst = appendArray(dst, m.AssignedPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.AssignedPartitions), true, false)
+	for i := range m.AssignedPartitions {
+		dst = m.AssignedPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3445,9 +3514,18 @@ func (m *ShareGroupStatePartitionMetadataValue) Decode(r *Reader, version int16)
 }
 
 func (m *ShareGroupStatePartitionMetadataValue) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.InitializingTopics, version, true, false)
-	dst = appendArray(dst, m.InitializedTopics, version, true, false)
-	dst = appendArray(dst, m.DeletingTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.InitializingTopics), true, false)
+	for i := range m.InitializingTopics {
+		dst = m.InitializingTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.InitializedTopics), true, false)
+	for i := range m.InitializedTopics {
+		dst = m.InitializedTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.DeletingTopics), true, false)
+	for i := range m.DeletingTopics {
+		dst = m.DeletingTopics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3615,7 +3693,10 @@ func (m *ShareGroupTargetAssignmentMemberValue) Decode(r *Reader, version int16)
 }
 
 func (m *ShareGroupTargetAssignmentMemberValue) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3797,12 +3878,30 @@ func (m *StreamsGroupCurrentMemberAssignmentValue) AppendTo(dst []byte, version 
 	dst = appendInt32(dst, m.MemberEpoch)
 	dst = appendInt32(dst, m.PreviousMemberEpoch)
 	dst = appendInt8(dst, m.State)
-	dst = appendArray(dst, m.ActiveTasks, version, true, false)
-	dst = appendArray(dst, m.StandbyTasks, version, true, false)
-	dst = appendArray(dst, m.WarmupTasks, version, true, false)
-	dst = appendArray(dst, m.ActiveTasksPendingRevocation, version, true, false)
-	dst = appendArray(dst, m.StandbyTasksPendingRevocation, version, true, false)
-	dst = appendArray(dst, m.WarmupTasksPendingRevocation, version, true, false)
+	dst = appendArrayLen(dst, len(m.ActiveTasks), true, false)
+	for i := range m.ActiveTasks {
+		dst = m.ActiveTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasks), true, false)
+	for i := range m.StandbyTasks {
+		dst = m.StandbyTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasks), true, false)
+	for i := range m.WarmupTasks {
+		dst = m.WarmupTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.ActiveTasksPendingRevocation), true, false)
+	for i := range m.ActiveTasksPendingRevocation {
+		dst = m.ActiveTasksPendingRevocation[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasksPendingRevocation), true, false)
+	for i := range m.StandbyTasksPendingRevocation {
+		dst = m.StandbyTasksPendingRevocation[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasksPendingRevocation), true, false)
+	for i := range m.WarmupTasksPendingRevocation {
+		dst = m.WarmupTasksPendingRevocation[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4157,7 +4256,10 @@ func (m *StreamsGroupMemberMetadataValue) AppendTo(dst []byte, version int16) []
 	dst = appendInt32(dst, m.TopologyEpoch)
 	dst = appendString(dst, m.ProcessID, true)
 	dst = appendPtr(dst, m.UserEndpoint, version, false)
-	dst = appendArray(dst, m.ClientTags, version, true, false)
+	dst = appendArrayLen(dst, len(m.ClientTags), true, false)
+	for i := range m.ClientTags {
+		dst = m.ClientTags[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4303,7 +4405,10 @@ func (m *StreamsGroupMetadataValue) AppendTo(dst []byte, version int16) []byte {
 	if hasLastAssignmentConfigs {
 		dst = openTag(dst, 1)
 		at := len(dst)
-		dst = appendArray(dst, m.LastAssignmentConfigs, version, true, true)
+		dst = appendArrayLen(dst, len(m.LastAssignmentConfigs), true, m.LastAssignmentConfigs == nil)
+		for i := range m.LastAssignmentConfigs {
+			dst = m.LastAssignmentConfigs[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	if hasStoredDescriptionTopologyEpoch {
@@ -4402,9 +4507,18 @@ func (m *StreamsGroupTargetAssignmentMemberValue) Decode(r *Reader, version int1
 }
 
 func (m *StreamsGroupTargetAssignmentMemberValue) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.ActiveTasks, version, true, false)
-	dst = appendArray(dst, m.StandbyTasks, version, true, false)
-	dst = appendArray(dst, m.WarmupTasks, version, true, false)
+	dst = appendArrayLen(dst, len(m.ActiveTasks), true, false)
+	for i := range m.ActiveTasks {
+		dst = m.ActiveTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasks), true, false)
+	for i := range m.StandbyTasks {
+		dst = m.StandbyTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasks), true, false)
+	for i := range m.WarmupTasks {
+		dst = m.WarmupTasks[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4601,7 +4715,10 @@ func (m *StreamsGroupTopologyValue) Decode(r *Reader, version int16) {
 
 func (m *StreamsGroupTopologyValue) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.Epoch)
-	dst = appendArray(dst, m.Subtopologies, version, true, false)
+	dst = appendArrayLen(dst, len(m.Subtopologies), true, false)
+	for i := range m.Subtopologies {
+		dst = m.Subtopologies[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4632,10 +4749,19 @@ func (m *StreamsGroupTopologyValueSubtopologies) appendTo(dst []byte, version in
 	dst = appendString(dst, m.SubtopologyID, true)
 	dst = appendStrings(dst, m.SourceTopics, true, false)
 	dst = appendStrings(dst, m.SourceTopicRegex, true, false)
-	dst = appendArray(dst, m.StateChangelogTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateChangelogTopics), true, false)
+	for i := range m.StateChangelogTopics {
+		dst = m.StateChangelogTopics[i].appendTo(dst, version)
+	}
 	dst = appendStrings(dst, m.RepartitionSinkTopics, true, false)
-	dst = appendArray(dst, m.RepartitionSourceTopics, version, true, false)
-	dst = appendArray(dst, m.CopartitionGroups, version, true, false)
+	dst = appendArrayLen(dst, len(m.RepartitionSourceTopics), true, false)
+	for i := range m.RepartitionSourceTopics {
+		dst = m.RepartitionSourceTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.CopartitionGroups), true, false)
+	for i := range m.CopartitionGroups {
+		dst = m.CopartitionGroups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4660,7 +4786,10 @@ func (m *StreamsGroupTopologyValueStateChangelogTopics) appendTo(dst []byte, ver
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt32(dst, m.Partitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.TopicConfigs, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicConfigs), true, false)
+	for i := range m.TopicConfigs {
+		dst = m.TopicConfigs[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4704,7 +4833,10 @@ func (m *StreamsGroupTopologyValueRepartitionSourceTopics) appendTo(dst []byte, 
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt32(dst, m.Partitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.TopicConfigs, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicConfigs), true, false)
+	for i := range m.TopicConfigs {
+		dst = m.TopicConfigs[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4808,7 +4940,10 @@ func (m *RemoteLogSegmentMetadataRecord) AppendTo(dst []byte, version int16) []b
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendInt64(dst, m.MaxTimestampMs)
 	dst = appendInt64(dst, m.EventTimestampMs)
-	dst = appendArray(dst, m.SegmentLeaderEpochs, version, true, false)
+	dst = appendArrayLen(dst, len(m.SegmentLeaderEpochs), true, false)
+	for i := range m.SegmentLeaderEpochs {
+		dst = m.SegmentLeaderEpochs[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.SegmentSizeInBytes)
 	dst = appendBytes(dst, m.CustomMetadata, true, true)
 	dst = appendInt8(dst, m.RemoteLogSegmentState)
@@ -4947,7 +5082,10 @@ func (m *RemoteLogSegmentMetadataSnapshotRecord) AppendTo(dst []byte, version in
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendInt64(dst, m.MaxTimestampMs)
 	dst = appendInt64(dst, m.EventTimestampMs)
-	dst = appendArray(dst, m.SegmentLeaderEpochs, version, true, false)
+	dst = appendArrayLen(dst, len(m.SegmentLeaderEpochs), true, false)
+	for i := range m.SegmentLeaderEpochs {
+		dst = m.SegmentLeaderEpochs[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.SegmentSizeInBytes)
 	dst = appendBytes(dst, m.CustomMetadata, true, true)
 	dst = appendInt8(dst, m.RemoteLogSegmentState)
@@ -5215,7 +5353,10 @@ func (m *ShareSnapshotValue) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt64(dst, m.StartOffset)
 	dst = appendInt64(dst, m.CreateTimestamp)
 	dst = appendInt64(dst, m.WriteTimestamp)
-	dst = appendArray(dst, m.StateBatches, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateBatches), true, false)
+	for i := range m.StateBatches {
+		dst = m.StateBatches[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasDeliveryCompleteCount := m.DeliveryCompleteCount != -1
 	if hasDeliveryCompleteCount {
@@ -5330,7 +5471,10 @@ func (m *ShareUpdateValue) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.SnapshotEpoch)
 	dst = appendInt32(dst, m.LeaderEpoch)
 	dst = appendInt64(dst, m.StartOffset)
-	dst = appendArray(dst, m.StateBatches, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateBatches), true, false)
+	for i := range m.StateBatches {
+		dst = m.StateBatches[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasDeliveryCompleteCount := m.DeliveryCompleteCount != -1
 	if hasDeliveryCompleteCount {
@@ -5463,7 +5607,10 @@ func (m *TransactionLogValue) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, m.ProducerEpoch)
 	dst = appendInt32(dst, m.TransactionTimeoutMs)
 	dst = appendInt8(dst, m.TransactionStatus)
-	dst = appendArray(dst, m.TransactionPartitions, version, flex, true)
+	dst = appendArrayLen(dst, len(m.TransactionPartitions), flex, m.TransactionPartitions == nil)
+	for i := range m.TransactionPartitions {
+		dst = m.TransactionPartitions[i].appendTo(dst, version)
+	}
 	dst = appendInt64(dst, m.TransactionLastUpdateTimestampMs)
 	dst = appendInt64(dst, m.TransactionStartTimestampMs)
 	if flex {

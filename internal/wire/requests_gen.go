@@ -35,7 +35,10 @@ func (m *ProduceRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendStringPtr(dst, m.TransactionalID, flex, true)
 	dst = appendInt16(dst, m.Acks)
 	dst = appendInt32(dst, m.TimeoutMs)
-	dst = appendArray(dst, m.TopicData, version, flex, false)
+	dst = appendArrayLen(dst, len(m.TopicData), flex, false)
+	for i := range m.TopicData {
+		dst = m.TopicData[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -71,7 +74,10 @@ func (m *ProduceRequestTopicData) appendTo(dst []byte, version int16) []byte {
 	if version <= 12 {
 		dst = appendString(dst, m.Name, flex)
 	}
-	dst = appendArray(dst, m.PartitionData, version, flex, false)
+	dst = appendArrayLen(dst, len(m.PartitionData), flex, false)
+	for i := range m.PartitionData {
+		dst = m.PartitionData[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -187,9 +193,15 @@ func (m *FetchRequest) AppendTo(dst []byte, version int16) []byte {
 	if version >= 7 {
 		dst = appendInt32(dst, m.SessionEpoch)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version >= 7 {
-		dst = appendArray(dst, m.ForgottenTopicsData, version, flex, false)
+		dst = appendArrayLen(dst, len(m.ForgottenTopicsData), flex, false)
+		for i := range m.ForgottenTopicsData {
+			dst = m.ForgottenTopicsData[i].appendTo(dst, version)
+		}
 	}
 	if version >= 11 {
 		dst = appendString(dst, m.RackID, flex)
@@ -270,7 +282,10 @@ func (m *FetchRequestTopics) appendTo(dst []byte, version int16) []byte {
 	if version <= 12 {
 		dst = appendString(dst, m.Topic, flex)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -503,7 +518,10 @@ func (m *ListOffsetsRequest) AppendTo(dst []byte, version int16) []byte {
 	if version >= 2 {
 		dst = appendInt8(dst, m.IsolationLevel)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version >= 10 {
 		dst = appendInt32(dst, m.TimeoutMs)
 	}
@@ -542,7 +560,10 @@ func (m *ListOffsetsRequestTopics) decode(r *Reader, version int16) {
 func (m *ListOffsetsRequestTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 6
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -641,7 +662,10 @@ func (m *MetadataRequest) Decode(r *Reader, version int16) {
 
 func (m *MetadataRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 9
-	dst = appendArray(dst, m.Topics, version, flex, version >= 1)
+	dst = appendArrayLen(dst, len(m.Topics), flex, m.Topics == nil && version >= 1)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version >= 4 {
 		dst = appendBool(dst, m.AllowAutoTopicCreation)
 	}
@@ -749,7 +773,10 @@ func (m *OffsetCommitRequest) AppendTo(dst []byte, version int16) []byte {
 	if version <= 4 {
 		dst = appendInt64(dst, m.RetentionTimeMs)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasLink := m.Link != ""
@@ -796,7 +823,10 @@ func (m *OffsetCommitRequestTopics) appendTo(dst []byte, version int16) []byte {
 	if version <= 9 {
 		dst = appendString(dst, m.Name, flex)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -886,13 +916,19 @@ func (m *OffsetFetchRequest) Decode(r *Reader, version int16) {
 func (m *OffsetFetchRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 6
 	if version >= 8 {
-		dst = appendArray(dst, m.Groups, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Groups), flex, false)
+		for i := range m.Groups {
+			dst = m.Groups[i].appendTo(dst, version)
+		}
 	}
 	if version <= 7 {
 		dst = appendString(dst, m.GroupID, flex)
 	}
 	if version <= 7 {
-		dst = appendArray(dst, m.Topics, version, flex, version >= 2 && version <= 7)
+		dst = appendArrayLen(dst, len(m.Topics), flex, m.Topics == nil && version >= 2 && version <= 7)
+		for i := range m.Topics {
+			dst = m.Topics[i].appendTo(dst, version)
+		}
 	}
 	if version >= 7 {
 		dst = appendBool(dst, m.RequireStable)
@@ -936,7 +972,10 @@ func (m *OffsetFetchRequestGroups) appendTo(dst []byte, version int16) []byte {
 	if version >= 9 {
 		dst = appendInt32(dst, m.MemberEpoch)
 	}
-	dst = appendArray(dst, m.Topics, version, true, true)
+	dst = appendArrayLen(dst, len(m.Topics), true, m.Topics == nil)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -1101,7 +1140,10 @@ func (m *JoinGroupRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = appendStringPtr(dst, m.GroupInstanceID, flex, true)
 	}
 	dst = appendString(dst, m.ProtocolType, flex)
-	dst = appendArray(dst, m.Protocols, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Protocols), flex, false)
+	for i := range m.Protocols {
+		dst = m.Protocols[i].appendTo(dst, version)
+	}
 	if version >= 8 {
 		dst = appendStringPtr(dst, m.Reason, flex, true)
 	}
@@ -1214,7 +1256,10 @@ func (m *LeaveGroupRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendString(dst, m.GroupID, flex)
 	if version >= 3 {
-		dst = appendArray(dst, m.Members, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Members), flex, false)
+		for i := range m.Members {
+			dst = m.Members[i].appendTo(dst, version)
+		}
 	}
 	if version <= 2 {
 		dst = appendString(dst, m.MemberID, flex)
@@ -1309,7 +1354,10 @@ func (m *SyncGroupRequest) AppendTo(dst []byte, version int16) []byte {
 	if version == 5 {
 		dst = appendStringPtr(dst, m.ProtocolName, flex, true)
 	}
-	dst = appendArray(dst, m.Assignments, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Assignments), flex, false)
+	for i := range m.Assignments {
+		dst = m.Assignments[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1546,7 +1594,10 @@ func (m *CreateTopicsRequest) Decode(r *Reader, version int16) {
 
 func (m *CreateTopicsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 5
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.TimeoutMs)
 	dst = appendBool(dst, m.ValidateOnly)
 	if flex {
@@ -1591,8 +1642,14 @@ func (m *CreateTopicsRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, flex)
 	dst = appendInt32(dst, m.NumPartitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.Assignments, version, flex, false)
-	dst = appendArray(dst, m.Configs, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Assignments), flex, false)
+	for i := range m.Assignments {
+		dst = m.Assignments[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Configs), flex, false)
+	for i := range m.Configs {
+		dst = m.Configs[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasLink := m.Link != nil
@@ -1719,7 +1776,10 @@ func (m *DeleteTopicsRequest) Decode(r *Reader, version int16) {
 func (m *DeleteTopicsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	if version == 6 {
-		dst = appendArray(dst, m.Topics, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Topics), flex, false)
+		for i := range m.Topics {
+			dst = m.Topics[i].appendTo(dst, version)
+		}
 	}
 	if version <= 5 {
 		dst = appendStrings(dst, m.TopicNames, flex, false)
@@ -1780,7 +1840,10 @@ func (m *DeleteRecordsRequest) Decode(r *Reader, version int16) {
 
 func (m *DeleteRecordsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.TimeoutMs)
 	if flex {
 		dst = append(dst, 0)
@@ -1806,7 +1869,10 @@ func (m *DeleteRecordsRequestTopics) decode(r *Reader, version int16) {
 func (m *DeleteRecordsRequestTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1941,7 +2007,10 @@ func (m *OffsetForLeaderEpochRequest) AppendTo(dst []byte, version int16) []byte
 	if version >= 3 {
 		dst = appendInt32(dst, m.ReplicaID)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1966,7 +2035,10 @@ func (m *OffsetForLeaderEpochRequestTopics) decode(r *Reader, version int16) {
 func (m *OffsetForLeaderEpochRequestTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendString(dst, m.Topic, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2053,7 +2125,10 @@ func (m *AddPartitionsToTxnRequest) Decode(r *Reader, version int16) {
 func (m *AddPartitionsToTxnRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 3
 	if version >= 4 {
-		dst = appendArray(dst, m.Transactions, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Transactions), flex, false)
+		for i := range m.Transactions {
+			dst = m.Transactions[i].appendTo(dst, version)
+		}
 	}
 	if version <= 3 {
 		dst = appendString(dst, m.V3AndBelowTransactionalID, flex)
@@ -2065,7 +2140,10 @@ func (m *AddPartitionsToTxnRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = appendInt16(dst, m.V3AndBelowProducerEpoch)
 	}
 	if version <= 3 {
-		dst = appendArray(dst, m.V3AndBelowTopics, version, flex, false)
+		dst = appendArrayLen(dst, len(m.V3AndBelowTopics), flex, false)
+		for i := range m.V3AndBelowTopics {
+			dst = m.V3AndBelowTopics[i].appendTo(dst, version)
+		}
 	}
 	if flex {
 		dst = append(dst, 0)
@@ -2096,7 +2174,10 @@ func (m *AddPartitionsToTxnRequestTransactions) appendTo(dst []byte, version int
 	dst = appendInt64(dst, m.ProducerID)
 	dst = appendInt16(dst, m.ProducerEpoch)
 	dst = appendBool(dst, m.VerifyOnly)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2251,7 +2332,10 @@ func (m *WriteTxnMarkersRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *WriteTxnMarkersRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Markers, version, true, false)
+	dst = appendArrayLen(dst, len(m.Markers), true, false)
+	for i := range m.Markers {
+		dst = m.Markers[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2282,7 +2366,10 @@ func (m *WriteTxnMarkersRequestMarkers) appendTo(dst []byte, version int16) []by
 	dst = appendInt64(dst, m.ProducerID)
 	dst = appendInt16(dst, m.ProducerEpoch)
 	dst = appendBool(dst, m.TransactionResult)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.CoordinatorEpoch)
 	if version == 2 {
 		dst = appendInt8(dst, m.TransactionVersion)
@@ -2373,7 +2460,10 @@ func (m *TxnOffsetCommitRequest) AppendTo(dst []byte, version int16) []byte {
 	if version >= 3 {
 		dst = appendStringPtr(dst, m.GroupInstanceID, flex, true)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2409,7 +2499,10 @@ func (m *TxnOffsetCommitRequestTopics) appendTo(dst []byte, version int16) []byt
 	if version <= 5 {
 		dst = appendString(dst, m.Name, flex)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2545,7 +2638,10 @@ func (m *CreateAclsRequest) Decode(r *Reader, version int16) {
 
 func (m *CreateAclsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Creations, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Creations), flex, false)
+	for i := range m.Creations {
+		dst = m.Creations[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasLink := m.Link != nil
@@ -2627,8 +2723,14 @@ func (m *CreateAclsRequestLink) decode(r *Reader, version int16) {
 func (m *CreateAclsRequestLink) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
 	dst = appendStrings(dst, m.Kinds, true, false)
-	dst = appendArray(dst, m.Acls, version, true, false)
-	dst = appendArray(dst, m.Quotas, version, true, false)
+	dst = appendArrayLen(dst, len(m.Acls), true, false)
+	for i := range m.Acls {
+		dst = m.Acls[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Quotas), true, false)
+	for i := range m.Quotas {
+		dst = m.Quotas[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2682,7 +2784,10 @@ func (m *CreateAclsRequestQuotas) decode(r *Reader, version int16) {
 }
 
 func (m *CreateAclsRequestQuotas) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Entity, version, true, false)
+	dst = appendArrayLen(dst, len(m.Entity), true, false)
+	for i := range m.Entity {
+		dst = m.Entity[i].appendTo(dst, version)
+	}
 	dst = appendString(dst, m.Key, true)
 	dst = appendFloat64(dst, m.Value)
 	dst = append(dst, 0)
@@ -2734,7 +2839,10 @@ func (m *DeleteAclsRequest) Decode(r *Reader, version int16) {
 
 func (m *DeleteAclsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Filters, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Filters), flex, false)
+	for i := range m.Filters {
+		dst = m.Filters[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2820,7 +2928,10 @@ func (m *DescribeConfigsRequest) Decode(r *Reader, version int16) {
 
 func (m *DescribeConfigsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
-	dst = appendArray(dst, m.Resources, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Resources), flex, false)
+	for i := range m.Resources {
+		dst = m.Resources[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.IncludeSynonyms)
 	if version >= 3 {
 		dst = appendBool(dst, m.IncludeDocumentation)
@@ -2900,7 +3011,10 @@ func (m *DescribeConfigsRequestLink) appendTo(dst []byte, version int16) []byte 
 	dst = appendBool(dst, m.Commit)
 	dst = appendBool(dst, m.Source)
 	dst = appendStrings(dst, m.Topics, true, false)
-	dst = appendArray(dst, m.Reads, version, true, false)
+	dst = appendArrayLen(dst, len(m.Reads), true, false)
+	for i := range m.Reads {
+		dst = m.Reads[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2965,7 +3079,10 @@ func (m *AlterConfigsRequest) Decode(r *Reader, version int16) {
 
 func (m *AlterConfigsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Resources, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Resources), flex, false)
+	for i := range m.Resources {
+		dst = m.Resources[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.ValidateOnly)
 	if flex {
 		dst = append(dst, 0)
@@ -2994,7 +3111,10 @@ func (m *AlterConfigsRequestResources) appendTo(dst []byte, version int16) []byt
 	flex := version >= 2
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
-	dst = appendArray(dst, m.Configs, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Configs), flex, false)
+	for i := range m.Configs {
+		dst = m.Configs[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3064,7 +3184,10 @@ func (m *AlterReplicaLogDirsRequest) Decode(r *Reader, version int16) {
 
 func (m *AlterReplicaLogDirsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Dirs, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Dirs), flex, false)
+	for i := range m.Dirs {
+		dst = m.Dirs[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasRecopy := len(m.Recopy) > 0
@@ -3100,7 +3223,10 @@ func (m *AlterReplicaLogDirsRequestDirs) decode(r *Reader, version int16) {
 func (m *AlterReplicaLogDirsRequestDirs) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendString(dst, m.Path, flex)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3173,7 +3299,10 @@ func (m *DescribeLogDirsRequest) Decode(r *Reader, version int16) {
 
 func (m *DescribeLogDirsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Topics, version, flex, true)
+	dst = appendArrayLen(dst, len(m.Topics), flex, m.Topics == nil)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasRates := m.Rates
@@ -3293,7 +3422,10 @@ func (m *CreatePartitionsRequest) Decode(r *Reader, version int16) {
 
 func (m *CreatePartitionsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.TimeoutMs)
 	dst = appendBool(dst, m.ValidateOnly)
 	if flex {
@@ -3323,7 +3455,10 @@ func (m *CreatePartitionsRequestTopics) appendTo(dst []byte, version int16) []by
 	flex := version >= 2
 	dst = appendString(dst, m.Name, flex)
 	dst = appendInt32(dst, m.Count)
-	dst = appendArray(dst, m.Assignments, version, flex, true)
+	dst = appendArrayLen(dst, len(m.Assignments), flex, m.Assignments == nil)
+	for i := range m.Assignments {
+		dst = m.Assignments[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3396,7 +3531,10 @@ func (m *CreateDelegationTokenRequest) AppendTo(dst []byte, version int16) []byt
 	if version == 3 {
 		dst = appendStringPtr(dst, m.OwnerPrincipalName, flex, true)
 	}
-	dst = appendArray(dst, m.Renewers, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Renewers), flex, false)
+	for i := range m.Renewers {
+		dst = m.Renewers[i].appendTo(dst, version)
+	}
 	dst = appendInt64(dst, m.MaxLifetimeMs)
 	if flex {
 		dst = append(dst, 0)
@@ -3533,7 +3671,10 @@ func (m *DescribeDelegationTokenRequest) Decode(r *Reader, version int16) {
 
 func (m *DescribeDelegationTokenRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
-	dst = appendArray(dst, m.Owners, version, flex, true)
+	dst = appendArrayLen(dst, len(m.Owners), flex, m.Owners == nil)
+	for i := range m.Owners {
+		dst = m.Owners[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3637,7 +3778,10 @@ func (m *ElectLeadersRequest) AppendTo(dst []byte, version int16) []byte {
 	if version >= 1 {
 		dst = appendInt8(dst, m.ElectionType)
 	}
-	dst = appendArray(dst, m.TopicPartitions, version, flex, true)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), flex, m.TopicPartitions == nil)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.TimeoutMs)
 	if flex {
 		dst = append(dst, 0)
@@ -3700,7 +3844,10 @@ func (m *IncrementalAlterConfigsRequest) Decode(r *Reader, version int16) {
 
 func (m *IncrementalAlterConfigsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
-	dst = appendArray(dst, m.Resources, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Resources), flex, false)
+	for i := range m.Resources {
+		dst = m.Resources[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.ValidateOnly)
 	if flex {
 		dst = append(dst, 0)
@@ -3729,7 +3876,10 @@ func (m *IncrementalAlterConfigsRequestResources) appendTo(dst []byte, version i
 	flex := version >= 1
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
-	dst = appendArray(dst, m.Configs, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Configs), flex, false)
+	for i := range m.Configs {
+		dst = m.Configs[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3800,7 +3950,10 @@ func (m *AlterPartitionReassignmentsRequest) AppendTo(dst []byte, version int16)
 	if version == 1 {
 		dst = appendBool(dst, m.AllowReplicationFactorChange)
 	}
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3819,7 +3972,10 @@ func (m *AlterPartitionReassignmentsRequestTopics) decode(r *Reader, version int
 
 func (m *AlterPartitionReassignmentsRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3882,7 +4038,10 @@ func (m *ListPartitionReassignmentsRequest) Decode(r *Reader, version int16) {
 
 func (m *ListPartitionReassignmentsRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.TimeoutMs)
-	dst = appendArray(dst, m.Topics, version, true, true)
+	dst = appendArrayLen(dst, len(m.Topics), true, m.Topics == nil)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasExplain := m.Explain
 	if hasExplain {
@@ -3943,7 +4102,10 @@ func (m *OffsetDeleteRequest) Decode(r *Reader, version int16) {
 
 func (m *OffsetDeleteRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, false)
-	dst = appendArray(dst, m.Topics, version, false, false)
+	dst = appendArrayLen(dst, len(m.Topics), false, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	return dst
 }
 
@@ -3960,7 +4122,10 @@ func (m *OffsetDeleteRequestTopics) decode(r *Reader, version int16) {
 
 func (m *OffsetDeleteRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, false)
-	dst = appendArray(dst, m.Partitions, version, false, false)
+	dst = appendArrayLen(dst, len(m.Partitions), false, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	return dst
 }
 
@@ -4008,7 +4173,10 @@ func (m *DescribeClientQuotasRequest) Decode(r *Reader, version int16) {
 
 func (m *DescribeClientQuotasRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
-	dst = appendArray(dst, m.Components, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Components), flex, false)
+	for i := range m.Components {
+		dst = m.Components[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.Strict)
 	if flex {
 		dst = append(dst, 0)
@@ -4074,7 +4242,10 @@ func (m *AlterClientQuotasRequest) Decode(r *Reader, version int16) {
 
 func (m *AlterClientQuotasRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
-	dst = appendArray(dst, m.Entries, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Entries), flex, false)
+	for i := range m.Entries {
+		dst = m.Entries[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.ValidateOnly)
 	if flex {
 		dst = append(dst, 0)
@@ -4099,8 +4270,14 @@ func (m *AlterClientQuotasRequestEntries) decode(r *Reader, version int16) {
 
 func (m *AlterClientQuotasRequestEntries) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
-	dst = appendArray(dst, m.Entity, version, flex, false)
-	dst = appendArray(dst, m.Ops, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Entity), flex, false)
+	for i := range m.Entity {
+		dst = m.Entity[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Ops), flex, false)
+	for i := range m.Ops {
+		dst = m.Ops[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4196,7 +4373,10 @@ func (m *DescribeUserScramCredentialsRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *DescribeUserScramCredentialsRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Users, version, true, true)
+	dst = appendArrayLen(dst, len(m.Users), true, m.Users == nil)
+	for i := range m.Users {
+		dst = m.Users[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasKeys := m.Keys
 	if hasKeys {
@@ -4254,8 +4434,14 @@ func (m *AlterUserScramCredentialsRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *AlterUserScramCredentialsRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Deletions, version, true, false)
-	dst = appendArray(dst, m.Upsertions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Deletions), true, false)
+	for i := range m.Deletions {
+		dst = m.Deletions[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Upsertions), true, false)
+	for i := range m.Upsertions {
+		dst = m.Upsertions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4356,7 +4542,10 @@ func (m *VoteRequest) AppendTo(dst []byte, version int16) []byte {
 	if version >= 1 {
 		dst = appendInt32(dst, m.VoterID)
 	}
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4375,7 +4564,10 @@ func (m *VoteRequestTopics) decode(r *Reader, version int16) {
 
 func (m *VoteRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4471,9 +4663,15 @@ func (m *BeginQuorumEpochRequest) AppendTo(dst []byte, version int16) []byte {
 	if version == 1 {
 		dst = appendInt32(dst, m.VoterID)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version == 1 {
-		dst = appendArray(dst, m.LeaderEndpoints, version, flex, false)
+		dst = appendArrayLen(dst, len(m.LeaderEndpoints), flex, false)
+		for i := range m.LeaderEndpoints {
+			dst = m.LeaderEndpoints[i].appendTo(dst, version)
+		}
 	}
 	if flex {
 		dst = append(dst, 0)
@@ -4499,7 +4697,10 @@ func (m *BeginQuorumEpochRequestTopics) decode(r *Reader, version int16) {
 func (m *BeginQuorumEpochRequestTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendString(dst, m.TopicName, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4598,9 +4799,15 @@ func (m *EndQuorumEpochRequest) Decode(r *Reader, version int16) {
 func (m *EndQuorumEpochRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendStringPtr(dst, m.ClusterID, flex, true)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version == 1 {
-		dst = appendArray(dst, m.LeaderEndpoints, version, flex, false)
+		dst = appendArrayLen(dst, len(m.LeaderEndpoints), flex, false)
+		for i := range m.LeaderEndpoints {
+			dst = m.LeaderEndpoints[i].appendTo(dst, version)
+		}
 	}
 	if flex {
 		dst = append(dst, 0)
@@ -4626,7 +4833,10 @@ func (m *EndQuorumEpochRequestTopics) decode(r *Reader, version int16) {
 func (m *EndQuorumEpochRequestTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendString(dst, m.TopicName, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4664,7 +4874,10 @@ func (m *EndQuorumEpochRequestPartitions) appendTo(dst []byte, version int16) []
 	dst = appendInt32(dst, m.LeaderID)
 	dst = appendInt32(dst, m.LeaderEpoch)
 	if version == 1 {
-		dst = appendArray(dst, m.PreferredCandidates, version, flex, false)
+		dst = appendArrayLen(dst, len(m.PreferredCandidates), flex, false)
+		for i := range m.PreferredCandidates {
+			dst = m.PreferredCandidates[i].appendTo(dst, version)
+		}
 	}
 	if version == 0 {
 		dst = appendInt32s(dst, m.PreferredSuccessors, flex, false)
@@ -4740,7 +4953,10 @@ func (m *DescribeQuorumRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *DescribeQuorumRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4759,7 +4975,10 @@ func (m *DescribeQuorumRequestTopics) decode(r *Reader, version int16) {
 
 func (m *DescribeQuorumRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4820,7 +5039,10 @@ func (m *AlterPartitionRequest) Decode(r *Reader, version int16) {
 func (m *AlterPartitionRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendInt64(dst, m.BrokerEpoch)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasHandsOver := m.HandsOver
 	if hasHandsOver {
@@ -4850,7 +5072,10 @@ func (m *AlterPartitionRequestTopics) decode(r *Reader, version int16) {
 
 func (m *AlterPartitionRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -4914,7 +5139,10 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt32(dst, m.LeaderEpoch)
 	if version == 3 {
-		dst = appendArray(dst, m.NewIsrWithEpochs, version, true, false)
+		dst = appendArrayLen(dst, len(m.NewIsrWithEpochs), true, false)
+		for i := range m.NewIsrWithEpochs {
+			dst = m.NewIsrWithEpochs[i].appendTo(dst, version)
+		}
 	}
 	if version == 2 {
 		dst = appendInt32s(dst, m.NewIsr, true, false)
@@ -5061,7 +5289,10 @@ func (m *UpdateFeaturesRequest) Decode(r *Reader, version int16) {
 
 func (m *UpdateFeaturesRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.TimeoutMs)
-	dst = appendArray(dst, m.FeatureUpdates, version, true, false)
+	dst = appendArrayLen(dst, len(m.FeatureUpdates), true, false)
+	for i := range m.FeatureUpdates {
+		dst = m.FeatureUpdates[i].appendTo(dst, version)
+	}
 	if version >= 1 {
 		dst = appendBool(dst, m.ValidateOnly)
 	}
@@ -5219,7 +5450,10 @@ func (m *EnvelopeRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasTicketTopics {
 		dst = openTag(dst, 20004)
 		at := len(dst)
-		dst = appendArray(dst, m.TicketTopics, version, true, false)
+		dst = appendArrayLen(dst, len(m.TicketTopics), true, false)
+		for i := range m.TicketTopics {
+			dst = m.TicketTopics[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	if hasTicketSinceOffset {
@@ -5298,7 +5532,10 @@ func (m *FetchSnapshotRequest) Decode(r *Reader, version int16) {
 func (m *FetchSnapshotRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ReplicaID)
 	dst = appendInt32(dst, m.MaxBytes)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasClusterID := m.ClusterID != nil
 	if hasClusterID {
@@ -5328,7 +5565,10 @@ func (m *FetchSnapshotRequestTopics) decode(r *Reader, version int16) {
 
 func (m *FetchSnapshotRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5589,7 +5829,10 @@ func (m *DescribeProducersRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *DescribeProducersRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5677,8 +5920,14 @@ func (m *BrokerRegistrationRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendString(dst, m.ClusterID, true)
 	dst = appendUUID(dst, m.IncarnationID)
-	dst = appendArray(dst, m.Listeners, version, true, false)
-	dst = appendArray(dst, m.Features, version, true, false)
+	dst = appendArrayLen(dst, len(m.Listeners), true, false)
+	for i := range m.Listeners {
+		dst = m.Listeners[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Features), true, false)
+	for i := range m.Features {
+		dst = m.Features[i].appendTo(dst, version)
+	}
 	dst = appendStringPtr(dst, m.Rack, true, true)
 	if version >= 1 {
 		dst = appendBool(dst, m.IsMigratingZkBroker)
@@ -5702,13 +5951,19 @@ func (m *BrokerRegistrationRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasTailless {
 		dst = openTag(dst, 20000)
 		at := len(dst)
-		dst = appendArray(dst, m.Tailless, version, true, false)
+		dst = appendArrayLen(dst, len(m.Tailless), true, false)
+		for i := range m.Tailless {
+			dst = m.Tailless[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	if hasStamps {
 		dst = openTag(dst, 20001)
 		at := len(dst)
-		dst = appendArray(dst, m.Stamps, version, true, false)
+		dst = appendArrayLen(dst, len(m.Stamps), true, false)
+		for i := range m.Stamps {
+			dst = m.Stamps[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -5908,19 +6163,28 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasStamps {
 		dst = openTag(dst, 20011)
 		at := len(dst)
-		dst = appendArray(dst, m.Stamps, version, true, false)
+		dst = appendArrayLen(dst, len(m.Stamps), true, false)
+		for i := range m.Stamps {
+			dst = m.Stamps[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	if hasLogEnds {
 		dst = openTag(dst, 20012)
 		at := len(dst)
-		dst = appendArray(dst, m.LogEnds, version, true, false)
+		dst = appendArrayLen(dst, len(m.LogEnds), true, false)
+		for i := range m.LogEnds {
+			dst = m.LogEnds[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	if hasObjections {
 		dst = openTag(dst, 20013)
 		at := len(dst)
-		dst = appendArray(dst, m.Objections, version, true, false)
+		dst = appendArrayLen(dst, len(m.Objections), true, false)
+		for i := range m.Objections {
+			dst = m.Objections[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -6215,7 +6479,10 @@ func (m *ConsumerGroupHeartbeatRequest) AppendTo(dst []byte, version int16) []by
 		dst = appendStringPtr(dst, m.SubscribedTopicRegex, true, true)
 	}
 	dst = appendStringPtr(dst, m.ServerAssignor, true, true)
-	dst = appendArray(dst, m.TopicPartitions, version, true, true)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, m.TopicPartitions == nil)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6306,8 +6573,14 @@ func (m *ControllerRegistrationRequest) AppendTo(dst []byte, version int16) []by
 	dst = appendInt32(dst, m.ControllerID)
 	dst = appendUUID(dst, m.IncarnationID)
 	dst = appendBool(dst, m.ZkMigrationReady)
-	dst = appendArray(dst, m.Listeners, version, true, false)
-	dst = appendArray(dst, m.Features, version, true, false)
+	dst = appendArrayLen(dst, len(m.Listeners), true, false)
+	for i := range m.Listeners {
+		dst = m.Listeners[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Features), true, false)
+	for i := range m.Features {
+		dst = m.Features[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6461,7 +6734,10 @@ func (m *AssignReplicasToDirsRequest) Decode(r *Reader, version int16) {
 func (m *AssignReplicasToDirsRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendInt64(dst, m.BrokerEpoch)
-	dst = appendArray(dst, m.Directories, version, true, false)
+	dst = appendArrayLen(dst, len(m.Directories), true, false)
+	for i := range m.Directories {
+		dst = m.Directories[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6480,7 +6756,10 @@ func (m *AssignReplicasToDirsRequestDirectories) decode(r *Reader, version int16
 
 func (m *AssignReplicasToDirsRequestDirectories) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.ID)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6499,7 +6778,10 @@ func (m *AssignReplicasToDirsRequestTopics) decode(r *Reader, version int16) {
 
 func (m *AssignReplicasToDirsRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6583,7 +6865,10 @@ func (m *DescribeTopicPartitionsRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *DescribeTopicPartitionsRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.ResponsePartitionLimit)
 	dst = appendPtr(dst, m.Cursor, version, false)
 	dst = append(dst, 0)
@@ -6760,8 +7045,14 @@ func (m *ShareFetchRequest) AppendTo(dst []byte, version int16) []byte {
 	if version == 2 {
 		dst = appendBool(dst, m.IsRenewAck)
 	}
-	dst = appendArray(dst, m.Topics, version, true, false)
-	dst = appendArray(dst, m.ForgottenTopicsData, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.ForgottenTopicsData), true, false)
+	for i := range m.ForgottenTopicsData {
+		dst = m.ForgottenTopicsData[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6780,7 +7071,10 @@ func (m *ShareFetchRequestTopics) decode(r *Reader, version int16) {
 
 func (m *ShareFetchRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6799,7 +7093,10 @@ func (m *ShareFetchRequestPartitions) decode(r *Reader, version int16) {
 
 func (m *ShareFetchRequestPartitions) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.PartitionIndex)
-	dst = appendArray(dst, m.AcknowledgementBatches, version, true, false)
+	dst = appendArrayLen(dst, len(m.AcknowledgementBatches), true, false)
+	for i := range m.AcknowledgementBatches {
+		dst = m.AcknowledgementBatches[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6885,7 +7182,10 @@ func (m *ShareAcknowledgeRequest) AppendTo(dst []byte, version int16) []byte {
 	if version == 2 {
 		dst = appendBool(dst, m.IsRenewAck)
 	}
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6904,7 +7204,10 @@ func (m *ShareAcknowledgeRequestTopics) decode(r *Reader, version int16) {
 
 func (m *ShareAcknowledgeRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6923,7 +7226,10 @@ func (m *ShareAcknowledgeRequestPartitions) decode(r *Reader, version int16) {
 
 func (m *ShareAcknowledgeRequestPartitions) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.PartitionIndex)
-	dst = appendArray(dst, m.AcknowledgementBatches, version, true, false)
+	dst = appendArrayLen(dst, len(m.AcknowledgementBatches), true, false)
+	for i := range m.AcknowledgementBatches {
+		dst = m.AcknowledgementBatches[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6990,7 +7296,10 @@ func (m *AddRaftVoterRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.TimeoutMs)
 	dst = appendInt32(dst, m.VoterID)
 	dst = appendUUID(dst, m.VoterDirectoryID)
-	dst = appendArray(dst, m.Listeners, version, true, false)
+	dst = appendArrayLen(dst, len(m.Listeners), true, false)
+	for i := range m.Listeners {
+		dst = m.Listeners[i].appendTo(dst, version)
+	}
 	if version == 1 {
 		dst = appendBool(dst, m.AckWhenCommitted)
 	}
@@ -7114,7 +7423,10 @@ func (m *UpdateRaftVoterRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.CurrentLeaderEpoch)
 	dst = appendInt32(dst, m.VoterID)
 	dst = appendUUID(dst, m.VoterDirectoryID)
-	dst = appendArray(dst, m.Listeners, version, true, false)
+	dst = appendArrayLen(dst, len(m.Listeners), true, false)
+	for i := range m.Listeners {
+		dst = m.Listeners[i].appendTo(dst, version)
+	}
 	dst = m.KraftVersionFeature.appendTo(dst, version)
 	dst = append(dst, 0)
 	return dst
@@ -7188,7 +7500,10 @@ func (m *InitializeShareGroupStateRequest) Decode(r *Reader, version int16) {
 
 func (m *InitializeShareGroupStateRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7207,7 +7522,10 @@ func (m *InitializeShareGroupStateRequestTopics) decode(r *Reader, version int16
 
 func (m *InitializeShareGroupStateRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7282,7 +7600,10 @@ func (m *ReadShareGroupStateRequest) Decode(r *Reader, version int16) {
 
 func (m *ReadShareGroupStateRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7301,7 +7622,10 @@ func (m *ReadShareGroupStateRequestTopics) decode(r *Reader, version int16) {
 
 func (m *ReadShareGroupStateRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7373,7 +7697,10 @@ func (m *WriteShareGroupStateRequest) Decode(r *Reader, version int16) {
 
 func (m *WriteShareGroupStateRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7392,7 +7719,10 @@ func (m *WriteShareGroupStateRequestTopics) decode(r *Reader, version int16) {
 
 func (m *WriteShareGroupStateRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7442,7 +7772,10 @@ func (m *WriteShareGroupStateRequestPartitions) appendTo(dst []byte, version int
 	if version == 1 {
 		dst = appendInt32(dst, m.DeliveryCompleteCount)
 	}
-	dst = appendArray(dst, m.StateBatches, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateBatches), true, false)
+	for i := range m.StateBatches {
+		dst = m.StateBatches[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasTopicStamp := m.TopicStamp != 0
 	if hasTopicStamp {
@@ -7510,7 +7843,10 @@ func (m *DeleteShareGroupStateRequest) Decode(r *Reader, version int16) {
 
 func (m *DeleteShareGroupStateRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7529,7 +7865,10 @@ func (m *DeleteShareGroupStateRequestTopics) decode(r *Reader, version int16) {
 
 func (m *DeleteShareGroupStateRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7577,7 +7916,10 @@ func (m *ReadShareGroupStateSummaryRequest) Decode(r *Reader, version int16) {
 
 func (m *ReadShareGroupStateSummaryRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7596,7 +7938,10 @@ func (m *ReadShareGroupStateSummaryRequestTopics) decode(r *Reader, version int1
 
 func (m *ReadShareGroupStateSummaryRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7686,14 +8031,32 @@ func (m *StreamsGroupHeartbeatRequest) AppendTo(dst []byte, version int16) []byt
 	dst = appendStringPtr(dst, m.RackID, true, true)
 	dst = appendInt32(dst, m.RebalanceTimeoutMs)
 	dst = appendPtr(dst, m.Topology, version, false)
-	dst = appendArray(dst, m.ActiveTasks, version, true, true)
-	dst = appendArray(dst, m.StandbyTasks, version, true, true)
-	dst = appendArray(dst, m.WarmupTasks, version, true, true)
+	dst = appendArrayLen(dst, len(m.ActiveTasks), true, m.ActiveTasks == nil)
+	for i := range m.ActiveTasks {
+		dst = m.ActiveTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasks), true, m.StandbyTasks == nil)
+	for i := range m.StandbyTasks {
+		dst = m.StandbyTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasks), true, m.WarmupTasks == nil)
+	for i := range m.WarmupTasks {
+		dst = m.WarmupTasks[i].appendTo(dst, version)
+	}
 	dst = appendStringPtr(dst, m.ProcessID, true, true)
 	dst = appendPtr(dst, m.UserEndpoint, version, false)
-	dst = appendArray(dst, m.ClientTags, version, true, true)
-	dst = appendArray(dst, m.TaskOffsets, version, true, true)
-	dst = appendArray(dst, m.TaskEndOffsets, version, true, true)
+	dst = appendArrayLen(dst, len(m.ClientTags), true, m.ClientTags == nil)
+	for i := range m.ClientTags {
+		dst = m.ClientTags[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.TaskOffsets), true, m.TaskOffsets == nil)
+	for i := range m.TaskOffsets {
+		dst = m.TaskOffsets[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.TaskEndOffsets), true, m.TaskEndOffsets == nil)
+	for i := range m.TaskEndOffsets {
+		dst = m.TaskEndOffsets[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.ShutdownApplication)
 	dst = append(dst, 0)
 	return dst
@@ -7713,7 +8076,10 @@ func (m *StreamsGroupHeartbeatRequestTopology) decode(r *Reader, version int16) 
 
 func (m *StreamsGroupHeartbeatRequestTopology) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.Epoch)
-	dst = appendArray(dst, m.Subtopologies, version, true, false)
+	dst = appendArrayLen(dst, len(m.Subtopologies), true, false)
+	for i := range m.Subtopologies {
+		dst = m.Subtopologies[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7744,10 +8110,19 @@ func (m *StreamsGroupHeartbeatRequestSubtopologies) appendTo(dst []byte, version
 	dst = appendString(dst, m.SubtopologyID, true)
 	dst = appendStrings(dst, m.SourceTopics, true, false)
 	dst = appendStrings(dst, m.SourceTopicRegex, true, false)
-	dst = appendArray(dst, m.StateChangelogTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateChangelogTopics), true, false)
+	for i := range m.StateChangelogTopics {
+		dst = m.StateChangelogTopics[i].appendTo(dst, version)
+	}
 	dst = appendStrings(dst, m.RepartitionSinkTopics, true, false)
-	dst = appendArray(dst, m.RepartitionSourceTopics, version, true, false)
-	dst = appendArray(dst, m.CopartitionGroups, version, true, false)
+	dst = appendArrayLen(dst, len(m.RepartitionSourceTopics), true, false)
+	for i := range m.RepartitionSourceTopics {
+		dst = m.RepartitionSourceTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.CopartitionGroups), true, false)
+	for i := range m.CopartitionGroups {
+		dst = m.CopartitionGroups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7772,7 +8147,10 @@ func (m *StreamsGroupHeartbeatRequestStateChangelogTopics) appendTo(dst []byte, 
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt32(dst, m.Partitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.TopicConfigs, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicConfigs), true, false)
+	for i := range m.TopicConfigs {
+		dst = m.TopicConfigs[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7816,7 +8194,10 @@ func (m *StreamsGroupHeartbeatRequestRepartitionSourceTopics) appendTo(dst []byt
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt32(dst, m.Partitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.TopicConfigs, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicConfigs), true, false)
+	for i := range m.TopicConfigs {
+		dst = m.TopicConfigs[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8064,7 +8445,10 @@ func (m *DescribeShareGroupOffsetsRequest) Decode(r *Reader, version int16) {
 }
 
 func (m *DescribeShareGroupOffsetsRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Groups, version, true, false)
+	dst = appendArrayLen(dst, len(m.Groups), true, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8083,7 +8467,10 @@ func (m *DescribeShareGroupOffsetsRequestGroups) decode(r *Reader, version int16
 
 func (m *DescribeShareGroupOffsetsRequestGroups) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, true)
+	dst = appendArrayLen(dst, len(m.Topics), true, m.Topics == nil)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8134,7 +8521,10 @@ func (m *AlterShareGroupOffsetsRequest) Decode(r *Reader, version int16) {
 
 func (m *AlterShareGroupOffsetsRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8153,7 +8543,10 @@ func (m *AlterShareGroupOffsetsRequestTopics) decode(r *Reader, version int16) {
 
 func (m *AlterShareGroupOffsetsRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8204,7 +8597,10 @@ func (m *DeleteShareGroupOffsetsRequest) Decode(r *Reader, version int16) {
 
 func (m *DeleteShareGroupOffsetsRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8278,8 +8674,14 @@ func (m *StreamsGroupTopologyDescriptionUpdateRequestTopologyDescription) decode
 }
 
 func (m *StreamsGroupTopologyDescriptionUpdateRequestTopologyDescription) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Subtopologies, version, true, false)
-	dst = appendArray(dst, m.GlobalStores, version, true, false)
+	dst = appendArrayLen(dst, len(m.Subtopologies), true, false)
+	for i := range m.Subtopologies {
+		dst = m.Subtopologies[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.GlobalStores), true, false)
+	for i := range m.GlobalStores {
+		dst = m.GlobalStores[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8298,7 +8700,10 @@ func (m *StreamsGroupTopologyDescriptionUpdateRequestSubtopologies) decode(r *Re
 
 func (m *StreamsGroupTopologyDescriptionUpdateRequestSubtopologies) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.SubtopologyID, true)
-	dst = appendArray(dst, m.Nodes, version, true, false)
+	dst = appendArrayLen(dst, len(m.Nodes), true, false)
+	for i := range m.Nodes {
+		dst = m.Nodes[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8496,7 +8901,10 @@ func (m *QuorumFramesRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.FromDirectory)
 	dst = appendInt32(dst, m.ToNode)
 	dst = appendUUID(dst, m.ToDirectory)
-	dst = appendArray(dst, m.Messages, version, true, false)
+	dst = appendArrayLen(dst, len(m.Messages), true, false)
+	for i := range m.Messages {
+		dst = m.Messages[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasHistoryID := m.HistoryID != (kafka.UUID{})
 	if hasHistoryID {
@@ -8638,8 +9046,14 @@ func (m *ReportLoadRequest) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.BrokerID)
 	dst = appendInt64(dst, m.BrokerEpoch)
 	dst = appendInt64(dst, m.BytesPerSecond)
-	dst = appendArray(dst, m.Directories, version, true, false)
-	dst = appendArray(dst, m.InternalTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Directories), true, false)
+	for i := range m.Directories {
+		dst = m.Directories[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.InternalTopics), true, false)
+	for i := range m.InternalTopics {
+		dst = m.InternalTopics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasSettings := len(m.Settings) > 0
 	if hasSettings {
@@ -8649,7 +9063,10 @@ func (m *ReportLoadRequest) AppendTo(dst []byte, version int16) []byte {
 	if hasSettings {
 		dst = openTag(dst, 20000)
 		at := len(dst)
-		dst = appendArray(dst, m.Settings, version, true, false)
+		dst = appendArrayLen(dst, len(m.Settings), true, false)
+		for i := range m.Settings {
+			dst = m.Settings[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -8675,7 +9092,10 @@ func (m *ReportLoadRequestDirectories) appendTo(dst []byte, version int16) []byt
 	dst = appendUUID(dst, m.ID)
 	dst = appendInt64(dst, m.TotalBytes)
 	dst = appendInt64(dst, m.FreeBytes)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8694,7 +9114,10 @@ func (m *ReportLoadRequestTopics) decode(r *Reader, version int16) {
 
 func (m *ReportLoadRequestTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }

@@ -38,7 +38,10 @@ func (m *ProduceResponse) Decode(r *Reader, version int16) {
 
 func (m *ProduceResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 9
-	dst = appendArray(dst, m.Responses, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Responses), flex, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	if flex {
 		tags := 0
@@ -50,7 +53,10 @@ func (m *ProduceResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasNodeEndpoints {
 			dst = openTag(dst, 0)
 			at := len(dst)
-			dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+			dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+			for i := range m.NodeEndpoints {
+				dst = m.NodeEndpoints[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 	}
@@ -86,7 +92,10 @@ func (m *ProduceResponseResponses) appendTo(dst []byte, version int16) []byte {
 	if version <= 12 {
 		dst = appendString(dst, m.Name, flex)
 	}
-	dst = appendArray(dst, m.PartitionResponses, version, flex, false)
+	dst = appendArrayLen(dst, len(m.PartitionResponses), flex, false)
+	for i := range m.PartitionResponses {
+		dst = m.PartitionResponses[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -149,7 +158,10 @@ func (m *ProduceResponsePartitionResponses) appendTo(dst []byte, version int16) 
 		dst = appendInt64(dst, m.LogStartOffset)
 	}
 	if version >= 8 {
-		dst = appendArray(dst, m.RecordErrors, version, flex, false)
+		dst = appendArrayLen(dst, len(m.RecordErrors), flex, false)
+		for i := range m.RecordErrors {
+			dst = m.RecordErrors[i].appendTo(dst, version)
+		}
 	}
 	if version >= 8 {
 		dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
@@ -297,7 +309,10 @@ func (m *FetchResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 7 {
 		dst = appendInt32(dst, m.SessionID)
 	}
-	dst = appendArray(dst, m.Responses, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Responses), flex, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasNodeEndpoints := version >= 16 && len(m.NodeEndpoints) > 0
@@ -312,7 +327,10 @@ func (m *FetchResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasNodeEndpoints {
 			dst = openTag(dst, 0)
 			at := len(dst)
-			dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+			dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+			for i := range m.NodeEndpoints {
+				dst = m.NodeEndpoints[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 		if hasHistoryID {
@@ -354,7 +372,10 @@ func (m *FetchResponseResponses) appendTo(dst []byte, version int16) []byte {
 	if version <= 12 {
 		dst = appendString(dst, m.Topic, flex)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -431,7 +452,10 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 	if version >= 5 {
 		dst = appendInt64(dst, m.LogStartOffset)
 	}
-	dst = appendArray(dst, m.AbortedTransactions, version, flex, true)
+	dst = appendArrayLen(dst, len(m.AbortedTransactions), flex, m.AbortedTransactions == nil)
+	for i := range m.AbortedTransactions {
+		dst = m.AbortedTransactions[i].appendTo(dst, version)
+	}
 	if version >= 11 {
 		dst = appendInt32(dst, m.PreferredReadReplica)
 	}
@@ -685,7 +709,10 @@ func (m *ListOffsetsResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 2 {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -710,7 +737,10 @@ func (m *ListOffsetsResponseTopics) decode(r *Reader, version int16) {
 func (m *ListOffsetsResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 6
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -830,14 +860,20 @@ func (m *MetadataResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 3 {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
-	dst = appendArray(dst, m.Brokers, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Brokers), flex, false)
+	for i := range m.Brokers {
+		dst = m.Brokers[i].appendTo(dst, version)
+	}
 	if version >= 2 {
 		dst = appendStringPtr(dst, m.ClusterID, flex, true)
 	}
 	if version >= 1 {
 		dst = appendInt32(dst, m.ControllerID)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version == 13 {
 		dst = appendInt16(dst, int16(m.ErrorCode))
 	}
@@ -929,7 +965,10 @@ func (m *MetadataResponseTopics) appendTo(dst []byte, version int16) []byte {
 	if version >= 1 {
 		dst = appendBool(dst, m.IsInternal)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if version >= 8 {
 		dst = appendInt32(dst, m.TopicAuthorizedOperations)
 	}
@@ -1027,7 +1066,10 @@ func (m *OffsetCommitResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 3 {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1063,7 +1105,10 @@ func (m *OffsetCommitResponseTopics) appendTo(dst []byte, version int16) []byte 
 	if version <= 9 {
 		dst = appendString(dst, m.Name, flex)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1141,10 +1186,16 @@ func (m *OffsetFetchResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
 	if version >= 8 {
-		dst = appendArray(dst, m.Groups, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Groups), flex, false)
+		for i := range m.Groups {
+			dst = m.Groups[i].appendTo(dst, version)
+		}
 	}
 	if version <= 7 {
-		dst = appendArray(dst, m.Topics, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Topics), flex, false)
+		for i := range m.Topics {
+			dst = m.Topics[i].appendTo(dst, version)
+		}
 	}
 	if version >= 2 && version <= 7 {
 		dst = appendInt16(dst, int16(m.ErrorCode))
@@ -1171,7 +1222,10 @@ func (m *OffsetFetchResponseGroups) decode(r *Reader, version int16) {
 
 func (m *OffsetFetchResponseGroups) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = append(dst, 0)
 	return dst
@@ -1202,7 +1256,10 @@ func (m *OffsetFetchResponseGroupsTopics) appendTo(dst []byte, version int16) []
 	if version <= 9 {
 		dst = appendString(dst, m.Name, true)
 	}
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -1258,7 +1315,10 @@ func (m *OffsetFetchResponseTopics) decode(r *Reader, version int16) {
 func (m *OffsetFetchResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 6
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1366,7 +1426,10 @@ func (m *FindCoordinatorResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
 	if version >= 4 {
-		dst = appendArray(dst, m.Coordinators, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Coordinators), flex, false)
+		for i := range m.Coordinators {
+			dst = m.Coordinators[i].appendTo(dst, version)
+		}
 	}
 	if version <= 3 {
 		dst = appendInt16(dst, int16(m.ErrorCode))
@@ -1482,7 +1545,10 @@ func (m *JoinGroupResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = appendBool(dst, m.SkipAssignment)
 	}
 	dst = appendString(dst, m.MemberID, flex)
-	dst = appendArray(dst, m.Members, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Members), flex, false)
+	for i := range m.Members {
+		dst = m.Members[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1602,7 +1668,10 @@ func (m *LeaveGroupResponse) AppendTo(dst []byte, version int16) []byte {
 	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	if version >= 3 {
-		dst = appendArray(dst, m.Members, version, flex, false)
+		dst = appendArrayLen(dst, len(m.Members), flex, false)
+		for i := range m.Members {
+			dst = m.Members[i].appendTo(dst, version)
+		}
 	}
 	if flex {
 		dst = append(dst, 0)
@@ -1730,7 +1799,10 @@ func (m *DescribeGroupsResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 1 {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
-	dst = appendArray(dst, m.Groups, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Groups), flex, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1783,7 +1855,10 @@ func (m *DescribeGroupsResponseGroups) appendTo(dst []byte, version int16) []byt
 	dst = appendString(dst, m.GroupState, flex)
 	dst = appendString(dst, m.ProtocolType, flex)
 	dst = appendString(dst, m.ProtocolData, flex)
-	dst = appendArray(dst, m.Members, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Members), flex, false)
+	for i := range m.Members {
+		dst = m.Members[i].appendTo(dst, version)
+	}
 	if version >= 3 {
 		dst = appendInt32(dst, m.AuthorizedOperations)
 	}
@@ -1872,7 +1947,10 @@ func (m *ListGroupsResponse) AppendTo(dst []byte, version int16) []byte {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Groups, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Groups), flex, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2002,7 +2080,10 @@ func (m *ApiVersionsResponse) Decode(r *Reader, version int16) {
 func (m *ApiVersionsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 3
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.ApiKeys, version, flex, false)
+	dst = appendArrayLen(dst, len(m.ApiKeys), flex, false)
+	for i := range m.ApiKeys {
+		dst = m.ApiKeys[i].appendTo(dst, version)
+	}
 	if version >= 1 {
 		dst = appendInt32(dst, m.ThrottleTimeMs)
 	}
@@ -2028,7 +2109,10 @@ func (m *ApiVersionsResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasSupportedFeatures {
 			dst = openTag(dst, 0)
 			at := len(dst)
-			dst = appendArray(dst, m.SupportedFeatures, version, true, false)
+			dst = appendArrayLen(dst, len(m.SupportedFeatures), true, false)
+			for i := range m.SupportedFeatures {
+				dst = m.SupportedFeatures[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 		if hasFinalizedFeaturesEpoch {
@@ -2040,7 +2124,10 @@ func (m *ApiVersionsResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasFinalizedFeatures {
 			dst = openTag(dst, 2)
 			at := len(dst)
-			dst = appendArray(dst, m.FinalizedFeatures, version, true, false)
+			dst = appendArrayLen(dst, len(m.FinalizedFeatures), true, false)
+			for i := range m.FinalizedFeatures {
+				dst = m.FinalizedFeatures[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 		if hasZkMigrationReady {
@@ -2156,7 +2243,10 @@ func (m *CreateTopicsResponse) Decode(r *Reader, version int16) {
 func (m *CreateTopicsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 5
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2226,7 +2316,10 @@ func (m *CreateTopicsResponseTopics) appendTo(dst []byte, version int16) []byte 
 		dst = appendInt16(dst, m.ReplicationFactor)
 	}
 	if version >= 5 {
-		dst = appendArray(dst, m.Configs, version, flex, true)
+		dst = appendArrayLen(dst, len(m.Configs), flex, m.Configs == nil)
+		for i := range m.Configs {
+			dst = m.Configs[i].appendTo(dst, version)
+		}
 	}
 	if flex {
 		tags := 0
@@ -2309,7 +2402,10 @@ func (m *DeleteTopicsResponse) Decode(r *Reader, version int16) {
 func (m *DeleteTopicsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Responses, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Responses), flex, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2386,7 +2482,10 @@ func (m *DeleteRecordsResponse) Decode(r *Reader, version int16) {
 func (m *DeleteRecordsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2411,7 +2510,10 @@ func (m *DeleteRecordsResponseTopics) decode(r *Reader, version int16) {
 func (m *DeleteRecordsResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2537,7 +2639,10 @@ func (m *OffsetForLeaderEpochResponse) Decode(r *Reader, version int16) {
 func (m *OffsetForLeaderEpochResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2562,7 +2667,10 @@ func (m *OffsetForLeaderEpochResponseTopics) decode(r *Reader, version int16) {
 func (m *OffsetForLeaderEpochResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendString(dst, m.Topic, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2650,10 +2758,16 @@ func (m *AddPartitionsToTxnResponse) AppendTo(dst []byte, version int16) []byte 
 		dst = appendInt16(dst, int16(m.ErrorCode))
 	}
 	if version >= 4 {
-		dst = appendArray(dst, m.ResultsByTransaction, version, flex, false)
+		dst = appendArrayLen(dst, len(m.ResultsByTransaction), flex, false)
+		for i := range m.ResultsByTransaction {
+			dst = m.ResultsByTransaction[i].appendTo(dst, version)
+		}
 	}
 	if version <= 3 {
-		dst = appendArray(dst, m.ResultsByTopicV3AndBelow, version, flex, false)
+		dst = appendArrayLen(dst, len(m.ResultsByTopicV3AndBelow), flex, false)
+		for i := range m.ResultsByTopicV3AndBelow {
+			dst = m.ResultsByTopicV3AndBelow[i].appendTo(dst, version)
+		}
 	}
 	if flex {
 		dst = append(dst, 0)
@@ -2675,7 +2789,10 @@ func (m *AddPartitionsToTxnResponseResultsByTransaction) decode(r *Reader, versi
 
 func (m *AddPartitionsToTxnResponseResultsByTransaction) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TransactionalID, true)
-	dst = appendArray(dst, m.TopicResults, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicResults), true, false)
+	for i := range m.TopicResults {
+		dst = m.TopicResults[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2694,7 +2811,10 @@ func (m *AddPartitionsToTxnResponseTopicResults) decode(r *Reader, version int16
 
 func (m *AddPartitionsToTxnResponseTopicResults) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.ResultsByPartition, version, true, false)
+	dst = appendArrayLen(dst, len(m.ResultsByPartition), true, false)
+	for i := range m.ResultsByPartition {
+		dst = m.ResultsByPartition[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2736,7 +2856,10 @@ func (m *AddPartitionsToTxnResponseResultsByTopicV3AndBelow) decode(r *Reader, v
 func (m *AddPartitionsToTxnResponseResultsByTopicV3AndBelow) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 3
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.ResultsByPartition, version, flex, false)
+	dst = appendArrayLen(dst, len(m.ResultsByPartition), flex, false)
+	for i := range m.ResultsByPartition {
+		dst = m.ResultsByPartition[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -2876,7 +2999,10 @@ func (m *WriteTxnMarkersResponse) Decode(r *Reader, version int16) {
 }
 
 func (m *WriteTxnMarkersResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Markers, version, true, false)
+	dst = appendArrayLen(dst, len(m.Markers), true, false)
+	for i := range m.Markers {
+		dst = m.Markers[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2895,7 +3021,10 @@ func (m *WriteTxnMarkersResponseMarkers) decode(r *Reader, version int16) {
 
 func (m *WriteTxnMarkersResponseMarkers) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt64(dst, m.ProducerID)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2914,7 +3043,10 @@ func (m *WriteTxnMarkersResponseTopics) decode(r *Reader, version int16) {
 
 func (m *WriteTxnMarkersResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -2969,7 +3101,10 @@ func (m *TxnOffsetCommitResponse) Decode(r *Reader, version int16) {
 func (m *TxnOffsetCommitResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 3
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3005,7 +3140,10 @@ func (m *TxnOffsetCommitResponseTopics) appendTo(dst []byte, version int16) []by
 	if version <= 5 {
 		dst = appendString(dst, m.Name, flex)
 	}
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3074,7 +3212,10 @@ func (m *DescribeAclsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
-	dst = appendArray(dst, m.Resources, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Resources), flex, false)
+	for i := range m.Resources {
+		dst = m.Resources[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3110,7 +3251,10 @@ func (m *DescribeAclsResponseResources) appendTo(dst []byte, version int16) []by
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
 	dst = appendInt8(dst, m.PatternType)
-	dst = appendArray(dst, m.Acls, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Acls), flex, false)
+	for i := range m.Acls {
+		dst = m.Acls[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3189,7 +3333,10 @@ func (m *CreateAclsResponse) Decode(r *Reader, version int16) {
 func (m *CreateAclsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Results, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Results), flex, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasLink := m.Link != nil
@@ -3285,7 +3432,10 @@ func (m *DeleteAclsResponse) Decode(r *Reader, version int16) {
 func (m *DeleteAclsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.FilterResults, version, flex, false)
+	dst = appendArrayLen(dst, len(m.FilterResults), flex, false)
+	for i := range m.FilterResults {
+		dst = m.FilterResults[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3313,7 +3463,10 @@ func (m *DeleteAclsResponseFilterResults) appendTo(dst []byte, version int16) []
 	flex := version >= 2
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
-	dst = appendArray(dst, m.MatchingAcls, version, flex, false)
+	dst = appendArrayLen(dst, len(m.MatchingAcls), flex, false)
+	for i := range m.MatchingAcls {
+		dst = m.MatchingAcls[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3402,7 +3555,10 @@ func (m *DescribeConfigsResponse) Decode(r *Reader, version int16) {
 func (m *DescribeConfigsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Results, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Results), flex, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3446,7 +3602,10 @@ func (m *DescribeConfigsResponseResults) appendTo(dst []byte, version int16) []b
 	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
-	dst = appendArray(dst, m.Configs, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Configs), flex, false)
+	for i := range m.Configs {
+		dst = m.Configs[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasLink := m.Link != nil
@@ -3507,7 +3666,10 @@ func (m *DescribeConfigsResponseConfigs) appendTo(dst []byte, version int16) []b
 	dst = appendBool(dst, m.ReadOnly)
 	dst = appendInt8(dst, m.ConfigSource)
 	dst = appendBool(dst, m.IsSensitive)
-	dst = appendArray(dst, m.Synonyms, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Synonyms), flex, false)
+	for i := range m.Synonyms {
+		dst = m.Synonyms[i].appendTo(dst, version)
+	}
 	if version >= 3 {
 		dst = appendInt8(dst, m.ConfigType)
 	}
@@ -3581,11 +3743,23 @@ func (m *DescribeConfigsResponseLink) appendTo(dst []byte, version int16) []byte
 	dst = appendInt32(dst, m.Coordinator)
 	dst = appendInt64(dst, m.RoundMs)
 	dst = appendString(dst, m.Trouble, true)
-	dst = appendArray(dst, m.LinkedTopics, version, true, false)
-	dst = appendArray(dst, m.CopiedGroups, version, true, false)
-	dst = appendArray(dst, m.Writers, version, true, false)
+	dst = appendArrayLen(dst, len(m.LinkedTopics), true, false)
+	for i := range m.LinkedTopics {
+		dst = m.LinkedTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.CopiedGroups), true, false)
+	for i := range m.CopiedGroups {
+		dst = m.CopiedGroups[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Writers), true, false)
+	for i := range m.Writers {
+		dst = m.Writers[i].appendTo(dst, version)
+	}
 	dst = appendPtr(dst, m.Source, version, false)
-	dst = appendArray(dst, m.ReadResults, version, true, false)
+	dst = appendArrayLen(dst, len(m.ReadResults), true, false)
+	for i := range m.ReadResults {
+		dst = m.ReadResults[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3687,8 +3861,14 @@ func (m *DescribeConfigsResponseSource) appendTo(dst []byte, version int16) []by
 	dst = appendString(dst, m.ClusterID, true)
 	dst = appendStrings(dst, m.Notes, true, false)
 	dst = appendStrings(dst, m.MissingUsers, true, false)
-	dst = appendArray(dst, m.SourceTopics, version, true, false)
-	dst = appendArray(dst, m.SourceGroups, version, true, false)
+	dst = appendArrayLen(dst, len(m.SourceTopics), true, false)
+	for i := range m.SourceTopics {
+		dst = m.SourceTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.SourceGroups), true, false)
+	for i := range m.SourceGroups {
+		dst = m.SourceGroups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3716,7 +3896,10 @@ func (m *DescribeConfigsResponseSourceTopics) appendTo(dst []byte, version int16
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendString(dst, m.Link, true)
-	dst = appendArray(dst, m.SourcePartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.SourcePartitions), true, false)
+	for i := range m.SourcePartitions {
+		dst = m.SourcePartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -3765,7 +3948,10 @@ func (m *DescribeConfigsResponseSourcePartitions) appendTo(dst []byte, version i
 	dst = appendInt64(dst, m.StartOffset)
 	dst = appendInt64(dst, m.StableOffset)
 	dst = appendInt64(dst, m.EndOffset)
-	dst = appendArray(dst, m.Producers, version, true, false)
+	dst = appendArrayLen(dst, len(m.Producers), true, false)
+	for i := range m.Producers {
+		dst = m.Producers[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasPromotedAt := m.PromotedAt != -1
 	if hasPromotedAt {
@@ -3884,7 +4070,10 @@ func (m *AlterConfigsResponse) Decode(r *Reader, version int16) {
 func (m *AlterConfigsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Responses, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Responses), flex, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -3963,7 +4152,10 @@ func (m *AlterReplicaLogDirsResponse) Decode(r *Reader, version int16) {
 func (m *AlterReplicaLogDirsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Results, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Results), flex, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasRecopy := len(m.Recopy) > 0
@@ -3999,7 +4191,10 @@ func (m *AlterReplicaLogDirsResponseResults) decode(r *Reader, version int16) {
 func (m *AlterReplicaLogDirsResponseResults) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendString(dst, m.TopicName, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4082,7 +4277,10 @@ func (m *DescribeLogDirsResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 3 {
 		dst = appendInt16(dst, int16(m.ErrorCode))
 	}
-	dst = appendArray(dst, m.Results, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Results), flex, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasTierHoles := len(m.TierHoles) > 0
@@ -4097,7 +4295,10 @@ func (m *DescribeLogDirsResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasTierHoles {
 			dst = openTag(dst, 20010)
 			at := len(dst)
-			dst = appendArray(dst, m.TierHoles, version, true, false)
+			dst = appendArrayLen(dst, len(m.TierHoles), true, false)
+			for i := range m.TierHoles {
+				dst = m.TierHoles[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 		if hasVerify {
@@ -4148,7 +4349,10 @@ func (m *DescribeLogDirsResponseResults) appendTo(dst []byte, version int16) []b
 	flex := version >= 2
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendString(dst, m.LogDir, flex)
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version >= 4 {
 		dst = appendInt64(dst, m.TotalBytes)
 	}
@@ -4182,7 +4386,10 @@ func (m *DescribeLogDirsResponseTopics) decode(r *Reader, version int16) {
 func (m *DescribeLogDirsResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendString(dst, m.Name, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4471,7 +4678,10 @@ func (m *CreatePartitionsResponse) Decode(r *Reader, version int16) {
 func (m *CreatePartitionsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Results, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Results), flex, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4694,7 +4904,10 @@ func (m *DescribeDelegationTokenResponse) Decode(r *Reader, version int16) {
 func (m *DescribeDelegationTokenResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Tokens, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Tokens), flex, false)
+	for i := range m.Tokens {
+		dst = m.Tokens[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	if flex {
 		dst = append(dst, 0)
@@ -4752,7 +4965,10 @@ func (m *DescribeDelegationTokenResponseTokens) appendTo(dst []byte, version int
 	dst = appendInt64(dst, m.MaxTimestamp)
 	dst = appendString(dst, m.TokenID, flex)
 	dst = appendBytes(dst, m.Hmac, flex, false)
-	dst = appendArray(dst, m.Renewers, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Renewers), flex, false)
+	for i := range m.Renewers {
+		dst = m.Renewers[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4815,7 +5031,10 @@ func (m *DeleteGroupsResponse) Decode(r *Reader, version int16) {
 func (m *DeleteGroupsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Results, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Results), flex, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4892,7 +5111,10 @@ func (m *ElectLeadersResponse) AppendTo(dst []byte, version int16) []byte {
 	if version >= 1 {
 		dst = appendInt16(dst, int16(m.ErrorCode))
 	}
-	dst = appendArray(dst, m.ReplicaElectionResults, version, flex, false)
+	dst = appendArrayLen(dst, len(m.ReplicaElectionResults), flex, false)
+	for i := range m.ReplicaElectionResults {
+		dst = m.ReplicaElectionResults[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4917,7 +5139,10 @@ func (m *ElectLeadersResponseReplicaElectionResults) decode(r *Reader, version i
 func (m *ElectLeadersResponseReplicaElectionResults) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendString(dst, m.Topic, flex)
-	dst = appendArray(dst, m.PartitionResult, version, flex, false)
+	dst = appendArrayLen(dst, len(m.PartitionResult), flex, false)
+	for i := range m.PartitionResult {
+		dst = m.PartitionResult[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -4983,7 +5208,10 @@ func (m *IncrementalAlterConfigsResponse) Decode(r *Reader, version int16) {
 func (m *IncrementalAlterConfigsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Responses, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Responses), flex, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -5063,7 +5291,10 @@ func (m *AlterPartitionReassignmentsResponse) AppendTo(dst []byte, version int16
 	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.Responses, version, true, false)
+	dst = appendArrayLen(dst, len(m.Responses), true, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5082,7 +5313,10 @@ func (m *AlterPartitionReassignmentsResponseResponses) decode(r *Reader, version
 
 func (m *AlterPartitionReassignmentsResponseResponses) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5152,7 +5386,10 @@ func (m *ListPartitionReassignmentsResponse) AppendTo(dst []byte, version int16)
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasBalance := m.Balance != nil
 	if hasBalance {
@@ -5182,7 +5419,10 @@ func (m *ListPartitionReassignmentsResponseTopics) decode(r *Reader, version int
 
 func (m *ListPartitionReassignmentsResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5246,8 +5486,14 @@ func (m *ListPartitionReassignmentsResponseBalance) appendTo(dst []byte, version
 	dst = appendInt32(dst, m.Blocked)
 	dst = appendInt64(dst, m.BytesLeft)
 	dst = appendInt64(dst, m.LeftMs)
-	dst = appendArray(dst, m.Moves, version, true, false)
-	dst = appendArray(dst, m.Brokers, version, true, false)
+	dst = appendArrayLen(dst, len(m.Moves), true, false)
+	for i := range m.Moves {
+		dst = m.Moves[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Brokers), true, false)
+	for i := range m.Brokers {
+		dst = m.Brokers[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5352,7 +5598,10 @@ func (m *OffsetDeleteResponse) Decode(r *Reader, version int16) {
 func (m *OffsetDeleteResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, false, false)
+	dst = appendArrayLen(dst, len(m.Topics), false, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	return dst
 }
 
@@ -5369,7 +5618,10 @@ func (m *OffsetDeleteResponseTopics) decode(r *Reader, version int16) {
 
 func (m *OffsetDeleteResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, false)
-	dst = appendArray(dst, m.Partitions, version, false, false)
+	dst = appendArrayLen(dst, len(m.Partitions), false, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	return dst
 }
 
@@ -5427,7 +5679,10 @@ func (m *DescribeClientQuotasResponse) AppendTo(dst []byte, version int16) []byt
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
-	dst = appendArray(dst, m.Entries, version, flex, true)
+	dst = appendArrayLen(dst, len(m.Entries), flex, m.Entries == nil)
+	for i := range m.Entries {
+		dst = m.Entries[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -5451,8 +5706,14 @@ func (m *DescribeClientQuotasResponseEntries) decode(r *Reader, version int16) {
 
 func (m *DescribeClientQuotasResponseEntries) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
-	dst = appendArray(dst, m.Entity, version, flex, false)
-	dst = appendArray(dst, m.Values, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Entity), flex, false)
+	for i := range m.Entity {
+		dst = m.Entity[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Values), flex, false)
+	for i := range m.Values {
+		dst = m.Values[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -5540,7 +5801,10 @@ func (m *AlterClientQuotasResponse) Decode(r *Reader, version int16) {
 func (m *AlterClientQuotasResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Entries, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Entries), flex, false)
+	for i := range m.Entries {
+		dst = m.Entries[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -5568,7 +5832,10 @@ func (m *AlterClientQuotasResponseEntries) appendTo(dst []byte, version int16) [
 	flex := version >= 1
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
-	dst = appendArray(dst, m.Entity, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Entity), flex, false)
+	for i := range m.Entity {
+		dst = m.Entity[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -5635,7 +5902,10 @@ func (m *DescribeUserScramCredentialsResponse) AppendTo(dst []byte, version int1
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5660,7 +5930,10 @@ func (m *DescribeUserScramCredentialsResponseResults) appendTo(dst []byte, versi
 	dst = appendString(dst, m.User, true)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.CredentialInfos, version, true, false)
+	dst = appendArrayLen(dst, len(m.CredentialInfos), true, false)
+	for i := range m.CredentialInfos {
+		dst = m.CredentialInfos[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5732,7 +6005,10 @@ func (m *AlterUserScramCredentialsResponse) Decode(r *Reader, version int16) {
 
 func (m *AlterUserScramCredentialsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5790,7 +6066,10 @@ func (m *VoteResponse) Decode(r *Reader, version int16) {
 
 func (m *VoteResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasNodeEndpoints := version >= 1 && len(m.NodeEndpoints) > 0
 	if hasNodeEndpoints {
@@ -5800,7 +6079,10 @@ func (m *VoteResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasNodeEndpoints {
 		dst = openTag(dst, 0)
 		at := len(dst)
-		dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+		dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+		for i := range m.NodeEndpoints {
+			dst = m.NodeEndpoints[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -5820,7 +6102,10 @@ func (m *VoteResponseTopics) decode(r *Reader, version int16) {
 
 func (m *VoteResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -5916,7 +6201,10 @@ func (m *BeginQuorumEpochResponse) Decode(r *Reader, version int16) {
 func (m *BeginQuorumEpochResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasNodeEndpoints := len(m.NodeEndpoints) > 0
@@ -5927,7 +6215,10 @@ func (m *BeginQuorumEpochResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasNodeEndpoints {
 			dst = openTag(dst, 0)
 			at := len(dst)
-			dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+			dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+			for i := range m.NodeEndpoints {
+				dst = m.NodeEndpoints[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 	}
@@ -5952,7 +6243,10 @@ func (m *BeginQuorumEpochResponseTopics) decode(r *Reader, version int16) {
 func (m *BeginQuorumEpochResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendString(dst, m.TopicName, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -6053,7 +6347,10 @@ func (m *EndQuorumEpochResponse) Decode(r *Reader, version int16) {
 func (m *EndQuorumEpochResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Topics, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if flex {
 		tags := 0
 		hasNodeEndpoints := len(m.NodeEndpoints) > 0
@@ -6064,7 +6361,10 @@ func (m *EndQuorumEpochResponse) AppendTo(dst []byte, version int16) []byte {
 		if hasNodeEndpoints {
 			dst = openTag(dst, 0)
 			at := len(dst)
-			dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+			dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+			for i := range m.NodeEndpoints {
+				dst = m.NodeEndpoints[i].appendTo(dst, version)
+			}
 			dst = closeTag(dst, at)
 		}
 	}
@@ -6089,7 +6389,10 @@ func (m *EndQuorumEpochResponseTopics) decode(r *Reader, version int16) {
 func (m *EndQuorumEpochResponseTopics) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 1
 	dst = appendString(dst, m.TopicName, flex)
-	dst = appendArray(dst, m.Partitions, version, flex, false)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -6187,9 +6490,15 @@ func (m *DescribeQuorumResponse) AppendTo(dst []byte, version int16) []byte {
 	if version == 2 {
 		dst = appendStringPtr(dst, m.ErrorMessage, true, true)
 	}
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	if version == 2 {
-		dst = appendArray(dst, m.Nodes, version, true, false)
+		dst = appendArrayLen(dst, len(m.Nodes), true, false)
+		for i := range m.Nodes {
+			dst = m.Nodes[i].appendTo(dst, version)
+		}
 	}
 	dst = append(dst, 0)
 	return dst
@@ -6209,7 +6518,10 @@ func (m *DescribeQuorumResponseTopics) decode(r *Reader, version int16) {
 
 func (m *DescribeQuorumResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6249,8 +6561,14 @@ func (m *DescribeQuorumResponsePartitions) appendTo(dst []byte, version int16) [
 	dst = appendInt32(dst, m.LeaderID)
 	dst = appendInt32(dst, m.LeaderEpoch)
 	dst = appendInt64(dst, m.HighWatermark)
-	dst = appendArray(dst, m.CurrentVoters, version, true, false)
-	dst = appendArray(dst, m.Observers, version, true, false)
+	dst = appendArrayLen(dst, len(m.CurrentVoters), true, false)
+	for i := range m.CurrentVoters {
+		dst = m.CurrentVoters[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.Observers), true, false)
+	for i := range m.Observers {
+		dst = m.Observers[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6359,7 +6677,10 @@ func (m *DescribeQuorumResponseNodes) decode(r *Reader, version int16) {
 
 func (m *DescribeQuorumResponseNodes) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.NodeID)
-	dst = appendArray(dst, m.Listeners, version, true, false)
+	dst = appendArrayLen(dst, len(m.Listeners), true, false)
+	for i := range m.Listeners {
+		dst = m.Listeners[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6416,7 +6737,10 @@ func (m *AlterPartitionResponse) Decode(r *Reader, version int16) {
 func (m *AlterPartitionResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6435,7 +6759,10 @@ func (m *AlterPartitionResponseTopics) decode(r *Reader, version int16) {
 
 func (m *AlterPartitionResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6510,7 +6837,10 @@ func (m *UpdateFeaturesResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
 	if version <= 1 {
-		dst = appendArray(dst, m.Results, version, true, false)
+		dst = appendArrayLen(dst, len(m.Results), true, false)
+		for i := range m.Results {
+			dst = m.Results[i].appendTo(dst, version)
+		}
 	}
 	dst = append(dst, 0)
 	return dst
@@ -6625,7 +6955,10 @@ func (m *FetchSnapshotResponse) Decode(r *Reader, version int16) {
 func (m *FetchSnapshotResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasNodeEndpoints := version == 1 && len(m.NodeEndpoints) > 0
 	if hasNodeEndpoints {
@@ -6635,7 +6968,10 @@ func (m *FetchSnapshotResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasNodeEndpoints {
 		dst = openTag(dst, 0)
 		at := len(dst)
-		dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+		dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+		for i := range m.NodeEndpoints {
+			dst = m.NodeEndpoints[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -6655,7 +6991,10 @@ func (m *FetchSnapshotResponseTopics) decode(r *Reader, version int16) {
 
 func (m *FetchSnapshotResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -6860,7 +7199,10 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 	}
 	dst = appendString(dst, m.ClusterID, true)
 	dst = appendInt32(dst, m.ControllerID)
-	dst = appendArray(dst, m.Brokers, version, true, false)
+	dst = appendArrayLen(dst, len(m.Brokers), true, false)
+	for i := range m.Brokers {
+		dst = m.Brokers[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.ClusterAuthorizedOperations)
 	tags := 0
 	hasProcesses := len(m.Processes) > 0
@@ -6891,7 +7233,10 @@ func (m *DescribeClusterResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasProcesses {
 		dst = openTag(dst, 20000)
 		at := len(dst)
-		dst = appendArray(dst, m.Processes, version, true, false)
+		dst = appendArrayLen(dst, len(m.Processes), true, false)
+		for i := range m.Processes {
+			dst = m.Processes[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	if hasFindings {
@@ -7036,7 +7381,10 @@ func (m *DescribeClusterResponseCensus) appendTo(dst []byte, version int16) []by
 	dst = appendInt64(dst, m.SinceMs)
 	dst = appendInt64(dst, m.Forgotten)
 	dst = appendInt64(dst, m.UnlistedConnections)
-	dst = appendArray(dst, m.Clients, version, true, false)
+	dst = appendArrayLen(dst, len(m.Clients), true, false)
+	for i := range m.Clients {
+		dst = m.Clients[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7093,8 +7441,14 @@ func (m *DescribeClusterResponseClients) appendTo(dst []byte, version int16) []b
 	dst = appendBool(dst, m.MoreTopics)
 	dst = appendInt64(dst, m.WrittenRate)
 	dst = appendInt64(dst, m.ReadRate)
-	dst = appendArray(dst, m.Versions, version, true, false)
-	dst = appendArray(dst, m.ClientTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Versions), true, false)
+	for i := range m.Versions {
+		dst = m.Versions[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.ClientTopics), true, false)
+	for i := range m.ClientTopics {
+		dst = m.ClientTopics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7166,7 +7520,10 @@ func (m *DescribeClusterResponseUsage) decode(r *Reader, version int16) {
 
 func (m *DescribeClusterResponseUsage) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.UsedTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.UsedTopics), true, false)
+	for i := range m.UsedTopics {
+		dst = m.UsedTopics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7257,7 +7614,10 @@ func (m *DescribeProducersResponse) Decode(r *Reader, version int16) {
 
 func (m *DescribeProducersResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7276,7 +7636,10 @@ func (m *DescribeProducersResponseTopics) decode(r *Reader, version int16) {
 
 func (m *DescribeProducersResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.Name, true)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7301,7 +7664,10 @@ func (m *DescribeProducersResponsePartitions) appendTo(dst []byte, version int16
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.ActiveProducers, version, true, false)
+	dst = appendArrayLen(dst, len(m.ActiveProducers), true, false)
+	for i := range m.ActiveProducers {
+		dst = m.ActiveProducers[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7472,7 +7838,10 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 	if hasHandOvers {
 		dst = openTag(dst, 20010)
 		at := len(dst)
-		dst = appendArray(dst, m.HandOvers, version, true, false)
+		dst = appendArrayLen(dst, len(m.HandOvers), true, false)
+		for i := range m.HandOvers {
+			dst = m.HandOvers[i].appendTo(dst, version)
+		}
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -7565,7 +7934,10 @@ func (m *DescribeTransactionsResponse) Decode(r *Reader, version int16) {
 
 func (m *DescribeTransactionsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.TransactionStates, version, true, false)
+	dst = appendArrayLen(dst, len(m.TransactionStates), true, false)
+	for i := range m.TransactionStates {
+		dst = m.TransactionStates[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7602,7 +7974,10 @@ func (m *DescribeTransactionsResponseTransactionStates) appendTo(dst []byte, ver
 	dst = appendInt64(dst, m.TransactionStartTimeMs)
 	dst = appendInt64(dst, m.ProducerID)
 	dst = appendInt16(dst, m.ProducerEpoch)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7669,7 +8044,10 @@ func (m *ListTransactionsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStrings(dst, m.UnknownStateFilters, true, false)
-	dst = appendArray(dst, m.TransactionStates, version, true, false)
+	dst = appendArrayLen(dst, len(m.TransactionStates), true, false)
+	for i := range m.TransactionStates {
+		dst = m.TransactionStates[i].appendTo(dst, version)
+	}
 	tags := 0
 	hasHold := m.Hold != 0
 	if hasHold {
@@ -7803,7 +8181,10 @@ func (m *ConsumerGroupHeartbeatResponseAssignment) decode(r *Reader, version int
 }
 
 func (m *ConsumerGroupHeartbeatResponseAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7854,7 +8235,10 @@ func (m *ConsumerGroupDescribeResponse) Decode(r *Reader, version int16) {
 
 func (m *ConsumerGroupDescribeResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Groups, version, true, false)
+	dst = appendArrayLen(dst, len(m.Groups), true, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -7898,7 +8282,10 @@ func (m *ConsumerGroupDescribeResponseGroups) appendTo(dst []byte, version int16
 	dst = appendInt32(dst, m.GroupEpoch)
 	dst = appendInt32(dst, m.AssignmentEpoch)
 	dst = appendString(dst, m.AssignorName, true)
-	dst = appendArray(dst, m.Members, version, true, false)
+	dst = appendArrayLen(dst, len(m.Members), true, false)
+	for i := range m.Members {
+		dst = m.Members[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.AuthorizedOperations)
 	dst = append(dst, 0)
 	return dst
@@ -7970,7 +8357,10 @@ func (m *ConsumerGroupDescribeResponseAssignment) decode(r *Reader, version int1
 }
 
 func (m *ConsumerGroupDescribeResponseAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8008,7 +8398,10 @@ func (m *ConsumerGroupDescribeResponseTargetAssignment) decode(r *Reader, versio
 }
 
 func (m *ConsumerGroupDescribeResponseTargetAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8185,7 +8578,10 @@ func (m *AssignReplicasToDirsResponse) Decode(r *Reader, version int16) {
 func (m *AssignReplicasToDirsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.Directories, version, true, false)
+	dst = appendArrayLen(dst, len(m.Directories), true, false)
+	for i := range m.Directories {
+		dst = m.Directories[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8204,7 +8600,10 @@ func (m *AssignReplicasToDirsResponseDirectories) decode(r *Reader, version int1
 
 func (m *AssignReplicasToDirsResponseDirectories) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.ID)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8223,7 +8622,10 @@ func (m *AssignReplicasToDirsResponseTopics) decode(r *Reader, version int16) {
 
 func (m *AssignReplicasToDirsResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8277,7 +8679,10 @@ func (m *ListConfigResourcesResponse) Decode(r *Reader, version int16) {
 func (m *ListConfigResourcesResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendArray(dst, m.ConfigResources, version, true, false)
+	dst = appendArrayLen(dst, len(m.ConfigResources), true, false)
+	for i := range m.ConfigResources {
+		dst = m.ConfigResources[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8339,7 +8744,10 @@ func (m *DescribeTopicPartitionsResponse) Decode(r *Reader, version int16) {
 
 func (m *DescribeTopicPartitionsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendPtr(dst, m.NextCursor, version, false)
 	dst = append(dst, 0)
 	return dst
@@ -8375,7 +8783,10 @@ func (m *DescribeTopicPartitionsResponseTopics) appendTo(dst []byte, version int
 	dst = appendStringPtr(dst, m.Name, true, true)
 	dst = appendUUID(dst, m.TopicID)
 	dst = appendBool(dst, m.IsInternal)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.TopicAuthorizedOperations)
 	dst = append(dst, 0)
 	return dst
@@ -8503,7 +8914,10 @@ func (m *ShareGroupHeartbeatResponseAssignment) decode(r *Reader, version int16)
 }
 
 func (m *ShareGroupHeartbeatResponseAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8554,7 +8968,10 @@ func (m *ShareGroupDescribeResponse) Decode(r *Reader, version int16) {
 
 func (m *ShareGroupDescribeResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Groups, version, true, false)
+	dst = appendArrayLen(dst, len(m.Groups), true, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8598,7 +9015,10 @@ func (m *ShareGroupDescribeResponseGroups) appendTo(dst []byte, version int16) [
 	dst = appendInt32(dst, m.GroupEpoch)
 	dst = appendInt32(dst, m.AssignmentEpoch)
 	dst = appendString(dst, m.AssignorName, true)
-	dst = appendArray(dst, m.Members, version, true, false)
+	dst = appendArrayLen(dst, len(m.Members), true, false)
+	for i := range m.Members {
+		dst = m.Members[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.AuthorizedOperations)
 	dst = append(dst, 0)
 	return dst
@@ -8649,7 +9069,10 @@ func (m *ShareGroupDescribeResponseAssignment) decode(r *Reader, version int16) 
 }
 
 func (m *ShareGroupDescribeResponseAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.TopicPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicPartitions), true, false)
+	for i := range m.TopicPartitions {
+		dst = m.TopicPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8714,8 +9137,14 @@ func (m *ShareFetchResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
 	dst = appendInt32(dst, m.AcquisitionLockTimeoutMs)
-	dst = appendArray(dst, m.Responses, version, true, false)
-	dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+	dst = appendArrayLen(dst, len(m.Responses), true, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+	for i := range m.NodeEndpoints {
+		dst = m.NodeEndpoints[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8734,7 +9163,10 @@ func (m *ShareFetchResponseResponses) decode(r *Reader, version int16) {
 
 func (m *ShareFetchResponseResponses) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8771,7 +9203,10 @@ func (m *ShareFetchResponsePartitions) appendTo(dst []byte, version int16) []byt
 	dst = appendStringPtr(dst, m.AcknowledgeErrorMessage, true, true)
 	dst = m.CurrentLeader.appendTo(dst, version)
 	dst = appendBytes(dst, m.Records, true, false)
-	dst = appendArray(dst, m.AcquiredRecords, version, true, false)
+	dst = appendArrayLen(dst, len(m.AcquiredRecords), true, false)
+	for i := range m.AcquiredRecords {
+		dst = m.AcquiredRecords[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8884,8 +9319,14 @@ func (m *ShareAcknowledgeResponse) AppendTo(dst []byte, version int16) []byte {
 	if version == 2 {
 		dst = appendInt32(dst, m.AcquisitionLockTimeoutMs)
 	}
-	dst = appendArray(dst, m.Responses, version, true, false)
-	dst = appendArray(dst, m.NodeEndpoints, version, true, false)
+	dst = appendArrayLen(dst, len(m.Responses), true, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.NodeEndpoints), true, false)
+	for i := range m.NodeEndpoints {
+		dst = m.NodeEndpoints[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -8904,7 +9345,10 @@ func (m *ShareAcknowledgeResponseResponses) decode(r *Reader, version int16) {
 
 func (m *ShareAcknowledgeResponseResponses) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9157,7 +9601,10 @@ func (m *InitializeShareGroupStateResponse) Decode(r *Reader, version int16) {
 }
 
 func (m *InitializeShareGroupStateResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9176,7 +9623,10 @@ func (m *InitializeShareGroupStateResponseResults) decode(r *Reader, version int
 
 func (m *InitializeShareGroupStateResponseResults) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9227,7 +9677,10 @@ func (m *ReadShareGroupStateResponse) Decode(r *Reader, version int16) {
 }
 
 func (m *ReadShareGroupStateResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9246,7 +9699,10 @@ func (m *ReadShareGroupStateResponseResults) decode(r *Reader, version int16) {
 
 func (m *ReadShareGroupStateResponseResults) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9277,7 +9733,10 @@ func (m *ReadShareGroupStateResponsePartitions) appendTo(dst []byte, version int
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
 	dst = appendInt32(dst, m.StateEpoch)
 	dst = appendInt64(dst, m.StartOffset)
-	dst = appendArray(dst, m.StateBatches, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateBatches), true, false)
+	for i := range m.StateBatches {
+		dst = m.StateBatches[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9331,7 +9790,10 @@ func (m *WriteShareGroupStateResponse) Decode(r *Reader, version int16) {
 }
 
 func (m *WriteShareGroupStateResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9350,7 +9812,10 @@ func (m *WriteShareGroupStateResponseResults) decode(r *Reader, version int16) {
 
 func (m *WriteShareGroupStateResponseResults) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9401,7 +9866,10 @@ func (m *DeleteShareGroupStateResponse) Decode(r *Reader, version int16) {
 }
 
 func (m *DeleteShareGroupStateResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9420,7 +9888,10 @@ func (m *DeleteShareGroupStateResponseResults) decode(r *Reader, version int16) 
 
 func (m *DeleteShareGroupStateResponseResults) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9471,7 +9942,10 @@ func (m *ReadShareGroupStateSummaryResponse) Decode(r *Reader, version int16) {
 }
 
 func (m *ReadShareGroupStateSummaryResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Results, version, true, false)
+	dst = appendArrayLen(dst, len(m.Results), true, false)
+	for i := range m.Results {
+		dst = m.Results[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9490,7 +9964,10 @@ func (m *ReadShareGroupStateSummaryResponseResults) decode(r *Reader, version in
 
 func (m *ReadShareGroupStateSummaryResponseResults) appendTo(dst []byte, version int16) []byte {
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9634,15 +10111,30 @@ func (m *StreamsGroupHeartbeatResponse) AppendTo(dst []byte, version int16) []by
 	if version == 1 {
 		dst = appendInt64(dst, m.AcceptableRecoveryLag)
 	}
-	dst = appendArray(dst, m.Status, version, true, true)
-	dst = appendArray(dst, m.ActiveTasks, version, true, true)
-	dst = appendArray(dst, m.StandbyTasks, version, true, true)
-	dst = appendArray(dst, m.WarmupTasks, version, true, true)
+	dst = appendArrayLen(dst, len(m.Status), true, m.Status == nil)
+	for i := range m.Status {
+		dst = m.Status[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.ActiveTasks), true, m.ActiveTasks == nil)
+	for i := range m.ActiveTasks {
+		dst = m.ActiveTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasks), true, m.StandbyTasks == nil)
+	for i := range m.StandbyTasks {
+		dst = m.StandbyTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasks), true, m.WarmupTasks == nil)
+	for i := range m.WarmupTasks {
+		dst = m.WarmupTasks[i].appendTo(dst, version)
+	}
 	if version == 1 {
 		dst = appendBool(dst, m.TopologyDescriptionRequired)
 	}
 	dst = appendInt32(dst, m.EndpointInformationEpoch)
-	dst = appendArray(dst, m.PartitionsByUserEndpoint, version, true, true)
+	dst = appendArrayLen(dst, len(m.PartitionsByUserEndpoint), true, m.PartitionsByUserEndpoint == nil)
+	for i := range m.PartitionsByUserEndpoint {
+		dst = m.PartitionsByUserEndpoint[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9739,8 +10231,14 @@ func (m *StreamsGroupHeartbeatResponsePartitionsByUserEndpoint) decode(r *Reader
 
 func (m *StreamsGroupHeartbeatResponsePartitionsByUserEndpoint) appendTo(dst []byte, version int16) []byte {
 	dst = m.UserEndpoint.appendTo(dst, version)
-	dst = appendArray(dst, m.ActivePartitions, version, true, false)
-	dst = appendArray(dst, m.StandbyPartitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.ActivePartitions), true, false)
+	for i := range m.ActivePartitions {
+		dst = m.ActivePartitions[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyPartitions), true, false)
+	for i := range m.StandbyPartitions {
+		dst = m.StandbyPartitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9829,7 +10327,10 @@ func (m *StreamsGroupDescribeResponse) Decode(r *Reader, version int16) {
 
 func (m *StreamsGroupDescribeResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Groups, version, true, false)
+	dst = appendArrayLen(dst, len(m.Groups), true, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9885,7 +10386,10 @@ func (m *StreamsGroupDescribeResponseGroups) appendTo(dst []byte, version int16)
 	dst = appendInt32(dst, m.GroupEpoch)
 	dst = appendInt32(dst, m.AssignmentEpoch)
 	dst = appendPtr(dst, m.Topology, version, false)
-	dst = appendArray(dst, m.Members, version, true, false)
+	dst = appendArrayLen(dst, len(m.Members), true, false)
+	for i := range m.Members {
+		dst = m.Members[i].appendTo(dst, version)
+	}
 	dst = appendInt32(dst, m.AuthorizedOperations)
 	if version == 1 {
 		dst = appendPtr(dst, m.TopologyDescription, version, false)
@@ -9914,7 +10418,10 @@ func (m *StreamsGroupDescribeResponseTopology) decode(r *Reader, version int16) 
 
 func (m *StreamsGroupDescribeResponseTopology) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.Epoch)
-	dst = appendArray(dst, m.Subtopologies, version, true, true)
+	dst = appendArrayLen(dst, len(m.Subtopologies), true, m.Subtopologies == nil)
+	for i := range m.Subtopologies {
+		dst = m.Subtopologies[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9941,8 +10448,14 @@ func (m *StreamsGroupDescribeResponseTopologySubtopologies) appendTo(dst []byte,
 	dst = appendString(dst, m.SubtopologyID, true)
 	dst = appendStrings(dst, m.SourceTopics, true, false)
 	dst = appendStrings(dst, m.RepartitionSinkTopics, true, false)
-	dst = appendArray(dst, m.StateChangelogTopics, version, true, false)
-	dst = appendArray(dst, m.RepartitionSourceTopics, version, true, false)
+	dst = appendArrayLen(dst, len(m.StateChangelogTopics), true, false)
+	for i := range m.StateChangelogTopics {
+		dst = m.StateChangelogTopics[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.RepartitionSourceTopics), true, false)
+	for i := range m.RepartitionSourceTopics {
+		dst = m.RepartitionSourceTopics[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -9967,7 +10480,10 @@ func (m *StreamsGroupDescribeResponseStateChangelogTopics) appendTo(dst []byte, 
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt32(dst, m.Partitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.TopicConfigs, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicConfigs), true, false)
+	for i := range m.TopicConfigs {
+		dst = m.TopicConfigs[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10011,7 +10527,10 @@ func (m *StreamsGroupDescribeResponseRepartitionSourceTopics) appendTo(dst []byt
 	dst = appendString(dst, m.Name, true)
 	dst = appendInt32(dst, m.Partitions)
 	dst = appendInt16(dst, m.ReplicationFactor)
-	dst = appendArray(dst, m.TopicConfigs, version, true, false)
+	dst = appendArrayLen(dst, len(m.TopicConfigs), true, false)
+	for i := range m.TopicConfigs {
+		dst = m.TopicConfigs[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10083,9 +10602,18 @@ func (m *StreamsGroupDescribeResponseMembers) appendTo(dst []byte, version int16
 	dst = appendInt32(dst, m.TopologyEpoch)
 	dst = appendString(dst, m.ProcessID, true)
 	dst = appendPtr(dst, m.UserEndpoint, version, false)
-	dst = appendArray(dst, m.ClientTags, version, true, false)
-	dst = appendArray(dst, m.TaskOffsets, version, true, false)
-	dst = appendArray(dst, m.TaskEndOffsets, version, true, false)
+	dst = appendArrayLen(dst, len(m.ClientTags), true, false)
+	for i := range m.ClientTags {
+		dst = m.ClientTags[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.TaskOffsets), true, false)
+	for i := range m.TaskOffsets {
+		dst = m.TaskOffsets[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.TaskEndOffsets), true, false)
+	for i := range m.TaskEndOffsets {
+		dst = m.TaskEndOffsets[i].appendTo(dst, version)
+	}
 	dst = m.Assignment.appendTo(dst, version)
 	dst = m.TargetAssignment.appendTo(dst, version)
 	dst = appendBool(dst, m.IsClassic)
@@ -10190,9 +10718,18 @@ func (m *StreamsGroupDescribeResponseAssignment) decode(r *Reader, version int16
 }
 
 func (m *StreamsGroupDescribeResponseAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.ActiveTasks, version, true, false)
-	dst = appendArray(dst, m.StandbyTasks, version, true, false)
-	dst = appendArray(dst, m.WarmupTasks, version, true, false)
+	dst = appendArrayLen(dst, len(m.ActiveTasks), true, false)
+	for i := range m.ActiveTasks {
+		dst = m.ActiveTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasks), true, false)
+	for i := range m.StandbyTasks {
+		dst = m.StandbyTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasks), true, false)
+	for i := range m.WarmupTasks {
+		dst = m.WarmupTasks[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10269,9 +10806,18 @@ func (m *StreamsGroupDescribeResponseTargetAssignment) decode(r *Reader, version
 }
 
 func (m *StreamsGroupDescribeResponseTargetAssignment) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.ActiveTasks, version, true, false)
-	dst = appendArray(dst, m.StandbyTasks, version, true, false)
-	dst = appendArray(dst, m.WarmupTasks, version, true, false)
+	dst = appendArrayLen(dst, len(m.ActiveTasks), true, false)
+	for i := range m.ActiveTasks {
+		dst = m.ActiveTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.StandbyTasks), true, false)
+	for i := range m.StandbyTasks {
+		dst = m.StandbyTasks[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.WarmupTasks), true, false)
+	for i := range m.WarmupTasks {
+		dst = m.WarmupTasks[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10346,8 +10892,14 @@ func (m *StreamsGroupDescribeResponseTopologyDescription) decode(r *Reader, vers
 }
 
 func (m *StreamsGroupDescribeResponseTopologyDescription) appendTo(dst []byte, version int16) []byte {
-	dst = appendArray(dst, m.Subtopologies, version, true, false)
-	dst = appendArray(dst, m.GlobalStores, version, true, false)
+	dst = appendArrayLen(dst, len(m.Subtopologies), true, false)
+	for i := range m.Subtopologies {
+		dst = m.Subtopologies[i].appendTo(dst, version)
+	}
+	dst = appendArrayLen(dst, len(m.GlobalStores), true, false)
+	for i := range m.GlobalStores {
+		dst = m.GlobalStores[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10366,7 +10918,10 @@ func (m *StreamsGroupDescribeResponseTopologyDescriptionSubtopologies) decode(r 
 
 func (m *StreamsGroupDescribeResponseTopologyDescriptionSubtopologies) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.SubtopologyID, true)
-	dst = appendArray(dst, m.Nodes, version, true, false)
+	dst = appendArrayLen(dst, len(m.Nodes), true, false)
+	for i := range m.Nodes {
+		dst = m.Nodes[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10510,7 +11065,10 @@ func (m *DescribeShareGroupOffsetsResponse) Decode(r *Reader, version int16) {
 
 func (m *DescribeShareGroupOffsetsResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.ThrottleTimeMs)
-	dst = appendArray(dst, m.Groups, version, true, false)
+	dst = appendArrayLen(dst, len(m.Groups), true, false)
+	for i := range m.Groups {
+		dst = m.Groups[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10533,7 +11091,10 @@ func (m *DescribeShareGroupOffsetsResponseGroups) decode(r *Reader, version int1
 
 func (m *DescribeShareGroupOffsetsResponseGroups) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.GroupID, true)
-	dst = appendArray(dst, m.Topics, version, true, false)
+	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	for i := range m.Topics {
+		dst = m.Topics[i].appendTo(dst, version)
+	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
 	dst = append(dst, 0)
@@ -10557,7 +11118,10 @@ func (m *DescribeShareGroupOffsetsResponseTopics) decode(r *Reader, version int1
 func (m *DescribeShareGroupOffsetsResponseTopics) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10656,7 +11220,10 @@ func (m *AlterShareGroupOffsetsResponse) AppendTo(dst []byte, version int16) []b
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.Responses, version, true, false)
+	dst = appendArrayLen(dst, len(m.Responses), true, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10678,7 +11245,10 @@ func (m *AlterShareGroupOffsetsResponseResponses) decode(r *Reader, version int1
 func (m *AlterShareGroupOffsetsResponseResponses) appendTo(dst []byte, version int16) []byte {
 	dst = appendString(dst, m.TopicName, true)
 	dst = appendUUID(dst, m.TopicID)
-	dst = appendArray(dst, m.Partitions, version, true, false)
+	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	for i := range m.Partitions {
+		dst = m.Partitions[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10738,7 +11308,10 @@ func (m *DeleteShareGroupOffsetsResponse) AppendTo(dst []byte, version int16) []
 	dst = appendInt32(dst, m.ThrottleTimeMs)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendStringPtr(dst, m.ErrorMessage, true, true)
-	dst = appendArray(dst, m.Responses, version, true, false)
+	dst = appendArrayLen(dst, len(m.Responses), true, false)
+	for i := range m.Responses {
+		dst = m.Responses[i].appendTo(dst, version)
+	}
 	dst = append(dst, 0)
 	return dst
 }
@@ -10909,7 +11482,10 @@ func (m *FoundQuorumResponse) AppendTo(dst []byte, version int16) []byte {
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendInt32(dst, m.NodeID)
 	dst = appendUUID(dst, m.DirectoryID)
-	dst = appendArray(dst, m.Listeners, version, true, false)
+	dst = appendArrayLen(dst, len(m.Listeners), true, false)
+	for i := range m.Listeners {
+		dst = m.Listeners[i].appendTo(dst, version)
+	}
 	dst = appendBool(dst, m.Begun)
 	dst = appendBytes(dst, m.Snapshot, true, false)
 	dst = append(dst, 0)

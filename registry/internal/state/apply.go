@@ -87,7 +87,8 @@ func (m *Machine) Current(r Record) Record {
 			r = ClearSubject(key.Subject)
 		}
 	case "CONTEXT":
-		r = SetContext(key.Context, m.now.contexts.Has(key.Context))
+		_, known := m.now.contexts.Get(key.Context)
+		r = SetContext(key.Context, known)
 	default: // a NOOP keeps the highest ids
 		r = m.now.Noop()
 	}

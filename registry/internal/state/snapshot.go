@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/btree"
-
+	"github.com/millrace-io/millrace/internal/ordered"
 	"github.com/millrace-io/millrace/registry/format"
 )
 
@@ -33,14 +32,14 @@ type Skipped struct {
 
 // Snapshot is what the registry knew at a moment.
 type Snapshot struct {
-	versions   *btree.BTreeG[*Version]  // by subject and version
-	skipped    *btree.BTreeG[*Skipped]  // likewise
-	ids        *btree.BTreeG[use]       // the subjects of an id
-	hashes     *btree.BTreeG[hashed]    // the id of a content
-	references *btree.BTreeG[reference] // which ids refer to a version
-	configs    *btree.BTreeG[entry[*Config]]
-	modes      *btree.BTreeG[entry[string]]
-	contexts   *btree.BTreeG[string]
+	versions   ordered.Tree[*Version]  // by subject and version
+	skipped    ordered.Tree[*Skipped]  // likewise
+	ids        ordered.Tree[use]       // the subjects of an id
+	hashes     ordered.Tree[hashed]    // the id of a content
+	references ordered.Tree[reference] // which ids refer to a version
+	configs    ordered.Tree[entry[*Config]]
+	modes      ordered.Tree[entry[string]]
+	contexts   ordered.Tree[string]
 	maxIDs     map[string]int // the highest id ever given, by context; replaced, not changed
 	reads      *Reads         // of a watched snapshot, nil otherwise
 }
@@ -77,28 +76,26 @@ type ContextID struct {
 	ID      int    `json:"id"`
 }
 
-const degree = 32 // of the trees, so that a write copies a few hundred entries
-
 func newSnapshot() *Snapshot {
 	return &Snapshot{
-		versions: btree.NewG(degree, func(a, b *Version) bool {
+		versions: ordered.New(func(a, b *Version) bool {
 			return cmp.Or(strings.Compare(a.Subject, b.Subject), a.Version-b.Version) < 0
 		}),
-		skipped: btree.NewG(degree, func(a, b *Skipped) bool {
+		skipped: ordered.New(func(a, b *Skipped) bool {
 			return cmp.Or(strings.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version)) < 0
 		}),
-		ids: btree.NewG(degree, func(a, b use) bool {
+		ids: ordered.New(func(a, b use) bool {
 			return cmp.Or(strings.Compare(a.context, b.context), a.id-b.id, strings.Compare(a.subject, b.subject)) < 0
 		}),
-		hashes: btree.NewG(degree, func(a, b hashed) bool {
+		hashes: ordered.New(func(a, b hashed) bool {
 			return cmp.Or(strings.Compare(a.context, b.context), slices.Compare(a.hash[:], b.hash[:])) < 0
 		}),
-		references: btree.NewG(degree, func(a, b reference) bool {
+		references: ordered.New(func(a, b reference) bool {
 			return cmp.Or(strings.Compare(a.subject, b.subject), a.version-b.version, strings.Compare(a.Context, b.Context), a.ID-b.ID) < 0
 		}),
-		configs:  btree.NewG(degree, func(a, b entry[*Config]) bool { return a.key < b.key }),
-		modes:    btree.NewG(degree, func(a, b entry[string]) bool { return a.key < b.key }),
-		contexts: btree.NewG(degree, func(a, b string) bool { return a < b }),
+		configs:  ordered.New(func(a, b entry[*Config]) bool { return a.key < b.key }),
+		modes:    ordered.New(func(a, b entry[string]) bool { return a.key < b.key }),
+		contexts: ordered.New(func(a, b string) bool { return a < b }),
 		maxIDs:   map[string]int{},
 	}
 }

@@ -31,14 +31,14 @@ func ConvertStamps[To, From stampForm](from []From) (to []To) {
 
 func (d *Delta) setBroker(b *Broker) {
 	d.ownBrokers()
-	d.next.brokers.b.ReplaceOrInsert(b)
+	d.next.brokers.ReplaceOrInsert(b)
 	touch(&d.sets.brokers, b.ID)
 }
 
 func (d *Delta) ownBrokers() {
 	if !d.own.brokers {
 		d.own.brokers = true
-		d.next.brokers = d.next.brokers.edit()
+		d.next.brokers = d.next.brokers.Successor()
 	}
 }
 
@@ -103,14 +103,14 @@ func (d *Delta) replayUnregisterBroker(m *wire.UnregisterBrokerRecord) error {
 	if err := d.changeBroker(m, m.BrokerID, m.BrokerEpoch, func(*Broker) {}); err != nil {
 		return err
 	}
-	d.next.brokers.b.Delete(&Broker{ID: m.BrokerID})
+	d.next.brokers.Delete(&Broker{ID: m.BrokerID})
 	return nil
 }
 
 func (d *Delta) ownControllers() {
 	if !d.own.controllers {
 		d.own.controllers = true
-		d.next.controllers = d.next.controllers.edit()
+		d.next.controllers = d.next.controllers.Successor()
 	}
 }
 
@@ -126,7 +126,7 @@ func (d *Delta) replayRegisterController(m *wire.RegisterControllerRecord) error
 		c.Features[f.Name] = FeatureRange{f.MinSupportedVersion, f.MaxSupportedVersion}
 	}
 	d.ownControllers()
-	d.next.controllers.b.ReplaceOrInsert(c)
+	d.next.controllers.ReplaceOrInsert(c)
 	touch(&d.sets.controllers, c.ID)
 	return nil
 }
@@ -136,7 +136,7 @@ func (d *Delta) replayUnregisterController(m *wire.UnregisterControllerRecord) e
 		return refuse(m, "controller %d is not registered", m.ControllerID)
 	}
 	d.ownControllers()
-	d.next.controllers.b.Delete(&Controller{ID: m.ControllerID})
+	d.next.controllers.Delete(&Controller{ID: m.ControllerID})
 	touch(&d.sets.controllers, m.ControllerID)
 	return nil
 }

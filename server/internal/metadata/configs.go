@@ -16,7 +16,7 @@ const (
 func (d *Delta) ownConfigs() {
 	if !d.own.configs {
 		d.own.configs = true
-		d.next.configs = d.next.configs.edit()
+		d.next.configs = d.next.configs.Successor()
 	}
 }
 

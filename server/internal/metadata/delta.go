@@ -243,7 +243,7 @@ func Between(before, after *Image) *Delta {
 		for t := range image.Topics() {
 			mark(&d.topics, t.ID, nil)
 		}
-		for e := range image.configs.all() {
+		for e := range image.configs.Ascend {
 			touch(&s.configs, e.key)
 		}
 		for b := range image.Brokers() {

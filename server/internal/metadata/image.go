@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/millrace-io/millrace/internal/ordered"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -19,18 +20,18 @@ type Image struct {
 	epoch       int32
 	timestampMs int64
 
-	topics     tree[*Topic] // by name
-	topicsByID tree[*Topic] // the same topics, by id
+	topics     ordered.Tree[*Topic] // by name
+	topicsByID ordered.Tree[*Topic] // the same topics, by id
 	partitions int
 
-	brokers     tree[*Broker]
-	controllers tree[*Controller]
-	configs     tree[entry[ConfigResource, map[string]string]] // no empty maps
-	features    map[string]int16                               // no zero levels
-	quotas      tree[*Quota]                                   // no quota without values
-	acls        tree[*ACL]
-	scram       tree[*ScramCredential]
-	tokens      tree[*DelegationToken]
+	brokers     ordered.Tree[*Broker]
+	controllers ordered.Tree[*Controller]
+	configs     ordered.Tree[entry[ConfigResource, map[string]string]] // no empty maps
+	features    map[string]int16                                       // no zero levels
+	quotas      ordered.Tree[*Quota]                                   // no quota without values
+	acls        ordered.Tree[*ACL]
+	scram       ordered.Tree[*ScramCredential]
+	tokens      ordered.Tree[*DelegationToken]
 
 	nextProducerID   int64
 	zkMigrationState int8
@@ -45,16 +46,16 @@ type Image struct {
 func Empty() *Image {
 	return &Image{
 		offset: -1, epoch: -1, timestampMs: -1,
-		topics:      newTree(func(a, b *Topic) bool { return a.Name < b.Name }),
-		topicsByID:  newTree(func(a, b *Topic) bool { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }),
-		brokers:     newTree(func(a, b *Broker) bool { return a.ID < b.ID }),
-		controllers: newTree(func(a, b *Controller) bool { return a.ID < b.ID }),
+		topics:      ordered.New(func(a, b *Topic) bool { return a.Name < b.Name }),
+		topicsByID:  ordered.New(func(a, b *Topic) bool { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }),
+		brokers:     ordered.New(func(a, b *Broker) bool { return a.ID < b.ID }),
+		controllers: ordered.New(func(a, b *Controller) bool { return a.ID < b.ID }),
 		configs:     newIndex[ConfigResource, map[string]string](ConfigResource.compare),
 		features:    map[string]int16{},
-		quotas:      newTree(func(a, b *Quota) bool { return a.key < b.key }),
-		acls:        newTree(func(a, b *ACL) bool { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }),
-		scram:       newTree(func(a, b *ScramCredential) bool { return a.compare(b) < 0 }),
-		tokens:      newTree(func(a, b *DelegationToken) bool { return a.ID < b.ID }),
+		quotas:      ordered.New(func(a, b *Quota) bool { return a.key < b.key }),
+		acls:        ordered.New(func(a, b *ACL) bool { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }),
+		scram:       ordered.New(func(a, b *ScramCredential) bool { return a.compare(b) < 0 }),
+		tokens:      ordered.New(func(a, b *DelegationToken) bool { return a.ID < b.ID }),
 		shared:      newInterner(),
 	}
 }
@@ -72,7 +73,7 @@ func (i *Image) TimestampMs() int64 { return i.timestampMs }
 func (i *Image) Topic(name string) *Topic {
 	key := topicKeys.Get().(*Topic)
 	key.Name = name
-	t, _ := i.topics.get(key)
+	t, _ := i.topics.Get(key)
 	key.Name = ""
 	topicKeys.Put(key)
 	return t
@@ -83,18 +84,18 @@ var topicKeys = sync.Pool{New: func() any { return new(Topic) }}
 
 // TopicByID returns the topic with that id, or nil.
 func (i *Image) TopicByID(id kafka.TopicID) *Topic {
-	t, _ := i.topicsByID.get(&Topic{ID: id})
+	t, _ := i.topicsByID.Get(&Topic{ID: id})
 	return t
 }
 
 // Topics returns all topics, by name.
-func (i *Image) Topics() iter.Seq[*Topic] { return i.topics.all() }
+func (i *Image) Topics() iter.Seq[*Topic] { return i.topics.Ascend }
 
 // TopicsFrom returns the topics whose names are not below name, by name.
-func (i *Image) TopicsFrom(name string) iter.Seq[*Topic] { return i.topics.from(&Topic{Name: name}) }
+func (i *Image) TopicsFrom(name string) iter.Seq[*Topic] { return from(i.topics, &Topic{Name: name}) }
 
 // NumTopics is the number of topics.
-func (i *Image) NumTopics() int { return i.topics.len() }
+func (i *Image) NumTopics() int { return i.topics.Len() }
 
 // NumPartitions is the number of partitions of all topics.
 func (i *Image) NumPartitions() int { return i.partitions }
@@ -106,24 +107,24 @@ func (i *Image) Partition(id kafka.TopicID, partition int32) *Partition {
 
 // Broker returns a registered broker, fenced or not, or nil.
 func (i *Image) Broker(id int32) *Broker {
-	b, _ := i.brokers.get(&Broker{ID: id})
+	b, _ := i.brokers.Get(&Broker{ID: id})
 	return b
 }
 
 // Brokers returns all registered brokers, by id.
-func (i *Image) Brokers() iter.Seq[*Broker] { return i.brokers.all() }
+func (i *Image) Brokers() iter.Seq[*Broker] { return i.brokers.Ascend }
 
 // NumBrokers is the number of registered brokers.
-func (i *Image) NumBrokers() int { return i.brokers.len() }
+func (i *Image) NumBrokers() int { return i.brokers.Len() }
 
 // Controller returns a registered controller, or nil.
 func (i *Image) Controller(id int32) *Controller {
-	c, _ := i.controllers.get(&Controller{ID: id})
+	c, _ := i.controllers.Get(&Controller{ID: id})
 	return c
 }
 
 // Controllers returns all registered controllers, by id.
-func (i *Image) Controllers() iter.Seq[*Controller] { return i.controllers.all() }
+func (i *Image) Controllers() iter.Seq[*Controller] { return i.controllers.Ascend }
 
 // Config returns the configs set on one resource, nil when there are none. The cluster-wide default of brokers is the
 // broker resource with the empty name. The map must not be changed.
@@ -135,7 +136,7 @@ func (i *Image) Config(t kafka.ResourceType, name string) map[string]string {
 // ConfigResources returns the names of the resources of one type that have configs, in order.
 func (i *Image) ConfigResources(t kafka.ResourceType) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for e := range i.configs.from(entry[ConfigResource, map[string]string]{key: ConfigResource{Type: t}}) {
+		for e := range from(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: t}}) {
 			if e.key.Type != t || !yield(e.key.Name) {
 				return
 			}
@@ -156,40 +157,40 @@ func (i *Image) MetadataVersion() int16 { return i.features[MetadataVersionFeatu
 func (i *Image) NextProducerID() int64 { return i.nextProducerID }
 
 // Quotas returns the client quotas (KIP-546), by entity.
-func (i *Image) Quotas() iter.Seq[*Quota] { return i.quotas.all() }
+func (i *Image) Quotas() iter.Seq[*Quota] { return i.quotas.Ascend }
 
 // Quota returns the quotas of exactly this entity, nil when there are none.
 func (i *Image) Quota(entity []QuotaEntity) *Quota {
-	q, _ := i.quotas.get(&Quota{key: QuotaKey(entity)})
+	q, _ := i.quotas.Get(&Quota{key: QuotaKey(entity)})
 	return q
 }
 
 // ACLs returns all access control entries, by id.
-func (i *Image) ACLs() iter.Seq[*ACL] { return i.acls.all() }
+func (i *Image) ACLs() iter.Seq[*ACL] { return i.acls.Ascend }
 
 // ACL returns an access control entry, or nil.
 func (i *Image) ACL(id kafka.UUID) *ACL {
-	a, _ := i.acls.get(&ACL{ID: id})
+	a, _ := i.acls.Get(&ACL{ID: id})
 	return a
 }
 
 // ScramCredential returns the credential of a user for a mechanism, or nil.
 func (i *Image) ScramCredential(user string, mechanism int8) *ScramCredential {
-	c, _ := i.scram.get(&ScramCredential{User: user, Mechanism: mechanism})
+	c, _ := i.scram.Get(&ScramCredential{User: user, Mechanism: mechanism})
 	return c
 }
 
 // ScramCredentials returns all SCRAM credentials, by user and mechanism.
-func (i *Image) ScramCredentials() iter.Seq[*ScramCredential] { return i.scram.all() }
+func (i *Image) ScramCredentials() iter.Seq[*ScramCredential] { return i.scram.Ascend }
 
 // DelegationToken returns a token by its id, or nil.
 func (i *Image) DelegationToken(id string) *DelegationToken {
-	t, _ := i.tokens.get(&DelegationToken{ID: id})
+	t, _ := i.tokens.Get(&DelegationToken{ID: id})
 	return t
 }
 
 // DelegationTokens returns all delegation tokens, by id.
-func (i *Image) DelegationTokens() iter.Seq[*DelegationToken] { return i.tokens.all() }
+func (i *Image) DelegationTokens() iter.Seq[*DelegationToken] { return i.tokens.Ascend }
 
 // Topic is one incarnation of a topic.
 type Topic struct {

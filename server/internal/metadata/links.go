@@ -153,7 +153,7 @@ func (i *Image) LinkOf(topic string) string {
 // LinkedTopics returns the topics that a link copies, by name. It looks at all topics that have settings.
 func (i *Image) LinkedTopics(link string) iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		for e := range i.configs.from(entry[ConfigResource, map[string]string]{key: ConfigResource{Type: kafka.ResourceTopic}}) {
+		for e := range from(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: kafka.ResourceTopic}}) {
 			if e.key.Type != kafka.ResourceTopic {
 				return
 			}

@@ -53,12 +53,12 @@ func (d *Delta) replayQuota(m *wire.ClientQuotaRecord) error {
 	}
 	if !d.own.quotas {
 		d.own.quotas = true
-		d.next.quotas = d.next.quotas.edit()
+		d.next.quotas = d.next.quotas.Successor()
 	}
 	if len(q.Values) == 0 {
-		d.next.quotas.b.Delete(q)
+		d.next.quotas.Delete(q)
 	} else {
-		d.next.quotas.b.ReplaceOrInsert(q)
+		d.next.quotas.ReplaceOrInsert(q)
 	}
 	touch(&d.sets.quotas, q.key)
 	return nil

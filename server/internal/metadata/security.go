@@ -9,13 +9,13 @@ import (
 func (d *Delta) ownACLs() {
 	if !d.own.acls {
 		d.own.acls = true
-		d.next.acls = d.next.acls.edit()
+		d.next.acls = d.next.acls.Successor()
 	}
 }
 
 func (d *Delta) replayACL(m *wire.AccessControlEntryRecord) error {
 	d.ownACLs()
-	d.next.acls.b.ReplaceOrInsert(&ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType})
+	d.next.acls.ReplaceOrInsert(&ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType})
 	touch(&d.sets.acls, m.ID)
 	return nil
 }
@@ -25,7 +25,7 @@ func (d *Delta) replayRemoveACL(m *wire.RemoveAccessControlEntryRecord) error {
 		return refuse(m, "there is no access control entry with the id %s", m.ID)
 	}
 	d.ownACLs()
-	d.next.acls.b.Delete(&ACL{ID: m.ID})
+	d.next.acls.Delete(&ACL{ID: m.ID})
 	touch(&d.sets.acls, m.ID)
 	return nil
 }
@@ -33,13 +33,13 @@ func (d *Delta) replayRemoveACL(m *wire.RemoveAccessControlEntryRecord) error {
 func (d *Delta) ownScram() {
 	if !d.own.scram {
 		d.own.scram = true
-		d.next.scram = d.next.scram.edit()
+		d.next.scram = d.next.scram.Successor()
 	}
 }
 
 func (d *Delta) replayScram(m *wire.UserScramCredentialRecord) error {
 	d.ownScram()
-	d.next.scram.b.ReplaceOrInsert(&ScramCredential{m.Name, m.Mechanism, m.Salt, m.StoredKey, m.ServerKey, m.Iterations})
+	d.next.scram.ReplaceOrInsert(&ScramCredential{m.Name, m.Mechanism, m.Salt, m.StoredKey, m.ServerKey, m.Iterations})
 	touch(&d.sets.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }
@@ -49,7 +49,7 @@ func (d *Delta) replayRemoveScram(m *wire.RemoveUserScramCredentialRecord) error
 		return refuse(m, "user %s has no credential for the mechanism %d", m.Name, m.Mechanism)
 	}
 	d.ownScram()
-	d.next.scram.b.Delete(&ScramCredential{User: m.Name, Mechanism: m.Mechanism})
+	d.next.scram.Delete(&ScramCredential{User: m.Name, Mechanism: m.Mechanism})
 	touch(&d.sets.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }
@@ -57,13 +57,13 @@ func (d *Delta) replayRemoveScram(m *wire.RemoveUserScramCredentialRecord) error
 func (d *Delta) ownTokens() {
 	if !d.own.tokens {
 		d.own.tokens = true
-		d.next.tokens = d.next.tokens.edit()
+		d.next.tokens = d.next.tokens.Successor()
 	}
 }
 
 func (d *Delta) replayToken(m *wire.DelegationTokenRecord) error {
 	d.ownTokens()
-	d.next.tokens.b.ReplaceOrInsert(&DelegationToken{m.TokenID, m.Owner, m.Requester, m.Renewers, m.IssueTimestamp, m.MaxTimestamp, m.ExpirationTimestamp})
+	d.next.tokens.ReplaceOrInsert(&DelegationToken{m.TokenID, m.Owner, m.Requester, m.Renewers, m.IssueTimestamp, m.MaxTimestamp, m.ExpirationTimestamp})
 	touch(&d.sets.tokens, m.TokenID)
 	return nil
 }
@@ -75,7 +75,7 @@ func (d *Delta) replayRemoveToken(m *wire.RemoveDelegationTokenRecord) error {
 		return nil
 	}
 	d.ownTokens()
-	d.next.tokens.b.Delete(&DelegationToken{ID: m.TokenID})
+	d.next.tokens.Delete(&DelegationToken{ID: m.TokenID})
 	touch(&d.sets.tokens, m.TokenID)
 	return nil
 }

@@ -100,7 +100,7 @@ func (i *Image) emitTopics(emit func(wire.Message) bool) bool {
 }
 
 func (i *Image) emitConfigs(emit func(wire.Message) bool) bool {
-	for e := range i.configs.all() {
+	for e := range i.configs.Ascend {
 		for _, name := range slices.Sorted(maps.Keys(e.value)) {
 			value := e.value[name]
 			if !emit(&wire.ConfigRecord{ResourceType: int8(e.key.Type), ResourceName: e.key.Name, Name: name, Value: &value}) {

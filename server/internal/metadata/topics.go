@@ -19,7 +19,7 @@ const (
 func (d *Delta) ownTopics() {
 	if !d.own.topics {
 		d.own.topics = true
-		d.next.topics, d.next.topicsByID = d.next.topics.edit(), d.next.topicsByID.edit()
+		d.next.topics, d.next.topicsByID = d.next.topics.Successor(), d.next.topicsByID.Successor()
 	}
 }
 
@@ -39,8 +39,8 @@ func (d *Delta) editTopic(id kafka.TopicID) *Topic {
 
 func (d *Delta) setTopic(t *Topic) {
 	d.ownTopics()
-	d.next.topics.b.ReplaceOrInsert(t)
-	d.next.topicsByID.b.ReplaceOrInsert(t)
+	d.next.topics.ReplaceOrInsert(t)
+	d.next.topicsByID.ReplaceOrInsert(t)
 	mark(&d.topics, t.ID, t)
 }
 
@@ -61,8 +61,8 @@ func (d *Delta) replayRemoveTopic(m *wire.RemoveTopicRecord) error {
 		return refuse(m, "there is no topic with the id %s", m.TopicID)
 	}
 	d.ownTopics()
-	d.next.topics.b.Delete(t)
-	d.next.topicsByID.b.Delete(t)
+	d.next.topics.Delete(t)
+	d.next.topicsByID.Delete(t)
 	d.next.partitions -= len(t.Partitions)
 	mark(&d.topics, t.ID, nil)
 	touch(&d.sets.removed, t.ID)

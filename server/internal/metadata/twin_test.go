@@ -611,7 +611,7 @@ func (f *follower) publish(image *Image, d *Delta) {
 	}
 	configs := slices.Collect(d.ChangedConfigs())
 	for _, i := range []*Image{f.image, image} {
-		for e := range i.configs.all() {
+		for e := range i.configs.Ascend {
 			if text(f.image.Config(e.key.Type, e.key.Name)) != text(image.Config(e.key.Type, e.key.Name)) && !slices.Contains(configs, e.key) {
 				f.t.Errorf("nobody tells that the configs of %v changed", e.key)
 			}
@@ -665,7 +665,7 @@ func checkLookups(t *testing.T, i *Image) {
 	if i.NumBrokers() != brokers {
 		t.Errorf("%d brokers are counted as %d", brokers, i.NumBrokers())
 	}
-	for e := range i.configs.all() {
+	for e := range i.configs.Ascend {
 		if !slices.Contains(slices.Collect(i.ConfigResources(e.key.Type)), e.key.Name) || len(i.Config(e.key.Type, e.key.Name)) == 0 {
 			t.Errorf("the configs of %v are not found", e.key)
 		}

@@ -56,7 +56,7 @@ With -daemon the node runs in the background, and logs to kafkaServer.out in $LO
 			if background {
 				return startInBackground(cmd, args)
 			}
-			return node.ServeFile(cmd, args[0], overrides, "info", "text")
+			return node.ServeFile(cmd, args[0], overrides)
 		},
 	}
 }

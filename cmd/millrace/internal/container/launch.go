@@ -97,14 +97,10 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 			return err
 		}
 	}
-	options := []server.Option{server.Managed()}
-	if !strings.HasSuffix(stored, "=") { // OfCluster refuses the padding, which kafka-storage may have stored
-		options = append(options, server.OfCluster(cluster))
+	if strings.HasSuffix(stored, "=") { // the node refuses an id with the padding, which kafka-storage may have stored
+		cluster = ""
 	}
-	return node.Run(cmd, cfg, log, options, func(*server.Server) (leave func()) {
-		fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID)
-		return func() {}
-	})
+	return node.RunManaged(cmd, cfg, log, cluster, func() { fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID) })
 }
 
 // storedCluster returns the id in the first formatted directory, or "". The node reports directories that are damaged or differ.

@@ -52,7 +52,7 @@ pod, the node serves until its replicas have moved to other brokers, and then le
 			if cmd.Flags().Changed("cluster-id") {
 				options = append(options, server.OfCluster(cluster))
 			}
-			return ServeFile(cmd, args[0], overrides, logLevel, logFormat, options...)
+			return serveFile(cmd, args[0], overrides, logLevel, logFormat, options...)
 		},
 	}
 	cmd.Flags().StringArrayVar(&overrides, "override", nil, "a property that replaces the file's, as key=value; may be repeated")
@@ -64,8 +64,15 @@ pod, the node serves until its replicas have moved to other brokers, and then le
 	return cmd
 }
 
-// ServeFile runs a node from a properties file.
-func ServeFile(cmd *cobra.Command, file string, overrides []string, logLevel, logFormat string, options ...server.Option) error {
+// ServeFile runs a node from a properties file, and logs as text from the level info on. Like RunManaged, it hides the node's types from
+// its caller, which inlining would undo.
+//
+//go:noinline
+func ServeFile(cmd *cobra.Command, file string, overrides []string) error {
+	return serveFile(cmd, file, overrides, "info", "text")
+}
+
+func serveFile(cmd *cobra.Command, file string, overrides []string, logLevel, logFormat string, options ...server.Option) error {
 	log, err := command.LoggerOf(cmd.ErrOrStderr(), logLevel, logFormat)
 	if err != nil {
 		return err

@@ -418,7 +418,16 @@ func encode(f *definitions.Field, sc scope) string {
 	}
 	switch {
 	case f.Array && f.Type == definitions.Struct:
-		return fmt.Sprintf("dst = appendArray(dst, %s, version, %s, %s)", from, flex, null)
+		// A call of the generic appendArray would add three functions for each struct to the build.
+		isNull := from + " == nil && " + null
+		switch null {
+		case "false":
+			isNull = "false"
+		case "true":
+			isNull = from + " == nil"
+		}
+		return fmt.Sprintf("dst = appendArrayLen(dst, len(%s), %s, %s)\nfor i := range %[1]s { dst = %[1]s[i].appendTo(dst, version) }",
+			from, flex, isNull)
 	case f.Array:
 		return fmt.Sprintf("dst = append%ss(dst, %s, %s, %s)", name, from, flex, null)
 	case f.Type == definitions.Struct && f.IsNullable():
