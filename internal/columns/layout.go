@@ -13,8 +13,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/parquet-go/parquet-go"
-
 	"github.com/millrace-io/millrace/connect"
 )
 
@@ -35,8 +33,8 @@ const (
 type Layout struct {
 	root   *node
 	leaves []*node
-	schema *parquet.Schema
-	spark  string // see sparkSchema
+	top    []*node // the fields of the file's schema
+	spark  string  // see sparkSchema
 }
 
 // node is a part of the schema.
@@ -58,45 +56,37 @@ func NewLayout(s *connect.Schema, name string) (*Layout, error) {
 	if isRow {
 		l.root.schema = s.Required()
 	}
-	top, err := l.add(l.root)
-	if err != nil {
+	if err := l.add(l.root); err != nil {
 		return nil, err
 	}
+	l.top = l.root.parts
 	if !isRow {
-		top = parquet.Group{name: top}
-	}
-	l.schema = parquet.NewSchema("record", top)
-	if isRow {
-		l.spark = l.sparkSchema(l.root.parts...)
-	} else {
 		l.root.name = name
-		l.spark = l.sparkSchema(l.root)
+		l.top = []*node{l.root}
 	}
+	l.spark = l.sparkSchema(l.top...)
 	return l, nil
 }
 
 // add gives a node its columns. The node comes with the levels of its parent.
-func (l *Layout) add(n *node) (made parquet.Node, err error) {
+func (l *Layout) add(n *node) error {
 	if len(l.leaves) >= columnsMost || n.defined > levelMost {
-		return nil, fmt.Errorf("the schema has more than %d columns, or more than %d levels", columnsMost, levelMost)
+		return fmt.Errorf("the schema has more than %d columns, or more than %d levels", columnsMost, levelMost)
 	}
 	if n.schema.IsOptional() {
 		n.defined++
 	}
 	n.from = len(l.leaves)
 	if leaf, is := scalarOf(n.schema); is {
-		n.scalar, made, l.leaves = leaf, leaf.column, append(l.leaves, n)
-	} else if made, err = l.addParts(n); err != nil {
-		return nil, err
+		n.scalar, l.leaves = leaf, append(l.leaves, n)
+	} else if err := l.addParts(n); err != nil {
+		return err
 	}
 	n.to = len(l.leaves)
-	if n.schema.IsOptional() {
-		made = parquet.Optional(made)
-	}
-	return made, nil
+	return nil
 }
 
-func (l *Layout) addParts(n *node) (parquet.Node, error) {
+func (l *Layout) addParts(n *node) error {
 	s, fields, defined := n.schema, n.schema.Fields(), n.defined
 	switch s.Type() {
 	case connect.TypeMap:
@@ -107,31 +97,15 @@ func (l *Layout) addParts(n *node) (parquet.Node, error) {
 		defined++
 		n.repeated++
 	}
-	g := orderedGroup{Group: parquet.Group{}}
 	for _, f := range fields {
 		part := &node{name: f.Name, schema: f.Schema, defined: defined, repeated: n.repeated}
-		made, err := l.add(part)
-		if err != nil {
-			return nil, err
+		if err := l.add(part); err != nil {
+			return err
 		}
-		n.parts, g.Group[f.Name], g.fields = append(n.parts, part), made, append(g.fields, parquet.Group{f.Name: made}.Fields()...)
+		n.parts = append(n.parts, part)
 	}
-	switch s.Type() {
-	case connect.TypeMap:
-		return parquet.Map(g.Group["key"], g.Group["value"]), nil
-	case connect.TypeArray:
-		return parquet.List(g.Group["value"]), nil
-	}
-	return g, nil
+	return nil
 }
-
-// orderedGroup keeps the order of a struct's fields, which parquet.Group sorts by name.
-type orderedGroup struct {
-	parquet.Group
-	fields []parquet.Field
-}
-
-func (g orderedGroup) Fields() []parquet.Field { return g.fields }
 
 // Append appends the entry of a value. An error names the field that does not fit its column.
 func (l *Layout) Append(dst []byte, v connect.Value) ([]byte, error) {

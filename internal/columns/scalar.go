@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -28,7 +28,7 @@ const (
 
 // scalar is the type of one column.
 type scalar struct {
-	column parquet.Node
+	column columnType
 	append func(dst []byte, v connect.Value) ([]byte, error) // the length and the value of a cell
 	spark  sparkType
 }
@@ -37,29 +37,29 @@ type scalar struct {
 func scalarOf(s *connect.Schema) (scalar, bool) {
 	switch s.Type() {
 	case connect.TypeBoolean:
-		return scalar{parquet.Leaf(parquet.BooleanType), appendBool, "boolean"}, true
+		return scalar{columnType{physical: format.Boolean}, appendBool, "boolean"}, true
 	case connect.TypeInt8:
-		return scalar{parquet.Int(8), appendInt32, "byte"}, true
+		return scalar{integer(8), appendInt32, "byte"}, true
 	case connect.TypeInt16:
-		return scalar{parquet.Int(16), appendInt32, "short"}, true
+		return scalar{integer(16), appendInt32, "short"}, true
 	case connect.TypeInt32:
 		return int32Scalar(s.Name()), true
 	case connect.TypeInt64:
 		return int64Scalar(s.Name()), true
 	case connect.TypeFloat32:
-		return scalar{parquet.Leaf(parquet.FloatType), appendFloat32, "float"}, true
+		return scalar{columnType{physical: format.Float}, appendFloat32, "float"}, true
 	case connect.TypeFloat64:
-		return scalar{parquet.Leaf(parquet.DoubleType), appendFloat64, "double"}, true
+		return scalar{columnType{physical: format.Double}, appendFloat64, "double"}, true
 	case connect.TypeString:
 		if s.Name() == InstantText {
-			return scalar{parquet.Timestamp(parquet.Microsecond), appendInstant, "timestamp"}, true
+			return scalar{instant(inMicros), appendInstant, "timestamp"}, true
 		}
 		return text(connect.Value.Str), true
 	case connect.TypeBytes:
 		if s.IsDecimal() {
 			return decimal(s), true
 		}
-		return scalar{parquet.Encoded(parquet.Leaf(parquet.ByteArrayType), &parquet.Plain), appendBytes, "binary"}, true
+		return scalar{columnType{physical: format.ByteArray}, appendBytes, "binary"}, true
 	case connect.TypeStruct:
 		if s.Name() == "io.debezium.data.VariableScaleDecimal" {
 			return text(variableDecimal), true
@@ -74,29 +74,29 @@ func scalarOf(s *connect.Schema) (scalar, bool) {
 func int32Scalar(name string) scalar {
 	switch name {
 	case connect.DateSchema.Name(), debeziumTime + "Date":
-		return scalar{parquet.Date(), appendInt32, "date"}
+		return scalar{columnType{physical: format.Int32, logical: &format.DateType{}}, appendInt32, "date"}
 	case connect.TimeSchema.Name(), debeziumTime + "Time":
-		return scalar{parquet.TimeAdjusted(parquet.Millisecond, false), appendInt32, asInteger}
+		return scalar{timeOfDay(inMillis), appendInt32, asInteger}
 	}
-	return scalar{parquet.Int(32), appendInt32, "integer"}
+	return scalar{integer(32), appendInt32, "integer"}
 }
 
 func int64Scalar(name string) scalar {
 	switch name {
 	case connect.TimestampSchema.Name():
-		return scalar{parquet.Timestamp(parquet.Millisecond), appendMillis, "timestamp"}
+		return scalar{instant(inMillis), appendMillis, "timestamp"}
 	case debeziumTime + "Timestamp":
-		return scalar{parquet.TimestampAdjusted(parquet.Millisecond, false), appendMillis, "timestamp_ntz"}
+		return scalar{localTimestamp(inMillis), appendMillis, "timestamp_ntz"}
 	case LocalMicros:
-		return scalar{parquet.TimestampAdjusted(parquet.Microsecond, false), appendMicros, "timestamp_ntz"}
+		return scalar{localTimestamp(inMicros), appendMicros, "timestamp_ntz"}
 	case debeziumTime + "NanoTimestamp":
-		return scalar{parquet.TimestampAdjusted(parquet.Nanosecond, false), appendInt64, asLong}
+		return scalar{localTimestamp(inNanos), appendInt64, asLong}
 	case debeziumTime + "MicroTime":
-		return scalar{parquet.TimeAdjusted(parquet.Microsecond, false), appendInt64, asLong}
+		return scalar{timeOfDay(inMicros), appendInt64, asLong}
 	case debeziumTime + "NanoTime":
-		return scalar{parquet.TimeAdjusted(parquet.Nanosecond, false), appendInt64, asLong}
+		return scalar{timeOfDay(inNanos), appendInt64, asLong}
 	}
-	return scalar{parquet.Int(64), appendInt64, "long"}
+	return scalar{integer(64), appendInt64, "long"}
 }
 
 func appendBool(dst []byte, v connect.Value) ([]byte, error) {
@@ -126,10 +126,10 @@ func appendBytes(dst []byte, v connect.Value) ([]byte, error) {
 	return append(binary.AppendUvarint(dst, uint64(len(v.Bytes()))), v.Bytes()...), nil
 }
 
-// text replaces invalid UTF-8, for which readers refuse the whole file. The column has no dictionary, because the library's
-// takes three times the memory of a row group of distinct values.
+// text replaces invalid UTF-8, for which readers refuse the whole file.
 func text(of func(connect.Value) string) scalar {
-	return scalar{parquet.Encoded(parquet.String(), &parquet.Plain), func(dst []byte, v connect.Value) ([]byte, error) {
+	column := columnType{physical: format.ByteArray, logical: &format.StringType{}}
+	return scalar{column, func(dst []byte, v connect.Value) ([]byte, error) {
 		s := of(v)
 		if !utf8.ValidString(s) {
 			s = strings.ToValidUTF8(s, "\uFFFD")
@@ -208,8 +208,8 @@ func decimal(s *connect.Schema) scalar {
 	}
 	limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(precision)), nil)
 	size := limit.BitLen()/8 + 1
-	column := parquet.Decimal(scale, precision, parquet.FixedLenByteArrayType(size))
-	return scalar{parquet.Encoded(column, &parquet.Plain), func(dst []byte, v connect.Value) ([]byte, error) {
+	column := columnType{format.FixedLenByteArray, &format.DecimalType{Scale: int32(scale), Precision: int32(precision)}, size}
+	return scalar{column, func(dst []byte, v connect.Value) ([]byte, error) {
 		digits, sign := v.Bytes(), byte(0)
 		if len(digits) >= size && v.Unscaled().CmpAbs(limit) >= 0 {
 			return dst, fmt.Errorf("the number has more than %d digits", precision)
