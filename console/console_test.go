@@ -20,7 +20,10 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testrun.Overlap()
+	goleak.VerifyTestMain(m)
+}
 
 // site is a console behind a port.
 type site struct {
@@ -419,6 +422,7 @@ func TestTransactions(t *testing.T) {
 }
 
 func TestGuards(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1)
 	ui := fstest.MapFS{"index.html": {Data: []byte("<!doctype html>")}, "app.js": {Data: []byte("let x")}, "notes.txt": {Data: []byte("not served")}}
@@ -537,6 +541,7 @@ func TestAClusterThatIsAway(t *testing.T) {
 
 // A page that follows a topic gets what is written, goes on from where it was, and ends with the console.
 func TestTail(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 2)
 	s := open(t, console.Config{Kafka: c.KafkaOpts()})

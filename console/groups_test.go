@@ -33,6 +33,7 @@ type group struct {
 }
 
 func TestGroups(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 2)
 	c.CreateTopic("other", 1)

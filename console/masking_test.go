@@ -32,6 +32,7 @@ func TestSQLNeedsTheRightToRead(t *testing.T) {
 }
 
 func TestMasksHoldInEveryPath(t *testing.T) {
+	t.Parallel()
 	const card = "4111222233334444"
 	c := kafkatest.Start(t)
 	c.CreateTopic("orders", 1)

@@ -96,6 +96,7 @@ func (s *guardedSite) follow(user, path string) *bufio.Reader {
 }
 
 func TestTwoClustersWithDifferentRights(t *testing.T) {
+	t.Parallel()
 	const rights = "role.dev.users=ada\nrole.dev.clusters=test\nrole.dev.manage=topic:shop-*\n" +
 		"role.look.users=ada, bob\nrole.look.clusters=prod\nrole.look.read=topic:shop-*\n"
 	prod := kafkatest.Start(t)
@@ -194,6 +195,7 @@ func startTwoConnectors(t *testing.T) []console.Service {
 
 // Every name that the user may not see has "bank" in it. The test asks every route that reads, so it covers those that are added.
 func TestNoRouteNamesWhatTheUserMayNotSee(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: startRegistry(t, c)}, Connect: startTwoConnectors(t)},
 		"role.a.users=ada\nrole.a.read=topic:shop-*\nrole.a.view=group:shop-*, subject:shop-*\nrole.a.operate=connector:shop-*\n")
@@ -232,6 +234,7 @@ func TestNoRouteNamesWhatTheUserMayNotSee(t *testing.T) {
 }
 
 func TestAWriterUsesOnlySchemasOfItsOwn(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts(), Registry: &console.Service{URL: startRegistry(t, c)}},
 		"role.a.users=ada\nrole.a.write=topic:shop\nrole.a.view=subject:common\n")

@@ -88,6 +88,7 @@ func (l *logs) fetch(_ context.Context, asks []scan.Ask) ([]scan.Chunk, error) {
 
 // Pages of a search are what a look at every record finds, in the order of time, whatever the brokers send at a time.
 func TestSearchFindsWhatIsThere(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(60) {
 		dice := rand.New(rand.NewPCG(seed, 0))
 		partitions := 1 + dice.IntN(6)

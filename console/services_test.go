@@ -38,6 +38,7 @@ func startRegistry(t *testing.T, c *kafkatest.Cluster) string {
 }
 
 func TestSchemas(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("orders", 1)
 	away := "http://" + testrun.Address(t)
@@ -360,6 +361,7 @@ func TestALoginWithoutPermissions(t *testing.T) {
 
 // Replicas move, and leaders go back to where they belong.
 func TestMoves(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t, kafkatest.Brokers(3))
 	s := open(t, console.Config{Kafka: c.KafkaOpts()})
 	s.do("POST", "/api/topics", `{"name": "t", "partitions": 1, "replicas": 2}`, nil)

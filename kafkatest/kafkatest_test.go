@@ -20,7 +20,10 @@ import (
 )
 
 // Clusters are gone with their tests: what is left when all have run fails the package.
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testrun.Overlap()
+	goleak.VerifyTestMain(m)
+}
 
 // through writes a record and reads it back.
 func through(t *testing.T, client *kgo.Client, topic string) {
@@ -54,6 +57,7 @@ func TestAClusterIsReachedInMemoryAndByItsPort(t *testing.T) {
 }
 
 func TestClustersDoNotMeet(t *testing.T) {
+	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
 	a.CreateTopic("t", 1)
 	if a.Addrs()[0] == b.Addrs()[0] || a.Server().ClusterID() == b.Server().ClusterID() {

@@ -72,6 +72,7 @@ func (c *replicated) readAll() {
 // TestAKilledBrokerLosesNothing: writes with acks=all go on when any one of three nodes is killed, and everything that was
 // acknowledged is there, once and in order, also when the node is back and another one is killed.
 func TestAKilledBrokerLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := startReplicated(t, 6)
 	c.write("three nodes")
 	for id := 1; id <= 3; id++ {
@@ -86,6 +87,7 @@ func TestAKilledBrokerLosesNothing(t *testing.T) {
 // TestAPowerCutOfAllLosesNothing: the power of all nodes fails at once, and what was acknowledged is there when they are back,
 // without an unclean election.
 func TestAPowerCutOfAllLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := startReplicated(t, 6)
 	for seed := range uint64(2) {
 		c.write("before a power cut")
@@ -97,6 +99,7 @@ func TestAPowerCutOfAllLosesNothing(t *testing.T) {
 
 // TestARollingRestart: nodes stop cleanly one after the other, and writes go on.
 func TestARollingRestart(t *testing.T) {
+	t.Parallel()
 	c := startReplicated(t, 6)
 	for id := 1; id <= 3; id++ {
 		c.StopNode(id)
@@ -110,6 +113,7 @@ func TestARollingRestart(t *testing.T) {
 // TestFaults kills, stops and starts nodes, and cuts the power of all, in an order that a seed decides, and writes records in between.
 // FAULT_SEED and FAULT_ROUNDS make other runs of it, and longer ones.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	seed, rounds := uint64(1), 4
 	if text := os.Getenv("FAULT_SEED"); text != "" {
 		fmt.Sscan(text, &seed)

@@ -69,6 +69,7 @@ func TestASmallSchemaThatTakesMuchMemoryIsRefused(t *testing.T) {
 }
 
 func TestAValidationHasALimit(t *testing.T) {
+	t.Parallel()
 	operator := `{"properties":{"op":{"const":"N"},"of":{"$ref":"#"},"like":{"format":"regex"}}}`
 	s, err := jsonschema.Parse(`{"oneOf":[`+numbered(4, operator, ",")+`]}`, nil)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 // While a schema is judged, other changes are written. What they have changed for the schema is judged again.
 func TestWritesDoNotWaitForJudgements(t *testing.T) {
+	t.Parallel()
 	i := start(t, kafkatest.Start(t), nil)
 	i.registered(t, "first", body(0))
 	judgements := 0
@@ -43,6 +44,7 @@ func TestWritesDoNotWaitForJudgements(t *testing.T) {
 
 // A judgement ends with its client, and writes nothing.
 func TestJudgementsEndWithTheClient(t *testing.T) {
+	t.Parallel()
 	i := start(t, kafkatest.Start(t), nil)
 	i.registered(t, "s", body(0))
 	ctx, cancel := context.WithCancel(t.Context())

@@ -20,7 +20,10 @@ import (
 	"github.com/millrace-io/millrace/registry"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testrun.Overlap()
+	goleak.VerifyTestMain(m)
+}
 
 // instance is a registry behind a port.
 type instance struct {
@@ -85,6 +88,7 @@ func (i *instance) do(t testing.TB, method, path, body string) (int, string) {
 // The files in testdata are sessions with a new registry: a request, and below it the answer. UPDATE=1 writes the
 // answers anew, for a person to judge.
 func TestSessions(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
@@ -173,6 +177,7 @@ func TestMediaTypesAndMethods(t *testing.T) {
 
 // What one instance has written another one reads, and goes on with the next id.
 func TestRestart(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	first := start(t, c, nil)
 	for n := range 5 {

@@ -16,6 +16,7 @@ import (
 )
 
 func TestSchemasOutliveTheirTopic(t *testing.T) {
+	t.Parallel()
 	for _, schemas := range []int{0, 20} {
 		t.Run(fmt.Sprint(schemas), func(t *testing.T) {
 			t.Parallel()

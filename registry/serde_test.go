@@ -36,6 +36,7 @@ func of(t *testing.T, r *serde.Registry, s serde.Schema, options ...serde.Option
 }
 
 func TestAvroEvolves(t *testing.T) {
+	t.Parallel()
 	r := openSerde(t)
 	old := of(t, r, serde.Schema{Text: `{"type":"record","name":"n.Order","fields":[{"name":"item","type":"string"},{"name":"gone","type":"int"}]}`})
 	newer := of(t, r, serde.Schema{Text: `{"type":"record","name":"n.Order","fields":[{"name":"item","type":"string"},{"name":"count","type":"long","default":1}]}`})
@@ -96,6 +97,7 @@ func TestJSONIsChecked(t *testing.T) {
 }
 
 func TestProtobuf(t *testing.T) {
+	t.Parallel()
 	r := openSerde(t)
 	source := `syntax = "proto3"; package google.protobuf; message DoubleValue { double value = 1; } message FloatValue { float value = 1; } message Int64Value { int64 value = 1; }`
 	s := of(t, r, serde.Schema{Type: serde.Protobuf, Text: source})

@@ -97,6 +97,7 @@ func TestAccessControl(t *testing.T) {
 
 // Where nothing is allowed yet, a client may do nothing, unless it is a super user; so are the nodes of a cluster to each other.
 func TestNothingIsAllowedAtFirst(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for super, brokers := range map[string]int{"": 1, "User:ANONYMOUS": 3} {

@@ -84,6 +84,7 @@ func times(key string, few int) int {
 
 // TestATopicIsThereAtOnce: the broker that a topic was created through knows it when it answers, whichever node the controller is.
 func TestATopicIsThereAtOnce(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t, kafkatest.Brokers(3))
 	var brokers []*kgo.Client
 	for _, address := range c.Addrs() {

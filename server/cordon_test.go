@@ -16,6 +16,7 @@ import (
 
 // TestCordonedDirectoriesTakeNoReplicas: those of the file, then those that are set while the node runs.
 func TestCordonedDirectoriesTakeNoReplicas(t *testing.T) {
+	t.Parallel()
 	t.Run("broker and controller", func(t *testing.T) { cordoned(t) })
 	t.Run("broker alone", func(t *testing.T) { cordoned(t, kafkatest.Controllers(1)) })
 }

@@ -222,6 +222,7 @@ func TestAFormerDirectoryComesBack(t *testing.T) {
 
 // TestControllersLogInToBeginACluster: the listener of a controller asks for a login before there is metadata, too.
 func TestControllersLogInToBeginACluster(t *testing.T) {
+	t.Parallel()
 	f := newFounders(t, "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "sasl.mechanism.controller.protocol", "PLAIN",
 		"listener.name.controller.sasl.enabled.mechanisms", "PLAIN", "authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users", "User:node;User:ANONYMOUS")

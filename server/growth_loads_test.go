@@ -38,7 +38,11 @@ import (
 // a quadratic loop that does neither. With -v it prints the figures.
 func TestLoadsGrowInProportion(t *testing.T) {
 	testrun.Sequential(t)
+	drawn := testrun.Sample(t, 3)
 	for _, row := range loadRows {
+		if !drawn() {
+			continue
+		}
 		t.Run(row.name, func(t *testing.T) {
 			checkGrowth(t, 1_000, row.measure, func(large, small growthCost) bool {
 				return large.allocatesInProportionTo(small) && large.calls <= 25*small.calls &&

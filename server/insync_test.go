@@ -15,6 +15,7 @@ import (
 
 // TestInSync: a node that serves clients, and lacks what only another one has, says that the other one must not be stopped.
 func TestInSync(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t, kafkatest.Brokers(3), kafkatest.Property("http.listeners", "http://127.0.0.1:0"))
 	client := c.Client()
 	topic := kmsg.NewCreateTopicsRequestTopic()

@@ -174,6 +174,7 @@ func TestADamagedPartitionIsNamed(t *testing.T) {
 }
 
 func TestAFullDiskIsSaidAndPasses(t *testing.T) {
+	t.Parallel()
 	disk := vfs.NewMem()
 	s := started(t, on(t, disk, "log.dirs", "/a"))
 	b := (&bench{node: s, disk: disk, client: clientOf(t, s)}).on(t)

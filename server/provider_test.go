@@ -56,6 +56,7 @@ func identityProvider(t *testing.T) (url string, given *atomic.Int32) {
 
 // TestNodesGetTokensFromAnIdentityProvider: by these they log in to each other, and each checks those of the others.
 func TestNodesGetTokensFromAnIdentityProvider(t *testing.T) {
+	t.Parallel()
 	url, given := identityProvider(t)
 	options, _ := nodesWith(t, "SASL_PLAINTEXT", "sasl.enabled.mechanisms", "OAUTHBEARER,PLAIN", "super.users", "User:node;User:admin",
 		"sasl.mechanism.inter.broker.protocol", "OAUTHBEARER", "sasl.mechanism.controller.protocol", "OAUTHBEARER",

@@ -18,6 +18,7 @@ import (
 )
 
 func TestSchemasAreChecked(t *testing.T) {
+	t.Parallel()
 	var asked atomic.Int32
 	var away atomic.Bool
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

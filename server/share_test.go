@@ -53,6 +53,7 @@ func TestStateOfShareGroupsSurvivesAPowerCut(t *testing.T) {
 
 // A cluster of a release without share groups opens as it is. They begin to work with the upgrade of share.version, as in Kafka.
 func TestShareGroupsWorkAfterTheUpgrade(t *testing.T) {
+	t.Parallel()
 	s := memoryNode(t, formerCluster(t, map[string]int16{"group.version": 1}))
 	admin := clientOf(t, s)
 	if _, err := kadm.NewClient(admin).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {

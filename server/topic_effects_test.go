@@ -84,6 +84,7 @@ func throttledReplicas(key string) func(*testing.T, *bench) {
 }
 
 func TestEveryTopicSettingHasAnEffectOrAnOwner(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, append(tieringOn(t), "log.retention.check.interval.ms", "20", "log.cleaner.backoff.ms", "20")...)
 	table := topicTable()
 	listed := map[string]bool{"durability": true, "compaction.requested.ms": true} // Millrace's own

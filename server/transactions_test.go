@@ -86,6 +86,7 @@ func TestAnOlderProducerIsFenced(t *testing.T) {
 // Records are read, changed and written on in transactions, with the offsets of the group in them, while some transactions are
 // aborted and the power fails again and again: the output has every record once.
 func TestConsumeTransformProduceExactlyOnce(t *testing.T) {
+	t.Parallel()
 	const records, crashes = 400, 3
 	c := kafkatest.Start(t)
 	c.CreateTopic("in", 3)

@@ -72,6 +72,7 @@ func count(r *kgo.Record) int64 { return int64(binary.BigEndian.Uint64(r.Value))
 
 // TestAtLeastOnce counts with two threads and a cache, without transactions: fewer results than words, the last one right.
 func TestAtLeastOnce(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 2)
 	produce(t, c, 500)
 	_, stop := launch(t, c, wordCount, streams.Config{Guarantee: streams.AtLeastOnce, Threads: 2, Cache: 1 << 20})
@@ -88,6 +89,7 @@ func TestAtLeastOnce(t *testing.T) {
 
 // TestRestoring: while a store is read back, the metrics say how far it is.
 func TestRestoring(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 1)
 	produce(t, c, 100)
 	_, stop := launch(t, c, wordCount, streams.Config{})
@@ -124,6 +126,7 @@ func TestRestoring(t *testing.T) {
 
 // TestNothingLeft: the group ends up with no lag, although the repartition topic ends with the mark of a transaction.
 func TestNothingLeft(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 2)
 	produce(t, c, 10)
 	launch(t, c, wordCount, streams.Config{})
@@ -146,6 +149,7 @@ func TestNothingLeft(t *testing.T) {
 
 // TestErrors skips, stops at, or puts aside what can't be read or processed.
 func TestErrors(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 1)
 	define := func(b *streams.Builder) {
 		numbers := streams.StreamFrom[string, int64](b, "lines")
@@ -189,6 +193,7 @@ func TestErrors(t *testing.T) {
 
 // TestStandby has a copy of the stores take over, and asks both instances for a count by HTTP.
 func TestStandby(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 2)
 	produce(t, c, 200)
 	serve := func() (*streams.App, func(), string) {
@@ -241,6 +246,7 @@ func TestStandby(t *testing.T) {
 // TestIdle: a task that reads a stream and a table waits for the table, and so finds a value that was written later but has an
 // earlier time.
 func TestIdle(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	for _, topic := range []string{"orders", "prices", "results"} {
 		c.CreateTopic(topic, 2)
@@ -279,6 +285,7 @@ func TestIdle(t *testing.T) {
 
 // TestEmptyKey: a key of zero bytes reaches the compacted changelog, comes back from it, and a query finds its partition.
 func TestEmptyKey(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 4)
 	define := func(b *streams.Builder) {
 		streams.StreamFrom[string, string](b, "lines").GroupByKey().Count(streams.Store("counts")).ToStream().To("word-counts")
@@ -310,6 +317,7 @@ func TestEmptyKey(t *testing.T) {
 
 // TestWritesOfAnOpeningProcessor: what a processor writes when it opens is part of a transaction, once, and before its later writes.
 func TestWritesOfAnOpeningProcessor(t *testing.T) {
+	t.Parallel()
 	type record = streams.Record[string, string]
 	c := cluster(t, 1)
 	produce(t, c, 1)
@@ -337,6 +345,7 @@ func (tracing) OnProduceRecordBuffered(r *kgo.Record) {
 
 // TestEmptyForeignValue: a join by foreign key finds a right value of zero bytes, also if the producer adds headers.
 func TestEmptyForeignValue(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 1)
 	c.CreateTopic("right", 1)
 	left, right := &kgo.Record{Topic: "lines", Key: []byte("l"), Value: []byte("r")}, &kgo.Record{Topic: "right", Key: []byte("r"), Value: []byte{}}
@@ -357,6 +366,7 @@ func TestEmptyForeignValue(t *testing.T) {
 
 // TestAProcessorOpensOnRestoredStores: one that opened earlier would write its defaults to the store, and to no changelog.
 func TestAProcessorOpensOnRestoredStores(t *testing.T) {
+	t.Parallel()
 	type record = streams.Record[string, string]
 	c := cluster(t, 1)
 	for _, run := range []string{"first", "second"} {

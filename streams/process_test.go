@@ -15,6 +15,7 @@ type line = streams.Record[string, string]
 
 // TestAStoreThatWasNotGiven: such a store has no changelog, so the next start would find it empty.
 func TestAStoreThatWasNotGiven(t *testing.T) {
+	t.Parallel()
 	c := cluster(t, 1)
 	produce(t, c, 1)
 	for _, when := range []string{"opening", "processing"} {
@@ -37,6 +38,7 @@ func TestAStoreThatWasNotGiven(t *testing.T) {
 
 // TestOpeningWritesNeedNoInput: what a processor writes when it opens is committed although no record comes.
 func TestOpeningWritesNeedNoInput(t *testing.T) {
+	t.Parallel()
 	for _, config := range []streams.Config{{Guarantee: streams.AtLeastOnce}, {Cache: 1 << 20}} {
 		c := cluster(t, 1)
 		c.CreateTopic("app-s-changelog", 1)

@@ -75,6 +75,7 @@ func awaitCounts(t *testing.T, client *kgo.Client, seen map[string]int64, want m
 // TestExactlyOnce counts words through a repartition topic while instances stop, fail, lose their disk and come back:
 // each count is written once.
 func TestExactlyOnce(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("lines", 3)
 	c.CreateTopic("word-counts", 3)
@@ -135,6 +136,7 @@ func TestExactlyOnce(t *testing.T) {
 
 // TestBrokerLost cuts the power of the cluster while an instance works: it goes on, and no result is lost or comes twice.
 func TestBrokerLost(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("lines", 2)
 	c.CreateTopic("word-counts", 2)
@@ -153,6 +155,7 @@ func TestBrokerLost(t *testing.T) {
 }
 
 func TestAMissingOutputTopicEndsRun(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("lines", 1)
 	produce(t, c, 1)

@@ -16,6 +16,7 @@ import (
 // TestFormerName: the stores of reduced tables once had "REDUCE" in their names. An application that began then goes on with
 // its topics and its state directory.
 func TestFormerName(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	for _, topic := range []string{"lines", "sums"} {
 		c.CreateTopic(topic, 1)

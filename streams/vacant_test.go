@@ -23,6 +23,7 @@ func emptied(t *testing.T, topic string) *kafkatest.Cluster {
 
 // TestRestoreWithoutLastRecord: a task begins although compaction took the last record of its changelog.
 func TestRestoreWithoutLastRecord(t *testing.T) {
+	t.Parallel()
 	c := emptied(t, "app-counts-changelog")
 	produce(t, c, 1)
 	launch(t, c, wordCount, streams.Config{})
@@ -31,6 +32,7 @@ func TestRestoreWithoutLastRecord(t *testing.T) {
 
 // TestTablesWithoutLastRecord: a join begins although compaction took the last record of the table's topic.
 func TestTablesWithoutLastRecord(t *testing.T) {
+	t.Parallel()
 	for name, join := range map[string]func(*streams.Builder){
 		"table": func(b *streams.Builder) {
 			lines, names := streams.StreamFrom[string, string](b, "lines"), streams.TableFrom[string, string](b, "names")

@@ -36,6 +36,7 @@ func TestASourceThatEndsNoTransactionIsNotLeftToEndThem(t *testing.T) {
 }
 
 func TestTheTimeoutOfTransactionsActs(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	var count counter
 	n, admin := start(t, c, shared("exactly.once.source.support", "enabled", "group.id", "g"), count.class()), kadm.NewClient(c.Client())

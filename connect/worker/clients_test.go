@@ -61,6 +61,7 @@ func (b *buffer) String() string {
 
 // The properties of a sink's consumer are those of any Kafka consumer: they act, are refused by name, or are in the log.
 func TestPropertiesOfASink(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("words", 1)
 	for _, r := range []*kgo.Record{{Value: []byte("old"), Timestamp: time.Now().Add(-48 * time.Hour)}, {Value: []byte("one")}, {Value: []byte("two")}} {

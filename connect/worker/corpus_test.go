@@ -98,6 +98,7 @@ var outcomes = map[string]outcome{
 }
 
 func TestConnectorFiles(t *testing.T) {
+	t.Parallel()
 	files, err := os.ReadDir("testdata/files")
 	if err != nil || len(files) != len(outcomes) {
 		t.Fatalf("%d files for %d outcomes: %v", len(files), len(outcomes), err)

@@ -77,6 +77,7 @@ func TestTheSettingForTooManyReplicasIsNamed(t *testing.T) {
 // What cannot be handled goes to the dead-letter queue as it was read, with the reason in headers; what fails for a while comes again, and a
 // task that fails starts again.
 func TestRecordsThatFail(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("words", 1)
 	client := c.Client(kgo.DefaultProduceTopic("words"), kgo.ConsumeTopics("dead"))
@@ -185,6 +186,7 @@ func TestRecordsThatFail(t *testing.T) {
 }
 
 func TestPauseStopAndOffsets(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -276,6 +278,7 @@ func (f *flaky) Flush(context.Context) error {
 }
 
 func TestABatchThatFailedIsNotCommitted(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("words", 1)
 	var records []*kgo.Record

@@ -19,6 +19,7 @@ type onClient func(*kgo.Client)
 func (f onClient) OnNewClient(client *kgo.Client) { f(client) }
 
 func TestAnExactSourceCreatesATopicOnlyForARecord(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t, kafkatest.Property("auto.create.topics.enable", "true"))
 	check := onClient(func(client *kgo.Client) {
 		if client.OptValue(kgo.AllowAutoTopicCreation).(bool) {

@@ -25,6 +25,7 @@ func (s *onePoll) Poll(context.Context) (records []connect.SourceRecord, err err
 // The first record fits the limit only when it is compressed. Those behind it do not compress, and must still go in small
 // batches.
 func TestTheLimitOfAnExactSourceIsForCompressedBytes(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1, "max.message.bytes", "10000")
 	values := [][]byte{make([]byte, 100_000)}

@@ -36,6 +36,7 @@ func (idle) Poll(context.Context) ([]connect.SourceRecord, error) { return nil, 
 
 // A task gets another configuration while it fences its last owner, and its worker has not read that configuration yet. It must not begin with the old one.
 func TestATaskDoesNotBeginWithAnOldConfiguration(t *testing.T) {
+	t.Parallel()
 	const first, second = 1, 2
 	c := kafkatest.Start(t)
 	var newer []*kgo.Record

@@ -13,6 +13,7 @@ import (
 )
 
 func TestFileConnectorsWorkInTheirDirectories(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1)
 	inside, outside := t.TempDir(), t.TempDir()

@@ -137,6 +137,7 @@ func spread(s status) map[string]int {
 }
 
 func TestWorkersShareTasksAndTakeThemOver(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	var count counter
 	nodes := []*node{start(t, c, shared(), count.class())}
@@ -200,6 +201,7 @@ func TestWorkersShareTasksAndTakeThemOver(t *testing.T) {
 
 // A source with exactly-once writes each number once, while the broker goes away, a worker comes and the tasks are replaced.
 func TestExactlyOnceSource(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	var count counter
 	props := shared("exactly.once.source.support", "enabled")
@@ -239,6 +241,7 @@ func TestExactlyOnceSource(t *testing.T) {
 
 // Configurations that follow each other closely end with the tasks, and the statuses, of the last.
 func TestTasksFollowTheConfiguration(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("words", 1)
 	n := start(t, c, shared())

@@ -30,6 +30,7 @@ func (g *gatherer) Put(_ context.Context, records []connect.SinkRecord) error {
 
 // A sink may gather more records than the memory that it is given: they count no longer when it holds them.
 func TestASinkHoldsMoreThanItsMemory(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("large", 1)
 	client := c.Client(kgo.DefaultProduceTopic("large"))

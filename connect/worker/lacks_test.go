@@ -38,6 +38,7 @@ func (n *node) runsAll(name string) bool {
 }
 
 func TestAConnectorStaysWithTheWorkersThatHaveItsClass(t *testing.T) {
+	t.Parallel()
 	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
 	able := start(t, c, shared(), class)
 	able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1"})
@@ -60,6 +61,7 @@ func TestAConnectorStaysWithTheWorkersThatHaveItsClass(t *testing.T) {
 }
 
 func TestAConnectorStaysWithTheWorkerThatAcceptsItsValues(t *testing.T) {
+	t.Parallel()
 	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
 	able := start(t, c, shared(), class)
 	able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "dialect": "mysql"})
@@ -74,6 +76,7 @@ func TestAConnectorStaysWithTheWorkerThatAcceptsItsValues(t *testing.T) {
 }
 
 func TestAnUpdateMovesAConnectorToTheWorkerThatHasItsTransform(t *testing.T) {
+	t.Parallel()
 	c, class := kafkatest.Start(t), new(counter).class()
 	own := connect.TransformClass{Class: "com.example.Own", New: func(connect.Config) (connect.Transform, error) { return nil, nil }}
 	able := start(t, c, shared(), class, own)
@@ -87,6 +90,7 @@ func TestAnUpdateMovesAConnectorToTheWorkerThatHasItsTransform(t *testing.T) {
 }
 
 func TestASourceStaysWithTheWorkerThatHasItsTopicOfOffsets(t *testing.T) {
+	t.Parallel()
 	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
 	able := start(t, c, shared("offset.storage.topic", "own"), class)
 	able.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "offsets.storage.topic": "own"})
@@ -100,6 +104,7 @@ func TestASourceStaysWithTheWorkerThatHasItsTopicOfOffsets(t *testing.T) {
 }
 
 func TestASlotOfDecoderbufsIsLeftToDebezium(t *testing.T) {
+	t.Parallel()
 	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
 	class.Class = "io.debezium.connector.postgresql.PostgresConnector"
 	n := start(t, c, shared(), class, log.of)
@@ -169,6 +174,7 @@ func TestACheckDoesNotSeeAReference(t *testing.T) {
 }
 
 func TestARefusedSettingWeighsLessThanAMissingClass(t *testing.T) {
+	t.Parallel()
 	c, class := kafkatest.Start(t), new(counter).class()
 	first := start(t, c, shared(), class)
 	first.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", "dialect": "mysql"})
@@ -182,6 +188,7 @@ func TestARefusedSettingWeighsLessThanAMissingClass(t *testing.T) {
 }
 
 func TestExplainNamesAProviderThatTheWorkerLacks(t *testing.T) {
+	t.Parallel()
 	class := new(counter).class()
 	n := start(t, kafkatest.Start(t), shared(), class)
 	n.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1",
@@ -193,6 +200,7 @@ func TestExplainNamesAProviderThatTheWorkerLacks(t *testing.T) {
 }
 
 func TestACheckThatPanicsFailsOnlyItsConnector(t *testing.T) {
+	t.Parallel()
 	for name, option := range map[string]connect.Option{
 		"Check":    connect.Check(func(string) error { panic("broken") }),
 		"RefuseIf": connect.RefuseIf(func(connect.Config) error { panic("broken") }),

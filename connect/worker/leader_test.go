@@ -12,6 +12,7 @@ import (
 
 // Where sources may write exactly once, only one worker writes configurations: the one that has claimed the topic last.
 func TestALeaderThatWasReplacedWritesNoMore(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	n := start(t, c, shared("exactly.once.source.support", "enabled"))
 	dir := t.TempDir()
@@ -39,6 +40,7 @@ func TestALeaderThatWasReplacedWritesNoMore(t *testing.T) {
 
 // Workers with connect.protocol=eager stop all before each round; one with the usual protocol joins them.
 func TestEagerWorkers(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	var count counter
 	nodes := []*node{start(t, c, shared("connect.protocol", "eager"), count.class()), start(t, c, shared("connect.protocol", "eager"), count.class())}
@@ -81,6 +83,7 @@ func TestLevelsOfAllWorkers(t *testing.T) {
 
 // Any worker says what happened to the tasks of a connector, wherever they are.
 func TestWorkersExplainEachOthersTasks(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("words", 1)
 	nodes := []*node{start(t, c, shared()), start(t, c, shared())}

@@ -17,6 +17,7 @@ import (
 
 // The open file has the only copy of its records, so no later owner of the partition can write it.
 func TestTheS3SinkStoresTheOpenFileOfAReplacedTopic(t *testing.T) {
+	t.Parallel()
 	for name, stop := range map[string]bool{"it goes on": false, "it stops before it has noticed": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -30,6 +30,7 @@ func (s *stuck) Close() error {
 
 // A task that hangs when it has to stop keeps all later runs of it waiting, also when one of these was stopped meanwhile.
 func TestATaskNeverRunsTwiceAtOnce(t *testing.T) {
+	t.Parallel()
 	s := &stuck{may: make(chan struct{})}
 	class := connect.Source{Class: "com.example.Stuck", Version: "1", Open: func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) {
 		if s.opened.Add(1); s.open.Add(1) > 1 {

@@ -114,6 +114,7 @@ func TestValuesOfReferencesAreNotShown(t *testing.T) {
 
 // The config providers that a connector names do not act: they would lift the allowed.paths of the worker's.
 func TestAConnectorHasTheWorkersConfigProviders(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	c.CreateTopic("t", 1)
 	props, file := secretFile(t, "out="+filepath.Join(t.TempDir(), "out")+"\n")
@@ -174,6 +175,7 @@ func (e echoing) Put(_ context.Context, records []connect.SinkRecord) error {
 }
 
 func TestNoMessageOfATaskRepeatsItsSecrets(t *testing.T) {
+	t.Parallel()
 	c, log := kafkatest.Start(t), new(logBuffer)
 	c.CreateTopic("t", 1)
 	c.CreateTopic("rejected", 1)

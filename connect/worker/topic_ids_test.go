@@ -35,6 +35,7 @@ func (a *archive) has(name, value string) func() bool {
 }
 
 func TestASinkDoesNotOverwriteWhatItWroteForAnEarlierTopic(t *testing.T) {
+	t.Parallel()
 	c, a := kafkatest.Start(t), &archive{}
 	class := connect.Sink{Class: "test.ArchiveSinkConnector", Version: "1",
 		Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return a, nil }}

@@ -121,6 +121,7 @@ func read(name string) string {
 }
 
 func TestFileToTopicToFile(t *testing.T) {
+	t.Parallel()
 	c := kafkatest.Start(t)
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")

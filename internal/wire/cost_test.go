@@ -26,6 +26,16 @@ func eachCodec(f func(schema *definitions.Message, version int16)) {
 	}
 }
 
+// someCodecs is eachCodec for a costly check: outside CI it draws a sample.
+func someCodecs(t *testing.T, f func(schema *definitions.Message, version int16)) {
+	drawn := testrun.Sample(t, 5)
+	eachCodec(func(schema *definitions.Message, version int16) {
+		if drawn() {
+			f(schema, version)
+		}
+	})
+}
+
 // The constants of the cost bound follow from the schemas: for each array of structs, what one element costs at most
 // over the fewest bytes that it takes.
 func TestCostFollowsFromSchemas(t *testing.T) {
@@ -158,7 +168,7 @@ func TestCostOfHostileBytes(t *testing.T) {
 			bytes.Repeat(binary.BigEndian.AppendUint32(nil, uint32(count)), 200),
 			append(binary.BigEndian.AppendUint32(nil, uint32(count)), make([]byte, 1000)...))
 	}
-	eachCodec(func(schema *definitions.Message, version int16) {
+	someCodecs(t, func(schema *definitions.Message, version int16) {
 		for _, b := range hostile {
 			decodeCost(t, schema, version, b)
 		}
@@ -173,7 +183,7 @@ func TestCostOfHostileBytes(t *testing.T) {
 
 // The worst that is well-formed: each array of structs full of the smallest elements, with pointers to nothing in them.
 func TestCostOfSmallElements(t *testing.T) {
-	eachCodec(func(schema *definitions.Message, version int16) {
+	someCodecs(t, func(schema *definitions.Message, version int16) {
 		if version != schema.Latest && version != schema.Versions.Min {
 			return
 		}

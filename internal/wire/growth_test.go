@@ -26,7 +26,7 @@ var handWritten = map[string]struct {
 // Every outermost array of every message is decoded with 1,000 and with 10,000 elements, each with one element in each array of its
 // own: many topics of one partition. Memory must grow in proportion.
 func TestDecodersGrowInProportion(t *testing.T) {
-	eachCodec(func(schema *definitions.Message, version int16) {
+	someCodecs(t, func(schema *definitions.Message, version int16) {
 		decoders := map[string]func(int16, []byte) error{}
 		if version == schema.Latest {
 			decoders[schema.Name] = func(version int16, b []byte) error { return wire.Decode(wire.NewMessage(schema.Name), version, b) }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/wire/definitions"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -48,7 +49,7 @@ func filled(schema *definitions.Message, version int16, seed uint64) wire.Messag
 	return m
 }
 
-const fillings = 20
+var fillings = testrun.Size(5, 20)
 
 // Our bytes, read and written by kmsg, are the same bytes; read again by us they are the same message. Where both
 // call a field the same, kmsg finds the same value in it.
@@ -79,7 +80,7 @@ func TestAgreesWithKmsg(t *testing.T) {
 			}
 		}
 	}
-	if vectors < 10_000 || named < all*6/10 {
+	if vectors < 500*fillings || named < all*6/10 {
 		t.Errorf("%d messages were compared, and %d of %d fields by name; want more", vectors, named, all)
 	}
 }

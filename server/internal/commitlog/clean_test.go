@@ -289,7 +289,7 @@ func (h *history) check(l *Log, covered, reached int64) {
 // them in small passes, and reopens the log now and then.
 func TestCompactionAgainstAModel(t *testing.T) {
 	testrun.Sequential(t)
-	from, to := seedsOf(t, 12)
+	from, to := seedsOf(t, testrun.Size(4, 12))
 	dropped := int64(0)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -323,7 +323,7 @@ func TestCompactionAgainstAModel(t *testing.T) {
 // pass goes on.
 func TestPowerCutsInCompaction(t *testing.T) {
 	testrun.Sequential(t)
-	from, to := seedsOf(t, 2)
+	from, to := seedsOf(t, testrun.Size(1, 2))
 	cuts := 0
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

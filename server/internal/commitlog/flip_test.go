@@ -80,14 +80,14 @@ func flip(t *testing.T, disk *vfs.Mem, name string, bit int) {
 	}
 }
 
-// eachFlip calls fn with a disk for every bit of every file that has the suffix.
+// eachFlip calls fn with a disk for every bit of every file that has the suffix. Outside CI it draws a sample.
 func eachFlip(t *testing.T, disk *vfs.Mem, suffix string, fn func(t *testing.T, disk *vfs.Mem)) {
 	t.Helper()
 	entries, err := disk.ReadDir(testDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	flips := 0
+	flips, drawn := 0, testrun.Sample(t, 4)
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), suffix) {
 			continue
@@ -97,6 +97,9 @@ func eachFlip(t *testing.T, disk *vfs.Mem, suffix string, fn func(t *testing.T, 
 			t.Fatal(err)
 		}
 		for bit := range int(info.Size()) * 8 {
+			if !drawn() {
+				continue
+			}
 			flips++
 			turned := disk.CrashClone(vfs.CrashOptions{})
 			flip(t, turned, path.Join(testDir, e.Name()), bit)

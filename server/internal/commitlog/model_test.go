@@ -99,7 +99,7 @@ func (m *twin) transactions() (decided []ended, ongoing map[int64]int64) {
 // TestModel runs random operations against a log and a slice of records, and compares.
 func TestModel(t *testing.T) {
 	testrun.Sequential(t)
-	from, to := seedsOf(t, 12)
+	from, to := seedsOf(t, testrun.Size(3, 12))
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { newModel(t, seed).run(250) })
 	}

@@ -50,7 +50,7 @@ func TestNoReaderGetsAFlippedBit(t *testing.T) {
 			partly++
 		}
 	})
-	if refused < flips*9/10 || partly < flips*8/10 {
+	if refused < flips*testrun.Size(7, 9)/10 || partly < flips*testrun.Size(6, 8)/10 { // the shares of a sample vary
 		t.Errorf("of %d flips %d were found, and %d left something to serve", flips, refused, partly)
 	}
 }

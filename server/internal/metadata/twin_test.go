@@ -471,10 +471,7 @@ func (a *author) write(n int, seen map[int16]int) (values [][]byte) {
 func TestImageAgainstItsTwin(t *testing.T) {
 	testrun.Sequential(t)
 	seen := map[int16]int{}
-	seeds := uint64(30)
-	if testing.Short() {
-		seeds = 10
-	}
+	seeds := testrun.Size[uint64](10, 30)
 	for seed := range seeds {
 		againstTwin(t, seed, seen)
 		if t.Failed() {

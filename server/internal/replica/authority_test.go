@@ -56,6 +56,7 @@ func TestALogThatWasMovedWithoutItsJournalIsDamaged(t *testing.T) {
 
 // An operator moves a replica away from a disk that is failing. What was copied may be all that is left of it.
 func TestACopyOutlivesTheDiskOfItsOriginal(t *testing.T) {
+	t.Parallel()
 	broken := func() *vfs.Rule { return &vfs.Rule{Path: "d1/*/*", Err: syscall.EIO} }
 	for name, then := range map[string]func(n *node, disk *vfs.Fail){
 		"during the move": func(n *node, disk *vfs.Fail) {

@@ -316,6 +316,7 @@ func TestFollowersFetch(t *testing.T) {
 // TestAFollowerLeavesAndReturns: one that is cut off leaves the ISR, so that writes go on; one that comes back gets what it lacks
 // and joins again.
 func TestAFollowerLeavesAndReturns(t *testing.T) {
+	t.Parallel()
 	c := cliqueOf(t, 3, nil)
 	defer c.close()
 	c.apply(topicRecords("t", idT, 0, "min.insync.replicas", "2")...)

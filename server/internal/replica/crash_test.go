@@ -342,8 +342,5 @@ func TestScrubber(t *testing.T) {
 
 // crashSeeds returns n, or 1 with the race detector: each seed starts a hundred nodes, whose goroutines are the same for all seeds.
 func crashSeeds(n uint64) uint64 {
-	if testrun.Race && !testrun.Long() {
-		return 1
-	}
-	return n
+	return testrun.Size(1, n)
 }

@@ -9,6 +9,7 @@ import (
 // TestAHungWriteKeepsNoOtherDirectoryFromFollowing: a write of a follower hangs in one directory. What it follows in another one from the
 // same leader stays in sync.
 func TestAHungWriteKeepsNoOtherDirectoryFromFollowing(t *testing.T) {
+	t.Parallel()
 	disks := map[int32]*vfs.Fail{}
 	c := cliqueOf(t, 3, func(o *Options) {
 		disks[o.NodeID] = vfs.NewFail(o.FS)

@@ -106,6 +106,7 @@ func (c *clique) reach(id int32, reached bool) {
 
 // TestADamagedLogGoesOnceItsReplicaIsInSync: until then it stays, whatever stops the node meanwhile.
 func TestADamagedLogGoesOnceItsReplicaIsInSync(t *testing.T) {
+	t.Parallel()
 	for _, stop := range []string{"none", "clean", "killed"} {
 		t.Run(stop, func(t *testing.T) {
 			c, disk := healing(t)

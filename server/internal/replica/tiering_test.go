@@ -398,6 +398,7 @@ func TestATieredTopicWithoutObjectStorage(t *testing.T) {
 
 // TestLeadershipOfATieredPartitionMoves: what a leader copied another one reads, and goes on with.
 func TestLeadershipOfATieredPartitionMoves(t *testing.T) {
+	t.Parallel()
 	store := tier.NewMemory()
 	c := cliqueOf(t, 2, withTier(t, store, nil))
 	defer c.close()

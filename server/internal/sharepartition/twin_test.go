@@ -81,10 +81,7 @@ func (w *twin) advance() {
 // TestTwin fetches, acknowledges, fails and restores at random, and compares a State with its twin.
 func TestTwin(t *testing.T) {
 	testrun.Sequential(t)
-	seeds := uint64(300)
-	if testing.Short() {
-		seeds = 50
-	}
+	seeds := testrun.Size[uint64](50, 300)
 	did := map[string]int{}
 	for seed := range seeds {
 		if err := play(seed, did); err != nil {
@@ -93,7 +90,7 @@ func TestTwin(t *testing.T) {
 	}
 	for _, what := range []string{"fetch", "redelivery", "acknowledgement", "error", "expired", "failed write", "restore", "last delivery",
 		"fetch while records wait", "due", "beyond Kafka's limit", "kept"} {
-		if did[what] < 100 && !testing.Short() {
+		if did[what] < 100 && testrun.Whole() {
 			t.Errorf("%q happened %d times", what, did[what])
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // number reads a number from the environment.
@@ -53,14 +55,14 @@ func TestSeedsOfTransactions(t *testing.T) {
 	runSeeds(t, RunTransactions, func(r Report) bool { return r.Deaths > 0 && r.Committed > 0 && r.Aborted > 0 && r.Compactions > 0 })
 }
 
-// runSeeds runs SIM_SEEDS seeds from SIM_SEED on, and tells SIM_LAST events of one that fails; without them a few
-// hundred, as far as some seconds carry.
+// runSeeds runs SIM_SEEDS seeds from SIM_SEED on, and tells SIM_LAST events of one that fails; without them 20, or in CI
+// a few hundred, as far as some seconds carry.
 func runSeeds(t *testing.T, run func(uint64, Bug) (Report, error), enough func(Report) bool) (sum Report, ran uint64) {
 	first, seeds := number(t, "SIM_SEED", 1), number(t, "SIM_SEEDS", 0)
 	remembered = int(number(t, "SIM_LAST", uint64(remembered)))
 	limit := 24 * time.Hour
 	if seeds == 0 {
-		seeds, limit = 300, 6*time.Second
+		seeds, limit = testrun.Size[uint64](20, 300), 6*time.Second
 	}
 	began := time.Now()
 	var mu sync.Mutex
@@ -123,7 +125,8 @@ func (r *Report) add(o *Report) {
 func TestSameSeedSameRun(t *testing.T) {
 	for name, run := range map[string]func(uint64, Bug) (Report, error){"groups": Run, "share groups": RunShares, "streams groups": RunStreams, "transactions": RunTransactions} {
 		seen := map[uint64]bool{}
-		for seed := uint64(1); seed <= 10; seed++ {
+		seeds := testrun.Size(3, 10)
+		for seed := uint64(1); seed <= uint64(seeds); seed++ {
 			a, errA := run(seed, NoBug)
 			b, errB := run(seed, NoBug)
 			if a != b || fmt.Sprint(errA) != fmt.Sprint(errB) {
@@ -131,8 +134,8 @@ func TestSameSeedSameRun(t *testing.T) {
 			}
 			seen[a.Hash] = true
 		}
-		if len(seen) != 10 {
-			t.Errorf("10 seeds of %s made %d transcripts", name, len(seen))
+		if len(seen) != seeds {
+			t.Errorf("%d seeds of %s made %d transcripts", seeds, name, len(seen))
 		}
 	}
 }

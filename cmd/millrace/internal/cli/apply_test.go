@@ -16,6 +16,7 @@ func topicManifest(spec string) string {
 }
 
 func TestApply(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Brokers(3))
 	first := topicManifest("partitions: 2, replicas: 1, config: {min.insync.replicas: 1}")
 	code, out, _ := s.try(first, "apply", "-f", "-", "--dry-run")

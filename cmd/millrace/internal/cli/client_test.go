@@ -270,6 +270,7 @@ func TestProduceAsItIsTold(t *testing.T) {
 }
 
 func TestProduceLosesNothingInSilence(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("auto.create.topics.enable", "false"))
 	s.run("", "topic", "create", "t", "-c", "max.message.bytes=1000")
 	long := strings.Repeat("x", 2000)
@@ -396,6 +397,7 @@ func (s *shell) following(args ...string) (out *lockedBuffer, stop func() error)
 }
 
 func TestConsumeFollows(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.run("", "topic", "create", "t", "-p", "3")
 	s.run("old\n", "produce", "t")
@@ -444,6 +446,7 @@ func TestProduceSendsLinesAsTheyCome(t *testing.T) {
 }
 
 func TestConfigs(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("log.retention.hours", "5"))
 	s.run("", "topic", "create", "t")
 	s.is(s.run("", "config", "set", "topic", "t", "retention.ms=3600000", "cleanup.policy+=compact"), "Altered topic t: cleanup.policy+=compact, retention.ms=3600000.\n")

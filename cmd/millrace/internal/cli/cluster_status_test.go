@@ -24,6 +24,7 @@ func (s *shell) until(pattern string, args ...string) (code int, stdout string) 
 }
 
 func TestDoctorAndStatusWithNodesDown(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "3"))
 	s.cluster.CreateTopic("t", 3)
 	s.cluster.StopNode(3)

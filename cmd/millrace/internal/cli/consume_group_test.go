@@ -12,6 +12,7 @@ import (
 )
 
 func TestConsumeInAGroup(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 2)
 	s.run("a\nb\n", "produce", "t", "-p", "0")

@@ -207,6 +207,7 @@ func TestALostTailIsFound(t *testing.T) {
 
 // Records that the broker knows to be gone end a reader with a word about it, and all before them is printed.
 func TestConsumeComesUponDamage(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	file := nodeFile(t, dir)
 	if code, _, stderr := command(t, "storage", "format", "-c", file); code != 0 {

@@ -78,6 +78,7 @@ const (
 )
 
 func TestFrontEndsAgree(t *testing.T) {
+	t.Parallel()
 	for _, frontEnd := range []string{"command", "script", "console", "proxy"} {
 		t.Run(frontEnd, func(t *testing.T) {
 			s := newShell(t, kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),

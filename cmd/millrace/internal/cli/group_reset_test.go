@@ -7,6 +7,7 @@ import (
 )
 
 func TestGroupReset(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 2)
 	s.run("1\n2\n3\n", "produce", "t", "-p", "0")

@@ -62,6 +62,7 @@ type describedGroup struct {
 }
 
 func TestGroups(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("http.listeners", "127.0.0.1:0"))
 	if code, out, stderr := s.try("", "group", "list"); code != 0 || out != "" || !strings.Contains(stderr, "a consumer with a group id creates one") {
 		t.Errorf("an empty list: code %d, %q, %q", code, out, stderr)
@@ -215,6 +216,7 @@ func explains(t *testing.T, s *shell) {
 }
 
 func TestGroupsOfTheConsumerProtocol(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("http.listeners", "127.0.0.1:0"))
 	s.cluster.CreateTopic("t", 2)
 	s.run("one\ntwo\n", "produce", "t", "-p", "1")

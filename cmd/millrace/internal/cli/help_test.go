@@ -13,6 +13,7 @@ import (
 )
 
 func TestHelpFitsTheScreen(t *testing.T) {
+	t.Parallel()
 	help := func(root *cobra.Command, path []string) string {
 		var out strings.Builder
 		root.SetOut(&out)
@@ -52,6 +53,7 @@ func TestHelpWithoutArgumentsIsShort(t *testing.T) {
 
 // The code has names for its own parts that mean nothing to a user.
 func TestHelpUsesTheUsualWords(t *testing.T) {
+	t.Parallel()
 	private := regexp.MustCompile(`(?i)\b(guest|room|floor|gate|seat|seam)s?\b`)
 	var check func(*cobra.Command)
 	check = func(c *cobra.Command) {

@@ -20,6 +20,7 @@ func saved(t *testing.T, name, text string) string {
 }
 
 func TestProduceReadsFilesAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	for i, c := range []struct {
 		flags, text string
@@ -57,6 +58,7 @@ func TestProduceReadsFilesAsPeopleSaveThem(t *testing.T) {
 }
 
 func TestSQLReadsFilesAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
 	s.run("a\nb\n", "produce", "t")

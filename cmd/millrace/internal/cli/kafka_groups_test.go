@@ -63,6 +63,7 @@ const (
 
 // The first question about a group makes the topic of the groups, which takes a moment.
 func TestKafkaConsumerGroupsOfANewCluster(t *testing.T) {
+	t.Parallel()
 	for _, args := range []string{
 		"--describe --group g", "--reset-offsets --dry-run --group g --topic t --shift-by 1", "--delete --group g", "--delete-offsets --group g --topic t:0",
 	} {
@@ -76,6 +77,7 @@ func TestKafkaConsumerGroupsOfANewCluster(t *testing.T) {
 }
 
 func TestKafkaConsumerGroups(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 2)
 	s.run("1\n2\n3\n", "produce", "t", "-p", "0")
@@ -130,6 +132,7 @@ func TestKafkaConsumerGroups(t *testing.T) {
 }
 
 func TestKafkaToolsOnGroupsWithMembers(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 2)
 	s.join("old", "t", kgo.InstanceID("static"))

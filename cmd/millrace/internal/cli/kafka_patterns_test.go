@@ -22,6 +22,7 @@ func TestKafkaToolsTakeLookAround(t *testing.T) {
 }
 
 func TestKafkaTopicsDeletesNothingWhenAMatchRunsOutOfTime(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	long := strings.Repeat("a", 60) + "b"
 	s.cluster.CreateTopic("a", 1)

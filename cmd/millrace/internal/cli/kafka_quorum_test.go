@@ -85,6 +85,7 @@ func TestScriptsThatThereAreNot(t *testing.T) {
 }
 
 func TestKafkaPerformance(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("num.partitions", "2"))
 	const (
 		write = "kafka-producer-perf-test --bootstrap-server {b} --topic t --throughput -1 "

@@ -100,6 +100,7 @@ func TestKafkaConfigs(t *testing.T) {
 }
 
 func TestKafkaConsoleTools(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
 	const produce, consume = "kafka-console-producer --bootstrap-server {b} --topic t ", "kafka-console-consumer.sh --bootstrap-server {b} --topic t --partition 0 "

@@ -12,6 +12,7 @@ import (
 )
 
 func TestThrottledReassignmentAwayFromADeadBroker(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Brokers(3))
 	bootstrap := s.cluster.Addrs()[0]
 	tool := func(name string, args ...string) (stdout, stderr string) {

@@ -23,6 +23,7 @@ func manyLines(n int) string {
 
 // A topic may take smaller batches than a producer makes: they are split, and no record is lost or overtaken.
 func TestProducersSplitWhatIsTooLarge(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	lines := manyLines(4000)
 	for i, c := range []string{

@@ -137,6 +137,7 @@ func TestACutOverWithoutWritesIsCalledOff(t *testing.T) {
 }
 
 func TestTheFileForTheWayBackTakesEveryGroup(t *testing.T) {
+	t.Parallel()
 	s, old := linkedShells(t)
 	groups := []string{"billing", "connect-warehouse"}
 	for _, group := range groups {

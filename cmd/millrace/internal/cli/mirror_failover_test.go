@@ -36,6 +36,7 @@ func background(t *testing.T, args ...string) (stop func() (string, error)) {
 }
 
 func TestADrill(t *testing.T) {
+	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
 	a.CreateTopic("t", 1)
 	if err := a.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("1")}).FirstErr(); err != nil {

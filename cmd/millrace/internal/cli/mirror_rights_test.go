@@ -15,6 +15,7 @@ import (
 
 // The source answers, and has a record that the mirror may not read.
 func TestARevokedRightFailsADrill(t *testing.T) {
+	t.Parallel()
 	for _, provenance := range []bool{false, true} {
 		t.Run(fmt.Sprint("provenance ", provenance), func(t *testing.T) {
 			a := kafkatest.Start(t, kafkatest.Property("allow.everyone.if.no.acl.found", "true"),

@@ -36,6 +36,7 @@ func TestMirrorPlanFindsAWayRound(t *testing.T) {
 }
 
 func TestKafkasScriptMirrors(t *testing.T) {
+	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
 	a.CreateTopic("t", 1)
 	if err := a.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("copied")}).FirstErr(); err != nil {

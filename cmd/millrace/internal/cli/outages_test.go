@@ -8,6 +8,7 @@ import (
 )
 
 func TestConsumeWaitsForItsOnlyBroker(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
 	s.run("before\n", "produce", "t")

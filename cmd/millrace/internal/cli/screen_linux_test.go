@@ -45,6 +45,7 @@ func pseudoTerminal(t *testing.T) (terminal *os.File, shown func() string) {
 
 // Records and names reach a terminal without what would steer it, and a pipe as they are.
 func TestRecordsDoNotSteerTheTerminal(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	const text, seen = "\x1b]0;x\x07", `\x1b]0;x\x07`
 	s.run("", "topic", "create", "t")

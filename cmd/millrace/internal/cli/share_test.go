@@ -18,6 +18,7 @@ func lines(text string) string {
 // It releases that record, which then counts as delivered once.
 
 func TestShareGroups(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 2)
 	s.run("a\nb\n", "produce", "t", "-p", "0")
@@ -85,6 +86,7 @@ func TestKafkaShareTools(t *testing.T) {
 }
 
 func TestKafkaShareConsumerPerf(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1)
 	s.run("a\nb\nc\n", "produce", "t")

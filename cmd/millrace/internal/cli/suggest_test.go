@@ -21,6 +21,7 @@ func shellWords(line string) []string {
 
 // Every command that is suggested works as it is printed, for the cluster that was asked.
 func TestSuggestedCommandsWork(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("auto.create.topics.enable", "false"))
 	s.run("", "topic", "create", "small", "-c", "max.message.bytes=300")
 	suggested := regexp.MustCompile("`(millrace [^`]*)`")

@@ -27,6 +27,7 @@ func (s *shell) typing(typed string, args ...string) (code int, shown string) {
 }
 
 func TestRemovalsAskAtATerminal(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	for _, c := range []struct{ add, remove, list, question string }{
 		{"user add ada", "user remove ada", "user list", "Remove the user ada? Clients can no longer log in with it. [y/N] "},

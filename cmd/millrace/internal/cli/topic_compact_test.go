@@ -11,6 +11,7 @@ import (
 // TestTopicCompact: what `topic compact` leaves are the last records of the keys, and what `topic describe` calls uncompacted
 // is gone.
 func TestTopicCompact(t *testing.T) {
+	t.Parallel()
 	s := newShell(t)
 	s.run("", "topic", "create", "customers", "--partitions", "2", "--config", "cleanup.policy=compact")
 	var records strings.Builder

@@ -36,6 +36,7 @@ func (s *shell) hang(topic string, written time.Time) {
 }
 
 func TestTransactionCommands(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, kafkatest.Property("transaction.partition.verification.enable", "false"))
 	s.cluster.CreateTopic("t", 1)
 	ctx := t.Context()

@@ -206,6 +206,7 @@ func moveTo(s *side, name string) string {
 
 func TestMain(m *testing.M) {
 	os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), "millrace-test-has-no-profile"))
+	testrun.Overlap()
 	os.Exit(m.Run())
 }
 

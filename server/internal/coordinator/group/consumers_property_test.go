@@ -65,10 +65,7 @@ const (
 // who do their part all have theirs.
 func TestConsumersAtRandom(t *testing.T) {
 	testrun.Sequential(t)
-	runs := 100
-	if testing.Short() {
-		runs = 20
-	}
+	runs := testrun.Size(20, 100)
 	for seed := range uint64(runs) {
 		c := newCrowd(t, seed)
 		for i := 0; i < 150 && !t.Failed(); i++ {

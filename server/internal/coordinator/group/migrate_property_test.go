@@ -19,10 +19,8 @@ import (
 // their minds, so that it goes up and down all the time. In every second history the classic members are cooperative.
 func TestMixedAtRandom(t *testing.T) {
 	testrun.Sequential(t)
-	runs := 60
-	if testing.Short() {
-		runs = 20
-	} else if testrun.Long() {
+	runs := testrun.Size(20, 60)
+	if testrun.Long() {
 		runs = 2000
 	}
 	kinds := map[string]int{}

@@ -18,7 +18,7 @@ import (
 // TestDrawnSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few. With SIM_MIX it leaves out those that do not draw that word.
 func TestDrawnSeeds(t *testing.T) {
 	const enough = 30
-	first, seeds, begun := number("SIM_SEED", 1), number("SIM_SEEDS", enough), time.Now()
+	first, seeds, begun := number("SIM_SEED", 1), number("SIM_SEEDS", testrun.Size[uint64](8, enough)), time.Now()
 	var sum Report
 	drawn := map[string]int{}
 	for seed := first; seed < first+seeds; seed++ {

@@ -19,12 +19,12 @@ func number(key string, otherwise uint64) uint64 {
 	return otherwise
 }
 
-// TestSeeds runs SIM_SEEDS seeds from SIM_SEED on; without them as many as some seconds carry.
+// TestSeeds runs SIM_SEEDS seeds from SIM_SEED on; without them 20, or in CI as many as some seconds carry.
 func TestSeeds(t *testing.T) {
 	first, seeds := number("SIM_SEED", 1), number("SIM_SEEDS", 0)
 	limit := 24 * time.Hour
 	if seeds == 0 {
-		seeds, limit = 200, 6*time.Second
+		seeds, limit = testrun.Size[uint64](20, 200), 6*time.Second
 	}
 	begun := time.Now()
 	var sum Report
