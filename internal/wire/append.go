@@ -59,7 +59,7 @@ func appendStringPtr(dst []byte, v *string, flex, nullable bool) []byte {
 	return append(dst, 0xff, 0xff)
 }
 
-// appendArrayLen appends the number of elements of an array, or a null.
+// appendArrayLen is appendCount for the generated code, which would instantiate that for each of its structs.
 func appendArrayLen(dst []byte, n int, flex, null bool) []byte {
 	if null {
 		return appendLen(dst, -1, flex)
@@ -69,7 +69,10 @@ func appendArrayLen(dst []byte, n int, flex, null bool) []byte {
 
 // appendCount appends the number of elements of a slice, or of bytes.
 func appendCount[T any](dst []byte, v []T, flex, nullable bool) []byte {
-	return appendArrayLen(dst, len(v), flex, v == nil && nullable)
+	if v == nil && nullable {
+		return appendLen(dst, -1, flex)
+	}
+	return appendLen(dst, len(v), flex)
 }
 
 func appendBytes(dst, v []byte, flex, nullable bool) []byte {
