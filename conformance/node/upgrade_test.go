@@ -14,6 +14,7 @@ import (
 var upgradeSettings = map[string]string{
 	"log.roll.ms": "1000",
 	"metadata.log.max.record.bytes.between.snapshots": "4096",
+	"broker.session.timeout.ms":                       "10000", // a busy machine fences no node
 	"offsets.topic.num.partitions":                    "3",
 	"transaction.state.log.num.partitions":            "3",
 	"authorizer.class.name":                           "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
