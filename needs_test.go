@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ var skippers = []string{"internal/testrun/needs.go", "internal/testrun/testrun.g
 // No test of any module is skipped unseen: it names its need, and .ci/needs says whether CI may lack that.
 func TestEverySkipNamesAListedNeed(t *testing.T) {
 	listed := listedNeeds(t)
+	installer := regexp.MustCompile(`(?s)\nneed_test_programs\(\).*?\n}`).FindString(ciFile(t, "run"))
 	files := token.NewFileSet()
 	for _, path := range goFilesWith(t, "Skip", "Needs", "needs") {
 		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
@@ -41,25 +43,33 @@ func TestEverySkipNamesAListedNeed(t *testing.T) {
 			if !ok {
 				continue
 			}
-			if need, err := strconv.Unquote(argument); err != nil || !listed[need] {
+			need, err := strconv.Unquote(argument)
+			debian, isListed := listed[need]
+			if err != nil || !isListed {
 				t.Errorf("%s: the need %s must be a literal that has a row in .ci/needs", at, argument)
+			}
+			if debian != "" && !strings.HasPrefix(path, "conformance/") && !strings.Contains(installer, " "+debian+"\n") {
+				t.Errorf("%s: need_test_programs of .ci/run must install %s, since the step test runs before conformance", at, debian)
 			}
 		}
 	}
 }
 
-// listedNeeds returns the first column of .ci/needs.
-func listedNeeds(t *testing.T) map[string]bool {
-	table, err := os.ReadFile(".ci/needs")
+func ciFile(t *testing.T, name string) string {
+	text, err := os.ReadFile(filepath.Join(".ci", name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	script, err := os.ReadFile(".ci/run")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listed := map[string]bool{}
-	for line := range strings.Lines(string(table)) {
+	return string(text)
+}
+
+var debianPackage = regexp.MustCompile(`^ *Debian's ([\w.+-]+)`)
+
+// listedNeeds returns the needs of .ci/needs. One that all steps must have comes with its package of Debian, if it has one.
+func listedNeeds(t *testing.T) map[string]string {
+	script := ciFile(t, "run")
+	listed := map[string]string{}
+	for line := range strings.Lines(ciFile(t, "needs")) {
 		if line == "\n" || strings.HasPrefix(line, "#") {
 			continue
 		}
@@ -68,10 +78,13 @@ func listedNeeds(t *testing.T) map[string]bool {
 			t.Fatalf(".ci/needs: %q does not have three columns", line)
 		}
 		need, step := strings.TrimSpace(columns[0]), strings.TrimSpace(columns[1])
-		if step != "all" && step != "none" && !bytes.Contains(script, []byte("\nrun_"+step+"()")) {
+		if step != "all" && step != "none" && !strings.Contains(script, "\nrun_"+step+"()") {
 			t.Errorf(".ci/needs: %s names the step %q, which .ci/run does not have", need, step)
 		}
-		listed[need] = true
+		listed[need] = ""
+		if match := debianPackage.FindStringSubmatch(columns[2]); match != nil && step == "all" {
+			listed[need] = match[1]
+		}
 	}
 	return listed
 }

@@ -23,7 +23,7 @@ mod) [ "$2" != tidy ] || [ "${PWD##*/}" != "$UNTIDY" ] ;;
 test) [ -z "$NEED" ] || "$BINARY" -test.run '^TestThatNeeds$' ;;
 esac`,
 	"apidiff": `if [ "$2" = -w ]; then touch "$3"; else echo "Ignoring internal package a" >&2; printf %s "$INCOMPATIBLE"; fi`,
-	"apt-get": `[ "$1" != install ] || cp "$0" "${0%/*}/gcc"`,
+	"apt-get": `case $* in *build-essential) cp "$0" "${0%/*}/gcc" ;; *prometheus) cp "$0" "${0%/*}/promtool" ;; esac`,
 	"gofmt":   ``,
 	"sudo":    `exec "$@"`,
 }
@@ -131,6 +131,15 @@ func TestOnlyCIInstallsUnasked(t *testing.T) {
 	}
 	_, calls = c.run("CI=true bash .ci/run race", true)
 	wantMatch(t, calls, `apt-get install .* build-essential\n`)
+}
+
+// A step may be the first one on a fresh machine, as in the workflows.
+func TestEachStepInstallsWhatItsTestsNeed(t *testing.T) {
+	c := newCheckout(t)
+	for _, step := range []string{"test", "race", "quick"} {
+		_, calls := c.run("rm -f ../bin/promtool; CI=true bash .ci/run "+step, true)
+		wantMatch(t, calls, `(?s)apt-get install [^\n]* prometheus\n.*go test `)
+	}
 }
 
 func TestQuickChecksWhatDiffersFromMain(t *testing.T) {
