@@ -3,8 +3,10 @@ package columns
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/parquet-go/parquet-go/compress"
@@ -17,6 +19,8 @@ const (
 	// createdBy has the form that parquet-java requires before it trusts the bounds of decimals. It names no release, so that the
 	// bytes of a file stay the same.
 	createdBy = "millrace version 1.0.0"
+	// maxGroups is what the ordinal of a row group can count. Arrow's reader for Rust refuses a file with more.
+	maxGroups = math.MaxInt16
 )
 
 // file writes the parts of a Parquet file:
@@ -37,10 +41,13 @@ type file struct {
 	// indexes and offsets have an element for each chunk of groups, in order. An index without pages is not written.
 	indexes []format.ColumnIndex
 	offsets []format.OffsetIndex
+	// unbounded marks each column that has a chunk without bounds. Its other chunks lose theirs. Without that: 1. one row group has a
+	// NaN, 2. DataFusion takes the bounds of the others for those of the file, 3. a filter skips the file, and max() is wrong.
+	unbounded []bool
 }
 
 func newFile(out io.Writer, layout *Layout, codec compress.Codec) *file {
-	f := &file{out: out, layout: layout, codec: codec}
+	f := &file{out: out, layout: layout, codec: codec, unbounded: make([]bool, len(layout.leaves))}
 	f.write([]byte(magic))
 	return f
 }
@@ -72,6 +79,9 @@ func (f *file) writeGroup(entries []byte) error {
 	if len(entries) == 0 {
 		return f.err
 	}
+	if len(f.groups) == maxGroups {
+		return fmt.Errorf("a Parquet file holds at most %d row groups; write smaller files", maxGroups)
+	}
 	chunks, err := f.spread(entries)
 	if err != nil {
 		return err
@@ -80,6 +90,7 @@ func (f *file) writeGroup(entries []byte) error {
 	group.Columns = make([]format.ColumnChunk, len(chunks))
 	for i := range chunks {
 		m := f.writeChunk(&chunks[i])
+		f.unbounded[i] = f.unbounded[i] || chunks[i].order == nil
 		group.Columns[i].MetaData = m
 		group.TotalByteSize += m.TotalUncompressedSize
 		group.TotalCompressedSize += m.TotalCompressedSize
@@ -142,7 +153,11 @@ func (f *file) close(metadata map[string]string) error {
 	for _, group := range f.groups {
 		footer.NumRows += group.NumRows
 		for i := range group.Columns {
-			group.Columns[i].MetaData.PathInSchema = paths[i]
+			m := &group.Columns[i].MetaData
+			m.PathInSchema = paths[i]
+			if f.unbounded[i] {
+				m.Statistics.MinValue, m.Statistics.MaxValue = nil, nil
+			}
 			chunks = append(chunks, &group.Columns[i])
 		}
 	}

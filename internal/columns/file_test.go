@@ -235,10 +235,42 @@ func TestTheBoundsOfFloats(t *testing.T) {
 	}
 }
 
+func TestANaNTakesTheBoundsOfItsColumnInAllRowGroups(t *testing.T) {
+	s := connect.StructOf("", connect.Field{Name: "a", Schema: connect.Float64Schema}, connect.Field{Name: "b", Schema: connect.Float64Schema})
+	w := writerOf(t, s, new(bytes.Buffer), 1)
+	for _, a := range []float64{1, math.NaN(), 3} {
+		w.add(t, connect.StructValue(s, connect.Float64Value(a), connect.Float64Value(1)))
+	}
+	var got []bool
+	for _, group := range closeAndOpen(t, w).RowGroups() {
+		for _, chunk := range group.ColumnChunks() {
+			_, _, has := chunk.(*parquet.FileColumnChunk).Bounds()
+			got = append(got, has)
+		}
+	}
+	if want := slices.Repeat([]bool{false, true}, 3); !slices.Equal(got, want) {
+		t.Errorf("these chunks have bounds: %v, want %v", got, want)
+	}
+}
+
 func TestAColumnOfNullsHasNoBounds(t *testing.T) {
 	w := writerOf(t, connect.Float64Schema.Optional(), new(bytes.Buffer), 1<<20)
 	w.add(t, connect.Value{})
 	readChunk(t, closeAndOpen(t, w).RowGroups()[0].ColumnChunks()[0].(*parquet.FileColumnChunk), 1)
+}
+
+func TestAFileHasNoMoreRowGroupsThanReadersTake(t *testing.T) {
+	w := writerOf(t, connect.BoolSchema, io.Discard, 1)
+	for range maxGroups {
+		w.add(t, connect.BoolValue(true))
+	}
+	entry, err := w.Layout.Append(nil, connect.BoolValue(true))
+	if err == nil {
+		_, err = w.Write(entry)
+	}
+	if !strings.Contains(fmt.Sprint(err), "at most 32767 row groups") {
+		t.Error(err)
+	}
 }
 
 // failing refuses its nth write, and takes all others.
