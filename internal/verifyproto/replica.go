@@ -5,7 +5,7 @@ type StateAsk struct {
 	// Pause keeps the cleaner from the log for Lease, in the name of that number. Resume ends such a pause.
 	Pause  uint64 `json:"pause,omitempty"`
 	Resume uint64 `json:"resume,omitempty"`
-	// Deep asks for State.Open and State.Expendable.
+	// Deep asks for State.Open, State.Expired and State.Expendable.
 	Deep bool `json:"deep,omitempty"`
 }
 
@@ -35,8 +35,12 @@ type State struct {
 
 	// Open are the transactions that hold readers back, at most OpenMost of them, the oldest first.
 	Open []Transaction `json:"open,omitempty"`
-	// Expendable is the offset below which retention may delete records, on a replica with other segments.
+	// Expired is the offset below which the records are older than retention.ms. Expendable is the one below which retention may delete
+	// records on a replica with other segments, or with another progress of compaction.
+	Expired    int64 `json:"expired,omitempty"`
 	Expendable int64 `json:"expendable,omitempty"`
+	// Filled says that the log has all the bytes that retention by size keeps.
+	Filled bool `json:"filled,omitempty"`
 }
 
 // OpenMost bounds State.Open.

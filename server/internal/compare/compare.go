@@ -121,7 +121,10 @@ func (a *attempt) run(ctx context.Context) error {
 		return errNotDue
 	}
 	a.begun = true
-	for _, step := range []func(context.Context) error{a.compareEnds, a.compareBatches, a.compareOpen, a.compareCompacted, a.compareStarts} {
+	steps := []func(context.Context) error{
+		a.compareEnds, a.compareBatches, a.compareOpen, a.compareCompacted, a.compareStarts, a.compareHeads,
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}

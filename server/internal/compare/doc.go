@@ -7,6 +7,9 @@
 //  2. A replica lacks a record that another one serves only below the offset up to which some replica reports compaction.
 //  3. All replicas give a consumer with read_committed the same table of keys.
 //
+// Below From, the highest start, rule 1 holds for the records that are not deleted, except in a scrubber's comparison without a marked
+// replica. A follower lacks them only if they are expired, superseded or in object storage, or if it has all that retention by size keeps.
+//
 // A gap that breaks only rule 2 in a compacted topic is named as left out: Apache Kafka does not note how far the log was compacted that
 // a replica has copied. TestEqualMeansCompared checks the invariant on random histories.
 //

@@ -99,7 +99,7 @@ type histories struct {
 
 func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
 	h := c.replicas[node]
-	state := verifyproto.State{Start: h.start, End: c.end, High: c.end, Intact: h.intact, Compacted: c.compacted, Expendable: c.end}
+	state := verifyproto.State{Start: h.start, End: c.end, High: c.end, Intact: h.intact, Compacted: c.compacted, Expired: c.end}
 	if ask.Digest == nil {
 		return verifyproto.Answer{State: &state}, nil
 	}
@@ -182,7 +182,7 @@ func (c *histories) brokenRule() (rule int) {
 		for _, b := range c.replicas {
 			for offset, own := range a.log {
 				theirs, has := b.log[offset]
-				if offset >= from && has && theirs != own {
+				if offset >= c.replicas[0].start && has && theirs != own {
 					return 1
 				}
 				if offset >= max(from, intact) && !has && own.role == verifyproto.Served && rule == 0 {
@@ -213,7 +213,8 @@ func TestEqualMeansCompared(t *testing.T) {
 		if healthy.Verdict != verifyproto.Equal {
 			t.Fatalf("seed %d: a false alarm: %+v", seed, healthy)
 		}
-		odd, offset := dice.IntN(len(c.replicas)), healthy.From+dice.Int64N(healthy.To-healthy.From)
+		odd := dice.IntN(len(c.replicas))
+		offset := c.replicas[odd].start + dice.Int64N(healthy.To-c.replicas[odd].start)
 		plant(dice, c.replicas[odd], offset, log[offset])
 		rule, result := c.brokenRule(), compare()
 		rules[rule]++

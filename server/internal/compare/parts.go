@@ -67,16 +67,46 @@ func (a *attempt) compareEnds(ctx context.Context) error {
 
 // compareBatches also scrubs the logs.
 func (a *attempt) compareBatches(ctx context.Context) error {
-	offsets := verifyproto.Range{Low: a.result.From, High: a.result.To}
-	s := &search{attempt: a, kind: verifyproto.OfBatches, offsets: offsets}
-	if err := s.run(ctx); err != nil {
+	s := &search{attempt: a, kind: verifyproto.OfBatches, offsets: verifyproto.Range{Low: a.result.From, High: a.result.To}}
+	return a.searchBatches(ctx, s, a.result.To)
+}
+
+// searchBatches compares the batches below an offset that are not compacted.
+func (a *attempt) searchBatches(ctx context.Context, s *search, high int64) error {
+	if err := s.within(ctx, verifyproto.Range{Low: min(s.floor(), high), High: high}); err != nil {
 		return err
 	}
 	// A pass also rewrites batches behind what it covers, to the end of that segment: they lose aborted records, and gain a horizon.
 	if len(s.found) > 0 && !a.all(func(r *replica) bool { return !r.Compacted && r.Intact == 0 }) {
-		return a.compareRecords(ctx, offsets, verifyproto.Range{Low: s.floor(), High: offsets.High})
+		return a.compareRecords(ctx, s.offsets, verifyproto.Range{Low: s.floor(), High: high})
 	}
 	s.report(ctx)
+	return nil
+}
+
+// compareHeads compares the records below the highest start among the replicas that still have them. That reads them a second time, so
+// a scrubber does it only before it would forget a difference. It comes last, because its ties must not hide a majority.
+func (a *attempt) compareHeads(ctx context.Context) error {
+	if a.ask.Background && a.all(func(r *replica) bool { return !r.Marked }) {
+		return nil
+	}
+	served := a.leastStart()
+	defer func(all []*replica) { a.replicas = all }(a.replicas)
+	for high := a.result.From; high > served && len(a.result.Differences) == 0; {
+		a.replicas = slices.DeleteFunc(slices.Clone(a.replicas), func(r *replica) bool { return r.Start >= high })
+		if len(a.replicas) < 2 {
+			break
+		}
+		committed := verifyproto.Range{Low: max(a.highest(startOf), served), High: a.result.To}
+		s := &search{attempt: a, kind: verifyproto.OfBatches, offsets: committed, rounds: 1} // the scrub is done
+		if err := a.searchBatches(ctx, s, high); err != nil {
+			return err
+		}
+		if err := a.compareRecords(ctx, committed, verifyproto.Range{Low: committed.Low, High: min(a.intact(), high)}); err != nil {
+			return err
+		}
+		high = committed.Low
+	}
 	return nil
 }
 
@@ -106,7 +136,7 @@ func (a *attempt) compareCompacted(ctx context.Context) error {
 		return err
 	}
 	s := &search{attempt: a, kind: verifyproto.OfTable, offsets: verifyproto.Range{Low: min(a.highest(startOf), end), High: end}}
-	if err := s.run(ctx); err != nil {
+	if err := s.within(ctx, verifyproto.Range{High: verifyproto.Keys}); err != nil {
 		return err
 	}
 	s.report(ctx)
@@ -169,17 +199,23 @@ func (a *attempt) compareOpen(ctx context.Context) error {
 	return nil
 }
 
-// compareStarts allows a follower a lower start for Patience, and a higher one as far as retention or object storage explains it. The
-// replicas of a tiered partition keep different parts of it.
-func (a *attempt) compareStarts(ctx context.Context) error {
-	least := a.leader().Start
+// leastStart is the offset below which no replica serves records. Those of a tiered partition keep different parts of it.
+func (a *attempt) leastStart() int64 {
 	if a.Tiered {
-		least = 0
+		return 0
 	}
+	return a.leader().Start
+}
+
+// compareStarts allows a follower a lower start for Patience, and a higher one as far as retention or object storage explains it. One that
+// retention only may explain is left out.
+func (a *attempt) compareStarts(ctx context.Context) error {
+	least := a.leastStart()
 	if err := a.await(ctx, func(r *replica) bool { return r.Start >= least }); err != nil {
 		return err
 	}
-	most := a.leader().Start
+	leaders := a.leader().Start
+	explained, most := leaders, leaders
 	if a.highest(startOf) > most {
 		now, err := a.stateOf(ctx, a.Leader, verifyproto.StateAsk{Deep: true})
 		if err != nil {
@@ -188,13 +224,19 @@ func (a *attempt) compareStarts(ctx context.Context) error {
 		if a.Tiered && now.TierEnd < 0 {
 			return errors.New("the leader does not know yet what object storage has")
 		}
-		most = max(now.Start, now.Expendable, now.TierEnd)
+		explained = max(now.Start, now.Expired, now.TierEnd)
+		most = max(explained, now.Expendable)
 	}
 	starts := make([]int64, len(a.replicas))
 	for i, r := range a.replicas {
-		starts[i] = r.Start
-		if least <= r.Start && r.Start <= most {
-			starts[i] = a.leader().Start
+		if starts[i] = r.Start; r.Start < least || r.Start > most {
+			continue
+		}
+		starts[i] = leaders
+		if r.Start > explained && !r.Filled {
+			if err := a.judgeLack(ctx, r.node, verifyproto.Range{Low: explained, High: r.Start}); err != nil {
+				return err
+			}
 		}
 	}
 	named, tie := outvoted(starts)
@@ -203,5 +245,29 @@ func (a *attempt) compareStarts(ctx context.Context) error {
 		text := fmt.Sprintf("begins at offset %d, and another replica at %d", own, theirs)
 		a.add(verifyproto.Difference{Part: verifyproto.InStart, Node: a.replicas[i].node, Offset: min(own, theirs), Tie: tie, Text: text})
 	}
+	return nil
+}
+
+// judgeLack leaves out a follower that begins behind some young records, unless the leader has the same table of keys without them.
+func (a *attempt) judgeLack(ctx context.Context, node int32, lacks verifyproto.Range) error {
+	if a.leader().Compacted && !a.ask.SkipTable {
+		end := max(a.leader().High, lacks.High)
+		var sums [2][verifyproto.Buckets]uint64
+		for i, from := range []int64{lacks.Low, lacks.High} {
+			d, err := a.digestOf(ctx, a.leader(), &verifyproto.DigestAsk{
+				Kind: verifyproto.OfTable, Offsets: verifyproto.Range{Low: from, High: end},
+				Positions: verifyproto.Range{High: verifyproto.Keys}, Seed: a.seed, Rate: a.ask.Rate, Background: a.ask.Background,
+			})
+			if err != nil {
+				return err
+			}
+			sums[i] = d.Sums
+		}
+		if sums[0] == sums[1] {
+			return nil
+		}
+	}
+	const text = "it lacks the offsets %d to %d, which its leader has and which retention is not known to have deleted"
+	a.leaveOut(node, fmt.Sprintf(text, lacks.Low, lacks.High-1))
 	return nil
 }

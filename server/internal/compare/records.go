@@ -125,7 +125,10 @@ func (a *attempt) nameForRecord(offset int64, nodes []int32, votes []slot) {
 // leaveGapsOut names the gaps that the tables have not shown to be losses.
 func (a *attempt) leaveGapsOut() {
 	for _, node := range slices.Sorted(maps.Keys(a.gaps)) {
-		const text = "it lacks records from offset %d on that no cleaner is known to have removed; the last value of each key is there"
-		a.leaveOut(node, fmt.Sprintf(text, a.gaps[node]))
+		text := fmt.Sprintf("it lacks records from offset %d on that no cleaner is known to have removed", a.gaps[node])
+		if a.gaps[node] >= a.result.From {
+			text += "; the last value of each key is there"
+		}
+		a.leaveOut(node, text)
 	}
 }

@@ -32,14 +32,6 @@ type find struct {
 	holder int32
 }
 
-func (s *search) run(ctx context.Context) error {
-	positions := verifyproto.Range{Low: min(s.floor(), s.offsets.High), High: s.offsets.High}
-	if s.kind == verifyproto.OfTable {
-		positions = verifyproto.Range{High: verifyproto.Keys}
-	}
-	return s.within(ctx, positions)
-}
-
 // floor is the position below which the replicas may differ, because retention or compaction has been there.
 func (s *search) floor() int64 {
 	if s.kind == verifyproto.OfTable {

@@ -71,9 +71,13 @@ func (p *Partition) tellState(ask *verifyproto.StateAsk) (*verifyproto.State, er
 		return new(p.state(nil)), nil
 	}
 	defer p.keepCold()()
-	expendable, err := p.expendable()
+	expired, err := p.expired()
 	s := p.state(p.openTransactions())
-	s.Expendable = expendable
+	s.Expired, s.Expendable = expired, expired
+	// Compaction takes bytes and young records out of segments, so retention may reach further on another replica.
+	if c := p.LogConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
+		s.Expendable = s.High
+	}
 	return &s, err
 }
 
@@ -82,9 +86,10 @@ var lives = maphash.MakeSeed()
 
 // state reads no file. open was read before, so that its markers lie below End.
 func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
-	m := p.dir.manager
-	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: p.LogConfig().Compact, High: p.high.Load()}
+	m, c := p.dir.manager, p.LogConfig()
+	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: c.Compact, High: p.high.Load()}
 	s.Start, s.End = p.log.Bounds()
+	s.Filled = c.Delete && 0 <= c.RetentionBytes && c.RetentionBytes <= p.log.Size()
 	s.Intact = max(p.basis().Offset, p.disk.FirstDirty())
 	s.Life = maphash.Comparable(lives, p) + uint64(p.log.Generation())
 	if t := p.tiering.Load(); t != nil {
@@ -113,19 +118,11 @@ func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
 // clockSkew is how far the clock of another broker's retention may be ahead.
 const clockSkew = 5 * time.Minute
 
-// expendable returns verifyproto.State.Expendable. Retention by size keeps at least that size, unless compaction takes more away.
-// Compaction also takes young records out of a segment, which retention by age then deletes.
-func (p *Partition) expendable() (int64, error) {
+// expired returns verifyproto.State.Expired.
+func (p *Partition) expired() (int64, error) {
 	c, high := p.LogConfig(), p.high.Load()
-	switch {
-	case !c.Delete:
+	if !c.Delete || c.RetentionMs < 0 {
 		return 0, nil
-	case c.RetentionBytes >= 0 && (c.Compact || p.log.Size() > c.RetentionBytes):
-		return high, nil
-	case c.RetentionMs < 0:
-		return 0, nil
-	case c.Compact:
-		return high, nil
 	}
 	kept, found, err := p.log.OffsetForTimestamp(max(p.dir.manager.wall().Add(clockSkew).UnixMilli()-c.RetentionMs, 0), high)
 	if !found {

@@ -45,6 +45,8 @@ func runVerifyCases(t *testing.T, cases []verifyCase) {
 var (
 	compacting  = []string{"cleanup.policy", "compact", "delete.retention.ms", "0"}
 	keptForEver = []string{"retention.ms", "-1"}
+	// compactingBriefly lets any start of a follower pass.
+	compactingBriefly = []string{"cleanup.policy", "compact,delete", "delete.retention.ms", "0", "retention.ms", "60000"}
 )
 
 // each writes a script to each replica.
@@ -127,6 +129,18 @@ func TestVerifyRaisesNoAlarmFor(t *testing.T) {
 		{"a follower's higher start, by size", []string{"retention.ms", "-1", "retention.bytes", "100"}, func(c *trio) {
 			c.writeAll("a=1 | b=2 c=3")
 			c.deleteTo(2, 1)
+		}, "equal"},
+		{"records that one follower has deleted, and that the others have compacted unevenly", compactingBriefly, func(c *trio) {
+			unevenlyCleaned("a=1,b=1 7:b=2 7- a=2 | c=1")(c)
+			c.deleteTo(2, 6)
+		}, "equal"},
+		{"records that the leader has deleted", keptForEver, func(c *trio) {
+			each("a=1 b=2", "a=X b=2", "a=1 b=2")(c)
+			c.deleteTo(1, 1)
+			time.AfterFunc(time.Second, func() {
+				c.deleteTo(2, 1)
+				c.deleteTo(3, 1)
+			})
 		}, "equal"},
 		{"a follower's lower start for a while", keptForEver, func(c *trio) {
 			c.writeAll("a=1 b=2,c=3")
@@ -219,6 +233,35 @@ func TestVerifyNames(t *testing.T) {
 			c.writeAll("a=1 b=2")
 			c.deleteTo(2, 1)
 		}, "differs: 2 start@0"},
+		{"two replicas that differ where the third has no records any more", []string{"retention.ms", "60000"}, func(c *trio) {
+			each("a=1 | b=2", "a=X | b=2", "a=1 | b=2")(c)
+			c.deleteTo(3, 1)
+		}, "differs: 1 batch@0?, 2 batch@0?"},
+		{"the same in the compacted part", compactingBriefly, func(c *trio) {
+			each("a=1 | b=2 | c=3", "a=X | b=2 | c=3", "a=1 | b=2 | c=3")(c)
+			c.clean(1)
+			c.deleteTo(3, 1)
+		}, "differs: 1 batch@0?, 2 batch@0?"},
+		{"a follower that lacks young records, and has less than retention.bytes", []string{"retention.bytes", "100"}, func(c *trio) {
+			c.writeAll("a=1 b=2 | c=3")
+			c.deleteTo(2, 2)
+			time.Sleep(10 * time.Minute) // the segment goes when the start is saved
+		}, "incomplete: without 2"},
+		{"a follower that lacks young records of a compacted topic", []string{"cleanup.policy", "compact,delete"}, func(c *trio) {
+			c.writeAll("a=1 b=2 |")
+			c.deleteTo(2, 2)
+		}, "incomplete: without 2"},
+	})
+}
+
+func TestAScrubberKeepsADifferenceThatOneReplicaHasDeleted(t *testing.T) {
+	withTrio(t, scrubbing, []string{"retention.ms", "-1", "retention.bytes", "100"}, func(c *trio) {
+		each("a=1 b=2 c=3", "a=X b=2 c=3", "a=1 b=2 c=3")(c)
+		check(t, "at first", summed(c.verify(verifyproto.CompareAsk{})), "differs: 2 batch@0")
+		c.deleteTo(3, 1)
+		time.Sleep(3 * time.Hour)
+		check(t, "compared in the last pass", c.at(2).state(nil).Due, false)
+		check(t, "on node 2", len(c.nodes[2].m.Differences()), 1)
 	})
 }
 
