@@ -117,8 +117,10 @@ func (p *Partition) auditPiece(ctx context.Context, in piece, sizes map[string]i
 	case errors.Is(err, errOther):
 		return flaw(next, "has another batch than the leader at offset %d, in %s", next, log)
 	case unreadable(err) && next < in.to:
+		p.noteDamage(next, next, err)
 		return flaw(next, "has a damaged batch at offset %d or before, in %s", next, log)
-	case unreadable(err): // behind what is read of this segment
+	case err == nil, unreadable(err): // the damage is behind what is read of this segment
+		p.noteDamage(in.from, in.to, nil)
 		return nil, nil
 	}
 	return nil, err

@@ -34,7 +34,7 @@ type flaws struct {
 // maxDamaged bounds the damaged offsets that a partition remembers.
 const maxDamaged = 16
 
-// noteDamage reports an offset that a reader did not get past, until a read covers it. next is the offset behind what was read.
+// noteDamage reports an offset that a reader or an audit did not get past, until a read covers it. next is the offset behind what was read.
 func (p *Partition) noteDamage(offset, next int64, err error) {
 	f := &p.flaws
 	if err == nil && !f.hasDamage.Load() || err != nil && !errors.Is(err, ErrDamaged) {

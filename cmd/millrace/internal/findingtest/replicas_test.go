@@ -170,6 +170,12 @@ func TestVerifyChecksObjectStorage(t *testing.T) {
 		s.must(s.store.Damage(object, 70))
 		s.millrace("cluster", "verify")
 		s.prints(s.exits(1, "cluster", "verify", "--read-tier"), "Object storage has a damaged batch at offset 10")
+		time.Sleep(finding.Interval)
+		s.prints(s.exits(1, "doctor"), "tier.hole topic/orders/partition/0")
+		s.must(s.store.Damage(object, 70)) // the same bits again
+		s.millrace("cluster", "verify", "--read-tier")
+		time.Sleep(finding.Linger + finding.Interval)
+		s.millrace("doctor")
 		s.must(s.store.Remove(object))
 		var printed struct {
 			Verdict    string
