@@ -54,9 +54,7 @@ func (v *Verification) Run(ctx context.Context, partitions []Partition) error {
 				}
 				if patience = leaderPatience; err != nil {
 					patience = 0 // the other partitions of this leader have had that time too
-					result = &verifyproto.Result{Topic: p.Topic, Partition: p.Index, Nodes: []int32{}}
-					result.LeftOut = []verifyproto.Omission{{Node: kafka.NoNode, Text: err.Error()}}
-					result.Judge()
+					result = leftOut(p.Topic, p.Index, err.Error())
 				}
 				reporting.Lock()
 				v.Done(p, result)
@@ -66,6 +64,14 @@ func (v *Verification) Run(ctx context.Context, partitions []Partition) error {
 	}
 	leaders.Wait()
 	return context.Cause(ctx)
+}
+
+// leftOut is the result of a partition that was not compared.
+func leftOut(topic string, partition int32, why string) *verifyproto.Result {
+	result := &verifyproto.Result{Topic: topic, Partition: partition, Nodes: []int32{}}
+	result.LeftOut = []verifyproto.Omission{{Node: kafka.NoNode, Text: why}}
+	result.Judge()
+	return result
 }
 
 // compare follows the leadership. It tries twice at least.

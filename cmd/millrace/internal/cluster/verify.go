@@ -67,7 +67,13 @@ The exit code is 1 if a replica differs, and 3 if none differs but something cou
 		if err != nil {
 			return err
 		}
-		return verifier{cl, cmd, out.JSON}.run(partitions, ask)
+		var hidden []*verifyproto.Result
+		if len(topics) == 0 {
+			if hidden, err = replicas.Hidden(cmd.Context(), cl.Client, partitions); err != nil {
+				return faults.Explain(err)
+			}
+		}
+		return verifier{cl, cmd, out.JSON}.run(partitions, ask, hidden...)
 	})
 	return cmd
 }
@@ -122,8 +128,9 @@ type verification struct {
 	Commands []string `json:"commands"`
 }
 
-func (v verifier) run(partitions []replicas.Partition, ask verifyproto.CompareAsk) error {
-	all := verification{Verdict: verifyproto.Equal, Partitions: []*verifyproto.Result{}, Commands: []string{}}
+// run compares the partitions, and prints their results with those of the hidden ones.
+func (v verifier) run(partitions []replicas.Partition, ask verifyproto.CompareAsk, hidden ...*verifyproto.Result) error {
+	all := verification{Verdict: verifyproto.Equal, Partitions: append([]*verifyproto.Result{}, hidden...), Commands: []string{}}
 	progress := v.newProgress(partitions)
 	run := replicas.Verification{Client: v.Client, Ask: ask, Progress: progress.reads}
 	run.Done = func(p replicas.Partition, result *verifyproto.Result) {
@@ -142,7 +149,7 @@ func (v verifier) run(partitions []replicas.Partition, ask verifyproto.CompareAs
 	switch counts := all.counts(); {
 	case counts[verifyproto.Differs] > 0:
 		all.Verdict, exit = verifyproto.Differs, command.ExitCode(exitDiffers)
-	case counts[verifyproto.Equal]+counts[verifyproto.Single] < len(partitions):
+	case counts[verifyproto.Equal]+counts[verifyproto.Single] < len(partitions)+len(hidden):
 		all.Verdict, exit = verifyproto.Incomplete, command.ExitCode(exitIncomplete)
 	}
 	if !v.json {

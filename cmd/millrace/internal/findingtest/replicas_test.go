@@ -185,3 +185,23 @@ func TestVerifyChecksObjectStorage(t *testing.T) {
 		s.prints(fmt.Sprint(printed), "{differs [{[{tier}]}]}")
 	})
 }
+
+func TestVerifyNamesTheTopicsThatItsUserMayNotDescribe(t *testing.T) {
+	acls := settings{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+	acls["allow.everyone.if.no.acl.found"] = "true"
+	scenario{nodes: 2, properties: acls}.run(t, func(s *scene) {
+		s.cluster.CreateTopic("orders", 2)
+		s.cluster.CreateTopic("users", 1)
+		restrict := func(user, operation, resource string) {
+			s.millrace("acl", "allow", user, operation, resource)
+			time.Sleep(time.Second) // both brokers have the rule
+		}
+		restrict("ada", "all", "topic:orders")
+		s.prints(s.exits(3, "cluster", "verify"), "orders-0, orders-1: this user may not describe the topic", "2 not compared in full")
+		s.millrace("cluster", "verify", "users")
+		restrict("ada", "all", "topic:users")
+		s.prints(s.exits(3, "cluster", "verify"), "3 partitions: 3 not compared in full")
+		restrict("*", "cluster-action", "cluster")
+		s.refuses("authorization failed", "cluster", "verify")
+	})
+}
