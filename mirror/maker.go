@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
@@ -113,12 +113,11 @@ func (r *making) consumer(topics pattern, more ...kgo.Opt) (*kgo.Client, error) 
 // stream is one member of the group.
 type stream struct {
 	*making
-	reader *live.Reader
+	source *live.Consumer
 
 	mu       sync.Mutex
 	unstored int           // records that the writer has
 	stored   chan struct{} // closed when it has none; nil before the first
-	replaced []string      // topics whose offsets in the client are those of a deleted topic
 }
 
 func (r *stream) run(ctx context.Context, topics pattern) (err error) {
@@ -129,49 +128,49 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 		}
 	}
 	// Partitions are given away only between polls, when all that was read is with the writer.
-	revoked := func(_ context.Context, c *kgo.Client, _ map[string][]int32) { r.commit(c) }
-	r.mu.Lock()
-	always := func() bool { return true }
-	r.reader, err = live.NewReader(live.ReaderConfig{Commits: always, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return r.consumer(topics, append(more, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsRevoked(revoked))...)
+	r.source = live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Commits: cursor.ByOwner},
+		Revoked: func(_ []cursor.Partition, lost bool) {
+			if !lost {
+				r.commit()
+			}
+		}})
+	err = r.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return r.consumer(topics, append(more, kgo.DisableAutoCommit())...)
 	}})
-	r.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("the consumer: %w", err)
 	}
-	defer r.reader.Close()
+	defer func() {
+		r.source.Close()
+		r.note(r.source.Notices())
+	}()
 	every := r.CommitEvery
 	if every <= 0 {
 		every = time.Minute
 	}
 	for due := time.Now().Add(every); ctx.Err() == nil; {
 		poll, cancel := context.WithDeadline(ctx, due)
-		polled := r.reader.Poll(poll, 10_000)
+		polled := r.source.Poll(poll, 10_000)
 		cancel()
 		r.note(polled.Notices)
-		polled.Fetches.EachRecord(func(rec *kgo.Record) {
-			out := &kgo.Record{Topic: rec.Topic, Partition: -1, Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: rec.Timestamp}
-			h.Do(out, func(out *kgo.Record) { r.write(context.WithoutCancel(ctx), out) })
-		})
+		for _, b := range polled.Batches {
+			for _, rec := range b.Records {
+				out := &kgo.Record{Topic: rec.Topic, Partition: -1, Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: rec.Timestamp}
+				h.Do(out, func(out *kgo.Record) { r.write(context.WithoutCancel(ctx), out) })
+			}
+		}
 		if !time.Now().Before(due) {
-			r.commit(r.reader.Client())
+			r.commit()
 			due = time.Now().Add(every)
 		}
-		r.reader.Client().AllowRebalance()
 	}
-	r.commit(r.reader.Client())
+	r.commit()
 	return nil
 }
 
-// note logs the notices of a poll. The reader leaves a replaced topic with the next poll, so only those of this one count.
 func (r *stream) note(notices []live.Notice) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.replaced = nil
 	for _, n := range notices {
-		if r.log.Warn(n.String(), "cluster", "source"); n.Kind == live.Replaced {
-			r.replaced = append(r.replaced, n.Topic)
-		}
+		r.log.Warn(n.String(), "cluster", "source")
 	}
 }
 
@@ -206,15 +205,14 @@ func (r *making) written(rec *kgo.Record, err error) {
 const lastFlush = 30 * time.Second
 
 // commit commits what was read, once it is in the target.
-func (r *stream) commit(c *kgo.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), lastFlush)
-	defer cancel()
-	offsets := c.UncommittedOffsets()
-	if r.failed.Load() || len(offsets) == 0 {
+func (r *stream) commit() {
+	if r.failed.Load() {
 		return
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), lastFlush)
+	defer cancel()
 	r.mu.Lock()
-	reader, stored, replaced := r.reader, r.stored, r.replaced
+	stored := r.stored
 	r.mu.Unlock()
 	if stored != nil {
 		select {
@@ -226,19 +224,8 @@ func (r *stream) commit(c *kgo.Client) {
 		r.log.Warn("offsets are not committed, since the target does not have all records", "error", ctx.Err())
 		return
 	}
-	outdated, err := reader.Outdated(ctx, slices.Collect(maps.Keys(offsets))...) // the group would skip records of a new topic
-	var last []*kgo.Record
-	for topic, partitions := range offsets {
-		for p, at := range partitions {
-			if !slices.Contains(replaced, topic) && !slices.Contains(outdated, topic) {
-				last = append(last, &kgo.Record{Topic: topic, Partition: p, Offset: at.Offset - 1, LeaderEpoch: at.Epoch})
-			}
-		}
-	}
-	if err == nil {
-		err = c.CommitRecords(ctx, last...)
-	}
-	if err != nil {
+	r.source.FinishAll(cursor.Moved)
+	if err := r.source.Commit(ctx); err != nil {
 		r.log.Warn("offsets are not committed; the next commit covers them", "error", err)
 	}
 }

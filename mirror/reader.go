@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/mirror/provenance"
@@ -78,11 +78,11 @@ func laterVector(have, text string) string {
 // Reader reads topics that have the same name in several regions, as a member of a consumer group. When the group resumes in another region, a
 // Reader leaves out what it has read already, although the records are in another order there. Its methods are for one goroutine.
 type Reader struct {
-	group  string
-	topics []string
-	reader *live.Reader
-	region *upstream
-	logs   map[connect.TopicPartition]*provenance.Log
+	group    string
+	topics   []string
+	consumer *live.Consumer
+	region   *upstream
+	logs     map[connect.TopicPartition]*provenance.Log
 	// stopped is the error of a batch that unpacks to more bytes than the client allows.
 	stopped error
 
@@ -98,28 +98,29 @@ func NewReader(ctx context.Context, group string, topics []string, region ...kgo
 
 // Move leaves the region, which may be lost, and resumes in another. What Poll has returned counts as read.
 func (r *Reader) Move(ctx context.Context, region ...kgo.Opt) error {
-	if r.reader != nil {
+	if r.consumer != nil {
 		last, cancel := context.WithTimeout(ctx, 5*time.Second)
 		r.Commit(last) // if it fails, the next region knows it from this Reader
 		cancel()
-		r.reader.Close()
-		r.reader = nil
+		r.consumer.Close()
+		r.consumer = nil
 	}
 	options := append(slices.Clone(region), kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(r.topics...), kgo.DisableAutoCommit(),
-		kgo.BlockRebalanceOnPoll(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	reader, err := live.NewReader(live.ReaderConfig{OffsetsFetched: r.found, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	consumer := live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Reset: cursor.Earliest}, Inherit: r.inherit, Metadata: r.metadata})
+	err := consumer.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
 		return err
 	}
-	r.reader, r.logs, r.stopped = reader, map[connect.TopicPartition]*provenance.Log{}, nil
+	r.consumer, r.logs, r.stopped = consumer, map[connect.TopicPartition]*provenance.Log{}, nil
 	return r.learn(ctx)
 }
 
 // learn asks for the ids of the region and its topics.
 func (r *Reader) learn(ctx context.Context) error {
-	found, err := kadm.NewClient(r.reader.Client()).Metadata(ctx, r.topics...)
+	found, err := kadm.NewClient(r.consumer.Client()).Metadata(ctx, r.topics...)
 	if err != nil {
 		return err
 	}
@@ -127,56 +128,45 @@ func (r *Reader) learn(ctx context.Context) error {
 	return nil
 }
 
-// found takes over what the group has read, when partitions are assigned.
-func (r *Reader) found(response *kmsg.OffsetFetchResponse) {
+// inherit takes over what the group has read of a partition.
+func (r *Reader) inherit(p cursor.Partition, metadata string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	note := func(topic string, partition int32, metadata *string) {
-		tp := connect.TopicPartition{Topic: topic, Partition: partition}
-		if r.read[tp] == nil {
-			r.read[tp] = provenance.Held{}
-		}
-		if metadata != nil {
-			v, _ := parseVector(*metadata)
-			merge(r.read[tp], v)
-		}
+	tp := connect.TopicPartition(p)
+	if r.read[tp] == nil {
+		r.read[tp] = provenance.Held{}
 	}
-	for _, t := range response.Topics {
-		for _, p := range t.Partitions {
-			note(t.Topic, p.Partition, p.Metadata)
-		}
-	}
-	for _, g := range response.Groups {
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				note(t.Topic, p.Partition, p.Metadata)
-			}
-		}
-	}
+	v, _ := parseVector(metadata)
+	merge(r.read[tp], v)
+}
+
+// metadata says what the group has read of a partition.
+func (r *Reader) metadata(p cursor.Partition) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return vectorText(r.read[connect.TopicPartition(p)])
 }
 
 // Poll returns the next records that the group has not read, or none when ctx ends. Those that it returned before count as read. After a batch that
 // unpacks to more bytes than the client allows, Poll returns that error until Move: otherwise the group would miss the records behind it.
 func (r *Reader) Poll(ctx context.Context) ([]*kgo.Record, error) {
 	for {
-		r.reader.Client().AllowRebalance()
+		r.consumer.Release()
 		if r.stopped != nil {
 			return nil, r.stopped
 		}
-		polled := r.reader.Poll(ctx, 0)
+		polled := r.consumer.Poll(ctx, 0)
 		var out []*kgo.Record
 		r.mu.Lock()
-		for _, fetch := range polled.Fetches {
-			for _, t := range fetch.Topics {
-				source := r.region.key(t.Topic)
-				if id := idText(t.TopicID); id != "" { // the topic may be newer than the Reader
-					source.TopicID = id
+		for _, b := range polled.Batches {
+			source := r.region.key(b.Lease.Topic)
+			if id := idText(b.TopicID); id != "" { // the topic may be newer than the Reader
+				source.TopicID = id
+			}
+			for _, rec := range b.Records {
+				if r.new(source, rec) {
+					out = append(out, rec)
 				}
-				t.EachRecord(func(rec *kgo.Record) {
-					if r.new(source, rec) {
-						out = append(out, rec)
-					}
-				})
 			}
 		}
 		r.mu.Unlock()
@@ -218,31 +208,9 @@ func (r *Reader) new(source provenance.Source, rec *kgo.Record) bool {
 
 // Commit commits what Poll has returned, except from a topic that was created again since.
 func (r *Reader) Commit(ctx context.Context) error {
-	outdated, err := r.reader.Outdated(ctx, r.topics...)
-	if err != nil {
-		return err
-	}
-	r.mu.Lock()
-	text := map[connect.TopicPartition]string{}
-	for tp, v := range r.read {
-		text[tp] = vectorText(v)
-	}
-	r.mu.Unlock()
-	return r.reader.Client().CommitUncommittedOffsets(kgo.PreCommitFnContext(ctx, func(request *kmsg.OffsetCommitRequest) error {
-		request.Topics = slices.DeleteFunc(request.Topics, func(t kmsg.OffsetCommitRequestTopic) bool {
-			return slices.Contains(outdated, t.Topic)
-		})
-		for i := range request.Topics {
-			t := &request.Topics[i]
-			for j := range t.Partitions {
-				if v := text[connect.TopicPartition{Topic: t.Topic, Partition: t.Partitions[j].Partition}]; v != "" {
-					t.Partitions[j].Metadata = &v
-				}
-			}
-		}
-		return nil
-	}))
+	r.consumer.FinishAll(cursor.Moved)
+	return r.consumer.Commit(ctx)
 }
 
 // Close leaves the group. What was not committed is read again.
-func (r *Reader) Close() { r.reader.Close() }
+func (r *Reader) Close() { r.consumer.Close() }

@@ -5,15 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
@@ -82,14 +83,15 @@ func (p *Proxy) createConsumer(c *call) (any, error) {
 }
 
 // resets are the values of auto.offset.reset.
-var resets = map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(), "none": kgo.NoResetOffset()}
+var resets = map[string]cursor.Reset{"earliest": cursor.Earliest, "latest": cursor.Latest, "none": cursor.None}
 
 // configure takes what a client says about its instance.
 func (i *instance) configure(r consumerRequest) error {
 	invalid := func(key, value, what string) error {
 		return errConsumerConfig.with("Invalid consumer configuration: Invalid value %s for configuration %s: %s", value, key, what)
 	}
-	i.format, i.auto, i.reset = binary, !i.proxy.cfg.DisableAutoCommit, resets[i.proxy.cfg.OffsetReset]
+	auto := !i.proxy.cfg.DisableAutoCommit
+	i.format, i.policy = binary, cursor.Policy{Reset: resets[i.proxy.cfg.OffsetReset], LateTopics: cursor.LateFromStart}
 	i.wait, i.least = i.proxy.cfg.Limits.Wait, i.proxy.cfg.Limits.Least
 	if r.Format != nil {
 		if i.format = format(strings.ToUpper(*r.Format)); i.format == text || !slices.Contains(formats, i.format) {
@@ -109,14 +111,17 @@ func (i *instance) configure(r consumerRequest) error {
 		if !known {
 			return invalid("auto.offset.reset", *r.Reset, "it is earliest, latest or none")
 		}
-		i.reset = reset
+		i.policy.Reset = reset
 	}
 	if r.Commit != "" {
-		auto, err := strconv.ParseBool(strings.ToLower(string(r.Commit)))
+		chosen, err := strconv.ParseBool(strings.ToLower(string(r.Commit)))
 		if err != nil {
 			return invalid("enable.auto.commit", string(r.Commit), "it is true or false")
 		}
-		i.auto = auto
+		auto = chosen
+	}
+	if auto {
+		i.policy.Commits = cursor.Automatic
 	}
 	if given := cmp.Or(r.Least, r.OldLeast); given != "" {
 		n, err := strconv.Atoi(string(given))
@@ -208,7 +213,7 @@ func subscribe(c *call, i *instance) (any, error) {
 	return nothing{}, i.subscribe(slices.Compact(slices.Sorted(slices.Values(request.Topics))), request.Pattern)
 }
 
-func subscription(_ *call, i *instance) (any, error) {
+func subscribed(_ *call, i *instance) (any, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	topics := []string{}
@@ -288,16 +293,16 @@ func commitOffsets(c *call, i *instance) (any, error) {
 	if err := c.decode(&request); err != nil {
 		return nil, err
 	}
-	offsets := make(map[spot]commit)
+	offsets := make(map[cursor.Partition]live.Named)
 	for _, o := range request.Offsets {
 		if o.Offset < 0 || o.Partition < 0 || o.Topic == "" {
 			return nil, errUnprocessable.with("offsets: each has a topic, and a partition and an offset from 0 on")
 		}
-		next := commit{at: kgo.EpochOffset{Epoch: -1, Offset: o.Offset + 1}} // clients name the last record that they have read
+		next := live.Named{Offset: o.Offset + 1} // clients name the last record that they have read
 		if o.Metadata != nil {
-			next.metadata = *o.Metadata
+			next.Metadata = *o.Metadata
 		}
-		offsets[o.spot] = next
+		offsets[cursor.Partition(o.spot)] = next
 	}
 	return []any{}, i.commitNamed(c.ctx, offsets)
 }
@@ -337,12 +342,12 @@ func seek(c *call, i *instance) (any, error) {
 	}
 	i.work.Lock()
 	defer i.work.Unlock()
-	to := make(map[spot]int64)
+	to := make(map[cursor.Partition]int64)
 	for _, o := range request.Offsets {
 		if o.Offset < 0 {
 			return nil, errUnprocessable.with("seek offset must not be a negative number")
 		}
-		to[o.spot] = o.Offset
+		to[cursor.Partition(o.spot)] = o.Offset
 	}
 	for _, t := range request.Timestamps {
 		if err := i.find(c.ctx, to, offsets.Since(t.Timestamp.Time), t.spot); err != nil {
@@ -373,7 +378,7 @@ func seekTo(c *call, i *instance, place offsets.Kind) (any, error) {
 	if len(request.Partitions) == 0 {
 		return nothing{}, nil
 	}
-	to := make(map[spot]int64)
+	to := make(map[cursor.Partition]int64)
 	if err := i.find(c.ctx, to, offsets.Position{Kind: place}, request.Partitions...); err != nil {
 		return nil, err
 	}
@@ -381,12 +386,12 @@ func seekTo(c *call, i *instance, place offsets.Kind) (any, error) {
 }
 
 // find adds the offsets of a position to a map. The caller holds i.work.
-func (i *instance) find(ctx context.Context, to map[spot]int64, at offsets.Position, of ...spot) error {
+func (i *instance) find(ctx context.Context, to map[cursor.Partition]int64, at offsets.Position, of ...spot) error {
 	partitions := make([]kafka.TopicPartition, len(of))
 	for n, s := range of {
 		partitions[n] = kafka.TopicPartition(s)
 	}
-	leaders := offsets.Leaders{Client: i.proxy.client, Committed: i.reader != nil && live.ReadsCommitted(i.reader.Client())}
+	leaders := offsets.Leaders{Client: i.proxy.client, Committed: i.consumer != nil && live.ReadsCommitted(i.consumer.Client())}
 	spans, err := leaders.Spans(ctx, partitions)
 	if failed, ok := errors.AsType[*offsets.Error](err); ok && errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return illegalState("No current assignment for partition %s-%d", failed.Topic, failed.Partition)
@@ -394,8 +399,6 @@ func (i *instance) find(ctx context.Context, to map[spot]int64, at offsets.Posit
 		return err
 	}
 	found, err := leaders.Find(ctx, at, spans)
-	for tp, offset := range found {
-		to[spot(tp)] = offset
-	}
+	maps.Copy(to, found)
 	return err
 }

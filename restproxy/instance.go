@@ -7,18 +7,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -29,7 +27,7 @@ const (
 	pollMost = 500
 	// quiet is how long a request that has records waits for more.
 	quiet = 50 * time.Millisecond
-	// askTimeout bounds the commits and lookups that an instance makes by itself.
+	// askTimeout bounds the requests that an instance makes by itself.
 	askTimeout = 5 * time.Second
 )
 
@@ -42,84 +40,101 @@ type spot struct {
 	Partition int32  `json:"partition"`
 }
 
-func compareSpots(a, b spot) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
-
-// instance is a consumer that a client uses over HTTP. Its partitions come from the client or from a membership. Either way it keeps
-// their positions itself, and a reader without a group fetches from these.
+// instance is a consumer that a client uses over HTTP. Its partitions come from the client or from a subscription.
 type instance struct {
 	member
 	proxy  *Proxy
 	format format
-	reset  kgo.Offset
-	auto   bool // commit what the client has come back after
+	policy cursor.Policy
 	wait   time.Duration
 	least  int
 
 	idle  *time.Timer
 	users int // requests under way; guarded by Proxy.mu
 
-	work     sync.Mutex   // held by the request that uses the instance; guards what follows
-	reader   *live.Reader // nil without a subscription or an assignment; constant during a membership
-	removed  bool         // no request may make a client again
-	polled   bool         // the client has asked this reader for records
-	placeAt  time.Time    // when steer may place partitions again
-	verifyAt time.Time    // when steer checks the ids of idle topics again
-	commitAt time.Time    // when a request for records makes the next automatic commit
+	work     sync.Mutex // held by the request that uses the instance; guards what follows
+	removed  bool       // no request may make a client again
+	polled   bool       // the client has asked this consumer for records
+	commitAt time.Time  // when a request for records makes the next automatic commit
 
-	committing chan struct{} // has a token during a commit, which keeps commits in order
-
-	mu        sync.Mutex  // guards what follows; callbacks of the membership take it, so it is held for moments only
-	joined    *membership // nil without a subscription; a change needs work, too
-	positions map[spot]*position
-	met       map[string]live.Topic // each topic as the instance first found it
-	readIn    map[spot]kadm.TopicID // of the last record handed out, to which the client's offsets refer; outlives a lost position
-	moved     map[string]bool       // topics in which the reader is not at the positions
-	stale     map[string]bool       // topics that the reader may know under an old id
-	pending   []*kgo.Record         // fetched, but not handed out; none is of a moved topic
-	interrupt func()                // ends the poll under way
+	mu       sync.Mutex     // a change of what follows needs both mutexes, so either allows a look
+	consumer *live.Consumer // nil without a subscription or an assignment
+	joined   *subscription  // nil without one
 }
 
-func newInstance(p *Proxy, m member) *instance {
-	return &instance{member: m, proxy: p, interrupt: func() {}, committing: make(chan struct{}, 1),
-		positions: make(map[spot]*position), met: make(map[string]live.Topic), readIn: make(map[spot]kadm.TopicID),
-		moved: make(map[string]bool), stale: make(map[string]bool)}
+func newInstance(p *Proxy, m member) *instance { return &instance{member: m, proxy: p} }
+
+// show sets the consumer and the subscription. The caller holds i.work.
+func (i *instance) show(consumer *live.Consumer, joined *subscription) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.consumer, i.joined = consumer, joined
 }
 
-func (i *instance) warn(n live.Notice) {
-	i.proxy.cfg.Log.Warn(n.String(), "group", i.group, "instance", i.name)
-}
-
-// newReader opens the client that fetches, or the passive one of a membership.
-func (i *instance) newReader(passive bool, options ...kgo.Opt) (*live.Reader, error) {
-	all := append([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, i.proxy.cfg.Kafka...)
-	all = append(all, kgo.FetchMaxWait(500*time.Millisecond), kgo.Balancers(kgo.RangeBalancer()))
-	all = append(all, i.proxy.cfg.Consumer...)
-	all = append(all, kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost/2), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
-	if !passive {
-		all = slices.DeleteFunc(all, needsGroup)
+func (i *instance) warn(notices []live.Notice) {
+	for _, n := range notices {
+		i.proxy.cfg.Log.Warn(n.String(), "group", i.group, "instance", i.name)
 	}
-	reader, err := live.NewReader(live.ReaderConfig{Passive: passive, Stay: !passive, Markers: true,
-		Open: func(more ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(all, options, more)...) }})
+}
+
+// options returns those of the consumer's clients.
+func (i *instance) options() []kgo.Opt {
+	return slices.Concat([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, i.proxy.cfg.Kafka,
+		[]kgo.Opt{kgo.FetchMaxWait(500 * time.Millisecond), kgo.Balancers(kgo.RangeBalancer())}, i.proxy.cfg.Consumer,
+		[]kgo.Opt{kgo.FetchMaxBytes(fetchMost), kgo.FetchMaxPartitionBytes(fetchMost / 2)})
+}
+
+func newClient(options, more []kgo.Opt) (*kgo.Client, error) {
+	client, err := kgo.NewClient(slices.Concat(options, more)...)
 	if err != nil {
 		return nil, errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}
-	return reader, nil
+	return client, nil
 }
 
-// needsGroup reports whether kgo refuses an option only for a client without a group. It takes others, such as AutoCommitInterval.
-func needsGroup(option kgo.Opt) bool {
-	_, ofGroups := option.(kgo.GroupOpt)
-	return ofGroups && kgo.ValidateOpts(option) != nil && kgo.ValidateOpts(option, kgo.ConsumerGroup("any")) == nil
-}
-
-// openReader opens the reader unless there is one. The caller holds i.work.
-func (i *instance) openReader() (err error) {
-	if i.reader == nil {
-		i.reader, err = i.newReader(false, kgo.ConsumerGroup(""))
+// open opens the consumer unless there is one. The caller holds i.work.
+func (i *instance) open() error {
+	if i.consumer != nil {
+		return nil
+	}
+	consumer := live.NewConsumer(live.ConsumerConfig{Group: i.group, Policy: i.policy, CommitFailed: func(err error) {
+		i.proxy.cfg.Log.Info("a consumer instance could not commit", "group", i.group, "instance", i.name, "err", err)
+	}})
+	err := consumer.Open(func(more ...kgo.Opt) (*kgo.Client, error) { return newClient(live.ForFetching(i.options()), more) })
+	if err == nil {
+		i.show(consumer, nil)
 	}
 	return err
+}
+
+// partitions returns what is assigned, in order.
+func (i *instance) partitions() []spot {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	all := []spot{}
+	if i.consumer != nil {
+		for _, p := range i.consumer.Assigned() {
+			all = append(all, spot(p))
+		}
+	}
+	return all
+}
+
+// seek has partitions go on elsewhere. The caller holds i.work.
+func (i *instance) seek(ctx context.Context, to map[cursor.Partition]int64) error {
+	unassigned := func(p cursor.Partition) error { return illegalState("No current assignment for partition %v", p) }
+	if i.consumer == nil {
+		for p := range to {
+			return unassigned(p)
+		}
+		return nil
+	}
+	if p := i.consumer.Seek(to); p != nil {
+		return unassigned(*p)
+	}
+	_ = i.consumer.Place(ctx) // the consumer tries again
+	i.warn(i.consumer.Notices())
+	return nil
 }
 
 var errMixed = illegalState("Subscription to topics, partitions and pattern are mutually exclusive")
@@ -137,45 +152,32 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 		i.leave(true)
 		return nil
 	}
-	if err := i.openReader(); err != nil {
+	if err := i.open(); err != nil {
 		return err
 	}
 	i.mark()
-	i.commitDue(ctx)
-	wanted, topics := make(map[spot]bool), make(map[string]bool)
-	for _, s := range partitions {
-		wanted[s], topics[s.Topic] = true, true
+	i.consumer.AutoCommit(ctx)
+	assigned := make([]cursor.Partition, len(partitions))
+	for n, s := range partitions {
+		assigned[n] = cursor.Partition(s)
 	}
-	lost := slices.DeleteFunc(i.partitions(), func(s spot) bool { return wanted[s] })
-	i.mu.Lock()
-	i.lose(lost, groups.Committer{})
-	i.gain(partitions)
-	maps.DeleteFunc(i.met, func(topic string, _ live.Topic) bool { return !topics[topic] })
-	i.mu.Unlock()
-	return i.place(ctx)
+	err := i.consumer.AssignNow(ctx, assigned)
+	i.warn(i.consumer.Notices())
+	return err
 }
 
-// leave ends the subscription or assignment. read says whether the client has read what was handed out. The caller has work.
+// leave ends the subscription or assignment. read is that of quit. The caller holds i.work.
 func (i *instance) leave(read bool) {
-	if i.reader == nil {
+	if i.consumer == nil {
 		return
 	}
-	if read {
-		i.mark()
-	}
-	i.quit()
-	i.reader.Close()
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.reader, i.polled, i.pending = nil, false, nil
-	clear(i.positions)
-	clear(i.met)
-	clear(i.readIn)
-	clear(i.moved)
-	clear(i.stale)
+	i.quit(read)
+	i.consumer.Close()
+	i.show(nil, nil)
+	i.polled = false
 }
 
-// close ends an instance that was removed. read is that of leave.
+// close ends an instance that was removed. read is that of quit.
 func (i *instance) close(read bool) {
 	i.work.Lock()
 	defer i.work.Unlock()
@@ -211,24 +213,19 @@ func (a *answered) length() int64 {
 func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bounded bool) ([]answered, error) {
 	i.work.Lock()
 	defer i.work.Unlock()
-	if i.reader == nil {
+	if i.consumer == nil {
 		return nil, illegalState("Consumer is not subscribed to any topics or assigned any partitions")
 	}
 	i.mark()
 	if !time.Now().Before(i.commitAt) {
-		i.commitDue(ctx)
-		i.commitAt = time.Now().Add(i.commitInterval())
+		i.consumer.AutoCommit(ctx)
+		i.commitAt = time.Now().Add(i.consumer.CommitInterval())
 	}
 	i.polled = true
 	out, size, length := []answered{}, int64(0), int64(0)
 	until, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
-		if len(out) == 0 {
-			if err := i.skip(); err != nil {
-				return nil, err
-			}
-		}
 		full, err := i.hand(ctx, &out, &size, &length, most, bounded)
 		if err != nil && len(out) == 0 {
 			return nil, err
@@ -240,7 +237,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		if len(out) > 0 && i.least == 0 {
 			poll, done = context.WithTimeout(until, quiet)
 		}
-		fetched, err := i.poll(ctx, poll, len(out) == 0)
+		fetched, err := i.poll(poll, len(out) == 0)
 		stopped := poll.Err() != nil
 		done()
 		switch {
@@ -254,74 +251,51 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 
 // poll fetches until wait ends, and reports whether it got records. Only a request whose answer is still empty gets errors: one that
 // lasts comes again. The caller holds i.work.
-func (i *instance) poll(ctx, wait context.Context, empty bool) (fetched bool, err error) {
-	wait, cancel := context.WithCancel(wait)
-	defer cancel()
-	i.mu.Lock()
-	i.interrupt = cancel // before steer, so that a change that steer misses ends the poll
-	i.mu.Unlock()
-	i.steer(ctx)
-	failures, needsSeek := i.unplaced()
-	if needsSeek != nil && empty {
-		return false, needsSeek
+func (i *instance) poll(wait context.Context, empty bool) (fetched bool, err error) {
+	if empty {
+		if err := i.obstacle(i.consumer.Failures()); err != nil {
+			return false, err
+		}
 	}
-	if len(failures) > 0 {
-		defer time.AfterFunc(placeInterval, cancel).Stop()
-	}
-	polled := i.reader.Poll(wait, pollMost)
-	i.keep(polled)
-	if fetched = polled.Fetches.NumRecords() > 0; fetched || !empty {
+	got := i.consumer.Wait(wait, pollMost)
+	i.warn(got.Notices)
+	if fetched = i.consumer.Peek() != nil; fetched || !empty {
 		return fetched, nil
 	}
-	return false, cmp.Or(fetchError(polled.Errors), fetchError(failures), i.groupError())
+	return false, cmp.Or(i.obstacle(got.Errors), fetchError(got.Errors))
 }
 
-// skip goes on behind a batch that the reader did not unpack, and returns the error for the request. Records before the batch are
-// handed out first. The caller holds i.work.
-func (i *instance) skip() error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for s, p := range i.positions {
-		batch, before := p.stopped, func(r *kgo.Record) bool { return spot{r.Topic, r.Partition} == s }
-		if batch == nil || i.fetching(s) == nil || slices.ContainsFunc(i.pending, before) {
-			continue
+// obstacle returns the error of a partition that needs a seek, or that has come to a batch that the consumer does not unpack.
+// The instance goes on behind such a batch. The caller holds i.work.
+func (i *instance) obstacle(errs []kgo.FetchError) error {
+	for _, e := range errs {
+		where := fmt.Sprintf("partition %s-%d, with auto.offset.reset=none; seek to go on.", e.Topic, e.Partition)
+		switch batch := unpack.OversizedOf(e.Topic, e.Partition, e.Err); {
+		case errors.Is(e.Err, cursor.ErrNoOffset):
+			return errKafka.with("Undefined offset in %s", where)
+		case errors.Is(e.Err, kerr.OffsetOutOfRange):
+			return errKafka.with("Offset out of range in %s", where)
+		case batch != nil:
+			if _, passed := i.consumer.Pass(batch); passed {
+				i.commitAt = time.Time{}
+				return errDeserialize.with("Error deserializing: %v. The consumer goes on at offset %d.", batch, batch.NextOffset)
+			}
 		}
-		p.At, p.Reached, i.commitAt = kgo.EpochOffset{Epoch: batch.Epoch, Offset: batch.NextOffset}, true, time.Time{}
-		i.refetch(s.Topic)
-		return errDeserialize.with("Error deserializing: %v. The consumer goes on at offset %d.", batch, batch.NextOffset)
 	}
 	return nil
 }
 
-// advance moves a position behind the first pending record, unless a rebalance has dropped that record meanwhile.
-func (i *instance) advance(r *kgo.Record) bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if len(i.pending) == 0 || i.pending[0] != r {
-		return false
-	}
-	i.pending[0] = nil // it holds the memory of its whole batch
-	i.pending = i.pending[1:]
-	s := spot{r.Topic, r.Partition}
-	p := i.positions[s]
-	p.At, p.Reached, i.readIn[s] = kgo.EpochOffset{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}, true, p.id
-	return true
-}
-
-// hand moves pending records into an answer. It reports whether the next one does not fit.
+// hand moves fetched records into an answer. It reports whether the next one does not fit.
 // size counts the bytes of keys and values, and length those of their JSON, which a schema can make thousands of times as many.
 func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int64, most int64,
 	bounded bool) (full bool, err error) {
 	for {
-		i.mu.Lock()
-		if len(i.pending) == 0 || ctx.Err() != nil { // a client that has given up would not get the records
-			i.mu.Unlock()
+		r := i.consumer.Peek()
+		if r == nil || ctx.Err() != nil { // a client that has given up would not get the records
 			return false, nil
 		}
-		r := i.pending[0]
-		i.mu.Unlock()
 		if r.Attrs.IsControl() {
-			i.advance(r)
+			i.consumer.Take(r)
 			continue
 		}
 		n := int64(len(r.Key) + len(r.Value))
@@ -343,7 +317,7 @@ func (i *instance) hand(ctx context.Context, out *[]answered, size, length *int6
 			return false, errBusy.with("The proxy has no memory for the record at offset %d of partition %s-%d; try again soon.",
 				r.Offset, r.Topic, r.Partition)
 		}
-		if i.advance(r) {
+		if i.consumer.Take(r) {
 			*out, *size, *length = append(*out, a), *size+n, grown
 		}
 	}
@@ -373,7 +347,7 @@ func fetchError(errs []kgo.FetchError) error {
 		if errors.Is(e.Err, kgo.ErrClientClosed) {
 			return e.Err
 		}
-		if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable && !rebalancing(code) && code != kerr.OffsetOutOfRange {
+		if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable && !cursor.Rebalancing(code) {
 			return fmt.Errorf("topic %s: %w", e.Topic, e.Err)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package restproxy serves the HTTP API of Confluent's REST Proxy, versions 2 and 3, for any Kafka cluster: programs without a Kafka client
 // write, read and administer through it.
 //
-// All requests write through one client, which joins their records into batches. Each consumer instance of version 2 has a client of its
+// All requests write through one client, which joins their records into batches. Each consumer instance of version 2 has clients of its
 // own, since it is a member of a group. Every request is bounded (Limits).
 package restproxy
 

@@ -220,12 +220,12 @@ func member(props client.Properties, group string) ([]kgo.Opt, error) {
 		defaults["partition.assignment.strategy"] = "CooperativeStickyAssignor"
 	}
 	own := props.Over(defaults)
-	delete(own, "enable.auto.commit") // the task sets what its client commits
+	own["enable.auto.commit"] = "false"
 	reset, err := own.Over(consumerDefaults).Reset()
 	if err != nil {
 		return nil, err
 	}
-	opts, err := own.Group(group)
+	opts, err := own.Member(group)
 	return append(opts, task.Reset(reset)...), err
 }
 

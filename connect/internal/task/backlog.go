@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -75,7 +76,7 @@ func (b *backlog) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, backlogTimeout+b.fetchWait())
 	defer cancel()
 	at := b.places()
-	leaders := offsets.Leaders{Client: b.reader.Client(), Committed: true}
+	leaders := offsets.Leaders{Client: b.consumer.Client(), Committed: true}
 	ends, failed := leaders.List(ctx, at.next.Sorted(), kafka.TimestampLatest)
 	maps.DeleteFunc(failed, func(_ kafka.TopicPartition, err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })
 	var wait Wait
@@ -103,7 +104,7 @@ func (b *backlog) look(ctx context.Context) error {
 
 // fetchWait is fetch.max.wait.ms. For so long a broker may keep records back, and a fetch of the look may queue behind the consumer's.
 func (b *backlog) fetchWait() time.Duration {
-	return b.reader.Client().OptValue(kgo.FetchMaxWait).(time.Duration)
+	return b.consumer.Client().OptValue(kgo.FetchMaxWait).(time.Duration)
 }
 
 // looks adds to a number of looks those that one fetch may take.
@@ -132,7 +133,8 @@ func (b *backlog) places() places {
 		at.progress += next + p.held
 		open := completes && p.window.Open() > 0 && next > p.held
 		at.taken = at.taken || open
-		if p.gone {
+		now, _ := b.consumer.Cursor(cursor.Partition(tp))
+		if now.State == cursor.Replaced {
 			continue
 		}
 		if open && b.flusher == nil { // a Flush that hangs stops all partitions
@@ -143,9 +145,7 @@ func (b *backlog) places() places {
 			p.resumed = -1
 		}
 		at.readings[kafka.TopicPartition(tp)] = reading{p, p.epoch}
-		if at.next[kafka.TopicPartition(tp)] = p.read; p.read == 0 {
-			at.next[kafka.TopicPartition(tp)] = p.begins
-		}
+		at.next[kafka.TopicPartition(tp)] = now.At.Offset
 	}
 	return at
 }
@@ -193,7 +193,7 @@ func (b *backlog) unread(ctx context.Context, at places, ends offsets.Map) Wait 
 // skipEmpty moves the start of each range to its first record. What cannot be read counts as a record.
 // Tail.Skip would give up before the consumer's fetch has returned.
 func (b *backlog) skipEmpty(ctx context.Context, topic string, ranges []scan.Range) {
-	tail := scan.Tail{Client: b.reader.Client(), Topic: topic}
+	tail := scan.Tail{Client: b.consumer.Client(), Topic: topic}
 	_ = tail.Read(ctx, slices.Clone(ranges), func(p scan.Part) error {
 		left := &ranges[slices.IndexFunc(ranges, func(r scan.Range) bool { return r.Partition == p.Partition })]
 		if len(p.Records) == 0 {
@@ -207,11 +207,11 @@ func (b *backlog) skipEmpty(ctx context.Context, topic string, ranges []scan.Ran
 
 // unjoined returns a wait if the sink has never been a member of its group, although one of its topics exists.
 func (b *backlog) unjoined(ctx context.Context) Wait {
-	if _, generation := b.reader.Client().GroupMetadata(); generation > 0 {
+	if _, generation := b.consumer.Client().GroupMetadata(); generation > 0 {
 		return ""
 	}
 	names, _ := b.Config.Lookup("topics")
-	topics, _ := live.Describe(ctx, b.reader.Client(), config.ParseList(names)...) // the client's hooks report a cluster that is away
+	topics, _ := live.Describe(ctx, b.consumer.Client(), config.ParseList(names)...) // the client's hooks report a cluster that is away
 	for _, topic := range topics {
 		if topic.Err == nil {
 			return Wait("its group " + b.Group)

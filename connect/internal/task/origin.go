@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -28,6 +26,14 @@ func idText(id kadm.TopicID) string {
 		return ""
 	}
 	return hex.EncodeToString(id[:])
+}
+
+// parseID is the inverse of idText. Other text gives the id that is not known.
+func parseID(text string) (id kadm.TopicID) {
+	if bytes, err := hex.DecodeString(text); err == nil {
+		copy(id[:], bytes)
+	}
+	return id
 }
 
 // originOf returns the value of Mark.Origin for the records of a topic, or nil if that is the topic's name.
@@ -59,11 +65,11 @@ func (r *sink) originOf(ctx context.Context, o origin) (*string, error) {
 
 // rememberIDs stores the ids of assigned topics before any record comes. An earlier release may have written output for a topic
 // that is idle now, and is replaced before its next record.
-func (r *sink) rememberIDs(ctx context.Context, assigned live.Offsets) {
+func (r *sink) rememberIDs(ctx context.Context, assigned []string) {
 	if r.FirstIDs == nil {
 		return
 	}
-	topics, err := live.Describe(ctx, r.reader.Client(), slices.Collect(maps.Keys(assigned))...)
+	topics, err := live.Describe(ctx, r.consumer.Client(), assigned...)
 	ids := map[string]string{}
 	for name, t := range topics {
 		if t.Err == nil && t.ID != (kadm.TopicID{}) {

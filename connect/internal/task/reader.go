@@ -5,46 +5,38 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/weight"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
-// read polls the client and prepares the next batch while the task is in Put. It alone polls, pauses and seeks.
+// read polls the consumer, and prepares the next batch while the task is in Put.
 func (r *sink) read(ctx context.Context, control *Control) error {
 	for ctx.Err() == nil {
-		polling, cancel := context.WithCancel(ctx)
-		r.mu.Lock()
-		r.abort = cancel // before steer, so that a request that steer misses ends the poll
-		r.mu.Unlock()
-		r.steer()
 		if !r.room(ctx, control) {
-			cancel()
 			continue
 		}
-		polled := r.reader.Poll(polling, cmp.Or(r.MaxPoll, 500))
-		cancel()
-		parts := r.partsOf(polled.Fetches) // at once: each later step can last through a rebalance
+		polled := r.consumer.Poll(ctx, cmp.Or(r.MaxPoll, 500))
+		r.consumer.Release() // the leases show which records a rebalance has taken
 		for _, n := range polled.Notices {
 			r.notice(n)
 		}
-		if len(polled.Errors) == 0 && polled.Fetches.NumRecords() > 0 {
+		if len(polled.Errors) == 0 && len(polled.Batches) > 0 {
 			r.Health.fetch.note(nil)
 		}
-		if err := r.convert(ctx, control, polled.Fetches, parts); err != nil {
+		if err := r.convert(ctx, control, polled); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := r.troubles(polled.Errors, parts); err != nil {
+		if err := r.troubles(polled.Errors); err != nil {
 			return err
 		}
 	}
@@ -65,93 +57,35 @@ func (r *sink) room(ctx context.Context, control *Control) bool {
 	return false
 }
 
-// wakeReader interrupts a poll. The mutex is held.
-func (r *sink) wakeReader() {
-	if r.abort != nil {
-		r.abort()
-	}
-	signal(r.nudge)
-}
-
-// steer does what the task has asked for by Rewind, Pause and Resume.
-func (r *sink) steer() {
-	seeks := map[string]map[int32]kgo.EpochOffset{}
-	pause, resume := map[string][]int32{}, map[string][]int32{}
-	paused := r.reader.Client().PauseFetchPartitions(nil) // the client keeps a pause beyond the end of an assignment
-	var sought []*part
-	r.mu.Lock()
-	for tp, p := range r.parts {
-		if p.seeking && !p.fresh {
-			if seeks[tp.Topic] == nil {
-				seeks[tp.Topic] = map[int32]kgo.EpochOffset{}
-			}
-			seeks[tp.Topic][tp.Partition] = kgo.EpochOffset{Epoch: -1, Offset: p.seek}
-			sought = append(sought, p)
-		}
-		switch was := slices.Contains(paused[tp.Topic], tp.Partition); {
-		case p.pause && !was:
-			pause[tp.Topic] = append(pause[tp.Topic], tp.Partition)
-		case was && !p.pause:
-			resume[tp.Topic] = append(resume[tp.Topic], tp.Partition)
-		}
-	}
-	r.mu.Unlock()
-	if len(pause) > 0 {
-		r.reader.Client().PauseFetchPartitions(pause)
-	}
-	if len(resume) > 0 {
-		r.reader.Client().ResumeFetchPartitions(resume)
-	}
-	if len(sought) == 0 {
-		return
-	}
-	r.reader.Client().MarkCommitOffsets(seeks) // without a mark, the client ignores a partition that it has neither polled nor an offset for
-	r.reader.SetOffsets(seeks)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range sought {
-		if p.seek == seeks[p.from.Topic][p.from.Partition].Offset { // and not once more since
-			p.seeking = false
-		}
-		p.begins = p.seek
-		r.reset(p)
-	}
-}
-
 // notice handles an event in the life of a topic.
 func (r *sink) notice(n live.Notice) {
 	if n.Kind == live.Failing && unpack.OversizedOf(n.Topic, n.Partition, n.Err) != nil { // pass reports it
 		return
 	}
 	r.Notify(n)
-	if n.Kind != live.Replaced {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.parts {
-		if _, read := p.window.Next(); read && p.from.Topic == n.Topic {
-			p.gone = true
-		}
+	if n.Kind == live.WentBack {
+		r.inLoop(func() { r.startOver(cursor.Partition{Topic: n.Topic, Partition: n.Partition}) })
 	}
 }
 
-// dropped are the errors of a member that has lost its place in the group. The client gives up its partitions, and joins again.
-var dropped = []*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch}
-
 // troubles looks at the errors of a poll, and returns one that no time heals.
-func (r *sink) troubles(errs []kgo.FetchError, parts polledParts) error {
+func (r *sink) troubles(errs []kgo.FetchError) error {
 	for _, e := range errs {
-		if batch := unpack.OversizedOf(e.Topic, e.Partition, e.Err); batch != nil {
-			if err := r.pass(batch, parts); err != nil {
+		code, ofBroker := errors.AsType[*kerr.Error](e.Err)
+		switch {
+		case unpack.OversizedOf(e.Topic, e.Partition, e.Err) != nil:
+			if err := r.pass(cursor.Partition{Topic: e.Topic, Partition: e.Partition}); err != nil {
 				return err
 			}
-		} else if code, ofBroker := errors.AsType[*kerr.Error](e.Err); ofBroker && !code.Retriable && !slices.Contains(dropped, code) {
+		case ofBroker && !code.Retriable && !cursor.Rebalancing(code), errors.Is(e.Err, cursor.ErrNoOffset):
 			if e.Topic == "" { // of the group
 				return e.Err
 			}
+			if e.Partition < 0 {
+				return fmt.Errorf("reading %s: %w", e.Topic, e.Err)
+			}
 			return fmt.Errorf("reading %s-%d: %w", e.Topic, e.Partition, e.Err)
-		} else {
+		default:
 			r.Health.fetch.noteFor(errors.New(live.Notice{Kind: live.Failing, Topic: e.Topic, Err: e.Err}.String()), stallRenewed)
 		}
 	}
@@ -160,28 +94,28 @@ func (r *sink) troubles(errs []kgo.FetchError, parts polledParts) error {
 
 // pass skips a batch that the client does not unpack, or returns the error that fails the task. The offsets of the batch count as done when
 // the dead-letter queue has a record about it.
-func (r *sink) pass(batch *unpack.Oversized, parts polledParts) error {
-	cause := &stageError{stageConsume, "org.apache.kafka.clients.consumer.KafkaConsumer", batch}
-	tp := connect.TopicPartition{Topic: batch.Topic, Partition: batch.Partition}
-	r.mu.Lock()
-	p := r.stillAssigned(parts, tp)
-	r.mu.Unlock()
-	if p == nil {
+func (r *sink) pass(tp cursor.Partition) error {
+	batch := r.consumer.StuckAt(tp)
+	if batch == nil { // a rebalance or a rewind has come between
 		return nil
 	}
+	cause := &stageError{stageConsume, "org.apache.kafka.clients.consumer.KafkaConsumer", batch}
 	if err := r.tolerated(cause, func() []any { return []any{"batch", fmt.Sprintf("%s@%d", tp, batch.Offset)} }); err != nil {
 		return err
 	}
-	r.Log.Error("a batch was left out, as errors.tolerance=all says", "topic", batch.Topic, "partition", batch.Partition, "offset", batch.Offset, "next", batch.NextOffset, "err", batch)
 	last := batch.NextOffset - 1 // represents all records of the batch
 	r.mu.Lock()
-	if p.committed < 0 {
-		p.committed = last
+	lease, passed := r.consumer.Pass(batch)
+	p := r.partUnder(lease)
+	if !passed || p == nil {
+		r.mu.Unlock()
+		return nil
 	}
 	p.add(last, batch.Epoch)
 	done := r.expectDeadLetter(p, last)
 	r.mu.Unlock()
-	unpack.Skip(r.reader.Client(), batch)
+	r.Log.Error("a batch was left out, as errors.tolerance=all says", "topic", batch.Topic, "partition", batch.Partition,
+		"offset", batch.Offset, "next", batch.NextOffset, "err", batch)
 	if r.Errors.DeadLetters == nil {
 		done(nil)
 		return nil
@@ -230,91 +164,70 @@ type partRecords struct {
 	records []*kgo.Record
 }
 
-// polledParts are the assignments that the partitions of a poll had when it returned.
-type polledParts map[connect.TopicPartition]*part
-
-// partsOf returns the current assignments of a poll's partitions, also of those that have only an error.
-func (r *sink) partsOf(fetches kgo.Fetches) polledParts {
-	parts := polledParts{}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		tp := connect.TopicPartition{Topic: f.Topic, Partition: f.Partition}
-		parts[tp] = r.parts[tp]
-	})
-	return parts
-}
-
-// stillAssigned returns a partition of a poll, or nil if it was revoked since. A new assignment reads from the committed offset, so
-// the poll must not move it. The mutex is held.
-func (r *sink) stillAssigned(parts polledParts, tp connect.TopicPartition) *part {
-	if parts[tp] != r.parts[tp] {
+// partUnder returns the partition for records of a lease, or nil if that lease has ended. The mutex is held.
+func (r *sink) partUnder(lease cursor.Lease) *part {
+	p := r.parts[connect.TopicPartition(lease.Partition)]
+	if p == nil || !r.consumer.Holds(lease) {
 		return nil
 	}
-	return parts[tp]
+	p.lease = lease
+	return p
 }
 
 // register adds all records of a poll to the windows of their partitions. That precedes the first delivery, which can last
 // through a rebalance.
-func (r *sink) register(ctx context.Context, fetches kgo.Fetches, parts polledParts) (all []partRecords, err error) {
-	ids := map[string]kadm.TopicID{}
-	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = t.TopicID })
-	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		if len(f.Records) == 0 || err != nil {
-			return
+func (r *sink) register(ctx context.Context, batches []live.Batch) (all []partRecords, err error) {
+	for _, b := range batches {
+		if len(b.Records) == 0 {
+			continue
 		}
-		name, unknown := r.originOf(ctx, origin{f.Topic, ids[f.Topic]})
-		if unknown != nil {
-			if ctx.Err() == nil {
-				err = unknown
+		topic := b.Lease.Topic
+		name, err := r.originOf(ctx, origin{topic, b.TopicID})
+		if err != nil && ctx.Err() != nil { // the task stops, and must get no later record of the partition
+			return nil, nil
+		} else if err != nil {
+			return nil, err
+		}
+		if _, seen := r.topics[topic]; !seen && r.Topic != nil {
+			if err := r.Topic(ctx, topic); err != nil {
+				return nil, err
 			}
-			return
+			r.topics[topic] = struct{}{}
 		}
-		if _, seen := r.topics[f.Topic]; !seen && r.Topic != nil {
-			if err = r.Topic(ctx, f.Topic); err != nil {
-				return
-			}
-			r.topics[f.Topic] = struct{}{}
+		if p, epoch := r.admit(b); p != nil {
+			r.Stats.Read.Add(int64(len(b.Records)))
+			all = append(all, partRecords{p, epoch, &connect.MarkTopic{Origin: name, ID: b.TopicID}, b.Records})
 		}
-		r.mu.Lock()
-		p := r.stillAssigned(parts, connect.TopicPartition{Topic: f.Topic, Partition: f.Partition})
-		if p == nil {
-			r.mu.Unlock()
-			return
-		}
-		same := p.topicID == ids[f.Topic] || p.topicID == [16]byte{} // it is zero until the first record
-		if first := f.Records[0].Offset; first < p.read && same {
-			r.mu.Unlock()
-			r.inLoop(func() { r.startOver(p, first) })
-			return
-		}
-		bytes := int64(0)
-		if p.committed < 0 {
-			p.committed = f.Records[0].Offset
-		}
-		for _, rec := range f.Records {
-			p.add(rec.Offset, rec.LeaderEpoch)
-			bytes += int64(len(rec.Key)+len(rec.Value)) + 200
-		}
-		p.fetched = append(p.fetched, fetched{f.Records, bytes})
-		p.read, p.end, p.topicID = f.Records[len(f.Records)-1].Offset+1, f.HighWatermark, ids[f.Topic]
-		r.bytes += bytes
-		epoch := p.epoch
-		r.measure()
-		r.mu.Unlock()
-		r.Stats.Read.Add(int64(len(f.Records)))
-		all = append(all, partRecords{p, epoch, &connect.MarkTopic{Origin: name, ID: ids[f.Topic]}, f.Records})
-	})
-	return all, err
+	}
+	return all, nil
+}
+
+// admit adds a batch to the window of its partition, unless its lease has ended.
+func (r *sink) admit(b live.Batch) (p *part, epoch int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p = r.partUnder(b.Lease); p == nil {
+		return nil, 0
+	}
+	bytes := int64(0)
+	for _, rec := range b.Records {
+		p.add(rec.Offset, rec.LeaderEpoch)
+		bytes += int64(len(rec.Key)+len(rec.Value)) + 200
+	}
+	p.fetched = append(p.fetched, fetched{b.Records, bytes})
+	p.end, p.topicID = b.HighWatermark, b.TopicID
+	r.bytes += bytes
+	r.measure()
+	return p, p.epoch
 }
 
 // convert makes batches for the task of what was read, and delivers them.
-func (r *sink) convert(ctx context.Context, control *Control, fetches kgo.Fetches, parts polledParts) error {
-	all, err := r.register(ctx, fetches, parts)
+func (r *sink) convert(ctx context.Context, control *Control, polled live.Consumed) error {
+	all, err := r.register(ctx, polled.Batches)
 	if err != nil {
 		return err
 	}
-	batch, size := make([]sinkRecord, 0, fetches.NumRecords()), 0
+	batch, size := make([]sinkRecord, 0, polled.NumRecords()), 0
 	flush := func() {
 		if r.growth.handOver(batch); len(batch) > 0 {
 			r.deliver(ctx, control, batch)

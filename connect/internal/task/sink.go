@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
@@ -41,39 +40,43 @@ type Sink struct {
 	ByID bool
 }
 
-// sink is a running Sink. Three goroutines meet here: the loop, which owns the task; the reader, which owns the polling of the client; and
-// the client's, which reports rebalances and waits until the loop has applied them.
+// sink is a running Sink. Three goroutines meet here: the loop, which owns the task; the reader, which polls the consumer; and
+// the consumer's, which reports rebalances and waits until the loop has applied them.
 type sink struct {
 	*Sink
-	*host                   // its context ends FlushTimeout after the task was asked to stop, so that it can finish what it has taken
-	stop    context.Context // the task was asked to stop
-	task    connect.SinkTask
-	flusher connect.Flusher // nil: Put stores, or the sink is Async
-	reader  *live.Reader
-	growth  growth
+	*host                    // its context ends FlushTimeout after the task was asked to stop, so that it can finish what it has taken
+	stop     context.Context // the task was asked to stop
+	task     connect.SinkTask
+	flusher  connect.Flusher // nil: Put stores, or the sink is Async
+	consumer *live.Consumer
+	growth   growth
 
 	control   chan func()         // run by the loop between two calls of the task
 	over      chan struct{}       // closed when nothing runs them any more
 	batches   chan []sinkRecord   // from the reader
-	nudge     chan struct{}       // has a token when the reader has something to do, or room again
+	nudge     chan struct{}       // has a token when the reader may have room again
 	finished  chan struct{}       // has a token when records were reported as done
 	topics    map[string]struct{} // seen by the reader
 	origins   map[origin]*string  // for Mark.Origin; the reader owns it
 	unflushed []connect.Mark      // put, and not yet flushed; the mutex protects it
-	broken    bool                // the loop ended with an error: the task gets no more records
-	gaveUp    bool                // a stop ended the tries of a Put: DoneThrough of a later batch would cover its records
-	unstored  bool                // Flush failed for good: what was put may be lost, although another Flush might succeed
+	course    course              // the loop owns it
 	flushing  atomic.Bool         // Flush is under way
-	confirmed atomic.Int64        // when the last successful Confirm asked the group, in nanoseconds since 1970
-
-	member atomic.Pointer[string] // the id of the member that got the partitions; nil before the first assignment
 
 	mu    sync.Mutex
 	parts map[connect.TopicPartition]*part
 	bytes int64 // of records that were read and are not done
 	soon  bool  // RequestCommit
-	abort context.CancelFunc
 }
+
+// course says how far a task has come towards its end. It only grows.
+type course uint8
+
+const (
+	running  course = iota
+	gaveUp          // a stop ended the tries of a Put: DoneThrough of a later batch would cover its records
+	broken          // the loop ended with an error: the task will complete no more records
+	unstored        // Flush failed for good: what was put may be lost, although another Flush might succeed
+)
 
 // sinkRecord is a record on its way to the task.
 type sinkRecord struct {
@@ -93,6 +96,12 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
 		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), topics: map[string]struct{}{}, origins: map[origin]*string{},
 	}
+	r.consumer = live.NewConsumer(live.ConsumerConfig{
+		Policy:   cursor.Policy{OutOfRange: cursor.KeepOldest, Resume: cursor.AtFinished, Commits: cursor.ByOwner},
+		Assigned: func(added []cursor.Partition) { r.inLoop(func() { r.assigned(added) }) },
+		Revoked:  func(gone []cursor.Partition, lost bool) { r.inLoop(func() { r.revoked(gone, lost) }) },
+		Prepare:  r.prepare,
+	})
 	r.growth.pool = work.Process().Converted
 	defer r.growth.close()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(s.FlushTimeout, func() { r.cancel(nil) }) })()
@@ -125,24 +134,11 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 }
 
 // join makes the task a member of its group.
-func (r *sink) join() (err error) {
-	options := append(r.unpacked(), kgo.WithHooks(&r.Health.consumer),
-		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(math.MaxInt64), // the task commits; unpack.Skip needs marks
-		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, added map[string][]int32) {
-			member, _ := client.GroupMetadata()
-			r.inLoop(func() { r.joined(member); r.assigned(added) })
-		}),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-			r.inLoop(func() { r.revoked(gone, !r.sameMember()) })
-		}),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
-			r.inLoop(func() { r.revoked(gone, true) })
-		}),
-	)
-	r.reader, err = live.NewReader(live.ReaderConfig{Adjust: r.adjust, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+func (r *sink) join() error {
+	options := append(r.unpacked(), kgo.WithHooks(&r.Health.consumer))
+	return r.consumer.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return r.Consumer(slices.Concat(options, more)...)
 	}})
-	return err
 }
 
 // unpacked returns the bound for a batch that the connector sets. It is among the properties of the client already, but the options of a worker
@@ -171,7 +167,9 @@ func (r *sink) run(control *Control) error {
 	if err == nil {
 		err = r.failure()
 	}
-	r.broken = err != nil
+	if err != nil {
+		r.course = max(r.course, broken)
+	}
 	stopReading()
 	// Leaving the group revokes all partitions, and with that commits what is done. That runs here.
 	left := make(chan struct{})
@@ -180,7 +178,7 @@ func (r *sink) run(control *Control) error {
 		<-reader
 		last, cancel := context.WithTimeout(context.WithoutCancel(r.stop), r.FlushTimeout+time.Second)
 		defer cancel()
-		r.reader.Client().LeaveGroupContext(last)
+		r.consumer.Depart(last)
 	}()
 	for waiting := true; waiting; {
 		select {
@@ -192,7 +190,10 @@ func (r *sink) run(control *Control) error {
 		}
 	}
 	close(r.over)
-	r.reader.Close()
+	r.consumer.Close()
+	for _, n := range r.consumer.Notices() {
+		r.Notify(n)
+	}
 	return err
 }
 
@@ -237,7 +238,7 @@ func (r *sink) loop() error {
 			}
 			r.mu.Unlock()
 		case <-timer.C:
-			if err := r.commit(r.ctx, nil); err != nil {
+			if err := r.commit(r.ctx); err != nil {
 				return err
 			}
 			timer.Reset(r.FlushInterval)
@@ -258,7 +259,7 @@ func (r *sink) full() bool {
 
 // put hands a batch to the task, again as long as it wants a retry.
 func (r *sink) put(batch []sinkRecord) error {
-	if r.gaveUp {
+	if r.course != running {
 		return nil
 	}
 	began := time.Now()
@@ -290,17 +291,13 @@ func (r *sink) put(batch []sinkRecord) error {
 			case r.Class.Async:
 				r.taken(batch)
 			case r.flusher != nil:
-				r.mu.Lock()
-				for _, rec := range records {
-					r.unflushed = append(r.unflushed, rec.Mark)
-				}
-				r.mu.Unlock()
+				r.buffered(batch)
 			default:
 				r.done(batch)
 			}
 			return nil
 		case r.ctx.Err() != nil:
-			r.gaveUp = true
+			r.course = max(r.course, gaveUp)
 			return nil
 		case errors.Is(err, connect.ErrPoison) && len(records) == 1:
 			return r.reject(records[0].Mark, &stageError{stagePut, r.Class.Class, err})
@@ -318,7 +315,7 @@ func (r *sink) put(batch []sinkRecord) error {
 		r.Health.call.note(err)
 		r.Events.Add("Put is tried again", "records", len(records), "error", err)
 		if !r.follow(backoff.Next()) {
-			r.gaveUp = true
+			r.course = max(r.course, gaveUp)
 			return nil
 		}
 	}
@@ -331,6 +328,17 @@ func (r *sink) taken(batch []sinkRecord) {
 	for i := range batch {
 		if b := &batch[i]; b.part.wants(b) {
 			b.part.put = b.Mark.Offset()
+		}
+	}
+}
+
+// buffered notes the records that the next Flush stores.
+func (r *sink) buffered(batch []sinkRecord) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range batch {
+		if b := &batch[i]; b.part.wants(b) {
+			r.unflushed = append(r.unflushed, b.Mark)
 		}
 	}
 }
@@ -369,9 +377,9 @@ func (r *sink) follow(d time.Duration) bool {
 	}
 }
 
-// commit stores the offsets below which all is done, of some partitions or of all. It returns only errors that fail the task.
-func (r *sink) commit(ctx context.Context, only []*part) error {
-	if r.unstored {
+// commit stores the offsets below which all is done. It returns only errors that fail the task.
+func (r *sink) commit(ctx context.Context) error {
+	if r.course == unstored {
 		return nil
 	}
 	if r.flusher != nil {
@@ -382,13 +390,30 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 			if ctx.Err() != nil && (errors.Is(err, connect.ErrRetriable) || errors.Is(err, ctx.Err())) { // it was interrupted
 				return nil
 			}
-			r.unstored = true
+			r.course = unstored
 			return fmt.Errorf("flushing: %w", err)
 		}
 	}
-	offsets := map[string]map[int32]kgo.EpochOffset{}
-	moved := map[*part]int64{}
+	r.finish()
+	if !r.consumer.Due() {
+		r.Health.stored()
+		return nil
+	}
+	r.Health.storing(r.FlushInterval)
+	if err := r.consumer.Commit(ctx); err != nil {
+		r.Stats.CommitFails.Add(1)
+		r.Events.Add("offsets were not committed; the next try comes with the next commit", "error", err)
+		return nil
+	}
+	r.Health.stored()
+	r.Stats.Commits.Add(1)
+	return nil
+}
+
+// finish completes the flushed records, and tells the consumer below which offsets all is done.
+func (r *sink) finish() {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, m := range r.unflushed {
 		if p := r.partOf(m); p != nil && !p.rejected[m.Offset()] {
 			p.window.Done(m.Offset())
@@ -396,58 +421,13 @@ func (r *sink) commit(ctx context.Context, only []*part) error {
 	}
 	r.unflushed = r.unflushed[:0]
 	for _, p := range r.parts {
-		if only != nil && !slices.Contains(only, p) {
-			continue
-		}
 		if r.flusher != nil {
 			r.free(p)
 		}
-		next, known := p.window.Next()
-		if !known || next == p.committed && !p.outdated || p.seeking || p.gone || p.overtook() {
-			continue
+		if next, known := p.window.Next(); known && !p.overtook() {
+			r.consumer.Finish(p.lease, p.position(next))
 		}
-		if offsets[p.from.Topic] == nil {
-			offsets[p.from.Topic] = map[int32]kgo.EpochOffset{}
-		}
-		offsets[p.from.Topic][p.from.Partition] = p.position(next)
-		moved[p] = next
 	}
-	r.mu.Unlock()
-	for _, topic := range r.outdated(ctx, slices.Collect(maps.Keys(offsets))) {
-		delete(offsets, topic)
-		maps.DeleteFunc(moved, func(p *part, _ int64) bool { return p.from.Topic == topic })
-	}
-	if len(moved) == 0 {
-		r.Health.stored()
-		return nil
-	}
-	r.Health.storing(r.FlushInterval)
-	if err := commitOffsets(r.asOwner(ctx), r.reader.Client(), offsets); err != nil {
-		r.Stats.CommitFails.Add(1)
-		r.Events.Add("offsets were not committed; the next try comes with the next commit", "error", err)
-		return nil
-	}
-	r.Health.stored()
-	r.Stats.Commits.Add(1)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for p, next := range moved {
-		p.committed, p.outdated = next, false
-	}
-	return nil
-}
-
-// outdated returns those of the topics that were replaced since they were read. Brokers before Kafka 4.2 would take their offsets for
-// the new topic, and a task that is paused or full has no notice of it. The request leaves half of the time of ctx to the commit.
-func (r *sink) outdated(ctx context.Context, topics []string) []string {
-	limit := 2 * time.Second
-	if deadline, has := ctx.Deadline(); has {
-		limit = min(limit, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	replaced, _ := r.reader.Outdated(ctx, topics...) // the commit reports what is wrong with the cluster
-	return replaced
 }
 
 // reject leaves a record out, or returns the error that fails the task. With a dead-letter queue it is done when it is there.
@@ -535,14 +515,19 @@ func (h sinkHost) Hold(m connect.Mark) {
 }
 
 func (h sinkHost) Replaced(tp connect.TopicPartition) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	p := h.parts[tp]
-	return p != nil && p.gone
+	at, _ := h.consumer.Cursor(cursor.Partition(tp))
+	return at.State == cursor.Replaced
+}
+
+func (h sinkHost) Confirm(ctx context.Context) error {
+	if err := h.consumer.Confirm(ctx); err != nil {
+		return connect.Retry(fmt.Errorf("the group has not confirmed that the task still has its partitions: %w", err))
+	}
+	return nil
 }
 
 func (h sinkHost) PartitionCount(ctx context.Context, topic string) (int, error) {
-	topics, err := live.Describe(ctx, h.reader.Client(), topic)
+	topics, err := live.Describe(ctx, h.consumer.Client(), topic)
 	return int(topics[topic].Partitions), cmp.Or(err, topics[topic].Err)
 }
 
@@ -561,8 +546,8 @@ func (h sinkHost) Rewind(tp connect.TopicPartition, offset int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if p := h.parts[tp]; p != nil {
-		p.seeking, p.seek = true, offset
-		h.wakeReader()
+		h.consumer.Rewind(cursor.Partition(tp), offset)
+		h.reset(p)
 	}
 }
 
@@ -570,12 +555,7 @@ func (h sinkHost) Pause(partitions ...connect.TopicPartition)  { h.pause(partiti
 func (h sinkHost) Resume(partitions ...connect.TopicPartition) { h.pause(partitions, false) }
 
 func (h sinkHost) pause(partitions []connect.TopicPartition, paused bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	for _, tp := range partitions {
-		if p := h.parts[tp]; p != nil {
-			p.pause = paused
-		}
+		h.consumer.Pause(cursor.Partition(tp), paused)
 	}
-	h.wakeReader()
 }

@@ -6,80 +6,50 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
-	"github.com/millrace-io/millrace/kafka"
 )
 
-// startTimeout bounds a request for the start of partitions. A partition without a leader must not hold back the others.
-const startTimeout = 10 * time.Second
+// Reset returns the options of a sink's client for auto.offset.reset.
+func Reset(at kgo.Offset) []kgo.Opt { return []kgo.Opt{kgo.ConsumeResetOffset(at)} }
 
-// begin gives a position to the assigned partitions that have none, if auto.offset.reset is latest or a duration. The setting acts
-// where a group first begins in a topic; a later partition is read from offset 0. begin commits these positions before the first record
-// is read, so that the next owner does not skip ahead again. After an error the client asks for the offsets again.
-func (r *sink) begin(ctx context.Context, at live.Offsets, setting kgo.Offset) error {
-	if len(at) == 0 || !skipsAhead(setting) {
-		return nil
+// prepare tells the consumer which partitions came after the group had begun in their topic. It reads those from offset 0, also if
+// auto.offset.reset is latest or a duration.
+func (r *sink) prepare(ctx context.Context, partitions []cursor.Partition) live.Prepared {
+	numbers := map[string][]int32{}
+	for _, p := range partitions {
+		numbers[p.Topic] = append(numbers[p.Topic], p.Partition)
 	}
-	open := r.unplaced(at, setting)
-	later, err := r.Starts.later(ctx, r.reader.Client(), r.Group, at)
-	if err != nil && len(open) > 0 {
-		return fmt.Errorf("finding where the sink begins: %w", err)
+	r.rememberIDs(ctx, slices.Collect(maps.Keys(numbers)))
+	if !r.consumer.Policy().Reset.SkipsAhead() {
+		return live.Prepared{}
 	}
-	starts := map[string]map[int32]kgo.EpochOffset{}
-	place := func(tp connect.TopicPartition, start kgo.EpochOffset) {
-		if starts[tp.Topic] == nil {
-			starts[tp.Topic] = map[int32]kgo.EpochOffset{}
-		}
-		starts[tp.Topic][tp.Partition] = start
-		at[tp.Topic][tp.Partition] = kgo.NewOffset().At(start.Offset).WithEpoch(start.Epoch)
+	late, err := r.Starts.later(ctx, r.consumer.Client(), r.Group, numbers)
+	if err != nil {
+		r.startNotStored(ctx, err)
+		return live.Prepared{Err: fmt.Errorf("finding where the sink begins: %v", err)} // no code of a broker, so it fails no task
 	}
-	first := map[kafka.TopicPartition]live.Known{}
-	for _, tp := range open {
-		if later[tp].unread || at[tp.Topic][tp.Partition] != setting { // the reader has seen the topic replaced
-			place(tp, kgo.EpochOffset{Epoch: -1})
-		} else {
-			first[kafka.TopicPartition(tp)] = live.Known{At: live.NoOffset}
-		}
+	young := map[cursor.Partition]bool{}
+	for p, is := range late {
+		young[p] = is.unread
 	}
-	var missing error
-	for tp, to := range live.Place(ctx, r.reader.Client(), setting, first) {
-		if to.Err != nil {
-			missing = fmt.Errorf("the offsets of %s: %w", connect.TopicPartition(tp), to.Err)
-			continue
-		}
-		place(connect.TopicPartition(tp), to.At)
-	}
-	limited, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	failed := commitOffsets(limited, r.reader.Client(), starts)
-	if failed == nil {
-		failed = r.Starts.begun(limited, later)
-	}
-	if err = errors.Join(err, missing, failed); err != nil && ctx.Err() == nil {
+	return live.Prepared{Young: young, Begun: func(ctx context.Context, stored []cursor.Partition) {
+		r.startNotStored(ctx, r.Starts.begun(ctx, late, stored))
+	}}
+}
+
+func (r *sink) startNotStored(ctx context.Context, err error) {
+	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		const what = "the start of some partitions was not stored; auto.offset.reset may act again until a record of them is committed"
 		r.Events.Add(what, "error", err)
 		r.Log.Warn(what, "err", err)
 	}
-	return ctx.Err()
-}
-
-// unplaced returns the partitions for which neither the group nor the task has an offset.
-func (r *sink) unplaced(at live.Offsets, setting kgo.Offset) (open []connect.TopicPartition) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for tp, p := range r.parts {
-		if from, added := at[tp.Topic][tp.Partition]; added && !p.seeking && (from == setting || from == kgo.NewOffset().AtStart()) {
-			open = append(open, tp)
-		}
-	}
-	return open
 }
 
 // Starts remembers what each topic was like when a group first began in it. The group's offsets cannot say that: they go with a
@@ -103,10 +73,10 @@ type latePart struct {
 	key, entry connect.Fields // to store once the group has an offset; nil if there is nothing to store
 }
 
-type lateParts = map[connect.TopicPartition]latePart
+type lateParts = map[cursor.Partition]latePart
 
 // later returns those of the assigned partitions that came later, and stores the topics that the group meets for the first time.
-func (s *Starts) later(ctx context.Context, cluster *kgo.Client, group string, at live.Offsets) (lateParts, error) {
+func (s *Starts) later(ctx context.Context, cluster *kgo.Client, group string, at map[string][]int32) (lateParts, error) {
 	if s == nil {
 		return nil, nil
 	}
@@ -135,9 +105,9 @@ func (s *Starts) later(ctx context.Context, cluster *kgo.Client, group string, a
 		if first == nil {
 			continue
 		}
-		sameTopic := func(entry connect.Fields) bool { return entry.Text("id") == id || entry.Text("id") == "" || id == "" }
-		for n := range at[topic] {
-			tp := connect.TopicPartition{Topic: topic, Partition: n}
+		sameTopic := func(entry connect.Fields) bool { return !cursor.Differ(parseID(entry.Text("id")), now.ID) }
+		for _, n := range at[topic] {
+			tp := cursor.Partition{Topic: topic, Partition: n}
 			if now.Err != nil { // a broker may know of the deletion, and not yet of the next topic
 				late[tp] = latePart{unread: errors.Is(now.Err, kerr.UnknownTopicOrPartition)}
 			} else if !sameTopic(first) || int64(n) >= first.Int("partitions") {
@@ -153,10 +123,10 @@ func (s *Starts) later(ctx context.Context, cluster *kgo.Client, group string, a
 }
 
 // begun stores that the group has offsets for partitions that came later.
-func (s *Starts) begun(ctx context.Context, late lateParts) error {
+func (s *Starts) begun(ctx context.Context, late lateParts, stored []cursor.Partition) error {
 	entries := map[*connect.Partition]connect.Fields{}
-	for _, p := range late {
-		if p.key != nil {
+	for _, tp := range stored {
+		if p := late[tp]; p.key != nil {
 			entries[connect.NewPartition(p.key, nil)] = p.entry
 		}
 	}

@@ -18,9 +18,6 @@ var (
 	dropped = Member{Generation: -2}
 )
 
-// Owner returns the id of the member that got the partitions, or "".
-func (t *Table) Owner() string { return t.member }
-
 // Superseded reports whether the client is another member than the one that got the partitions. A client that was dropped during a
 // cooperative rebalance joins again without a notice of the loss, and keeps or revokes partitions that others have had meanwhile.
 // The caller then reports all of them as lost, and offers the kept ones again.

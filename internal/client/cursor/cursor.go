@@ -152,7 +152,9 @@ type Turn struct {
 func (c *Cursor) Lease() Lease { return Lease{c.Partition, c.lease} }
 
 // placed reports whether At is the consumer's own, and not a memory from an earlier assignment.
-func (c *Cursor) placed() bool { return c.State != Offered && c.State != Unplaced && c.State != Revoked }
+func (c *Cursor) placed() bool {
+	return c.State != Offered && c.State != Unplaced && c.State != Revoked
+}
 
 // enter makes a transition. What was fetched and not taken is fetched again.
 func (t *Table) enter(c *Cursor, next State) {

@@ -25,7 +25,7 @@ type Lookup struct {
 	Inherits bool // the group's offset is needed
 
 	// The caller fills in the rest.
-	Topic        Topic
+	Described    Topic
 	Committed    Position // or Nowhere
 	CommittedErr error
 	Bounds       Bounds
@@ -40,7 +40,9 @@ type Bounds struct {
 	Err        error
 }
 
-func (c *Cursor) waitsForLookup() bool { return c.State == Unplaced || c.State == Placing || c.State == Blocked }
+func (c *Cursor) waitsForLookup() bool {
+	return c.State == Unplaced || c.State == Placing || c.State == Blocked
+}
 
 // Lookups returns the questions that are due.
 func (t *Table) Lookups(now time.Time) (all []Lookup) {
@@ -104,18 +106,18 @@ func (t *Table) postpone(now time.Time, c *Cursor) {
 // identify gives a cursor the id of its topic. A position from another topic is dropped.
 func (t *Table) identify(c *Cursor, l Lookup) error {
 	switch {
-	case errors.Is(l.Topic.Err, kerr.UnknownTopicOrPartition) && c.TopicID != TopicID{}:
+	case errors.Is(l.Described.Err, kerr.UnknownTopicOrPartition) && c.TopicID != TopicID{}:
 		return kerr.UnknownTopicID // as its leader says of a deleted topic
-	case l.Topic.Err != nil:
-		return l.Topic.Err
-	case Differ(l.Topic.ID, t.topics[c.Topic].id): // the answer is old
+	case l.Described.Err != nil:
+		return l.Described.Err
+	case Differ(l.Described.ID, t.topics[c.Topic].id): // the answer is old
 		return kerr.InconsistentTopicID
-	case c.Partition.Partition >= l.Topic.Partitions:
+	case c.Partition.Partition >= l.Described.Partitions:
 		return kerr.UnknownTopicOrPartition
-	case Differ(c.TopicID, l.Topic.ID):
+	case Differ(c.TopicID, l.Described.ID):
 		t.forget(c)
 	}
-	c.TopicID = cmp.Or(l.Topic.ID, c.TopicID)
+	c.TopicID = cmp.Or(l.Described.ID, c.TopicID)
 	return nil
 }
 
@@ -128,6 +130,8 @@ func (t *Table) inherit(c *Cursor, l Lookup) error {
 		return l.CommittedErr
 	case c.origin != sought && l.Committed.Known() && (l.Committed.Offset != c.Stored.Offset || !c.At.Known()):
 		t.jump(c, l.Committed, inherited)
+	case c.origin != sought && !l.Committed.Known(): // the rebalance may have come before the commit of the start
+		t.pin(c)
 	}
 	c.Stored = l.Committed
 	return nil
@@ -205,7 +209,7 @@ func (t *Table) reset(b Bounds) Position {
 // pin makes a position due that the next owner would otherwise choose anew, and later.
 func (t *Table) pin(c *Cursor) {
 	if t.Policy.Reset.SkipsAhead() && t.Policy.Commits != OnRequest && !t.has(keepsStartInMemory) {
-		c.due = c.At
+		c.due = c.Done
 	}
 }
 

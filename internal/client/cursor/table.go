@@ -123,6 +123,9 @@ func (t *Table) notify(n Notice) {
 	t.tick()
 }
 
+// HasNotices reports whether a notice waits.
+func (t *Table) HasNotices() bool { return len(t.notices) > 0 }
+
 // Notices returns each notice once. The owner gets them before any further record: Take refuses while one waits.
 func (t *Table) Notices() []Notice {
 	all := t.notices

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -24,7 +25,7 @@ type IDs map[string]kadm.TopicID
 // Replaced returns an error if one of the topics has another id now. A cluster that gains or loses topic ids keeps its topics.
 func (ids IDs) Replaced(now map[string]Topic) error {
 	for name, t := range now {
-		if was := ids[name]; t.Err == nil && t.ID != was && was != (kadm.TopicID{}) && t.ID != (kadm.TopicID{}) {
+		if was := ids[name]; t.Err == nil && cursor.Differ(was, t.ID) {
 			return fmt.Errorf("%s was deleted and created again", name)
 		}
 	}

@@ -1,7 +1,7 @@
-// Package live has the reader and the writer for clients that outlive a request. They go on through the events in a topic's life, which
-// a plain client of kgo does not:
+// Package live has the consumer, the reader and the writer for clients that outlive a request. They go on through the events in a
+// topic's life, which a plain client of kgo does not:
 //
-//	event                          Reader                                    Writer
+//	event                          Consumer, Reader                          Writer
 //	deleted and created again      reads the new topic from its start        writes to the new topic
 //	deleted                        waits                                     creates it again only for a record
 //	partitions added               reads them                                uses them
@@ -11,7 +11,9 @@
 //	an error that lasts            returns the records first, then pauses    pauses, or fails the records
 //	a login is refused             tries again                               tries again
 //
-// Both know a topic by its id, and report each event once to their owner as a [Notice]. With auto.offset.reset=latest, the reader
-// looks up where a member begins, and commits that position if its owner commits (latest.go). [Place] has the rules of
-// auto.offset.reset, for the reader and for owners that keep their positions themselves.
+// All know a topic by its id, and report each event once to their owner as a [Notice].
+//
+// A [Consumer] owns its positions, and applies auto.offset.reset: it is for each owner that commits to a consumer group, or seeks.
+// A [Reader] leaves the positions to kgo. It is for share groups, for owners that store their positions elsewhere, and for the
+// worker of streams, whose transaction needs the member and the producer in one client.
 package live

@@ -20,6 +20,8 @@ const (
 	Skipped                  // the offsets of Partition from From to before To were deleted before they were read
 	Failing                  // the topic cannot be read or written for now, because of Err
 	Dropped                  // a member with Stay got no offsets for the topic, and does not read it; its owner opens another reader
+	LeftOut                  // auto.offset.reset has passed over the offsets of Partition from From to before To
+	WentBack                 // the log of Partition does not reach From, so the consumer goes on at To
 )
 
 // Notice tells the owner of a reader or a writer about an event.
@@ -49,6 +51,11 @@ func (n Notice) String() string {
 		return fmt.Sprintf("topic %s has grown from %d to %d partitions", n.Topic, n.From, n.To)
 	case n.Kind == Skipped:
 		return fmt.Sprintf("offsets %d to %d of %s-%d were deleted before they were read", n.From, n.To-1, n.Topic, n.Partition)
+	case n.Kind == LeftOut:
+		return fmt.Sprintf("offsets %d to %d of %s-%d are left out, as auto.offset.reset says", n.From, n.To-1, n.Topic, n.Partition)
+	case n.Kind == WentBack:
+		return fmt.Sprintf("%s-%d went back from offset %d to %d; if the brokers have lost records, new ones get their offsets",
+			n.Topic, n.Partition, n.From, n.To)
 	case n.Kind == Dropped:
 		return fmt.Sprintf("the group's coordinator refused the offsets of topic %s", n.Topic)
 	case errors.Is(n.Err, kerr.UnknownTopicID), errors.Is(n.Err, kerr.UnknownTopicOrPartition):

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -22,25 +23,15 @@ type Offsets = map[string]map[int32]kgo.Offset
 
 // ReaderConfig configures a reader.
 type ReaderConfig struct {
-	// Open returns a consumer, with these options after its own. It is a member of a group or a share group, reads whole topics, or gets
-	// partitions by Assign. The reader calls Open again for a member whose topic was replaced or whose offsets were refused,
-	// after it has closed the last client.
-	Open func(more ...kgo.Opt) (*kgo.Client, error)
-	// Adjust takes the place of kgo.AdjustFetchOffsetsFn; it may be nil. An owner with Adjust keeps the positions of latest itself.
-	Adjust func(context.Context, Offsets) (Offsets, error)
-	// OffsetsFetched takes the place of kgo.OnOffsetsFetched; it may be nil.
-	OffsetsFetched func(*kmsg.OffsetFetchResponse)
-	// Commits reports whether the owner commits offsets by itself; it may be nil. Such a member also commits the end at which it begins
-	// in a partition, so that the next owner does not skip to a later end.
-	Commits func() bool
+	// Open returns a consumer that reads whole topics, gets partitions by Assign, or is a member: of a share group, or with Stay of a
+	// consumer group. The reader calls Open again for a share member whose topic was replaced, after it has closed the last client.
+	Open Opener
 	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
 	Markers bool
 	// Share says that Open returns a member of a share group.
 	Share bool
 	// Stay keeps the reader from going on with a topic that has replaced another, for an owner whose state is the old topic's contents.
 	Stay bool
-	// Passive keeps a member from fetching, for an owner that reads the member's partitions with another reader.
-	Passive bool
 }
 
 // Polled is the result of a poll. Its owner handles the notices, then the records, then the errors: the client has moved past the
@@ -54,7 +45,7 @@ type Polled struct {
 	Leaderless []kgo.FetchError
 }
 
-// Reader reads topics. One goroutine at a time calls Poll, Renew, Reassign and Close; any may call the other methods.
+// Reader reads topics, and leaves the positions to kgo. One goroutine at a time calls Poll, Renew and Close; any may call the other methods.
 type Reader struct {
 	config ReaderConfig
 	client atomic.Pointer[kgo.Client]
@@ -74,8 +65,6 @@ type Reader struct {
 	reported  map[string]string  // the last error of each topic
 	lockedOut bool               // a login was refused since the last records
 	refused   []kadm.TopicID     // by the coordinator, in its last answer about offsets
-	rejoin    bool               // a dropped topic can be read now, so the next poll opens another client
-	rejoined  time.Time          // when a poll last did that
 }
 
 // inlet is the state of one topic.
@@ -83,15 +72,12 @@ type inlet struct {
 	id         kadm.TopicID    // under which kgo fetches; zero: not known yet
 	partitions int32           // 0: not known yet
 	next       map[int32]int64 // the offsets that come next, where they are known
-	left       map[int32]int64 // next, when the member left its group to join again
-	placed     kadm.TopicID    // in which partitions began at the end
 	assigned   []int32         // by Assign
 	whole      bool            // Follow: partitions that are added are assigned, too
 	grown      bool            // the watch found more partitions when it last looked
 	unknown    bool            // brokers do not know the id
 	successor  *Topic          // has the name now
 	told       bool            // the owner knows of the successor, so the next poll begins it
-	renewed    bool            // it has replaced another, so all its records are new
 	dropped    bool            // kgo got no offsets for partitions of this member; it keeps them, and never reads them
 	refused    []kadm.TopicID  // of the answer that made kgo drop them
 }
@@ -147,29 +133,6 @@ func (r *Reader) Close() {
 	closeClient(r.Client())
 }
 
-// closeClient closes a consumer, and releases its static id in a group of KIP-848. The last heartbeat of kgo 1.22 lacks that id, so
-// coordinators refuse it, and then refuse the next client until the session has ended.
-func closeClient(c *kgo.Client) {
-	defer c.CloseAllowingRebalance()
-	id, _ := c.OptValue(kgo.InstanceID).(string)
-	if id == "" || c.OptValue(kgo.ServerSideBalancer) != true {
-		return
-	}
-	const leftForNow = -2
-	leave := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	leave.Group, _ = c.OptValue(kgo.ConsumerGroup).(string)
-	leave.MemberID, _ = c.GroupMetadata()
-	leave.InstanceID, leave.MemberEpoch = &id, leftForNow
-	if leave.MemberID == "" {
-		return
-	}
-	c.AllowRebalance()
-	c.LeaveGroup() // with the last commit
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
-	defer cancel()
-	leave.RequestWith(ctx, c) // after a failure, the session's end releases the id
-}
-
 // inlet returns the state of a topic. The mutex is held.
 func (r *Reader) inlet(topic string) *inlet {
 	in := r.inlets[topic]
@@ -216,42 +179,6 @@ func (r *Reader) Renew(from Offsets) {
 	r.Assign(from)
 }
 
-// Reassign makes a reader without a group read just these partitions of some topics, from exactly these offsets. If kgo gets an offset
-// before it knows the partition, it moves that offset into the log's range without a word. So Reassign first waits a moment for kgo.
-func (r *Reader) Reassign(ctx context.Context, from Offsets) {
-	if !r.knows(from) {
-		r.Assign(maps.Clone(from)) // kgo deletes from its argument
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		for ctx.Err() == nil && !r.knows(from) {
-			retry.Sleep(ctx, 5*time.Millisecond)
-		}
-	}
-	old := map[string][]int32{}
-	r.mu.Lock()
-	for topic := range from {
-		if in := r.inlets[topic]; in != nil {
-			old[topic], in.assigned = in.assigned, nil
-		}
-	}
-	r.mu.Unlock()
-	r.pause, r.resume = 0, time.Time{}
-	r.Client().RemoveConsumePartitions(old)
-	r.Assign(from)
-}
-
-// knows reports whether kgo has metadata of all these partitions.
-func (r *Reader) knows(from Offsets) bool {
-	for topic, partitions := range from {
-		for p := range partitions {
-			if leader, _, err := r.Client().PartitionLeader(topic, p); leader < 0 && err == nil {
-				return false
-			}
-		}
-	}
-	return true
-}
-
 // Follow makes a reader without a group read the partitions that a topic gets beyond those it has now, each from its start.
 func (r *Reader) Follow(topic string, partitions int32) {
 	r.mu.Lock()
@@ -260,32 +187,8 @@ func (r *Reader) Follow(topic string, partitions int32) {
 	in.whole, in.partitions = true, partitions
 }
 
-// SetOffsets is that of kgo. Records that the owner passes over in this way are not reported as deleted.
-func (r *Reader) SetOffsets(to map[string]map[int32]kgo.EpochOffset) {
-	r.Client().SetOffsets(to)
-	assigned, from := map[string][]int32{}, Offsets{}
-	r.mu.Lock()
-	for topic, partitions := range to {
-		in := r.inlet(topic)
-		from[topic] = map[int32]kgo.Offset{}
-		for p, at := range partitions {
-			if in.begin(p, at.Offset); slices.Contains(in.assigned, p) {
-				assigned[topic] = append(assigned[topic], p)
-				from[topic][p] = kgo.NewOffset().At(at.Offset).WithEpoch(at.Epoch)
-			}
-		}
-	}
-	r.mu.Unlock()
-	// kgo has passed over the partitions that it has not begun to fetch.
-	r.Client().RemoveConsumePartitions(assigned)
-	r.Client().AddConsumePartitions(from)
-}
-
 // offsetsFetched notes the ids that the coordinator refuses, for adjust. kgo may have forgotten their names.
 func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
-	if r.config.OffsetsFetched != nil {
-		r.config.OffsetsFetched(resp)
-	}
 	refused := func(p kmsg.OffsetFetchResponseGroupTopicPartition) bool {
 		return p.ErrorCode == kerr.UnknownTopicID.Code || p.ErrorCode == kerr.TopicAuthorizationFailed.Code
 	}
@@ -303,44 +206,17 @@ func (r *Reader) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.Off
 }
 
 // adjust sees the offsets at which a member of a group begins.
-func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error) {
+func (r *Reader) adjust(_ context.Context, from Offsets) (Offsets, error) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	for topic, partitions := range from {
+		in := r.inlet(topic)
 		if len(partitions) == 0 { // the coordinator has refused them
-			in := r.inlet(topic)
 			in.dropped, in.refused = true, r.refused
 			signal(r.nudge)
 		}
 		for p, at := range partitions {
-			if r.inlet(topic).renewed && at.EpochOffset().Offset < 0 { // whatever auto.offset.reset says
-				partitions[p] = kgo.NewOffset().AtStart()
-			}
-		}
-	}
-	r.mu.Unlock()
-	if r.config.Passive {
-		signal(r.nudge) // no fetch will bring the ids
-		return nil, nil
-	}
-	if r.config.Adjust != nil {
-		if from, err = r.config.Adjust(ctx, from); err != nil {
-			return nil, err
-		}
-	} else {
-		ends := r.placeLatest(ctx, from)
-		if r.config.Commits != nil {
-			pinned, deleted := Pin(ctx, r.Client(), from)
-			r.mu.Lock()
-			ends, r.notices = append(ends, pinned...), append(r.notices, deleted...)
-			r.mu.Unlock()
-		}
-		r.commitEnds(ctx, ends)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for topic, partitions := range from {
-		for p, at := range partitions {
-			r.inlet(topic).begin(p, at.EpochOffset().Offset)
+			in.begin(p, at.EpochOffset().Offset)
 		}
 	}
 	return from, nil
@@ -349,7 +225,7 @@ func (r *Reader) adjust(ctx context.Context, from Offsets) (_ Offsets, err error
 // Poll waits for up to most records, or for all that are fetched if most is 0. It may return nothing before ctx has ended.
 //
 // After a notice of the kind Replaced, the owner drops what it keeps by offsets of that topic, and commits none of them. The next poll
-// begins the new topic; a member of a group leaves and joins again for that.
+// begins the new topic; a member of a share group leaves and joins again for that.
 func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	if err := r.beginReplaced(); err != nil {
 		r.pause = longer(r.pause)
@@ -359,7 +235,8 @@ func (r *Reader) Poll(ctx context.Context, most int) (p Polled) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r.mu.Lock()
-	if r.interrupt = cancel; len(r.notices) > 0 || r.rejoin {
+	r.interrupt = cancel
+	if len(r.notices) > 0 {
 		cancel()
 	}
 	r.mu.Unlock()
@@ -405,7 +282,7 @@ func routine(e kgo.FetchError) bool {
 func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 	in := r.inlet(t.Topic)
 	if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) && id != in.id {
-		if in.id != (kadm.TopicID{}) { // kgo forgets a deleted topic that a pattern matched, and has found the new one by itself
+		if cursor.Differ(id, in.id) { // kgo forgets a deleted topic that a pattern matched, and has found the new one by itself
 			p.Notices = append(p.Notices, Notice{Kind: Replaced, Topic: t.Topic})
 			in.partitions, in.successor = 0, nil
 		}

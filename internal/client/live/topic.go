@@ -3,7 +3,9 @@ package live
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -28,10 +30,31 @@ func Describe(ctx context.Context, cluster kmsg.Requestor, names ...string) (map
 	return describe(ctx, cluster, false, names...)
 }
 
+// Create asks about a topic so that the brokers create it, if they and the client allow that.
+func Create(ctx context.Context, client *kgo.Client, name string) error {
+	_, err := metadata(ctx, client, client.OptValue(kgo.AllowAutoTopicCreation) == true, []string{name})
+	return err
+}
+
 func describe(ctx context.Context, cluster kmsg.Requestor, create bool, names ...string) (map[string]Topic, error) {
+	answers, err := metadata(ctx, cluster, create, names)
+	if err != nil {
+		return nil, err
+	}
 	topics := make(map[string]Topic, len(names))
+	for _, t := range answers {
+		topics[*t.Topic] = Topic{ID: t.TopicID, Partitions: int32(len(t.Partitions)), Err: kerr.ErrorForCode(t.ErrorCode)}
+	}
+	return topics, nil
+}
+
+// errNotListed is the error of a topic or a partition that an answer leaves out.
+var errNotListed = errors.New("the brokers gave no answer about it")
+
+// metadata returns the answers about topics. Each has a name.
+func metadata(ctx context.Context, cluster kmsg.Requestor, create bool, names []string) ([]kmsg.MetadataResponseTopic, error) {
 	if len(names) == 0 { // a request without names lists all topics
-		return topics, nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -44,12 +67,7 @@ func describe(ctx context.Context, cluster kmsg.Requestor, create bool, names ..
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range response.Topics {
-		if t.Topic != nil {
-			topics[*t.Topic] = Topic{ID: t.TopicID, Partitions: int32(len(t.Partitions)), Err: kerr.ErrorForCode(t.ErrorCode)}
-		}
-	}
-	return topics, nil
+	return slices.DeleteFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil }), nil
 }
 
 // UsualLimit is the size of a batch for a topic whose max.message.bytes is not known.

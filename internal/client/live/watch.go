@@ -2,19 +2,17 @@ package live
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/cursor"
 )
 
 // watchInterval is how often a reader looks for added partitions.
 const watchInterval = 5 * time.Second
-
-// rejoinInterval is the least time between two joins for a dropped topic. Each join stops the member's other topics, and its group.
-const rejoinInterval = 30 * time.Second
 
 // watch compares the topics of a reader with those of the cluster, and leaves notices for the next poll.
 func (r *Reader) watch(ctx context.Context) {
@@ -47,7 +45,7 @@ func (r *Reader) watch(ctx context.Context) {
 				r.compare(name, in, now)
 			}
 		}
-		if (len(r.notices) > 0 || r.rejoin) && r.interrupt != nil {
+		if len(r.notices) > 0 && r.interrupt != nil {
 			r.interrupt()
 		}
 		r.mu.Unlock()
@@ -63,22 +61,19 @@ func (r *Reader) subscribed() []string {
 }
 
 // compare notes what has become of a topic. One broker may have old metadata, so a topic counts as replaced only when its leaders have
-// refused the old id, too, or the group's coordinator has. A passive member asks no leader, and risks only a rebalance.
-// The mutex is held.
+// refused the old id, too, or the group's coordinator has. The mutex is held.
 func (r *Reader) compare(name string, in *inlet, now Topic) {
-	if (r.config.Share || r.config.Passive) && in.id == (kadm.TopicID{}) {
+	if r.config.Share && in.id == (kadm.TopicID{}) {
 		in.id = now.ID
 	}
 	stale := len(in.refused) > 0 && !slices.Contains(in.refused, now.ID) && in.id != now.ID
-	switch same := in.id == now.ID || in.id == (kadm.TopicID{}); {
-	case !same && (in.unknown || r.config.Passive), stale:
+	switch same := !cursor.Differ(in.id, now.ID); {
+	case !same && in.unknown, stale:
 		in.successor = &now
 		r.notices = append(r.notices, Notice{Kind: Replaced, Topic: name})
-	case in.dropped && r.config.Stay:
+	case in.dropped:
 		in.dropped = false
 		r.notices = append(r.notices, Notice{Kind: Dropped, Topic: name})
-	case in.dropped && time.Since(r.rejoined) >= rejoinInterval: // the coordinator was behind, or a right was missing
-		r.rejoin = true
 	case same && now.Partitions > in.partitions:
 		if in.partitions > 0 {
 			r.notices = append(r.notices, Notice{Kind: Grown, Topic: name, From: int64(in.partitions), To: int64(now.Partitions)})
@@ -123,7 +118,7 @@ func fromStart(offsets Offsets, topic string, partition int32) {
 	offsets[topic][partition] = kgo.NewOffset().AtStart()
 }
 
-// beginReplaced moves the reader to the new topics that its owner knows of, and makes a member with a dropped topic join again.
+// beginReplaced moves the reader to the new topics that its owner knows of.
 func (r *Reader) beginReplaced() error {
 	if r.closed {
 		return r.reopen()
@@ -149,12 +144,11 @@ func (r *Reader) beginReplaced() error {
 				fromStart(from, name, p)
 			}
 		}
-		r.inlets[name] = &inlet{next: map[int32]int64{}, partitions: in.successor.Partitions, whole: in.whole, renewed: true}
+		r.inlets[name] = &inlet{next: map[int32]int64{}, partitions: in.successor.Partitions, whole: in.whole}
 		delete(r.reported, name)
 	}
-	rejoin := r.rejoin
 	r.mu.Unlock()
-	if len(names) == 0 && !rejoin {
+	if len(names) == 0 {
 		return nil
 	}
 	r.pause, r.resume = 0, time.Time{}
@@ -164,27 +158,7 @@ func (r *Reader) beginReplaced() error {
 		r.Assign(from)
 		return nil
 	}
-	// A member commits when it leaves, and brokers before Kafka 4.2 take a commit by the topic's name. Setting an offset drops the mark.
-	stale := client.MarkedOffsets()
-	for name, partitions := range stale {
-		if !slices.Contains(names, name) {
-			delete(stale, name)
-			continue
-		}
-		for p := range partitions {
-			partitions[p] = kgo.EpochOffset{Epoch: -1}
-		}
-	}
-	client.SetOffsets(stale)
 	closeClient(client)
-	r.mu.Lock()
-	if r.rejoin {
-		r.rejoin, r.rejoined = false, time.Now()
-	}
-	for _, in := range r.inlets {
-		in.dropped, in.refused, in.left = false, nil, maps.Clone(in.next)
-	}
-	r.mu.Unlock()
 	return r.reopen()
 }
 
@@ -196,13 +170,13 @@ func (r *Reader) reopen() error {
 }
 
 // Outdated returns those of the topics whose name now belongs to another topic than the one that the reader has read. It asks the
-// cluster, so it knows before a poll does. An owner that commits by name calls it first.
+// cluster, so it knows before a poll does.
 func (r *Reader) Outdated(ctx context.Context, names ...string) (outdated []string, err error) {
 	topics, err := Describe(ctx, r.Client(), names...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, now := range topics {
-		if in := r.inlets[name]; in != nil && in.id != (kadm.TopicID{}) && now.ID != (kadm.TopicID{}) && now.ID != in.id {
+		if in := r.inlets[name]; in != nil && cursor.Differ(in.id, now.ID) {
 			outdated = append(outdated, name)
 		}
 	}

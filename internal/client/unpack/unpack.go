@@ -100,13 +100,6 @@ func OversizedOf(topic string, partition int32, err error) *Oversized {
 	return nil
 }
 
-// Skip moves a client past a batch that it did not unpack. A member of a group needs the option AutoCommitMarks for it.
-func Skip(c *kgo.Client, batch *Oversized) {
-	// SetOffsets ignores a partition of which a group has neither committed nor read anything. A mark makes it known; this one moves no other mark.
-	c.MarkCommitOffsets(map[string]map[int32]kgo.EpochOffset{batch.Topic: {batch.Partition: {Epoch: -1}}})
-	c.SetOffsets(map[string]map[int32]kgo.EpochOffset{batch.Topic: {batch.Partition: {Epoch: batch.Epoch, Offset: batch.NextOffset}}})
-}
-
 // ErrFull is the error of Batch when the context ends before the process has room.
 var ErrFull = errors.New("the process has no memory left for unpacked batches")
 

@@ -2,11 +2,14 @@ package records
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +19,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -105,7 +109,6 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		o.Properties = append(o.Properties, "isolation.level="+o.isolation)
 	}
 	warn := func(format string, args ...any) { cmd.PrintErrf("millrace: "+format+"\n", args...) }
-	member := &groupReader{group: o.group, from: from, follow: o.follow, mine: map[int32]bool{}, warn: warn}
 	if o.group != "" {
 		if err := o.checkGroup(cmd, from); err != nil {
 			return err
@@ -116,42 +119,8 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		return err
 	}
 	o.Properties = append(o.Properties, "allow.auto.create.topics=false") // reading must not create a mistyped or deleted topic
-	committed := false
-	hooks := newOutages(cmd.ErrOrStderr())
-	options := func(p dial.Properties) ([]kgo.Opt, error) {
-		committed = p["isolation.level"] == "read_committed"
-		options, err := p.Consumer()
-		if o.share != "" && err == nil {
-			var membership []kgo.Opt
-			membership, err = o.shareOptions(p, topic, warn)
-			return append(append(options, kgo.WithHooks(hooks)), membership...), err
-		}
-		if o.group != "" && err == nil {
-			var membership []kgo.Opt
-			membership, err = member.options(p, topic)
-			options = append(options, membership...)
-		}
-		return append(options, kgo.WithHooks(hooks)), err
-	}
-	r := &reader{topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn, outages: hooks}
-	// A partition that ends in the marker of a transaction must be read to its end, too.
-	config := live.ReaderConfig{Markers: true, Share: o.share != "", Commits: func() bool { return member.commits }}
-	config.Open = func(more ...kgo.Opt) (*kgo.Client, error) {
-		cl, err := o.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
-			own, err := options(p)
-			return append(own, more...), err
-		})
-		if err != nil {
-			return nil, err
-		}
-		r.Cluster = cl
-		return cl.Client, nil
-	}
-	if r.source, err = live.NewReader(config); err != nil {
-		return err
-	}
-	defer r.source.Close()
-	r.committed = committed
+	r := &reader{topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn,
+		outages: newOutages(cmd.ErrOrStderr())}
 	r.print = r.text(parts)
 	if o.out.JSON {
 		r.print = r.json()
@@ -159,23 +128,14 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 	if r.print, err = o.registry.decoding(cmd, o.format, o.out.JSON, r.print); err != nil {
 		return err
 	}
-	read := r.read
 	switch {
 	case o.share != "":
-		read = (&shareReader{reader: r, group: o.share, follow: o.follow}).read
-		_, err = r.Cluster.Topic(cmd.Context(), topic)
+		err = (&shareReader{reader: r, group: o.share, follow: o.follow}).run(cmd, &o)
 	case o.group != "":
-		member.reader, read = r, member.read
-		var detail kadm.TopicDetail
-		detail, err = r.Cluster.Topic(cmd.Context(), topic)
-		r.id = detail.ID
+		err = (&groupReader{reader: r, group: o.group, follow: o.follow}).run(cmd, &o)
 	default:
-		err = r.assign(cmd, o.partitions, from, to, o.follow || from.Kind == offsets.End)
+		err = r.run(cmd, &o, from, to)
 	}
-	if err != nil {
-		return err
-	}
-	err = read(cmd.Context())
 	if flushErr := r.out.Flush(); err == nil && flushErr != nil {
 		err = fmt.Errorf("cannot write the records: %w", flushErr)
 	}
@@ -184,8 +144,8 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 
 // reader reads partitions from one offset each to another.
 type reader struct {
-	*command.Cluster // of the source's present client
-	source           *live.Reader
+	*command.Cluster                // of the client that fetches
+	source           *live.Consumer // nil in a share group
 	topic            string
 	id               kadm.TopicID // of the topic whose ends are in last
 	out              *bufio.Writer
@@ -197,11 +157,57 @@ type reader struct {
 
 	follows  bool   // it waits for records, so an offset in last may lie beyond the end of its log
 	endless  bool   // it reads partitions without an end
-	whole    bool   // and all that the topic has or gets
 	reported string // the last warning about a fetch
 	printed  int64
 	next     map[int32]int64 // the offset that comes next, of partitions that are not at their end
 	last     map[int32]int64 // the offset to stop before
+}
+
+// opener returns what opens the client that fetches, with the options of a consumer and those that own returns.
+func (r *reader) opener(cmd *cobra.Command, o *consumeOptions, own func(dial.Properties) ([]kgo.Opt, error)) live.Opener {
+	return func(more ...kgo.Opt) (*kgo.Client, error) {
+		cluster, err := o.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
+			r.committed = p["isolation.level"] == "read_committed"
+			options, err := p.Consumer()
+			if err != nil {
+				return nil, err
+			}
+			added, err := own(p)
+			return slices.Concat(options, added, more, []kgo.Opt{kgo.WithHooks(r.outages)}), err
+		})
+		if err != nil {
+			return nil, err
+		}
+		r.Cluster = cluster
+		return cluster.Client, nil
+	}
+}
+
+// open opens the consumer. It returns the properties, and a policy with their auto.offset.reset.
+func (r *reader) open(cmd *cobra.Command, o *consumeOptions, config live.ConsumerConfig) (p dial.Properties, _ cursor.Policy, _ error) {
+	var policy cursor.Policy
+	r.source = live.NewConsumer(config)
+	err := r.source.Open(r.opener(cmd, o, func(loaded dial.Properties) ([]kgo.Opt, error) {
+		reset, err := loaded.Reset()
+		p, policy = loaded, live.WithReset(policy, reset)
+		return nil, err
+	}))
+	return p, policy, err
+}
+
+// run reads partitions without a group.
+func (r *reader) run(cmd *cobra.Command, o *consumeOptions, from, to offsets.Position) error {
+	_, policy, err := r.open(cmd, o, live.ConsumerConfig{})
+	if err != nil {
+		return err
+	}
+	defer r.source.Close()
+	policy.OutOfRange = cursor.KeepOldest
+	r.source.SetPolicy(policy)
+	if err := r.assign(cmd, o.partitions, from, to, o.follow || from.Kind == offsets.End); err != nil {
+		return err
+	}
+	return r.read(cmd.Context())
 }
 
 func (r *reader) text(parts []part) func(*kgo.Record) error {
@@ -248,7 +254,7 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 		return err
 	}
 	r.next, r.last = make(map[int32]int64), make(map[int32]int64)
-	assignment := make(map[int32]kgo.Offset)
+	assignment := make(map[cursor.Partition]int64)
 	for _, tp := range first.Sorted() {
 		p, s := tp.Partition, spans[tp]
 		r.next[p], r.last[p] = first[tp], last[tp]
@@ -269,12 +275,13 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 			delete(r.next, p)
 			continue
 		}
-		assignment[p] = kgo.NewOffset().At(r.next[p])
+		assignment[tp] = r.next[p]
 	}
-	r.source.Assign(live.Offsets{r.topic: assignment})
+	r.source.Expect(r.topic, cursor.Topic{ID: detail.ID, Partitions: int32(len(detail.Partitions))})
+	r.source.Assign(slices.Collect(maps.Keys(assignment)), assignment)
 	r.follows, r.endless = follow, follow && to.Kind == offsets.End
-	if r.whole = r.endless && list == ""; r.whole {
-		r.source.Follow(r.topic, int32(len(partitions)))
+	if r.endless && list == "" {
+		r.source.Follow(r.topic)
 	}
 	return nil
 }
@@ -285,40 +292,22 @@ const idle = time.Second
 // read prints records until every partition is at its end, there are enough of them, or it is interrupted.
 func (r *reader) read(ctx context.Context) error {
 	for len(r.next) > 0 {
-		polled, err := r.poll(ctx, 0, r.endless)
+		polled, err := r.poll(ctx, r.endless)
 		if err != nil {
 			return err
 		}
-		fetches := polled.Fetches
-		for records := fetches.RecordIter(); !records.Done(); {
-			record := records.Next()
-			if _, known := r.last[record.Partition]; !known && r.whole { // it was added
-				r.next[record.Partition], r.last[record.Partition] = 0, math.MaxInt64
-			}
-			last, reading := r.last[record.Partition], false
-			if _, reading = r.next[record.Partition]; !reading || record.Offset >= last {
-				r.end(record.Partition)
-				continue
-			}
-			if !record.Attrs.IsControl() {
-				if err := r.print(record); err != nil {
-					return fmt.Errorf("cannot write the records: %w", err)
-				}
-				if r.printed++; r.printed == r.most {
-					return nil
-				}
-			}
-			if r.next[record.Partition] = record.Offset + 1; record.Offset+1 >= last {
-				r.end(record.Partition)
+		for _, b := range polled.Batches {
+			if enough, err := r.printBatch(b); enough || err != nil {
+				return err
 			}
 		}
 		if err := r.out.Flush(); err != nil {
 			return fmt.Errorf("cannot write the records: %w", err)
 		}
-		if e, failed := r.fatal(polled); failed {
+		if e, failed := r.fatal(polled.NumRecords(), polled.Errors); failed {
 			return fmt.Errorf("reading partition %d of %s from offset %d on: %w", e.Partition, r.topic, r.next[e.Partition], faults.Explain(e.Err))
 		}
-		if fetches.NumRecords() > 0 {
+		if len(polled.Batches) > 0 || len(polled.Notices) > 0 {
 			continue
 		}
 		err = r.skipGaps(ctx)
@@ -334,21 +323,54 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// poll waits briefly for records, returns no more than most, and reports changes to the topic. The reader continues with a
-// re-created topic only if follow is set.
-func (r *reader) poll(ctx context.Context, most int, follow bool) (live.Polled, error) {
+// printBatch prints the records of a batch up to the end of its partition, and reports whether there are enough now.
+func (r *reader) printBatch(b live.Batch) (enough bool, err error) {
+	p := b.Lease.Partition.Partition
+	if r.endless { // the partition may be one that was added
+		r.next[p], r.last[p] = 0, math.MaxInt64
+	}
+	if _, reading := r.next[p]; !reading {
+		return false, nil
+	}
+	last := r.last[p]
+	for _, record := range b.Records {
+		if record.Offset >= last {
+			break
+		}
+		if err := r.print(record); err != nil {
+			return false, fmt.Errorf("cannot write the records: %w", err)
+		}
+		r.printed++
+		if r.printed == r.most {
+			return true, nil
+		}
+	}
+	r.next[p] = b.Next.Offset
+	if b.Next.Offset >= last {
+		r.end(p)
+	}
+	return false, nil
+}
+
+// poll waits briefly for records. follow is that of tell.
+func (r *reader) poll(ctx context.Context, follow bool) (live.Consumed, error) {
 	waiting, cancel := context.WithTimeout(ctx, idle)
 	defer cancel()
-	polled := r.source.Poll(waiting, most)
-	for _, n := range polled.Notices {
+	polled := r.source.Poll(waiting, 0)
+	return polled, cmp.Or(r.tell(polled.Notices, follow), ctx.Err())
+}
+
+// tell reports changes to the topic. The reader continues with a re-created topic only if follow is set.
+func (r *reader) tell(notices []live.Notice, follow bool) error {
+	for _, n := range notices {
 		switch {
 		case n.Kind == live.Replaced && !follow:
-			return polled, r.replaced()
+			return r.replaced()
 		case n.Kind != live.Failing, follow && errors.Is(n.Err, kerr.UnknownTopicID): // fatal judges the other errors
 			r.warn("%v", n)
 		}
 	}
-	return polled, ctx.Err()
+	return nil
 }
 
 func (r *reader) replaced() error {
@@ -357,11 +379,11 @@ func (r *reader) replaced() error {
 
 // fatal returns the fetch error that retrying does not fix; the client would retry at damaged records, too, in silence. Of the other
 // errors it reports the noteworthy ones, each once until records come again.
-func (r *reader) fatal(polled live.Polled) (failed kgo.FetchError, is bool) {
-	if polled.Fetches.NumRecords() > 0 {
+func (r *reader) fatal(records int, errs []kgo.FetchError) (failed kgo.FetchError, is bool) {
+	if records > 0 {
 		r.reported = ""
 	}
-	for _, e := range polled.Errors {
+	for _, e := range errs {
 		if !dial.Passing(e.Err) {
 			return e, true
 		}
@@ -376,7 +398,19 @@ func (r *reader) fatal(polled live.Polled) (failed kgo.FetchError, is bool) {
 // end stops reading a partition.
 func (r *reader) end(p int32) {
 	delete(r.next, p)
-	r.Client.PauseFetchPartitions(map[string][]int32{r.topic: {p}})
+	r.source.Pause(cursor.Partition{Topic: r.topic, Partition: p}, true)
+}
+
+// passed reports whether the consumer has gone on behind the start of a range, and then prints its notices.
+func (r *reader) passed(gone scan.Range) bool {
+	at, _ := r.source.Cursor(cursor.Partition{Topic: r.topic, Partition: gone.Partition})
+	if at.At.Offset <= gone.From {
+		return false
+	}
+	for _, n := range r.source.Notices() {
+		r.warn("%v", n)
+	}
+	return true
 }
 
 // skipGaps moves partitions to their ends if their last offsets have no records: compaction has removed them, or DeleteRecords
@@ -386,7 +420,7 @@ func (r *reader) skipGaps(ctx context.Context) error {
 	if err != nil || r.endless {
 		return err
 	}
-	if detail.ID != r.id {
+	if cursor.Differ(detail.ID, r.id) {
 		return r.replaced()
 	}
 	var left []scan.Range
@@ -399,7 +433,7 @@ func (r *reader) skipGaps(ctx context.Context) error {
 	err = tail.Skip(ctx, left)
 	for _, l := range left {
 		r.next[l.Partition] = l.From
-		if gone, is := deleted[l.Partition]; is && l.From >= l.To { // otherwise the client reports it with the next record
+		if gone, is := deleted[l.Partition]; is && l.From >= l.To && !r.passed(gone) { // otherwise the consumer reports it
 			r.warn("%v", live.Notice{Kind: live.Skipped, Topic: r.topic, Partition: l.Partition, From: gone.From, To: gone.To})
 		}
 	}

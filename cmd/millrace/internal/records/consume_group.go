@@ -1,20 +1,21 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 )
 
@@ -22,15 +23,10 @@ import (
 // group has committed. It commits what it has printed, so that every record is printed at least once.
 type groupReader struct {
 	*reader
-	group   string
-	from    offsets.Position // where the group has no offset
-	follow  bool
-	commits bool
-	warn    func(format string, args ...any)
-
-	mu     sync.Mutex
-	joined bool           // we have received an assignment, possibly an empty one
-	mine   map[int32]bool // the partitions that we have
+	group  string
+	follow bool
+	joined atomic.Bool            // we have received an assignment, possibly an empty one
+	leases map[int32]cursor.Lease // in which the ends in last were looked up
 }
 
 // checkGroup checks that the other flags fit --group, and sets auto.offset.reset from --from.
@@ -51,107 +47,100 @@ func (o *consumeOptions) checkGroup(cmd *cobra.Command, from offsets.Position) e
 	return nil
 }
 
-// options makes the client a member of the group.
-func (g *groupReader) options(p dial.Properties, topic string) ([]kgo.Opt, error) {
-	options, err := p.Group(g.group)
-	g.commits = !strings.EqualFold(p["enable.auto.commit"], "false")
-	return append(options, kgo.ConsumeTopics(topic), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, given map[string][]int32) { g.has(given[topic], true) }),
-		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, taken map[string][]int32) {
-			g.commit(ctx, client)
-			g.has(taken[topic], false)
-		}),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { g.has(lost[topic], false) })), err
-}
-
-// has records that partitions were assigned or revoked.
-func (g *groupReader) has(partitions []int32, have bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.joined = g.joined || have
-	for _, p := range partitions {
-		if have {
-			g.mine[p] = true
-		} else {
-			delete(g.mine, p)
-		}
+// run joins the group, and reads.
+func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
+	p, policy, err := g.open(cmd, o, live.ConsumerConfig{
+		Assigned: func([]cursor.Partition) { g.joined.Store(true) },
+		CommitFailed: func(err error) { // only a warning, because the group then reads those records again
+			g.warn("the offsets of group %s could not be committed, so its members read some records again: %v", g.group, faults.Explain(err))
+		},
+	})
+	if err != nil {
+		return err
 	}
-}
-
-// commit commits what was printed. A failure is only a warning, because the group then reads those records again.
-func (g *groupReader) commit(ctx context.Context, client *kgo.Client) {
-	if !g.commits {
-		return
+	defer g.source.Close()
+	membership, err := p.Member(g.group)
+	if err != nil {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-	defer cancel()
-	if err := client.CommitMarkedOffsets(ctx); err != nil {
-		g.warn("the offsets of group %s could not be committed, so its members read some records again: %v", g.group, faults.Explain(err))
+	if !strings.EqualFold(p["enable.auto.commit"], "false") {
+		policy.Commits = cursor.Automatic
 	}
+	g.source.SetPolicy(policy)
+	detail, err := g.Cluster.Topic(cmd.Context(), g.topic)
+	if err != nil {
+		return err
+	}
+	g.id = detail.ID
+	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topic)})
+	err = g.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(slices.Concat(options, more)...)
+	}})
+	if err != nil {
+		return err
+	}
+	defer g.source.AutoCommit(context.WithoutCancel(cmd.Context()))
+	return g.read(cmd.Context())
 }
 
 // read prints records until our partitions are at the end that they had when we got them, there are enough
 // records, or it is interrupted.
 func (g *groupReader) read(ctx context.Context) error {
-	g.next = make(map[int32]int64)
-	defer func() { g.commit(ctx, g.Client) }()
 	for {
-		polled, err := g.poll(ctx, 0, g.follow)
+		polled, err := g.poll(ctx, g.follow)
 		if err != nil {
 			return err
 		}
-		fetches := polled.Fetches
-		enough, err := g.printAll(fetches)
+		enough, err := g.printAll(polled.Batches)
 		if err != nil || enough {
 			return err
 		}
-		if e, failed := g.fatal(polled); failed {
+		if e, failed := g.fatal(polled.NumRecords(), polled.Errors); failed {
 			return fmt.Errorf("reading %s in group %s: %w", g.topic, g.group, faults.Explain(e.Err))
 		}
-		if !g.follow {
-			if done, err := g.atEnds(ctx, fetches.NumRecords() == 0); done || err != nil && !g.outages.explains(err) {
-				return err
+		if !g.follow && len(polled.Notices) == 0 {
+			if done, err := g.atEnds(ctx, len(polled.Batches) == 0); done || err != nil && !g.outages.explains(err) {
+				return cmp.Or(err, g.tell(g.source.Notices(), false))
 			}
 		}
-		g.Client.AllowRebalance()
 	}
 }
 
-// printAll prints records and marks them for the next commit; it reports whether there are enough now.
-func (g *groupReader) printAll(fetches kgo.Fetches) (enough bool, err error) {
-	var printed []*kgo.Record
-	for records := fetches.RecordIter(); !records.Done() && !enough; {
-		record := records.Next()
-		if !record.Attrs.IsControl() {
+// printAll prints records and finishes them for the next commit; it reports whether there are enough now.
+func (g *groupReader) printAll(batches []live.Batch) (enough bool, err error) {
+	var printed []live.Batch
+	for _, b := range batches {
+		for _, record := range b.Records {
 			if err := g.print(record); err != nil {
 				return false, fmt.Errorf("cannot write the records: %w", err)
 			}
 			g.printed++
-			enough = g.printed == g.most
+			if g.printed == g.most {
+				b.Next, enough = live.After(record), true
+				break
+			}
 		}
-		printed = append(printed, record)
-		g.next[record.Partition] = record.Offset + 1
+		printed = append(printed, b)
+		if enough {
+			break
+		}
 	}
 	if err := g.out.Flush(); err != nil {
 		return false, fmt.Errorf("cannot write the records: %w", err)
 	}
-	g.Client.MarkCommitRecords(printed...)
+	for _, b := range printed {
+		g.source.Finish(b.Lease, b.Next)
+	}
 	return enough, nil
 }
 
-// atEnds reports whether nothing is left to read. It looks up the ends of newly assigned partitions. If
-// the last poll returned nothing, it skips offsets whose records are gone.
+// atEnds reports whether nothing is left to read. If the last poll returned nothing, it skips offsets whose records are gone.
 func (g *groupReader) atEnds(ctx context.Context, nothing bool) (bool, error) {
-	g.mu.Lock()
-	joined, mine := g.joined, make([]int32, 0, len(g.mine))
-	for p := range g.mine {
-		mine = append(mine, p)
-	}
-	g.mu.Unlock()
-	if !joined {
+	if !g.joined.Load() {
 		return false, nil
 	}
-	if err := g.learn(ctx, mine); err != nil {
+	placed, err := g.learn(ctx)
+	if err != nil {
 		return false, err
 	}
 	if nothing {
@@ -159,49 +148,42 @@ func (g *groupReader) atEnds(ctx context.Context, nothing bool) (bool, error) {
 			return false, err
 		}
 	}
-	return !slices.ContainsFunc(mine, func(p int32) bool { return g.next[p] < g.last[p] }), nil
+	for p, next := range g.next {
+		if next < g.last[p] {
+			return false, nil
+		}
+	}
+	return placed, nil
 }
 
-// learn looks up the first and the last offset of newly assigned partitions. It forgets revoked ones, because
-// another member will have read from them by the time they come back.
-func (g *groupReader) learn(ctx context.Context, mine []int32) error {
-	fresh := make([]int32, 0, len(mine))
-	next, last := make(map[int32]int64, len(mine)), make(map[int32]int64, len(mine))
-	for _, p := range mine {
-		if read, ok := g.next[p]; ok {
-			next[p] = read
+// learn takes the positions from the consumer, and looks up the ends of newly assigned partitions. It reports whether each partition
+// has a position.
+func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
+	next, last, leases := map[int32]int64{}, map[int32]int64{}, map[int32]cursor.Lease{}
+	var fresh []cursor.Partition
+	assigned := g.source.Assigned()
+	for _, tp := range assigned {
+		at, _ := g.source.Cursor(tp)
+		if at.State != cursor.Reading {
+			continue
 		}
-		if end, ok := g.last[p]; ok {
-			last[p] = end
-		} else {
-			fresh = append(fresh, p)
-		}
-	}
-	g.next, g.last = next, last
-	if len(fresh) == 0 {
-		return nil
-	}
-	spans, err := g.Leaders(g.committed).Spans(ctx, offsets.Partitions(g.topic, fresh...))
-	if err != nil {
-		return err
-	}
-	begin, err := g.Leaders(g.committed).Find(ctx, g.from, spans)
-	if err != nil {
-		return err
-	}
-	var committed kadm.OffsetResponses
-	if err := faults.Settled(ctx, func() (err error) {
-		committed, err = g.Admin.FetchOffsets(ctx, g.group)
-		return err
-	}); err != nil {
-		return fmt.Errorf("the offsets of group %s: %w", g.group, faults.Explain(err))
-	}
-	for tp, s := range spans {
 		p := tp.Partition
-		if o, ok := committed.Lookup(g.topic, p); ok && o.Err == nil && o.At >= 0 {
-			begin[tp] = o.At
+		next[p], leases[p] = at.At.Offset, at.Lease()
+		if g.leases[p] == at.Lease() {
+			next[p], last[p] = max(next[p], g.next[p]), g.last[p]
+		} else {
+			fresh = append(fresh, tp)
 		}
-		g.next[p], g.last[p] = max(begin[tp], s.Start, g.next[p]), s.End // records may have come before we look
 	}
-	return nil
+	if len(fresh) > 0 {
+		spans, err := g.Leaders(g.committed).Spans(ctx, fresh)
+		if err != nil {
+			return false, err
+		}
+		for tp, s := range spans {
+			last[tp.Partition] = s.End
+		}
+	}
+	g.next, g.last, g.leases = next, last, leases
+	return len(next) == len(assigned), nil
 }

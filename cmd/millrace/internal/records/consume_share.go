@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -63,8 +65,22 @@ func (o *consumeOptions) shareOptions(p dial.Properties, topic string, warn func
 	})), err
 }
 
+// run joins the share group, and reads.
+func (s *shareReader) run(cmd *cobra.Command, o *consumeOptions) error {
+	open := s.opener(cmd, o, func(p dial.Properties) ([]kgo.Opt, error) { return o.shareOptions(p, s.topic, s.warn) })
+	source, err := live.NewReader(live.ReaderConfig{Share: true, Open: open})
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if _, err := s.Cluster.Topic(cmd.Context(), s.topic); err != nil {
+		return err
+	}
+	return s.read(cmd.Context(), source)
+}
+
 // read prints records until the group has no more of them, there are enough, or it is interrupted.
-func (s *shareReader) read(ctx context.Context) (err error) {
+func (s *shareReader) read(ctx context.Context, source *live.Reader) (err error) {
 	defer func() {
 		leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
@@ -77,8 +93,10 @@ func (s *shareReader) read(ctx context.Context) (err error) {
 		if s.most > 0 {
 			most = int(min(s.most-s.printed, shareAcquired))
 		}
-		polled, err := s.poll(ctx, most, s.follow)
-		if err != nil {
+		waiting, cancel := context.WithTimeout(ctx, idle)
+		polled := source.Poll(waiting, most)
+		cancel()
+		if err := cmp.Or(s.tell(polled.Notices, s.follow), ctx.Err()); err != nil {
 			return err
 		}
 		fetches := polled.Fetches
@@ -93,7 +111,7 @@ func (s *shareReader) read(ctx context.Context) (err error) {
 			return fmt.Errorf("cannot write the records: %w", err)
 		}
 		s.Client.MarkAcks(kgo.AckAccept) // of all that came
-		if e, failed := s.fatal(polled); failed {
+		if e, failed := s.fatal(fetches.NumRecords(), polled.Errors); failed {
 			return fmt.Errorf("reading %s in share group %s: %w", s.topic, s.group, faults.Explain(e.Err))
 		}
 		switch {

@@ -24,6 +24,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/javaregex"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 const defaultFormatterClass = "org.apache.kafka.tools.consumer.DefaultMessageFormatter"
@@ -72,14 +73,18 @@ type consoleConsumer struct {
 	options []kgo.Opt
 	props   dial.Properties
 	group   string
-	share   bool
-	assign  live.Offsets // with --partition
+	start   int64 // of --partition: an offset, or kafka.TimestampEarliest or kafka.TimestampLatest
 	count   int
+}
 
-	// settle marks a record as read in the group, after it was printed or failed to be. An error ends the tool.
-	settle func(*kgo.Client, *kgo.Record, error) error
-	// finish sends what settle has marked, before the client leaves the group.
-	finish func(context.Context, *kgo.Client) error
+// consoleSource is a consumer, or a member of a share group.
+type consoleSource interface {
+	// poll returns up to maxRecords records.
+	poll(ctx context.Context, maxRecords int) live.Consumed
+	// settle gets a record after it was printed or failed to be. An error ends the tool.
+	settle(b live.Batch, r *kgo.Record, failed error) error
+	// close tells the group what is settled, and leaves it.
+	close(ctx context.Context) error
 }
 
 func ConsoleConsumer(c *tool.Call) error {
@@ -88,7 +93,6 @@ func ConsoleConsumer(c *tool.Call) error {
 		return err
 	}
 	s := &consoleConsumer{Call: c, Values: v}
-	s.settle, s.finish = s.mark, s.commit
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -101,7 +105,7 @@ func ConsoleConsumer(c *tool.Call) error {
 	if err := s.chooseFormat(); err != nil {
 		return err
 	}
-	return s.consume()
+	return s.consume(s.open)
 }
 
 func (s *consoleConsumer) check() error {
@@ -188,35 +192,26 @@ func (s *consoleConsumer) chooseGroup(ofFile, ofProperties, olderFile string) er
 }
 
 // subscribe says what to read, and where to begin.
-func (s *consoleConsumer) subscribe() error {
-	start, err := s.start()
-	if err != nil {
+func (s *consoleConsumer) subscribe() (err error) {
+	if s.start, err = s.chooseStart(); err != nil {
 		return err
 	}
 	if s.include, err = tool.Included(s.Has("include"), s.Get("include"), s.props); err != nil {
 		return err
 	}
-	if s.options, err = s.props.Consumer(); err != nil {
-		return err
-	}
-	switch {
-	case s.Has("partition"):
-		s.assign = live.Offsets{s.Get("topic"): {int32(s.Int("partition")): start}}
-	case s.Has("topic"):
-		s.options = append(s.options, kgo.ConsumeTopics(s.Get("topic")))
-	default:
-		s.options = append(s.options, client.ByPattern(s.include)...)
-	}
 	// If the user names no group, there is nothing to commit or share, so the partitions are read directly. Kafka's tool joins a group
 	// with a random name.
-	if s.group != "" {
-		membership, err := s.props.Group(s.group)
-		if err != nil {
-			return err
-		}
-		s.options = append(s.options, membership...)
+	if s.options, err = s.props.Consumer(); err != nil || s.group == "" {
+		return err
 	}
-	return nil
+	if s.include == nil {
+		s.options = append(s.options, kgo.ConsumeTopics(s.Get("topic")))
+	} else {
+		s.options = append(s.options, client.ByPattern(s.include)...)
+	}
+	membership, err := s.props.Member(s.group)
+	s.options = append(s.options, membership...)
+	return err
 }
 
 // chooseFormat says how a record is printed.
@@ -241,58 +236,43 @@ func (s *consoleConsumer) chooseFormat() error {
 	return nil
 }
 
-// start is where --partition begins.
-func (s *consoleConsumer) start() (kgo.Offset, error) {
+// chooseStart returns where --partition begins.
+func (s *consoleConsumer) chooseStart() (int64, error) {
 	if s.Has("from-beginning") && !s.Has("offset") {
-		return kgo.NewOffset().AtStart(), nil
+		return kafka.TimestampEarliest, nil
 	}
 	switch text := s.Get("offset"); strings.ToLower(text) {
 	case "earliest":
-		return kgo.NewOffset().AtStart(), nil
+		return kafka.TimestampEarliest, nil
 	case "latest":
-		return kgo.NewOffset().AtEnd(), nil
+		return kafka.TimestampLatest, nil
 	default:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < 0 {
-			return kgo.Offset{}, s.Values.Options.Misuse("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.", text)
+			return 0, s.Values.Options.Misuse("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.", text)
 		}
-		return kgo.NewOffset().At(n), nil
+		return n, nil
 	}
 }
 
-func (s *consoleConsumer) commits() bool {
-	return s.group != "" && s.props["enable.auto.commit"] != "false"
-}
-
 // consume prints records until there are enough of them, none comes for too long, or it is interrupted.
-func (s *consoleConsumer) consume() error {
+func (s *consoleConsumer) consume(open func(live.Opener) (consoleSource, error)) error {
 	patience := time.Duration(math.MaxInt64 / 2) // as long as it would read
 	if s.Has("timeout-ms") && s.Int("timeout-ms") >= 0 {
 		patience = time.Duration(s.Int("timeout-ms")) * time.Millisecond
 	}
-	stop := func() {}
-	reader, err := live.NewReader(live.ReaderConfig{Share: s.share, Commits: s.commits, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		stop()
-		cl, err := s.Open(s.props, patience, slices.Concat(s.options, more)...)
-		if err == nil {
-			stop = s.Follow(cl, s.include)
-		}
-		return cl, err
-	}})
+	source, err := open(func(more ...kgo.Opt) (*kgo.Client, error) {
+		return s.Open(s.props, patience, slices.Concat(s.options, more)...)
+	})
 	if err != nil {
 		return err
 	}
-	if s.assign != nil {
-		reader.Assign(s.assign)
-	}
-	err = s.poll(reader)
-	stop()
+	err = s.poll(source)
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(s), 10*time.Second)
-	if err := s.finish(leaving, reader.Client()); err != nil {
+	if err := source.close(leaving); err != nil {
 		fmt.Fprintln(s.Stderr, err)
 	}
 	cancel()
-	reader.Close()
 	if flushErr := s.Stdout.Flush(); flushErr != nil && err == nil {
 		fmt.Fprintln(s.Stderr, "Unable to write to standard out, closing consumer.")
 	}
@@ -303,31 +283,7 @@ func (s *consoleConsumer) consume() error {
 	return err
 }
 
-// mark marks a record for the next commit.
-func (s *consoleConsumer) mark(cl *kgo.Client, r *kgo.Record, failed error) error {
-	if failed != nil {
-		if !s.Has("skip-message-on-error") {
-			return tool.Terse("Unknown error when running consumer: %s", failed)
-		}
-		fmt.Fprintf(s.Stderr, "Error processing message, skipping this message: %s\n", failed)
-	}
-	if s.group != "" {
-		cl.MarkCommitRecords(r)
-	}
-	return nil
-}
-
-func (s *consoleConsumer) commit(ctx context.Context, cl *kgo.Client) error {
-	if !s.commits() {
-		return nil
-	}
-	if err := cl.CommitMarkedOffsets(ctx); err != nil {
-		return fmt.Errorf("the offsets of group %s could not be committed: %w", s.group, faults.Explain(err))
-	}
-	return nil
-}
-
-func (s *consoleConsumer) poll(reader *live.Reader) error {
+func (s *consoleConsumer) poll(source consoleSource) error {
 	most := math.MaxInt
 	if s.Has("max-messages") && s.Int("max-messages") != -1 {
 		most = int(s.Int("max-messages"))
@@ -342,7 +298,7 @@ func (s *consoleConsumer) poll(reader *live.Reader) error {
 		if timeout >= 0 {
 			ctx, cancel = context.WithDeadline(s, last.Add(timeout))
 		}
-		polled := reader.Poll(ctx, most-s.count)
+		polled := source.poll(ctx, most-s.count)
 		cancel()
 		if s.Err() != nil {
 			return s.Err()
@@ -352,13 +308,14 @@ func (s *consoleConsumer) poll(reader *live.Reader) error {
 				fmt.Fprintf(s.Stderr, "WARN %s\n", n)
 			}
 		}
-		for records := polled.Fetches.RecordIter(); !records.Done(); {
-			r := records.Next()
-			s.count++
-			if err := s.settle(reader.Client(), r, s.format(r)); err != nil {
-				return err
+		for _, b := range polled.Batches {
+			for _, r := range b.Records {
+				s.count++
+				if err := source.settle(b, r, s.format(r)); err != nil {
+					return err
+				}
+				last = time.Now()
 			}
-			last = time.Now()
 		}
 		if err := s.Stdout.Flush(); err != nil { // the pipe is closed
 			fmt.Fprintln(s.Stderr, "Unable to write to standard out, closing consumer.")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/live"
 )
 
 func consoleShareConsumerOptions() *tool.Options {
@@ -25,19 +26,24 @@ func consoleShareConsumerOptions() *tool.Options {
 
 // consoleShareConsumer is one run of kafka-console-share-consumer. It reads and prints as kafka-console-consumer does, and
 // acknowledges each record.
-type consoleShareConsumer struct{ *consoleConsumer }
+type consoleShareConsumer struct {
+	*consoleConsumer
+	reader *live.Reader
+}
 
 func ConsoleShareConsumer(c *tool.Call) error {
 	v, err := consoleShareConsumerOptions().ReadOrUsage(c.Args)
 	if err != nil {
 		return err
 	}
-	s := consoleShareConsumer{&consoleConsumer{Call: c, Values: v, share: true}}
-	s.settle, s.finish = s.acknowledge, s.flush
+	s := consoleShareConsumer{consoleConsumer: &consoleConsumer{Call: c, Values: v}}
 	if err := s.prepare(); err != nil {
 		return err
 	}
-	return s.consume()
+	return s.consume(func(open live.Opener) (_ consoleSource, err error) {
+		s.reader, err = live.NewReader(live.ReaderConfig{Share: true, Open: open})
+		return s, err
+	})
 }
 
 func (s consoleShareConsumer) prepare() error {
@@ -68,8 +74,13 @@ func (s consoleShareConsumer) prepare() error {
 	return s.chooseFormat()
 }
 
-// acknowledge accepts, releases or rejects a record, as the options say.
-func (s consoleShareConsumer) acknowledge(_ *kgo.Client, r *kgo.Record, failed error) error {
+func (s consoleShareConsumer) poll(ctx context.Context, maxRecords int) live.Consumed {
+	polled := s.reader.Poll(ctx, maxRecords)
+	return live.Consumed{Notices: polled.Notices, Batches: []live.Batch{{Records: polled.Fetches.Records()}}, Errors: polled.Errors}
+}
+
+// settle accepts, releases or rejects a record, as the options say.
+func (s consoleShareConsumer) settle(_ live.Batch, r *kgo.Record, failed error) error {
 	switch {
 	case failed != nil && !s.Has("reject-message-on-error"):
 		return tool.Terse("Unknown error when running consumer: %s", failed) // leaving the group releases the record
@@ -86,9 +97,10 @@ func (s consoleShareConsumer) acknowledge(_ *kgo.Client, r *kgo.Record, failed e
 	return nil
 }
 
-// flush sends the acknowledgements that wait.
-func (s consoleShareConsumer) flush(ctx context.Context, cl *kgo.Client) error {
-	if err := cl.FlushAcks(ctx); err != nil {
+// close sends the acknowledgements that wait, and leaves the group.
+func (s consoleShareConsumer) close(ctx context.Context) error {
+	defer s.reader.Close()
+	if err := s.reader.Client().FlushAcks(ctx); err != nil {
 		return fmt.Errorf("group %s did not receive all acknowledgements, and delivers some of the printed records again: %w", s.group, faults.Explain(err))
 	}
 	return nil
